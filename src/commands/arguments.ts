@@ -6,10 +6,10 @@ import { Failure, maxReplyBytes, type Reply } from './replies/reply.js';
 export { wrongType } from './keyspace.js';
 
 /**
- * `words` fit the arity in the command's row, and begin with its name. `isHeard`: the caller uses the reply.
+ * `args` fit the arity in the command's row, and begin with its name. `isHeard`: the caller uses the reply.
  * A command may throw its Failure, but only before its first write.
  */
-export type Command = (keyspace: Keyspace, words: readonly string[], isHeard: boolean) => Reply;
+export type Command = (keyspace: Keyspace, args: readonly string[], isHeard: boolean) => Reply;
 
 /** Commands by their names in lower case. */
 export type Family = Readonly<Record<string, Command>>;

@@ -77,13 +77,13 @@ function rangeOf(value: string, start: number, end: number, unit: number): reado
 
 const onesIn = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll('0', '').length);
 
-function bitcount(keyspace: Keyspace, words: readonly string[]): Reply {
-  const value = valueAt(keyspace, words[1]!);
+function bitcount(keyspace: Keyspace, args: readonly string[]): Reply {
+  const value = valueAt(keyspace, args[1]!);
   if (value === undefined) return 0;
-  if (words.length === 3 || words.length > 5) return syntaxError;
-  const [start, end] = [integer(words[2] ?? '0'), integer(words[3] ?? '-1')];
+  if (args.length === 3 || args.length > 5) return syntaxError;
+  const [start, end] = [integer(args[2] ?? '0'), integer(args[3] ?? '-1')];
   if (start < 0 && start > end) return 0;
-  const [from, to] = rangeOf(value, Number(start), Number(end), unitOf(words[4]));
+  const [from, to] = rangeOf(value, Number(start), Number(end), unitOf(args[4]));
   let count = 0;
   for (let at = from; at < to; ) {
     const isWholeByte = (at & 7) === 0 && at + 8 <= to;
@@ -93,13 +93,13 @@ function bitcount(keyspace: Keyspace, words: readonly string[]): Reply {
   return count;
 }
 
-function bitpos(keyspace: Keyspace, words: readonly string[]): Reply {
-  const bit = integer(words[2]!);
+function bitpos(keyspace: Keyspace, args: readonly string[]): Reply {
+  const bit = integer(args[2]!);
   if (bit !== 0 && bit !== 1) return new Failure('ERR The bit argument must be 1 or 0.');
-  const value = valueAt(keyspace, words[1]!);
+  const value = valueAt(keyspace, args[1]!);
   if (value === undefined) return bit === 1 ? -1 : 0;
-  if (words.length > 6) return syntaxError;
-  const [start, unit, end] = [integer(words[3] ?? '0'), unitOf(words[5]), integer(words[4] ?? '-1')];
+  if (args.length > 6) return syntaxError;
+  const [start, unit, end] = [integer(args[3] ?? '0'), unitOf(args[5]), integer(args[4] ?? '-1')];
   const [from, to] = rangeOf(value, Number(start), Number(end), unit);
   const without = bit === 1 ? 0 : 0xff;
   for (let at = from; at < to; at++) {
@@ -107,7 +107,7 @@ function bitpos(keyspace: Keyspace, words: readonly string[]): Reply {
     else if (bitAt(value, at) === bit) return at;
   }
   // A range without an end goes on into the zeros after the value.
-  return bit === 0 && words.length < 5 && from < to ? to : -1;
+  return bit === 0 && args.length < 5 && from < to ? to : -1;
 }
 
 // BITOP
@@ -181,14 +181,14 @@ function fieldOf(type: string, offset: string): Field {
 /** The number of words of each part of BITFIELD. */
 const lengths = new Map(Object.entries({ GET: 3, SET: 4, INCRBY: 4, OVERFLOW: 2 }));
 
-function operationsOf(words: readonly string[]): readonly Operation[] {
+function operationsOf(args: readonly string[]): readonly Operation[] {
   const operations: Operation[] = [];
   let overflow = 'WRAP';
-  for (let i = 2; i < words.length; ) {
-    const name = words[i]!.toUpperCase();
-    const end = i + (lengths.get(name) ?? words.length);
-    if (end > words.length) throw syntaxError;
-    const [first, offset, operand = '0'] = words.slice(i + 1, end);
+  for (let i = 2; i < args.length; ) {
+    const name = args[i]!.toUpperCase();
+    const end = i + (lengths.get(name) ?? args.length);
+    if (end > args.length) throw syntaxError;
+    const [first, offset, operand = '0'] = args.slice(i + 1, end);
     if (name === 'OVERFLOW') overflow = first!.toUpperCase();
     else operations.push({ ...fieldOf(first!, offset!), name, operand: BigInt(integer(operand)), overflow });
     if (!/^(WRAP|SAT|FAIL)$/.test(overflow)) throw new Failure('ERR Invalid OVERFLOW type specified');
@@ -216,18 +216,18 @@ function perform(bytes: Uint8Array, operation: Operation): Reply {
 }
 
 function bitfield(isReadOnly: boolean): Command {
-  return (keyspace, words) => {
-    const operations = operationsOf(words);
+  return (keyspace, args) => {
+    const operations = operationsOf(args);
     const performAll = (bytes: Uint8Array) => operations.map((operation) => perform(bytes, operation));
     const writes = operations.filter(({ name }) => name !== 'GET');
     if (writes.length === 0) {
-      const value = valueAt(keyspace, words[1]!) ?? '';
+      const value = valueAt(keyspace, args[1]!) ?? '';
       addCost(value.length >> 6);
       return performAll(Buffer.from(value, 'latin1'));
     }
     if (isReadOnly) return new Failure('ERR BITFIELD_RO only supports the GET subcommand');
     const last = writes.reduce((most, { offset, bits }) => Math.max(most, offset + bits - 1), 0);
-    return change(keyspace, words[1]!, last, performAll);
+    return change(keyspace, args[1]!, last, performAll);
   };
 }
 

@@ -9,9 +9,9 @@ import { parse } from './numbers/long-double.js';
 import { Failure, nullArray, type Reply } from './replies/reply.js';
 import { keysOf } from './table/lookup.js';
 
-type Words = readonly string[];
+type Args = readonly string[];
 /** Calls another command. */
-type CommandCaller = (keyspace: Keyspace, words: Words) => Reply;
+type CommandCaller = (keyspace: Keyspace, args: Args) => Reply;
 
 const notTimeout = new Failure('ERR timeout is not a float or out of range');
 const negativeTimeout = new Failure('ERR timeout is negative');
@@ -31,10 +31,10 @@ export function blockingCommands(call: CommandCaller): Family {
   /** `command key… timeout`. The reply is the first key that has an element, and what `pop` says. */
   const popFirst =
     (pop: string): Command =>
-    (keyspace, words) => {
-      const timeoutMs = timeoutOf(words.at(-1)!);
+    (keyspace, args) => {
+      const timeoutMs = timeoutOf(args.at(-1)!);
       if (timeoutMs instanceof Failure) return timeoutMs;
-      const keys = words.slice(1, -1);
+      const keys = args.slice(1, -1);
       const key = keys.find((one) => keyspace.get(one));
       if (key === undefined) {
         keyspace.block({ keys, timeoutMs });
@@ -47,9 +47,9 @@ export function blockingCommands(call: CommandCaller): Family {
   /** The plain command has the same words, without the time-out at `at`. It waits for its first `sources` keys. */
   const withTimeout =
     (name: string, at: 1 | -1, sources?: number): Command =>
-    (keyspace, words) => {
-      const plain = [name, ...(at === 1 ? words.slice(2) : words.slice(1, -1))];
-      const timeoutMs = timeoutOf(words.at(at)!);
+    (keyspace, args) => {
+      const plain = [name, ...(at === 1 ? args.slice(2) : args.slice(1, -1))];
+      const timeoutMs = timeoutOf(args.at(at)!);
       // Redis checks the other arguments first, and the keys last. A throw takes back what the command has done.
       if (timeoutMs instanceof Failure)
         return keyspace.atomically(() => {

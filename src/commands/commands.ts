@@ -86,31 +86,31 @@ const readOnly = new Failure('ERR Write commands are not allowed from read-only 
 /** Ends a script, which `pcall` cannot prevent. */
 export class KeyTooLong extends Failure {}
 
-function lengthProblem(words: readonly string[]): Failure | undefined {
-  if (words.every(({ length }) => length <= maxKeyBytes)) return undefined;
-  const key = keysOf(words).find(({ length }) => length > maxKeyBytes);
+function lengthProblem(args: readonly string[]): Failure | undefined {
+  if (args.every(({ length }) => length <= maxKeyBytes)) return undefined;
+  const key = keysOf(args).find(({ length }) => length > maxKeyBytes);
   if (key !== undefined) return new KeyTooLong(`ERR key of ${key.length} bytes; the limit is ${maxKeyBytes}`);
-  const value = words.find(({ length }) => length > maxValueBytes);
+  const value = args.find(({ length }) => length > maxValueBytes);
   if (value !== undefined) return new Failure(`ERR value of ${value.length} bytes; the limit is ${maxValueBytes}`);
   return undefined;
 }
 
 /** Runs a command. The front has checked name and arity of those that clients send, so such errors speak of scripts. */
-export function callCommand(keyspace: Keyspace, words: readonly string[], isReadOnly = false, isHeard = true): Reply {
-  const entry = entryOf(words[0]!);
+export function callCommand(keyspace: Keyspace, args: readonly string[], isReadOnly = false, isHeard = true): Reply {
+  const entry = entryOf(args[0]!);
   if (!entry) return unknown;
-  const hasSubcommand = keyspace.isInScript && entry.row.subcommands.length > 0 && words.length > 1;
-  const row = hasSubcommand ? subcommandNamed(words) : entry.row;
+  const hasSubcommand = keyspace.isInScript && entry.row.subcommands.length > 0 && args.length > 1;
+  const row = hasSubcommand ? subcommandNamed(args) : entry.row;
   if (!row) return unknown;
-  if (!fitsArity(row, words)) return wrongArity;
+  if (!fitsArity(row, args)) return wrongArity;
   if (!entry.run || (keyspace.isInScript && !(hasSubcommand ? isForScripts(row) : entry.isForScripts)))
     return notAllowed;
   if (isReadOnly && entry.writes) return readOnly;
   if (entry.quarters > keyspace.quarters) keyspace.quarters = entry.quarters;
   // A message is no value: only the limits of its script bound it.
-  const problem = entry.row.needs === 'publish' ? undefined : lengthProblem(words);
+  const problem = entry.row.needs === 'publish' ? undefined : lengthProblem(args);
   try {
-    return problem ?? entry.run(keyspace, words, isHeard);
+    return problem ?? entry.run(keyspace, args, isHeard);
   } catch (error) {
     if (error instanceof Failure) return error;
     throw error;
@@ -132,11 +132,11 @@ const refusals = {
 /** Why the client that has sent a script may not carry out a command; undefined: it may. */
 export function refusalInScript(
   permissions: Permissions | 'all' | 'none',
-  words: readonly string[],
+  args: readonly string[],
 ): Failure | undefined {
   if (permissions === 'all') return undefined;
-  const entry = entryOf(words[0]!);
+  const entry = entryOf(args[0]!);
   if (!entry) return undefined;
-  const refusal = refusalOfResp(permissions === 'none' ? undefined : permissions, entry.place, wordsOf(words));
+  const refusal = refusalOfResp(permissions === 'none' ? undefined : permissions, entry.place, wordsOf(args));
   return refusal === Refusal.none ? undefined : refusals[refusal];
 }

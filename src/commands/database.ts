@@ -48,8 +48,8 @@ function startOf(keyspace: Keyspace, scope: string, cursor: string | undefined):
   return typeof last === 'string' ? `${last}\0` : '';
 }
 
-function scan(keyspace: Keyspace, words: readonly string[]): Reply {
-  const what = scanOf(words, meter);
+function scan(keyspace: Keyspace, args: readonly string[]): Reply {
+  const what = scanOf(args, meter);
   if (what instanceof Failure) return what;
   const { cursor, count, glob, type } = what;
   const scope = scopeOf(keyspace.permissions).name;
@@ -80,8 +80,8 @@ function randomKey(keyspace: Keyspace): Reply {
   return null;
 }
 
-function flush(keyspace: Keyspace, words: readonly string[]): Reply {
-  const problem = flushProblem(words);
+function flush(keyspace: Keyspace, args: readonly string[]): Reply {
+  const problem = flushProblem(args);
   if (!problem) keyspace.clear();
   return problem ?? ok;
 }

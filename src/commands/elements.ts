@@ -57,14 +57,14 @@ export function multiPop(
   endIn: (word: string) => End,
   pop: (keyspace: Keyspace, key: string, end: End, count: number) => Reply | undefined,
 ): Command {
-  return (keyspace, words) => {
-    const endAt = 2 + integer(words[1]!, badKeyCount, 1);
-    if (endAt >= words.length) return syntaxError;
-    const end = endIn(words[endAt]!);
-    const hasCount = words.length > endAt + 2 && words[endAt + 1]!.toUpperCase() === 'COUNT';
-    const count = hasCount ? integer(words[endAt + 2]!, badCount, 1) : 1;
-    if (words.length > endAt + (hasCount ? 3 : 1)) return syntaxError;
-    for (const key of words.slice(2, endAt)) {
+  return (keyspace, args) => {
+    const endAt = 2 + integer(args[1]!, badKeyCount, 1);
+    if (endAt >= args.length) return syntaxError;
+    const end = endIn(args[endAt]!);
+    const hasCount = args.length > endAt + 2 && args[endAt + 1]!.toUpperCase() === 'COUNT';
+    const count = hasCount ? integer(args[endAt + 2]!, badCount, 1) : 1;
+    if (args.length > endAt + (hasCount ? 3 : 1)) return syntaxError;
+    for (const key of args.slice(2, endAt)) {
       const elements = pop(keyspace, key, end, count);
       if (elements !== undefined) return [key, elements];
     }
@@ -123,13 +123,13 @@ export const randomEntry = (keyspace: Keyspace, tree: Tree): TreeItem | undefine
   tree.size === 0 ? undefined : tree.at(randomBelow(keyspace, tree.size));
 
 /** The arguments of SRANDMEMBER, HRANDFIELD and ZRANDMEMBER from the count on. `option` asks for pairs. */
-export function sampleOf(words: readonly string[], option?: string): { count: number; hasPairs: boolean } {
-  const count = integerOf(words[2]!);
+export function sampleOf(args: readonly string[], option?: string): { count: number; hasPairs: boolean } {
+  const count = integerOf(args[2]!);
   if (count === undefined) throw notInteger;
   if (count === minInteger)
     throw new Failure(`ERR value is out of range, value must between ${-maxInteger} and ${maxInteger}`);
-  const hasPairs = words.length > 3;
-  if (words.length > 4 || (hasPairs && words[3]!.toUpperCase() !== option)) throw syntaxError;
+  const hasPairs = args.length > 3;
+  if (args.length > 4 || (hasPairs && args[3]!.toUpperCase() !== option)) throw syntaxError;
   if (hasPairs && (count > maxInteger / 2n || count < -maxInteger / 2n)) throw new Failure('ERR value is out of range');
   return { count: Number(count), hasPairs };
 }
@@ -165,9 +165,9 @@ const maxPageBytes = 4 * 1024 ** 2;
 /** A cursor keeps so much of the last key. */
 const boundBytes = 255;
 
-/** `words`: a cursor and options. TYPE belongs to SCAN alone. */
-function scanIn(words: readonly string[]): Scan {
-  const scan = scanOf(['', ...words.map((word, i) => (i % 2 === 1 && /^type$/i.test(word) ? '' : word))], meter);
+/** `args`: a cursor and options. TYPE belongs to SCAN alone. */
+function scanIn(args: readonly string[]): Scan {
+  const scan = scanOf(['', ...args.map((word, i) => (i % 2 === 1 && /^type$/i.test(word) ? '' : word))], meter);
   if (scan instanceof Failure) throw scan;
   return scan;
 }
@@ -190,13 +190,13 @@ export interface Scanned {
  * next one up to the last one at the scan's start. So the scan misses no entry that stays, and it ends although others
  * append entries. With a cursor that no node knows, the scan begins again.
  */
-export function scanPage(keyspace: Keyspace, words: readonly string[], open: () => Scanned): Reply {
+export function scanPage(keyspace: Keyspace, args: readonly string[], open: () => Scanned): Reply {
   // Redis checks the cursor, then the key, then the options.
-  scanIn([words[2]!]);
+  scanIn([args[2]!]);
   const { tree, maxWhole, isCompact = isShort, show } = open();
   const { size } = tree;
   if (size === 0) return ['0', []];
-  const { cursor, count, glob } = scanIn(words.slice(2));
+  const { cursor, count, glob } = scanIn(args.slice(2));
   const scope = `elements ${scopeOf(keyspace.permissions).name}`;
   const left = cursor && (keyspace.cursors.get(scope, cursor) ?? keyspace.answer(['scan', scope, cursor]));
   const isKnown = typeof left === 'string';

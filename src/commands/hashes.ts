@@ -19,8 +19,8 @@ import { wrongNumber } from './table/lookup.js';
 const maxOrdered = 128;
 
 const openHash = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.hash);
-const fieldAt = (keyspace: Keyspace, words: readonly string[]): string | undefined =>
-  openHash(keyspace, words[1]!).main.get(words[2]!);
+const fieldAt = (keyspace: Keyspace, args: readonly string[]): string | undefined =>
+  openHash(keyspace, args[1]!).main.get(args[2]!);
 
 // Writing
 
@@ -49,17 +49,17 @@ function remove(hash: Collection, field: string): boolean {
   return true;
 }
 
-function hset(keyspace: Keyspace, words: readonly string[]): number {
-  if (words.length % 2 === 1) throw wrongNumber(words[0]!);
-  const hash = openHash(keyspace, words[1]!);
+function hset(keyspace: Keyspace, args: readonly string[]): number {
+  if (args.length % 2 === 1) throw wrongNumber(args[0]!);
+  const hash = openHash(keyspace, args[1]!);
   let added = 0;
-  for (let i = 2; i < words.length; i += 2) if (put(hash, words[i]!, words[i + 1]!)) added++;
+  for (let i = 2; i < args.length; i += 2) if (put(hash, args[i]!, args[i + 1]!)) added++;
   hash.save();
   return added;
 }
 
-function hmset(keyspace: Keyspace, words: readonly string[]): Reply {
-  hset(keyspace, words);
+function hmset(keyspace: Keyspace, args: readonly string[]): Reply {
+  hset(keyspace, args);
   return ok;
 }
 
@@ -71,10 +71,10 @@ function hsetnx(keyspace: Keyspace, [, key, field, value]: readonly string[]): R
   return 1;
 }
 
-function hdel(keyspace: Keyspace, words: readonly string[]): Reply {
-  const hash = openHash(keyspace, words[1]!);
+function hdel(keyspace: Keyspace, args: readonly string[]): Reply {
+  const hash = openHash(keyspace, args[1]!);
   let removed = 0;
-  for (let i = 2; i < words.length; i++) if (remove(hash, words[i]!)) removed++;
+  for (let i = 2; i < args.length; i++) if (remove(hash, args[i]!)) removed++;
   hash.save();
   return removed;
 }
@@ -111,10 +111,10 @@ function hincrbyfloat(keyspace: Keyspace, [, key, field, word]: readonly string[
 
 // Reading
 
-function hmget(keyspace: Keyspace, words: readonly string[]): Reply {
-  const { main } = openHash(keyspace, words[1]!);
+function hmget(keyspace: Keyspace, args: readonly string[]): Reply {
+  const { main } = openHash(keyspace, args[1]!);
   const limit = new ReplyLimit('ask for fewer fields, or use HSCAN');
-  return words.slice(2).map((field) => {
+  return args.slice(2).map((field) => {
     const value = main.get(field);
     return value === undefined ? null : limit.add(value);
   });
@@ -133,18 +133,18 @@ function all<T>(keyspace: Keyspace, key: string, show: (entry: TreeItem, limit: 
   return ordered;
 }
 
-function hrandfield(keyspace: Keyspace, words: readonly string[]): Reply {
-  if (words.length === 2) return randomEntry(keyspace, openHash(keyspace, words[1]!).main)?.key ?? null;
-  const { count, hasPairs } = sampleOf(words, 'WITHVALUES');
-  const { main } = openHash(keyspace, words[1]!);
+function hrandfield(keyspace: Keyspace, args: readonly string[]): Reply {
+  if (args.length === 2) return randomEntry(keyspace, openHash(keyspace, args[1]!).main)?.key ?? null;
+  const { count, hasPairs } = sampleOf(args, 'WITHVALUES');
+  const { main } = openHash(keyspace, args[1]!);
   const remedy = 'use a smaller count, or HSCAN';
   if (hasPairs) return new Pairs(sample(keyspace, main, count, remedy, showPair));
   return sample(keyspace, main, count, remedy, showField);
 }
 
-function hscan(keyspace: Keyspace, words: readonly string[]): Reply {
-  return scanPage(keyspace, words, () => {
-    const { main, meta } = openHash(keyspace, words[1]!);
+function hscan(keyspace: Keyspace, args: readonly string[]): Reply {
+  return scanPage(keyspace, args, () => {
+    const { main, meta } = openHash(keyspace, args[1]!);
     const show = (entries: TreeItem[]) => {
       const placed = entries.map((entry) => ({ entry, place: meta ? meta.charCodeAt(main.rank(entry.key)) : 0 }));
       return placed.sort((a, b) => a.place - b.place).flatMap(({ entry }) => [entry.key, entry.value]);
@@ -160,14 +160,14 @@ export const hashCommands: Family = {
   hdel,
   hincrby,
   hincrbyfloat,
-  hget: (keyspace, words) => fieldAt(keyspace, words) ?? null,
-  hexists: (keyspace, words) => (fieldAt(keyspace, words) === undefined ? 0 : 1),
-  hstrlen: (keyspace, words) => fieldAt(keyspace, words)?.length ?? 0,
-  hlen: (keyspace, words) => openHash(keyspace, words[1]!).main.size,
+  hget: (keyspace, args) => fieldAt(keyspace, args) ?? null,
+  hexists: (keyspace, args) => (fieldAt(keyspace, args) === undefined ? 0 : 1),
+  hstrlen: (keyspace, args) => fieldAt(keyspace, args)?.length ?? 0,
+  hlen: (keyspace, args) => openHash(keyspace, args[1]!).main.size,
   hmget,
-  hgetall: (keyspace, words) => new Fields(all(keyspace, words[1]!, showPair)),
-  hkeys: (keyspace, words) => all(keyspace, words[1]!, showField),
-  hvals: (keyspace, words) => all(keyspace, words[1]!, showValue),
+  hgetall: (keyspace, args) => new Fields(all(keyspace, args[1]!, showPair)),
+  hkeys: (keyspace, args) => all(keyspace, args[1]!, showField),
+  hvals: (keyspace, args) => all(keyspace, args[1]!, showValue),
   hrandfield,
   hscan,
 };

@@ -15,9 +15,9 @@ import { Failure, ok, type Reply, Status } from './replies/reply.js';
 
 /** Counts the keys of a command for which `does` is true. */
 function counting(does: (keyspace: Keyspace, key: string) => boolean): Command {
-  return (keyspace, words) => {
+  return (keyspace, args) => {
     let count = 0;
-    for (let i = 1; i < words.length; i++) if (does(keyspace, words[i]!)) count++;
+    for (let i = 1; i < args.length; i++) if (does(keyspace, args[i]!)) count++;
     return count;
   };
 }
@@ -36,11 +36,11 @@ const conditions = new Map<string, (old: number, next: number) => boolean>([
 ]);
 
 function expire(unit: TimeUnit): Command {
-  return (keyspace, words) => {
-    const [name, key, time] = words;
-    const options = words.slice(3).map((option) => option.toUpperCase());
+  return (keyspace, args) => {
+    const [name, key, time] = args;
+    const options = args.slice(3).map((option) => option.toUpperCase());
     const wrong = options.findIndex((option) => !conditions.has(option));
-    if (wrong >= 0) return new Failure(`ERR Unsupported option ${words[3 + wrong]}`);
+    if (wrong >= 0) return new Failure(`ERR Unsupported option ${args[3 + wrong]}`);
     if (options.includes('NX') && options.some((option) => option !== 'NX'))
       return new Failure('ERR NX and XX, GT or LT options at the same time are not compatible');
     if (options.includes('GT') && options.includes('LT'))

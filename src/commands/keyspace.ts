@@ -92,7 +92,7 @@ export interface Blocked {
   /** 0: for ever. */
   readonly timeoutMs: number;
   /** The command to send in its place from now on. */
-  readonly words?: readonly string[] | undefined;
+  readonly args?: readonly string[] | undefined;
 }
 
 /** The source is known to pass the checks in the first `length` bytes of `checks` (precheck.ts). */
@@ -353,12 +353,12 @@ export class Keyspace {
    * The node's reply to a command that is not about keys. If the request has not brought it along, nothing that the
    * request does counts. It goes on with 0, to find its other server calls in the same run.
    */
-  answer(words: readonly string[]): Reply {
-    const serverCall = JSON.stringify(words);
+  answer(args: readonly string[]): Reply {
+    const serverCall = JSON.stringify(args);
     const answer = this.#answers?.get(serverCall);
     if (answer !== undefined) return answer;
     this.#serverCalls ??= new Set();
-    if (this.#serverCalls.add(serverCall).size >= maxServerCalls) throw new ScriptEnd('too many questions');
+    if (this.#serverCalls.add(serverCall).size >= maxServerCalls) throw new ScriptEnd('too many server calls');
     return 0;
   }
 

@@ -53,12 +53,12 @@ function matchesOf(a: string, b: string): readonly Match[] {
   return matches;
 }
 
-function optionsOf(words: readonly string[]) {
+function optionsOf(args: readonly string[]) {
   const flags = new Set<string>();
   let minLength: number | bigint | undefined = 0;
-  for (let i = 3; i < words.length; i++) {
-    const option = words[i]!.toUpperCase();
-    if (option === 'MINMATCHLEN' && i + 1 < words.length) minLength = integerOf(words[++i]!);
+  for (let i = 3; i < args.length; i++) {
+    const option = args[i]!.toUpperCase();
+    if (option === 'MINMATCHLEN' && i + 1 < args.length) minLength = integerOf(args[++i]!);
     else if (/^(IDX|LEN|WITHMATCHLEN)$/.test(option)) flags.add(option);
     else throw syntaxError;
     if (minLength === undefined) throw notInteger;
@@ -74,9 +74,9 @@ function stringAt(keyspace: Keyspace, key: string): string {
   return read(item?.value ?? '');
 }
 
-function lcs(keyspace: Keyspace, words: readonly string[]): Reply {
-  const [first, second] = [stringAt(keyspace, words[1]!), stringAt(keyspace, words[2]!)];
-  const { flags, minLength } = optionsOf(words);
+function lcs(keyspace: Keyspace, args: readonly string[]): Reply {
+  const [first, second] = [stringAt(keyspace, args[1]!), stringAt(keyspace, args[2]!)];
+  const { flags, minLength } = optionsOf(args);
   if (first.length * second.length > maxCells) return tooLarge;
   const matches = matchesOf(first, second);
   const common = matches.reduce((text, { a, length }) => first.slice(a, a + length) + text, '');

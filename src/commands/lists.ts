@@ -30,10 +30,10 @@ const listEnd = (word: string): End => endNamed(word, 'LEFT', 'RIGHT');
 const insert = (tree: Tree, end: End, value: string): void => tree.insertAt(end === 'first' ? 0 : tree.size, value);
 
 function push(end: End, mustExist: boolean): Command {
-  return (keyspace, words) => {
-    const list = openList(keyspace, words[1]!);
+  return (keyspace, args) => {
+    const list = openList(keyspace, args[1]!);
     if (mustExist && !list.exists) return 0;
-    for (let i = 2; i < words.length; i++) insert(list.main, end, words[i]!);
+    for (let i = 2; i < args.length; i++) insert(list.main, end, args[i]!);
     const { size } = list.main;
     list.save();
     return size;
@@ -58,10 +58,10 @@ function popList(keyspace: Keyspace, key: string, end: End, count: number): stri
 }
 
 function pop(end: End): Command {
-  return (keyspace, words) => {
-    if (words.length > 3) return wrongNumber(words[0]!);
-    if (words.length === 2) return popList(keyspace, words[1]!, end, 1)?.[0] ?? null;
-    return popList(keyspace, words[1]!, end, popCount(words[2]!)) ?? nullArray;
+  return (keyspace, args) => {
+    if (args.length > 3) return wrongNumber(args[0]!);
+    if (args.length === 2) return popList(keyspace, args[1]!, end, 1)?.[0] ?? null;
+    return popList(keyspace, args[1]!, end, popCount(args[2]!)) ?? nullArray;
   };
 }
 
@@ -168,10 +168,10 @@ const zeroRank = new Failure(
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list",
 );
 
-function lposOptions(words: readonly string[]) {
+function lposOptions(args: readonly string[]) {
   const options = { RANK: 1, COUNT: -1, MAXLEN: 0 };
-  for (let i = 3; i < words.length; i += 2) {
-    const [name, word] = [words[i]!.toUpperCase(), words[i + 1]];
+  for (let i = 3; i < args.length; i += 2) {
+    const [name, word] = [args[i]!.toUpperCase(), args[i + 1]];
     if (word === undefined) throw syntaxError;
     if (name === 'RANK') options.RANK = integer(word);
     else if (name === 'COUNT' || name === 'MAXLEN')
@@ -182,13 +182,13 @@ function lposOptions(words: readonly string[]) {
   return options;
 }
 
-function lpos(keyspace: Keyspace, words: readonly string[]): Reply {
-  const { RANK: nth, COUNT: count, MAXLEN: maxLength } = lposOptions(words);
-  const { main } = openList(keyspace, words[1]!);
+function lpos(keyspace: Keyspace, args: readonly string[]): Reply {
+  const { RANK: nth, COUNT: count, MAXLEN: maxLength } = lposOptions(args);
+  const { main } = openList(keyspace, args[1]!);
   const limit = new ReplyLimit('use LPOS with a smaller COUNT');
   const found: number[] = [];
   let matches = 0;
-  for (const rank of ranksOf(main, words[2]!, nth < 0 ? 'last' : 'first', maxLength || main.size)) {
+  for (const rank of ranksOf(main, args[2]!, nth < 0 ? 'last' : 'first', maxLength || main.size)) {
     if (++matches < Math.abs(nth)) continue;
     if (count < 0) return rank;
     limit.add('');
@@ -205,9 +205,9 @@ export const listCommands: Family = {
   lpop: pop('first'),
   rpop: pop('last'),
   lmpop: multiPop(listEnd, popList),
-  lmove: (keyspace, words) => moveElement(keyspace, words[1]!, words[2]!, listEnd(words[3]!), listEnd(words[4]!)),
-  rpoplpush: (keyspace, words) => moveElement(keyspace, words[1]!, words[2]!, 'last', 'first'),
-  llen: (keyspace, words) => openList(keyspace, words[1]!).main.size,
+  lmove: (keyspace, args) => moveElement(keyspace, args[1]!, args[2]!, listEnd(args[3]!), listEnd(args[4]!)),
+  rpoplpush: (keyspace, args) => moveElement(keyspace, args[1]!, args[2]!, 'last', 'first'),
+  llen: (keyspace, args) => openList(keyspace, args[1]!).main.size,
   lindex,
   lset,
   lrange,

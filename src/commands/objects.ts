@@ -51,9 +51,9 @@ function usage(keyspace: Keyspace, [, , key, ...options]: readonly string[]): Re
 }
 
 function withSubcommands(table: Family): Command {
-  return (keyspace, words, isHeard) => {
-    const run = subcommandOf(table, words);
-    return run instanceof Failure ? run : run(keyspace, words, isHeard);
+  return (keyspace, args, isHeard) => {
+    const run = subcommandOf(table, args);
+    return run instanceof Failure ? run : run(keyspace, args, isHeard);
   };
 }
 

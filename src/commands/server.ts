@@ -15,7 +15,7 @@ function publish(kind: Message['kind']): Command {
   };
 }
 
-const ask: Command = (keyspace, words) => keyspace.answer(words);
+const ask: Command = (keyspace, args) => keyspace.answer(args);
 
 export const serverCommands: Family = {
   publish: publish('channel'),

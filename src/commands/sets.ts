@@ -40,10 +40,10 @@ function ordered(members: string[]): string[] {
 
 /** SADD and SREM. `change` returns whether it has changed the tree. */
 function changeEach(change: (tree: Tree, member: string) => boolean): Command {
-  return (keyspace, words) => {
-    const set = openSet(keyspace, words[1]!);
+  return (keyspace, args) => {
+    const set = openSet(keyspace, args[1]!);
     let changed = 0;
-    for (let i = 2; i < words.length; i++) if (change(set.main, words[i]!)) changed++;
+    for (let i = 2; i < args.length; i++) if (change(set.main, args[i]!)) changed++;
     set.save();
     return changed;
   };
@@ -66,9 +66,9 @@ function smove(keyspace: Keyspace, [, source, destination, member]: readonly str
   return 1;
 }
 
-function smismember(keyspace: Keyspace, words: readonly string[]): Reply {
-  const { main } = openSet(keyspace, words[1]!);
-  return words.slice(2).map((member) => Number(has(main, member)));
+function smismember(keyspace: Keyspace, args: readonly string[]): Reply {
+  const { main } = openSet(keyspace, args[1]!);
+  return args.slice(2).map((member) => Number(has(main, member)));
 }
 
 function smembers(keyspace: Keyspace, [, key]: readonly string[]): Reply {
@@ -76,29 +76,29 @@ function smembers(keyspace: Keyspace, [, key]: readonly string[]): Reply {
   return new Elements(ordered(collect(main, [0, main.size], 'use SSCAN', showMember)));
 }
 
-function spop(keyspace: Keyspace, words: readonly string[]): Reply {
-  if (words.length > 3) return syntaxError;
-  const count = words.length === 3 ? popCount(words[2]!) : 1;
-  const set = openSet(keyspace, words[1]!);
+function spop(keyspace: Keyspace, args: readonly string[]): Reply {
+  if (args.length > 3) return syntaxError;
+  const count = args.length === 3 ? popCount(args[2]!) : 1;
+  const set = openSet(keyspace, args[1]!);
   const members = sample(keyspace, set.main, count, smallerCount, showMember);
-  if (members.length === set.main.size) keyspace.delete(words[1]!);
+  if (members.length === set.main.size) keyspace.delete(args[1]!);
   else for (const member of members) remove(set.main, member);
   set.save();
-  return words.length === 3 ? new Elements(members) : (members[0] ?? null);
+  return args.length === 3 ? new Elements(members) : (members[0] ?? null);
 }
 
-function srandmember(keyspace: Keyspace, words: readonly string[]): Reply {
-  if (words.length > 3) return syntaxError;
-  if (words.length === 2) return randomEntry(keyspace, openSet(keyspace, words[1]!).main)?.key ?? null;
-  const { count } = sampleOf(words);
-  return sample(keyspace, openSet(keyspace, words[1]!).main, count, 'use a smaller count, or SSCAN', showMember);
+function srandmember(keyspace: Keyspace, args: readonly string[]): Reply {
+  if (args.length > 3) return syntaxError;
+  if (args.length === 2) return randomEntry(keyspace, openSet(keyspace, args[1]!).main)?.key ?? null;
+  const { count } = sampleOf(args);
+  return sample(keyspace, openSet(keyspace, args[1]!).main, count, 'use a smaller count, or SSCAN', showMember);
 }
 
-function sscan(keyspace: Keyspace, words: readonly string[]): Reply {
+function sscan(keyspace: Keyspace, args: readonly string[]): Reply {
   const show = (entries: TreeItem[]) => ordered(entries.map(({ key }) => key));
   const isCompact = ({ key }: TreeItem) => integerOf(key) !== undefined;
-  return scanPage(keyspace, words, () => {
-    return { tree: openSet(keyspace, words[1]!).main, maxWhole: maxOrdered, isCompact, show };
+  return scanPage(keyspace, args, () => {
+    return { tree: openSet(keyspace, args[1]!).main, maxWhole: maxOrdered, isCompact, show };
   });
 }
 
@@ -213,40 +213,40 @@ const setsAt = (keyspace: Keyspace, keys: readonly string[]): Operand[] =>
   keys.map((key) => ({ tree: openSet(keyspace, key).main, weight: 1 }));
 
 function combine(operation: Operation): Command {
-  return (keyspace, words) => {
-    const members = membersOf(operation(setsAt(keyspace, words.slice(1)), Math.min));
-    const limit = new ReplyLimit(`use ${words[0]!.toUpperCase()}STORE and SSCAN`);
+  return (keyspace, args) => {
+    const members = membersOf(operation(setsAt(keyspace, args.slice(1)), Math.min));
+    const limit = new ReplyLimit(`use ${args[0]!.toUpperCase()}STORE and SSCAN`);
     return new Elements(ordered(members.map((member) => limit.add(member))));
   };
 }
 
 function store(operation: Operation): Command {
-  return (keyspace, words) => {
-    const members = membersOf(operation(setsAt(keyspace, words.slice(2)), Math.min));
-    const set = replace(keyspace, words[1]!, ValueType.set);
+  return (keyspace, args) => {
+    const members = membersOf(operation(setsAt(keyspace, args.slice(2)), Math.min));
+    const set = replace(keyspace, args[1]!, ValueType.set);
     for (const member of members) set.main.set(member, '');
     set.save();
     return members.length;
   };
 }
 
-function sintercard(keyspace: Keyspace, words: readonly string[]): Reply {
-  const end = 2 + integer(words[1]!, badKeyCount, 1);
-  if (end > words.length) return new Failure("ERR Number of keys can't be greater than number of args");
+function sintercard(keyspace: Keyspace, args: readonly string[]): Reply {
+  const end = 2 + integer(args[1]!, badKeyCount, 1);
+  if (end > args.length) return new Failure("ERR Number of keys can't be greater than number of args");
   let limit = 0;
-  for (let i = end; i < words.length; i += 2) {
-    if (words[i]!.toUpperCase() !== 'LIMIT' || i + 1 === words.length) return syntaxError;
-    limit = integer(words[i + 1]!, badLimit, 0);
+  for (let i = end; i < args.length; i += 2) {
+    if (args[i]!.toUpperCase() !== 'LIMIT' || i + 1 === args.length) return syntaxError;
+    limit = integer(args[i + 1]!, badLimit, 0);
   }
-  return countCommon(setsAt(keyspace, words.slice(2, end)), limit);
+  return countCommon(setsAt(keyspace, args.slice(2, end)), limit);
 }
 
 export const setCommands: Family = {
   sadd: changeEach(add),
   srem: changeEach(remove),
   smove,
-  scard: (keyspace, words) => openSet(keyspace, words[1]!).main.size,
-  sismember: (keyspace, words) => Number(has(openSet(keyspace, words[1]!).main, words[2]!)),
+  scard: (keyspace, args) => openSet(keyspace, args[1]!).main.size,
+  sismember: (keyspace, args) => Number(has(openSet(keyspace, args[1]!).main, args[2]!)),
   smismember,
   smembers,
   spop,

@@ -56,7 +56,7 @@ interface Options {
 const itself: Lookup = (element) => element;
 
 /** The key specification of STORE (src/protocol/redis-keys.ts) steps through the options in the same way. */
-function optionsOf(keyspace: Keyspace, words: readonly string[], mayStore: boolean): Options {
+function optionsOf(keyspace: Keyspace, args: readonly string[], mayStore: boolean): Options {
   const options: Options = {
     isDescending: false,
     isAlpha: false,
@@ -67,17 +67,17 @@ function optionsOf(keyspace: Keyspace, words: readonly string[], mayStore: boole
     count: -1,
     destination: undefined,
   };
-  for (let i = 2; i < words.length; i++) {
-    const [name, left] = [words[i]!.toUpperCase(), words.length - i - 1];
+  for (let i = 2; i < args.length; i++) {
+    const [name, left] = [args[i]!.toUpperCase(), args.length - i - 1];
     if (name === 'ASC' || name === 'DESC') options.isDescending = name === 'DESC';
     else if (name === 'ALPHA') options.isAlpha = true;
     else if (name === 'LIMIT' && left >= 2)
-      [options.offset, options.count] = [integer(words[++i]!), integer(words[++i]!)];
-    else if (name === 'STORE' && left >= 1 && mayStore) options.destination = words[++i];
-    else if (name === 'GET' && left >= 1) options.gets.push(lookupOf(keyspace, name, words[++i]!));
+      [options.offset, options.count] = [integer(args[++i]!), integer(args[++i]!)];
+    else if (name === 'STORE' && left >= 1 && mayStore) options.destination = args[++i];
+    else if (name === 'GET' && left >= 1) options.gets.push(lookupOf(keyspace, name, args[++i]!));
     else if (name === 'BY' && left >= 1) {
-      options.by = lookupOf(keyspace, name, words[++i]!);
-      options.sorts &&= words[i]!.includes('*');
+      options.by = lookupOf(keyspace, name, args[++i]!);
+      options.sorts &&= args[i]!.includes('*');
     } else throw syntaxError;
   }
   return options;
@@ -97,7 +97,7 @@ function sorted(elements: Iterable<string>, { by, isAlpha, isDescending }: Optio
     const value = by(element);
     bytes += element.length + (by === itself ? 0 : (value?.length ?? 0));
     if (bytes > maxBytes) throw tooLarge;
-    // With ALPHA an absent value comes first. Equal numbers go by their elements.
+    // With ALPHA an absent value comes first. Equal numbers are ordered by their elements.
     return isAlpha
       ? { element, number: value === null ? 0 : 1, text: value ?? '' }
       : { element, number: numberOf(value), text: element };
@@ -129,12 +129,12 @@ function selected(keyspace: Keyspace, key: string, options: Options): Iterable<s
 }
 
 function sort(mayStore: boolean): Command {
-  return (keyspace, words): Reply => {
-    const options = optionsOf(keyspace, words, mayStore);
+  return (keyspace, args): Reply => {
+    const options = optionsOf(keyspace, args, mayStore);
     const gets = options.gets.length > 0 ? options.gets : [itself];
     const limit = new ReplyLimit('use LIMIT');
     const values: (string | null)[] = [];
-    for (const element of selected(keyspace, words[1]!, options)) {
+    for (const element of selected(keyspace, args[1]!, options)) {
       addCost(2 * gets.length);
       for (const get of gets) {
         const value = get(element);

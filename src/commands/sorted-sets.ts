@@ -74,34 +74,34 @@ const notFloat = new Failure('ERR value is not a valid float');
 const addOptions: ReadonlySet<string> = new Set(['NX', 'XX', 'GT', 'LT', 'CH', 'INCR']);
 
 /** The options of ZADD, and where its pairs begin. */
-function addOptionsOf(words: readonly string[], isIncrement: boolean) {
+function addOptionsOf(args: readonly string[], isIncrement: boolean) {
   const options = { NX: false, XX: false, GT: false, LT: false, CH: false, INCR: isIncrement, at: 2 };
   // No option begins with a digit, as nearly all scores do.
-  for (; options.at < words.length && words[options.at]! > '9'; options.at++) {
-    const name = words[options.at]!.toUpperCase();
+  for (; options.at < args.length && args[options.at]! > '9'; options.at++) {
+    const name = args[options.at]!.toUpperCase();
     if (!addOptions.has(name)) break;
     options[name as 'NX'] = true;
   }
   const { NX, XX, GT, LT, INCR, at } = options;
-  if (at === words.length || (words.length - at) % 2 === 1) throw syntaxError;
+  if (at === args.length || (args.length - at) % 2 === 1) throw syntaxError;
   if (NX && XX) throw new Failure('ERR XX and NX options at the same time are not compatible');
   if ((GT && LT) || (NX && (GT || LT)))
     throw new Failure('ERR GT, LT, and/or NX options at the same time are not compatible');
-  if (INCR && words.length - at > 2) throw new Failure('ERR INCR option supports a single increment-element pair');
+  if (INCR && args.length - at > 2) throw new Failure('ERR INCR option supports a single increment-element pair');
   return options;
 }
 
 /** ZADD and ZINCRBY. */
 function zadd(isIncrement: boolean): Command {
-  return (keyspace, words) => {
-    const { NX, XX, GT, LT, CH, INCR, at } = addOptionsOf(words, isIncrement);
+  return (keyspace, args) => {
+    const { NX, XX, GT, LT, CH, INCR, at } = addOptionsOf(args, isIncrement);
     const scores: number[] = [];
-    for (let i = at; i < words.length; i += 2) scores.push(score(words[i]!, notFloat));
-    const set = openSorted(keyspace, words[1]!);
+    for (let i = at; i < args.length; i += 2) scores.push(score(args[i]!, notFloat));
+    const set = openSorted(keyspace, args[1]!);
     let counted = 0;
     let last: number | undefined;
     for (let i = 0; i < scores.length; i++) {
-      const member = words[at + 2 * i + 1]!;
+      const member = args[at + 2 * i + 1]!;
       const oldBytes = set.side.get(member);
       if (oldBytes === undefined ? XX : NX) continue;
       const old = oldBytes === undefined ? undefined : scoreIn(oldBytes);
@@ -122,22 +122,22 @@ function zadd(isIncrement: boolean): Command {
   };
 }
 
-function zrem(keyspace: Keyspace, words: readonly string[]): Reply {
-  const set = openSorted(keyspace, words[1]!);
+function zrem(keyspace: Keyspace, args: readonly string[]): Reply {
+  const set = openSorted(keyspace, args[1]!);
   let removed = 0;
-  for (let i = 2; i < words.length; i++) {
-    const bytes = set.side.delete(words[i]!);
+  for (let i = 2; i < args.length; i++) {
+    const bytes = set.side.delete(args[i]!);
     if (bytes === undefined) continue;
-    set.main.delete(bytes + words[i]);
+    set.main.delete(bytes + args[i]);
     removed++;
   }
   set.save();
   return removed;
 }
 
-function zmscore(keyspace: Keyspace, words: readonly string[]): Reply {
-  const { side } = openSorted(keyspace, words[1]!);
-  return words.slice(2).map((member) => scoreReply(side.get(member)));
+function zmscore(keyspace: Keyspace, args: readonly string[]): Reply {
+  const { side } = openSorted(keyspace, args[1]!);
+  return args.slice(2).map((member) => scoreReply(side.get(member)));
 }
 
 function zrank(isReverse: boolean): Command {
@@ -193,12 +193,12 @@ interface Form {
 }
 
 /** `at`: where the options begin. */
-function rangeOptionsOf(words: readonly string[], at: number, { by, isReverse }: Form, isStore: boolean) {
+function rangeOptionsOf(args: readonly string[], at: number, { by, isReverse }: Form, isStore: boolean) {
   let [hasScores, offset, count] = [false, 0, -1];
-  for (let i = at; i < words.length; i++) {
-    const name = words[i]!.toUpperCase();
+  for (let i = at; i < args.length; i++) {
+    const name = args[i]!.toUpperCase();
     if (name === 'WITHSCORES' && !isStore) hasScores = true;
-    else if (name === 'LIMIT' && i + 2 < words.length) [offset, count] = [integer(words[++i]!), integer(words[++i]!)];
+    else if (name === 'LIMIT' && i + 2 < args.length) [offset, count] = [integer(args[++i]!), integer(args[++i]!)];
     else if (name === 'REV' && isReverse === undefined) isReverse = true;
     else if ((name === 'BYSCORE' || name === 'BYLEX') && by === undefined) by = name;
     else throw syntaxError;
@@ -212,11 +212,11 @@ function rangeOptionsOf(words: readonly string[], at: number, { by, isReverse }:
 }
 
 /** The entries that ZRANGE and its relatives select. `at`: where the key is. */
-function select(keyspace: Keyspace, words: readonly string[], at: number, form: Form) {
-  const { by, isReverse, hasScores, offset, count } = rangeOptionsOf(words, at + 3, form, at > 1);
+function select(keyspace: Keyspace, args: readonly string[], at: number, form: Form) {
+  const { by, isReverse, hasScores, offset, count } = rangeOptionsOf(args, at + 3, form, at > 1);
   const swaps = isReverse && by !== 'RANK';
-  const find = rangeOf(by, words[swaps ? at + 2 : at + 1]!, words[swaps ? at + 1 : at + 2]!);
-  const tree = treeOf(openSorted(keyspace, words[at]!), by);
+  const find = rangeOf(by, args[swaps ? at + 2 : at + 1]!, args[swaps ? at + 1 : at + 2]!);
+  const tree = treeOf(openSorted(keyspace, args[at]!), by);
   let [from, to] = find(tree);
   if (by === 'RANK') {
     if (isReverse) [from, to] = [tree.size - to, tree.size - from];
@@ -230,19 +230,19 @@ function select(keyspace: Keyspace, words: readonly string[], at: number, form: 
 }
 
 function zrange(form: Form): Command {
-  return (keyspace, words) => {
-    const { tree, span, isReverse, hasScores } = select(keyspace, words, 1, form);
+  return (keyspace, args) => {
+    const { tree, span, isReverse, hasScores } = select(keyspace, args, 1, form);
     const remedy = 'use a shorter range, LIMIT or ZSCAN';
     if (hasScores) return new Pairs(collect(tree, span, remedy, showPair, isReverse));
     return collect(tree, span, remedy, showMember, isReverse);
   };
 }
 
-function zrangestore(keyspace: Keyspace, words: readonly string[]): Reply {
-  const { tree, span } = select(keyspace, words, 2, {});
+function zrangestore(keyspace: Keyspace, args: readonly string[]): Reply {
+  const { tree, span } = select(keyspace, args, 2, {});
   const builder = new ResultBuilder(span[1] - span[0]);
   for (const entry of tree.entries(...span)) builder.add(memberIn(entry), scoreAt(entry));
-  return store(keyspace, words[1]!, builder.result);
+  return store(keyspace, args[1]!, builder.result);
 }
 
 function zcount(by: By): Command {
@@ -290,31 +290,31 @@ function popSorted(keyspace: Keyspace, key: string, end: End, count: number): Sc
 }
 
 function zpop(end: End): Command {
-  return (keyspace, words) => {
-    if (words.length > 3) return syntaxError;
-    if (words.length === 2) return popSorted(keyspace, words[1]!, end, 1)?.[0] ?? [];
-    return new Pairs(popSorted(keyspace, words[1]!, end, popCount(words[2]!)) ?? []);
+  return (keyspace, args) => {
+    if (args.length > 3) return syntaxError;
+    if (args.length === 2) return popSorted(keyspace, args[1]!, end, 1)?.[0] ?? [];
+    return new Pairs(popSorted(keyspace, args[1]!, end, popCount(args[2]!)) ?? []);
   };
 }
 
 // Random picks and scans
 
-function zrandmember(keyspace: Keyspace, words: readonly string[]): Reply {
-  if (words.length === 2) return randomEntry(keyspace, openSorted(keyspace, words[1]!).side)?.key ?? null;
-  const { count, hasPairs } = sampleOf(words, 'WITHSCORES');
-  const { main } = openSorted(keyspace, words[1]!);
+function zrandmember(keyspace: Keyspace, args: readonly string[]): Reply {
+  if (args.length === 2) return randomEntry(keyspace, openSorted(keyspace, args[1]!).side)?.key ?? null;
+  const { count, hasPairs } = sampleOf(args, 'WITHSCORES');
+  const { main } = openSorted(keyspace, args[1]!);
   const remedy = 'use a smaller count, or ZSCAN';
   if (hasPairs) return new Pairs(sample(keyspace, main, count, remedy, showPair));
   return sample(keyspace, main, count, remedy, showMember);
 }
 
-/** It goes by member, so a change of score hides none. Each page is sorted by score, as a small set is in Redis. */
-function zscan(keyspace: Keyspace, words: readonly string[]): Reply {
+/** Scans by member, so a change of score hides none. Each page is sorted by score, as a small set is in Redis. */
+function zscan(keyspace: Keyspace, args: readonly string[]): Reply {
   const show = (entries: TreeItem[]) =>
     entries
       .sort((a, b) => Number(a.value > b.value) - Number(a.value < b.value))
       .flatMap(({ key, value }) => [key, showScore(scoreIn(value))]);
-  return scanPage(keyspace, words, () => ({ tree: openSorted(keyspace, words[1]!).side, maxWhole: 128, show }));
+  return scanPage(keyspace, args, () => ({ tree: openSorted(keyspace, args[1]!).side, maxWhole: 128, show }));
 }
 
 // Several sets
@@ -332,20 +332,20 @@ function membersAt(keyspace: Keyspace, key: string): Tree {
 }
 
 /** The keys and options of ZUNION and its relatives. `at`: where numkeys is. `allowed`: the command's options. */
-function operandsOf(keyspace: Keyspace, words: readonly string[], at: number, allowed: readonly string[]) {
-  const count = integer(words[at]!);
-  if (count < 1) throw new Failure(`ERR at least 1 input key is needed for '${words[0]!.toLowerCase()}' command`);
-  if (at + count >= words.length) throw syntaxError;
-  const trees = words.slice(at + 1, at + 1 + count).map((key) => membersAt(keyspace, key));
+function operandsOf(keyspace: Keyspace, args: readonly string[], at: number, allowed: readonly string[]) {
+  const count = integer(args[at]!);
+  if (count < 1) throw new Failure(`ERR at least 1 input key is needed for '${args[0]!.toLowerCase()}' command`);
+  if (at + count >= args.length) throw syntaxError;
+  const trees = args.slice(at + 1, at + 1 + count).map((key) => membersAt(keyspace, key));
   let weights: readonly number[] = [];
   let [aggregate, hasScores, limit] = [aggregates.get('SUM'), false, 0];
-  for (let i = at + 1 + count; i < words.length; i++) {
-    const name = words[i]!.toUpperCase();
+  for (let i = at + 1 + count; i < args.length; i++) {
+    const name = args[i]!.toUpperCase();
     const operands = name === 'WEIGHTS' ? count : name === 'WITHSCORES' ? 0 : 1;
-    if (!allowed.includes(name) || i + operands >= words.length) throw syntaxError;
-    if (name === 'WEIGHTS') weights = trees.map(() => score(words[++i]!, badWeight));
-    else if (name === 'AGGREGATE') aggregate = aggregates.get(words[++i]!.toUpperCase());
-    else if (name === 'LIMIT') limit = integer(words[++i]!, badLimit, 0);
+    if (!allowed.includes(name) || i + operands >= args.length) throw syntaxError;
+    if (name === 'WEIGHTS') weights = trees.map(() => score(args[++i]!, badWeight));
+    else if (name === 'AGGREGATE') aggregate = aggregates.get(args[++i]!.toUpperCase());
+    else if (name === 'LIMIT') limit = integer(args[++i]!, badLimit, 0);
     else hasScores = true;
     if (!aggregate) throw syntaxError;
   }
@@ -369,10 +369,10 @@ function store(keyspace: Keyspace, key: string, result: Result): number {
 }
 
 function combine(operation: Operation, ...options: readonly string[]): Command {
-  return (keyspace, words) => {
-    const { operands, aggregate, hasScores } = operandsOf(keyspace, words, 1, [...options, 'WITHSCORES']);
+  return (keyspace, args) => {
+    const { operands, aggregate, hasScores } = operandsOf(keyspace, args, 1, [...options, 'WITHSCORES']);
     const result = operation(operands, aggregate);
-    const limit = new ReplyLimit(`use ${words[0]!.toUpperCase()}STORE and ZSCAN`);
+    const limit = new ReplyLimit(`use ${args[0]!.toUpperCase()}STORE and ZSCAN`);
     const members = rankedKeys(result).map((key) => limit.add(key.slice(SCORE_BYTES)));
     if (!hasScores) return members;
     return new Pairs(members.map((member) => [member, double(limit.add(showScore(result.get(member)!)))]));
@@ -380,14 +380,14 @@ function combine(operation: Operation, ...options: readonly string[]): Command {
 }
 
 function combineAndStore(operation: Operation, ...options: readonly string[]): Command {
-  return (keyspace, words) => {
-    const { operands, aggregate } = operandsOf(keyspace, words, 2, options);
-    return store(keyspace, words[1]!, operation(operands, aggregate));
+  return (keyspace, args) => {
+    const { operands, aggregate } = operandsOf(keyspace, args, 2, options);
+    return store(keyspace, args[1]!, operation(operands, aggregate));
   };
 }
 
-function zintercard(keyspace: Keyspace, words: readonly string[]): Reply {
-  const { operands, limit } = operandsOf(keyspace, words, 1, ['LIMIT']);
+function zintercard(keyspace: Keyspace, args: readonly string[]): Reply {
+  const { operands, limit } = operandsOf(keyspace, args, 1, ['LIMIT']);
   return countCommon(operands, limit);
 }
 
@@ -395,8 +395,8 @@ export const sortedSetCommands: Family = {
   zadd: zadd(false),
   zincrby: zadd(true),
   zrem,
-  zcard: (keyspace, words) => openSorted(keyspace, words[1]!).main.size,
-  zscore: (keyspace, words) => scoreReply(openSorted(keyspace, words[1]!).side.get(words[2]!)),
+  zcard: (keyspace, args) => openSorted(keyspace, args[1]!).main.size,
+  zscore: (keyspace, args) => scoreReply(openSorted(keyspace, args[1]!).side.get(args[2]!)),
   zmscore,
   zrank: zrank(false),
   zrevrank: zrank(true),

@@ -46,7 +46,7 @@ const units: ReadonlyMap<string, TimeUnit> = new Map(Object.entries(timeUnits));
 const conditions: ReadonlySet<string> = new Set(['NX', 'XX', 'IFEQ', 'IFNE']);
 
 /** The options of SET, or of GETEX. */
-function optionsOf(name: 'set' | 'getex', words: readonly string[]): Options | Failure {
+function optionsOf(name: 'set' | 'getex', args: readonly string[]): Options | Failure {
   const isSet = name === 'set';
   const options: Options = {
     expiry: undefined,
@@ -56,19 +56,19 @@ function optionsOf(name: 'set' | 'getex', words: readonly string[]): Options | F
     operand: '',
     gets: false,
   };
-  for (let i = isSet ? 3 : 2; i < words.length; i++) {
-    const option = words[i]!.toUpperCase();
+  for (let i = isSet ? 3 : 2; i < args.length; i++) {
+    const option = args[i]!.toUpperCase();
     if (units.has(option) || option === (isSet ? 'KEEPTTL' : 'PERSIST')) {
       if ((options.expiry ?? option) !== option) return syntaxError;
       options.expiry = option;
       options.unit = units.get(option);
-      if (options.unit) options.time = words[++i] ?? '';
+      if (options.unit) options.time = args[++i] ?? '';
     } else if (isSet && conditions.has(option) && (options.condition ?? option) === option) {
       options.condition = option;
-      if (option.startsWith('IF')) options.operand = words[++i] ?? '';
+      if (option.startsWith('IF')) options.operand = args[++i] ?? '';
     } else if (isSet && option === 'GET') options.gets = true;
     else return syntaxError;
-    if (i >= words.length) return syntaxError;
+    if (i >= args.length) return syntaxError;
   }
   return options;
 }
@@ -80,9 +80,9 @@ function holds(keyspace: Keyspace, key: string, condition: string | undefined, o
   return condition !== 'IFNE' || valueAt(keyspace, key) !== operand;
 }
 
-function set(keyspace: Keyspace, words: readonly string[]): Reply {
-  const [, key, value] = words;
-  const options = optionsOf('set', words);
+function set(keyspace: Keyspace, args: readonly string[]): Reply {
+  const [, key, value] = args;
+  const options = optionsOf('set', args);
   if (options instanceof Failure) return options;
   const { expiry, unit, time, condition, operand, gets } = options;
   const deadline = unit ? deadlineOf(keyspace, time, unit, 'set', true) : 0;
@@ -103,14 +103,14 @@ function setex(unit: TimeUnit): Command {
   };
 }
 
-function getex(keyspace: Keyspace, words: readonly string[]): Reply {
-  const options = optionsOf('getex', words);
+function getex(keyspace: Keyspace, args: readonly string[]): Reply {
+  const options = optionsOf('getex', args);
   if (options instanceof Failure) return options;
-  const item = keyspace.string(words[1]!);
+  const item = keyspace.string(args[1]!);
   if (!item || options.expiry === undefined) return item?.value ?? null;
   const deadline = options.unit ? deadlineOf(keyspace, options.time, options.unit, 'getex', true) : 0;
   if (deadline instanceof Failure) return deadline;
-  if (deadline !== 0 || item.deadline !== 0) keyspace.put(words[1]!, item.value, deadline);
+  if (deadline !== 0 || item.deadline !== 0) keyspace.put(args[1]!, item.value, deadline);
   return item.value;
 }
 
@@ -120,9 +120,9 @@ function getdel(keyspace: Keyspace, [, key]: readonly string[]): Reply {
   return value;
 }
 
-function delex(keyspace: Keyspace, words: readonly string[]): Reply {
-  if (words.length !== 2 && words.length !== 4) return wrongNumber('delex');
-  const [, key, option, operand = ''] = words;
+function delex(keyspace: Keyspace, args: readonly string[]): Reply {
+  if (args.length !== 2 && args.length !== 4) return wrongNumber('delex');
+  const [, key, option, operand = ''] = args;
   const condition = option?.toUpperCase();
   if (condition === 'IFDEQ' || condition === 'IFDNE') return syntaxError;
   if (condition !== undefined && condition !== 'IFEQ' && condition !== 'IFNE')
@@ -130,10 +130,10 @@ function delex(keyspace: Keyspace, words: readonly string[]): Reply {
   return holds(keyspace, key!, condition, operand) && keyspace.delete(key!) ? 1 : 0;
 }
 
-function mget(keyspace: Keyspace, words: readonly string[]): Reply {
+function mget(keyspace: Keyspace, args: readonly string[]): Reply {
   const values: (string | null)[] = [];
-  for (let i = 1, bytes = 0; i < words.length; i++) {
-    const item = keyspace.get(words[i]!);
+  for (let i = 1, bytes = 0; i < args.length; i++) {
+    const item = keyspace.get(args[i]!);
     const value = item?.type === ValueType.string ? item.value : null;
     bytes += value?.length ?? 0;
     if (bytes > maxReadBytes) return replyTooLong;
@@ -144,10 +144,10 @@ function mget(keyspace: Keyspace, words: readonly string[]): Reply {
 
 /** MSET, and MSETNX, which sets all or none. */
 function mset(ifAbsent: boolean): Command {
-  return (keyspace, words) => {
-    if (words.length % 2 === 0) return wrongNumber(words[0]!);
-    if (ifAbsent && words.some((key, i) => i % 2 === 1 && keyspace.get(key))) return 0;
-    for (let i = 1; i < words.length; i += 2) keyspace.put(words[i]!, words[i + 1]!, 0);
+  return (keyspace, args) => {
+    if (args.length % 2 === 0) return wrongNumber(args[0]!);
+    if (ifAbsent && args.some((key, i) => i % 2 === 1 && keyspace.get(key))) return 0;
+    for (let i = 1; i < args.length; i += 2) keyspace.put(args[i]!, args[i + 1]!, 0);
     return ifAbsent ? 1 : ok;
   };
 }
@@ -156,17 +156,17 @@ function mset(ifAbsent: boolean): Command {
 
 /** INCR, DECR, INCRBY and DECRBY. */
 function increment(sign: 1 | -1): Command {
-  return (keyspace, words) => {
-    const by = words.length > 2 ? integerOf(words[2]!) : 1;
+  return (keyspace, args) => {
+    const by = args.length > 2 ? integerOf(args[2]!) : 1;
     if (by === undefined) return notInteger;
     if (sign < 0 && by === minInteger) return new Failure('ERR decrement would overflow');
-    const item = keyspace.string(words[1]!);
+    const item = keyspace.string(args[1]!);
     const old = item ? integerOf(item.value) : 0;
     if (old === undefined) return notInteger;
     const isShort = typeof old === 'number' && typeof by === 'number';
     const sum = isShort ? old + sign * by : BigInt(old) + BigInt(sign) * BigInt(by);
     if (typeof sum === 'bigint' && BigInt.asIntN(64, sum) !== sum) return overflow;
-    keyspace.put(words[1]!, String(sum), item?.deadline ?? 0);
+    keyspace.put(args[1]!, String(sum), item?.deadline ?? 0);
     return sum;
   };
 }
@@ -220,12 +220,12 @@ function append(keyspace: Keyspace, [, key, bytes]: readonly string[]): Reply {
 }
 
 export const stringCommands: Family = {
-  get: (keyspace, words) => valueAt(keyspace, words[1]!),
+  get: (keyspace, args) => valueAt(keyspace, args[1]!),
   set,
   setex: setex(timeUnits.EX),
   psetex: setex(timeUnits.PX),
-  setnx: (keyspace, words) => (set(keyspace, [...words, 'NX']) === null ? 0 : 1),
-  getset: (keyspace, words) => set(keyspace, [...words, 'GET']),
+  setnx: (keyspace, args) => (set(keyspace, [...args, 'NX']) === null ? 0 : 1),
+  getset: (keyspace, args) => set(keyspace, [...args, 'GET']),
   getdel,
   getex,
   delex,

@@ -218,9 +218,9 @@ class BatchReader extends Reader {
   #part(): Part {
     const flags = this.number();
     if (flags !== 0) return this.#script(flags);
-    const words = this.list(readText);
-    if (words.length === 0) throw new RangeError('a command has no name');
-    return words;
+    const args = this.list(readText);
+    if (args.length === 0) throw new RangeError('a command has no name');
+    return args;
   }
 
   #script(flags: number): Script {

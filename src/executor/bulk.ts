@@ -20,9 +20,9 @@ export interface Bulk {
 }
 
 /** The script of an EVAL or its like, whose number of keys has been checked. */
-export function scriptIn(name: string, words: readonly string[], source: string): Script {
-  const argsAt = 3 + Number(words[2]);
-  return { source, keys: words.slice(3, argsAt), args: words.slice(argsAt), isReadOnly: name.endsWith('_ro') };
+export function scriptIn(name: string, args: readonly string[], source: string): Script {
+  const argsAt = 3 + Number(args[2]);
+  return { source, keys: args.slice(3, argsAt), args: args.slice(argsAt), isReadOnly: name.endsWith('_ro') };
 }
 
 /** The number of words of the next queued command of an EXEC (assembly/front/redis/hosted.ts). */
@@ -33,10 +33,10 @@ export function queuedLength(stream: WordStream): number {
 
 export function programOf({ packed, isPart, sources }: Bulk): Program {
   const stream = new PackedWords(packed);
-  const partOf = (words: readonly string[]): Part => {
-    const { name, needs } = commandNamed(words[0]!)!;
-    if (needs !== 'script') return words;
-    return scriptIn(name, words, name.startsWith('evalsha') ? sources.get(words[1]!.toLowerCase())! : words[1]!);
+  const partOf = (args: readonly string[]): Part => {
+    const { name, needs } = commandNamed(args[0]!)!;
+    if (needs !== 'script') return args;
+    return scriptIn(name, args, name.startsWith('evalsha') ? sources.get(args[1]!.toLowerCase())! : args[1]!);
   };
   if (!isPart) return partOf(stream.take(Infinity));
   const parts: Part[] = [];

@@ -15,7 +15,7 @@ import { type Call, type KeptScript, partsOf } from './request.js';
 import type { Part, Watched } from './run-request.js';
 import type { Scripts } from './scripts/scripts.js';
 
-export type Words = readonly string[];
+export type Args = readonly string[];
 
 export const noScript = new Failure('NOSCRIPT No matching script. Please use EVAL.');
 
@@ -28,39 +28,39 @@ const bytesInRow = 256 * 1024;
 
 type Pause = () => Promise<void>;
 
-/** A command as the executor runs it, or why it cannot. It has `length` words, of which `words` are the first. */
-function partOf(words: Words, scripts: Scripts, length = words.length): Part | Failure {
-  const { name, needs } = commandNamed(words[0]!)!;
-  return needs === 'script' ? scriptOf(name, words, length, scripts) : words;
+/** A command as the executor runs it, or why it cannot. It has `length` words, of which `args` are the first. */
+function partOf(args: Args, scripts: Scripts, length = args.length): Part | Failure {
+  const { name, needs } = commandNamed(args[0]!)!;
+  return needs === 'script' ? scriptOf(name, args, length, scripts) : args;
 }
 
-function scriptOf(name: string, words: Words, length: number, scripts: Scripts): Script | KeptScript | Failure {
-  const count = integerIn(words[2]!);
+function scriptOf(name: string, args: Args, length: number, scripts: Scripts): Script | KeptScript | Failure {
+  const count = integerIn(args[2]!);
   if (count === undefined) return new Failure('ERR value is not an integer or out of range');
   if (count > length - 3) return new Failure("ERR Number of keys can't be greater than number of args");
   if (count < 0) return new Failure("ERR Number of keys can't be negative");
   if (!name.startsWith('evalsha')) {
-    scripts.add(words[1]!);
-    return scriptIn(name, words, words[1]!);
+    scripts.add(args[1]!);
+    return scriptIn(name, args, args[1]!);
   }
-  const digest = words[1]!.toLowerCase();
+  const digest = args[1]!.toLowerCase();
   const kept = scripts.kept.source(digest);
-  if (kept !== undefined) return { ...scriptIn(name, words, kept), digest };
+  if (kept !== undefined) return { ...scriptIn(name, args, kept), digest };
   const source = scripts.source(digest);
   if (source === undefined) return noScript;
   scripts.share(digest, source);
-  return scriptIn(name, words, source);
+  return scriptIn(name, args, source);
 }
 
 /** Notes the source of a script that a command names by its digest. */
-function noteSource(sources: Map<string, string>, words: Words, part: Part): void {
-  if ('source' in part && /^evalsha/i.test(words[0]!)) sources.set(words[1]!.toLowerCase(), part.source);
+function noteSource(sources: Map<string, string>, args: Args, part: Part): void {
+  if ('source' in part && /^evalsha/i.test(args[0]!)) sources.set(args[1]!.toLowerCase(), part.source);
 }
 
 /** The call for a request other than EXEC, or why there is none. */
-export function callOf({ words, packed, sequenced }: Submitted, scripts: Scripts): Call | Failure {
+export function callOf({ args, packed, sequenced }: Submitted, scripts: Scripts): Call | Failure {
   if (!packed) {
-    const program = partOf(words, scripts);
+    const program = partOf(args, scripts);
     return program instanceof Failure ? program : { program, sequenced };
   }
   const stream = new PackedWords(packed.bytes);
@@ -85,7 +85,7 @@ function isReading(part: Part): boolean {
 }
 
 /** The keys of a blocking command on its own; undefined for any other call. */
-export function blockingKeysOf({ program }: Call): Words | undefined {
+export function blockingKeysOf({ program }: Call): Args | undefined {
   if ('parts' in program || 'source' in program) return undefined;
   return commandNamed(program[0]!)!.flags.includes('blocking') ? keysOf(program) : undefined;
 }
@@ -100,10 +100,10 @@ export interface Exec {
   readonly places: readonly Place[];
 }
 
-export type Place = Words | Status | Failure | undefined;
+export type Place = Args | Status | Failure | undefined;
 
-export async function execOf({ words, packed }: Submitted, scripts: Scripts, pause: Pause): Promise<Exec> {
-  const stream = packed ? new PackedWords(packed.bytes) : new ListedWords(words);
+export async function execOf({ args, packed }: Submitted, scripts: Scripts, pause: Pause): Promise<Exec> {
+  const stream = packed ? new PackedWords(packed.bytes) : new ListedWords(args);
   const watched = await watchedIn(stream.take(2)[1]!, pause);
   const bulk = packed && { packed: packed.bytes, isPart: new Uint8Array(packed.count >> 1), sources: new Map() };
   const parts: Part[] = [];
@@ -130,7 +130,7 @@ export async function execOf({ words, packed }: Submitted, scripts: Scripts, pau
   return { call: parts.length + watched.count > 0 ? { program: { parts }, watched, bulk } : undefined, places };
 }
 
-function placeOf(command: Words, length: number, scripts: Scripts): { part?: Part; place?: Place } {
+function placeOf(command: Args, length: number, scripts: Scripts): { part?: Part; place?: Place } {
   const row = commandNamed(command[0]!)!;
   // The node answers SCRIPT LOAD after the others, but a later EVALSHA needs the script now.
   if (row.name === 'script' && /^load$/i.test(command[1]!)) scripts.add(command[2]!);

@@ -46,7 +46,7 @@ export interface Client {
  */
 export interface Submitted {
   /** Bytes as Latin-1 text. With `packed`, only the first word. */
-  readonly words: readonly string[];
+  readonly args: readonly string[];
   readonly sequenced?: Sequenced | undefined;
   readonly packed?: Packed | undefined;
 }

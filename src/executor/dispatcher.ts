@@ -21,7 +21,7 @@ import { PackedWords, takeInSlices } from '../store/packed-words.js';
 import { repliedTo } from '../store/session-record.js';
 import type { Sequenced } from '../store/store.js';
 import { type Replies, splitReplies } from './bulk.js';
-import { blockingKeysOf, callOf, execOf, noScript, onlyReads, type Place, type Words } from './calls.js';
+import { type Args, blockingKeysOf, callOf, execOf, noScript, onlyReads, type Place } from './calls.js';
 import type { Client, Submitted } from './client.js';
 import { failure, Undecided } from './errors.js';
 import type { Executor } from './executor.js';
@@ -112,7 +112,7 @@ export class Dispatcher {
         last = await waiters.sleep(waiter);
         this.#runs++;
         if (last !== undefined) break;
-        for (const calls: Call[] = [{ program: waiter.words, sequenced }]; !calls[0]!.blocked; ) {
+        for (const calls: Call[] = [{ program: waiter.args, sequenced }]; !calls[0]!.blocked; ) {
           const replies = await this.#advance(client, client, calls);
           if (replies.length > 0) return replies;
         }
@@ -141,8 +141,8 @@ export class Dispatcher {
   #callsFrom(client: Client, requests: readonly Submitted[], first: number): Call[] {
     const calls: Call[] = [];
     for (let at = first; at < requests.length; at++) {
-      const { words, packed, sequenced } = requests[at]!;
-      const { name } = commandNamed(words[0]!)!;
+      const { args, packed, sequenced } = requests[at]!;
+      const { name } = commandNamed(args[0]!)!;
       if (name === 'exec' || (!sequenced && this.#isListing(client, name))) break;
       if (packed && at > first) break;
       const call = callOf(requests[at]!, this.#executor.scripts);
@@ -163,12 +163,12 @@ export class Dispatcher {
   /** The bytes of the reply to an EXEC, a listing, or a script that is unknown here or has wrong arguments. */
   async #alone(client: Client, request: Submitted): Promise<string> {
     const executor = this.#executor;
-    const { words, packed, sequenced } = request;
-    const { name } = commandNamed(words[0]!)!;
+    const { args, packed, sequenced } = request;
+    const { name } = commandNamed(args[0]!)!;
     try {
       if (name === 'exec') return await this.#exec(client, request);
       if (Object.hasOwn(listings, name)) {
-        const all = packed ? await takeInSlices(new PackedWords(packed.bytes), this.#pause) : words;
+        const all = packed ? await takeInSlices(new PackedWords(packed.bytes), this.#pause) : args;
         return encodeReply(
           client,
           await listings[name]!(all, executor, executor.replica.users.permissionsOf(client.identity)),
@@ -205,7 +205,7 @@ export class Dispatcher {
     if (stop === 'later' || stop === 'writes') return replies;
     const call = calls[0]!;
     if (stop === 'blocks') {
-      calls[0] = { ...call, blocked: waitOf(call.program as Words, blockedIn(details)) };
+      calls[0] = { ...call, blocked: waitOf(call.program as Args, blockedIn(details)) };
       return replies;
     }
     let reply: Reply;
@@ -309,14 +309,14 @@ export class Dispatcher {
   }
 
   async #withOwnAnswers(client: Client, places: readonly Place[], replies: Replies): Promise<string> {
-    const answer = (words: Words) => this.#executor.server.carryOut(client, words);
+    const answer = (args: Args) => this.#executor.server.carryOut(client, args);
     let { bytes } = replies;
     let inRow = 0;
     let text = `*${places.length}\r\n`;
     const ahead: Reply[] = [];
     for (let i = 0; i < places.length; i++) {
       const place = places[i];
-      const isOwn = isWords(place);
+      const isOwn = isArgs(place);
       // Even if the reply is too long already: the EXEC has taken effect, and so must its PUBLISH.
       if (isOwn && ahead.length === 0) ahead.push(...(await Promise.all(together(places, i).map(answer))));
       const reply = isOwn ? ahead.shift()! : (place ?? replies.each.next().value ?? null);
@@ -335,12 +335,12 @@ export class Dispatcher {
 
 const listed = (replies: readonly Reply[]): Replies => ({ bytes: sizeOf(replies), each: replies.values() });
 
-const isWords = (place: Place): place is Words => Array.isArray(place);
+const isArgs = (place: Place): place is Args => Array.isArray(place);
 
 /** The command at `first`; after a PUBLISH also those that follow it directly. */
-function together(places: readonly Place[], first: number): readonly Words[] {
-  const isPublish = (place: Place): boolean => isWords(place) && commandNamed(place[0]!)!.needs === 'publish';
+function together(places: readonly Place[], first: number): readonly Args[] {
+  const isPublish = (place: Place): boolean => isArgs(place) && commandNamed(place[0]!)!.needs === 'publish';
   let end = first + 1;
   while (end - first < publishedTogether && isPublish(places[end - 1]) && isPublish(places[end])) end++;
-  return places.slice(first, end) as Words[];
+  return places.slice(first, end) as Args[];
 }

@@ -116,13 +116,13 @@ export interface Progress {
 
 export const noProgress = (stop: Stop = 'later'): Progress => ({ replies: [], messages: [], stop, details: [] });
 
-export function blockedAsTexts({ timeoutMs, keys, words = [] }: Blocked): readonly string[] {
-  return [String(timeoutMs), String(keys.length), ...keys, ...words];
+export function blockedAsTexts({ timeoutMs, keys, args = [] }: Blocked): readonly string[] {
+  return [String(timeoutMs), String(keys.length), ...keys, ...args];
 }
 
 export function blockedIn([timeoutMs, count, ...rest]: readonly string[]): Blocked {
-  const words = rest.splice(Number(count));
-  return { timeoutMs: Number(timeoutMs), keys: rest, words: words.length > 0 ? words : undefined };
+  const args = rest.splice(Number(count));
+  return { timeoutMs: Number(timeoutMs), keys: rest, args: args.length > 0 ? args : undefined };
 }
 
 export interface Result {

@@ -181,9 +181,9 @@ const byClock = <T>(budget: Budget, work: () => T): T => paidBy({ settle: () => 
 /** A command outside a script may take some tens of milliseconds, before it leaves the round for a thread. */
 const commandShare = 1 / 4;
 
-function runCommand(words: readonly string[], keyspace: Keyspace, budget: Budget): Reply {
+function runCommand(args: readonly string[], keyspace: Keyspace, budget: Budget): Reply {
   keyspace.isInScript = false;
-  const reply = paidBy({ settle: (steps) => budget.settle(commandShare * steps) }, () => callCommand(keyspace, words));
+  const reply = paidBy({ settle: (steps) => budget.settle(commandShare * steps) }, () => callCommand(keyspace, args));
   budget.steps += commandShare * takeDeferredCost();
   return reply;
 }
@@ -208,14 +208,14 @@ function evaluateQueued(script: Script, keyspace: Keyspace, budget: Budget): Rep
 function evaluate(script: Script, keyspace: Keyspace, budget: Budget, code: string): Reply {
   const { permissions, random } = keyspace;
   let declared: ReadonlySet<string> | undefined;
-  const call = (words: readonly string[], isHeard: boolean, isReadOnly: boolean): Reply => {
+  const call = (args: readonly string[], isHeard: boolean, isReadOnly: boolean): Reply => {
     budget.checkClock();
-    const refusal = refusalInScript(permissions, words);
+    const refusal = refusalInScript(permissions, args);
     if (refusal === keyRefusal) {
       declared ??= new Set(script.keys);
-      if (keysOf(words).some((key) => declared!.has(key))) throw new DeclaredKeyRefused();
+      if (keysOf(args).some((key) => declared!.has(key))) throw new DeclaredKeyRefused();
     }
-    const reply = refusal ?? callCommand(keyspace, words, isReadOnly, isHeard);
+    const reply = refusal ?? callCommand(keyspace, args, isReadOnly, isHeard);
     if (reply === foundTooMuch) throw new Refused(listedTooMuch);
     if (reply instanceof KeyTooLong) throw new Refused(reply);
     const excess = excessOf(keyspace, budget);

@@ -74,8 +74,8 @@ function wordsIn(program: Program): number {
 export function isRefused(program: Program, permissions: Allowed): boolean {
   if (permissions === 'all') return false;
   for (const part of partsOf(program)) {
-    const words = 'source' in part ? [part.isReadOnly ? 'eval_ro' : 'eval', '', '0'] : part;
-    if (refusalInScript(permissions, words)) return true;
+    const args = 'source' in part ? [part.isReadOnly ? 'eval_ro' : 'eval', '', '0'] : part;
+    if (refusalInScript(permissions, args)) return true;
   }
   return false;
 }

@@ -11,7 +11,7 @@ import { type Id, idOf, idText } from '../commands/streams/ids.js';
 import { waitingRead } from '../commands/streams/reading.js';
 import { ValueType } from '../store/collections.js';
 
-type Words = readonly string[];
+type Args = readonly string[];
 
 export interface Source {
   readonly key: string;
@@ -29,8 +29,8 @@ export interface Wait {
   /** Of XREADGROUP. */
   readonly group: string | undefined;
   /** The words before the keys and their number, and those after the keys and their ids. */
-  readonly head: Words;
-  readonly tail: Words;
+  readonly head: Args;
+  readonly tail: Args;
   readonly hasCount: boolean;
   readonly sources: readonly Source[] | WideSources;
 }
@@ -46,18 +46,18 @@ export const maxWeight = 2_000;
 export const weightOf = (key: string): number => 1 + (key.length >> 7);
 
 /** `sent`: the command that has found nothing. */
-export function waitOf(sent: Words, { timeoutMs, keys, words = sent }: Blocked): Wait {
-  const name = words[0]!.toLowerCase();
-  const sources = sourcesOf(keys, name === 'xread' ? words.slice(-keys.length) : undefined);
+export function waitOf(sent: Args, { timeoutMs, keys, args = sent }: Blocked): Wait {
+  const name = args[0]!.toLowerCase();
+  const sources = sourcesOf(keys, name === 'xread' ? args.slice(-keys.length) : undefined);
   if (name.startsWith('x'))
-    return { ...waitingRead(words), timeoutMs, type: ValueType.stream, tail: [], hasCount: false, sources };
+    return { ...waitingRead(args), timeoutMs, type: ValueType.stream, tail: [], hasCount: false, sources };
   const hasCount = name.endsWith('mpop');
-  const [head, tail] = [words.slice(0, hasCount ? 2 : 1), words.slice((hasCount ? 3 : 1) + keys.length)];
+  const [head, tail] = [args.slice(0, hasCount ? 2 : 1), args.slice((hasCount ? 3 : 1) + keys.length)];
   const type = name.startsWith('bz') ? ValueType.zset : ValueType.list;
   return { timeoutMs, type, group: undefined, head, tail, hasCount, sources };
 }
 
-function sourcesOf(keys: Words, ids: Words | undefined): Wait['sources'] {
+function sourcesOf(keys: Args, ids: Args | undefined): Wait['sources'] {
   const afterOf = (at: number): Id => (ids ? idOf(ids[at]!) : '');
   if (keys.reduce((sum, key) => sum + weightOf(key), 0) <= maxWeight)
     return keys.map((key, order) => ({ key, after: afterOf(order), order }));
@@ -75,7 +75,7 @@ function sourcesOf(keys: Words, ids: Words | undefined): Wait['sources'] {
 }
 
 /** The command on these of its sources. */
-export function commandOf({ type, group, head, tail, hasCount }: Wait, sources: readonly Source[]): Words {
+export function commandOf({ type, group, head, tail, hasCount }: Wait, sources: readonly Source[]): Args {
   const keys = sources.map(({ key }) => key);
   const ids = type === ValueType.stream ? sources.map(({ after }) => (group === undefined ? idText(after) : '>')) : [];
   return [...head, ...(hasCount ? [String(keys.length)] : []), ...keys, ...ids, ...tail];

@@ -77,7 +77,7 @@ export interface Waiter {
   readonly queues: Map<Queue, Source>;
   weight: number;
   /** The command of its attempt. */
-  words: readonly string[];
+  args: readonly string[];
   timer: Timer | undefined;
   isAttempting: boolean;
   /** Its reply, unless an attempt under way finds something. */
@@ -122,9 +122,9 @@ class Preview {
   }
 
   /** Takes what a command would take. */
-  run(words: readonly string[], permissions: Allowed, slice: Slice): void {
+  run(args: readonly string[], permissions: Allowed, slice: Slice): void {
     this.#opened = undefined;
-    runCall({ program: words }, permissions, this.#keyspace, slice);
+    runCall({ program: args }, permissions, this.#keyspace, slice);
   }
 }
 
@@ -178,7 +178,7 @@ export class Waiters {
       table: isWide ? new SourceTable(sources, this.#seed!) : undefined,
       queues: new Map(),
       weight: 0,
-      words: isWide ? [] : commandOf(wait, sources),
+      args: isWide ? [] : commandOf(wait, sources),
       timer: undefined,
       isAttempting: false,
       last: client.hasLeft ? clientLeft : this.#isStopped ? refusedFor('stopping') : undefined,
@@ -493,10 +493,10 @@ export class Waiters {
     if (waiter.table) {
       const ready = [...queues].flatMap(([queue, source]) => (preview.isReady(queue) ? [source] : []));
       ready.sort((a, b) => a.order - b.order);
-      waiter.words = commandOf(wait, ready);
+      waiter.args = commandOf(wait, ready);
     }
     if (!takesNothing(wait))
-      preview.run(waiter.words, this.#executor.replica.users.permissionsOf(client.identity), slice);
+      preview.run(waiter.args, this.#executor.replica.users.permissionsOf(client.identity), slice);
     waiter.isAttempting = true;
     for (const queue of queues.keys()) queue.attempts++;
     this.#wake(waiter);

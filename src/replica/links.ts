@@ -146,7 +146,7 @@ export class Links {
 
   /**
    * A member's certificate has to be for the address that the cluster knows, not for one that the member names, unless
-   * it has moved. A node that has moved itself goes by where it has found the member.
+   * it has moved. A node that has moved itself uses the address at which it found the member.
    */
   #judgeCertificate(hello: Hello, encryption: Encryption | undefined): Refusal | undefined {
     const { id, address } = hello;

@@ -7,7 +7,7 @@ import { defaultNodeOptions, type LogLevel, type nodeOptionTable, type OptionVal
 
 export { defaultNodeOptions, type LogLevel, type PeerAddress, type ReadMode, readModes } from './option-table.js';
 
-/** Programs go by the event, never by the text. */
+/** Programs match the event, never the text. */
 export type NodeLog = (level: LogLevel, text: string, event: LogEvent) => void;
 
 export interface NodeOptions extends OptionValues<typeof nodeOptionTable> {
@@ -36,7 +36,7 @@ export const graceMs = 2_000;
  */
 export type NodeErrorCode = 'no-place' | 'wrong-port' | 'other';
 
-/** A reason not to start, or to stop. The message is one line for the user; programs go by `code`. */
+/** A reason not to start, or to stop. The message is one line for the user; programs match `code`. */
 export class NodeError extends Error {
   readonly code: NodeErrorCode;
 

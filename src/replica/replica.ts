@@ -384,7 +384,7 @@ export class Replica {
     } else if (message.type === 'state') this.selfCheck.heard(message.from, message.index, message.hash);
     else if (message.type === 'rebuild') this.snapshots.requested(message);
     else if (message.type === 'freeSpace') this.capacity.heard(message);
-    else if (message.type === 'question' || message.type === 'answer') this.peers.receive(message);
+    else if (message.type === 'peerRequest' || message.type === 'peerResponse') this.peers.receive(message);
     else if (message.type === 'offer' || message.type === 'want' || message.type === 'chunk' || message.type === 'done')
       this.snapshots.receive(message);
     else if (!this.snapshots.drops(message)) this.#hand(raft, message);

@@ -91,8 +91,8 @@ export class Node implements Application, Server {
    * Returns the reply to a command of the Redis table, as Latin-1 text, now or later. The command may change what is
    * known of the client.
    */
-  redisReply(client: Client, words: readonly string[]): string | Promise<string> {
-    const reply = redisReply(this, client, words);
+  redisReply(client: Client, args: readonly string[]): string | Promise<string> {
+    const reply = redisReply(this, client, args);
     this.replica.meters.replied(reply);
     return reply;
   }
@@ -126,8 +126,8 @@ export class Node implements Application, Server {
 
   // For the executor
 
-  carryOut(client: Client, words: readonly string[]): Reply | Promise<Reply> {
-    return carryOut({ node: this, client, words });
+  carryOut(client: Client, args: readonly string[]): Reply | Promise<Reply> {
+    return carryOut({ node: this, client, args });
   }
 
   resolveServerCalls(serverCalls: readonly string[], earlier: Answers | undefined): Promise<Answers> {

@@ -1,6 +1,6 @@
 /**
  * The raw bytes of incoming messages: the records of an append, the payload of a forward, a part of a snapshot, a
- * question. The bytes of each message have their own memory, which is never reused, and the entries are views of it. So
+ * peer request. The bytes of each message have their own memory, which is never reused, and entries are views of it. So
  * they stay valid for as long as anything refers to them. Everything is verified while it arrives: a record as soon as
  * it is complete, a payload piece by piece.
  */
@@ -144,7 +144,7 @@ export class PayloadBody implements Body {
   }
 }
 
-/** Bytes of a snapshot or of a question: at least one, and they must match the announced CRC. */
+/** Bytes of a snapshot or of a request: at least one, and they must match the announced CRC. */
 export class BytesBody implements Body {
   readonly #crc32c: Crc32c;
   readonly #expected: number;

@@ -26,8 +26,8 @@
  * want       term, index, key, offset
  * chunk      term, index, key, offset, crc; raw: the content
  * done       term, index, key, ok
- * question   term, id, crc; raw: the request
- * answer     term, id, crc; raw: the reply
+ * peerRequest   term, id, crc; raw: the request
+ * peerResponse  term, id, crc; raw: the reply
  * ```
  *
  * During an upgrade of a cluster, older and newer versions of the program exchange messages. So a new field must come
@@ -50,7 +50,7 @@ import {
 } from './control.js';
 import { type Body, FrameError, FrameKind } from './frame.js';
 import { type Refusal, readRefusal } from './refusal.js';
-import { type Hello, MAX_CHUNK_BYTES, MAX_META_BYTES, MAX_QUESTION_BYTES, type PeerMessage } from './types.js';
+import { type Hello, MAX_CHUNK_BYTES, MAX_META_BYTES, MAX_PEER_REQUEST_BYTES, type PeerMessage } from './types.js';
 
 /** Length in bytes of the identity of a folder or a cluster. */
 const IDENTITY_BYTES = 16;
@@ -73,7 +73,8 @@ export function packMessage(message: PeerMessage): Packed {
 export function pieceOf(message: PeerMessage, piece: number): Uint8Array {
   if (message.type === 'append') return message.entries[piece]!.bytes;
   if (message.type === 'forward') return message.record;
-  if (message.type === 'chunk' || message.type === 'question' || message.type === 'answer') return message.bytes;
+  if (message.type === 'chunk' || message.type === 'peerRequest' || message.type === 'peerResponse')
+    return message.bytes;
   if (message.type === 'offer') return message.info.meta;
   throw new Error(`a ${message.type} has no raw bytes`);
 }
@@ -85,7 +86,8 @@ export function firstOffset(message: PeerMessage): number {
 
 export function rawBytes(message: PeerMessage): number {
   if (message.type === 'forward') return message.record.length - RECORD_HEADER_BYTES;
-  if (message.type === 'chunk' || message.type === 'question' || message.type === 'answer') return message.bytes.length;
+  if (message.type === 'chunk' || message.type === 'peerRequest' || message.type === 'peerResponse')
+    return message.bytes.length;
   if (message.type === 'offer') return message.info.meta.length;
   if (message.type !== 'append') return 0;
   let total = 0;
@@ -118,8 +120,8 @@ const layouts: { readonly [type in Rare]: Names<Extract<PeerMessage, { readonly 
   want: { ...snapshot, offset: number },
   chunk: { ...snapshot, offset: number, crc: u32 },
   done: { ...snapshot, ok: boolean },
-  question: { id: positive, crc: u32 },
-  answer: { id: positive, crc: u32 },
+  peerRequest: { id: positive, crc: u32 },
+  peerResponse: { id: positive, crc: u32 },
 };
 /** The same as lists, because loops go through them. */
 const fieldsOf = Object.fromEntries(Object.entries(layouts).map(([type, layout]) => [type, Object.entries(layout)]));
@@ -226,7 +228,7 @@ function readFounding(fields: Fields | undefined): Founding | undefined {
 function maxRawBytes(kind: FrameKind): number {
   if (kind === FrameKind.append || kind === FrameKind.forward) return Number.POSITIVE_INFINITY;
   if (kind === FrameKind.chunk) return MAX_CHUNK_BYTES;
-  if (kind === FrameKind.question || kind === FrameKind.answer) return MAX_QUESTION_BYTES;
+  if (kind === FrameKind.peerRequest || kind === FrameKind.peerResponse) return MAX_PEER_REQUEST_BYTES;
   return kind === FrameKind.offer ? MAX_META_BYTES : 0;
 }
 
@@ -351,8 +353,8 @@ export class MessageReader {
         );
       }
       case 'chunk':
-      case 'question':
-      case 'answer':
+      case 'peerRequest':
+      case 'peerResponse':
         return new BytesBody(this.#crc32c, message.crc, total, (bytes) => this.#message({ ...message, bytes }));
       default:
         this.#deliver.message(this.#withLast(message, f));

@@ -71,8 +71,8 @@ export const FrameKind = {
   freeSpace: 31,
   state: 32,
   rebuild: 33,
-  question: 34,
-  answer: 35,
+  peerRequest: 34,
+  peerResponse: 35,
 } as const;
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
 

@@ -67,7 +67,9 @@ export class Inbound {
 
   #accepts(kind: number): boolean {
     if (this.peer === 0) return kind === FrameKind.hello;
-    return kind >= FrameKind.vote ? kind <= FrameKind.answer : kind === FrameKind.ping || kind === FrameKind.refusal;
+    return kind >= FrameKind.vote
+      ? kind <= FrameKind.peerResponse
+      : kind === FrameKind.ping || kind === FrameKind.refusal;
   }
 
   /** Judges the peer's hello again, because the node may refuse that peer by now. */

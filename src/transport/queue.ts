@@ -1,6 +1,6 @@
 /**
  * The outgoing messages of one link, in two classes: *urgent* (votes, heartbeats, responses, reads) and *bulk*
- * (appends, forwards, snapshot offers and chunks, questions and answers). Urgent messages go first, even between the
+ * (appends, forwards, snapshot offers and chunks, peer requests and responses). Urgent ones go first, even between the
  * pieces of a bulk message, so 32 MiB of entries do not delay a heartbeat. Each class keeps its order: no append
  * overtakes an append, no forward a forward.
  *
@@ -17,7 +17,14 @@ import type { PeerMessage } from './types.js';
 
 /** Maximum bytes that the socket may hold undrained, except for the last frame, which may exceed it. */
 const WINDOW_BYTES = 262_144;
-const BULK: ReadonlySet<PeerMessage['type']> = new Set(['append', 'forward', 'chunk', 'offer', 'question', 'answer']);
+const BULK: ReadonlySet<PeerMessage['type']> = new Set([
+  'append',
+  'forward',
+  'chunk',
+  'offer',
+  'peerRequest',
+  'peerResponse',
+]);
 /** A class that holds this many bytes accepts no more messages. The last message accepted may exceed the limit. */
 const MAX_BULK_BYTES = 33_554_432;
 const MAX_URGENT_BYTES = 1_048_576;

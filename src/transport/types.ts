@@ -100,22 +100,22 @@ export interface RebuildRequest extends Addressed {
   readonly type: 'rebuild';
   readonly least: number;
 }
-/** Maximum bytes of a question or an answer. */
-export const MAX_QUESTION_BYTES = 8_388_608;
+/** Maximum bytes of a peer request or its response. */
+export const MAX_PEER_REQUEST_BYTES = 8_388_608;
 
 /**
  * What a client's command asks of another node, and the answer (src/replica/peers/peer-requests.ts). Programs know both
  * if they know data version 2.
  */
-export interface Question extends Addressed {
-  readonly type: 'question';
+export interface PeerRequest extends Addressed {
+  readonly type: 'peerRequest';
   readonly id: number;
   /** CRC32C of the bytes, at least one. The receiver verifies it. */
   readonly crc: number;
   readonly bytes: Uint8Array;
 }
-export interface Answer extends Omit<Question, 'type'> {
-  readonly type: 'answer';
+export interface PeerResponse extends Omit<PeerRequest, 'type'> {
+  readonly type: 'peerResponse';
 }
 export type PeerMessage =
   | Message
@@ -124,8 +124,8 @@ export type PeerMessage =
   | SpaceNotice
   | StateNotice
   | RebuildRequest
-  | Question
-  | Answer;
+  | PeerRequest
+  | PeerResponse;
 
 /** The self-description that each side sends when a link opens. */
 export interface Hello extends Origin {

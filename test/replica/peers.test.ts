@@ -1,4 +1,4 @@
-/** Questions between members, around the restart of one of them. */
+/** Requests between members, around the restart of one of them. */
 
 import { expect, it } from 'vitest';
 import { realRandom } from '../../src/env/real-time.js';
@@ -10,7 +10,7 @@ import { stranger } from '../../src/replica/users/users.js';
 import type { Node } from '../../src/server/node.js';
 import { PubSub } from '../../src/server/pubsub/pubsub.js';
 import { SimCluster } from '../../src/sim/cluster.js';
-import type { Answer, Question } from '../../src/transport/types.js';
+import type { PeerRequest, PeerResponse } from '../../src/transport/types.js';
 
 it('PUBLISH does not wait for the time-out while a node that is back has its links in one direction', async () => {
   const cluster = new SimCluster('back', ['wasm', 'wasm', 'wasm']);
@@ -32,9 +32,9 @@ it('PUBLISH does not wait for the time-out while a node that is back has its lin
   }
 });
 
-/** One of two members, which answers with the first word of the question. Its messages stay in `sent`. */
+/** One of two members, which answers with the first word of the request. Its messages stay in `sent`. */
 function member(id: number) {
-  const sent: (Question | Answer)[] = [];
+  const sent: (PeerRequest | PeerResponse)[] = [];
   const timers: (() => void)[] = [];
   const after = (_: number, callback: () => void) => {
     timers.push(callback);
@@ -47,23 +47,23 @@ function member(id: number) {
     store: { crc32c: () => 0 },
     roster: { peers: [{ id: 3 - id }] },
     versions: { active: 2 },
-    links: { send: (message: Question | Answer) => sent.push(message), isUp: () => true, flush() {} },
+    links: { send: (message: PeerRequest | PeerResponse) => sent.push(message), isUp: () => true, flush() {} },
   };
   const peers = new Peers(host as unknown as Replica);
   for (const word of ['old', 'new', 'again']) peers.on(word, () => word);
   return { sent, timers, host, peers };
 }
 
-it('a node does not take the answer to a question from before its restart', async () => {
+it('a node does not take the answer to a request from before its restart', async () => {
   const [before, after, asked] = [member(1), member(1), member(2)];
   void before.peers.askOne(2, ['old']);
   const answer = after.peers.askOne(2, ['new']);
-  for (const question of [...before.sent, ...after.sent]) asked.peers.receive(question);
+  for (const request of [...before.sent, ...after.sent]) asked.peers.receive(request);
   for (const reply of asked.sent) after.peers.receive(reply);
   expect(await answer).toBe('new');
 });
 
-it('a question that is lost on a link that stays up is repeated', async () => {
+it('a request that is lost on a link that stays up is repeated', async () => {
   const [asking, asked] = [member(1), member(2)];
   const answer = asking.peers.askUntilAnswered(2, ['again']);
   asking.timers[0]!();
@@ -72,7 +72,7 @@ it('a question that is lost on a link that stays up is repeated', async () => {
   expect(await answer).toBe('again');
 });
 
-it('a question has one handler, and an unknown one gets an empty list', async () => {
+it('a request has one handler, and an unknown one gets an empty list', async () => {
   const [asking, asked] = [member(1), member(2)];
   expect(() => asked.peers.on('old', () => 0)).toThrow('has a handler already');
   const answer = asking.peers.askOne(2, ['unknown']);
@@ -96,6 +96,6 @@ it("a message on one of Sentinel's channels is not taken from a member with an o
   const channels = ['+switch-master', 'news'];
   pubsub.subscribe('channel', newClient(1, '', 0, 'resp', stranger), channels);
   for (const channel of channels) void older.peers.ask(['publish', 'channel', channel, 'text']);
-  for (const question of older.sent) peers.receive(question);
+  for (const request of older.sent) peers.receive(request);
   expect(pushed).toEqual([expect.stringContaining('news')]);
 });

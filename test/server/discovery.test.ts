@@ -63,7 +63,7 @@ it('however many clients wait for a leader, a node looks for it once at a time',
     address: 'a:1',
   };
   const node = { ...replica, replica } as unknown as Node;
-  const request = { node, words: ['CLUSTER', 'SLOTS'] } as unknown as Request;
+  const request = { node, args: ['CLUSTER', 'SLOTS'] } as unknown as Request;
   const replies = await Promise.all(Array.from({ length: 1_000 }, () => clusterCommands.slots!(request)));
   expect(new Set(replies).size).toBe(1);
   expect(looks).toBe(60);

@@ -40,7 +40,7 @@ export function chunk(offset: number, length: number): PeerMessage {
   return { type: 'chunk', from: 2, to: 1, term: 7, index: 9, key: 77, offset, crc: plainCrc32c(bytes), bytes };
 }
 
-function question(type: 'question' | 'answer', id: number, length: number): PeerMessage {
+function request(type: 'peerRequest' | 'peerResponse', id: number, length: number): PeerMessage {
   const bytes = Uint8Array.from({ length }, (_, at) => id + at * 17);
   return { type, from: 2, to: 1, term: 7, id, crc: plainCrc32c(bytes), bytes };
 }
@@ -89,8 +89,8 @@ export function allMessages(): PeerMessage[] {
     { type: 'want', ...link, term: big, index: big, key: 2 ** 32 - 1, offset: big },
     chunk(0, 1),
     chunk(2 ** 40, 300),
-    question('question', 1, 5),
-    question('answer', big, 300),
+    request('peerRequest', 1, 5),
+    request('peerResponse', big, 300),
     { type: 'done', ...link, term: 3, index: 1, key: 7, ok: true },
     { type: 'done', ...link, term: 3, index: big, key: 2 ** 32 - 1, ok: false },
   ];

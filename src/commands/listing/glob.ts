@@ -132,24 +132,24 @@ const states = new Int32Array(maxSearchedItems / 32);
  * mask of a byte has a bit for each item that accepts it, and is computed when the byte first occurs.
  */
 function findItems(part: readonly Item[], name: string, from: number, meter?: Meter): number {
-  const words = (part.length + 31) >> 5;
+  const args = (part.length + 31) >> 5;
   hasMask.fill(0);
   states.fill(0);
   for (let at = from; at < name.length; at++) {
     const byte = name.charCodeAt(at);
-    const mask = byte * words;
+    const mask = byte * args;
     if (hasMask[byte] === 0) {
       hasMask[byte] = 1;
-      for (let word = 0; word < words; word++) masks[mask + word] = 0;
+      for (let word = 0; word < args; word++) masks[mask + word] = 0;
       for (let i = 0; i < part.length; i++) if (accepts(part[i]!, byte)) masks[mask + (i >> 5)]! |= 1 << i;
       meter?.spend(part.length);
     }
-    for (let word = 0, carry = 1; word < words; word++) {
+    for (let word = 0, carry = 1; word < args; word++) {
       const state = states[word]!;
       states[word] = ((state << 1) | carry) & masks[mask + word]!;
       carry = state >>> 31;
     }
-    if ((states[words - 1]! & (1 << (part.length - 1))) !== 0) return at + 1;
+    if ((states[args - 1]! & (1 << (part.length - 1))) !== 0) return at + 1;
   }
   return -1;
 }

@@ -62,14 +62,14 @@ export interface Scan {
   readonly type: string | undefined;
 }
 
-export function scanOf([, cursor, ...words]: readonly string[], meter: Meter): Scan | Failure {
+export function scanOf([, cursor, ...args]: readonly string[], meter: Meter): Scan | Failure {
   // BigInt takes more than linear time, so it gets no more digits than a cursor can have.
   const digits = /^-?0*([1-9]\d{0,19})?$/.exec(cursor!);
   if (!digits || BigInt(digits[1] ?? 0) >= 2n ** 64n) return new Failure('ERR invalid cursor');
   const options = { pattern: '*', count: 10, type: undefined as string | undefined };
-  for (let i = 0; i < words.length; i += 2) {
-    const value = words[i + 1];
-    const name = words[i]!.toUpperCase();
+  for (let i = 0; i < args.length; i += 2) {
+    const value = args[i + 1];
+    const name = args[i]!.toUpperCase();
     if (value === undefined || !['MATCH', 'COUNT', 'TYPE'].includes(name)) return syntaxError;
     if (name === 'MATCH') options.pattern = value;
     else if (name === 'TYPE') options.type = value.toLowerCase();

@@ -38,7 +38,7 @@ export interface ScriptHost {
   readonly permissions: Permissions | 'all' | 'none';
   readonly random: Pick<Random, 'float'>;
   /** `isHeard`: the script uses the reply. */
-  call(words: readonly string[], isHeard: boolean, isReadOnly: boolean): Reply;
+  call(args: readonly string[], isHeard: boolean, isReadOnly: boolean): Reply;
 }
 
 /** All scripts of a thread run on one machine, because compiled code is bound to it. Runs do not nest. */
@@ -78,7 +78,7 @@ class Interpreter {
   run({ source, keys, args }: Script, code: string, isReadOnly: boolean, host: ScriptHost, budget: Budget): Reply {
     const machine = this.#machine;
     const { permissions, random } = host;
-    const call: Caller['call'] = (words, isHeard) => host.call(words, isHeard, isReadOnly);
+    const call: Caller['call'] = (args, isHeard) => host.call(args, isHeard, isReadOnly);
     this.#running = { resp: 2, permissions, random, call };
     let main: LuaFunction | undefined;
     try {

@@ -29,25 +29,25 @@ const noStream = new Failure(
     'Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.',
 );
 
-function optionsOf(words: readonly string[], mayCreate: boolean) {
+function optionsOf(args: readonly string[], mayCreate: boolean) {
   const options = { creates: false, entriesRead: unknownCount };
-  for (let i = 5; i < words.length; i++) {
-    const option = words[i]!.toUpperCase();
+  for (let i = 5; i < args.length; i++) {
+    const option = args[i]!.toUpperCase();
     if (option === 'MKSTREAM' && mayCreate) options.creates = true;
-    else if (option === 'ENTRIESREAD' && i + 1 < words.length) {
-      options.entriesRead = exactInteger(words[++i]!);
+    else if (option === 'ENTRIESREAD' && i + 1 < args.length) {
+      options.entriesRead = exactInteger(args[++i]!);
       if (options.entriesRead < unknownCount) throw new Failure('ERR value for ENTRIESREAD must be positive or -1');
-    } else throw subcommandSyntaxError(words);
+    } else throw subcommandSyntaxError(args);
   }
   return options;
 }
 
 const groupSubcommands: Family = {
-  create(keyspace, words) {
-    const [, , key, name, id] = words;
-    const { creates, entriesRead } = optionsOf(words, true);
-    const stream = creates ? new Stream(keyspace, key!) : existing(keyspace, words, noStream);
-    if (words.length > 8) return subcommandSyntaxError(words);
+  create(keyspace, args) {
+    const [, , key, name, id] = args;
+    const { creates, entriesRead } = optionsOf(args, true);
+    const stream = creates ? new Stream(keyspace, key!) : existing(keyspace, args, noStream);
+    if (args.length > 8) return subcommandSyntaxError(args);
     const group = new Group(stream, name!);
     group.lastId = id === '$' ? stream.lastId : idOf(id!);
     group.entriesRead = entriesRead;
@@ -55,30 +55,30 @@ const groupSubcommands: Family = {
     group.save();
     return ok;
   },
-  setid(keyspace, words) {
-    const { entriesRead } = optionsOf(words, false);
-    const group = groupOf(existing(keyspace, words, noStream), words);
-    if (words.length > 7) return subcommandSyntaxError(words);
-    group.lastId = words[4] === '$' ? group.stream.lastId : boundOf(words[4]!);
+  setid(keyspace, args) {
+    const { entriesRead } = optionsOf(args, false);
+    const group = groupOf(existing(keyspace, args, noStream), args);
+    if (args.length > 7) return subcommandSyntaxError(args);
+    group.lastId = args[4] === '$' ? group.stream.lastId : boundOf(args[4]!);
     group.entriesRead = entriesRead;
     group.save();
     return ok;
   },
-  destroy(keyspace, words) {
-    const group = Group.find(existing(keyspace, words, noStream), words[3]!);
+  destroy(keyspace, args) {
+    const group = Group.find(existing(keyspace, args, noStream), args[3]!);
     group?.destroy();
     return group ? 1 : 0;
   },
-  createconsumer(keyspace, words) {
-    const group = groupOf(existing(keyspace, words, noStream), words);
-    if (group.hasConsumer(words[4]!)) return 0;
-    group.touch(words[4]!, keyspace.wallTime);
+  createconsumer(keyspace, args) {
+    const group = groupOf(existing(keyspace, args, noStream), args);
+    if (group.hasConsumer(args[4]!)) return 0;
+    group.touch(args[4]!, keyspace.wallTime);
     group.save();
     return 1;
   },
-  delconsumer(keyspace, words) {
-    const group = groupOf(existing(keyspace, words, noStream), words);
-    const count = group.deleteConsumer(words[4]!);
+  delconsumer(keyspace, args) {
+    const group = groupOf(existing(keyspace, args, noStream), args);
+    const count = group.deleteConsumer(args[4]!);
     group.save();
     return count;
   },
@@ -117,8 +117,8 @@ function detailsOf(group: Group, count: number, limit: ReplyLimit): Reply {
 }
 
 /** XINFO STREAM key [FULL [COUNT count]]. */
-function streamInfo(keyspace: Keyspace, words: readonly string[]): Reply {
-  const stream = existing(keyspace, words, noKey);
+function streamInfo(keyspace: Keyspace, args: readonly string[]): Reply {
+  const stream = existing(keyspace, args, noKey);
   const { size } = stream.entries;
   const [all, limit] = [{ from: 0, to: size }, replyLimit()];
   // There is no radix tree. Tools expect the fields, so they count the runs that `~` trims.
@@ -132,13 +132,13 @@ function streamInfo(keyspace: Keyspace, words: readonly string[]): Reply {
     'entries-added': stream.added,
     'recorded-first-entry-id': idText(stream.firstId),
   };
-  if (words.length === 3) {
+  if (args.length === 3) {
     const [first, last] = [false, true].map((isReverse) => stream.read(all, 1, limit, isReverse)[0]);
     return fields({ ...common, groups: Group.count(stream), 'first-entry': first ?? null, 'last-entry': last ?? null });
   }
-  const hasCount = words.length === 6 && words[4]!.toUpperCase() === 'COUNT';
-  if (words[3]!.toUpperCase() !== 'FULL' || (words.length > 4 && !hasCount)) return subcommandSyntaxError(words);
-  const given = hasCount ? integer(words[5]!) : defaultCount;
+  const hasCount = args.length === 6 && args[4]!.toUpperCase() === 'COUNT';
+  if (args[3]!.toUpperCase() !== 'FULL' || (args.length > 4 && !hasCount)) return subcommandSyntaxError(args);
+  const given = hasCount ? integer(args[5]!) : defaultCount;
   const count = given < 0 ? defaultCount : given || Infinity;
   const groups = Array.from(Group.all(stream), (group) => detailsOf(group, count, limit));
   return fields({ ...common, entries: stream.read(all, count, limit), groups });
@@ -146,12 +146,12 @@ function streamInfo(keyspace: Keyspace, words: readonly string[]): Reply {
 
 const infoSubcommands: Family = {
   stream: streamInfo,
-  groups: (keyspace, words) =>
-    Array.from(Group.all(existing(keyspace, words, noKey)), (group) =>
+  groups: (keyspace, args) =>
+    Array.from(Group.all(existing(keyspace, args, noKey)), (group) =>
       fields({ name: group.name, consumers: group.consumerCount, pending: group.pendingCount(), ...progressOf(group) }),
     ),
-  consumers(keyspace, words) {
-    const group = groupOf(existing(keyspace, words, noKey), words);
+  consumers(keyspace, args) {
+    const group = groupOf(existing(keyspace, args, noKey), args);
     return Array.from(group.consumers(), ({ name, seenTime }) =>
       fields({ name, pending: group.pendingCount(name), idle: Math.max(0, keyspace.wallTime - seenTime) }),
     );
@@ -160,9 +160,9 @@ const infoSubcommands: Family = {
 };
 
 function dispatch(table: Family): Command {
-  return (keyspace, words, isHeard) => {
-    const found = subcommandOf(table, words);
-    return found instanceof Failure ? found : found(keyspace, words, isHeard);
+  return (keyspace, args, isHeard) => {
+    const found = subcommandOf(table, args);
+    return found instanceof Failure ? found : found(keyspace, args, isHeard);
   };
 }
 

@@ -31,19 +31,19 @@ function notNegative(option: string, text: string): number {
 
 const badSyntax = (reason: string): Failure => new Failure(`ERR syntax error, ${reason}`);
 
-function optionsOf(words: readonly string[], isAdd: boolean): Options {
+function optionsOf(args: readonly string[], isAdd: boolean): Options {
   const options: Options = { threshold: undefined, isApproximate: false, limit: undefined, creates: true, end: 2 };
   let i = 2;
-  for (; i < words.length; i++) {
-    const option = words[i]!.toUpperCase();
-    const hasValue = i + 1 < words.length;
+  for (; i < args.length; i++) {
+    const option = args[i]!.toUpperCase();
+    const hasValue = i + 1 < args.length;
     if ((option === 'MAXLEN' || option === 'MINID') && hasValue) {
       if (options.threshold !== undefined)
         throw badSyntax('MAXLEN and MINID options at the same time are not compatible');
-      if (i + 2 < words.length && (words[i + 1] === '~' || words[i + 1] === '='))
-        options.isApproximate = words[++i] === '~';
-      options.threshold = option === 'MINID' ? idOf(words[++i]!) : notNegative(option, words[++i]!);
-    } else if (option === 'LIMIT' && hasValue) options.limit = notNegative(option, words[++i]!);
+      if (i + 2 < args.length && (args[i + 1] === '~' || args[i + 1] === '='))
+        options.isApproximate = args[++i] === '~';
+      options.threshold = option === 'MINID' ? idOf(args[++i]!) : notNegative(option, args[++i]!);
+    } else if (option === 'LIMIT' && hasValue) options.limit = notNegative(option, args[++i]!);
     else if (!isAdd) throw syntaxError;
     else if (option === 'NOMKSTREAM') options.creates = false;
     else break;
@@ -71,16 +71,16 @@ function trim(stream: Stream, { threshold, isApproximate, limit = defaultLimit }
   return count;
 }
 
-function xadd(keyspace: Keyspace, words: readonly string[], isHeard: boolean): Reply {
-  const options = optionsOf(words, true);
-  const text = words[options.end] ?? '*';
+function xadd(keyspace: Keyspace, args: readonly string[], isHeard: boolean): Reply {
+  const options = optionsOf(args, true);
+  const text = args[options.end] ?? '*';
   const lacksSequence = text.endsWith('-*');
   const given = text === '*' ? undefined : idOf(lacksSequence ? `${text.slice(0, -1)}0` : text);
   checkTrimming(options, false);
-  const fieldWords = words.length - options.end - 1;
+  const fieldWords = args.length - options.end - 1;
   if (fieldWords < 2 || fieldWords % 2 === 1) return wrongNumber('xadd');
   if (given === minId && !lacksSequence) return new Failure('ERR The ID specified in XADD must be greater than 0-0');
-  const stream = new Stream(keyspace, words[1]!);
+  const stream = new Stream(keyspace, args[1]!);
   if (!stream.exists && !options.creates) return null;
   const { lastId } = stream;
   if (lastId === maxId)
@@ -89,16 +89,16 @@ function xadd(keyspace: Keyspace, words: readonly string[], isHeard: boolean): R
   if (lacksSequence && id <= lastId && increment(lastId).startsWith(id.slice(0, 8))) id = increment(lastId);
   if (id <= lastId)
     return new Failure('ERR The ID specified in XADD is equal or smaller than the target stream top item');
-  stream.append(id, packFields(words, options.end + 1));
+  stream.append(id, packFields(args, options.end + 1));
   trim(stream, options);
   stream.save();
   return isHeard ? idText(id) : null;
 }
 
-function xtrim(keyspace: Keyspace, words: readonly string[]): Reply {
-  const options = optionsOf(words, false);
+function xtrim(keyspace: Keyspace, args: readonly string[]): Reply {
+  const options = optionsOf(args, false);
   checkTrimming(options, true);
-  const stream = new Stream(keyspace, words[1]!);
+  const stream = new Stream(keyspace, args[1]!);
   const count = trim(stream, options);
   if (count > 0) stream.save();
   return count;
@@ -118,15 +118,15 @@ function xdel(keyspace: Keyspace, [, key, ...texts]: readonly string[]): Reply {
 }
 
 function range(isReverse: boolean): Command {
-  return (keyspace, words) => {
-    const start = startOf(words[isReverse ? 3 : 2]!);
-    const end = endOf(words[isReverse ? 2 : 3]!);
+  return (keyspace, args) => {
+    const start = startOf(args[isReverse ? 3 : 2]!);
+    const end = endOf(args[isReverse ? 2 : 3]!);
     let count = Infinity;
-    for (let i = 4; i < words.length; i += 2) {
-      if (words[i]!.toUpperCase() !== 'COUNT' || i + 1 === words.length) return syntaxError;
-      count = integer(words[i + 1]!);
+    for (let i = 4; i < args.length; i += 2) {
+      if (args[i]!.toUpperCase() !== 'COUNT' || i + 1 === args.length) return syntaxError;
+      count = integer(args[i + 1]!);
     }
-    const stream = new Stream(keyspace, words[1]!);
+    const stream = new Stream(keyspace, args[1]!);
     if (!stream.exists) return [];
     if (count <= 0) return nullArray;
     const span = { from: stream.entries.rank(start), to: stream.entries.rank(end) };
@@ -138,12 +138,12 @@ const tooSmall = (what: string, than: string): Failure =>
   new Failure(`ERR The ${what} specified in XSETID is smaller than the ${than}`);
 
 /** XSETID key id [ENTRIESADDED count] [MAXDELETEDID id]. */
-function xsetid(keyspace: Keyspace, words: readonly string[]): Reply {
-  const id = idOf(words[2]!);
+function xsetid(keyspace: Keyspace, args: readonly string[]): Reply {
+  const id = idOf(args[2]!);
   let added: bigint | undefined;
   let maxDeletedId = minId;
-  for (let i = 3; i < words.length; i += 2) {
-    const [option, value] = [words[i]!.toUpperCase(), words[i + 1]];
+  for (let i = 3; i < args.length; i += 2) {
+    const [option, value] = [args[i]!.toUpperCase(), args[i + 1]];
     if (option === 'ENTRIESADDED' && value !== undefined) {
       added = exactInteger(value);
       if (added < 0n) return new Failure('ERR entries_added must be positive');
@@ -152,7 +152,7 @@ function xsetid(keyspace: Keyspace, words: readonly string[]): Reply {
       if (id < maxDeletedId) return tooSmall('ID', 'provided max_deleted_entry_id');
     } else return syntaxError;
   }
-  const stream = new Stream(keyspace, words[1]!);
+  const stream = new Stream(keyspace, args[1]!);
   if (!stream.exists) return new Failure('ERR no such key');
   const { size } = stream.entries;
   if (size > 0 && id < stream.entries.at(size - 1).key) return tooSmall('ID', 'target stream top item');

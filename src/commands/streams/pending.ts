@@ -33,18 +33,18 @@ function summaryOf(group: Group): Reply {
 }
 
 /** XPENDING key group [[IDLE ms] start end count [consumer]]. */
-function xpending(keyspace: Keyspace, words: readonly string[]): Reply {
-  if (words.length === 3) return summaryOf(groupOf(keyspace, words));
-  if (words.length < 6 || words.length > 9) return syntaxError;
-  const hasIdle = words[3]!.toUpperCase() === 'IDLE';
-  const minIdle = hasIdle ? integer(words[4]!) : 0;
-  const [startText, endText, countText, consumer] = words.slice(hasIdle ? 5 : 3);
+function xpending(keyspace: Keyspace, args: readonly string[]): Reply {
+  if (args.length === 3) return summaryOf(groupOf(keyspace, args));
+  if (args.length < 6 || args.length > 9) return syntaxError;
+  const hasIdle = args[3]!.toUpperCase() === 'IDLE';
+  const minIdle = hasIdle ? integer(args[4]!) : 0;
+  const [startText, endText, countText, consumer] = args.slice(hasIdle ? 5 : 3);
   if (countText === undefined) return syntaxError;
   const count = integer(countText);
   const [start, end] = [startOf(startText!), endOf(endText!)];
   const limit = replyLimit();
   const replies: Reply[] = [];
-  for (const pending of groupOf(keyspace, words).pending(consumer, Infinity, start, end)) {
+  for (const pending of groupOf(keyspace, args).pending(consumer, Infinity, start, end)) {
     if (replies.length >= count) break;
     const idle = idleTime(keyspace, pending);
     if (idle < minIdle) continue;
@@ -80,24 +80,24 @@ function transfer(keyspace: Keyspace, group: Group, id: Id, value: string, old: 
 }
 
 /** XCLAIM key group consumer ms id… [IDLE ms] [TIME date] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]. */
-function xclaim(keyspace: Keyspace, words: readonly string[]): Reply {
-  const group = groupOf(keyspace, words);
-  const claim = claimOf(keyspace, words);
+function xclaim(keyspace: Keyspace, args: readonly string[]): Reply {
+  const group = groupOf(keyspace, args);
+  const claim = claimOf(keyspace, args);
   const now = keyspace.wallTime;
   const ids: Id[] = [];
   let [i, forces, lastId] = [5, false, minId];
-  for (let id = parseId(words[i]!); id !== undefined; id = parseId(words[++i] ?? '')) ids.push(id);
-  for (; i < words.length; i++) {
-    const option = words[i]!.toUpperCase();
-    const hasValue = i + 1 < words.length;
-    const value = () => exactInteger(words[++i]!, invalid(`${option} option`));
+  for (let id = parseId(args[i]!); id !== undefined; id = parseId(args[++i] ?? '')) ids.push(id);
+  for (; i < args.length; i++) {
+    const option = args[i]!.toUpperCase();
+    const hasValue = i + 1 < args.length;
+    const value = () => exactInteger(args[++i]!, invalid(`${option} option`));
     if (option === 'FORCE') forces = true;
     else if (option === 'JUSTID') claim.isIdOnly = true;
     else if (option === 'IDLE' && hasValue) claim.time = now - Number(value());
     else if (option === 'TIME' && hasValue) claim.time = Number(value());
     else if (option === 'RETRYCOUNT' && hasValue) claim.deliveries = value();
-    else if (option === 'LASTID' && hasValue) lastId = idOf(words[++i]!);
-    else return new Failure(`ERR Unrecognized XCLAIM option '${words[i]}'`);
+    else if (option === 'LASTID' && hasValue) lastId = idOf(args[++i]!);
+    else return new Failure(`ERR Unrecognized XCLAIM option '${args[i]}'`);
   }
   if (claim.time < 0 || claim.time > now) claim.time = now;
   if (lastId > group.lastId) group.lastId = lastId;
@@ -119,20 +119,20 @@ const maxCount = 2n ** 59n - 1n;
 const attemptsPerClaim = 10;
 
 /** XAUTOCLAIM key group consumer ms start [COUNT count] [JUSTID]. */
-function xautoclaim(keyspace: Keyspace, words: readonly string[]): Reply {
-  const claim = claimOf(keyspace, words);
-  const start = startOf(words[5]!);
+function xautoclaim(keyspace: Keyspace, args: readonly string[]): Reply {
+  const claim = claimOf(keyspace, args);
+  const start = startOf(args[5]!);
   let count = 100;
-  for (let i = 6; i < words.length; i++) {
-    const option = words[i]!.toUpperCase();
+  for (let i = 6; i < args.length; i++) {
+    const option = args[i]!.toUpperCase();
     if (option === 'JUSTID') claim.isIdOnly = true;
-    else if (option === 'COUNT' && i + 1 < words.length) {
-      const value = exactInteger(words[++i]!, badCount);
+    else if (option === 'COUNT' && i + 1 < args.length) {
+      const value = exactInteger(args[++i]!, badCount);
       if (value < 1 || value > maxCount) return badCount;
       count = Number(value);
     } else return syntaxError;
   }
-  const group = groupOf(keyspace, words);
+  const group = groupOf(keyspace, args);
   const [claimed, deleted]: [Reply[], Reply[]] = [[], []];
   let [pending] = group.pending(undefined, 1, start);
   for (let left = count * attemptsPerClaim; pending && left > 0 && claimed.length + deleted.length < count; left--) {

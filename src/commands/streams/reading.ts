@@ -22,16 +22,16 @@ interface Options {
   end: number;
 }
 
-function optionsOf(words: readonly string[], hasGroup: boolean, isInScript: boolean): Options {
+function optionsOf(args: readonly string[], hasGroup: boolean, isInScript: boolean): Options {
   const options: Options = { count: Infinity, consumer: '', needsAck: true, end: 0 };
   for (let i = 1; options.end === 0; i++) {
-    const option = words[i]?.toUpperCase();
-    const left = words.length - i - 1;
+    const option = args[i]?.toUpperCase();
+    const left = args.length - i - 1;
     if (option === 'BLOCK' && left > 0) {
-      if (isInScript) throw new Failure(`ERR ${words[0]} command is not allowed with BLOCK option from scripts`);
-      options.timeoutMs = integer(words[++i]!, badTimeout);
+      if (isInScript) throw new Failure(`ERR ${args[0]} command is not allowed with BLOCK option from scripts`);
+      options.timeoutMs = integer(args[++i]!, badTimeout);
       if (options.timeoutMs < 0) throw new Failure('ERR timeout is negative');
-    } else if (option === 'COUNT' && left > 0) options.count = Math.max(0, integer(words[++i]!)) || Infinity;
+    } else if (option === 'COUNT' && left > 0) options.count = Math.max(0, integer(args[++i]!)) || Infinity;
     else if (option === 'STREAMS' && left > 0) {
       if (left % 2 === 1)
         throw new Failure("ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
@@ -40,7 +40,7 @@ function optionsOf(words: readonly string[], hasGroup: boolean, isInScript: bool
     else if (!hasGroup)
       throw new Failure(`ERR The ${option} option is only supported by XREADGROUP. You called XREAD instead.`);
     else if (option === 'NOACK') options.needsAck = false;
-    else [options.group, options.consumer] = [words[++i]!, words[++i]!];
+    else [options.group, options.consumer] = [args[++i]!, args[++i]!];
   }
   if (hasGroup && options.group === undefined) throw new Failure('ERR Missing GROUP option for XREADGROUP');
   return options;
@@ -114,12 +114,12 @@ function readStream(keyspace: Keyspace, key: string, id: Id, options: Options, l
 }
 
 function read(hasGroup: boolean): Command {
-  return (keyspace, words) => {
-    const options = optionsOf(words, hasGroup, keyspace.isInScript);
+  return (keyspace, args) => {
+    const options = optionsOf(args, hasGroup, keyspace.isInScript);
     const { end, count, timeoutMs } = options;
-    const firstId = (end + 1 + words.length) / 2;
-    const keys = words.slice(end + 1, firstId);
-    const ids = keys.map((key, i) => positionOf(keyspace, key, words[firstId + i]!, options));
+    const firstId = (end + 1 + args.length) / 2;
+    const keys = args.slice(end + 1, firstId);
+    const ids = keys.map((key, i) => positionOf(keyspace, key, args[firstId + i]!, options));
     const limit = replyLimit();
     // A reply that turns out too long delivers nothing.
     const found = keyspace.atomically(() =>
@@ -131,11 +131,11 @@ function read(hasGroup: boolean): Command {
     if (found.length > 0) return new NestedFields(found);
     if (timeoutMs !== undefined) {
       const counting = count === Infinity ? ['COUNT', String(countAfterWaiting)] : [];
-      const positions = hasGroup ? words.slice(firstId) : ids.map(idText);
+      const positions = hasGroup ? args.slice(firstId) : ids.map(idText);
       keyspace.block({
         keys,
         timeoutMs,
-        words: [...words.slice(0, end), ...counting, 'STREAMS', ...keys, ...positions],
+        args: [...args.slice(0, end), ...counting, 'STREAMS', ...keys, ...positions],
       });
     }
     return nullArray;
@@ -143,11 +143,11 @@ function read(hasGroup: boolean): Command {
 }
 
 /** Of a call that has blocked: its group, and its words up to STREAMS with each option once. */
-export function waitingRead(words: readonly string[]): { group: string | undefined; head: readonly string[] } {
-  const { count, group, consumer, needsAck } = optionsOf(words, words[0]!.toLowerCase() === 'xreadgroup', false);
+export function waitingRead(args: readonly string[]): { group: string | undefined; head: readonly string[] } {
+  const { count, group, consumer, needsAck } = optionsOf(args, args[0]!.toLowerCase() === 'xreadgroup', false);
   const grouping = group === undefined ? [] : ['GROUP', group, consumer, ...(needsAck ? [] : ['NOACK'])];
   const counting = ['COUNT', String(Math.min(count, Number.MAX_SAFE_INTEGER))];
-  return { group, head: [words[0]!, ...grouping, ...counting, 'BLOCK', '0', 'STREAMS'] };
+  return { group, head: [args[0]!, ...grouping, ...counting, 'BLOCK', '0', 'STREAMS'] };
 }
 
 /** Whether a call would not block: the stream has an entry after `id` or for the group, or has lost that group. */

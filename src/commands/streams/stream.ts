@@ -23,13 +23,13 @@ const longLength = 255;
 export const runEntries = 100;
 
 /** Packs the words from `from` on. */
-export function packFields(words: readonly string[], from: number): string {
+export function packFields(args: readonly string[], from: number): string {
   let packed = '';
-  for (let i = from; i < words.length; i++) {
-    const { length } = words[i]!;
+  for (let i = from; i < args.length; i++) {
+    const { length } = args[i]!;
     if (length < longLength) packed += String.fromCharCode(length);
     else packed += String.fromCharCode(longLength, length >>> 16, (length >>> 8) & 255, length & 255);
-    packed += words[i];
+    packed += args[i];
     if (packed.length > maxEntryBytes)
       throw new Failure(`ERR stream entry of more than ${maxEntryBytes} bytes; spread its fields over several entries`);
   }
@@ -37,15 +37,15 @@ export function packFields(words: readonly string[], from: number): string {
 }
 
 function unpackFields(packed: string): readonly string[] {
-  const words: string[] = [];
+  const args: string[] = [];
   for (let at = 0; at < packed.length; ) {
     let length = packed.charCodeAt(at++);
     if (length === longLength)
       length = (packed.charCodeAt(at++) << 16) | (packed.charCodeAt(at++) << 8) | packed.charCodeAt(at++);
-    words.push(packed.slice(at, at + length));
+    args.push(packed.slice(at, at + length));
     at += length;
   }
-  return words;
+  return args;
 }
 
 export const replyLimit = (): ReplyLimit => new ReplyLimit('ask for fewer entries at a time, with COUNT');

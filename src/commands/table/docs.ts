@@ -60,8 +60,8 @@ function argumentDocs(all: readonly Argument[], specs: number, keys: Argument[])
 export function helpOf(parent: string): Reply {
   const head = `${parent.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
   const lines = redisRows.get(parent)!.subcommands.flatMap(({ name, usage, summary }) => {
-    const words = [name.slice(parent.length + 1).toUpperCase(), ...argumentsIn(usage).map(argumentText)];
-    return [words.join(' '), `    ${summary}.`];
+    const args = [name.slice(parent.length + 1).toUpperCase(), ...argumentsIn(usage).map(argumentText)];
+    return [args.join(' '), `    ${summary}.`];
   });
   return [head, ...lines].map((text) => new Status(text));
 }

@@ -15,7 +15,7 @@ export const fitsArity = ({ arity }: RedisCommand, { length }: readonly string[]
   arity >= 0 ? length === arity : length >= -arity;
 
 /** The keys that a known command names. */
-export const keysOf = (words: readonly string[]): readonly string[] => keysIn(commandNamed(words[0]!)!.keys, words);
+export const keysOf = (args: readonly string[]): readonly string[] => keysIn(commandNamed(args[0]!)!.keys, args);
 
 export const subcommandNamed = ([name, sub]: readonly string[]): RedisCommand | undefined =>
   redisRows.get(`${name}|${sub}`.toLowerCase());
@@ -23,16 +23,16 @@ export const subcommandNamed = ([name, sub]: readonly string[]): RedisCommand | 
 /** The entry of `table` for the subcommand that a request names. */
 export function subcommandOf<T extends object>(
   table: Readonly<Record<string, T>>,
-  words: readonly string[],
+  args: readonly string[],
 ): T | Failure {
-  return subcommandProblem(words) ?? table[words[1]!.toLowerCase()] ?? unknownSubcommand(words);
+  return subcommandProblem(args) ?? table[args[1]!.toLowerCase()] ?? unknownSubcommand(args);
 }
 
 /** The error for a subcommand that does not exist, or has the wrong number of words. */
-export function subcommandProblem(words: readonly string[]): Failure | undefined {
-  const row = subcommandNamed(words);
-  if (!row) return unknownSubcommand(words);
-  return fitsArity(row, words) ? undefined : wrongNumber(row.name);
+export function subcommandProblem(args: readonly string[]): Failure | undefined {
+  const row = subcommandNamed(args);
+  if (!row) return unknownSubcommand(args);
+  return fitsArity(row, args) ? undefined : wrongNumber(row.name);
 }
 
 const unknownSubcommand = ([name, sub]: readonly string[]): Failure =>

@@ -4,7 +4,7 @@ import { Cursors } from '../../commands/listing/cursors.js';
 import type { RespValue } from '../../protocol/resp-client.js';
 import type { Replica } from '../../replica/replica.js';
 
-/** Members know the question `cursor` from this data version on. */
+/** Members know the request `cursor` from this data version on. */
 const firstVersion = 6;
 
 /** The cursors of this node, and the search for those of other nodes. */
@@ -14,7 +14,7 @@ export class ClusterCursors extends Cursors {
   constructor(replica: Replica) {
     super();
     this.#replica = replica;
-    replica.peers.on('cursor', (words) => this.#answer(words));
+    replica.peers.on('cursor', (args) => this.#answer(args));
   }
 
   /** The key of a cursor, from whichever node has it. */
@@ -23,7 +23,7 @@ export class ClusterCursors extends Cursors {
     const own = this.get(scope, cursor);
     if (own !== undefined || versions.active < firstVersion) return own;
     const others = roster.peers.map((peer) => peer.id).filter((peer) => peer !== id);
-    // The leader may reach a node that this one cannot. It does not relay the question any further.
+    // The leader may reach a node that this one cannot. It does not relay the request any further.
     const needsRelay = others.some((peer) => !links.isUp(peer));
     const answers = others.map(async (peer) => {
       const reach = needsRelay && peer === consensus.leader ? 'relay' : 'own';

@@ -26,12 +26,12 @@ interface Tools {
 }
 
 /** Rejects with a Failure if the node cannot read. */
-type Listing = (words: readonly string[], executor: Executor, permissions: Allowed) => Promise<Reply>;
+type Listing = (args: readonly string[], executor: Executor, permissions: Allowed) => Promise<Reply>;
 
-function listing(list: (words: readonly string[], tools: Tools) => Promise<Reply>): Listing {
-  return async (words, executor, permissions) => {
+function listing(list: (args: readonly string[], tools: Tools) => Promise<Reply>): Listing {
+  return async (args, executor, permissions) => {
     await executor.reading.behindBarrier(() => {}, false);
-    return list(words, { executor, permissions });
+    return list(args, { executor, permissions });
   };
 }
 
@@ -156,8 +156,8 @@ function ofType({ replica, reading }: Executor, keys: readonly string[], name: s
   return reading.again(() => keys.filter((key) => typeName(store.typeOf(key, store.logTime)) === name));
 }
 
-async function scan(words: readonly string[], tools: Tools): Promise<Reply> {
-  const what = scanOf(words, tools.executor.matcher);
+async function scan(args: readonly string[], tools: Tools): Promise<Reply> {
+  const what = scanOf(args, tools.executor.matcher);
   if (what instanceof Failure) return what;
   const { cursor, count, glob, type } = what;
   const scope = scopeOf(tools.permissions);

@@ -4,7 +4,7 @@ import type { Message, Source, Surroundings } from '../../commands/keyspace.js';
 import { Failure, type Reply } from '../../commands/replies/reply.js';
 import { seeded } from '../../commands/scripts/seeded.js';
 import type { Budget } from '../../lua/budget.js';
-import type { Words } from '../calls.js';
+import type { Args } from '../calls.js';
 import type { Writes } from '../legacy/operations.js';
 import { entryWrites } from '../legacy/writes.js';
 import type { Encoded, LongRequest } from '../request.js';
@@ -42,7 +42,7 @@ export function attempt(one: Attempt, source: Source, cursors: Surroundings['cur
   const reads = new ReadSet(source);
   const keyspace = new DelayedKeyspace(reads, { logTime, wallTime, random: seeded(seed), cursors });
   const outcome = runRequest(request, keyspace, budget);
-  if (outcome.kind === 'blocks') return { ...outcome, blocked: waitOf(request.program as Words, outcome.blocked) };
+  if (outcome.kind === 'blocks') return { ...outcome, blocked: waitOf(request.program as Args, outcome.blocked) };
   if (outcome.kind !== 'done') return outcome;
   const { changes, reply } = outcome;
   const done: Done = { kind: 'done', reply, messages: changes.messages };

@@ -1,26 +1,26 @@
 /**
- * Asks the other members what a client's command needs of them. Questions to a node arrive in the order in which they
- * were asked. A node gives no answer if its link is down, or breaks, if it takes longer than the request time-out, or
+ * Asks the other members what a client's command needs of them. Requests to a node arrive in the order in which they
+ * were sent. A node gives no answer if its link is down, or breaks, if it takes longer than the request time-out, or
  * if the answer is too long for a message, after which the receiver would close the link.
  *
- * A question's first word names it, and the part that answers it registers a handler (`on`). An unknown question gets
+ * A request's first word names it, and the part that answers it registers a handler (`on`). An unknown request gets
  * an empty list.
  *
  * Each direction has a link of its own. After a restart one is up before the other, so an answer may wait for its link.
  *
- * Invariant: an answer reaches only the question that caused it. Numbers begin at random, because an answer may
+ * Invariant: an answer reaches only the request that caused it. Numbers begin at random, because an answer may
  * outlive the process that asked.
  */
 
 import type { Timer } from '../../env/env.js';
 import { type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
-import { type Answer, MAX_QUESTION_BYTES, type Question } from '../../transport/types.js';
+import { MAX_PEER_REQUEST_BYTES, type PeerRequest, type PeerResponse } from '../../transport/types.js';
 import type { Replica } from '../replica.js';
 
-/** Programs that know this version of the log know questions. */
+/** Members know peer requests from this data version on. */
 const firstVersion = 2;
-/** The first and the longest pause before `askUntilAnswered` repeats its question. */
+/** The first and the longest pause before `askUntilAnswered` repeats its request. */
 const minRepeatMs = 1_000;
 const maxRepeatMs = 16_000;
 
@@ -36,8 +36,8 @@ interface Held {
   readonly timer: Timer;
 }
 
-/** Answers a question of another member, now or later. Words and values are bytes as Latin-1 text. */
-export type Answering = (words: readonly string[], from: number) => RespValue | Promise<RespValue>;
+/** Answers a request of another member, now or later. Arguments and values are bytes as Latin-1 text. */
+export type Answering = (args: readonly string[], from: number) => RespValue | Promise<RespValue>;
 
 export class Peers {
   readonly #replica: Replica;
@@ -53,31 +53,31 @@ export class Peers {
     this.#lastId = Math.floor(replica.env.random.float() * 2 ** 52);
   }
 
-  /** Registers the handler of the questions that begin with this word. */
+  /** Registers the handler of the requests that begin with this word. */
   on(name: string, handler: Answering): void {
-    if (this.#handlers.has(name)) throw new Error(`the question ${name} has a handler already`);
+    if (this.#handlers.has(name)) throw new Error(`the request ${name} has a handler already`);
     this.#handlers.set(name, handler);
   }
 
-  /** Whether a question can be asked of another member now. */
-  takes(peer: number, words: readonly string[]): boolean {
+  /** Whether a request can be sent to another member now. */
+  takes(peer: number, args: readonly string[]): boolean {
     const { links, versions } = this.#replica;
-    return versions.active >= firstVersion && links.isUp(peer) && respRequest(words).length <= MAX_QUESTION_BYTES;
+    return versions.active >= firstVersion && links.isUp(peer) && respRequest(args).length <= MAX_PEER_REQUEST_BYTES;
   }
 
   /** The answers of all other members that can be reached, or of one of them alone. */
-  async ask(words: readonly string[], only?: number): Promise<readonly RespValue[]> {
+  async ask(args: readonly string[], only?: number): Promise<readonly RespValue[]> {
     const { id, env, options, links, roster, versions } = this.#replica;
     if (versions.active < firstVersion) return [];
     const peers = roster.peers.filter((peer) => peer.id !== id && (only ?? peer.id) === peer.id && links.isUp(peer.id));
-    const question = respRequest(words);
-    if (peers.length === 0 || question.length > MAX_QUESTION_BYTES) return [];
+    const request = respRequest(args);
+    if (peers.length === 0 || request.length > MAX_PEER_REQUEST_BYTES) return [];
     const first = this.#lastId + 1;
     const answers = peers.map(
       (peer) =>
         new Promise<RespValue | undefined>((answered) => {
           this.#open.set(++this.#lastId, { to: peer.id, answered });
-          this.#send('question', peer.id, this.#lastId, question);
+          this.#send('peerRequest', peer.id, this.#lastId, request);
         }),
     );
     const last = this.#lastId;
@@ -90,24 +90,24 @@ export class Peers {
   }
 
   /** The answer of one member; undefined: there is none. */
-  async askOne(id: NodeId, words: readonly string[]): Promise<RespValue | undefined> {
-    return (await this.ask(words, id))[0];
+  async askOne(id: NodeId, args: readonly string[]): Promise<RespValue | undefined> {
+    return (await this.ask(args, id))[0];
   }
 
   /**
-   * Asks one member without a time-out; undefined: the link is down. The question is repeated, because a full queue, a
+   * Asks one member without a time-out; undefined: the link is down. The request is repeated, because a full queue, a
    * member that is not ready, or a broken link in the other direction loses it without a sign. So it has to be
    * idempotent.
    */
-  async askUntilAnswered(peer: NodeId, words: readonly string[]): Promise<RespValue | undefined> {
+  async askUntilAnswered(peer: NodeId, args: readonly string[]): Promise<RespValue | undefined> {
     const { env, links } = this.#replica;
     const id = ++this.#lastId;
-    const question = respRequest(words);
+    const request = respRequest(args);
     const answer = new Promise<RespValue | undefined>((answered) => this.#open.set(id, { to: peer, answered }));
     let timer: Timer | undefined;
     const attempt = (pauseMs: number): void => {
       if (links.isUp(peer)) {
-        this.#send('question', peer, id, question);
+        this.#send('peerRequest', peer, id, request);
         timer = env.timers.after(pauseMs, () => attempt(Math.min(2 * pauseMs, maxRepeatMs)));
       } else this.#close(id, undefined);
     };
@@ -121,7 +121,7 @@ export class Peers {
     open?.answered(answer);
   }
 
-  #send(type: 'question' | 'answer', to: number, id: number, text: string): void {
+  #send(type: 'peerRequest' | 'peerResponse', to: number, id: number, text: string): void {
     const { env, links, store, raft, id: from } = this.#replica;
     const bytes = Buffer.from(text, 'latin1');
     links.send({ type, from, to, term: raft?.term ?? 0, id, crc: store.crc32c(bytes) >>> 0, bytes });
@@ -134,13 +134,13 @@ export class Peers {
     });
   }
 
-  receive({ type, from, id, bytes }: Question | Answer): void {
+  receive({ type, from, id, bytes }: PeerRequest | PeerResponse): void {
     const found = respValue(Buffer.from(bytes).toString('latin1'));
     if (!found) return;
-    if (type === 'question') {
-      const words = found.value as readonly string[];
-      const handler = this.#handlers.get(words[0]!);
-      const answer = handler ? handler(words, from) : [];
+    if (type === 'peerRequest') {
+      const args = found.value as readonly string[];
+      const handler = this.#handlers.get(args[0]!);
+      const answer = handler ? handler(args, from) : [];
       if (answer instanceof Promise) void answer.then((later) => this.#reply(from, id, later));
       else this.#reply(from, id, answer);
       return;
@@ -157,7 +157,7 @@ export class Peers {
       return;
     }
     const text = encoded(answer);
-    this.#send('answer', to, id, text.length > MAX_QUESTION_BYTES ? noAnswer : text);
+    this.#send('peerResponse', to, id, text.length > MAX_PEER_REQUEST_BYTES ? noAnswer : text);
   }
 
   /** The link to a member is up. */

@@ -5,7 +5,7 @@
  * connection again. So a change holds on each node that is linked to the leader as soon as the entry is there, and also
  * for connections that are open. A connection whose user may not log in any more ends.
  *
- * A node that starts knows the newest record from its log before it has applied it, and goes by that. Its entry
+ * A node that starts knows the newest record from its log before it has applied it, and enforces it. Its entry
  * may never be committed, so that ends as soon as the store has reached the entry, or one of a later leader.
  */
 

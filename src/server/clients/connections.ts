@@ -450,13 +450,13 @@ export class Connections implements StoreSink {
     this.#events[this.#eventNumbers++] = arg;
   }
 
-  request(slot: number, words: readonly string[], isRaw: boolean, sequenced?: Sequenced, packed?: Packed): void {
+  request(slot: number, args: readonly string[], isRaw: boolean, sequenced?: Sequenced, packed?: Packed): void {
     const client = this.#bySlot[slot]?.client;
     if (!client) return;
     client.isRaw = isRaw;
     if (this.#runs.at(-1)?.client !== client)
       this.event(StoreEvent.request, slot, this.#runs.push({ client, requests: [] }) - 1);
-    this.#runs.at(-1)!.requests.push({ words, sequenced, packed });
+    this.#runs.at(-1)!.requests.push({ args, sequenced, packed });
   }
 
   refused(slot: number): void {

@@ -26,29 +26,29 @@ function confirmed(request: Request, names: readonly string[], change: (names: r
 
 function subscribes(kind: Kind): Handler {
   return (request) => {
-    const { node, client, words } = request;
-    const names = words.slice(1);
+    const { node, client, args } = request;
+    const names = args.slice(1);
     const subscribe = (some: readonly string[]) => node.pubsub.subscribe(kind, client, some);
     return node.pubsub.refusalOf(kind, names) ?? confirmed(request, names, subscribe);
   };
 }
 function unsubscribes(kind: Kind): Handler {
   return (request) => {
-    const { node, client, words } = request;
-    const names = words.length > 1 ? words.slice(1) : [...client.subscriptions[kind]];
+    const { node, client, args } = request;
+    const names = args.length > 1 ? args.slice(1) : [...client.subscriptions[kind]];
     return confirmed(request, names, (some) => node.pubsub.unsubscribe(kind, client, some));
   };
 }
 function publishes(kind: 'channel' | 'shard'): Handler {
-  return ({ node, words }) => {
-    const [, name, message] = words;
+  return ({ node, args }) => {
+    const [, name, message] = args;
     const error = reservedChannelError(name!);
     return error ? new Failure(error) : node.pubsub.publish(kind, name!, message!);
   };
 }
 
-async function names({ node, words }: Request, kind: Kind): Promise<Reply> {
-  const glob = globOf(words[2] ?? '*');
+async function names({ node, args }: Request, kind: Kind): Promise<Reply> {
+  const glob = globOf(args[2] ?? '*');
   return glob instanceof Failure ? glob : node.executor.matcher.names(glob, await node.pubsub.names(kind));
 }
 
@@ -56,8 +56,8 @@ async function names({ node, words }: Request, kind: Kind): Promise<Reply> {
  * Counts of the whole cluster. A program that adds up what it hears from every node asks the replicas with READONLY,
  * and hears 0 there.
  */
-async function counts({ node, client, words }: Request, kind: Kind): Promise<Reply> {
-  return inSlices(node, words.slice(2), async (asked) => {
+async function counts({ node, client, args }: Request, kind: Kind): Promise<Reply> {
+  return inSlices(node, args.slice(2), async (asked) => {
     const found = client.isReadOnly ? asked.map(() => 0) : await node.pubsub.counts(kind, asked);
     return asked.flatMap((name, i) => [name, found[i]!]);
   });
@@ -66,7 +66,7 @@ async function counts({ node, client, words }: Request, kind: Kind): Promise<Rep
 const channels =
   (kind: 'channel' | 'shard'): Handler =>
   (request) =>
-    request.words.length <= 3 ? names(request, kind) : subcommandSyntaxError(request.words);
+    request.args.length <= 3 ? names(request, kind) : subcommandSyntaxError(request.args);
 
 export const pubsubSubcommands: Subcommands = {
   channels: channels('channel'),

@@ -55,7 +55,7 @@ export class PubSub {
     this.#node = node;
     this.#patterns = new Patterns(node.executor.matcher);
     for (const name of ['publish', 'audience', 'names', 'counts'])
-      node.replica.peers.on(name, (words) => this.#asked(words));
+      node.replica.peers.on(name, (args) => this.#asked(args));
     this.relay = new Relay(node.replica, node.replica.peers, {
       deliver: (message) => this.#deliver(message),
       missed: (from) => this.#disconnectSubscribers(from),
@@ -212,32 +212,31 @@ export class PubSub {
 
   // PUBSUB
 
-  /** Answers a question of another member: a message, or what this node's clients have subscribed to. */
-  #asked([what, kind, ...words]: readonly string[]): RespValue | Promise<RespValue> {
-    if (what === 'publish')
-      return this.#deliver({ kind: kind as Message['kind'], channel: words[0]!, text: words[1]! });
-    if (what === 'audience') return this.#ownAudience(kind as Message['kind'], words[0]!);
+  /** Answers a request of another member: a message, or what this node's clients have subscribed to. */
+  #asked([what, kind, ...args]: readonly string[]): RespValue | Promise<RespValue> {
+    if (what === 'publish') return this.#deliver({ kind: kind as Message['kind'], channel: args[0]!, text: args[1]! });
+    if (what === 'audience') return this.#ownAudience(kind as Message['kind'], args[0]!);
     const of = this.#subscribers[kind as Kind];
     if (what === 'names') return [...of.keys()];
-    return words.map((name) => of.get(name)?.size ?? 0);
+    return args.map((name) => of.get(name)?.size ?? 0);
   }
 
   /** The names of all nodes, without repetition. */
   async names(kind: Kind): Promise<readonly string[]> {
-    const question = ['names', kind];
+    const request = ['names', kind];
     const answers = [
-      this.#asked(question),
-      ...(await this.#node.replica.peers.ask(question)),
+      this.#asked(request),
+      ...(await this.#node.replica.peers.ask(request)),
     ] as readonly (readonly string[])[];
     return [...new Set(answers.flat())];
   }
 
   /** How many clients on all nodes have subscribed to each name. */
   async counts(kind: Kind, names: readonly string[]): Promise<readonly number[]> {
-    const question = ['counts', kind, ...names];
+    const request = ['counts', kind, ...names];
     const answers = [
-      this.#asked(question),
-      ...(await this.#node.replica.peers.ask(question)),
+      this.#asked(request),
+      ...(await this.#node.replica.peers.ask(request)),
     ] as readonly (readonly number[])[];
     return names.map((_, i) => answers.reduce((sum, counts) => sum + counts[i]!, 0));
   }

@@ -21,9 +21,9 @@ import type { NodeId } from '../../raft/types.js';
 import type { Peers } from '../../replica/peers/peer-requests.js';
 import type { Replica } from '../../replica/replica.js';
 import { leaseClock } from '../../replica/time/lease-clock.js';
-import { MAX_QUESTION_BYTES } from '../../transport/types.js';
+import { MAX_PEER_REQUEST_BYTES } from '../../transport/types.js';
 
-/** Programs that know this data version know the question `messages`. */
+/** Programs that know this data version know the request `messages`. */
 const firstVersion = 6;
 export const maxBacklogBytes = 16 * 1024 ** 2;
 /** What a message counts in a backlog beside its channel and text. */
@@ -74,18 +74,18 @@ class Backlog {
     return entry;
   }
 
-  /** The question with the oldest messages, and the number of the first one. */
-  batch(now: number): { readonly first: number; readonly words: readonly string[] } {
+  /** The request with the oldest messages, and the number of the first one. */
+  batch(now: number): { readonly first: number; readonly args: readonly string[] } {
     const first = this.#first;
     const age = (at: number | undefined): string => String(at === undefined ? -1 : Math.floor(now - at));
-    const words = ['messages', this.stream, String(first), age(this.#droppedAt)];
+    const args = ['messages', this.stream, String(first), age(this.#droppedAt)];
     for (let i = 0, bytes = 0; i < this.#entries.size; i++) {
       const { message, at } = this.#entries.get(first + i)!;
       bytes += sizeOf(message);
       if (i > 0 && bytes > batchBytes) break;
-      words.push(message.kind, message.channel, message.text, age(at));
+      args.push(message.kind, message.channel, message.text, age(at));
     }
-    return { first, words };
+    return { first, args };
   }
 
   /** The peer has answered a batch, of which some messages may have been dropped meanwhile. */
@@ -125,7 +125,7 @@ export class Relay {
   constructor(replica: Replica, peers: Peers, subscribers: LocalSubscribers) {
     this.#replica = replica;
     this.#peers = peers;
-    peers.on('messages', (words, from) => this.#receive(words, from));
+    peers.on('messages', (args, from) => this.#receive(args, from));
     this.#subscribers = subscribers;
     this.#clock = leaseClock(replica.env.clock);
     this.#horizon = this.#clock();
@@ -146,7 +146,7 @@ export class Relay {
   async send(message: Message): Promise<readonly number[]> {
     const { env, options, roster } = this.#replica;
     // Only a script can make such a message. A peer would close the link each time that it was sent.
-    if (sizeOf(message) > MAX_QUESTION_BYTES) return [];
+    if (sizeOf(message) > MAX_PEER_REQUEST_BYTES) return [];
     const at = env.clock.monotonic();
     const entries: QueuedMessage[] = [];
     const counts: Promise<number>[] = [];
@@ -178,8 +178,8 @@ export class Relay {
     // Messages that are published together share the first batch.
     await undefined;
     while (!backlog.isEmpty && this.#reaches(peer) && this.#backlogs.get(peer) === backlog) {
-      const { first, words } = backlog.batch(this.#replica.env.clock.monotonic());
-      const counts = await this.#peers.askUntilAnswered(peer, words);
+      const { first, args } = backlog.batch(this.#replica.env.clock.monotonic());
+      const counts = await this.#peers.askUntilAnswered(peer, args);
       if (counts !== undefined) backlog.acknowledge(first, counts as readonly number[]);
     }
     backlog.release();
@@ -198,8 +198,8 @@ export class Relay {
   // Receiving
 
   /** Answers a batch with the number of subscribers for each message. */
-  #receive(words: readonly string[], from: NodeId): Promise<RespValue> {
-    const [stream, first, droppedAge] = [words[1]!, Number(words[2]), Number(words[3])];
+  #receive(args: readonly string[], from: NodeId): Promise<RespValue> {
+    const [stream, first, droppedAge] = [args[1]!, Number(args[2]), Number(args[3])];
     const now = this.#clock();
     const known = this.#expected.get(from);
     const next = known?.stream === stream ? known.next : 0;
@@ -208,9 +208,9 @@ export class Relay {
       this.#subscribers.missed(from);
     }
     const counts: Count[] = [];
-    for (let at = 4; at < words.length; at += 4) {
-      const isDue = first + counts.length >= next && now - Number(words[at + 3]) >= this.#horizon;
-      const message = { kind: words[at] as Message['kind'], channel: words[at + 1]!, text: words[at + 2]! };
+    for (let at = 4; at < args.length; at += 4) {
+      const isDue = first + counts.length >= next && now - Number(args[at + 3]) >= this.#horizon;
+      const message = { kind: args[at] as Message['kind'], channel: args[at + 1]!, text: args[at + 2]! };
       counts.push(isDue ? this.#subscribers.deliver(message) : 0);
     }
     this.#expected.set(from, { stream, next: Math.max(next, first + counts.length) });

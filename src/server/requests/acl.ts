@@ -38,16 +38,16 @@ export async function logIn(node: Node, client: Client, name: string, password: 
 }
 
 /** AUTH [user] password, and the same words in HELLO. */
-export async function authenticate({ node, client }: Request, words: readonly string[]): Promise<Failure | undefined> {
-  const name = words.length === 2 ? textIn(words[0]!) : DEFAULT_USER;
-  if (words.length === 1 && node.replica.users.find(DEFAULT_USER)?.isOpen) return noPassword;
-  return (await logIn(node, client, name, toBytes(words.at(-1)!))) ? undefined : wrongPassword;
+export async function authenticate({ node, client }: Request, args: readonly string[]): Promise<Failure | undefined> {
+  const name = args.length === 2 ? textIn(args[0]!) : DEFAULT_USER;
+  if (args.length === 1 && node.replica.users.find(DEFAULT_USER)?.isOpen) return noPassword;
+  return (await logIn(node, client, name, toBytes(args.at(-1)!))) ? undefined : wrongPassword;
 }
 
 export async function auth(request: Request): Promise<Reply> {
-  const { words } = request;
-  if (words.length > 3) return new Failure('ERR syntax error');
-  return (await authenticate(request, words.slice(1))) ?? ok;
+  const { args } = request;
+  if (args.length > 3) return new Failure('ERR syntax error');
+  return (await authenticate(request, args.slice(1))) ?? ok;
 }
 
 /** AUTH of the line protocol. */
@@ -84,13 +84,13 @@ function done(outcome: Failure | readonly number[], reply: Reply): Reply {
   return new Status(`OK, ${unconfirmed(outcome)}`);
 }
 
-async function setUser({ node, client, words }: Request): Promise<Reply> {
-  const name = textIn(words[2]!);
+async function setUser({ node, client, args }: Request): Promise<Reply> {
+  const name = textIn(args[2]!);
   if (!isUserName(name))
     return new Failure('ERR a name of a user has 1 to 128 printable characters, no blanks, and no @ at its beginning');
   let user = findUser(node.replica.users.list, name) ?? newUser(name);
   const rules: string[] = [];
-  for (const word of words.slice(3)) {
+  for (const word of args.slice(3)) {
     const plain = await withoutPassword(node, user, word);
     rules.push(...plain);
     // A rule meets the passwords that those before it have left. The leader tells which rule is wrong.
@@ -105,8 +105,8 @@ async function change(...request: Parameters<typeof changeUser>): Promise<Failur
   return typeof outcome === 'string' ? new Failure(outcome.startsWith('ERR ') ? outcome : `ERR ${outcome}`) : outcome;
 }
 
-async function deleteUsers({ node, client, words }: Request): Promise<Reply> {
-  const names = [...new Set(words.slice(2).map(textIn))];
+async function deleteUsers({ node, client, args }: Request): Promise<Reply> {
+  const names = [...new Set(args.slice(2).map(textIn))];
   if (names.includes(DEFAULT_USER)) return new Failure("ERR The 'default' user cannot be removed");
   const known = names.filter((name) => node.replica.users.list.some((user) => user.name === name));
   // A member that has confirmed the last removal has all before it.
@@ -118,8 +118,8 @@ async function deleteUsers({ node, client, words }: Request): Promise<Reply> {
   return names.includes(TELL_UNCONFIRMED) ? done(outcome, known.length) : known.length;
 }
 
-function getUser({ node, words }: Request): Reply {
-  const user = findUser(node.replica.users.list, textIn(words[2]!));
+function getUser({ node, args }: Request): Reply {
+  const user = findUser(node.replica.users.list, textIn(args[2]!));
   if (!user) return null;
   return new Fields([
     ['flags', [user.isOn ? 'on' : 'off', ...(user.isOpen ? ['nopass'] : [])]],
@@ -131,19 +131,19 @@ function getUser({ node, words }: Request): Reply {
   ]);
 }
 
-function category({ words }: Request): Reply {
-  if (words.length > 3) return subcommandSyntaxError(words);
-  if (words.length === 2) return Object.keys(categories);
-  const bits = categoryBits(words[2]!.toLowerCase());
-  if (bits === undefined) return new Failure(`ERR Unknown category '${words[2]}'`);
+function category({ args }: Request): Reply {
+  if (args.length > 3) return subcommandSyntaxError(args);
+  if (args.length === 2) return Object.keys(categories);
+  const bits = categoryBits(args[2]!.toLowerCase());
+  if (bits === undefined) return new Failure(`ERR Unknown category '${args[2]}'`);
   const categoriesOf = (need: Need) => needCategory(need) | (need === 'flush' ? categories.write : 0);
   return redisCommands.filter(({ needs }) => (categoriesOf(needs) & bits) !== 0).map(({ name }) => name);
 }
 
 /** Random hexadecimal digits. With 256 bits, the usual number, a password needs no slow hash (secrets.ts). */
-function generate({ node, words }: Request): Reply {
-  if (words.length > 3) return subcommandSyntaxError(words);
-  const bits = words.length === 2 ? 256 : integerIn(words[2]!);
+function generate({ node, args }: Request): Reply {
+  if (args.length > 3) return subcommandSyntaxError(args);
+  const bits = args.length === 2 ? 256 : integerIn(args[2]!);
   if (bits === undefined || bits < 1 || bits > 4_096)
     return new Failure(
       'ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096',

@@ -25,23 +25,23 @@ export function roleOf({ node }: Pick<Request, 'node'>): 'master' | 'slave' {
 // HELLO
 
 export async function hello(request: Request): Promise<Reply> {
-  const { client, words } = request;
+  const { client, args } = request;
   let version: number | undefined = client.version;
-  if (words.length > 1) version = integerIn(words[1]!);
+  if (args.length > 1) version = integerIn(args[1]!);
   if (version === undefined) return new Failure('ERR Protocol version is not an integer or out of range');
   if (version !== 2 && version !== 3) return new Failure('NOPROTO unsupported protocol version');
   let { name } = client;
   let login: readonly string[] | undefined;
-  for (let i = 2; i < words.length; i++) {
-    const option = words[i]!.toUpperCase();
-    const left = words.length - i - 1;
+  for (let i = 2; i < args.length; i++) {
+    const option = args[i]!.toUpperCase();
+    const left = args.length - i - 1;
     if (option === 'AUTH' && left >= 2) {
-      login = words.slice(i + 1, i + 3);
+      login = args.slice(i + 1, i + 3);
       i += 2;
     } else if (option === 'SETNAME' && left >= 1) {
-      name = words[++i]!;
+      name = args[++i]!;
       if (!isName(name)) return badName;
-    } else return new Failure(`ERR Syntax error in HELLO option '${words[i]}'`);
+    } else return new Failure(`ERR Syntax error in HELLO option '${args[i]}'`);
   }
   const refused = login && (await authenticate(request, login));
   if (refused) return refused;
@@ -74,8 +74,8 @@ function describe(client: Client, node: Node, id = client.id, command = 'NULL'):
   );
 }
 
-function describeOwn(client: Client, { node, words, client: asking }: Request): string {
-  return describe(client, node, client.id, client === asking ? `client|${words[1]!.toLowerCase()}` : 'NULL');
+function describeOwn(client: Client, { node, args, client: asking }: Request): string {
+  return describe(client, node, client.id, client === asking ? `client|${args[1]!.toLowerCase()}` : 'NULL');
 }
 
 /**
@@ -97,7 +97,7 @@ async function clientsOfOthers({ replica }: Node, type: string): Promise<string>
     timer = env.timers.after(listMs, resolve);
   });
   const others = roster.peers.filter((peer) => peer.id !== id);
-  // A member of data version 5 answers an unknown question of two words with an empty list. A third word stops it.
+  // A member of data version 5 answers an unknown request of two words with an empty list. A third word stops it.
   const answers = await Promise.all(
     others.map((peer) => Promise.race([peers.askOne(peer.id, ['clients', type]), late])),
   );
@@ -111,7 +111,7 @@ function unknownType(type: string): Failure {
 const types = ['normal', 'master', 'replica', 'slave', 'pubsub'];
 
 async function list(request: Request): Promise<Reply> {
-  const [, , option, ...values] = request.words;
+  const [, , option, ...values] = request.args;
   let clients = [...request.node.connections.clients()];
   /** Undefined: the other members have no such clients. */
   let type: string | undefined = '';
@@ -131,12 +131,12 @@ async function list(request: Request): Promise<Reply> {
 
 const unblocked = new Failure('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 
-function unblock({ node, words }: Request): Reply {
-  if (words.length > 4) return subcommandSyntaxError(words);
-  const reason = words[3]?.toLowerCase() ?? 'timeout';
+function unblock({ node, args }: Request): Reply {
+  if (args.length > 4) return subcommandSyntaxError(args);
+  const reason = args[3]?.toLowerCase() ?? 'timeout';
   if (reason !== 'timeout' && reason !== 'error')
     return new Failure('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
-  const id = integerIn(words[2]!);
+  const id = integerIn(args[2]!);
   if (id === undefined) return new Failure('ERR value is not an integer or out of range');
   const client = [...node.connections.clients()].find((one) => one.id === id);
   return Number(
@@ -170,8 +170,8 @@ function filterOf(option: string, value: string, { node }: Request): Filter | Fa
 
 /** CLIENT KILL address, or CLIENT KILL with options, which answers how many it has ended. */
 function kill(request: Request): Reply {
-  const { client, words, node } = request;
-  const options = words.slice(2);
+  const { client, args, node } = request;
+  const options = args.slice(2);
   if (options.length === 1) {
     const found = [...node.connections.clients()].find(({ remote }) => remote === options[0]);
     if (!found) return new Failure('ERR No such client');
@@ -200,7 +200,7 @@ function kill(request: Request): Reply {
   return killed;
 }
 
-function setInfo({ client, words: [, , field, value] }: Request): Reply {
+function setInfo({ client, args: [, , field, value] }: Request): Reply {
   if (!/^lib-(name|ver)$/i.test(field!)) return new Failure(`ERR Unrecognized option '${field}'`);
   if (!isName(value!)) return new Failure(`ERR ${field} cannot contain spaces, newlines or special characters.`);
   client[field!.toLowerCase() === 'lib-name' ? 'libraryName' : 'libraryVersion'] = value!;
@@ -208,16 +208,16 @@ function setInfo({ client, words: [, , field, value] }: Request): Reply {
 }
 
 /** An option that has no effect here, with the words that it takes. */
-function switches(...words: readonly string[]): (request: Request) => Reply {
-  return (request) => (words.includes(request.words[2]!.toLowerCase()) ? ok : syntaxError);
+function switches(...args: readonly string[]): (request: Request) => Reply {
+  return (request) => (args.includes(request.args[2]!.toLowerCase()) ? ok : syntaxError);
 }
 
 export const clientCommands: Subcommands = {
   id: ({ client }) => client.id,
   getname: ({ client }) => client.name || null,
-  setname: ({ client, words }) => {
-    if (!isName(words[2]!)) return badName;
-    client.name = words[2]!;
+  setname: ({ client, args }) => {
+    if (!isName(args[2]!)) return badName;
+    client.name = args[2]!;
     return ok;
   },
   setinfo: setInfo,
@@ -227,6 +227,6 @@ export const clientCommands: Subcommands = {
   unblock,
   'no-evict': switches('on', 'off'),
   'no-touch': switches('on', 'off'),
-  tracking: (request) => (request.words.length === 3 ? switches('off')(request) : syntaxError),
+  tracking: (request) => (request.args.length === 3 ? switches('off')(request) : syntaxError),
   reply: switches('on'),
 };

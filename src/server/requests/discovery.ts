@@ -147,7 +147,7 @@ export const clusterCommands: Subcommands = {
   shards: told(shards),
   nodes: told(nodes),
   myid: ({ node }) => node.replica.id.toString(16).padStart(40, '0'),
-  keyslot: ({ words }) => keySlot(words[2]!),
+  keyslot: ({ args }) => keySlot(args[2]!),
 };
 
 // SENTINEL. There is one master, and it has whatever name the client asks for. If a client names none, it has
@@ -178,8 +178,8 @@ function master(all: readonly Place[], name: string): Reply {
 }
 
 /** Jedis asks on the connection on which it then subscribes, and ignores a switch of a master with another name. */
-function masterAddress([leader]: readonly Place[], { client, words }: Request): Reply {
-  client.masterName = isMasterName(words[2]) ? words[2] : undefined;
+function masterAddress([leader]: readonly Place[], { client, args }: Request): Reply {
+  client.masterName = isMasterName(args[2]) ? args[2] : undefined;
   return [leader!.host, String(leader!.port)];
 }
 
@@ -195,7 +195,7 @@ function sentinels(all: readonly Place[]): Reply {
 
 export const sentinelCommands: Subcommands = {
   'get-master-addr-by-name': told(masterAddress),
-  master: told((all, { words }) => master(all, words[2]!)),
+  master: told((all, { args }) => master(all, args[2]!)),
   // redis-py asks the next sentinel after an empty list, but not after an error.
   masters: told((all, { node }) => [master(all, node.options.masterName)], []),
   replicas: told(replicas),

@@ -10,7 +10,7 @@ import type { Node } from '../node.js';
 export interface Request {
   readonly node: Node;
   readonly client: Client;
-  readonly words: readonly string[];
+  readonly args: readonly string[];
   /** Sends the first bytes of the reply now. A command in an EXEC or a script cannot. */
   readonly writeAhead?: (bytes: string) => void;
 }
@@ -19,9 +19,9 @@ export type Handler = (request: Request) => Reply | Promise<Reply>;
 export type Subcommands = Readonly<Record<string, Handler>>;
 
 export function subcommand(table: Subcommands, request: Request): Reply | Promise<Reply> {
-  const found = subcommandOf(table, request.words);
+  const found = subcommandOf(table, request.args);
   if (found instanceof Failure) return found;
-  const { name, needs } = subcommandNamed(request.words)!;
+  const { name, needs } = subcommandNamed(request.args)!;
   if (needs !== 'admin' || isAdministrator(request)) return found(request);
   return new Failure(`NOPERM this user has no permissions to run the '${name}' command`);
 }

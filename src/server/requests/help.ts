@@ -95,16 +95,16 @@ const filters = new Map<string, (word: string) => readonly RedisCommand[] | Fail
 ]);
 
 /** COMMAND LIST [FILTERBY kind word]. */
-function list({ words }: Request): Reply {
-  const [, , option, kind, word] = words.map((one) => one.toLowerCase());
-  const filter = words.length === 5 && option === 'filterby' ? filters.get(kind!) : undefined;
-  if (!filter && words.length > 2) return new Failure('ERR syntax error');
+function list({ args }: Request): Reply {
+  const [, , option, kind, word] = args.map((one) => one.toLowerCase());
+  const filter = args.length === 5 && option === 'filterby' ? filters.get(kind!) : undefined;
+  if (!filter && args.length > 2) return new Failure('ERR syntax error');
   const found = filter?.(word!) ?? withSubcommands;
   return found instanceof Failure ? found : found.map(({ name }) => name);
 }
 
-function getKeys({ words }: Request): Reply {
-  const given = words.slice(2);
+function getKeys({ args }: Request): Reply {
+  const given = args.slice(2);
   const parent = commandNamed(given[0]!);
   const known = parent?.subcommands.length ? redisRows.get(`${parent.name}|${given[1]!.toLowerCase()}`) : parent;
   if (!known) return new Failure('ERR Invalid command specified');
@@ -116,20 +116,20 @@ function getKeys({ words }: Request): Reply {
   return keys.length > 0 || mayHaveNone ? keys : new Failure('ERR Invalid arguments specified for command');
 }
 
-function docs({ words }: Request): Reply {
-  return docsOf(words.length > 2 ? words.slice(2).map((name) => name.toLowerCase()) : commands.map(({ name }) => name));
+function docs({ args }: Request): Reply {
+  return docsOf(args.length > 2 ? args.slice(2).map((name) => name.toLowerCase()) : commands.map(({ name }) => name));
 }
 
 const commandCommands: Subcommands = {
   count: () => redisCommands.length,
   list,
-  info: ({ words }) => infoOf(words.slice(2)),
+  info: ({ args }) => infoOf(args.slice(2)),
   docs,
   getkeys: getKeys,
 };
 
 export const command: Handler = (request) =>
-  request.words.length === 1 ? infoOf([]) : subcommand(commandCommands, request);
+  request.args.length === 1 ? infoOf([]) : subcommand(commandCommands, request);
 
 /** Commands that do nothing but choose among their subcommands. */
 export const subcommands: Readonly<Record<string, Subcommands>> = {

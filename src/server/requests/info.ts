@@ -47,7 +47,7 @@ const sections: Readonly<Record<string, Section>> = {
 };
 
 export function info(request: Request): Reply {
-  const asked = request.words.slice(1).map((word) => word.toLowerCase());
+  const asked = request.args.slice(1).map((word) => word.toLowerCase());
   const isAll = asked.length === 0 || ['all', 'default', 'everything'].some((word) => asked.includes(word));
   const shown = Object.entries(sections).filter(([name]) => isAll || asked.includes(name));
   const texts = shown.map(([name, section]) => {
@@ -76,7 +76,7 @@ async function configGet(request: Request): Promise<Reply> {
   const found = new Map<string, string>();
   const all = Object.entries(settings(request));
   let refused: Failure | undefined;
-  await matcher.each(request.words.slice(2), (pattern) => {
+  await matcher.each(request.args.slice(2), (pattern) => {
     const glob = globOf(pattern.toLowerCase(), matcher);
     if (glob instanceof Failure) refused = glob;
     else

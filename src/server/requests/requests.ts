@@ -54,15 +54,15 @@ const handlers: Readonly<Record<string, Handler>> = {
   readwrite: ({ client }) => readOnly(client, false),
   asking: () => ok,
   // The kernel answers these two itself on RESP.
-  echo: ({ words }) => words[1]!,
-  select: ({ words }) => (words[1] === '0' ? ok : new Failure('ERR DB index is out of range')),
+  echo: ({ args }) => args[1]!,
+  select: ({ args }) => (args[1] === '0' ? ok : new Failure('ERR DB index is out of range')),
 };
 
 /** The bytes of the reply to a command, as Latin-1 text: at once, or later. */
-export function redisReply(node: Node, client: Client, words: readonly string[]): string | Promise<string> {
-  const request = { node, client, words, writeAhead: (bytes: string) => node.connections.writeAhead(client, bytes) };
-  const name = words[0]!.toLowerCase();
-  if (name === 'auth' && client.protocol === 'line') return lineLogin(node, client, words);
+export function redisReply(node: Node, client: Client, args: readonly string[]): string | Promise<string> {
+  const request = { node, client, args, writeAhead: (bytes: string) => node.connections.writeAhead(client, bytes) };
+  const name = args[0]!.toLowerCase();
+  if (name === 'auth' && client.protocol === 'line') return lineLogin(node, client, args);
   // From any other client, MULTI comes as a request of the kernel, followed by a command that is being queued.
   const refused = isSubscriber(client) ? toSubscriber(request) : undefined;
   const reply = refused ?? (name === 'multi' ? queued(request) : carryOut(request));
@@ -83,29 +83,29 @@ export function answerMembers(node: Node): void {
 
 /** Answers a command that is not about keys. */
 export function carryOut(request: Request): Reply | Promise<Reply> {
-  const name = request.words[0]!.toLowerCase();
-  if (asksForHelp(request.words)) return helpOf(name);
+  const name = request.args[0]!.toLowerCase();
+  if (asksForHelp(request.args)) return helpOf(name);
   const handler = handlers[name];
   if (!handler) throw new Error(`no answer to ${name}, which the command table leaves to the node`);
   return handler(request);
 }
 
-const asksForHelp = (words: readonly string[]): boolean =>
-  words.length === 2 && Object.hasOwn(tables, words[0]!.toLowerCase()) && words[1]!.toLowerCase() === 'help';
+const asksForHelp = (args: readonly string[]): boolean =>
+  args.length === 2 && Object.hasOwn(tables, args[0]!.toLowerCase()) && args[1]!.toLowerCase() === 'help';
 
 /** The reply to a command that follows the word MULTI: it is queued, unless it has a subcommand that does not exist. */
-function queued({ client, words }: Request): Reply {
-  const [, ...command] = words;
+function queued({ client, args }: Request): Reply {
+  const [, ...command] = args;
   const problem = command.length > 1 ? subcommandProblem(command) : undefined;
   client.abortsExec = problem !== undefined;
   return problem ?? new Status('QUEUED');
 }
 
 /** Refuses other commands while a client of RESP2 has subscriptions: it could not tell replies from messages. */
-function toSubscriber({ words }: Request): Reply | undefined {
-  const name = words[0]!.toLowerCase();
+function toSubscriber({ args }: Request): Reply | undefined {
+  const name = args[0]!.toLowerCase();
   if (commandNamed(name)?.forSubscribers) return undefined;
-  if (name === 'ping') return words.length <= 2 ? ['pong', words[1] ?? ''] : wrongNumber(name);
+  if (name === 'ping') return args.length <= 2 ? ['pong', args[1] ?? ''] : wrongNumber(name);
   const code = name === 'exec' ? 'EXECABORT Transaction discarded because of:' : 'ERR';
   return new Failure(
     `${code} Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
@@ -118,8 +118,8 @@ function readOnly(client: Client, is: boolean): Reply {
 }
 
 /** Every acknowledged write is on a majority, so there is nothing to wait for. */
-function wait({ node, words }: Request): Reply {
-  const [, replicas, timeout] = words.map(integerIn);
+function wait({ node, args }: Request): Reply {
+  const [, replicas, timeout] = args.map(integerIn);
   if (replicas === undefined) return new Failure('ERR value is not an integer or out of range');
   if (timeout === undefined) return new Failure('ERR timeout is not an integer or out of range');
   if (timeout < 0) return new Failure('ERR timeout is negative');

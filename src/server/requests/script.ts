@@ -19,11 +19,11 @@ export function script(request: Request): Promise<Reply> {
   return answer(request).catch((error) => (error instanceof Failure ? error : Promise.reject(error)));
 }
 
-async function answer({ node, words }: Request): Promise<Reply> {
+async function answer({ node, args }: Request): Promise<Reply> {
   const { scripts, optimistic } = node.executor;
-  const found = subcommandOf(scriptSubcommands, words);
+  const found = subcommandOf(scriptSubcommands, args);
   if (found instanceof Failure) return found;
-  const rest = words.slice(2);
+  const rest = args.slice(2);
   if (found === scriptSubcommands.exists) {
     await scripts.catchUp();
     return inSlices(node, rest, (some) => some.map((one) => (scripts.source(one.toLowerCase()) === undefined ? 0 : 1)));

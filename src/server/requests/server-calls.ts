@@ -14,12 +14,12 @@ import { info } from './info.js';
 
 /** A message leaves after the commit. Here it is only counted how many clients would get it. */
 const handlers: Readonly<Record<string, Handler>> = {
-  publish: ({ node, words }) => node.pubsub.audience('channel', words[1]!),
-  spublish: ({ node, words }) => node.pubsub.audience('shard', words[1]!),
+  publish: ({ node, args }) => node.pubsub.audience('channel', args[1]!),
+  spublish: ({ node, args }) => node.pubsub.audience('shard', args[1]!),
   pubsub: pubsubCommands.pubsub!,
   cluster: (request) => subcommand(clusterCommands, request),
   command,
-  scan: async ({ node, words }) => (await node.executor.cursors.find(words[1]!, words[2]!)) ?? 0,
+  scan: async ({ node, args }) => (await node.executor.cursors.find(args[1]!, args[2]!)) ?? 0,
   info,
 };
 
@@ -40,8 +40,8 @@ export async function lookUp(node: Node, serverCalls: readonly string[], earlier
   const client = newClient(0, '', 0, 'resp', stranger);
   let bytes = sizeOf([...answers]);
   const answer = async (serverCall: string): Promise<void> => {
-    const words = JSON.parse(serverCall) as string[];
-    const reply: Reply = await handlers[words[0]!.toLowerCase()]!({ node, words, client });
+    const args = JSON.parse(serverCall) as string[];
+    const reply: Reply = await handlers[args[0]!.toLowerCase()]!({ node, args, client });
     bytes += sizeOf([serverCall, reply]);
     if (bytes > maxBytes) throw tooMany;
     answers.set(serverCall, reply);

@@ -8,7 +8,7 @@ import type { Node } from '../node.js';
 const patienceMs = 10_000;
 const pauseMs = 50;
 
-/** Registers the questions that another member asks for an administrator. */
+/** Registers the requests that another member asks for an administrator. */
 export function answerAdministration(node: Node): void {
   const { peers } = node.replica;
   const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');

@@ -95,7 +95,7 @@ export async function answerClient(
   };
   const refusal = judge();
   if (refusal !== undefined) return refuse(refusal);
-  if (isQuestion(plain)) return node.answerRequest(line, answer);
+  if (isQuery(plain)) return node.answerRequest(line, answer);
   const { user } = typeof identity === 'string' ? stranger : identity;
   const client = `${user} at ${socket.remote}`;
   node.options.log('info', `${client} asks for: ${plain.request}`, {
@@ -109,12 +109,11 @@ export async function answerClient(
 }
 
 /** Whether it changes nothing. Every user that has logged in may ask. */
-const isQuestion = ({ request }: ClusterRequest): boolean => request === 'status' || request === 'report';
+const isQuery = ({ request }: ClusterRequest): boolean => request === 'status' || request === 'report';
 
 function refusalOf(users: Users, identity: Identity, request: ClusterRequest): string | undefined {
   const permissions = users.permissionsOf(identity);
-  const mayAsk =
-    permissions === 'all' || (permissions !== 'none' && (isQuestion(request) || mayAdminister(permissions)));
+  const mayAsk = permissions === 'all' || (permissions !== 'none' && (isQuery(request) || mayAdminister(permissions)));
   if (mayAsk) return undefined;
   return identity.isProved
     ? `user ${identity.user} may not administer the cluster`

@@ -166,7 +166,7 @@ describe('streams', () => {
     server.call('XGROUP', 'CREATE', 's', 'g', '$');
     expect(server.call('XREAD', 'BLOCK', 20, 'COUNT', 1, 'STREAMS', 's', 't', '$', '$')).toBe(nullArray);
     const words = ['XREAD', 'BLOCK', '20', 'COUNT', '1', 'STREAMS', 's', 't', '5-1', '0-0'];
-    expect(server.keyspace.blocked).toMatchObject({ keys: ['s', 't'], timeoutMs: 20, words });
+    expect(server.keyspace.blocked).toMatchObject({ keys: ['s', 't'], timeoutMs: 20, args: words });
     expect(server.call('XREADGROUP', 'GROUP', 'g', 'c', 'BLOCK', 0, 'STREAMS', 's', '>')).toBe(nullArray);
     expect(server.keyspace.blocked).toMatchObject({ keys: ['s'], timeoutMs: 0 });
     expect(server.changes.effects).toEqual([]);
