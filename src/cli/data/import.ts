@@ -1,9 +1,9 @@
 /**
  * Runs `distributed import`: writes the keys of a source to a cluster, and counts what it copied and skipped.
  *
- * Keys go in batches of plain SETs on one connection, while the source reads the next batch. A SET can be repeated, so
- * after a lost node or an election the whole batch is sent again, in its order, and an import that was killed is simply
- * run again. A key counts as copied when all of its batch is acknowledged.
+ * Keys go in batches of plain SETs on one pipeline, while the source reads the next batch. A SET can be repeated, so
+ * after a lost node or an election the rest of the batch is sent again, in its order, and an import that was killed is
+ * simply run again. A key counts as copied when all of its batch is acknowledged.
  *
  * The commands that add to a collection cannot be repeated. They follow the SETs of their batch in a retry session, so
  * that each happens once and in order. The first of them deletes the key, so the import as a whole can be repeated.
@@ -11,15 +11,16 @@
  *
  * An EXISTS before each batch counts the keys that it overwrites. A dry run sends nothing else.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
-import { type Address, formatAddress } from '../../client/address.js';
+import type { Address } from '../../client/address.js';
 import { Connection } from '../../client/connection.js';
 import { Engine } from '../../client/core/engine.js';
+import { DistributedError, replyOf } from '../../client/core/errors.js';
+import type { Failure } from '../../client/core/greeting.js';
 import { Members } from '../../client/core/members.js';
-import type { Wire } from '../../client/core/platform.js';
+import { Pipeline } from '../../client/core/pipeline.js';
 import { realPlatform } from '../../client/core/real-platform.js';
-import { isFound } from '../../client/core/search.js';
-import { parseError } from '../../client/error-reply.js';
+import type { Answer } from '../../client/core/reply.js';
+import type { ErrorReply } from '../../client/error-reply.js';
 import { defaultLimits } from '../../store/store.js';
 import { CliError, printable, reasonOf, refusal } from '../report.js';
 import { bytesIn, commandsOf } from './collections.js';
@@ -32,14 +33,12 @@ const batchKeys = 4_096;
 const batchBytes = 1024 ** 2;
 /** What a row of a collection counts besides its bytes, so that a batch has no more rows than keys. */
 const rowBytes = batchBytes / batchKeys;
+/** How long a node may be silent. It is long, because nothing fences a SET at a node that was left. */
 const replyMs = 30_000;
 /** How long to repeat a batch while the cluster cannot take it. */
 const patienceMs = 30_000;
-const pauseMs = 200;
 /** The longest lifetime that SET takes: over 300 years. */
 const maxTtlMs = 1e13;
-const passes = /^(UNKNOWN|ERR (no-leader|timeout|stopping|lost|busy)) /;
-const isRefusal = (reply: string): boolean => reply !== 'OK' && !passes.test(reply);
 
 /** The keys of `writes` are not among those of `strings`, or come later in the source. */
 class Batch {
@@ -135,7 +134,9 @@ class Importer {
   readonly tally: Tally;
   readonly #isDryRun: boolean;
   readonly #members: Members;
-  #wire: Wire | undefined;
+  readonly #pipeline: Pipeline;
+  /** Until when the open calls are repeated; undefined: they have had no setback. */
+  #deadlineMs: number | undefined;
   /** Connects when the first collection comes. */
   #engine: Engine | undefined;
   /** Of the last batch that was begun. */
@@ -151,6 +152,12 @@ class Importer {
     this.tally = new Tally(isDryRun);
     this.#isDryRun = isDryRun;
     this.#members = new Members({ platform: realPlatform(Connection.open), addresses, staysWithCluster: true });
+    this.#pipeline = new Pipeline({
+      members: this.#members,
+      timeoutMs: Number.POSITIVE_INFINITY,
+      silenceMs: replyMs,
+      giveUp: (setback) => this.#giveUp(setback),
+    });
   }
 
   /** What an import that has stopped early leaves in the cluster, as the end of a message; empty: nothing. */
@@ -161,33 +168,22 @@ class Importer {
     return `${incomplete}${this.tally.progress}` || (this.#isInDoubt ? '; some keys may have been copied' : '');
   }
 
-  /** Connects. A node that is starting, or too busy to check a password in time, is asked again. */
+  /** Connects. Any reply shows that a node is there. */
   async begin(): Promise<void> {
-    for (const deadline = performance.now() + patienceMs; !this.#wire; )
-      await this.#connect().catch((error: Error) => {
-        if (!this.#members.failures?.some(({ isUnready }) => isUnready) || performance.now() > deadline) throw error;
-        return sleep(pauseMs);
-      });
+    this.#deadlineMs = performance.now() + patienceMs;
+    await this.#send(() => 'PING').catch(refusalIn);
   }
 
-  #connect(): Promise<Wire> {
-    return new Promise((resolve, reject) => {
-      this.#members.search(this.#members.addresses, false, (outcome) => {
-        if (!isFound(outcome)) return reject(new CliError(reasonOf(outcome)));
-        this.#wire = outcome.wire;
-        // The node may close the connection while the source is slow.
-        this.#wire.on({ reply: () => {}, closed: () => this.#leave() });
-        resolve(this.#wire);
-      });
-    });
-  }
-
-  /** Closes the connection, and makes its node the last to be tried. */
-  #leave(): void {
-    if (!this.#wire) return;
-    this.#members.tryLast(this.#wire.address);
-    this.#wire.close();
-    this.#wire = undefined;
+  /** At the start, only a node that is starting, or too busy to check a password in time, is asked again. */
+  #giveUp(setback: Failure | readonly Failure[]): DistributedError | undefined {
+    this.#deadlineMs ??= performance.now() + patienceMs;
+    const isLate = performance.now() > this.#deadlineMs;
+    if (this.#members.wasReached || 'address' in setback)
+      return isLate
+        ? new DistributedError('unreachable', `the cluster takes no writes: ${explain(setback)}`)
+        : undefined;
+    const mayCome = !isLate && setback.some(({ isUnready }) => isUnready);
+    return mayCome ? undefined : new DistributedError('unreachable', explain(setback));
   }
 
   async copy(source: Source): Promise<void> {
@@ -251,12 +247,11 @@ class Importer {
   async #countExisting(keys: readonly string[]): Promise<number> {
     if (keys.length === 0) return 0;
     const distinct = [...new Set(keys)];
-    const [reply] = await this.#ask(() => [`EXISTS ${distinct.map(quoted).join(' ')}\n`]);
-    const count = /^\(integer\) (\d+)$/.exec(reply!)?.[1];
-    if (count !== undefined) return Number(count) + keys.length - distinct.length;
+    this.#deadlineMs = undefined;
+    const reply = await this.#send(() => `EXISTS ${distinct.map(quoted).join(' ')}`).then(Number, refusalIn);
+    if (typeof reply === 'number') return reply + keys.length - distinct.length;
     // A user may have the permission to write keys, and not to read them.
-    const error = parseError(reply!);
-    if (error.code !== 'denied' || error.subcode === 'no-login') throw new CliError(refusal(error));
+    if (reply.code !== 'denied' || reply.subcode === 'no-login') throw new CliError(refusal(reply));
     this.tally.knowsOverwritten = false;
     return 0;
   }
@@ -288,52 +283,39 @@ class Importer {
   async #writeStrings(items: readonly Item[]): Promise<void> {
     if (items.length === 0) return;
     this.#isInDoubt = true;
-    const replies = await this.#ask((now) =>
-      items.map(({ key, value, expiresMs }) => {
-        const lifetime = expiresMs === undefined ? '' : ` PX ${lifetimeMs(expiresMs, now)}`;
-        return `SET ${quoted(key)} ${quoted(value)}${lifetime}\n`;
-      }),
+    this.#deadlineMs = undefined;
+    const refusals = await Promise.all(
+      items.map((item) => this.#send(() => setOf(item)).then(() => undefined, refusalIn)),
     );
     this.#isInDoubt = false;
-    this.tally.copied += replies.filter((reply) => reply === 'OK').length;
-    const refused = replies.findIndex(isRefusal);
-    if (refused >= 0)
-      throw new CliError(`cannot write ${shown(items[refused]!.key)}: ${refusal(parseError(replies[refused]!))}`);
+    this.tally.copied += refusals.filter((one) => !one).length;
+    const first = refusals.findIndex(Boolean);
+    if (first >= 0) throw new CliError(`cannot write ${shown(items[first]!.key)}: ${refusal(refusals[first]!)}`);
   }
 
-  /** Sends the lines, and again until all are carried out or one is refused for good. Resolves with their replies. */
-  async #ask(linesAt: (now: number) => readonly string[]): Promise<readonly string[]> {
-    for (let deadline: number | undefined; ; await sleep(pauseMs)) {
-      const replies = await this.#send(linesAt).catch((error: Error) => [`UNKNOWN ${error.message}`]);
-      const failure = replies.find((reply) => passes.test(reply));
-      if (failure === undefined || replies.some(isRefusal)) return replies;
-      this.#leave();
-      deadline ??= performance.now() + patienceMs;
-      if (performance.now() > deadline)
-        throw new CliError(`the cluster takes no writes: ${failure.replace(/^\w+ /, '')}`);
-    }
+  #send(line: () => string): Promise<Answer> {
+    return this.#pipeline.call('idempotent', () => asBytes(`${line()}\n`));
   }
+}
 
-  async #send(linesAt: (now: number) => readonly string[]): Promise<readonly string[]> {
-    const wire = this.#wire ?? (await this.#connect());
-    const lines = linesAt(Date.now());
-    return new Promise((resolve, reject) => {
-      const replies: string[] = [];
-      const fail = (reason: string): void => {
-        clearTimeout(timer);
-        this.#leave();
-        reject(new Error(`${formatAddress(wire.address)}: ${reason}`));
-      };
-      const timer = setTimeout(() => fail(`no answer within ${replyMs / 1_000} s`), replyMs);
-      const reply = (line: Buffer): void => {
-        if (replies.push(line.toString()) !== lines.length) return;
-        clearTimeout(timer);
-        resolve(replies);
-      };
-      wire.on({ reply, closed: fail });
-      wire.send(Buffer.from(lines.join(''), 'latin1'));
-    });
-  }
+/** Each character stands for a byte. ASCII can stay text, which costs the pipeline no buffer for each line. */
+const asBytes = (text: string): string | Buffer => (/[\x80-\xff]/.test(text) ? Buffer.from(text, 'latin1') : text);
+
+/** The reply with which a node has refused a call for good. Any other error ends the import. */
+function refusalIn(error: DistributedError): ErrorReply {
+  const reply = replyOf(error);
+  if (!reply) throw new CliError(error.message);
+  return reply;
+}
+
+function explain(setback: Failure | readonly Failure[]): string {
+  if (!('address' in setback)) return reasonOf(setback);
+  return setback.refusal ? `${setback.refusal.code} ${setback.refusal.text}` : setback.text;
+}
+
+function setOf({ key, value, expiresMs }: Item): string {
+  const lifetime = expiresMs === undefined ? '' : ` PX ${lifetimeMs(expiresMs, Date.now())}`;
+  return `SET ${quoted(key)} ${quoted(value)}${lifetime}`;
 }
 
 /** Between quotes only three bytes need an escape (docs/protocol.md). */

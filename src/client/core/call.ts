@@ -5,17 +5,22 @@ import type { Answer } from './reply.js';
 
 /**
  * - `read` changes nothing, and is sent again as it is.
+ * - `idempotent` may be carried out twice, so it is sent again as it is, and needs no session.
  * - `write` gets a sequence, and is sent again with it. So do `commit`, and `fence`, which only shuts out others.
  * - `begin` is a read that needs the session first, because a node refuses SESSION in a transaction.
  * - `bound` belongs to the state of its connection, such as a transaction, and fails with it.
  */
-export type Kind = 'read' | 'write' | 'commit' | 'fence' | 'begin' | 'bound';
+export type Kind = 'read' | 'idempotent' | 'write' | 'commit' | 'fence' | 'begin' | 'bound';
+
+/** Returns a line with its newline. It is called for each sending, so the line may state a time that is left. */
+export type Encoder = () => string | Buffer;
 
 export class Call {
   readonly kind: Kind;
   readonly isWrite: boolean;
-  /** With its newline. It is a copy, so the caller may change its bytes. */
+  /** With its newline. It is a copy, so the caller may change its bytes. Empty if the call has `encode`. */
   readonly line: string | Buffer;
+  readonly encode: Encoder | undefined;
   readonly deadlineMs: number;
   readonly promise: Promise<Answer>;
   /** Its number in the session; 0: it has none yet. */
@@ -28,10 +33,11 @@ export class Call {
   #resolve!: (answer: Answer) => void;
   #reject!: (error: unknown) => void;
 
-  constructor(kind: Kind, words: readonly Word[], deadlineMs: number) {
+  constructor(kind: Kind, words: readonly Word[] | Encoder, deadlineMs: number) {
     this.kind = kind;
     this.isWrite = kind === 'write' || kind === 'commit' || kind === 'fence';
-    this.line = encodeText(words) ?? encodeLine(words);
+    this.line = typeof words === 'function' ? '' : (encodeText(words) ?? encodeLine(words));
+    this.encode = typeof words === 'function' ? words : undefined;
     this.deadlineMs = deadlineMs;
     this.promise = new Promise((resolve, reject) => {
       this.#resolve = resolve;

@@ -4,7 +4,8 @@
  * Concept: a `Link` (link.ts) keeps one connection to some member of the cluster, and a `Session` (session.ts) numbers
  * writes so that they can be sent again. The CLI uses both too. A `Pipeline` (pipeline.ts) queues calls on a link, and
  * sends them again until each has its reply or its deadline. `Engine` (engine.ts) implements this interface with one
- * pipeline for plain calls, one for each running transaction, and one for each channel.
+ * pipeline for plain calls, one for each running transaction, and one for each channel. `distributed import` runs
+ * a pipeline with a policy of its own for silence and for giving up.
  *
  * Invariant: clock, timers, randomness and connections come from a `Platform` (platform.ts) alone, so the simulator
  * runs the client that production runs.

@@ -17,12 +17,12 @@
  * - The session's `lowest` is never above the sequence of a call that is not settled.
  * - Without open calls, the pipeline has no timer, and begins no search for a node.
  */
-import { formatAddress } from '../address.js';
+import { type Address, formatAddress } from '../address.js';
 import { type ErrorReply, isErrorReply, parseError } from '../error-reply.js';
 import { saysNothingOfEarlier } from '../sequences.js';
 import type { Word } from '../words.js';
 import { onAbort } from './abort.js';
-import { Call, type Kind, Packet } from './call.js';
+import { Call, type Encoder, type Kind, Packet } from './call.js';
 import type { RequestOptions } from './core.js';
 import { cancelled, DistributedError, refusalOf } from './errors.js';
 import type { Failure, Found } from './greeting.js';
@@ -39,10 +39,17 @@ export interface PipelineHost {
   readonly timeoutMs: number;
   /** Whether the calls are long polls, so that silence is usual. */
   readonly isPolling?: true;
+  /** A node is left after this much silence, and not before. Undefined: as soon as another one serves (watchdog.ts). */
+  readonly silenceMs?: number;
+  /**
+   * Called when a node was lost or left, and when a search has found none. Returns the error for all open calls, or
+   * undefined to go on. Without it, only the verdict of `members` ends calls before their deadlines.
+   */
+  giveUp?(setback: Failure | readonly Failure[]): DistributedError | undefined;
   /** Whether a write may leave for the first time. If not, the host calls `wake` later. */
   mayWrite?(): boolean;
   /** A node of another cluster has answered, and none of this one. */
-  clusterChanged(error: DistributedError): void;
+  clusterChanged?(error: DistributedError): void;
 }
 
 /** A packet ends after this many bytes, and the next one follows at once. */
@@ -103,9 +110,10 @@ export class Pipeline {
     this.#link = new Link(host.members, {
       connected: (found) => this.#connected(found),
       reply: (line) => this.#onReply(line),
-      lost: (address, reason) => this.#disconnected(`${formatAddress(address)}: ${reason}`),
+      lost: (address, reason) => this.#lost(address, reason),
     });
     this.#watchdog = new Watchdog(host.members, this.#link, {
+      limitMs: host.silenceMs,
       nudge: () => this.#ping(),
       leave: (reason) => this.leave(reason),
     });
@@ -115,7 +123,7 @@ export class Pipeline {
     return this.#openWrites > 0;
   }
 
-  call(kind: Kind, words: readonly Word[], options?: RequestOptions): Promise<Answer> {
+  call(kind: Kind, words: readonly Word[] | Encoder, options?: RequestOptions): Promise<Answer> {
     const nowMs = this.#platform.now();
     const signal = options?.signal;
     const call = new Call(kind, words, nowMs + (options?.timeoutMs ?? this.#host.timeoutMs));
@@ -148,11 +156,11 @@ export class Pipeline {
   }
 
   /** Closes the connection. Open calls go on at another node. */
-  leave(reason: string): void {
+  leave(reason: string, refusal?: ErrorReply): void {
     const { wire } = this.#link;
     if (!wire) return;
     this.#link.leave();
-    this.#disconnected(`${formatAddress(wire.address)}: ${reason}`);
+    this.#lost(wire.address, reason, refusal);
   }
 
   /** Closes the connection, and with it a transaction that may be open on it. */
@@ -222,14 +230,14 @@ export class Pipeline {
       if (!this.#number(call, isOrdered)) return false;
       packet.add(isOrdered ? `${session.prefix(call.sequence)}ORDERED ` : session.prefix(call.sequence));
     }
-    packet.add(call.line);
+    packet.add(call.encode?.() ?? call.line);
     call.sendings++;
     this.#owed.push(call);
     return true;
   }
 
   #needsSession({ kind, isWrite }: Call): boolean {
-    if (kind !== 'begin' && !isWrite) return this.#session.isBehind;
+    if (kind !== 'begin' && !isWrite) return this.#session.isBehind && kind !== 'idempotent';
     // A node refuses SESSION in a transaction, so a COMMIT relies on the check before its BEGIN.
     return kind === 'commit' ? this.#session.state !== 'has' : !this.#session.isReady;
   }
@@ -307,7 +315,8 @@ export class Pipeline {
     if (definite && reply.subcode !== 'closing') call.sendings--;
     if (isDropped) return;
     // Only a node that has fallen behind refuses a read for its full disk, so another one can answer.
-    if (isTransient(reply) || (!call.isWrite && code === 'disk-full')) this.leave(line);
+    const isBehind = code === 'disk-full' && !call.isWrite && call.kind !== 'idempotent';
+    if (isTransient(reply) || isBehind) this.leave(line, reply);
     else if (call.isWrite && this.#needsAnotherForm(code)) this.#rewind();
     else if (call.kind === 'fence' && code === 'aborted') this.#onResult(call, Buffer.from('OK'));
     else {
@@ -389,6 +398,13 @@ export class Pipeline {
     this.#session.connected(found.stale && this.#hasReplied);
   }
 
+  #lost(address: Address, reason: string, refusal?: ErrorReply): void {
+    const text = `${formatAddress(address)}: ${reason}`;
+    this.#disconnected(text);
+    const error = this.#host.giveUp?.({ address, text, refusal });
+    if (error) this.#failAll(error);
+  }
+
   #disconnected(trouble: string | undefined): void {
     this.#trouble = trouble;
     this.#isBound = false;
@@ -400,10 +416,10 @@ export class Pipeline {
   /** Returns whether to search again. */
   #notFound(failures: readonly Failure[]): boolean {
     this.#trouble = failures.map(({ text }) => text).join('; ');
-    const error = this.#host.members.verdict(failures);
+    const error = this.#host.giveUp ? this.#host.giveUp(failures) : this.#host.members.verdict(failures);
     if (!error) return this.#open > 0;
     this.#verdict = { error, untilMs: this.#platform.now() + verdictMs };
-    if (error.code === 'cluster-changed') this.#host.clusterChanged(error);
+    if (error.code === 'cluster-changed') this.#host.clusterChanged?.(error);
     this.#failAll(error);
     return false;
   }

@@ -5,6 +5,8 @@
  * no answer or shows no leader. It moves to the first that knows a leader. A node that does answer there is left too
  * after some seconds, because the first connection alone may be dead. That time doubles until a call gets its reply:
  * otherwise a cluster that is slower than this would never answer.
+ *
+ * With a fixed limit there are no probes: the client leaves the node after that much silence, and not before.
  */
 import type { Link } from './link.js';
 import type { Members } from './members.js';
@@ -12,12 +14,13 @@ import type { Timer, Wire } from './platform.js';
 import { isFound } from './search.js';
 
 interface WatchdogHost {
+  readonly limitMs: number | undefined;
   /** Asks the node for a sign of life on the connection itself. Returns false if that is not possible. */
   nudge(): boolean;
   leave(reason: string): void;
 }
 
-const silenceMs = 1_000;
+const probeMs = 1_000;
 const minPatienceMs = 3_000;
 
 export class Watchdog {
@@ -41,7 +44,7 @@ export class Watchdog {
   watch(wasOwed: boolean): void {
     const nowMs = this.#members.options.platform.now();
     if (!wasOwed) this.#sinceMs = nowMs;
-    if (!this.#timer) this.#checkIn(wasOwed ? Math.max(0, this.#dueMs - nowMs) : silenceMs);
+    if (!this.#timer) this.#checkIn(wasOwed ? Math.max(0, this.#dueMs - nowMs) : (this.#host.limitMs ?? probeMs));
   }
 
   stop(): void {
@@ -64,13 +67,16 @@ export class Watchdog {
     this.#timer = undefined;
     if (!wire) return;
     const silentMs = this.#members.options.platform.now() - Math.max(this.#sinceMs, wire.heardMs);
+    const { limitMs } = this.#host;
+    const silenceMs = limitMs ?? probeMs;
     // Timers may fire a little early.
     if (silentMs < silenceMs - 2) {
       this.#checkIn(silenceMs - silentMs);
       return;
     }
     this.#checkIn(silenceMs);
-    if (!this.#host.nudge()) this.#probe(wire, silentMs >= this.#patienceMs);
+    if (limitMs !== undefined) this.#host.leave(`no answer within ${limitMs / 1_000} s`);
+    else if (!this.#host.nudge()) this.#probe(wire, silentMs >= this.#patienceMs);
   }
 
   #probe(wire: Wire, isOverdue: boolean): void {

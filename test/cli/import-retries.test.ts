@@ -1,0 +1,56 @@
+/** What `distributed import` sends again, and when it gives up, on scripted nodes. */
+import { expect, it, onTestFinished } from 'vitest';
+import { messages } from '../../src/protocol/commands.js';
+import { freePort, runProgram } from '../support/cluster.js';
+import { FakeNode } from './fake-node.js';
+
+const input = ['a', 'b', 'c'].map((key) => `${JSON.stringify({ key, value: '1', ttlMs: 1e6 })}\n`).join('');
+const run = (...addresses: string[]) => runProgram(['import', '-', '--at', addresses.join(',')], { input });
+
+async function start(script: FakeNode['script']): Promise<FakeNode> {
+  const node = await new FakeNode().start();
+  onTestFinished(() => node.kill());
+  node.script = (line) => script(line) ?? (line.startsWith('EXISTS') ? '(integer) 0' : undefined);
+  return node;
+}
+
+const setsOf = ({ received }: FakeNode): string[][] =>
+  received.filter((line) => line.startsWith('SET')).map((line) => line.split(' '));
+
+it.each([messages.noLeader, 'undecided', 'die'])('goes on at the next node, in order, after: %s', async (fault) => {
+  const first = await start((line) => (line.startsWith('SET "b"') ? fault : undefined));
+  const second = await start(() => undefined);
+  expect(await run(first.address, second.address)).toMatchObject({ code: 0, stdout: 'copied 3 keys, skipped 0\n' });
+  expect(setsOf(second).map(([, key]) => key)).toEqual(['"b"', '"c"']);
+});
+
+it('sends the lifetime that is left at each sending', async () => {
+  let refusals = 5;
+  const node = await start((line) => (line.startsWith('SET "a"') && refusals-- > 0 ? messages.noLeader : undefined));
+  expect(await run(node.address)).toMatchObject({ code: 0 });
+  const lifetimes = setsOf(node).flatMap(([, key, , , ms]) => (key === '"a"' ? [Number(ms)] : []));
+  expect(lifetimes.at(-1)).toBeLessThan(lifetimes[0]!);
+});
+
+it('repeats nothing after a full disk, and counts the other keys', async () => {
+  const node = await start((line) => (line.startsWith('SET "b"') ? messages.diskFull : undefined));
+  const { code, stderr } = await run(node.address);
+  expect(stderr).toContain(`cannot write "b": ${messages.diskFull} (2 keys were copied`);
+  expect([code, setsOf(node).length]).toEqual([1, 3]);
+});
+
+it('waits for a node that has no cluster yet, but not for an address at which nothing listens', async () => {
+  let greetings = 2;
+  const node = await start((line) => (line === 'STATUS' && greetings-- > 0 ? '{"cluster":null}' : undefined));
+  expect(await run(node.address)).toMatchObject({ code: 0 });
+  const address = `127.0.0.1:${await freePort()}`;
+  const stderr = `distributed: no node answers: ${address}: connection refused\n`;
+  expect(await run(address)).toMatchObject({ code: 1, stderr });
+});
+
+it('asks for a user if the node wants a log-in', async () => {
+  const node = await start((line) => (line === 'MEMBERS' ? messages.notLoggedIn : undefined));
+  expect((await run(node.address)).stderr).toBe(
+    `distributed: no node serves this user: ${node.address}: log in first: pass --user and the name of a user\n`,
+  );
+});
