@@ -104,9 +104,9 @@ export class Client {
     this.address = connection.address;
     this.#connection = connection;
     const isWaiting = () => this.#requests.isWaiting;
-    const giveUp = (reason: string) => {
+    const giveUp = (limitMs: number) => {
       connection.close();
-      this.#fail(reason);
+      this.#fail(`no answer within ${limitMs} ms`);
     };
     const blockMs = () => this.#requests.blockMs;
     this.#watch = watchSilence({ connection, isWaiting, blockMs, giveUp }, replyTimeoutMs);

@@ -23,24 +23,29 @@ const checksPerTimeout = 10;
 /** The silent check at which the client asks the node, so that the answer is there before the last one. */
 const askingCheck = 8;
 
+/** The time-out for a node with this time-out of requests: `leastMs`, or more if the node needs it. */
+export const limitFor = (requestMs: number, leastMs: number): number => Math.max(leastMs, requestMs + marginMs);
+
 interface Watched {
-  readonly connection: Connection;
+  readonly connection: Pick<Connection, 'address' | 'heardMs'>;
+  /** The longest pause between two checks. The time-out ends at most two such pauses late. */
+  readonly maxCheckMs?: number;
   /** Whether the node owes a reply. */
   isWaiting(): boolean;
   /** How long the command that is next may block. The time-out follows that. */
   blockMs?(): number;
-  giveUp(reason: string): void;
+  giveUp(limitMs: number): void;
 }
 
 /** Calls `giveUp` after a time-out; `chosenMs` is the one of the application. Runs until the timer is cleared. */
-export function watchSilence({ connection, isWaiting, blockMs, giveUp }: Watched, chosenMs?: number): NodeJS.Timeout {
+export function watchSilence(watched: Watched, chosenMs?: number): NodeJS.Timeout {
+  const { connection, maxCheckMs = longestTimerMs, isWaiting, blockMs, giveUp } = watched;
   let limitMs = chosenMs ?? usualMs;
-  const checkMs = Math.min(limitMs / checksPerTimeout, longestTimerMs);
+  const checkMs = Math.min(limitMs / checksPerTimeout, maxCheckMs);
   let heardMs = 0;
   let silentChecks = 0;
   const askNode = async (): Promise<void> => {
-    const requestMs = await requestTimeoutOf(connection.address);
-    limitMs = Math.max(usualMs, requestMs + marginMs);
+    limitMs = limitFor(await requestTimeoutOf(connection.address), usualMs);
   };
   const check = () => {
     const isSilent = isWaiting() && connection.heardMs === heardMs;
@@ -48,7 +53,7 @@ export function watchSilence({ connection, isWaiting, blockMs, giveUp }: Watched
     silentChecks = isSilent ? silentChecks + 1 : 0;
     if (chosenMs === undefined && silentChecks === askingCheck) void askNode();
     // The first check may have come right after the request, so it does not count.
-    if ((silentChecks - 1) * checkMs >= limitMs + (blockMs?.() ?? 0)) giveUp(`no answer within ${limitMs} ms`);
+    if (isSilent && (silentChecks - 1) * checkMs >= limitMs + (blockMs?.() ?? 0)) giveUp(limitMs);
   };
   // Check only after the event loop has delivered what has arrived.
   const timer = setInterval(() => setImmediate(check), checkMs);

@@ -125,6 +125,8 @@ describe('the CLI’s connection to a cluster', () => {
       const { session, send, answered, notes } = await talk(members.map((member) => member.address));
       send(request);
       vi.advanceTimersByTime(limitMs - 1_000);
+      // The checks that are due run after the pending input.
+      await new Promise((resolve) => setImmediate(resolve));
       expect(session.address).toBe(members[0]!.address);
       vi.advanceTimersByTime(1_500);
       expect(await answered()).toEqual(['(nil)']);

@@ -58,6 +58,7 @@ import { realPlatform } from '../../client/core/real-platform.js';
 import { isFound } from '../../client/core/search.js';
 import { type ErrorReply, parseError } from '../../client/error-reply.js';
 import { saysNothingOfEarlier } from '../../client/sequences.js';
+import { limitFor, watchSilence } from '../../client/silence.js';
 import { messages } from '../../protocol/commands.js';
 import { reasonOf } from '../report.js';
 import { Sequencer } from './sequencer.js';
@@ -114,8 +115,7 @@ interface Item {
 const maxLines = 4_096;
 const maxBytes = 1_048_576;
 const usualTimeoutMs = 15_000;
-/** Added to the time-out of requests that the node has, for the way of its reply. */
-const marginMs = 5_000;
+const maxCheckMs = 200;
 const newline = Buffer.from('\n');
 /** After a search that found no leader, the client delivers refusals at once for this time. */
 const noLeaderMs = 1_000;
@@ -498,15 +498,12 @@ export class ClusterClient {
     this.#link.progressed();
     this.#sequencer.connected(stale && this.#hasReplied);
     if (this.#paused) wire.pause();
-    const timeoutMs = this.#options.timeoutMs ?? Math.max(usualTimeoutMs, requestTimeoutMs + marginMs);
-    const checkMs = Math.min(timeoutMs / 2, 500);
-    this.#silenceTimer = setInterval(() => {
-      const silentMs = performance.now() - wire.heardMs;
-      if (this.#next === this.#head || this.#paused) return;
-      const limitMs = timeoutMs + waitMsOf(this.#items[this.#head]!.line);
-      if (silentMs >= limitMs) this.#lost(wire.address, `no answer for ${limitMs} ms`);
-    }, checkMs);
-    this.#silenceTimer.unref();
+    // A check that was due before the client left this node may still run.
+    const isWaiting = () => this.#link.wire === wire && this.#next > this.#head && !this.#paused;
+    const blockMs = () => waitMsOf(this.#items[this.#head]!.line);
+    const giveUp = (limitMs: number) => this.#lost(wire.address, `no answer for ${limitMs + blockMs()} ms`);
+    const timeoutMs = this.#options.timeoutMs ?? limitFor(requestTimeoutMs, usualTimeoutMs);
+    this.#silenceTimer = watchSilence({ connection: wire, maxCheckMs, isWaiting, blockMs, giveUp }, timeoutMs);
     const onConnected = this.#onConnected;
     this.#onConnected = undefined;
     onConnected?.();
