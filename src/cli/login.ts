@@ -59,7 +59,7 @@ function ofToken(token: string): Login {
 }
 
 /** Asks on the terminal, which does not show the answer. Without a terminal, reads a line of the input. */
-export const askSecret = async (question: string): Promise<string> => (await askSecrets([question]))[0]!;
+const askSecret = async (question: string): Promise<string> => (await askSecrets([question]))[0]!;
 
 /** Asks one question after the other. A user may type ahead. */
 export function askSecrets(questions: readonly string[]): Promise<readonly string[]> {

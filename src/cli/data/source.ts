@@ -12,7 +12,7 @@ export type Words = readonly string[];
 /** An element of a collection, or another fact about a stream (docs/migrating.md, "Collections"). */
 export type Row = Words;
 
-export const collectionTypes = ['hash', 'list', 'set', 'zset', 'stream'] as const;
+const collectionTypes = ['hash', 'list', 'set', 'zset', 'stream'] as const;
 /** In the order in which a stream needs them. Other types have only the first. */
 export const sections = ['value', 'ids', 'groups', 'consumers', 'pending'] as const;
 export type Section = (typeof sections)[number];
