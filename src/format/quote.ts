@@ -26,12 +26,16 @@ const forms = Array.from({ length: 256 }, (_, byte) => {
   return shortEscapes[byte] ?? long;
 });
 const formLengths = Uint8Array.from(forms, (form) => form.length);
-const formBytes = Buffer.from(forms.map((form) => form.padEnd(longestForm)).join(''));
+/** The first four and the last two bytes of each padded form, so that two stores write it. */
+const padded = forms.map((form) => Buffer.from(form.padEnd(longestForm)));
+const formHeads = Uint32Array.from(padded, (form) => form.readUInt32LE(0));
+const formTails = Uint16Array.from(padded, (form) => form.readUInt16LE(4));
 
 /** Works on buffers, because to append a million escapes to a string takes ten times as long. */
 function escaped(text: string): string {
   const bytes = Buffer.from(text, 'latin1');
   const line = Buffer.allocUnsafe(bytes.length * longestForm);
+  const view = new DataView(line.buffer, line.byteOffset, line.length);
   let end = 0;
   for (let at = 0; at < bytes.length; ) {
     const byte = bytes[at]!;
@@ -40,8 +44,8 @@ function escaped(text: string): string {
       for (const next = at + character; at < next; at++) line[end++] = bytes[at]!;
       continue;
     }
-    const form = byte * longestForm;
-    for (let i = 0; i < longestForm; i++) line[end + i] = formBytes[form + i]!;
+    view.setUint32(end, formHeads[byte]!, true);
+    view.setUint16(end + 4, formTails[byte]!, true);
     end += formLengths[byte]!;
     at++;
   }

@@ -80,6 +80,13 @@ function escapedWord(line: string, open: number): QuotedWord {
       continue;
     }
     if (at + 1 === line.length) break;
+    // Binary values consist mostly of these escapes, which stand for one byte.
+    const unit = hexUnit(line, at);
+    if ((unit >= 0 && unit < 0x80) || (unit >= 0xdc80 && unit <= 0xdcff)) {
+      bytes[length++] = unit & 0xff;
+      at += 6;
+      continue;
+    }
     const escapeChars = escapeLength(line, at);
     if (escapeChars === 0) return failed('badEscape');
     const resolved = resolveEscape(line, at, escapeChars);
