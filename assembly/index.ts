@@ -62,7 +62,7 @@ export {
   gatheredSince,
   giveUpReads,
   guard,
-  letGo,
+  releaseRevisions,
   openBytes,
   openCommands,
   openSince,
@@ -71,7 +71,7 @@ export {
   refuseHeld,
   refuseStaleReads,
   acceptOnlyDeletions,
-  speak,
+  setProtocol,
 } from './front/host';
 export { waitsDue, watchWork } from './front/changes/waits';
 export { readChannel } from './front/channel';

@@ -48,7 +48,7 @@ export function frontInit(): void {
 }
 
 /** Releases all revisions that clients hold: transactions are rolled back, listings will begin again, waits end. */
-export function letGo(): void {
+export function releaseRevisions(): void {
   rollBackIdle(Infinity);
   dropAllWalks();
   endAllWaits();
@@ -78,7 +78,7 @@ export function connClose(slot: u32): void {
  * The client of a RESP connection has chosen a version of the protocol with HELLO: 2 or 3. `subscribes`: it has
  * subscriptions, among whose messages a client of version 2 could not find its replies.
  */
-export function speak(slot: u32, version: u32, subscribes: u32): void {
+export function setProtocol(slot: u32, version: u32, subscribes: u32): void {
   conn(slot).flags &= ~(Flag.RESP3 | Flag.SUBSCRIBER);
   if (version == 3) conn(slot).flags |= Flag.RESP3;
   else if (subscribes != 0) conn(slot).flags |= Flag.SUBSCRIBER;

@@ -10,7 +10,7 @@ import { defaultLimits, logicalSize, type Sequenced } from './store.js';
 import { Texts } from './texts.js';
 
 /** The longest reply that a record keeps, in bytes. */
-export const MAX_KEPT_REPLY = 1_024;
+const MAX_KEPT_REPLY = 1_024;
 /** A reply up to this length is always kept: it takes no more space than a conflict. Any other is long. */
 const SHORT_REPLY = 63;
 /** Limit for the bytes of all long replies in a record. Each SEQ of an entry copies the record, and reserves for it. */

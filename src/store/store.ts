@@ -316,7 +316,7 @@ export interface Store extends Snapshots {
    * What the node knows of the client of a RESP connection: the version that it has chosen with HELLO, and whether it
    * has subscriptions. With these and version 2, the node answers every command.
    */
-  speak(slot: number, version: 2 | 3, subscribes: boolean): void;
+  setProtocol(slot: number, version: 2 | 3, subscribes: boolean): void;
   /** The node refuses a command between MULTI and EXEC: the EXEC of this RESP connection carries out nothing. */
   markExecAborted(slot: number): void;
   /**

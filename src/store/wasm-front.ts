@@ -100,8 +100,8 @@ export class WasmFront {
     this.exports.catchingUp!(on ? 1 : 0);
   }
 
-  speak(slot: number, version: 2 | 3, subscribes: boolean): void {
-    this.exports.speak!(slot, version, subscribes ? 1 : 0);
+  setProtocol(slot: number, version: 2 | 3, subscribes: boolean): void {
+    this.exports.setProtocol!(slot, version, subscribes ? 1 : 0);
   }
 
   markExecAborted(slot: number): void {
@@ -196,8 +196,8 @@ export class WasmFront {
   }
 
   /** Releases all revisions that clients hold: transactions are rolled back, and a running KEYS will begin again. */
-  letGo(): void {
-    this.exports.letGo!();
+  releaseRevisions(): void {
+    this.exports.releaseRevisions!();
   }
 
   /** Processes the state half's notifications. `ingest`, `ready` and `answer` do so too. */

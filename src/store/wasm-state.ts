@@ -133,7 +133,7 @@ export class WasmState {
    */
   endFront(front: WasmFront): void {
     this.fronts.delete(front);
-    front.letGo();
+    front.releaseRevisions();
     this.exports.dismissFront!(front.region);
   }
 
@@ -387,7 +387,7 @@ export class WasmState {
 
   loadBegin(): void {
     this.guard.beginLoad(this.exports.nothingStaged!() !== 0);
-    for (const front of this.fronts) front.letGo();
+    for (const front of this.fronts) front.releaseRevisions();
     this.releasePins();
     this.exports.loadBegin!();
   }

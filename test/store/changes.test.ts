@@ -63,7 +63,7 @@ describe('CHANGES', () => {
       `$8\r\nrevision\r\n:${now()}\r\n$7\r\nchanges\r\n*2\r\n${set}*4\r\n$6\r\ndelete\r\n$1\r\nk\r\n${nil}:${now()}\r\n`;
     expect(redis('changes after 0 k')).toBe(`*4\r\n${fields('$-1\r\n')}`);
     const three = h.open('resp');
-    store.speak(three, 3, false);
+    store.setProtocol(three, 3, false);
     expect(h.send(three, 'CHANGES AFTER 0 k\r\n')).toBe(`%2\r\n${fields('_\r\n')}`);
     const empty = `*4\r\n$8\r\nrevision\r\n:${now()}\r\n$7\r\nchanges\r\n*0\r\n`;
     expect(redis('CHANGES AFTER NOW WAIT 9000 k', 'STRLEN k')).toBe(`${empty}:0\r\n`);

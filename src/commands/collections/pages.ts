@@ -27,7 +27,7 @@ export type PageSpace = Pick<Keyspace, 'page' | 'putPage' | 'random'>;
 
 /** As for all writes of a request. */
 const maxWrittenBytes = 16 * 1024 ** 2;
-export const maxChangedPages = 100_000;
+const maxChangedPages = 100_000;
 const tooLarge = new Failure(
   `ERR too-large change of a collection: more than ${maxWrittenBytes} bytes or ${maxChangedPages} pages; change fewer elements at a time`,
 );

@@ -577,7 +577,7 @@ export class Connections implements StoreSink {
   }
 
   #reply(connection: Connection, client: Client, reply: string): void {
-    if (client.protocol === 'resp') this.#store.speak(connection.slot, client.version, isSubscriber(client));
+    if (client.protocol === 'resp') this.#store.setProtocol(connection.slot, client.version, isSubscriber(client));
     if (client.abortsExec) this.#store.markExecAborted(connection.slot);
     client.abortsExec = false;
     this.#judge(connection);

@@ -103,16 +103,16 @@ export class JsStore extends Front implements Store {
 
   identify(): void {}
 
-  speak(): void {
+  setProtocol(): void {
     throw new Error('JsStore speaks the line protocol alone');
   }
 
   markExecAborted(): void {
-    this.speak();
+    this.setProtocol();
   }
 
   randomKey(): undefined {
-    this.speak();
+    this.setProtocol();
   }
 
   allow(): void {

@@ -22,7 +22,7 @@ import type { Table } from './table.js';
 import { parseInteger } from './text.js';
 
 /** Carried bytes that an entry may have. */
-export const MAX_CARRIED = 16_777_216;
+const MAX_CARRIED = 16_777_216;
 /** The offset of a splice at the end of the value. */
 const AT_END = 4_294_967_295;
 /** A new deadline that is not after log time. */
