@@ -24,6 +24,7 @@ interface NodeStatus {
   readonly leader: number | null;
   readonly applied: number;
   readonly commit: number;
+  readonly version: { readonly active: number };
   readonly counters: NodeCounters;
 }
 

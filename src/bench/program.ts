@@ -95,13 +95,24 @@ export class Program {
   }
 }
 
+function newFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'distributed-bench-'));
+  folders.add(folder);
+  return folder;
+}
+
+/** Gives `use` a new folder, which is removed afterwards. */
+export async function withFolder<T>(use: (folder: string) => Promise<T>): Promise<T> {
+  const folder = newFolder();
+  return use(folder).finally(() => remove(folder));
+}
+
 /** Starts programs that listen on these ports. They get a new folder, which is removed after their end. */
 export async function serve(
   ports: readonly number[],
   start: (folder: string) => Promise<readonly Program[]>,
 ): Promise<Service> {
-  const folder = mkdtempSync(join(tmpdir(), 'distributed-bench-'));
-  folders.add(folder);
+  const folder = newFolder();
   const programs = await start(folder);
   return {
     targets: ports.map((port) => ({ host: '127.0.0.1', port })),

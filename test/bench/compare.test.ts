@@ -5,6 +5,7 @@ import { microsOfStat } from '../../tools/compare/cpu.js';
 import { htmlPage } from '../../tools/compare/page.js';
 import { choices, chosen, workText } from '../../tools/compare/plan.js';
 import { type Cell, type Measurement, type Report, ratiosOf, summaryOf } from '../../tools/compare/results.js';
+import { alternately } from '../../tools/compare/scenarios/scenario.js';
 import { headline, intoPage, markdown, terminalText } from '../../tools/compare/text.js';
 
 /** A run whose requests all took the same time. */
@@ -87,6 +88,30 @@ describe('the tables', () => {
     expect(next).toContain('a \\| b c\n');
     expect(intoPage(next, markdown(report([three, odd])))).toBe(next);
     expect(() => intoPage('no marks', '')).toThrow('<!-- bench:compare -->');
+  });
+});
+
+describe('a scenario', () => {
+  it('has its tables in each form of the report, or a note that says why not', () => {
+    const table = [
+      ['client', 'SET'],
+      ['<connect>', '70,100/s'],
+    ];
+    const scenarios = [
+      { title: 'Clients', tables: [table] },
+      { title: 'Locks', tables: [], missing: 'no etcd' },
+    ];
+    const only: Report = { ...report([]), sections: [], scenarios };
+    expect(terminalText(only)).toMatch(/\n\nClients\nclient +SET\n<connect> +70,100\/s\n\nLocks: no etcd\n$/);
+    expect(markdown(only)).toContain('## Clients\n\n| client | SET |\n|---|---|\n| <connect> | 70,100/s |\n');
+    expect(htmlPage(only)).toContain('<td>70,100/s</td>');
+    expect(htmlPage(only)).not.toContain('<connect>');
+  });
+
+  it('measures its candidates alternately, and takes medians', async () => {
+    const rates = [1, 10, 5, 30, 2, 20];
+    const medians = await alternately([{ title: 'a' }, { title: 'b' }], 3, async () => ({ rate: rates.shift()! }));
+    expect(medians).toEqual([{ rate: 2 }, { rate: 20 }]);
   });
 });
 

@@ -16,13 +16,15 @@ import { packageFile } from '../../src/env/package-files.js';
 import { Fleet, programOf } from './fleet.js';
 import { measureSections } from './measure.js';
 import { htmlPage } from './page.js';
-import { choices, chosen } from './plan.js';
-import { howToInstall, numberOf, type ProgramName } from './programs.js';
+import { chosen, choices as loadChoices } from './plan.js';
+import { howToInstall, numberOf } from './programs.js';
 import type { Report } from './results.js';
+import { measureScenarios, scenarios } from './scenarios/scenarios.js';
 import { headline, intoPage, markdown, terminalText } from './text.js';
 
 const root = fileURLToPath(packageFile('.'));
 const [readme, documentation] = [join(root, 'README.md'), join(root, 'docs', 'benchmarks.md')];
+const choices = [...loadChoices, ...scenarios.map(({ name }) => name)];
 
 interface Flags {
   readonly rows?: readonly string[];
@@ -30,6 +32,8 @@ interface Flags {
   readonly rounds: number;
   readonly seconds: number;
   readonly loadProcesses: number;
+  readonly backupKeys: number;
+  readonly stallSeconds: number;
   readonly port?: number;
   readonly out: string;
   readonly from?: string;
@@ -58,21 +62,23 @@ const program = new Command('npm run bench:compare --')
   .option('--rounds <n>', 'measurements for each figure', number(1, 100), 2)
   .option('--seconds <n>', 'time of each measurement', number(0.1, 3_600, false), 1.5)
   .option('--load-processes <n>', 'processes of the load generator', number(1, 64), Math.ceil(cpus().length / 8))
+  .option('--backup-keys <n>', 'keys that the row backups imports and saves', number(1, 10_000_000), 1_000_000)
+  .option('--stall-seconds <n>', 'time for which the reader of a backup stalls', number(0, 3_600, false), 20)
   .option('--port <n>', 'the servers take the ports from this one on (default: free ones)', number(1, 65_000))
   .option('--out <folder>', 'where report.json and report.html go', join(root, '.cache', 'bench'))
   .option('--from <file>', 'measure nothing, and read the report from this JSON')
   .option('--docs', 'also put the tables into docs/benchmarks.md, and the headline into README.md')
-  .addHelpText('after', '\nAll rows take about ten minutes.');
+  .addHelpText('after', '\nAll rows take about a quarter of an hour.');
 
 async function measured(flags: Flags): Promise<Report> {
-  const { quick, rows = quick ? ['table'] : choices, loadProcesses } = flags;
+  const { quick, rows = quick ? ['table'] : choices, loadProcesses, backupKeys, stallSeconds } = flags;
   const settings = quick ? { rounds: 1, seconds: 1 } : { rounds: flags.rounds, seconds: flags.seconds };
   const sections = chosen(rows);
   const names = sections.flatMap((section) => section.rows.flatMap(({ servers }) => servers));
+  const picked = scenarios.filter(({ name }) => rows.includes(name));
+  const programs = [...names.flatMap((server) => programOf[server] ?? []), ...picked.flatMap((one) => one.programs)];
   const versions: Record<string, string> = { Distributed: ownVersion() };
-  for (const name of new Set(
-    names.flatMap((server): readonly ProgramName[] => (programOf[server] ? [programOf[server]] : [])),
-  )) {
+  for (const name of new Set(programs)) {
     const version = numberOf(name);
     if (version === undefined) progress(`${howToInstall(name)}; its columns stay empty`);
     else versions[name] = version;
@@ -80,7 +86,8 @@ async function measured(flags: Flags): Promise<Report> {
   const fleet = new Fleet(flags.port);
   try {
     const results = await measureSections(sections, fleet, { ...settings, loadProcesses });
-    return { machine: machine(), versions, ...settings, loadProcesses, sections: results };
+    const tables = await measureScenarios(picked, fleet, { ...settings, backupKeys, stallSeconds });
+    return { machine: machine(), versions, ...settings, loadProcesses, sections: results, scenarios: tables };
   } finally {
     await fleet.keep(new Set());
   }

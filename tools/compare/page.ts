@@ -8,11 +8,12 @@ import {
   latenciesOf,
   type Report,
   type RowResult,
+  type ScenarioResult,
   type SectionResult,
   type Summary,
   summaryOf,
 } from './results.js';
-import { figure, figuresOf, notesOf, speedText, versionsText } from './text.js';
+import { figure, figuresOf, measuredScenarios, notesOf, speedText, versionsText } from './text.js';
 
 /** Colours that differ in brightness too, on light and on dark. */
 const colours: Readonly<Record<ServiceName, readonly [light: string, dark: string]>> = {
@@ -65,7 +66,7 @@ export function htmlPage(report: Report): string {
 <h1>Distributed beside etcd and Redis</h1>
 <p>${escapeHtml(about)}. All servers, their disks and the load generator share this machine.</p>
 ${notes.length > 0 ? `<ul>${notes.join('')}</ul>` : ''}
-${report.sections.map(sectionHtml).join('\n')}
+${[...report.sections.map(sectionHtml), ...measuredScenarios(report).map(scenarioHtml)].join('\n')}
 </body></html>
 `;
 }
@@ -78,6 +79,14 @@ function sectionHtml(section: SectionResult): string {
 <div class="plots">${plots.join('')}</div>
 <div class="wide">${figures(section)}</div>`;
 }
+
+function scenarioHtml({ title, tables }: ScenarioResult): string {
+  const html = tables.map((rows) => rows.map((cells, i) => tableRow(cells, i === 0 ? 'th' : 'td')).join(''));
+  return `<h2>${escapeHtml(title)}</h2>${html.map((rows) => `<div class="wide"><table>${rows}</table></div>`).join('<br>')}`;
+}
+
+const tableRow = (cells: readonly string[], tag: 'th' | 'td'): string =>
+  `<tr>${cells.map((text) => `<${tag}>${escapeHtml(text)}</${tag}>`).join('')}</tr>`;
 
 const plot = (title: string, caption: string, ...drawings: readonly string[]): string =>
   `<figure><h3>${escapeHtml(title)}</h3>${drawings.join('')}<figcaption>${escapeHtml(caption)}</figcaption></figure>`;
@@ -151,10 +160,9 @@ function sweepPlots(
 function figures({ rows }: SectionResult): string {
   const head = ['', 'a second', 'p50 ms', 'p99 ms', 'p99.9 ms', 'CPU µs a command', 'MiB', 'errors'];
   const body = rows.flatMap((row) => row.cells.map((cell) => cellRow(row, cell)));
-  return `<table><tr>${head.map((text) => `<th>${text}</th>`).join('')}</tr>${body.join('')}</table>`;
+  return `<table>${tableRow(head, 'th')}${body.join('')}</table>`;
 }
 
 function cellRow(row: RowResult, cell: Cell): string {
-  const texts = [`${workText(row.work)}: ${serviceNames[cell.server]}`, ...figuresOf(cell)];
-  return `<tr>${texts.map((text) => `<td>${escapeHtml(text)}</td>`).join('')}</tr>`;
+  return tableRow([`${workText(row.work)}: ${serviceNames[cell.server]}`, ...figuresOf(cell)], 'td');
 }

@@ -1,8 +1,16 @@
-/** Programs that others made, from the PATH. */
-import { execFileSync } from 'node:child_process';
+/** Programs that others made, from the PATH, and packages that are no dependencies of ours. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { createRequire } from 'node:module';
+import type { Address } from '../../src/client/address.js';
+import { packageFile } from '../../src/env/package-files.js';
 
 /** What to install where a program is missing. */
-const packages = { etcd: 'etcd-server', 'redis-server': 'redis-server' } as const;
+const packages = {
+  etcd: 'etcd-server',
+  'redis-server': 'redis-server',
+  'redis-benchmark': 'redis-tools',
+  'redis-cli': 'redis-tools',
+} as const;
 export type ProgramName = keyof typeof packages;
 
 /** The first line that the program says about its version; undefined if it is not on the PATH. */
@@ -17,3 +25,22 @@ export function numberOf(name: ProgramName): string | undefined {
 
 export const howToInstall = (name: ProgramName): string =>
   `${name} is not on the PATH (Debian: apt-get install ${packages[name]}; conda-forge has it too)`;
+
+/** Runs the program to its end. Returns what it printed. */
+export function outputOf(name: ProgramName, args: readonly string[], input = ''): string {
+  const { stdout, stderr, error } = spawnSync(name, args, { input, encoding: 'utf8' });
+  if (error) throw (error as NodeJS.ErrnoException).code === 'ENOENT' ? new Error(howToInstall(name)) : error;
+  return stdout + stderr;
+}
+
+export const redisCli = ({ host, port }: Address, commands: string): string =>
+  outputOf('redis-cli', ['-h', host, '-p', `${port}`], commands);
+
+/** Loads a package from a folder with its own lockfile. `T` declares the part that the caller uses. */
+export function packageOf<T>(folder: string, name: string): T {
+  try {
+    return createRequire(packageFile(`${folder}/`))(name) as T;
+  } catch {
+    throw new Error(`${name} is not installed (node scripts/packages.mjs ${folder})`);
+  }
+}

@@ -1,10 +1,9 @@
 /** Loads of BullMQ, through the package itself. It is among the packages of test/redis, and no dependency of ours. */
 
-import { createRequire } from 'node:module';
 import { Connection } from '../../src/bench/connection.js';
 import { type LoadOptions, type LoadResult, resultOf, startUsage } from '../../src/bench/load.js';
 import { Tally } from '../../src/bench/tally.js';
-import { packageFile } from '../../src/env/package-files.js';
+import { packageOf } from './programs.js';
 
 export type QueueLoad = 'BullMQ add' | 'BullMQ addBulk' | 'BullMQ process';
 
@@ -34,14 +33,6 @@ interface BullMq {
   Worker: new (name: string, processor: () => Promise<number>, options: object) => Worker;
 }
 
-function bullMq(): BullMq {
-  try {
-    return createRequire(packageFile('test/redis/'))('bullmq') as BullMq;
-  } catch {
-    throw new Error('bullmq is not installed (node scripts/packages.mjs test/redis)');
-  }
-}
-
 /** Jobs that wait for a worker, for each second of its run. If it needs fewer seconds, the measurement ends early. */
 const backlogOf = (concurrency: number): number => Math.min(3_000 * Math.sqrt(concurrency), 10_000);
 
@@ -50,7 +41,7 @@ const backlogOf = (concurrency: number): number => Math.min(3_000 * Math.sqrt(co
  * the start of a job to the reply that it is complete.
  */
 async function measure(load: QueueLoad, options: LoadOptions, ready: () => Promise<void>): Promise<LoadResult> {
-  const { Queue, Worker } = bullMq();
+  const { Queue, Worker } = packageOf<BullMq>('test/redis', 'bullmq');
   const { targets, pipeline, seconds, warmupSeconds } = options;
   const [name, connection] = [`bench-${process.pid}`, { host: targets[0]!.host, port: targets[0]!.port }];
   const data = { text: 'x'.repeat(options.valueSize) };

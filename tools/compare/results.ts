@@ -34,6 +34,16 @@ export interface SectionResult extends Omit<Section, 'rows'> {
   readonly rows: readonly RowResult[];
 }
 
+/** Rows of cells; the first row has the headings. */
+export type Table = readonly (readonly string[])[];
+
+export interface ScenarioResult {
+  readonly title: string;
+  readonly tables: readonly Table[];
+  /** Why there are no tables. */
+  readonly missing?: string;
+}
+
 export interface Report {
   readonly machine: Machine;
   /** The versions of the programs, by name. */
@@ -42,6 +52,7 @@ export interface Report {
   readonly seconds: number;
   readonly loadProcesses: number;
   readonly sections: readonly SectionResult[];
+  readonly scenarios?: readonly ScenarioResult[];
 }
 
 /** The figures of one cell over its runs. */

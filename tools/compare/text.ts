@@ -11,6 +11,8 @@ export const figure = (value: number): string =>
 
 const rounded = (value: number): number => Number(value.toPrecision(3));
 
+export const rateText = (perSecond: number): string => `${figure(rounded(perSecond))}/s`;
+
 /** `5,400 to 5,500/s`, or one figure if both are the same. */
 export function speedText({ slowest, fastest }: { readonly slowest: number; readonly fastest: number }): string {
   const [low, high] = [slowest, fastest].map((value) => figure(rounded(value)));
@@ -22,14 +24,19 @@ export const versionsText = ({ versions }: Report): string =>
     .map(([name, version]) => `${name} ${version}`)
     .join(', ');
 
+export const measuredScenarios = ({ scenarios = [] }: Report) => scenarios.filter(({ tables }) => tables.length > 0);
+
 // ── For the terminal ─────────────────────────────────────────────────────────────────────────────────────────────────
 
 export function terminalText(report: Report): string {
   const { machine, rounds, seconds } = report;
   const head = `${machineLine(machine)}\n${versionsText(report)}\n${rounds} x ${seconds} s for each figure\n`;
-  return (
-    head + report.sections.map((section) => `\n${section.title}\n${sectionTable(section)}`).join('') + notes(report)
-  );
+  return [
+    head,
+    ...report.sections.map((section) => `\n${section.title}\n${sectionTable(section)}`),
+    ...measuredScenarios(report).map(({ title, tables }) => `\n${title}\n${tables.map(table).join('\n')}`),
+    notes(report),
+  ].join('');
 }
 
 function sectionTable({ rows }: SectionResult): string {
@@ -60,7 +67,7 @@ function cellLine(cell: Cell, ratio: number | undefined): string[] {
 }
 
 /** What a reader of the figures has to know: what is missing, and what is no limit of the server. */
-export function notesOf({ sections }: Report): readonly string[] {
+export function notesOf({ sections, scenarios = [] }: Report): readonly string[] {
   const cells = sections.flatMap(({ rows }) => rows.flatMap((row) => row.cells));
   const missing = cells.flatMap(({ server, missing }) => (missing ? [`${serviceNames[server]}: ${missing}`] : []));
   const errors = cells.flatMap(({ server, runs }) =>
@@ -69,10 +76,12 @@ export function notesOf({ sections }: Report): readonly string[] {
   const limited = cells.some((cell) => summaryOf(cell)?.isLoadLimited)
     ? ['* The load generator had no CPU time left: the server may be faster.']
     : [];
-  const blind = cells.every((cell) => (summaryOf(cell)?.mebibytes ?? null) === null)
-    ? ['This system does not tell CPU time and memory of other processes (Linux does, in /proc).']
-    : [];
-  return [...new Set([...limited, ...blind, ...missing, ...errors])];
+  const failed = scenarios.flatMap(({ title, missing }) => (missing ? [`${title}: ${missing}`] : []));
+  const blind =
+    cells.length > 0 && cells.every((cell) => (summaryOf(cell)?.mebibytes ?? null) === null)
+      ? ['This system does not tell CPU time and memory of other processes (Linux does, in /proc).']
+      : [];
+  return [...new Set([...limited, ...blind, ...missing, ...failed, ...errors])];
 }
 
 const notes = (report: Report): string =>
@@ -97,6 +106,7 @@ export function markdown(report: Report): string {
   return [
     `${machineLine(machine)}; ${versionsText(report)}. Each figure comes from ${rounds} measurements of ${seconds} s.\n`,
     ...report.sections.map((section) => `\n## ${section.title}\n\n${markdownTable(section)}`),
+    ...measuredScenarios(report).map(({ title, tables }) => `\n## ${title}\n\n${tables.map(markdownOf).join('\n')}`),
     notes.length > 0 ? `\n${notes.map((note) => `- ${escapeCell(note)}\n`).join('')}` : '',
     '\n',
   ].join('');
@@ -112,7 +122,7 @@ export function headline({ sections, versions }: Report): string | undefined {
       return cell && summaryOf(cell);
     });
     if (!work || !own || !etcd) return undefined;
-    const speeds = [etcd, own].map(({ perSecond }) => `${figure(rounded(perSecond))}/s`);
+    const speeds = [etcd, own].map(({ perSecond }) => rateText(perSecond));
     return [work.command === 'GET' ? 'linearizable GET' : work.command, ...speeds];
   });
   const known = lines.flatMap((line) => (line ? [line] : []));

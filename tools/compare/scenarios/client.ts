@@ -1,0 +1,55 @@
+/** SETs of one client with 100 in flight, by `connect` and by ioredis, against the leader of three nodes. */
+import { connect } from '../../../src/client/client.js';
+import { DEFAULT_VALUE } from '../plan.js';
+import { packageOf } from '../programs.js';
+import { figure, rateText } from '../text.js';
+import { alternately, repeat, type Scenario } from './scenario.js';
+
+const inFlight = 100;
+const keys = 100_000;
+const value = 'x'.repeat(DEFAULT_VALUE);
+
+interface Setter {
+  set(key: string, value: string): Promise<unknown>;
+}
+
+interface Ioredis {
+  Redis: new (port: number, host: string, options?: object) => Setter & { disconnect(): void };
+}
+
+async function measureSets(setter: Setter, seconds: number) {
+  const cpu = process.cpuUsage();
+  let next = 0;
+  const set = () => setter.set(`bench:${next++ % keys}`, value);
+  const { count, rate } = await repeat(Array(inFlight).fill(set), seconds);
+  const { user, system } = process.cpuUsage(cpu);
+  return { rate, micros: (user + system) / count };
+}
+
+export const client: Scenario = {
+  name: 'client',
+  title: 'SET from one client, 100 in flight',
+  programs: [],
+  async measure(fleet, { rounds, seconds }) {
+    const { Redis } = packageOf<Ioredis>('test/redis', 'ioredis');
+    const leader = (await fleet.get('three')).service.targets[0]!;
+    const db = connect(leader);
+    const plain = new Redis(leader.port, leader.host);
+    const pipelining = new Redis(leader.port, leader.host, { enableAutoPipelining: true });
+    const sides = [
+      { title: 'connect', setter: db },
+      { title: 'ioredis', setter: plain },
+      { title: 'ioredis, enableAutoPipelining', setter: pipelining },
+    ];
+    try {
+      for (const { setter } of sides) await measureSets(setter, Math.min(1, seconds));
+      const medians = await alternately(sides, rounds, ({ setter }) => measureSets(setter, seconds));
+      const rows = medians.map(({ rate, micros }, i) => [sides[i]!.title, rateText(rate), figure(micros)]);
+      return [[['client', 'SET', "µs of the client's CPU"], ...rows]];
+    } finally {
+      plain.disconnect();
+      pipelining.disconnect();
+      await db.close();
+    }
+  },
+};

@@ -1,0 +1,109 @@
+/**
+ * Lock and unlock with `connect` on three nodes, and with the package `etcd3` on three nodes of etcd. Each contender is
+ * a client of its own, and all are in this process.
+ */
+import { progress } from '../../../src/bench/statistics.js';
+import { connect, formatAddress } from '../../../src/client/client.js';
+import type { Fleet, ServiceName } from '../fleet.js';
+import { packageOf } from '../programs.js';
+import { rateText } from '../text.js';
+import { alternately, repeat, type Scenario } from './scenario.js';
+
+const ttlSeconds = 10;
+
+/** The name of each contender's lock. */
+const rows = [
+  { title: '1 client', names: ['alone'] },
+  { title: '8 clients, a lock each', names: Array.from({ length: 8 }, (_, i) => `own-${i}`) },
+  { title: '8 clients, one lock', names: Array.from({ length: 8 }, () => 'shared') },
+];
+
+interface Contender {
+  lockAndUnlock(name: string): Promise<unknown>;
+  close(): unknown;
+}
+
+interface Column {
+  readonly title: string;
+  readonly server: ServiceName;
+  open(addresses: readonly string[]): Contender;
+}
+
+interface EtcdClient {
+  lock(name: string): { ttl(seconds: number): { acquire(): Promise<{ release(): Promise<void> }> } };
+  election(name: string, ttl: number): { campaign(value: string): { wait(): Promise<{ resign(): Promise<void> }> } };
+  close(): void;
+}
+
+interface Etcd3 {
+  Etcd3: new (options: object) => EtcdClient;
+  EtcdLockFailedError: new () => Error;
+}
+
+const own: Column = {
+  title: 'Distributed',
+  server: 'three',
+  open(addresses) {
+    const db = connect(addresses.join(','));
+    return {
+      lockAndUnlock: async (name) => (await db.lock(name, { ttlMs: ttlSeconds * 1_000 })).release(),
+      close: () => db.close(),
+    };
+  },
+};
+
+/** The lock of `etcd3` fails if it is taken, and its election has a queue. The faster of both counts. */
+function etcdColumns({ Etcd3, EtcdLockFailedError }: Etcd3): readonly Column[] {
+  const column = (title: string, lockAndUnlock: (etcd: EtcdClient, name: string) => Promise<void>): Column => ({
+    title,
+    server: 'etcd',
+    open(addresses) {
+      const etcd = new Etcd3({ hosts: addresses.map((address) => `http://${address}`) });
+      return { lockAndUnlock: (name) => lockAndUnlock(etcd, name), close: () => etcd.close() };
+    },
+  });
+  return [
+    column('etcd3 lock', async (etcd, name) => {
+      for (;;) {
+        try {
+          return await (await etcd.lock(name).ttl(ttlSeconds).acquire()).release();
+        } catch (error) {
+          if (!(error instanceof EtcdLockFailedError)) throw error;
+        }
+      }
+    }),
+    column('etcd3 election', async (etcd, name) =>
+      (await etcd.election(name, ttlSeconds).campaign('').wait()).resign(),
+    ),
+  ];
+}
+
+async function measureColumn(fleet: Fleet, column: Column, names: readonly string[], seconds: number) {
+  const { service } = await fleet.get(column.server);
+  const contenders = names.map(() => column.open(service.targets.map(formatAddress)));
+  const calls = contenders.map((contender, i) => () => contender.lockAndUnlock(names[i]!));
+  try {
+    // Connections, sessions and compiled code are not part of the figure.
+    await repeat(calls, seconds / 3);
+    return await repeat(calls, seconds);
+  } finally {
+    await Promise.all(contenders.map((contender) => contender.close()));
+  }
+}
+
+export const locks: Scenario = {
+  name: 'locks',
+  title: 'Locks, beside etcd3',
+  programs: ['etcd'],
+  async measure(fleet, { rounds, seconds }) {
+    const columns = [own, ...etcdColumns(packageOf<Etcd3>('test/bench/etcd', 'etcd3'))];
+    const table = [['lock and unlock', ...columns.map(({ title }) => title), 'ratio']];
+    for (const { title, names } of rows) {
+      progress(`  ${title}`);
+      const medians = await alternately(columns, rounds, (column) => measureColumn(fleet, column, names, seconds));
+      const rates = medians.map(({ rate }) => rate);
+      table.push([title, ...rates.map(rateText), (rates[0]! / Math.max(...rates.slice(1))).toFixed(1)]);
+    }
+    return [table];
+  },
+};

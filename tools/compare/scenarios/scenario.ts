@@ -1,0 +1,53 @@
+/** A section of the comparison that the load generator cannot drive: it runs a program or a client library itself. */
+import { median, progress } from '../../../src/bench/statistics.js';
+import type { Fleet } from '../fleet.js';
+import type { ProgramName } from '../programs.js';
+import type { Table } from '../results.js';
+
+export interface Settings {
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly backupKeys: number;
+  readonly stallSeconds: number;
+}
+
+export interface Scenario {
+  /** What `--rows` takes. */
+  readonly name: string;
+  readonly title: string;
+  readonly programs: readonly ProgramName[];
+  /** No server of the fleet runs at the start, so each one begins without data. */
+  measure(fleet: Fleet, settings: Settings): Promise<readonly Table[]>;
+}
+
+/** Measures each candidate once a round. Returns the median of each figure, in the order of the candidates. */
+export async function alternately<Candidate extends { readonly title: string }, Name extends string>(
+  candidates: readonly Candidate[],
+  rounds: number,
+  measure: (candidate: Candidate) => Promise<Record<Name, number>>,
+): Promise<readonly Record<Name, number>[]> {
+  const runs = candidates.map((): Record<Name, number>[] => []);
+  for (let round = 1; round <= rounds; round++) {
+    for (const [i, candidate] of candidates.entries()) {
+      runs[i]!.push(await measure(candidate));
+      progress(`  round ${round} of ${rounds}: ${candidate.title}`);
+    }
+  }
+  return runs.map((all) => {
+    const medians = { ...all[0]! };
+    for (const name of Object.keys(medians) as Name[]) medians[name] = median(all.map((run) => run[name]));
+    return medians;
+  });
+}
+
+/** Repeats all calls side by side for this time. Returns their number, and that per second. */
+export async function repeat(calls: readonly (() => Promise<unknown>)[], seconds: number) {
+  const started = performance.now();
+  let count = 0;
+  await Promise.all(
+    calls.map(async (call) => {
+      for (; performance.now() - started < seconds * 1_000; count++) await call();
+    }),
+  );
+  return { count, rate: (count * 1_000) / (performance.now() - started) };
+}

@@ -1,0 +1,32 @@
+/** All scenarios, and how they are measured. */
+import { progress } from '../../../src/bench/statistics.js';
+import type { Fleet } from '../fleet.js';
+import type { ScenarioResult } from '../results.js';
+import { backups } from './backups.js';
+import { client } from './client.js';
+import { locks } from './locks.js';
+import { readers } from './readers.js';
+import { redisBenchmark } from './redis-benchmark.js';
+import type { Scenario, Settings } from './scenario.js';
+
+export const scenarios: readonly Scenario[] = [redisBenchmark, client, locks, backups, readers];
+
+/** A scenario that fails has the reason in place of its tables, and the others go on. */
+export async function measureScenarios(
+  chosen: readonly Scenario[],
+  fleet: Fleet,
+  settings: Settings,
+): Promise<readonly ScenarioResult[]> {
+  const results: ScenarioResult[] = [];
+  for (const { title, measure } of chosen) {
+    progress(`\n${title}`);
+    await fleet.keep(new Set());
+    try {
+      results.push({ title, tables: await measure(fleet, settings) });
+    } catch (error) {
+      progress(`  ${(error as Error).message}`);
+      results.push({ title, tables: [], missing: (error as Error).message });
+    }
+  }
+  return results;
+}
