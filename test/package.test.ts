@@ -19,7 +19,7 @@ describe('the package', () => {
     });
     expect(statSync(join(root, 'scripts/distributed.mjs')).mode & 0o111).toBe(0o111);
     expect(scripts).toMatchObject({
-      build: 'node scripts/build.mjs',
+      build: 'node scripts/node-version.mjs && node scripts/build.mjs',
       prepare: 'node scripts/prepare.mjs --package',
     });
     const firstStep = (script: string) => scripts![`pre${script}`] ?? String(scripts![script]).split(' && ')[0];

@@ -25,7 +25,7 @@
  * `~ any order` admits the elements of an array in any order. With `~ own sentences`, sentences for people are recorded
  * as `...`, where any text is right; all else is compared.
  *
- * To add a case, write its requests and run `npm run redis:record`, which writes the replies. A request that gets no
+ * To add a case, write its requests and run tools/redis-record.mjs, which writes the replies. A request that gets no
  * reply, or more than one, needs as many lines that hold only `<`, and `none` for no reply.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';

@@ -1,10 +1,10 @@
 /**
- * `npm run redis:record`: plays all cases to a `redis-server` that it starts itself, and writes the replies into the
+ * tools/redis-record.mjs: plays all cases to a `redis-server` that it starts itself, and writes the replies into the
  * fixtures. A reply that differs from run to run stays as it was recorded first, so that a second recording changes
  * nothing. newer.txt needs Redis 8.4 or later as the first `redis-server` on the PATH, all other files need 7.0.
  *
- *     npm run redis:record                  all files that are for this server
- *     npm run redis:record -- strings.txt   some
+ *     node tools/redis-record.mjs               all files that are for this server
+ *     node tools/redis-record.mjs strings.txt   some
  */
 import { type Case, fixtureFiles, isRight, type Reply, readCases, writeCases } from './fixtures.js';
 import { type Played, play, type Server } from './play.js';
