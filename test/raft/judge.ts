@@ -1,43 +1,24 @@
 /**
- * Judges a cluster of cores from outside. After every step it checks the five properties of figure 3, and what §8, the
- * membership changes of §6, snapshots and repairs promise. It shares only the message types with the cores. It
- * calculates majorities, memberships and logs again, from what the hosts have on disk and in memory.
+ * Judges a cluster of cores from outside. It reports every step to the checker of figure 3, which the simulation of
+ * whole nodes uses too. Itself it checks what only these hosts show: that messages agree with the disk, and what §8,
+ * the membership changes of §6, snapshots and repairs promise. It shares only the message types with the cores.
  */
 import type { Entry, Membership, Message, Ready } from '../../src/raft/types.js';
+import { type EntryMark, RaftChecker } from '../../tools/sim/check/raft.js';
 import type { Host, Snapshot } from './host.js';
 
-interface Committed {
-  readonly entry: Entry;
-  /** The term whose leader committed the entry. */
-  readonly by: number;
-}
-
-/** What the judge saw at the last look at a host, to check Leader Append-Only and values that never fall. */
+/** What the judge saw at the last look at a host, to check values that never fall. */
 interface Seen {
   term: number;
   leading: boolean;
-  last: Entry | undefined;
   end: number;
   commit: number;
 }
 
-const unseen = (): Seen => ({ term: 0, leading: false, last: undefined, end: 0, commit: 0 });
-
-/** Whether `test` holds for more than half of `ids`. */
-function majority(ids: readonly number[], test: (id: number) => boolean): boolean {
-  return ids.filter(test).length * 2 > ids.length;
-}
-
-/**
- * Whether the nodes for which `test` holds can decide under a membership: while it is joint, they need a majority of
- * each half.
- */
-function decide({ voters, outgoing }: Membership, test: (id: number) => boolean): boolean {
-  return majority(voters, test) && (outgoing.length === 0 || majority(outgoing, test));
-}
+const unseen = (): Seen => ({ term: 0, leading: false, end: 0, commit: 0 });
 
 export class Judge {
-  readonly committed: Committed[] = [];
+  readonly committed: Entry[] = [];
   readonly counts = {
     elections: 0,
     commits: 0,
@@ -52,10 +33,13 @@ export class Judge {
   readonly #hosts: readonly Host[];
   readonly #founding: Membership;
   readonly #seen = new Map<number, Seen>();
-  readonly #leaders = new Map<number, Host>();
-  readonly #votes = new Map<string, number>();
-  /** (index, term) → the entry's bytes and the term before it, which are equal in all logs (Log Matching). */
-  readonly #known = new Map<number, { bytes: Uint8Array; before: number }>();
+  readonly #checker: RaftChecker;
+  /** A number for the bytes of each entry, which hosts pass on without a copy. */
+  readonly #ids = new Map<Uint8Array, number>();
+  /** The terms in which a node has been elected. */
+  readonly #led = new Set<number>();
+  /** Nodes that have crashed, and have not started again. */
+  readonly #down = new Set<Host>();
   /** Reads without an answer: node and id → what was committed when the node asked. */
   readonly #asked = new Map<string, number>();
   /** What each node had on disk before its log became corrupt, by index. */
@@ -65,6 +49,7 @@ export class Judge {
   constructor(hosts: readonly Host[], founding: Membership) {
     this.#hosts = hosts;
     this.#founding = founding;
+    this.#checker = new RaftChecker(founding.voters.length);
   }
 
   get unanswered(): number {
@@ -78,6 +63,8 @@ export class Judge {
   }
 
   crashed(host: Host): void {
+    this.#reportDisk(host);
+    this.#down.add(host);
     for (const key of this.#asked.keys()) if (key.startsWith(`${host.id} `)) this.#asked.delete(key);
   }
 
@@ -90,6 +77,30 @@ export class Judge {
 
   restarted(host: Host): void {
     this.#seen.set(host.id, { ...unseen(), term: host.hard.term });
+    this.#down.delete(host);
+    const { id, disk, hard, base, repairing } = host;
+    this.#checker.began(id, this.#marks(disk), hard.term, hard.vote, base.index, repairing);
+  }
+
+  #marks(entries: readonly Entry[]): EntryMark[] {
+    return entries.map(({ index, term, bytes }) => {
+      if (!this.#ids.has(bytes)) this.#ids.set(bytes, this.#ids.size);
+      return { index, term, id: this.#ids.get(bytes)! };
+    });
+  }
+
+  /** The end of a disk may hold entries that the log in memory has replaced. */
+  #reportDisk(host: Host): void {
+    if (this.#down.has(host)) return;
+    let count = Math.min(host.disk.length, host.memory.length);
+    while (count > 0 && host.disk[count - 1]!.bytes !== host.memory[count - 1]!.bytes) count--;
+    this.#checker.stored(host.id, host.base.index + count);
+  }
+
+  #reportState(host: Host, commit: number): void {
+    const { voters, outgoing } = host.membershipAt(host.lastIndex());
+    const deciders = outgoing.length > 0 ? [voters, outgoing] : [voters];
+    this.#checker.state(host.id, { term: host.raft.term, leads: host.raft.role === 'leader', commit, deciders });
   }
 
   // What hosts send and report
@@ -109,10 +120,7 @@ export class Judge {
     if (message.type === 'timeoutNow') this.counts.transfers++;
   }
 
-  /**
-   * When a vote leaves, it is on disk, or a later term is; and it is the only one in its term (§5.2). A node that
-   * repairs its log gives none.
-   */
+  /** When a vote leaves, it is on disk, or a later term is (§5.2). A node that repairs its log gives none. */
   #checkVote(host: Host, term: number, candidate: number): void {
     const { hard } = host;
     hold(
@@ -120,86 +128,42 @@ export class Judge {
       () => `node ${host.id} votes for ${candidate}, on disk is ${hard.vote}`,
     );
     hold(!host.repairing, () => `node ${host.id} votes for ${candidate} while it repairs its log`);
-    const key = `${host.id} ${term}`;
-    const before = this.#votes.get(key) ?? candidate;
-    hold(before === candidate, () => `node ${host.id} votes in term ${term} for ${before} and for ${candidate}`);
-    this.#votes.set(key, candidate);
+    this.#checker.granted(host.id, term, candidate, undefined);
   }
 
   /** A follower acknowledges only entries that are on its disk and equal to those in the log of that term's leader. */
   #checkAnswer(host: Host, term: number, index: number): void {
     hold(host.diskEnd >= index, () => `node ${host.id} vouches for ${index}, its disk ends at ${host.diskEnd}`);
-    const leader = this.#leaders.get(term)!;
+    const leader = this.#hosts[this.#checker.leaderOf(term)! - 1]!;
     if (index <= host.base.index || index <= leader.base.index) return;
     if (leader.raft.term !== term || leader.raft.role !== 'leader') return;
     const same = leader.at(index)?.bytes === host.disk[index - host.firstIndex()]!.bytes;
     hold(same, () => `node ${host.id} vouches for ${index}, where its disk differs from leader ${leader.id}`);
   }
 
-  /**
-   * Log Matching (§5.3). By induction over the entries, it is enough that (index, term) determines the bytes and the
-   * term before.
-   */
   appended(host: Host, entries: readonly Entry[]): void {
-    for (const { index, term, bytes } of entries) {
-      const key = index * 1e6 + term;
-      const before = host.term(index - 1);
-      const known = this.#known.get(key);
-      if (known === undefined) this.#known.set(key, { bytes, before });
-      else
-        hold(known.bytes === bytes && known.before === before, () => `logs differ at entry ${index} of term ${term}`);
-    }
+    this.#checker.appended(host.id, this.#marks(entries), host.raft.term, host.raft.role === 'leader');
   }
 
-  ready(host: Host, ready: Ready): void {
-    hold(ready.commit >= host.commit, () => `node ${host.id}: commit falls from ${host.commit} to ${ready.commit}`);
-    if (ready.commit === host.commit) return;
-    // The leader may have counted before it appended a membership in the same loop iteration.
-    const before = host.membershipAt((ready.entries[0]?.index ?? host.lastIndex() + 1) - 1);
-    const since = ready.entries.flatMap(({ membership }) => membership ?? []);
-    for (let index = host.commit + 1; index <= ready.commit; index++) {
-      if (index > host.base.index) this.#commit(host, index, [before, ...since]);
+  ready(host: Host, { commit, hardState }: Ready): void {
+    hold(commit >= host.commit, () => `node ${host.id}: commit falls from ${host.commit} to ${commit}`);
+    // A sole voter sends no message about its vote.
+    if (hardState?.vote === host.id) this.#checker.granted(host.id, hardState.term, host.id, undefined);
+    if (commit > this.committed.length) for (const other of this.#hosts) this.#reportDisk(other);
+    this.#reportState(host, commit);
+    while (this.committed.length < commit) {
+      const entry = host.at(this.committed.length + 1)!;
+      this.committed.push(entry);
+      this.counts.commits++;
+      if (entry.membership !== undefined) this.counts.changes++;
     }
-  }
-
-  /**
-   * State Machine Safety (§5.4.3). The first node to commit an entry may do so only if a majority of its own membership
-   * has the entry on disk.
-   */
-  #commit(host: Host, index: number, memberships: readonly Membership[]): void {
-    const entry = host.at(index);
-    if (entry === undefined) throw new Error(`node ${host.id} commits ${index}, its log ends at ${host.lastIndex()}`);
-    const known = this.committed[index - 1];
-    if (known !== undefined) {
-      hold(
-        known.entry.bytes === entry.bytes,
-        () => `node ${host.id} commits another entry ${index} than was committed before`,
-      );
-      return;
-    }
-    hold(index === this.committed.length + 1, () => `node ${host.id} commits ${index} after ${this.committed.length}`);
-    hold(
-      memberships.some((membership) => decide(membership, (id) => this.#holds(id, entry))),
-      () => `entry ${index} is committed without a majority of ${JSON.stringify(memberships)}`,
-    );
-    this.committed.push({ entry, by: host.raft.term });
-    this.counts.commits++;
-    if (entry.membership !== undefined) this.counts.changes++;
-  }
-
-  /** Whether a node has the entry on disk, or had it before its disk became corrupt. */
-  #holds(id: number, { index, bytes }: Entry): boolean {
-    const host = this.#hosts[id - 1]!;
-    if (index <= host.base.index || host.disk[index - host.firstIndex()]?.bytes === bytes) return true;
-    return this.#forgotten.get(id)?.get(index) === bytes;
   }
 
   /** A snapshot holds committed entries, and names the members of that moment. */
   installed(host: Host, { index, term, membership }: Snapshot): void {
-    const entry = this.committed[index - 1]?.entry;
-    hold(entry?.term === term, () => `node ${host.id} installs (${index}, ${term}); committed is term ${entry?.term}`);
-    const last = this.committed.slice(0, index).findLast((committed) => committed.entry.membership !== undefined);
-    const right = JSON.stringify(last?.entry.membership ?? this.#founding);
+    this.#checker.installed(host.id, index, term);
+    const last = this.committed.slice(0, index).findLast((entry) => entry.membership !== undefined);
+    const right = JSON.stringify(last?.membership ?? this.#founding);
     hold(JSON.stringify(membership) === right, () => `the snapshot of ${index} says ${JSON.stringify(membership)}`);
     this.counts.snapshots++;
   }
@@ -223,11 +187,8 @@ export class Judge {
     this.#seen.set(host.id, seen);
     const { raft } = host;
     const leading = raft.role === 'leader';
-    if (leading && (!seen.leading || seen.term !== raft.term)) this.#checkElection(host);
-    if (leading && seen.leading && seen.term === raft.term && seen.end > host.base.index) {
-      const same = host.at(seen.end) === seen.last;
-      hold(same, () => `leader ${host.id} of term ${raft.term} changed its own log (Leader Append-Only)`);
-    }
+    this.#reportState(host, host.commit);
+    if (leading && (!seen.leading || seen.term !== raft.term)) this.#elected(host);
     hold(raft.term >= seen.term, () => `node ${host.id}: term falls from ${seen.term} to ${raft.term}`);
     hold(raft.commit >= seen.commit, () => `node ${host.id}: commit falls from ${seen.commit} to ${raft.commit}`);
     const { membership } = raft.membership;
@@ -240,35 +201,24 @@ export class Judge {
     if (host.repairing && !raft.abstaining) this.#checkRepair(host);
     seen.term = raft.term;
     seen.leading = leading;
-    seen.last = host.memory.at(-1);
     seen.end = host.lastIndex();
     seen.commit = raft.commit;
   }
 
-  /** Election Safety (§5.2): a majority of the leader's own membership voted for it. Leader Completeness (§5.4). */
-  #checkElection(host: Host): void {
-    const { term } = host.raft;
-    const other = this.#leaders.get(term);
-    hold(other === undefined, () => `nodes ${other?.id} and ${host.id} were both elected in term ${term}`);
-    this.#leaders.set(term, host);
+  /** The checker lets a node lead the same term again, as it may after its disk has lied. These disks keep the term. */
+  #elected({ id, raft: { term } }: Host): void {
+    hold(!this.#led.has(term), () => `node ${id} is elected in term ${term}, which has had an election`);
+    this.#led.add(term);
     this.counts.elections++;
-    const membership = host.membershipAt(host.lastIndex());
-    hold(
-      decide(membership, (id) => id === host.id || this.#votes.get(`${id} ${term}`) === host.id),
-      () => `node ${host.id} leads term ${term} without votes of a majority of ${JSON.stringify(membership)}`,
-    );
-    for (const { entry, by } of this.committed) {
-      const has = by >= term || entry.index <= host.base.index || host.at(entry.index)?.bytes === entry.bytes;
-      hold(has, () => `leader ${host.id} of term ${term} lacks entry ${entry.index}, committed in term ${by}`);
-    }
   }
 
   /** A node that counts again has on disk everything that it had forgotten, as far as that was committed. */
   #checkRepair(host: Host): void {
     host.repairing = false;
     this.counts.repairs++;
+    this.#checker.remembers(host.id);
     for (const [index, bytes] of this.#forgotten.get(host.id) ?? []) {
-      const entry = this.committed[index - 1]?.entry;
+      const entry = this.committed[index - 1];
       if (entry?.bytes !== bytes || index <= host.base.index) continue;
       const has = host.disk[index - host.firstIndex()]?.bytes === bytes;
       hold(has, () => `node ${host.id} counts again, but lacks entry ${index}, which it had acknowledged`);

@@ -283,6 +283,11 @@ export class RaftChecker {
     if (mirror.log[index - 1]?.term === term) mirror.persisted = Math.max(mirror.persisted, index);
   }
 
+  /** For a caller that sees the disk itself: it holds the node's log up to `index`, and no further. */
+  stored(node: number, index: number): void {
+    this.#mirror(node).persisted = index;
+  }
+
   /** A candidate asks for votes. Its log ends with this entry. */
   asked(candidate: number, term: number, lastIndex: number, lastTerm: number): void {
     this.#candidacies.set(`${candidate} ${term}`, { index: lastIndex, term: lastTerm });
