@@ -54,7 +54,9 @@ function simulate(copy, mutant, seconds) {
     '--seeds',
     seeds,
     '--no-shrink',
-    ...(inKernel(mutant) ? ['--store', 'wasm'] : []),
+    '--store',
+    // Some mutants are in the twin, which few runs have by default.
+    inKernel(mutant) ? 'wasm' : 'any',
   ];
   const child = spawn(process.execPath, args, { cwd: copy, stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';

@@ -6,7 +6,7 @@ it.each([
   ['--frob', 2, /^sim: Unknown option '--frob'; npm run sim -- --help lists the flags$/],
   ['--seeds abc', 2, /^sim: --seeds must be a number, not abc; npm/],
   ['--seeds=', 2, /^sim: --seeds must be a number, not nothing; npm/],
-  ['--store disk', 2, /^sim: --store is js or wasm, not disk; npm/],
+  ['--store disk', 2, /^sim: --store is js, wasm or any, not disk; npm/],
   ['--seconds 0', 2, /^sim: no seed was run; npm/],
 ])('npm run sim %s ends with %i and a hint', async (args, code, text) => {
   const lines: string[] = [];

@@ -20,7 +20,7 @@ const usage = `npm run sim -- [flags]
   --seconds N     successive seeds for N seconds, from a random one on
   --trace         print the events of each run
   --only 3,5      use only the faults with these numbers; none: no faults
-  --store S       js or wasm for all nodes, instead of a mixture
+  --store S       js or wasm for all nodes; any: js on some nodes in two runs of three (default: one of ten)
   --ms N          duration of the faults, in simulated milliseconds
   --no-shrink     report a failure without a search for the faults that it needs
   --json          print the totals as one line of JSON
@@ -115,7 +115,8 @@ function parse(args: readonly string[]) {
     },
   });
   const { store } = values;
-  if (store !== undefined && store !== 'js' && store !== 'wasm') throw new Error(`--store is js or wasm, not ${store}`);
+  if (store !== undefined && store !== 'js' && store !== 'wasm' && store !== 'any')
+    throw new Error(`--store is js, wasm or any, not ${store}`);
   return {
     ...values,
     seeds: seedsOf(values),

@@ -59,22 +59,34 @@ interface PlanOptions {
   readonly kinds: readonly string[];
   /** The numbers of the faults to keep. Default: all. */
   readonly only?: readonly number[];
-  readonly store?: 'js' | 'wasm';
+  /** The store of all nodes; `any`: as drawn, with the twin in two runs of three. Default: see `twinShares`. */
+  readonly store?: 'js' | 'wasm' | 'any';
 }
+
+/**
+ * A run with the twin has no locks, watches or users. A third of the seeds draw it beside the kernel, and a third
+ * alone. These shares of them keep it, which makes one run in ten. Only a mixture compares the two stores.
+ */
+const twinShares = { mixed: 0.27, alone: 0.03 };
 
 export function planOf(seed: number | string, options: PlanOptions): Plan {
   const random = new SeededRandom(`${seed}/plan`);
   const pick = <T>(...values: readonly T[]): T => random.pick(values);
   const size = pick(1, 3, 3, 3, 3, 3, 5);
   const drawn = pick<'js' | 'wasm' | 'mixed'>('js', 'wasm', 'mixed', 'mixed');
-  const kind = options.store ?? drawn;
-  const stores = Array.from({ length: size }, () => (kind === 'mixed' ? pick('js' as const, 'wasm' as const) : kind));
+  const kind = options.store === undefined || options.store === 'any' ? drawn : options.store;
+  const drawnStores = Array.from({ length: size }, () =>
+    kind === 'mixed' ? pick('js' as const, 'wasm' as const) : kind,
+  );
   const drawnMs = pick(20_000, 40_000, 60_000, 100_000);
   // A run with five nodes takes as much real time as one of twice the duration with three.
   const ms = options.ms ?? (size === 5 ? drawnMs / 2 : drawnMs);
   const heartbeatMs = pick(50, 100, 100, 100);
   const faults = schedule(random, ms, swarm(random, options.kinds));
   // These values have random streams of their own, so that they do not change the rest of the plan.
+  const twinShare = drawnStores.includes('wasm') ? twinShares.mixed : twinShares.alone;
+  const keepsTwin = options.store !== undefined || new SeededRandom(`${seed}/twin`).chance(twinShare);
+  const stores = keepsTwin ? drawnStores : drawnStores.map(() => 'wasm' as const);
   const snapshotLogBytes = new SeededRandom(`${seed}/snapshots`).integer(0, 3);
   const founding = new SeededRandom(`${seed}/founding`).chance(0.3) ? 'one by one' : 'together';
   const hasSmallDisks = new SeededRandom(`${seed}/disks`).chance(0.3);
