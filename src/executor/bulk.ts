@@ -13,6 +13,8 @@ import type { Part, Program } from './run-request.js';
 
 export interface Bulk {
   readonly packed: Uint8Array;
+  /** The number of its arguments. */
+  readonly count: number;
   /** Of an EXEC: for each queued command, 1 if it is a part of the program. */
   readonly isPart?: Uint8Array;
   /** Of the scripts that it names by their digests. */

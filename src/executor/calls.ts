@@ -69,7 +69,7 @@ export function callOf({ args, packed, sequenced }: Submitted, scripts: Scripts)
   if (program instanceof Failure) return program;
   const sources = new Map<string, string>();
   noteSource(sources, first, program);
-  return { program, sequenced, bulk: { packed: packed.bytes, sources } };
+  return { program, sequenced, bulk: { packed: packed.bytes, count: packed.count, sources } };
 }
 
 /** Whether a call cannot write, so that it needs no round. */
@@ -105,7 +105,12 @@ export type Place = Args | Status | Failure | undefined;
 export async function execOf({ args, packed }: Submitted, scripts: Scripts, pause: Pause): Promise<Exec> {
   const stream = packed ? new PackedWords(packed.bytes) : new ListedWords(args);
   const watched = await watchedIn(stream.take(2)[1]!, pause);
-  const bulk = packed && { packed: packed.bytes, isPart: new Uint8Array(packed.count >> 1), sources: new Map() };
+  const bulk = packed && {
+    packed: packed.bytes,
+    count: packed.count,
+    isPart: new Uint8Array(packed.count >> 1),
+    sources: new Map(),
+  };
   const parts: Part[] = [];
   const places: Place[] = [];
   for (let inRow = 0; !stream.isDone; ) {

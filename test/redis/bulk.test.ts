@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { sha1 } from '../../src/env/sha1.js';
 import { Forwarder } from '../../src/executor/forwarder.js';
 import { Leader } from '../../src/executor/leader.js';
-import { scriptTask } from '../../src/executor/optimistic/task.js';
+import { runTask, scriptTask } from '../../src/executor/optimistic/task.js';
 import { itemsInRow } from '../../src/executor/pause.js';
 import { Connections } from '../../src/server/clients/connections.js';
 import { PubSub } from '../../src/server/pubsub/pubsub.js';
@@ -85,6 +85,21 @@ describe('a request with very many words', () => {
     }
     expect(await lastReply(cluster, [`SREM k0 ${keys(many)}`])).toBe('(integer) 0');
     for (const script of scripts) expect(await cluster.repliesOf(script)).toEqual([expect.stringContaining('5000 ms')]);
+  });
+
+  it('has more time on its thread than a small request, in proportion to its size', async () => {
+    const cluster = await Queues.start('slow machine');
+    for (const [workedMs, reply] of [
+      [9_000, '(integer) 0'],
+      [11_000, expect.stringContaining('took more than 10000 ms')],
+    ] as const) {
+      vi.mocked(scriptTask.run).mockImplementationOnce((input, context) => {
+        const output = runTask(input, context);
+        context.mayGoOn(workedMs);
+        return output;
+      });
+      expect(await lastReply(cluster, [`SREM k0 ${keys(many)}`])).toEqual(reply);
+    }
   });
 
   it('checks the last of very many watched keys', async () => {

@@ -19,13 +19,16 @@ import { type LongRequest, noReplies, partsOf, type Result } from '../request.js
 import type { Attempt, Attempted } from './attempt.js';
 import { ended, RunFailure } from './run-failure.js';
 import type { Output } from './task.js';
-import { outOfMemory, type Worker, WorkerPool } from './worker-pool.js';
-
-/** No run on a thread begins later than this after the request has come here. */
-const maxMs = 20_000;
+import { maxRunMs, outOfMemory, type Worker, WorkerPool } from './worker-pool.js';
 
 const revoked = new Failure('NOPERM the permissions of this user changed while the request ran; nothing was done');
-const tooSlow = ended(`took more than ${maxMs} ms in all of its runs`);
+
+/** A bulk request has a second more for so many arguments: a slow machine needs seconds to go through a million. */
+const argsPerSecond = 25_000;
+/** No run on a thread begins after so many times the limit of one run. */
+const maxFullRuns = 4;
+
+const runLimitMs = ({ bulk }: LongRequest): number => maxRunMs + 1_000 * Math.floor((bulk?.count ?? 0) / argsPerSecond);
 
 export interface Job {
   /** With the answers that its runs have asked for. */
@@ -123,7 +126,9 @@ export class Optimistic {
   }
 
   async #runOnThread({ client, since }: Job, one: Attempt, worker: Worker): Promise<Attempted | undefined> {
-    if (this.#now() - since >= maxMs) throw tooSlow;
+    const limitMs = runLimitMs(one.request);
+    const totalMs = maxFullRuns * limitMs;
+    if (this.#now() - since >= totalMs) throw ended(`took more than ${totalMs} ms in all of its runs`);
     // Only the kernel hands requests to the executor.
     const store = this.#executor.replica.store as WasmStore;
     worker.slot ||= store.newReaderSlot();
@@ -133,14 +138,17 @@ export class Optimistic {
     const pin = store.pin(one.logTime);
     let output: Output;
     try {
-      output = await worker.call({
-        attempt: { ...one, request },
-        answers: Array.from(answers, ([serverCall, answer]) => [serverCall, pack(answer)]),
-        state: pin.state,
-        slot: worker.slot,
-        count,
-        encoding: { protocol: client.protocol, isRaw: client.isRaw },
-      });
+      output = await worker.call(
+        {
+          attempt: { ...one, request },
+          answers: Array.from(answers, ([serverCall, answer]) => [serverCall, pack(answer)]),
+          state: pin.state,
+          slot: worker.slot,
+          count,
+          encoding: { protocol: client.protocol, isRaw: client.isRaw },
+        },
+        limitMs,
+      );
     } catch (error) {
       pin.release();
       throw error;

@@ -8,23 +8,23 @@ import { type Input, type Output, scriptTask } from './task.js';
 
 const maxWaitMs = 10_000;
 /** After this time Redis calls itself busy. */
-const maxRunMs = 5_000;
+export const maxRunMs = 5_000;
 /** An unused thread ends, and frees its memory. */
 const idleMs = 10_000;
 
 export const outOfMemory = ended('took too much memory');
 const crowded = new RunFailure('TRYAGAIN', (subject) => `too many long ${subject}s wait on this node`);
 
-function failureOf(result: ThreadEnd): Failure {
+function failureOf(result: ThreadEnd, maxMs: number): Failure {
   if (result.end === 'error') return ended(`failed on its thread (${result.message})`);
-  return result.end === 'time' ? ended(`took more than ${maxRunMs} ms`) : outOfMemory;
+  return result.end === 'time' ? ended(`took more than ${maxMs} ms`) : outOfMemory;
 }
 
 export interface Worker {
   /** The reader slot of its thread, once a script has needed one; else 0. */
   slot: number;
   /** One run on the thread. Rejects with a Failure. */
-  call(input: Input): Promise<Output>;
+  call(input: Input, maxMs?: number): Promise<Output>;
 }
 
 interface Member extends Worker {
@@ -46,7 +46,11 @@ export class WorkerPool {
     this.#timers = timers;
     this.#admission = new Admission(timers, threadCount, crowded);
     this.#members = Array.from({ length: threadCount }, () => {
-      const member: Member = { thread: threads.open(scriptTask), slot: 0, call: (input) => this.#call(member, input) };
+      const member: Member = {
+        thread: threads.open(scriptTask),
+        slot: 0,
+        call: (input, maxMs = maxRunMs) => this.#call(member, input, maxMs),
+      };
       return member;
     });
     this.#free = [...this.#members];
@@ -69,13 +73,13 @@ export class WorkerPool {
     });
   }
 
-  async #call(member: Member, input: Input): Promise<Output> {
+  async #call(member: Member, input: Input, maxMs: number): Promise<Output> {
     if (this.#isStopped) throw stopping;
     return new Promise((resolve, reject) => {
       member.fail = reject;
-      member.thread.call(input, maxRunMs, (result) => {
+      member.thread.call(input, maxMs, (result) => {
         member.fail = undefined;
-        if ('end' in result) reject(failureOf(result));
+        if ('end' in result) reject(failureOf(result, maxMs));
         else resolve(result.output);
       });
     });
