@@ -31,13 +31,13 @@ export interface Reads extends Pick<Encoded, 'absentPages' | 'ranges' | 'count'>
   readonly checks: readonly Check[];
 }
 
-/** A Source that notes what is read of another one. */
 /** As for any transaction (docs/formats.md, "What makes an entry malformed"). */
 export const maxListedKeys = 1_000_000;
 export const listedTooMany = new Failure(
   `ERR a script or EXEC that writes can list ${maxListedKeys} keys; nothing was done`,
 );
 
+/** A Source that notes what is read of another one. */
 export class ReadSet implements Source {
   readonly #source: Source;
   readonly #keys = new Map<string, Pick<Stored, 'revision' | 'deadline'>>();
