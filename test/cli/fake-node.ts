@@ -68,6 +68,11 @@ export class FakeNode {
     this.#streams.clear();
   }
 
+  /** Sends a line to each client, such as a reply that `silent` has held back. */
+  write(line: string): void {
+    for (const stream of this.#streams) stream.write(`${line}\n`);
+  }
+
   /** Serves a client on this stream, as on a connection that came over the network. */
   serve(stream: Duplex): void {
     this.#streams.add(stream);

@@ -1,5 +1,6 @@
 /** What `distributed import` sends again, and when it gives up, on scripted nodes. */
-import { expect, it, onTestFinished } from 'vitest';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { messages } from '../../src/protocol/commands.js';
 import { freePort, runProgram } from '../support/cluster.js';
 import { FakeNode } from './fake-node.js';
@@ -21,6 +22,21 @@ it.each([messages.noLeader, 'undecided', 'die'])('goes on at the next node, in o
   const first = await start((line) => (line.startsWith('SET "b"') ? fault : undefined));
   const second = await start(() => undefined);
   expect(await run(first.address, second.address)).toMatchObject({ code: 0, stdout: 'copied 3 keys, skipped 0\n' });
+  expect(setsOf(second).map(([, key]) => key)).toEqual(['"b"', '"c"']);
+});
+
+it('leaves a node only after its last reply, so that no SET there can overwrite a later one', async () => {
+  const first = await start((line) =>
+    line.startsWith('SET "b"') ? messages.noLeader : line.startsWith('SET "c"') ? 'silent' : undefined,
+  );
+  const second = await start(() => undefined);
+  const running = run(first.address, second.address);
+  await vi.waitUntil(() => setsOf(first).length === 3, 60_000);
+  // A client that does not wait is at the next node long before this.
+  await sleep(500);
+  expect([first.connections, setsOf(second)]).toEqual([1, []]);
+  first.write(messages.noLeader);
+  expect(await running).toMatchObject({ code: 0, stdout: 'copied 3 keys, skipped 0\n' });
   expect(setsOf(second).map(([, key]) => key)).toEqual(['"b"', '"c"']);
 });
 

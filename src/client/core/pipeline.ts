@@ -84,6 +84,8 @@ export class Pipeline {
   #openInBackground = 0;
   #owed: (Call | 'session' | 'ping')[] = [];
   #dropped = 0;
+  /** The refusal for which the node is left, once it has sent the replies that it owes. */
+  #leavesFor: ErrorReply | undefined;
   /** The writes whose replies count, and the sequence of the last. */
   #writesUnderWay = 0;
   #lastSequence = 0;
@@ -110,7 +112,7 @@ export class Pipeline {
     this.#link = new Link(host.members, {
       connected: (found) => this.#connected(found),
       reply: (line) => this.#onReply(line),
-      lost: (address, reason) => this.#lost(address, reason),
+      lost: (address, reason) => this.#lost(address, this.#leavesFor?.line ?? reason, this.#leavesFor),
     });
     this.#watchdog = new Watchdog(host.members, this.#link, {
       limitMs: host.silenceMs,
@@ -204,6 +206,7 @@ export class Pipeline {
   };
 
   #transmit(): void {
+    if (this.#leavesFor) return;
     const wasOwed = this.#owed.length > 0;
     const packet = new Packet();
     const isOrdered = this.#platform.now() >= this.#orderedFromMs;
@@ -296,6 +299,7 @@ export class Pipeline {
     if (call === 'session') this.#onSession(line.toString());
     else if (isError(line)) this.#onError(call, parseError(line.toString()), isDropped);
     else if (!isDropped) this.#onResult(call, line);
+    if (this.#leavesFor && this.#owed.length === 0) this.leave(this.#leavesFor.line, this.#leavesFor);
   }
 
   #onResult(call: Call, line: Buffer): void {
@@ -316,7 +320,11 @@ export class Pipeline {
     if (isDropped) return;
     // Only a node that has fallen behind refuses a read for its full disk, so another one can answer.
     const isBehind = code === 'disk-full' && !call.isWrite && call.kind !== 'idempotent';
-    if (isTransient(reply) || isBehind) this.leave(line, reply);
+    if (isTransient(reply) && call.kind === 'idempotent') {
+      // No sequence fences such a write. One that is still under way here could overwrite a later one at the next node.
+      this.#leavesFor = reply;
+      this.#dropped = this.#owed.length;
+    } else if (isTransient(reply) || isBehind) this.leave(line, reply);
     else if (call.isWrite && this.#needsAnotherForm(code)) this.#rewind();
     else if (call.kind === 'fence' && code === 'aborted') this.#onResult(call, Buffer.from('OK'));
     else {
@@ -409,6 +417,7 @@ export class Pipeline {
     this.#trouble = trouble;
     this.#isBound = false;
     this.#owed = [];
+    this.#leavesFor = undefined;
     this.#rewind();
     for (const call of this.#calls) if (call.kind === 'bound') this.#fail(call, this.#unbound());
   }
