@@ -29,7 +29,8 @@ const first = [
   ...named('redis', 'commands', 'transactions', 'runs'),
   ...named('commands/collections', 'commands', 'streams'),
   ...named('protocol', 'cluster', 'sniff'),
-  ...named('sim', 'example', 'raft', 'serializability'),
+  ...named('sim', 'example'),
+  ...named('tools/sim', 'raft', 'serializability'),
   // What users run.
   ...named('client', 'db', 'locks', 'once', 'watch'),
   ...named('cli', 'display', 'import-files', 'program', 'status', 'typed'),
@@ -72,7 +73,7 @@ const loads = named(
 );
 /** Each of these files takes the whole machine. */
 const endurance = named('cluster', 'endurance');
-const alone = [...endurance, ...named('sim', 'simulation.long')];
+const alone = [...endurance, ...named('tools/sim', 'simulation.long')];
 
 /**
  * The tests of clusters run a second time, with TLS between the nodes and for their clients. Not so these: the first

@@ -16,7 +16,7 @@ it('every test file is in exactly one part, and in the first only if it is liste
     listed.filter(({ projectName }) => projects.test(projectName)).map(({ file }) => relative('test', file));
   expect(filesOf(/^(?!encrypted)/).sort()).toEqual(files.sort());
   expect(filesOf(/^rest$/)).toContain('scripts/parts.test.ts');
-  expect(filesOf(/^first$/)).not.toContain('sim/simulation.long.test.ts');
+  expect(filesOf(/^first$/)).not.toContain('tools/sim/simulation.long.test.ts');
   // .ci/run names the projects.
   expect(filesOf(/^(?!(first|rest|slow|states|loads|alone|encrypted.*)$)/)).toEqual([]);
   // These run a second time.

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CounterChecker, WriteOnceChecker } from '../../../tools/sim/check/counters.js';
+import { CounterChecker, WriteOnceChecker } from '../../../../tools/sim/check/counters.js';
 
 function found(act: () => void): string {
   try {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { RetryChecker } from '../../../tools/sim/check/retries.js';
+import { RetryChecker } from '../../../../tools/sim/check/retries.js';
 
 function found(act: () => void): string {
   try {

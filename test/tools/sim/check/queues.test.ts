@@ -1,5 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { checkQueues, type QueueAnswer, type QueueCall, type QueueOperation } from '../../../tools/sim/check/queues.js';
+import {
+  checkQueues,
+  type QueueAnswer,
+  type QueueCall,
+  type QueueOperation,
+} from '../../../../tools/sim/check/queues.js';
 
 const key = 'a';
 const push = (...elements: number[]): QueueCall => ({ kind: 'push', key, end: 'last', elements });

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { Violation } from '../../tools/sim/check/violation.js';
-import { main } from '../../tools/sim/main.js';
-import { planOf } from '../../tools/sim/plan.js';
-import type { runPlan } from '../../tools/sim/run.js';
-import { shrink } from '../../tools/sim/shrink.js';
+import { Violation } from '../../../tools/sim/check/violation.js';
+import { main } from '../../../tools/sim/main.js';
+import { planOf } from '../../../tools/sim/plan.js';
+import type { runPlan } from '../../../tools/sim/run.js';
+import { shrink } from '../../../tools/sim/shrink.js';
 
 /** Runs of a product in which two faults do harm only together. */
 function harmedBy(...numbers: readonly number[]): typeof runPlan {

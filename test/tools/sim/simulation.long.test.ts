@@ -3,8 +3,8 @@
  * same way. SIM_SEEDS sets the number of seeds (720, which are ten simulated hours), SIM_FIRST the first one.
  */
 import { describe, expect, it } from 'vitest';
-import { faultKinds } from '../../tools/sim/faults/faults.js';
-import { simulateSeeds } from '../support/simulate.js';
+import { faultKinds } from '../../../tools/sim/faults/faults.js';
+import { simulateSeeds } from '../../support/simulate.js';
 
 const whole = 720;
 const wholeMs = 10 * 3_600_000;

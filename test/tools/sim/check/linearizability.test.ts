@@ -6,8 +6,8 @@ import {
   type Invocation,
   model,
   type Operation,
-} from '../../../tools/sim/check/linearizability.js';
-import { expectSpeed } from '../../support/speed.js';
+} from '../../../../tools/sim/check/linearizability.js';
+import { expectSpeed } from '../../../support/speed.js';
 
 /** An operation of client `client` on key k, with its times. */
 function op(client: number, call: Invocation, answer: Answer, invoked: number, returned?: number): Operation {

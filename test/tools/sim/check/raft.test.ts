@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { type EntryMark, RaftChecker } from '../../../tools/sim/check/raft.js';
+import { type EntryMark, RaftChecker } from '../../../../tools/sim/check/raft.js';
 
 const entry = (index: number, term: number, id: string = `${index}/${term}`): EntryMark => ({ index, term, id });
 const log = (...terms: number[]) => terms.map((term, at) => entry(at + 1, term));

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { planOf } from '../../tools/sim/plan.js';
+import { planOf } from '../../../tools/sim/plan.js';
 
 it('one run in ten has the twin, and `--store any` changes nothing but the stores', () => {
   const kinds = ['kill', 'pause'];

@@ -1,6 +1,6 @@
 /** The checker of backups accepts the states of a ring, and nothing else. */
 import { expect, it } from 'vitest';
-import { checkBackup } from '../../../tools/sim/check/backups.js';
+import { checkBackup } from '../../../../tools/sim/check/backups.js';
 
 const check = (ring: number[], acknowledged: number, sent: number) => () =>
   checkBackup({ name: 'it', ring, acknowledged, sent });

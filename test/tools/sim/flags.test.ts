@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { main } from '../../tools/sim/main.js';
+import { main } from '../../../tools/sim/main.js';
 
 it.each([
   ['--help', 0, /^npm run sim -- \[flags\]\n[\s\S]*--seeds A-B/],

@@ -1,6 +1,6 @@
 /** A few seeds of the simulation, for a quick check; simulation.long.test.ts runs hundreds. */
 import { expect, it } from 'vitest';
-import { simulateSeeds } from '../support/simulate.js';
+import { simulateSeeds } from '../../support/simulate.js';
 
 const seeds = { first: 10_001, last: 10_004 };
 
