@@ -61,8 +61,8 @@ describe('the bytes of a control part', () => {
       'want 94cb433fffffffffffffcb433fffffffffffffceffffffffcb433fffffffffffff',
       'chunk 9507094d00ce527d5351',
       'chunk 9507094dcb4270000000000000ce8ecb98e4',
-      'question 930701ce5a44cabd',
-      'answer 9307cb433fffffffffffffce060bf19e',
+      'peerRequest 930701ce5a44cabd',
+      'peerResponse 9307cb433fffffffffffffce060bf19e',
       'done 94030107c3',
       'done 9403cb433fffffffffffffceffffffffc2',
     ]);
