@@ -2,9 +2,9 @@
 import { expect, it } from 'vitest';
 import { encode, type Reply } from '../../src/commands/replies/reply.js';
 import { redisCommands } from '../../src/protocol/redis-commands.js';
-import type { Request } from '../../src/server/requests/handler.js';
 import { command } from '../../src/server/requests/help.js';
 import { freePort } from '../support/cluster.js';
+import { fake } from '../support/fake.js';
 import { request } from './fixtures.js';
 import { RespConnection } from './play.js';
 import { withRedis } from './redis-server.js';
@@ -43,7 +43,7 @@ it('says of each command what Redis says', async () => {
     for (const question of questions) {
       const words = ['COMMAND', ...question.split(' ')];
       connection.send(request(...words));
-      const ours = encode(command({ words } as unknown as Request) as Reply, false);
+      const ours = encode(command(fake({ args: words })) as Reply, false);
       expect.soft(treeOf(withoutSentences(ours)), question).toEqual(treeOf(withoutSentences(await connection.reply())));
     }
     connection.close();
