@@ -1,4 +1,5 @@
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 
 interface Mutant {
@@ -19,6 +20,8 @@ describe('the mutants that `npm run mutants` plants', () => {
     for (const { file, search, replace } of mutant.edits) {
       expect(readFileSync(file, 'utf8').split(search).length - 1, file).toBe(1);
       expect(replace).not.toBe(search);
+      for (const [, module] of replace.matchAll(/from '(\.[^']+?)(?:\.js)?'/g))
+        expect(existsSync(join(dirname(file), `${module}.ts`)), `${file} imports ${module}`).toBe(true);
     }
   });
 });
