@@ -34,7 +34,8 @@ export const refusal = ({ subcode, line }: ErrorReply): string => (subcode === '
 /** Why no node could be used. `failures`: one for each address. A node that refuses the user has answered. */
 export function noNode(failures: readonly Pick<Failure, 'text' | 'refusal'>[]): string {
   const isRefused = failures.some((one) => one.refusal?.code === 'denied');
-  return `${isRefused ? 'no node serves this user' : 'no node answers'}: ${failures.map(({ text }) => text).join('; ')}`;
+  const reasons = failures.map(({ text }) => text).join('; ');
+  return `${isRefused ? 'no node serves this user' : 'no node answers'}: ${reasons}`;
 }
 
 /** Like `noNode`, with the remedy for a missing log-in. */
