@@ -65,6 +65,8 @@ export const OWNER_VERSION: u64 = 6;
 export const ROUND_VERSION: u64 = 6;
 /** The first version with a reserve above the memory limit, and in which the limit counts trash (records.ts). */
 export const RESERVE_VERSION: u64 = 7;
+/** The first version with large values, rounds of several entries, and subtrees in the trash. */
+export const LARGE_VERSION: u64 = 8;
 export const OWNER_BYTES: u32 = 8;
 /** The value of a RANGE: u64 seed, u64 sum of hashes, u32 number of keys, u32 1: with revisions, and the key `to`. */
 export const RANGE_NUMBER: u32 = 16;

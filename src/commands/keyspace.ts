@@ -17,6 +17,7 @@ import type { Permissions } from '../protocol/permissions.js';
 import { ID_BYTES, noPages, pageKey, ValueType } from '../store/collections.js';
 import { Quarters } from '../store/reserve.js';
 import { logicalSize, type OnSkip, SKIPPED_KEYS } from '../store/store.js';
+import type { Limits } from './limits.js';
 import type { Cursors } from './listing/cursors.js';
 import { isLong } from './long-names.js';
 import { Failure, type Reply } from './replies/reply.js';
@@ -54,6 +55,7 @@ export interface Surroundings {
   readonly random: Pick<Random, 'float'>;
   /** SCAN looks its cursor up here, and adds the next one. */
   readonly cursors: Pick<Cursors, 'get' | 'add'>;
+  readonly limits: Limits;
 }
 
 export type Allowed = Permissions | 'all' | 'none';
@@ -220,6 +222,7 @@ export class Keyspace {
   readonly wallTime: number;
   readonly random: Surroundings['random'];
   readonly cursors: Surroundings['cursors'];
+  readonly limits: Limits;
   /** Whether a script has called the running command. */
   isInScript = false;
   verified: Verified | undefined;
@@ -240,12 +243,13 @@ export class Keyspace {
   #longKeys = 0;
   #blocked: Blocked | undefined;
 
-  constructor(source: Source, { logTime, wallTime, random, cursors }: Surroundings) {
+  constructor(source: Source, { logTime, wallTime, random, cursors, limits }: Surroundings) {
     this.#source = source;
     this.logTime = logTime;
     this.wallTime = Math.floor(wallTime);
     this.random = random;
     this.cursors = cursors;
+    this.limits = limits;
   }
 
   // For commands

@@ -264,6 +264,8 @@ export interface ThreadContext {
    * False: it must return, and its output is dropped.
    */
   mayGoOn(workedMs: number): boolean;
+  /** Moves bytes of the output to the caller without a copy, if they are all of their buffer. Returns them. */
+  transfer<Bytes extends Uint8Array>(bytes: Bytes): Bytes;
 }
 
 /**

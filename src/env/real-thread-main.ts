@@ -1,7 +1,7 @@
 /** The program of a worker thread (real-threads.ts): calls the task for each message, and watches its own heap. */
 import { getHeapStatistics } from 'node:v8';
 import { parentPort, workerData } from 'node:worker_threads';
-import type { ThreadResult, ThreadTask } from './env.js';
+import type { ThreadContext, ThreadResult, ThreadTask } from './env.js';
 import { collectGarbage } from './memory.js';
 import type { ThreadData } from './real-threads.js';
 
@@ -47,8 +47,13 @@ function runTask(input: unknown): void {
     isFull ||= isHeapFull();
     return !isFull;
   };
-  const output = run(input, { stackMb, mayGoOn });
-  parentPort!.postMessage((isFull ? { end: 'memory' } : { output }) satisfies ThreadResult<unknown>);
+  const moved = new Set<ArrayBuffer>();
+  const transfer: ThreadContext['transfer'] = (bytes) => {
+    if (bytes.buffer instanceof ArrayBuffer && bytes.length === bytes.buffer.byteLength) moved.add(bytes.buffer);
+    return bytes;
+  };
+  const output = run(input, { stackMb, mayGoOn, transfer });
+  parentPort!.postMessage((isFull ? { end: 'memory' } : { output }) satisfies ThreadResult<unknown>, [...moved]);
 }
 
 parentPort!.on('message', (input: unknown) => {

@@ -14,9 +14,11 @@
  */
 
 import type { Answers, Message } from '../commands/keyspace.js';
+import { type Limits, limitsOf } from '../commands/limits.js';
 import type { Reply } from '../commands/replies/reply.js';
 import type { ClusterRequest } from '../protocol/cluster.js';
 import type { Replica } from '../replica/replica.js';
+import { isConfig } from '../store/rounds.js';
 import type { Client } from './client.js';
 import { Dispatcher } from './dispatcher.js';
 import { Forwarder } from './forwarder.js';
@@ -64,6 +66,8 @@ export class Executor {
   readonly optimistic: Optimistic;
   readonly #roundWrites = new RoundWrites(this);
   readonly #legacyWrites: LegacyWrites;
+  /** Undefined: the settings may have changed. */
+  #limits: Limits | undefined;
 
   constructor(replica: Replica, server: Server) {
     this.replica = replica;
@@ -78,6 +82,29 @@ export class Executor {
   /** How writes reach the log at the cluster's data version. That version may rise while a request waits. */
   get writePath(): WritePath {
     return this.#legacyWrites.isInForce ? this.#legacyWrites : this.#roundWrites;
+  }
+
+  /** As of the last applied entry. */
+  get limits(): Limits {
+    const { store, versions, options } = this.replica;
+    if (this.#limits) return this.#limits;
+    const limits = limitsOf(versions.active, store.stats().limitBytes, options.memoryBytes);
+    this.#limits = { ...limits, inlineBytes: options.thresholds?.inlineBytes ?? limits.inlineBytes };
+    return this.#limits;
+  }
+
+  /** The store has applied these entries. */
+  applied(records: readonly Uint8Array[]): void {
+    for (const record of records) {
+      if (isConfig(record)) this.#limits = undefined;
+      if (this.waiters.size > 0) this.waiters.applied(record);
+    }
+  }
+
+  /** The store has loaded a snapshot. */
+  loaded(): void {
+    this.#limits = undefined;
+    this.waiters.loaded();
   }
 
   /** No request is under way, except those of blocked clients. */

@@ -115,7 +115,7 @@ export class Leader {
   }
 
   #runRound(): void {
-    const { cursors } = this.#executor;
+    const { cursors, limits } = this.#executor;
     const { consensus, env, versions } = this.#executor.replica;
     assert(this.#executor.replica.raft?.role === 'leader', 'round: a node that does not lead runs a round');
     assert(this.#isApplied, 'round: the leader has not applied its whole log');
@@ -124,7 +124,7 @@ export class Leader {
     // No node sends a batch before it has applied this version.
     if (versions.active < ROUND_VERSION) this.#waiting = this.#waiting.filter(({ record }) => !isBatch(record));
     consensus.proposeRound((logTime, wallTime) => {
-      const round = new Round(this.#executor, { logTime, wallTime, random: env.random, cursors });
+      const round = new Round(this.#executor, { logTime, wallTime, random: env.random, cursors, limits });
       if (this.#hasTrash) round.freeTrash(this.#reportDamage);
       this.#isTrashDue = false;
       this.#takeInOrder(({ record }) => {

@@ -53,10 +53,11 @@ export class Reading {
   /** Runs a slice of the reads that are due. Returns false if there were none. */
   proceed(): boolean {
     if (this.#ready.length === 0) return false;
-    const { cursors } = this.#executor;
+    const { cursors, limits } = this.#executor;
     const { env, store, consensus } = this.#executor.replica;
     const { applied, logTime } = store;
-    const surroundings = { logTime, wallTime: consensus.logTime.wallAt(applied), random: env.random, cursors };
+    const wallTime = consensus.logTime.wallAt(applied);
+    const surroundings = { logTime, wallTime, random: env.random, cursors, limits };
     const slice = new Slice(env.clock);
     let done = 0;
     for (; done < this.#ready.length && !slice.isOver; done++) {

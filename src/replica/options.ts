@@ -10,6 +10,12 @@ export { defaultNodeOptions, type LogLevel, type PeerAddress, type ReadMode, rea
 /** Programs match the event, never the text. */
 export type NodeLog = (level: LogLevel, text: string, event: LogEvent) => void;
 
+/** The sizes from which the executor treats a request as large. */
+export interface Thresholds {
+  /** Of a string or an element in one record. */
+  readonly inlineBytes: number;
+}
+
 export interface NodeOptions extends OptionValues<typeof nodeOptionTable> {
   /** The system's limit of open files, if that is the reason for a low `maxConnections`. */
   readonly maxFiles?: number;
@@ -18,6 +24,8 @@ export interface NodeOptions extends OptionValues<typeof nodeOptionTable> {
   readonly segmentBytes?: number;
   /** Maximum bytes of entries in one append; a single larger entry is sent alone. Smaller in tests. */
   readonly appendBytes?: number;
+  /** Smaller in tests, so that small requests go the ways of large ones. */
+  readonly thresholds?: Partial<Thresholds>;
   /** Creates another store than the program's own: in tests of upgrades, that of a future version. */
   readonly makeStore?: (options: StoreOptions) => Store;
   /** Lets a checker watch the node. */

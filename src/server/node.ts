@@ -149,12 +149,11 @@ export class Node implements Application, Server {
   }
 
   applied(records: readonly Uint8Array[]): void {
-    const { waiters } = this.executor;
-    if (waiters.size > 0) for (const record of records) waiters.applied(record);
+    this.executor.applied(records);
   }
 
   loaded(): void {
-    this.executor.waiters.loaded();
+    this.executor.loaded();
   }
 
   proceed(): boolean {

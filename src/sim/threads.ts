@@ -20,7 +20,7 @@ function resultOf<Input, Output>(
     return ms < maxMs;
   };
   try {
-    const output = structuredClone(run(structuredClone(input), { stackMb, mayGoOn }));
+    const output = structuredClone(run(structuredClone(input), { stackMb, mayGoOn, transfer: (bytes) => bytes }));
     return ms < maxMs ? [ms, { output }] : [maxMs, { end: 'time' }];
   } catch (error) {
     return [ms, { end: 'error', message: String(error) }];

@@ -16,6 +16,8 @@ import { type Batch, EntryType, MAX_RECORD_BYTES, type Store } from './store.js'
 
 /** The first data version with rounds. */
 export const ROUND_VERSION = 6;
+/** The first data version with large values, rounds of several entries, and subtrees in the trash. */
+export const LARGE_VERSION = 8;
 export const MAX_ROUND_BATCHES = 1_024;
 
 /**
@@ -66,6 +68,8 @@ const TWO_32 = 4_294_967_296;
 export function isRound(record: Uint8Array): boolean {
   return record[TYPE_AT] === EntryType.round;
 }
+
+export const isConfig = (record: Uint8Array): boolean => record[TYPE_AT] === EntryType.config;
 
 /** The revision that the first writing request takes in a round that follows the published state at `timeMs`. */
 export function firstRevision(store: Pick<Store, 'stats' | 'earliestDeadline'>, timeMs: number): number {

@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { callCommand } from '../../src/commands/commands.js';
 import { Keyspace } from '../../src/commands/keyspace.js';
+import { maxLimits } from '../../src/commands/limits.js';
 import { Cursors } from '../../src/commands/listing/cursors.js';
 import { Fields } from '../../src/commands/replies/reply.js';
 import { seeded } from '../../src/commands/scripts/seeded.js';
@@ -42,7 +43,12 @@ const emptyStore = () => new JsStore({ identity: new Uint8Array(16), starts: 1, 
 /** The commit of an optimistic run on an empty store, at log time 1 and wall time 1. */
 function commitOf(source: string): Commit {
   const one = { request: { ...lua(source), permissions: 'all' as const }, seed: 0.5, logTime: 1, wallTime: 1 };
-  const done = attempt({ ...one, format: 'round' }, emptyStore(), new Cursors(), new Budget(1e9)) as Done;
+  const done = attempt(
+    { ...one, limits: maxLimits, format: 'round' },
+    emptyStore(),
+    new Cursors(),
+    new Budget(1e9),
+  ) as Done;
   return { ...done.commit!, line: '' };
 }
 
@@ -68,6 +74,7 @@ function roundWith({
     wallTime: 1,
     random,
     cursors: new Cursors(),
+    limits: maxLimits,
   });
 }
 

@@ -1,5 +1,7 @@
 /** A Keyspace without a store. */
+
 import { Keyspace, type Source, type Stored, type Surroundings } from '../../src/commands/keyspace.js';
+import { maxLimits } from '../../src/commands/limits.js';
 import { Cursors } from '../../src/commands/listing/cursors.js';
 import type { Script } from '../../src/commands/scripts/run.js';
 
@@ -43,7 +45,8 @@ export class MapSource implements Source {
 
 /** Log time is far from the wall clock, as in a cluster that has been stopped. */
 export function surroundings(given: Partial<Surroundings> = {}): Surroundings {
-  return { logTime: 1_000, wallTime: Date.now(), random: { float: Math.random }, cursors: new Cursors(), ...given };
+  const random = { float: Math.random };
+  return { logTime: 1_000, wallTime: Date.now(), random, cursors: new Cursors(), limits: maxLimits, ...given };
 }
 
 export const keyspaceOver = (source: Source = new MapSource(), given: Partial<Surroundings> = {}): Keyspace =>

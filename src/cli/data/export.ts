@@ -5,11 +5,13 @@
  * Strings are written as they arrive. The head and the pages of a collection come in any order, so they are kept in
  * memory until the stream has ended, and are then read by the commands that a node would run.
  */
+
 import { isUtf8 } from 'node:buffer';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Address } from '../../client/address.js';
 import { callCommand } from '../../commands/commands.js';
 import { Keyspace, type Source } from '../../commands/keyspace.js';
+import { maxLimits } from '../../commands/limits.js';
 import { Cursors } from '../../commands/listing/cursors.js';
 import { encode } from '../../commands/replies/reply.js';
 import { dateText } from '../../env/date-text.js';
@@ -100,7 +102,7 @@ class Kept implements Source {
 
   async *parts(header: BackupHeader): AsyncGenerator<Part> {
     const times = { logTime: header.state.logTimeMs, wallTime: header.dateMs };
-    const surroundings = { ...times, random: { float: Math.random }, cursors: new Cursors() };
+    const surroundings = { ...times, random: { float: Math.random }, cursors: new Cursors(), limits: maxLimits };
     const ask: Ask = async (words) => {
       const reply = callCommand(new Keyspace(this, surroundings), words, true);
       return respValue(encode(reply, false))!.value;

@@ -13,7 +13,7 @@ import { type Wait, waitOf } from '../wait.js';
 import { DelayedKeyspace, roundWrites } from './commit.js';
 import { ReadSet } from './read-set.js';
 
-export interface Attempt extends Pick<Surroundings, 'logTime' | 'wallTime'> {
+export interface Attempt extends Pick<Surroundings, 'logTime' | 'wallTime' | 'limits'> {
   readonly request: LongRequest;
   readonly seed: number;
   /** How its writes reach the log (write-path.ts). */
@@ -38,9 +38,9 @@ export type Attempted<Answer = Reply> =
 const encoders = { round: roundWrites, entry: entryWrites };
 
 export function attempt(one: Attempt, source: Source, cursors: Surroundings['cursors'], budget: Budget): Attempted {
-  const { request, logTime, wallTime, seed, format } = one;
+  const { request, logTime, wallTime, limits, seed, format } = one;
   const reads = new ReadSet(source);
-  const keyspace = new DelayedKeyspace(reads, { logTime, wallTime, random: seeded(seed), cursors });
+  const keyspace = new DelayedKeyspace(reads, { logTime, wallTime, random: seeded(seed), cursors, limits });
   const outcome = runRequest(request, keyspace, budget);
   if (outcome.kind === 'blocks') return { ...outcome, blocked: waitOf(request.program as Args, outcome.blocked) };
   if (outcome.kind !== 'done') return outcome;

@@ -108,8 +108,9 @@ export class Optimistic {
     for (;;) {
       const { writePath, logTime, running } = await this.#executor.reading.behindBarrier(({ logTime, wallTime }) => {
         job.runSince = this.#now();
-        const { writePath } = this.#executor;
-        const one: Attempt = { request: job.request, seed: job.seed, logTime, wallTime, format: writePath.format };
+        const { writePath, limits } = this.#executor;
+        const { request, seed } = job;
+        const one: Attempt = { request, seed, logTime, wallTime, limits, format: writePath.format };
         return { writePath, logTime, running: runner(one) };
       });
       const ran = await running;

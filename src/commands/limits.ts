@@ -1,0 +1,41 @@
+/**
+ * The limits of one request. What a request commits is bounded by the cluster's memory limit, which is replicated, so
+ * every node can apply what the leader admits. A reply is bounded by the memory of the node that sends it.
+ *
+ * Invariant: no limit is lower than that of data version 7.
+ */
+
+import { LARGE_VERSION } from '../store/rounds.js';
+
+export interface Limits {
+  /** The cluster's data version has large values, rounds of several entries, and subtrees in the trash. */
+  readonly hasLargeVersion: boolean;
+  /** Of a string, an element, an argument or a message. */
+  readonly valueBytes: number;
+  /** A longer string or element is stored as a sequence of pages, each of at most this size. */
+  readonly inlineBytes: number;
+  /** Of the keys, values and pages that a request writes. */
+  readonly commitBytes: number;
+  readonly replyBytes: number;
+}
+
+const MIB = 1024 ** 2;
+
+const shareOf = (bytes: number, share: number, minMiB: number, maxMiB: number): number =>
+  Math.min(Math.max(Math.floor((bytes * share) / MIB), minMiB), maxMiB) * MIB;
+
+/** `limitBytes`: the cluster's memory limit; 0: none. `memoryBytes`: what the node's process may use. */
+export function limitsOf(version: number, limitBytes = 0, memoryBytes = Number.POSITIVE_INFINITY): Limits {
+  const hasLargeVersion = version >= LARGE_VERSION;
+  const dataBytes = limitBytes || Number.POSITIVE_INFINITY;
+  return {
+    hasLargeVersion,
+    valueBytes: hasLargeVersion ? shareOf(dataBytes, 1 / 8, 1, 64) : MIB,
+    inlineBytes: MIB,
+    commitBytes: hasLargeVersion ? shareOf(dataBytes, 1 / 4, 16, 512) : 16 * MIB,
+    replyBytes: shareOf(memoryBytes, 1 / 8, 8, 256),
+  };
+}
+
+/** Those of a large cluster with the newest data version. */
+export const maxLimits = limitsOf(LARGE_VERSION);
