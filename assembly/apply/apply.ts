@@ -264,7 +264,8 @@ function beginEntry(): i32 {
   applyState.own = 0;
   const isData = type == TYPE_DATA && bytes >= PAYLOAD_HEADER && asPayload(payload).reserved == 0;
   if (isData) validateStart(payload + PAYLOAD_HEADER, bytes - PAYLOAD_HEADER, versionInForce(), false);
-  if (isData || (type == TYPE_ROUND && versionInForce() >= ROUND_VERSION && validateRoundStart(payload, bytes))) {
+  const isRound = type == TYPE_ROUND && versionInForce() >= ROUND_VERSION;
+  if (isData || (isRound && validateRoundStart(payload, bytes, versionInForce()))) {
     applyState.effect = type;
     applyState.phase = VALIDATING;
     return 1;

@@ -12,7 +12,7 @@ import { follows, isOwn, ORIGIN_BYTES, ORIGIN_RECORD_BYTES, putOrigin, sequenceO
 import { FOR_HOST, NO_SLOT, putNote, ROUND } from './outcomes';
 import { decideUpTo, noteGap } from './undecided';
 import {
-  addHeadTrash, addRecord, addTrash, HEAD, HEAD_RESERVED, inRange, MALFORMED, operationBytes, padded, ROUND_VERSION,
+  addHeadTrash, addRecord, addTrash, HEAD, HEAD_RESERVED, inRange, LARGE_VERSION, MALFORMED, operationBytes, padded,
   TTL_BYTES, UNFINISHED, VALID, validateStart, validation,
 } from './validate';
 import { OpFlag } from '../format';
@@ -69,6 +69,7 @@ const EFFECT_DEADLINE: u32 = 4;
 const EFFECT_SESSION: u32 = 5;
 const EFFECT_PAGE: u32 = 6;
 const EFFECT_DELETE_PAGE: u32 = 7;
+const EFFECT_TRASH: u32 = 8;
 /** Flags of an effect: it begins a request; its value is a splice; a live head that it removes leaves no trash. */
 const FIRST: u32 = 1;
 const SPLICED: u32 = 2;
@@ -80,13 +81,13 @@ const DEADLINE_UNITS: i32 = 4;
 // ---- validation
 
 /** Begins to validate the round with this payload. False if its head is malformed. */
-export function validateRoundStart(payload: u32, bytes: u32): bool {
+export function validateRoundStart(payload: u32, bytes: u32, version: u64): bool {
   const head = changetype<RoundHead>(payload);
   if (bytes < <u32>offsetof<RoundHead>() || head.onlyFrees > 1 || head.batches > MAX_BATCHES) return false;
   if (<u64>(head.effects - payload) + <u64>head.effectBytes + <u64>head.resultBytes != <u64>bytes) return false;
   state.head = head;
   state.bytes = bytes;
-  validateStart(head.effects, head.effectBytes, ROUND_VERSION, false);
+  validateStart(head.effects, head.effectBytes, version, false);
   for (let i: u32 = 0; i < head.batches; i++) addRecord(ORIGIN_RECORD_BYTES);
   return true;
 }
@@ -105,7 +106,7 @@ export function validateEffects(maximum: u32): u32 {
     const length = newLength(at);
     if (namespaceOf(at) == 0) addTrash(at + HEAD, effect.keyLength);
     addRecord(effect.keyLength + length);
-    if (typeOf(at) != 0) addHeadTrash(length);
+    if (typeOf(at) != 0 || <u32>effect.code == EFFECT_TRASH) addHeadTrash(length);
     validation.place = at + <u32>bytes;
   }
   return state.bytes > MAX_BYTES ? MALFORMED : VALID;
@@ -122,6 +123,7 @@ function goodEffect(at: u32): bool {
   if (code == EFFECT_SESSION) {
     return flags == 0 && isSessionKey(at + HEAD, key) && goodSession(at + HEAD, at + HEAD + key, value);
   }
+  if (code == EFFECT_TRASH) return <u64>validation.version >= LARGE_VERSION && (flags & ~FIRST) == 0 && key == 0;
   if (isTimed(at) && !inRange(deadlineAfter(at))) return false;
   if (isSplice(at) && (value < SPLICE_HEAD || keptBytes(at) > spliceOf(at).oldLength)) return false;
   if (namespaceOf(at) == KIND_PAGE && (key != PAGE_KEY_BYTES || isTrashEnd(at + HEAD))) return false;
@@ -226,6 +228,11 @@ function applyEffect(at: u32): u32 {
   if (code == EFFECT_WIPE) {
     if (versions.anyToWipe()) versions.wipe(revision);
     return 0;
+  }
+  if (code == EFFECT_TRASH) {
+    growSome();
+    versions.appendTrash(at + HEAD, asOperation(at).valueLength, revision);
+    return asOperation(at).valueLength;
   }
   const key = at + HEAD;
   const keyLen = asOperation(at).keyLength;

@@ -71,9 +71,9 @@ export function newCounter(number: u32, revision: u64): RecordHeader {
   return newPage(COUNTER, COUNTER_BYTES, revision);
 }
 
-export function newTrash(number: u32, head: RecordHeader, revision: u64): RecordHeader {
+export function newTrash(number: u32, value: u32, length: u32, revision: u64): RecordHeader {
   setKey(TRASH_ID, number);
-  return newPage(head.value, head.valueLength, revision);
+  return newPage(value, length, revision);
 }
 
 function setKey(id: u64, number: u32): void {

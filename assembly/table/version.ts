@@ -223,9 +223,14 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader, options: u
 function dropHead(head: RecordHeader, successor: RecordHeader, revision: u64, options: u32): void {
   if (!trash.headLeaves(head) || (options & KEEPS_PAGES) != 0) return;
   if (successor && trash.pagesId(successor) == trash.pagesId(head)) return;
+  appendTrash(head.value, head.valueLength, revision);
+}
+
+/** Appends a record with the `length` bytes at `value` to the trash. This adds keys to the table, but moves no slot. */
+export function appendTrash(value: u32, length: u32, revision: u64): void {
   const number = trash.numberIn(findCurrent(trash.counterKey(), trash.PAGE_KEY_BYTES, KIND_PAGE));
   putPage(trash.newCounter(number + 1, revision));
-  putPage(trash.newTrash(number, head, revision));
+  putPage(trash.newTrash(number, value, length, revision));
 }
 
 function putPage(page: RecordHeader): void {

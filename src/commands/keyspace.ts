@@ -14,7 +14,7 @@ import type { Random } from '../env/env.js';
 import { addCost } from '../lua/deferred-cost.js';
 import { ScriptEnd } from '../lua/values.js';
 import type { Permissions } from '../protocol/permissions.js';
-import { ID_BYTES, noPages, pageKey, ValueType } from '../store/collections.js';
+import { ID_BYTES, noPages, PAGE_KEY_BYTES, pageKey, ValueType } from '../store/collections.js';
 import { Quarters } from '../store/reserve.js';
 import { logicalSize, type OnSkip, SKIPPED_KEYS } from '../store/store.js';
 import type { Limits } from './limits.js';
@@ -111,6 +111,8 @@ export interface Changes {
   readonly effects: readonly Effect[];
   /** One for each page. The head of its collection is among `effects`. */
   readonly pages: readonly PageEffect[];
+  /** Records for the trash: subtrees that were cut off. The heads of their collections are among `effects`. */
+  readonly trash: readonly string[];
   readonly messages: readonly Message[];
   /** Of the keys and values in `effects` and `pages`. */
   readonly bytes: number;
@@ -133,11 +135,14 @@ const maxPageKeys = 1_000;
  */
 const maxRebalancedBytes = 8 * 1024;
 
+const noTrash: readonly string[] = [];
+
 class Layer {
   /** null: deleted. */
   readonly items = new Map<string, Item | null>();
   /** Most layers have none. */
   pages: Map<string, string | null> | undefined;
+  trash: string[] | undefined;
   readonly messages: Message[] = [];
   /** The layers below, and the source, have no keys any more. */
   wipes = false;
@@ -162,7 +167,15 @@ class Layer {
     this.pages.set(key, value);
   }
 
+  addTrash(record: string): void {
+    this.trash ??= [];
+    this.trash.push(record);
+    this.bytes += record.length;
+  }
+
   wipe(): void {
+    for (const record of this.trash ?? []) this.bytes -= record.length;
+    this.trash = undefined;
     for (const [key, value] of this.pages ?? []) this.bytes -= key.length + (value?.length ?? 0);
     this.pages = undefined;
     for (const [key, item] of this.items) this.bytes -= key.length + (item?.value.length ?? 0);
@@ -176,10 +189,11 @@ class Layer {
   }
 
   /** Takes over the writes of the layer above. */
-  absorb({ wipes, items, pages }: Layer): void {
+  absorb({ wipes, items, pages, trash }: Layer): void {
     if (wipes) this.wipe();
     for (const [key, item] of items) this.set(key, item);
     if (pages) for (const [key, value] of pages) this.setPage(key, value);
+    if (trash) for (const record of trash) this.addTrash(record);
   }
 }
 
@@ -288,6 +302,11 @@ export class Keyspace {
   /** null deletes the page. The caller also puts the head of the collection, or deletes it with all of its pages. */
   putPage(key: string, value: string | null): void {
     this.#top.setPage(key, value);
+  }
+
+  /** Leaves pages to the trash. `record` is a head with the id of their collection, whose head the caller also puts. */
+  putTrash(record: string): void {
+    this.#top.addTrash(record);
   }
 
   /** A blocking command has found nothing. It returns the reply of a time-out, which stands in scripts and MULTI. */
@@ -468,9 +487,10 @@ export class Keyspace {
       if (item && (type === ValueType.string || old === undefined)) mayShrink = false;
     }
     const pages = this.#finishPages(kept, totals);
+    const trash = this.#finishTrash(kept, totals);
     const onlyDeletes = !hasPuts || (mayShrink && totals.exactGrowth < 0 && totals.newBytes <= maxRebalancedBytes);
     const { bytes, growth } = totals;
-    return { wipes, effects, pages, messages, bytes, growth, onlyDeletes, quarters: this.quarters };
+    return { wipes, effects, pages, trash, messages, bytes, growth, onlyDeletes, quarters: this.quarters };
   }
 
   /** The ids in the heads that the request leaves. */
@@ -508,6 +528,18 @@ export class Keyspace {
       totals.add(key, value ?? undefined, old ?? undefined);
     }
     return effects;
+  }
+
+  /** Forgets the subtrees of a collection that the request has dropped afterwards: its old head still has them. */
+  #finishTrash(kept: ReadonlySet<string> | undefined, totals: Totals): readonly string[] {
+    const records = this.#top.trash?.filter((record) => kept?.has(record.slice(0, ID_BYTES))) ?? noTrash;
+    for (const { length } of records) {
+      totals.bytes += length;
+      totals.growth += logicalSize(PAGE_KEY_BYTES, length);
+    }
+    // Their pages count until they are freed, but a full store has to admit the request that gives them up.
+    if (records.length > 0) totals.exactGrowth -= maxRebalancedBytes;
+    return records;
   }
 
   #findPage(key: string, top: Layer): string | null {

@@ -14,6 +14,8 @@ export interface Limits {
   readonly valueBytes: number;
   /** A longer string or element is stored as a sequence of pages, each of at most this size. */
   readonly inlineBytes: number;
+  /** A trim of more entries cuts subtrees into the trash. A smaller one frees its pages at once. */
+  readonly trimEntries: number;
   /** Of the keys, values and pages that a request writes. */
   readonly commitBytes: number;
   readonly replyBytes: number;
@@ -32,6 +34,7 @@ export function limitsOf(version: number, limitBytes = 0, memoryBytes = Number.P
     hasLargeVersion,
     valueBytes: hasLargeVersion ? shareOf(dataBytes, 1 / 8, 1, 64) : MIB,
     inlineBytes: MIB,
+    trimEntries: hasLargeVersion ? 2_000 : Number.POSITIVE_INFINITY,
     commitBytes: hasLargeVersion ? shareOf(dataBytes, 1 / 4, 16, 512) : 16 * MIB,
     replyBytes: shareOf(memoryBytes, 1 / 8, 8, 256),
   };

@@ -115,8 +115,8 @@ function ltrim(keyspace: Keyspace, [, key, start, stop]: readonly string[]): Rep
   // The pages of a deleted key are freed in the background.
   if (from === to) keyspace.delete(key!);
   else {
-    main.deleteRange(to, main.size);
-    main.deleteRange(0, from);
+    main.trim(to, main.size, keyspace.limits.trimEntries);
+    main.trim(0, from, keyspace.limits.trimEntries);
     list.save();
   }
   return ok;

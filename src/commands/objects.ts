@@ -17,16 +17,21 @@ const encodings = {
   [ValueType.stream]: ['stream', 'stream'],
 } as const;
 const maxEmbeddedBytes = 44;
+const defaultSamples = 5;
 
 const notCounted = new Failure(
   'ERR An LFU maxmemory policy is not selected: no key is evicted, so uses are not counted',
 );
 
-const pageBytes = (keyspace: Keyspace, { type, value }: Item): number =>
-  type === ValueType.string ? 0 : new Contents(keyspace, value).pages.bytes;
+/** The head knows the bytes of all pages, until a trim cuts subtrees off. */
+function pageBytes(keyspace: Keyspace, { type, value }: Item, samples: number): number {
+  if (type === ValueType.string) return 0;
+  const { pages, main, side } = new Contents(keyspace, value);
+  return pages.isCounted ? pages.bytes : main.weigh(samples) + side.weigh(samples);
+}
 
 function encoding(item: Item, keyspace: Keyspace): string {
-  if (item.type !== ValueType.string) return encodings[item.type][pageBytes(keyspace, item) > 0 ? 1 : 0];
+  if (item.type !== ValueType.string) return encodings[item.type][pageBytes(keyspace, item, 1) > 0 ? 1 : 0];
   if (item.value.length > maxEmbeddedBytes) return 'raw';
   return integerOf(item.value) === undefined ? 'embstr' : 'int';
 }
@@ -38,16 +43,17 @@ function describing(describe: (item: Item, keyspace: Keyspace) => Reply): Comman
   };
 }
 
-/** The head knows the bytes of all pages, so SAMPLES changes nothing. */
 function usage(keyspace: Keyspace, [, , key, ...options]: readonly string[]): Reply {
+  let samples = defaultSamples;
   for (let i = 0; i < options.length; i += 2) {
     if (options[i]!.toUpperCase() !== 'SAMPLES' || i + 1 === options.length) return syntaxError;
     const count = integerOf(options[i + 1]!);
     if (count === undefined) return notInteger;
     if (count < 0) return syntaxError;
+    samples = Number(count) || Number.POSITIVE_INFINITY;
   }
   const item = keyspace.get(key!);
-  return item ? logicalSize(key!.length, item.value.length) + pageBytes(keyspace, item) : null;
+  return item ? logicalSize(key!.length, item.value.length) + pageBytes(keyspace, item, samples) : null;
 }
 
 function withSubcommands(table: Family): Command {

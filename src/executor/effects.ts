@@ -3,12 +3,13 @@
 import type { Changes } from '../commands/keyspace.js';
 import { type Effect, effectBytes } from '../store/rounds.js';
 
-export function effectsOf({ wipes, effects, pages }: Changes): Effect[] {
+export function effectsOf({ wipes, effects, pages, trash }: Changes): Effect[] {
   const all: Effect[] = wipes ? [{ kind: 'wipe' }] : [];
   for (const { key, value, type, deadline, old, keepsPages = false } of effects) {
     if (value === null) all.push({ kind: 'delete', key, keepsPages });
     else all.push({ kind: 'put', key, value, deadline, type, keepsPages, old });
   }
+  for (const value of trash) all.push({ kind: 'trash', value });
   for (const { key, value, old } of pages) all.push({ kind: 'page', key, value, old });
   return all;
 }

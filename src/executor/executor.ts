@@ -89,7 +89,8 @@ export class Executor {
     const { store, versions, options } = this.replica;
     if (this.#limits) return this.#limits;
     const limits = limitsOf(versions.active, store.stats().limitBytes, options.memoryBytes);
-    this.#limits = { ...limits, inlineBytes: options.thresholds?.inlineBytes ?? limits.inlineBytes };
+    const { inlineBytes = limits.inlineBytes, trimEntries = limits.trimEntries } = options.thresholds ?? {};
+    this.#limits = { ...limits, inlineBytes, ...(limits.hasLargeVersion && { trimEntries }) };
     return this.#limits;
   }
 

@@ -100,6 +100,7 @@ export const noChanges: Changes = {
   wipes: false,
   effects: [],
   pages: [],
+  trash: [],
   messages: [],
   bytes: 0,
   growth: 0,

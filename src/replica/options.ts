@@ -14,6 +14,8 @@ export type NodeLog = (level: LogLevel, text: string, event: LogEvent) => void;
 export interface Thresholds {
   /** Of a string or an element in one record. */
   readonly inlineBytes: number;
+  /** Of the entries that a trim removes without the trash. */
+  readonly trimEntries: number;
 }
 
 export interface NodeOptions extends OptionValues<typeof nodeOptionTable> {

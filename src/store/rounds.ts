@@ -37,6 +37,8 @@ export type Effect =
   | { readonly kind: 'delete'; readonly key: string; readonly keepsPages?: boolean | undefined }
   /** Writes a page, or deletes it if `value` is null. */
   | { readonly kind: 'page'; readonly key: string; readonly value: string | null; readonly old?: string | undefined }
+  /** Appends a record to the queue of trash (collections.ts). */
+  | { readonly kind: 'trash'; readonly value: string }
   /** The key keeps its type and its value, which has `valueLength` bytes and is not logged again. */
   | { readonly kind: 'deadline'; readonly key: string; readonly valueLength: number; readonly deadline: number }
   /** Deletes all users' keys. */
@@ -44,7 +46,16 @@ export type Effect =
   /** Writes a session's record (session-record.ts), and renews its lifetime. */
   | { readonly kind: 'session'; readonly number: number; readonly record: string };
 
-export const EffectCode = { put: 1, delete: 2, wipe: 3, deadline: 4, session: 5, page: 6, deletePage: 7 } as const;
+export const EffectCode = {
+  put: 1,
+  delete: 2,
+  wipe: 3,
+  deadline: 4,
+  session: 5,
+  page: 6,
+  deletePage: 7,
+  trash: 8,
+} as const;
 /** `first`: the effect begins a request, and so takes the next revision. `timed`: a deadline follows it. */
 export const EffectFlag = { first: 1, splice: 2, keepsPages: 4, timed: 8 } as const;
 
@@ -398,36 +409,37 @@ export class EffectReader {
 }
 
 /** Whether a round's record follows the rules of docs/formats.md, "Payload of a round". */
-export function isWellFormed(record: Uint8Array): boolean {
+export function isWellFormed(record: Uint8Array, version = LARGE_VERSION): boolean {
   const round = readRound(record);
   if (round === undefined) return false;
-  const kept = keptBytesOf(round.effects);
+  const kept = keptBytesOf(round.effects, version);
   return kept !== undefined && record.length + kept <= MAX_RECORD_BYTES;
 }
 
 /** What the encoded effects of a request add to `RoundWriter.bytes`. Undefined: they are malformed. */
 export function requestBytes(effects: Uint8Array): number | undefined {
-  const kept = (effects[1] ?? 0) & EffectFlag.first ? keptBytesOf(effects, false) : undefined;
+  const kept = (effects[1] ?? 0) & EffectFlag.first ? keptBytesOf(effects, LARGE_VERSION, false) : undefined;
   return kept === undefined ? undefined : effects.length + kept;
 }
 
 /** The bytes of the values that effects keep without logging them. Undefined: the effects are malformed. */
-function keptBytesOf(effects: Uint8Array, allowsSessions = true): number | undefined {
+function keptBytesOf(effects: Uint8Array, version: number, allowsSessions = true): number | undefined {
   let bytes = 0;
   const effect = new EffectReader(effects);
   while (effect.next()) {
-    if (!isGoodEffect(effect) || (effect.code === EffectCode.session && !allowsSessions)) return undefined;
+    if (!isGoodEffect(effect, version) || (effect.code === EffectCode.session && !allowsSessions)) return undefined;
     bytes += effect.keptBytes;
   }
   return effect.done ? bytes : undefined;
 }
 
-function isGoodEffect(effect: EffectReader): boolean {
+function isGoodEffect(effect: EffectReader, version: number): boolean {
   const { code, flags, valueLength, deadline } = effect;
   const { first, splice, keepsPages, timed } = EffectFlag;
   if (effect.type !== 0 && code !== EffectCode.put) return false;
   if (code === EffectCode.wipe) return flags === first && effect.keyLength + valueLength === 0;
   if (code === EffectCode.session) return flags === 0 && isGoodSession(effect.key, effect.value);
+  if (code === EffectCode.trash) return version >= LARGE_VERSION && (flags & ~first) === 0 && effect.keyLength === 0;
   if ((flags & timed) !== 0 && (deadline < 1 || deadline > Number.MAX_SAFE_INTEGER)) return false;
   if (effect.isSplice && (valueLength < SPLICE_BYTES || effect.keptBytes > effect.oldLength)) return false;
   if (code >= EffectCode.page && (effect.keyLength !== PAGE_KEY_BYTES || effect.key === trashEndKey)) return false;

@@ -1,7 +1,7 @@
 /** Types, pages, splices and trash (docs/formats.md, "Collections"). */
 import { describe, expect, it } from 'vitest';
 import { noPages, pageKey, trashEndKey, trashId, ValueType } from '../../src/store/collections.js';
-import type { Effect } from '../../src/store/rounds.js';
+import { type Effect, LARGE_VERSION } from '../../src/store/rounds.js';
 import { EntryType } from '../../src/store/store.js';
 import type { MakeHarness } from './contract.js';
 import { bytesOf, type Harness } from './harness.js';
@@ -172,6 +172,17 @@ function trash(make: MakeHarness): void {
     ['is renamed', (h) => play(h, [], [{ ...remove('h'), ...kept }, head('g', value)])],
     ['has freed its pages', (h) => play(h, [], [{ ...head('h', noPages), ...kept }], [remove('h')])],
   ])('makes no trash of a head that %s', (_, change) => expect(after(change)).toEqual([]));
+
+  it('appends a record to the trash by an effect, from data version 8 on', () => {
+    const effects: Effect[] = [{ kind: 'trash', value: `${one}cut` }, remove('h'), { kind: 'trash', value: two }];
+    const after = (h: Harness) => {
+      play(h, [], [head('h', one)]);
+      play(h, [], effects);
+      return trashOf(h);
+    };
+    expect(after(withRounds(make(), LARGE_VERSION - 1))).toEqual([]);
+    expect(after(withRounds(make(), LARGE_VERSION))).toEqual([`${one}cut`, one, two]);
+  });
 
   it('numbers trash in the order of the steps that drop heads', () => {
     const h = make();

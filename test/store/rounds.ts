@@ -1,7 +1,7 @@
 /** Rounds for tests of stores. */
 import { ValueType } from '../../src/store/collections.js';
 import { originBytes } from '../../src/store/origins.js';
-import { type Effect, RoundWriter } from '../../src/store/rounds.js';
+import { type Effect, ROUND_VERSION, RoundWriter } from '../../src/store/rounds.js';
 import { type Batch, EntryType } from '../../src/store/store.js';
 import type { Harness } from './harness.js';
 import { configPayload, u64 } from './payloads.js';
@@ -37,9 +37,9 @@ export function roundOf(
   return writer.finish(results);
 }
 
-/** Brings the version with rounds into force, at revision 1. */
-export function withRounds(harness: Harness): Harness {
-  harness.commitPayload(configPayload({ key: 'version', value: u64(6n) }), EntryType.config);
+/** Brings a version with rounds into force, at revision 1. */
+export function withRounds(harness: Harness, version = ROUND_VERSION): Harness {
+  harness.commitPayload(configPayload({ key: 'version', value: u64(BigInt(version)) }), EntryType.config);
   harness.applyAll();
   return harness;
 }

@@ -1,7 +1,11 @@
 /**
  * The pages of one open collection. Changes stay here until `flush`, so a command that fails has written nothing.
  *
- * Invariant: page 0 exists as long as any page of the id does, if need be empty. No other page is empty.
+ * Invariants:
+ *
+ * - Page 0 exists as long as any page of the id does, if need be empty. No other page is empty.
+ * - A collection that has cut a subtree into the trash keeps its id, and so page 0, until its key goes. Its head then
+ *   follows its subtrees in the queue of trash, and page 0 is freed last.
  */
 import { assert, InvariantError } from '../../assert/assert.js';
 import { addCost, read } from '../../lua/deferred-cost.js';
@@ -23,7 +27,7 @@ import {
   u32At,
 } from './entries.js';
 
-export type PageSpace = Pick<Keyspace, 'page' | 'putPage' | 'random'>;
+export type PageSpace = Pick<Keyspace, 'page' | 'putPage' | 'putTrash' | 'random'>;
 
 /** As for all writes of a request. */
 const maxWrittenBytes = 16 * 1024 ** 2;
@@ -35,20 +39,26 @@ const tooLarge = new Failure(
 /** After the id in a head that has pages: the next number, u32, and the logical bytes of the pages, u48. */
 const stateBytes = 10;
 const lastNumber = 2 ** 32 - 1;
+/** In place of those bytes, which nobody knows after a cut. */
+const uncounted = '\xff'.repeat(6);
 
-const sizeOf = (length: number): number => (length === 0 ? 0 : logicalSize(PAGE_KEY_BYTES, length));
+/** The logical bytes of a page. */
+export const sizeOf = (length: number): number => (length === 0 ? 0 : logicalSize(PAGE_KEY_BYTES, length));
 
 export class Pages {
-  /** The logical bytes of all pages that are not empty. */
+  /** The logical bytes of all pages that are not empty; infinite after a cut. */
   bytes = 0;
   /** Whether an entry has been written since the last `flush`, in a page or in a root. */
   isChanged = false;
   readonly #space: PageSpace;
   #id = noPages;
+  /** 0 with an id: these are the pages of a subtree in the trash, which owns neither the id nor its free numbers. */
   #next = 0;
   /** null: freed. */
   #changed: Map<number, string | null> | undefined;
   #changedBytes = 0;
+  /** The height and the root of each subtree that was cut off. */
+  #cuts: string[] | undefined;
 
   constructor(space: PageSpace, head: string) {
     this.#space = space;
@@ -56,6 +66,11 @@ export class Pages {
     this.#id = head.slice(0, ID_BYTES);
     this.#next = u32At(head, ID_BYTES);
     this.bytes = u24At(head, ID_BYTES + 4) + u24At(head, ID_BYTES + 7) * 2 ** 24;
+    if (this.bytes === 2 ** 48 - 1) this.bytes = Number.POSITIVE_INFINITY;
+  }
+
+  get isCounted(): boolean {
+    return this.bytes !== Number.POSITIVE_INFINITY;
   }
 
   /** Of the part of the head that `flush` makes. */
@@ -80,6 +95,7 @@ export class Pages {
 
   /** Returns the number of a new page. Numbers wrap around, and then pass over those that are still in use. */
   add(page: string): number {
+    assert(this.#next > 0 || this.#id === noPages, 'collection: a subtree in the trash gets a new page');
     for (;;) {
       const number = this.#next;
       this.#next = number === lastNumber ? 1 : number + 1;
@@ -101,14 +117,24 @@ export class Pages {
     if (this.#changedBytes > maxWrittenBytes || this.#changed.size > maxChangedPages) throw tooLarge;
   }
 
+  /** Leaves all pages below a root to the trash, unread. */
+  cut(root: string, height: number): void {
+    this.#cuts ??= [];
+    this.#cuts.push(String.fromCharCode(height) + root);
+    this.bytes = Number.POSITIVE_INFINITY;
+  }
+
+  /** The trash has freed all pages that a head refers to. Unless that head is a subtree's, page 0 goes too. */
+  release(): void {
+    if (this.#next === 0) return;
+    this.#changed ??= new Map();
+    this.bytes = 0;
+  }
+
   /** Makes these pages, which are all there are, those of a new collection. */
   copy(...trees: Iterable<number>[]): void {
-    for (const numbers of trees) {
-      for (const number of numbers) {
-        const page = this.read(number);
-        this.write(number, page, page.length);
-      }
-    }
+    this.bytes = 0;
+    for (const numbers of trees) for (const number of numbers) this.write(number, this.read(number), 0);
     if (this.#changed && !this.#changed.has(0)) this.#changed.set(0, null);
     this.#id = noPages;
   }
@@ -123,9 +149,11 @@ export class Pages {
       if (!hasPages || changed.get(0) === null) changed.set(0, hasPages ? '' : null);
       for (const [number, page] of changed) this.#space.putPage(pageKey(this.#id, number), page);
     }
-    this.#changed = undefined;
+    if (this.#cuts) for (const tree of this.#cuts) this.#space.putTrash(this.#id + u32(0) + uncounted + tree);
+    this.#changed = this.#cuts = undefined;
     this.#changedBytes = 0;
     this.isChanged = false;
+    if (!this.isCounted) return this.#id + u32(this.#next) + uncounted;
     if (hasPages) return this.#id + u32(this.#next) + u24(this.bytes % 2 ** 24) + u24(this.bytes / 2 ** 24);
     this.#id = noPages;
     this.#next = 0;
@@ -174,6 +202,13 @@ export class Pages {
     const whole = this.key(page, at);
     addCost(Math.min(whole.length, key.length) >> 8);
     return whole === key ? 0 : whole < key ? -1 : 1;
+  }
+
+  /** The logical bytes of the pages of an entry's large key and value. */
+  largeBytes(page: string, at: number): number {
+    const end = keyEnd(page, at);
+    const keyBytes = hasLargeKey(page, at) ? sizeOf(u24At(page, end - referenceBytes + 4)) : 0;
+    return keyBytes + (hasLargeValue(page, at) ? sizeOf(u24At(page, end + 4)) : 0);
   }
 
   freeKey(page: string, at: number): void {

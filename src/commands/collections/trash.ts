@@ -1,9 +1,11 @@
 /**
  * Frees the pages of collections that were deleted, replaced or have expired. The store has put their heads into a
- * queue (docs/formats.md, "Collections"), and the leader empties it, one bounded step in each round.
+ * queue (docs/formats.md, "Collections"), and the leader empties it, one bounded step in each round. A subtree that a
+ * trim has cut off is in the same queue, with a head of its own.
  *
  * Invariant: after each step, a record of the queue is a whole head of what is left. So any later leader can go on.
  */
+import { assert } from '../../assert/assert.js';
 import { pageKey, trashEndKey, trashId, trashStartKey } from '../../store/collections.js';
 import type { Effect } from '../../store/rounds.js';
 import type { Store } from '../../store/store.js';
@@ -24,10 +26,12 @@ export const hasTrash = (store: Pages): boolean => numberIn(store, trashStartKey
 function shrink(space: PageSpace, head: string, maxPages: number): string | null {
   const contents = new Contents(space, head);
   const { pages, main, side } = contents;
-  while (pages.bytes > 0 && pages.changedCount < maxPages)
+  const hasPages = () => (pages.isCounted ? pages.bytes > 0 : main.size + side.size > 0);
+  while (hasPages() && pages.changedCount < maxPages)
     (main.size > 0 ? main : side).deleteInLeaf(0, Number.POSITIVE_INFINITY);
+  if (!hasPages()) pages.release();
   const rest = contents.flush();
-  return pages.bytes > 0 ? rest : null;
+  return hasPages() ? rest : null;
 }
 
 /**
@@ -39,6 +43,7 @@ export function freeTrash(store: Pages, maxPages: number, report: (error: Error)
   const space: PageSpace = {
     page: (key) => store.page(key),
     putPage: (key, value) => effects.push({ kind: 'page', key, value }),
+    putTrash: () => assert(false, 'collection: the trash is trimmed'),
     // Only a collection without pages draws an id.
     random: { float: () => 0 },
   };

@@ -33,7 +33,7 @@ import {
   u32At,
   withFirstKey,
 } from './entries.js';
-import type { Pages } from './pages.js';
+import { type Pages, sizeOf } from './pages.js';
 
 export interface TreeItem {
   readonly key: string;
@@ -200,6 +200,18 @@ export class Tree {
     for (let left = Math.min(to, this.size) - first; left > 0; ) left -= this.deleteInLeaf(first, left);
   }
 
+  /**
+   * As `deleteRange`, for a range at one end of the tree. If it has more than `maxEntries`, whole subtrees go to the
+   * trash, so that only the pages on the way to its inner bound are read.
+   */
+  trim(from: number, to: number, maxEntries: number): void {
+    const isCut = to - from > maxEntries;
+    for (let left = to - from; left > 0; ) {
+      const cut = isCut ? this.#cut(from === 0 ? 0 : this.size - 1, from, from + left) : 0;
+      left -= cut || this.deleteInLeaf(from, left);
+    }
+  }
+
   /** Deletes up to `limit` entries from a rank on, as far as they share a leaf. Returns their number. */
   deleteInLeaf(rank: number, limit: number): number {
     return this.#remove(this.#byRank(rank, this.size - 1), limit);
@@ -212,6 +224,24 @@ export class Tree {
       if (height > 0 || hasLargeValue(page, at)) yield childAt(page, at);
       if (height > 0) yield* this.numbers(this.#pages.read(childAt(page, at)), height - 1);
     }
+  }
+
+  /** The logical bytes of the pages below a page, estimated from about `samples` children of each inner page. */
+  weigh(samples: number, page = this.root, height = this.height): number {
+    const starts: number[] = [];
+    for (let at = 0; at < page.length; at = entryEnd(page, at)) starts.push(at);
+    addCost(starts.length);
+    const own = starts.reduce((sum, at) => sum + this.#pages.largeBytes(page, at), 0);
+    if (height === 0) return own;
+    const stride = Math.max(1, starts.length / samples);
+    let [bytes, count] = [0, 0];
+    for (let i = stride / 2; i < starts.length; i += stride) {
+      const at = starts[Math.floor(i)]!;
+      const child = this.#pages.read(childAt(page, at));
+      bytes += sizeOf(child.length) + this.weigh(samples, child, height - 1);
+      count += countAt(page, at);
+    }
+    return own + Math.round(bytes * (countOf(page, false) / count));
   }
 
   // Searching
@@ -322,22 +352,55 @@ export class Tree {
     return count;
   }
 
-  /** Gives a leaf new contents with `added` more entries, and mends the pages above it. */
-  #write(leaf: Place, contents: string, added: number): void {
+  /**
+   * Goes down towards the rank `edge`, and cuts off the children within a range from the first page that has any.
+   * Returns the number of their entries.
+   */
+  #cut(edge: number, from: number, to: number): number {
+    const way: Place[] = [];
+    for (let place = this.#byRank(edge, edge).parent; place; place = place.parent) way.unshift(place);
+    let base = 0;
+    for (const [depth, place] of way.entries()) {
+      const { page } = place;
+      let [start, rank] = [0, base];
+      for (; start < page.length && rank < from; start = entryEnd(page, start)) rank += countAt(page, start);
+      let [end, count] = [start, 0];
+      for (; end < page.length && rank + count + countAt(page, end) <= to; end = entryEnd(page, end))
+        count += countAt(page, end);
+      addCost(page.length >> 5);
+      base += countOf(page, false, place.at);
+      if (count === 0) continue;
+      this.#pages.cut(this.#asPage(page.slice(start, end)), this.height - depth);
+      this.#write(place, this.#asPage(spliced(page, start, end, '')), -count, false);
+      return count;
+    }
+    return 0;
+  }
+
+  /** Makes an inner page of some entries of one: the first loses its key. */
+  #asPage(entries: string): string {
+    if (entries === '') return entries;
+    this.#pages.freeKey(entries, 0);
+    return withFirstKey(entries, emptyField);
+  }
+
+  /** Gives a page new contents with `added` more entries, and mends the pages above it. Only a leaf may grow. */
+  #write(first: Place, contents: string, added: number, isLeaf = true): void {
     this.#pages.isChanged = true;
     this.#lastLeaf = undefined;
     if (this.#size !== undefined) this.#size += added;
     addCost(12);
-    const shrinks = contents.length < leaf.page.length;
+    const shrinks = contents.length < first.page.length;
     let page = contents;
-    for (let place = leaf; place.parent; place = place.parent) {
+    for (let place = first; place.parent; place = place.parent) {
       const { parent } = place;
       const count = countAt(parent.page, parent.at) + added;
       assert(page === '' ? count === 0 : count > 0, 'collection: the count of a page disagrees with its entries');
       let above: string | undefined;
       if (page === '') above = this.#drop(place, parent);
-      else if (page.length > maxPageBytes) above = this.#split(place, parent, page, count, leaf);
-      else if (shrinks && page.length < minPageBytes) above = this.#merge(place, parent, page, count, place === leaf);
+      else if (page.length > maxPageBytes) above = this.#split(place, parent, page, count, first);
+      else if (shrinks && page.length < minPageBytes)
+        above = this.#merge(place, parent, page, count, isLeaf && place === first);
       if (above === undefined) {
         this.#pages.write(place.number, page, place.page.length);
         if (added === 0) return;
@@ -349,12 +412,13 @@ export class Tree {
     this.#setRoot(page, shrinks);
   }
 
-  /** A root that is too large moves down into a page. An only child that has become small moves up. */
+  /** A root that grows too large moves down into a page. An only child that has become small moves up. */
   #setRoot(root: string, shrinks: boolean): void {
     this.root = root;
     assert(this.#size === undefined || (root === '') === (this.#size === 0), 'collection: size and root disagree');
     if (root === '') this.height = 0;
-    if (root.length > maxRootBytes(this.height)) {
+    // That of a subtree in the trash may be as large as a page.
+    if (!shrinks && root.length > maxRootBytes(this.height)) {
       const count = countOf(root, this.height === 0);
       assert(count === (this.#size ?? count), 'collection: the counts of the root disagree with the size');
       this.root = childEntry(emptyField, this.#pages.add(root), count);
@@ -376,9 +440,7 @@ export class Tree {
     this.#pages.write(place.number, null, place.page.length);
     this.#pages.freeKey(above, at);
     const rest = spliced(above, at, entryEnd(above, at), '');
-    if (at > 0 || rest === '') return rest;
-    this.#pages.freeKey(rest, 0);
-    return withFirstKey(rest, emptyField);
+    return at > 0 ? rest : this.#asPage(rest);
   }
 
   #split(place: Place, { page: above, at }: Place, page: string, count: number, leaf: Place): string {

@@ -59,7 +59,11 @@ function checkTrimming({ threshold, isApproximate, limit }: Options, isRequired:
 }
 
 /** Returns how many entries it has removed. */
-function trim(stream: Stream, { threshold, isApproximate, limit = defaultLimit }: Options): number {
+function trim(
+  { limits }: Keyspace,
+  stream: Stream,
+  { threshold, isApproximate, limit = defaultLimit }: Options,
+): number {
   if (threshold === undefined) return 0;
   const { entries } = stream;
   let count = typeof threshold === 'number' ? Math.max(0, entries.size - threshold) : entries.rank(threshold);
@@ -67,7 +71,7 @@ function trim(stream: Stream, { threshold, isApproximate, limit = defaultLimit }
     if (limit > 0) count = Math.min(count, limit);
     if (count < entries.size) count = Math.max(0, count - ((stream.removed + count) % runEntries));
   }
-  if (count > 0) entries.deleteRange(0, count);
+  entries.trim(0, count, limits.trimEntries);
   return count;
 }
 
@@ -90,7 +94,7 @@ function xadd(keyspace: Keyspace, args: readonly string[], isHeard: boolean): Re
   if (id <= lastId)
     return new Failure('ERR The ID specified in XADD is equal or smaller than the target stream top item');
   stream.append(id, packFields(args, options.end + 1));
-  trim(stream, options);
+  trim(keyspace, stream, options);
   stream.save();
   return isHeard ? idText(id) : null;
 }
@@ -99,7 +103,7 @@ function xtrim(keyspace: Keyspace, args: readonly string[]): Reply {
   const options = optionsOf(args, false);
   checkTrimming(options, true);
   const stream = new Stream(keyspace, args[1]!);
-  const count = trim(stream, options);
+  const count = trim(keyspace, stream, options);
   if (count > 0) stream.save();
   return count;
 }

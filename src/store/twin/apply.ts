@@ -255,7 +255,8 @@ export class Applier {
       }
     }
     const whole = record.subarray(0, this.payloadEnd - at);
-    if (type === EntryType.round && this.version >= ROUND_VERSION && isWellFormed(whole)) this.round = readRound(whole);
+    if (type === EntryType.round && this.version >= ROUND_VERSION && isWellFormed(whole, this.version))
+      this.round = readRound(whole);
     if (type !== EntryType.config) return;
     const settings = decodeConfig(whole.subarray(HEADER_BYTES));
     if (settings === undefined) return;

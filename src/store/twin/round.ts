@@ -34,6 +34,7 @@ export class Effects {
     const live = table.current(key);
     const keepsPages = live !== undefined && (effect.flags & EffectFlag.keepsPages) !== 0;
     if (code === EffectCode.session) this.sessions.write(key, effect.value);
+    else if (code === EffectCode.trash) table.appendTrash(effect.value, revision);
     else if (code === EffectCode.wipe) table.wipe(revision);
     else if (code === EffectCode.delete || code === EffectCode.deletePage) {
       if (live !== undefined) table.remove(key, table.record(key)!, revision, keepsPages);

@@ -262,11 +262,14 @@ export class Table {
 
   /** If the record is a head with pages, keeps its value for the leader, which frees them (../collections.ts). */
   private trash({ type, value }: TableRecord, revision: number): void {
-    if (idOf(type, value) === noPages) return;
+    if (idOf(type, value) !== noPages) this.appendTrash(value!, revision);
+  }
+
+  appendTrash(value: string, revision: number): void {
     const end = this.pages.current(trashEndKey)?.value;
     const number = end?.length === 4 ? Buffer.from(end, 'latin1').readUInt32LE() : 0;
     this.pages.write(trashEndKey, { type: 0, value: pageKey('', number + 1), revision, deadline: 0 });
-    this.pages.write(pageKey(trashId, number), { type: 0, value: value!, revision, deadline: 0 });
+    this.pages.write(pageKey(trashId, number), { type: 0, value, revision, deadline: 0 });
   }
 
   private countBytes(bytes: number): void {

@@ -34,7 +34,7 @@ export function load(key: string, loaded: Loaded, log: (effects: readonly Effect
   const random = seeded(0.75);
   const effects: Effect[] = [];
   const putPage = (key: string, value: string | null) => void effects.push({ kind: 'page', key, value });
-  const contents = new Contents({ page: () => undefined, putPage, random }, `${noPages}\0`);
+  const contents = new Contents({ page: () => undefined, putPage, putTrash: () => {}, random }, `${noPages}\0`);
   const { pages } = contents;
 
   function parentsOf(length: number, partAt: (i: number) => Part): Part[] {

@@ -2,13 +2,14 @@
 import assert from 'node:assert/strict';
 import { freeTrash, hasTrash } from '../../../src/commands/collections/trash.js';
 import { type Changes, Keyspace, type Source } from '../../../src/commands/keyspace.js';
+import { type Limits, maxLimits } from '../../../src/commands/limits.js';
 import type { Reply } from '../../../src/commands/replies/reply.js';
 import { seeded } from '../../../src/commands/scripts/seeded.js';
 import { effectsOf, RoundPages } from '../../../src/executor/effects.js';
 import { type Program, runRequest } from '../../../src/executor/run-request.js';
 import { Budget } from '../../../src/lua/budget.js';
 import { trashEndKey, trashStartKey } from '../../../src/store/collections.js';
-import type { Effect } from '../../../src/store/rounds.js';
+import { type Effect, LARGE_VERSION } from '../../../src/store/rounds.js';
 import { EntryType, logicalSize, type Store } from '../../../src/store/store.js';
 import { Harness } from '../../store/harness.js';
 import { roundOf, withRounds } from '../../store/rounds.js';
@@ -29,10 +30,12 @@ export class RoundsOnStore {
   readonly #harness: Harness;
   readonly #random = seeded(0.25);
   readonly #emptyBytes: number;
+  readonly #limits: Limits;
 
-  constructor(store: Store) {
+  constructor(store: Store, limits: Partial<Limits> = {}) {
     this.store = store;
-    this.#harness = withRounds(new Harness(store));
+    this.#harness = withRounds(new Harness(store), LARGE_VERSION);
+    this.#limits = { ...maxLimits, ...limits };
     this.#emptyBytes = store.stats().logicalBytes;
   }
 
@@ -40,6 +43,15 @@ export class RoundsOnStore {
   get bytes(): number {
     const numbers = [trashStartKey, trashEndKey].filter((key) => this.store.page(key) !== undefined);
     return this.store.stats().logicalBytes - this.#emptyBytes - numbers.length * logicalSize(12, 4);
+  }
+
+  /** For the next round. */
+  keyspace(source: Source = this.store): Keyspace {
+    const logTime = this.#harness.logTime + 1;
+    return new Keyspace(
+      source,
+      surroundings({ logTime, wallTime: logTime, random: this.#random, limits: this.#limits }),
+    );
   }
 
   call(...words: readonly (string | number)[]): Ran {
@@ -58,7 +70,7 @@ export class RoundsOnStore {
         return store.page(key);
       },
     };
-    const keyspace = new Keyspace(source, surroundings({ logTime: this.#harness.logTime + 1, random: this.#random }));
+    const keyspace = this.keyspace(source);
     const outcome = runRequest({ program, permissions: 'all' }, keyspace, new Budget(Number.POSITIVE_INFINITY));
     assert(outcome.kind === 'done');
     return { ...outcome, reads, logged: this.#log(effectsOf(outcome.changes)) };
@@ -66,8 +78,7 @@ export class RoundsOnStore {
 
   /** One round that frees some trash and then takes the requests that `work` returns. */
   round(maxPages: number, work: (keyspace: Keyspace) => readonly Changes[]): void {
-    const logTime = this.#harness.logTime + 1;
-    const keyspace = new Keyspace(this.store, surroundings({ logTime, wallTime: logTime, random: this.#random }));
+    const keyspace = this.keyspace();
     const trash = freeTrash(this.store, maxPages, assert.fail);
     const pages = new RoundPages();
     const requests = work(keyspace).map((changes) => pages.keep(effectsOf(changes)));

@@ -78,6 +78,30 @@ describe('trash', () => {
     expect(await client.ask(push)).toBe('(integer) 500');
   });
 
+  it.each(['memory', 'disk'])('of a trim goes from a full %s, and leaves the rest of the list', async (name) => {
+    const options = name === 'disk' ? { segmentBytes: 262_144 } : { memoryLimitBytes: 1_150_000 };
+    const { cluster, client } = await start(`trim ${name}`, options);
+    if (name === 'disk') for (const node of cluster.nodes) node.disk.capacity = 0;
+    let reply: string | undefined;
+    do reply = await client.ask(`RPUSH list ${'v'.repeat(2_000)}`);
+    while (reply?.startsWith('(integer)'));
+    expect(reply).toContain(name);
+    expect(await client.ask('LTRIM list 2500 2502')).toBe('OK');
+    await cluster.until(() => cluster.nodes.every(isFreed));
+    expect(await client.ask('LLEN list')).toBe('(integer) 3');
+    expect(await client.ask('LINDEX list 2')).toContain('v'.repeat(260));
+    cluster.assertHealthy();
+  });
+
+  it('is made by a trim in a script on a thread', async () => {
+    const { cluster, leader } = await start('trim on a thread');
+    const client = cluster.client(leader, 'resp');
+    const script = "for/i=1,1e6/do/end/return/redis.call('ltrim','list',-2,-1)".replaceAll('/', '--[[]]');
+    expect(await client.ask(`EVAL ${script} 0`)).toBe('OK');
+    await cluster.until(() => cluster.nodes.every(isFreed));
+    expect(await client.ask('LLEN list')).toBe('(integer) 2');
+  });
+
   it('goes on full disks', async () => {
     const { cluster, client } = await start('disk', { segmentBytes: 262_144 });
     for (const node of cluster.nodes) node.disk.capacity = 0;

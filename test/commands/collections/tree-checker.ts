@@ -22,6 +22,7 @@ const numberAt = (text: string, at: number, bytes: number): number =>
 export function check(head: string, source: { page(key: string): string | undefined }): Checked {
   const id = head.slice(0, 8);
   const pages = new Set<string>();
+  const isSubtree = id !== noPages && numberAt(head, 8, 4) === 0;
   let bytes = 0;
 
   function visit(number: number): string {
@@ -72,7 +73,7 @@ export function check(head: string, source: { page(key: string): string | undefi
 
   function tree(at: number): [TreeItem[], number] {
     const [root, end] = parse(head, at + 1);
-    assert(end - at - 1 <= (head.charCodeAt(at) === 0 ? 1_024 : 64));
+    assert(end - at - 1 <= (isSubtree ? 1_996 : head.charCodeAt(at) === 0 ? 1_024 : 64));
     return [leavesOf(root, head.charCodeAt(at)), end];
   }
 
@@ -80,8 +81,10 @@ export function check(head: string, source: { page(key: string): string | undefi
   const [main, end] = tree(mainAt);
   const meta = head.slice(end + 2, end + 2 + head.charCodeAt(end + 1));
   const side = end === head.length ? [] : tree(end + 2 + meta.length)[0];
-  assert.equal(id === noPages, pages.size === 0);
-  if (id !== noPages) assert.equal(numberAt(head, 12, 6), bytes);
-  if (id !== noPages && !pages.has(pageKey(id, 0))) assert.equal(visit(0), '');
+  if (id === noPages) assert.equal(pages.size, 0);
+  else if (numberAt(head, 12, 6) !== 2 ** 48 - 1) assert(bytes > 0 && numberAt(head, 12, 6) === bytes);
+  // After a cut, page 0 may be part of a subtree in the trash.
+  const isCut = head.startsWith('\xff'.repeat(6), 12);
+  if (id !== noPages && !isSubtree && !pages.has(pageKey(id, 0))) assert(visit(0) === '' || isCut);
   return { main, side, meta, height: head.charCodeAt(mainAt), pages, bytes };
 }
