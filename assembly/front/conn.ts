@@ -141,6 +141,8 @@ export namespace Flag {
   export const ABORTED: u32 = 4194304;
   /** The host answers a command that is queued since MULTI, and so EXEC. */
   export const HOSTED: u32 = 16777216;
+  /** The host has the beginning of the queue (resp/large.ts). HOSTED is set too. */
+  export const SPILLED: u32 = 33554432;
   /** The host authorizes each command, because the user is restricted (permissions.ts). */
   export const GUARDED: u32 = 67108864;
   /** The transaction was rolled back because the permissions of the user have changed. EXPIRED is set too. */

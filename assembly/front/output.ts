@@ -30,6 +30,7 @@ export const EVENT_CLOSE: u32 = 2;
 export const EVENT_HOLD: u32 = 3;
 export const EVENT_UNHOLD: u32 = 4;
 export const EVENT_REQUEST: u32 = 7;
+const EVENT_LARGE: u32 = 10;
 
 /** Marks of a request of the line protocol: it follows SEQ; its connection has sent REPLIES RAW. */
 export const REQUEST_SEQUENCED: u32 = 1 << 31;
@@ -224,8 +225,18 @@ export function emit(event: u32, slot: u32, arg: u64): void {
 
 /** Queues a command of `n` words for the host. Returns the address for them: `bytes` bytes, as drawn above. */
 export function requestSpace(slot: u32, n: u32, bytes: u32): usize {
+  return inline.always(eventSpace(EVENT_REQUEST, slot, n, bytes));
+}
+
+/** Queues large input for the host (resp/large.ts). */
+export function emitLarge(slot: u32, what: u32, p: usize, bytes: u32): void {
+  memory.copy(eventSpace(EVENT_LARGE, slot, what, bytes), p, bytes);
+}
+
+/** Queues an event with the number `n`. Returns the address for the `bytes` bytes that follow it. */
+function eventSpace(event: u32, slot: u32, n: u32, bytes: u32): usize {
   if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, bytes + 32)) grow(bytes + 32);
-  beginRecord(slot | (EVENT_REQUEST << 16));
+  beginRecord(slot | (event << 16));
   const record: usize = output.record;
   store<u32>(record, bytes + 4, 4);
   store<u32>(record, n, 8);

@@ -6,6 +6,7 @@
  */
 
 import { LARGE_VERSION } from '../store/rounds.js';
+import { Failure } from './replies/reply.js';
 
 export interface Limits {
   /** The cluster's data version has large values, rounds of several entries, and subtrees in the trash. */
@@ -42,3 +43,20 @@ export function limitsOf(version: number, limitBytes = 0, memoryBytes = Number.P
 
 /** Those of a large cluster with the newest data version. */
 export const maxLimits = limitsOf(LARGE_VERSION);
+
+/** Of a request or a queue of MULTI, which the node that was asked holds in its memory. */
+export const requestBytesOf = ({ commitBytes, replyBytes }: Limits): number => Math.min(commitBytes, 2 * replyBytes);
+
+const higherLimit = '; a higher --memory-limit raises that';
+const moreMemory = '; more memory for the node raises that';
+
+export function valueTooLarge(bytes: number, { valueBytes, hasLargeVersion }: Limits): Failure {
+  const remedy = hasLargeVersion && valueBytes < maxLimits.valueBytes ? higherLimit : '';
+  return new Failure(`ERR value of ${bytes} bytes; the limit is ${valueBytes}${remedy}`);
+}
+
+export function requestTooLarge(limits: Limits): Failure {
+  const bytes = requestBytesOf(limits);
+  const remedy = bytes < limits.commitBytes ? moreMemory : bytes < maxLimits.commitBytes ? higherLimit : '';
+  return new Failure(`ERR too-large request of more than ${bytes} bytes in memory${remedy}; nothing was done`);
+}

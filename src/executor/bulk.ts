@@ -1,7 +1,7 @@
 /**
- * A *bulk* request has too many words for the node's own thread (src/store/packed-words.ts), which therefore sees only
- * the beginning of its program. It runs on another thread, and crosses in both directions as a few blocks of bytes: an
- * object for each word or reply would cost the node's thread as much as the run.
+ * A *bulk* request has too many words or bytes for the node's own thread (src/store/packed-words.ts), which therefore
+ * sees only the beginning of its program. It runs on another thread, and crosses in both directions as blocks of bytes:
+ * an object for each word or reply would cost the node's thread as much as the run.
  */
 
 import { encode, Ready, type Reply, sizeOf } from '../commands/replies/reply.js';
@@ -12,7 +12,7 @@ import { PackedWords, type WordStream } from '../store/packed-words.js';
 import type { Part, Program } from './run-request.js';
 
 export interface Bulk {
-  readonly packed: Uint8Array;
+  readonly packed: readonly Uint8Array[];
   /** The number of its arguments. */
   readonly count: number;
   /** Of an EXEC: for each queued command, 1 if it is a part of the program. */

@@ -8,9 +8,9 @@ import type { Script } from '../commands/scripts/run.js';
 import { commandNamed, integerIn, keysOf } from '../commands/table/lookup.js';
 import { pad4 } from '../format/format.js';
 import { isExecutable } from '../protocol/redis-row.js';
-import { ListedWords, PackedWords, takeInSlices } from '../store/packed-words.js';
+import { ListedWords, PackedWords, takeInSlices, type WordStream } from '../store/packed-words.js';
 import { queuedLength, scriptIn } from './bulk.js';
-import type { Submitted } from './client.js';
+import { firstWords, type Submitted } from './client.js';
 import { type Call, type KeptScript, partsOf } from './request.js';
 import type { Part, Watched } from './run-request.js';
 import type { Scripts } from './scripts/scripts.js';
@@ -19,9 +19,9 @@ export type Args = readonly string[];
 
 export const noScript = new Failure('NOSCRIPT No matching script. Please use EVAL.');
 
-/** The node's thread sees so many words of a command of a bulk request, and so many parts: enough for their keys. */
-const firstWords = 100;
+/** The node's thread sees so many parts of a bulk request, and so many bytes of a word: enough for most keys. */
 const firstParts = 300;
+const firstBytes = 1_024;
 /** Between so many words, or bytes, other clients are served. */
 const wordsInRow = 8_192;
 const bytesInRow = 256 * 1024;
@@ -57,19 +57,25 @@ function noteSource(sources: Map<string, string>, args: Args, part: Part): void 
   if ('source' in part && /^evalsha/i.test(args[0]!)) sources.set(args[1]!.toLowerCase(), part.source);
 }
 
+/** The first arguments of a packed command of `length` words. A script needs all of its source. */
+function beginningOf(name: string, stream: WordStream, length: number): Args {
+  const source = commandNamed(name)!.needs === 'script' ? stream.take(1) : [];
+  return [name, ...source, ...stream.take(Math.min(length, firstWords) - 1 - source.length, firstBytes)];
+}
+
 /** The call for a request other than EXEC, or why there is none. */
 export function callOf({ args, packed, sequenced }: Submitted, scripts: Scripts): Call | Failure {
   if (!packed) {
     const program = partOf(args, scripts);
     return program instanceof Failure ? program : { program, sequenced };
   }
-  const stream = new PackedWords(packed.bytes);
-  const first = stream.take(firstWords);
+  const stream = new PackedWords(packed.blocks);
+  const first = beginningOf(stream.take(1)[0]!, stream, packed.count);
   const program = partOf(first, scripts, packed.count);
   if (program instanceof Failure) return program;
   const sources = new Map<string, string>();
   noteSource(sources, first, program);
-  return { program, sequenced, bulk: { packed: packed.bytes, count: packed.count, sources } };
+  return { program, sequenced, bulk: { packed: packed.blocks, count: packed.count, sources } };
 }
 
 /** Whether a call cannot write, so that it needs no round. */
@@ -103,10 +109,10 @@ export interface Exec {
 export type Place = Args | Status | Failure | undefined;
 
 export async function execOf({ args, packed }: Submitted, scripts: Scripts, pause: Pause): Promise<Exec> {
-  const stream = packed ? new PackedWords(packed.bytes) : new ListedWords(args);
+  const stream = packed ? new PackedWords(packed.blocks) : new ListedWords(args);
   const watched = await watchedIn(stream.take(2)[1]!, pause);
   const bulk = packed && {
-    packed: packed.bytes,
+    packed: packed.blocks,
     count: packed.count,
     isPart: new Uint8Array(packed.count >> 1),
     sources: new Map(),
@@ -115,10 +121,14 @@ export async function execOf({ args, packed }: Submitted, scripts: Scripts, paus
   const places: Place[] = [];
   for (let inRow = 0; !stream.isDone; ) {
     const length = queuedLength(stream);
-    let command = stream.take(bulk ? Math.min(length, firstWords) : length);
-    const rest = length - command.length;
-    if (commandNamed(command[0]!)!.runs !== 'node') stream.skip(rest);
-    else if (rest > 0) command = command.concat(await takeInSlices(stream, pause, rest));
+    let command = stream.take(bulk ? 1 : length);
+    if (bulk && commandNamed(command[0]!)!.runs === 'node') {
+      command = command.concat(await takeInSlices(stream, pause, length - 1));
+      inRow += command.at(-1)!.length >> 10;
+    } else if (bulk) {
+      command = beginningOf(command[0]!, stream, length);
+      stream.skip(length - command.length);
+    }
     const { part, place } = placeOf(command, length, scripts);
     if (part && bulk) {
       bulk.isPart[places.length] = 1;

@@ -51,6 +51,9 @@ export interface Submitted {
   readonly packed?: Packed | undefined;
 }
 
+/** The node's thread sees so many words of a packed command: enough for its keys. */
+export const firstWords = 100;
+
 const newSubscriptions = () => ({
   channel: new Set<string>(),
   pattern: new Set<string>(),

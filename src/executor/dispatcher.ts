@@ -168,7 +168,7 @@ export class Dispatcher {
     try {
       if (name === 'exec') return await this.#exec(client, request);
       if (Object.hasOwn(listings, name)) {
-        const all = packed ? await takeInSlices(new PackedWords(packed.bytes), this.#pause) : args;
+        const all = packed ? await takeInSlices(new PackedWords(packed.blocks), this.#pause) : args;
         return encodeReply(
           client,
           await listings[name]!(all, executor, executor.replica.users.permissionsOf(client.identity)),

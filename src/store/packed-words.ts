@@ -1,7 +1,7 @@
 /**
  * The words of a request as the kernel hands them over (assembly/front/output.ts): for each a u32 length, its bytes,
  * and padding to a multiple of 4. A request may have four million, whose strings would take the node's thread a second.
- * So one with more than `maxWords` stays packed, and is read in slices or on another thread.
+ * So one with more than `maxWords`, or with very many bytes, stays packed, and is read in slices or on another thread.
  */
 import { pad4 } from '../format/format.js';
 
@@ -9,38 +9,45 @@ import { pad4 } from '../format/format.js';
 export const maxWords = 132_000;
 /** A few milliseconds. */
 const wordsInRow = 16_384;
+const minBlockBytes = 256 * 1024;
+const noBytes: Buffer = Buffer.alloc(0);
 
 export interface Packed {
-  readonly bytes: Uint8Array;
+  /** Each holds whole words, and at least one. */
+  readonly blocks: readonly Uint8Array[];
   readonly count: number;
 }
 
 /** Latin-1 words, one after the other. */
 export interface WordStream {
   readonly isDone: boolean;
-  /** The next words: fewer than `count` only at the end. */
-  take(count: number): readonly string[];
+  /** The next words: fewer than `count` only at the end. Of each only `maxBytes` are needed. */
+  take(count: number, maxBytes?: number): readonly string[];
   /** Returns the number of words that it has passed. */
   skip(count: number): number;
 }
 
 export class PackedWords implements WordStream {
-  readonly #bytes: Buffer;
+  readonly #blocks: readonly Uint8Array[];
+  #nextBlock = 0;
+  #bytes = noBytes;
   #at = 0;
+  /** Where the bytes of the last word begin. */
+  #start = 0;
 
-  constructor(packed: Uint8Array) {
-    this.#bytes = Buffer.from(packed.buffer, packed.byteOffset, packed.length);
+  constructor(blocks: readonly Uint8Array[]) {
+    this.#blocks = blocks;
   }
 
   get isDone(): boolean {
-    return this.#at >= this.#bytes.length;
+    return this.#at >= this.#bytes.length && !this.#blocks[this.#nextBlock]?.length;
   }
 
-  take(count: number): string[] {
+  take(count: number, maxBytes = Number.POSITIVE_INFINITY): string[] {
     const words: string[] = [];
     while (words.length < count && !this.isDone) {
-      const start = this.#at + 4;
-      words.push(this.#bytes.toString('latin1', start, start + this.#pass()));
+      const length = Math.min(this.#pass(), maxBytes);
+      words.push(this.#bytes.toString('latin1', this.#start, this.#start + length));
     }
     return words;
   }
@@ -51,11 +58,94 @@ export class PackedWords implements WordStream {
     return passed;
   }
 
-  /** Returns the length of the word. */
+  /** Passes the next word, and returns its length. */
   #pass(): number {
+    if (this.#at >= this.#bytes.length) {
+      const { buffer, byteOffset, length } = this.#blocks[this.#nextBlock++]!;
+      this.#bytes = Buffer.from(buffer, byteOffset, length);
+      this.#at = 0;
+    }
     const length = this.#bytes.readUInt32LE(this.#at);
-    this.#at += 4 + pad4(length);
+    this.#start = this.#at + 4;
+    this.#at = this.#start + pad4(length);
     return length;
+  }
+}
+
+/**
+ * V8 does not count shared memory when it decides to collect garbage. So each block keeps an ordinary buffer of its
+ * size alive, which counts, and takes no memory because nothing writes to it.
+ */
+const ballast = new WeakMap<SharedArrayBuffer, Buffer>();
+
+/** Packs words as they arrive. The blocks are shared memory, so a thread reads them without a copy. */
+export class WordBlocks {
+  count = 0;
+  bytes = 0;
+  readonly #blocks: Uint8Array[] = [];
+  #block = noBytes;
+  /** The end of the last word, and the place of its next byte. */
+  #end = 0;
+  #at = 0;
+
+  get packed(): Packed {
+    this.#close();
+    return { blocks: this.#blocks, count: this.count };
+  }
+
+  /** Adds a word, whose bytes come with `write`. The system gives memory to a block only when it is written. */
+  begin(length: number): void {
+    this.#reserve(4 + pad4(length), 1);
+    this.#at = this.#block.writeUInt32LE(length, this.#at);
+  }
+
+  write(bytes: Buffer, start: number, end: number): void {
+    if (end - start > 32) this.#at += bytes.copy(this.#block, this.#at, start, end);
+    else for (let at = start; at < end; at++) this.#block[this.#at++] = bytes[at]!;
+  }
+
+  add(word: string): void {
+    this.begin(word.length);
+    this.#block.write(word, this.#at, 'latin1');
+  }
+
+  /** Adds a word that is a u32. */
+  addCount(count: number): void {
+    this.begin(4);
+    this.#block.writeUInt32LE(count, this.#at);
+  }
+
+  /** Adds `count` words that are packed already. */
+  copy(packed: Buffer, count: number): void {
+    this.#reserve(packed.length, count);
+    this.write(packed, 0, packed.length);
+  }
+
+  /** Adds the words of `other` without a copy. */
+  adopt(other: WordBlocks): void {
+    this.#close();
+    for (const block of other.packed.blocks) this.#blocks.push(block);
+    this.count += other.count;
+    this.bytes += other.bytes;
+  }
+
+  #reserve(bytes: number, count: number): void {
+    if (this.#end + bytes > this.#block.length) {
+      this.#close();
+      const memory = new SharedArrayBuffer(Math.max(bytes, minBlockBytes));
+      ballast.set(memory, Buffer.allocUnsafeSlow(memory.byteLength));
+      this.#block = Buffer.from(memory);
+    }
+    this.#at = this.#end;
+    this.#end += bytes;
+    this.bytes += bytes;
+    this.count += count;
+  }
+
+  #close(): void {
+    if (this.#end > 0) this.#blocks.push(this.#block.subarray(0, this.#end));
+    this.#block = noBytes;
+    this.#end = 0;
   }
 }
 

@@ -208,8 +208,14 @@ export const StoreEvent = {
    * follows; without this event, it means the same as for a batch.
    */
   outcome: 9,
+  /** Input that is too large for the store (`StoreSink.large`). */
+  large: 10,
 } as const;
 export type StoreEvent = (typeof StoreEvent)[keyof typeof StoreEvent];
+
+/** As `Large` in assembly/front/resp/large.ts. */
+export const LargeInput = { piece: 0, end: 1, endQueued: 2, queue: 3, discard: 4 } as const;
+export type LargeInput = (typeof LargeInput)[keyof typeof LargeInput];
 
 /** SEQ before a command of the line protocol, with the session of its connection. */
 export interface Sequenced {
@@ -255,6 +261,8 @@ export interface StoreSink {
    * `release` ends. `isRaw`: the connection has sent REPLIES RAW. With `packed`, `words` has only the first word.
    */
   request?(slot: number, words: readonly string[], isRaw: boolean, sequenced?: Sequenced, packed?: Packed): void;
+  /** Input of a RESP connection that is too large for the store. `bytes` are valid only during the call. */
+  large?(slot: number, what: LargeInput, bytes: Buffer): void;
   /** The client in this slot has sent commands to which it has no right, or before a log-in. */
   refused?(slot: number): void;
 }

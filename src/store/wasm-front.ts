@@ -18,7 +18,7 @@ import { type Latin1Buffer, latin1View } from '../format/latin1.js';
 import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
 import { type Permissions, Refusal, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
 import { maxWords } from './packed-words.js';
-import { type GiveUp, type Protocol, type Sequenced, StoreEvent, type StoreLimits, type StoreSink } from './store.js';
+import { type GiveUp, type LargeInput, type Protocol, type Sequenced, StoreEvent, type StoreLimits, type StoreSink } from './store.js';
 import { RESP_BASE, readTally, type Tally } from './tally.js';
 
 const TWO_32 = 4_294_967_296;
@@ -246,6 +246,9 @@ export class WasmFront {
         else if (kind === StoreEvent.request) {
           memory ??= latin1View(u8);
           handRequest(sink, slot, memory, start, stop);
+        } else if (kind === StoreEvent.large) {
+          memory ??= latin1View(u8);
+          sink.large?.(slot, u32[start >>> 2] as LargeInput, memory.subarray(start + 4, stop));
         } else sink.event(kind as StoreEvent, slot, u32[start >>> 2]! + u32[(start >>> 2) + 1]! * TWO_32);
       }
       at = address(pad4(stop));
@@ -350,7 +353,7 @@ function handRequest(sink: StoreSink, slot: number, memory: Latin1Buffer, start:
   const words: string[] = [];
   let at = start + 4 + (sequenced ? SEQUENCE_BYTES : 0);
   const count = head & (REQUEST_RAW - 1);
-  const packed = count > maxWords ? { bytes: Buffer.from(memory.subarray(at, stop)), count } : undefined;
+  const packed = count > maxWords ? { blocks: [Buffer.from(memory.subarray(at, stop))], count } : undefined;
   for (let left = packed ? 1 : count; left > 0; left--) {
     const length = memory.readUInt32LE(at);
     words.push(memory.latin1Slice(at + 4, at + 4 + length));

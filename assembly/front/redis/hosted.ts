@@ -10,6 +10,8 @@
  * word 1       the checks of WATCH, in the format of a COMMIT
  * then for each queued command: a word with the number of its words, u32; and its words
  * ```
+ *
+ * A long queue is *spilled*: the host gets it ahead, and EXEC has only its first two words.
  */
 import { Cause, conn, Connection, connIdle, connSlot, Flag } from '../conn';
 import { front } from '../front';
@@ -18,6 +20,7 @@ import { Msg } from '../messages';
 import { requestSpace } from '../output';
 import { replyWith } from '../place';
 import { allWordsBytes, putAllWords, wordCount } from '../input/words';
+import { mustSpill, spillQueue } from '../resp/large';
 import { RespMsg } from '../resp/messages';
 import { asList, LIST_HEADER } from '../../apply/requests';
 import { pad4 } from '../../memory/memory';
@@ -40,12 +43,14 @@ export function keepWords(c: Connection): bool {
 /** Queues a command that the host answers. The host checks a subcommand, which the front does not know. */
 export function queueHosted(c: Connection, hasSubcommands: bool): u32 {
   if (hasSubcommands && !connIdle(c)) return Cause.IDLE;
-  const before = listBytes(c.queuedWordsHolder);
-  if (before + allWordsBytes() > front.maxTransaction) {
+  const bytes = listBytes(c.queuedWordsHolder) + allWordsBytes();
+  if (mustSpill(c, bytes)) spillQueue(c);
+  else if (bytes > front.maxTransaction) {
     const cause = replyWith(c, Msg.TRANSACTION_TOO_LARGE);
     if (cause == Cause.NONE) c.flags |= Flag.ABORTED;
     return cause;
   }
+  const before = listBytes(c.queuedWordsHolder);
   if (!keepWords(c)) return Cause.AGAIN;
   const cause = hasSubcommands ? askHost(c) : replyWith(c, RespMsg.QUEUED);
   if (cause == Cause.NONE) c.flags |= Flag.HOSTED;
@@ -65,6 +70,7 @@ function askHost(c: Connection): u32 {
 /** Hands EXEC to the host. */
 export function execHosted(c: Connection): u32 {
   if (!connIdle(c)) return Cause.IDLE;
+  if ((c.flags & Flag.SPILLED) != 0) spillQueue(c);
   const checks = listBytes(c.watchedHolder);
   const words = listBytes(c.queuedWordsHolder);
   const kept: usize = c.queuedWords + LIST_HEADER;

@@ -15,6 +15,7 @@ import { putOperation } from '../operation';
 import { Op, OpFlag, Outcome } from '../../format';
 import { replyWith, replyDone, deletionsOnly, joinRequest, readCause, refuseOldVersion, writeCause } from '../place';
 import { publishedLength } from '../reads/published';
+import { discardSpilled, hostTakesLarge, mustSpill, spillQueue } from '../resp/large';
 import { RespMsg } from '../resp/messages';
 import { reserveCarried, stepsInForce } from '../steps';
 import { putWord, word, wordCount } from '../input/words';
@@ -53,10 +54,11 @@ export function endQueueing(c: Connection, cause: u32, steps: u32, transforms: u
   const words = listBytes(c.queuedWordsHolder);
   let message = RespMsg.QUEUED;
   if (cause != Cause.NONE || !keepWords(c)) message = Err.REQUESTS_FULL;
-  else if (queuedBytes(c) > front.maxTransaction) message = Msg.TRANSACTION_TOO_LARGE;
+  else if (queuedBytes(c) > front.maxTransaction && !hostTakesLarge()) message = Msg.TRANSACTION_TOO_LARGE;
   const waits = replyWith(c, message);
   if (waits == Cause.NONE && message == RespMsg.QUEUED) {
     c.queuedCount++;
+    if (mustSpill(c, queuedBytes(c))) spillQueue(c);
     return Cause.NONE;
   }
   shorten(c.queuedHolder, steps);
@@ -93,7 +95,8 @@ export function endMulti(c: Connection): void {
   drop(c.queuedTransformsHolder);
   drop(c.queuedWordsHolder);
   c.queuedCount = 0;
-  c.flags &= ~(Flag.MULTI | Flag.ABORTED | Flag.HOSTED);
+  discardSpilled(c);
+  c.flags &= ~(Flag.MULTI | Flag.ABORTED | Flag.HOSTED | Flag.SPILLED);
   unwatch(c);
 }
 
@@ -169,8 +172,9 @@ function execute(c: Connection): u32 {
   if (steps + checks == 0) return answerKnown(c);
   if (!stepsInForce()) return refuseOldVersion(c);
   const bytes = 12 + checks + steps;
-  if (!entryCanHold(bytes)) return replyWith(c, Msg.TRANSACTION_TOO_LARGE);
+  if (!entryCanHold(bytes)) return hostTakesLarge() ? execHosted(c) : replyWith(c, Msg.TRANSACTION_TOO_LARGE);
   const carried = measure(c, steps);
+  if (carried == (REFUSED | Err.REPLY_TOO_LONG) && hostTakesLarge()) return execHosted(c);
   if (carried >= REFUSED) return replyWith(c, carried - REFUSED);
   const cause = writeCause(c);
   if (cause != Cause.NONE) return cause;

@@ -54,7 +54,8 @@ export function runRequest(c: Connection): u32 {
   if ((c.flags & Flag.SUBSCRIBER) != 0 && code != RespCmd.QUIT) return hostCommand(c, code == RespCmd.RESET);
   if ((c.flags & Flag.MULTI) == 0 || runsInMulti(code)) return inline.always(dispatch(c, code));
   if (code == RespCmd.CHANGES) return markAborted(c, replyWith(c, RespMsg.CHANGES_IN_MULTI));
-  if (code == 0 || code == RespCmd.DBSIZE || code == RespCmd.TYPE) return queueHosted(c, command.hasSubcommands);
+  const isHosted = code == 0 || code == RespCmd.DBSIZE || code == RespCmd.TYPE || (c.flags & Flag.SPILLED) != 0;
+  if (isHosted) return queueHosted(c, command.hasSubcommands);
   const steps = listBytes(c.queuedHolder);
   const transforms = listBytes(c.queuedTransformsHolder);
   multi.beginQueueing();

@@ -1,7 +1,7 @@
 /**
  * The input of RESP connections: splits it into requests and carries them out, in order, until one must wait. As for
  * lines (ingest.ts), a chunk is parsed in place, and only the rest is copied into the connection's own buffer. Of a
- * request that is skipped nothing is kept.
+ * request that is skipped nothing is kept: it gets an error, or goes to the host (large.ts).
  */
 import { Cause, Connection, connHold, Flag } from '../conn';
 import { front } from '../front';
@@ -12,6 +12,7 @@ import { extendRun } from '../redis/runs';
 import { noteCommand, tallyNoted } from '../tally';
 import { blockedCause } from '../input/admission';
 import { endWords, wordCount } from '../input/words';
+import { DIVERTED, divertOrSkip, endDiverted, passOver } from './large';
 import { RespMsg } from './messages';
 import { splitRequest } from './split';
 import { Msg } from '../messages';
@@ -28,17 +29,20 @@ export function parseRequests(c: Connection, p: usize, end: usize): usize {
     noteCommand(0);
     let cause = inline.always(blockedCause(c, before));
     if (cause == Cause.NONE && !isSkipOver(r)) {
+      const wasSkipped = r.skipped;
       const after = inline.always(splitRequest(r, p, end));
-      if (after == MORE) {
+      if (r.skipped != wasSkipped) cause = divertOrSkip(c, r, p);
+      if (after == MORE || cause != Cause.NONE) {
         endWords();
-        return r.skipped == 0 ? p : dropSkipped(r, p, end);
+        if (cause != Cause.NONE) connHold(c, cause);
+        return r.skipped == 0 ? p : dropSkipped(c, r, p, end);
       }
       if (after <= LAST_MESSAGE) {
         cause = endBadInput(c, r, p, <u32>after);
         if (cause == Cause.NONE) return end;
       } else {
         front.ingested += <u32>(after - p);
-        if (r.skipped != 0) p = after;
+        if (r.skipped != 0) p = passOver(c, p, <u32>(after - p));
         else {
           if (wordCount() > 0) cause = inline.always(runRequest(c));
           if (cause == Cause.LATE) cause = refuseRequest(c);
@@ -67,6 +71,7 @@ function isSkipOver(r: PartialRequest): bool {
 /** Replies to a request that was skipped. */
 function answerSkipped(c: Connection, r: PartialRequest): u32 {
   const message = r.skipped;
+  if (message == DIVERTED) return endDiverted(c);
   const shown = r.shown;
   const cause = message == Msg.VALUE_TOO_LONG ? replyWithNumber(c, message, shown) : replyWith(c, message);
   if (cause == Cause.NONE) r.skipped = r.shown = 0;
@@ -74,11 +79,11 @@ function answerSkipped(c: Connection, r: PartialRequest): u32 {
 }
 
 /** Drops the received bytes of a skipped request, up to the part that has to be examined. */
-function dropSkipped(r: PartialRequest, p: usize, end: usize): usize {
+function dropSkipped(c: Connection, r: PartialRequest, p: usize, end: usize): usize {
   const rest = r.rest;
   const dropped = min(rest, <u32>(end - p));
   r.rest = rest - dropped;
-  return p + dropped;
+  return passOver(c, p, dropped);
 }
 
 /** Replies to bytes that are no request. The start of the next request is unknown, so the connection ends. */

@@ -12,8 +12,8 @@
  * The words are recorded only when the request is complete, because the buffer may move until then. A request that
  * arrives in one piece, as most do, is read only once.
  *
- * A word that no command may have is not kept. So from there on the request is *skipped*: bytes before the offset may
- * be dropped, and at the end the client gets an error in place of a reply. The connection stays open. Everything that
+ * A word that is too long for the front is not kept. So from there on the request is *skipped*: bytes before the offset
+ * may be dropped, and the host takes it (large.ts) or the client gets an error. The connection stays open. All that
  * is no request is a protocol error, after which the connection is closed, because the start of the next request is
  * unknown. Limits, checks and their order are those of Redis 7.0. So is this: the two bytes at the end of a line or a
  * word are counted and not compared.

@@ -11,7 +11,7 @@ const byName = new Map(redisCommands.flatMap((row) => [row.name, row.name.toUppe
 export const commandNamed = (name: string): RedisCommand | undefined =>
   byName.get(name) ?? byName.get(name.toLowerCase());
 
-export const fitsArity = ({ arity }: RedisCommand, { length }: readonly string[]): boolean =>
+export const fitsArity = ({ arity }: RedisCommand, { length }: { readonly length: number }): boolean =>
   arity >= 0 ? length === arity : length >= -arity;
 
 /** The keys that a known command names. */

@@ -4,6 +4,7 @@ import type { Socket, Timer } from '../../env/env.js';
 import type { Client } from '../../executor/client.js';
 import type { Permissions } from '../../protocol/permissions.js';
 import type { Backlog } from './backlog.js';
+import type { Gathered } from './intake.js';
 
 export interface Connection {
   readonly socket: Socket;
@@ -16,6 +17,10 @@ export interface Connection {
   clogged: boolean;
   /** Input that the store has not got yet. Never empty. */
   backlog: Backlog | undefined;
+  /** Large input that is not complete (intake.ts), and whether it has to wait for memory. */
+  largeRequest: Gathered | undefined;
+  largeQueue: Gathered | undefined;
+  awaitsMemory: boolean;
   /** Bytes of unsent output at the last count. */
   waiting: number;
   /** When the client last took some of that output, or when it began to wait; undefined: not known yet. */
@@ -50,6 +55,9 @@ export function newConnection(socket: Socket, excess: boolean, isEmbedded = fals
     ahead: 0,
     clogged: false,
     backlog: undefined,
+    largeRequest: undefined,
+    largeQueue: undefined,
+    awaitsMemory: false,
     waiting: 0,
     takenMs: undefined,
     ended: false,

@@ -18,6 +18,7 @@ import { sniff } from '../../protocol/sniff.js';
 import type { Packed } from '../../store/packed-words.js';
 import {
   type CommandOutcome,
+  type LargeInput,
   type Protocol,
   type Sequenced,
   type Store,
@@ -31,7 +32,8 @@ import { type Connection, newConnection } from './connection.js';
 import { ConnectionLimiter } from './connection-limiter.js';
 import { faultOfClient, faultOfHello } from './encryption.js';
 import { Input } from './input.js';
-import { answerRun, type SubmittedRun } from './submitted.js';
+import { Intake, type Taken } from './intake.js';
+import { answerRun, dropRun, type SubmittedRun } from './submitted.js';
 import { Unsent } from './unsent.js';
 
 /** A subscriber with more unsent output than this loses its connection, as in Redis. */
@@ -60,6 +62,7 @@ export class Connections implements StoreSink {
   readonly #byClient = new Map<Client, Connection>();
   readonly #unsent: Unsent;
   readonly #input: Input;
+  readonly #intake: Intake;
   /**
    * Events of the drain under way, three numbers each. They wait until the drain is over, because handling them may
    * call the store.
@@ -80,6 +83,7 @@ export class Connections implements StoreSink {
       this.limiter.cutOff();
       this.#closeUnread(connection);
     });
+    this.#intake = new Intake(node.executor, (connection) => this.#input.read(connection));
     this.#input = new Input(node.replica, this.#unsent, {
       finished: (connection) => this.#finish(connection),
       stalled: (connection, budgetBytes) => {
@@ -349,6 +353,7 @@ export class Connections implements StoreSink {
   /** To be called every second. */
   look(now: number): void {
     this.#input.look();
+    this.#intake.look();
     this.limiter.look(now);
   }
 
@@ -403,6 +408,7 @@ export class Connections implements StoreSink {
   #forget(connection: Connection): void {
     const { client } = connection;
     this.#left(connection);
+    this.#intake.discard(connection);
     if (client && this.#byClient.delete(client) && client.protocol === 'resp') this.#node.forget(client);
   }
 
@@ -451,12 +457,27 @@ export class Connections implements StoreSink {
   }
 
   request(slot: number, args: readonly string[], isRaw: boolean, sequenced?: Sequenced, packed?: Packed): void {
-    const client = this.#bySlot[slot]?.client;
+    const connection = this.#bySlot[slot];
+    const client = connection?.client;
     if (!client) return;
+    if (connection.largeQueue && args[0] === 'EXEC') {
+      this.#submitLarge(connection, this.#intake.exec(connection, args));
+      return;
+    }
     client.isRaw = isRaw;
     if (this.#runs.at(-1)?.client !== client)
       this.event(StoreEvent.request, slot, this.#runs.push({ client, requests: [] }) - 1);
     this.#runs.at(-1)!.requests.push({ args, sequenced, packed });
+  }
+
+  large(slot: number, what: LargeInput, bytes: Buffer): void {
+    const connection = this.#bySlot[slot];
+    const taken = connection && this.#intake.take(connection, what, bytes);
+    if (taken) this.#submitLarge(connection, taken);
+  }
+
+  #submitLarge({ slot, client }: Connection, large: Taken): void {
+    this.event(StoreEvent.request, slot, this.#runs.push({ client: client!, requests: [], large }) - 1);
   }
 
   refused(slot: number): void {
@@ -484,6 +505,7 @@ export class Connections implements StoreSink {
     } else {
       const connection = this.#bySlot[slot];
       if (connection && !connection.ended) this.#actOn(connection, kind, arg);
+      else if (kind === StoreEvent.request) dropRun(this.#runs[arg]!);
     }
   }
 

@@ -109,7 +109,8 @@ export class Input {
 
   /** Whether the store may get more input of this connection now. */
   #wantsInput(connection: Connection): boolean {
-    return !connection.clogged && !hasEnough(connection) && !this.isStopped && !this.isHolding;
+    const waits = connection.clogged || connection.awaitsMemory || hasEnough(connection);
+    return !waits && !this.isStopped && !this.isHolding;
   }
 
   /** Decides where the connection's next input comes from: the socket, the backlog, or neither. */

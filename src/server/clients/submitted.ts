@@ -1,20 +1,24 @@
 /** What a connection hands to the node: a run of requests (assembly/front/redis/runs.ts), and where it is answered. */
 
+import { encode } from '../../commands/replies/reply.js';
 import type { Submitted } from '../../executor/client.js';
 import { type Client, isSubscriber } from '../../executor/client.js';
 import { redisRows } from '../../protocol/redis-commands.js';
 import { isExecutable } from '../../protocol/redis-row.js';
 import { type Packed, PackedWords, takeInSlices } from '../../store/packed-words.js';
 import type { Node } from '../node.js';
+import type { Taken } from './intake.js';
 
-/** The requests of one connection in one drain of the store: at least one. */
+/** The requests of one connection in one drain of the store: at least one, or else large input. */
 export interface SubmittedRun {
   readonly client: Client;
   readonly requests: Submitted[];
+  readonly large?: Taken;
 }
 
 /** The replies to a run. Its first request tells where it is answered. */
-export function answerRun(node: Node, { client, requests }: SubmittedRun): string | Promise<string> {
+export function answerRun(node: Node, { client, requests, large }: SubmittedRun): string | Promise<string> {
+  if (large) return answerLarge(node, client, large);
   const row = redisRows.get(requests[0]!.args[0]!.toLowerCase())!;
   if ((isExecutable(row) || row.name === 'exec') && !isSubscriber(client)) return node.execute(client, requests);
   // Messages leave in order, and their round trips to the other nodes overlap.
@@ -24,9 +28,29 @@ export function answerRun(node: Node, { client, requests }: SubmittedRun): strin
   return replies.length === 1 ? replies[0]! : Promise.all(replies).then((all) => all.join(''));
 }
 
-async function answerPacked(node: Node, client: Client, { bytes }: Packed): Promise<string> {
+/** The connection has ended before its run began. */
+export function dropRun({ large }: SubmittedRun): void {
+  if (large && 'release' in large) large.release();
+}
+
+async function answerLarge(node: Node, client: Client, large: Taken): Promise<string> {
+  if (!('request' in large)) {
+    const reply = encode(large, false);
+    node.replica.meters.replied(reply);
+    return reply;
+  }
+  const { request, release } = large;
+  const isPublish = redisRows.get(request.args[0]!.toLowerCase())!.needs === 'publish';
+  try {
+    return await (isPublish ? node.redisReply(client, request.args) : node.execute(client, [request]));
+  } finally {
+    release();
+  }
+}
+
+async function answerPacked(node: Node, client: Client, { blocks }: Packed): Promise<string> {
   const pause = () => new Promise<void>((resolve) => node.env.timers.defer(resolve));
-  const args = await takeInSlices(new PackedWords(bytes), pause);
+  const args = await takeInSlices(new PackedWords(blocks), pause);
   // A connection that has ended meanwhile has been forgotten, and must leave no subscription behind.
   return node.connections.isGone(client) ? '' : node.redisReply(client, args);
 }

@@ -1,0 +1,91 @@
+/**
+ * Input that is too large for the front: a request with a word longer than a record's value or with more bytes than a
+ * line, and a long queue of MULTI. The front passes it on to the host as it arrives, and keeps none of it, so it needs
+ * no space in the heap. The host gathers, bounds and checks it (src/server/clients/intake.ts).
+ *
+ * ```
+ * EVENT_LARGE:   0  u32  a `Large`      4  its bytes, if it has any
+ * ```
+ */
+import { Cause, Connection, connIdle, connSlot, Flag } from '../conn';
+import { front } from '../front';
+import { listBytes } from '../lists';
+import { emitLarge } from '../output';
+import { versionCause } from '../place';
+import { versionInForce } from '../../apply/apply';
+import { Err } from '../../apply/errors';
+import { asList, LIST_HEADER } from '../../apply/requests';
+import { LARGE_VERSION } from '../../apply/validate';
+import { PartialRequest, skip } from './request';
+
+/** As `LargeInput` in src/store/store.ts. */
+namespace Large {
+  /** The next bytes of a request. The front has checked its framing, and never divides a line with a length. */
+  export const PIECE: u32 = 0;
+  /** The request is complete. The host answers it, and releases the connection. */
+  export const END: u32 = 1;
+  /** The same between MULTI and EXEC. */
+  export const END_QUEUED: u32 = 2;
+  /** The next commands of the queue, as EXEC has them (redis/hosted.ts). */
+  export const QUEUE: u32 = 3;
+  export const DISCARD: u32 = 4;
+}
+
+/** In place of the message of a skipped request: its bytes go to the host. */
+export const DIVERTED: u32 = 256;
+/** The rest of a spilled queue goes to the host in pieces of about this size. */
+const SPILL_BYTES: u32 = 256 << 10;
+const STAR: u32 = 42;
+
+export function hostTakesLarge(): bool {
+  return versionInForce() >= LARGE_VERSION;
+}
+
+/** Whether a queue of so many bytes goes to the host. Its lists take up to four times as much of the heap. */
+export function mustSpill(c: Connection, bytes: u32): bool {
+  return bytes > ((c.flags & Flag.SPILLED) != 0 ? SPILL_BYTES : front.maxTransaction >> 2) && hostTakesLarge();
+}
+
+/** Decides about the request at `p`, which the splitter has begun to skip. With a cause, it is split again later. */
+export function divertOrSkip(c: Connection, r: PartialRequest, p: usize): u32 {
+  if (r.skipped == Err.REQUESTS_FULL || load<u8>(p) != STAR) return Cause.NONE;
+  if (hostTakesLarge()) {
+    skip(r, DIVERTED, 0);
+    return Cause.NONE;
+  }
+  const cause = versionCause(c);
+  if (cause == Cause.LATE) skip(r, front.refusalError, 0);
+  if (cause == Cause.LATE || cause == Cause.NONE) return Cause.NONE;
+  memory.fill(changetype<usize>(r), 0, offsetof<PartialRequest>());
+  return cause;
+}
+
+/** Passes over bytes of a skipped request. Returns the address after them. */
+export function passOver(c: Connection, p: usize, bytes: u32): usize {
+  if (c.request.skipped == DIVERTED && bytes != 0) emitLarge(connSlot(c), Large.PIECE, p, bytes);
+  return p + bytes;
+}
+
+/** Lets the host answer a diverted request. Returns a cause. */
+export function endDiverted(c: Connection): u32 {
+  if (!connIdle(c)) return Cause.IDLE;
+  const isQueued = (c.flags & Flag.MULTI) != 0;
+  if (isQueued) spillQueue(c);
+  emitLarge(connSlot(c), isQueued ? Large.END_QUEUED : Large.END, 0, 0);
+  c.flags |= Flag.CONTROL;
+  c.request.skipped = 0;
+  return Cause.NONE;
+}
+
+/** Moves the commands that are queued so far to the host, which will then execute the EXEC. */
+export function spillQueue(c: Connection): void {
+  const bytes = listBytes(c.queuedWordsHolder);
+  emitLarge(connSlot(c), Large.QUEUE, c.queuedWords + LIST_HEADER, bytes);
+  if (bytes != 0) asList(c.queuedWords).end = LIST_HEADER;
+  c.flags |= Flag.HOSTED | Flag.SPILLED;
+}
+
+/** MULTI ends. The host drops its part of the queue, unless EXEC has taken it. */
+export function discardSpilled(c: Connection): void {
+  if ((c.flags & (Flag.SPILLED | Flag.CLOSED)) == Flag.SPILLED) emitLarge(connSlot(c), Large.DISCARD, 0, 0);
+}

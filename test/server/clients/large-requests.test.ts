@@ -1,0 +1,119 @@
+/** Requests and queues of MULTI that are too large for the kernel. */
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { scriptTask } from '../../../src/executor/optimistic/task.js';
+import { respRequest } from '../../../src/protocol/resp-client.js';
+import { Queues } from '../../commands/collections/queues.js';
+
+const MIB = 1024 ** 2;
+const text = (mib: number): string => 'v'.repeat(mib * MIB);
+/** Stores the length of its last argument, and returns it. */
+const measure = (args: string, key = 'n'): string =>
+  `EVAL redis.call('set',KEYS[1],#ARGV[#ARGV])return#ARGV[#ARGV] 1 ${key} ${args}`;
+/** Values have up to 4 MiB, requests 16 MiB, and the budget of large input is 4 MiB. */
+const small = { memoryBytes: 64 * MIB, memoryLimitBytes: 32 * MIB };
+
+const replies = async (cluster: Queues, lines: readonly string[]) => cluster.repliesOf(await cluster.block(2, lines));
+
+afterEach(() => void vi.restoreAllMocks());
+
+describe('a large request', () => {
+  it('keeps its place in a pipeline, and needs a thread only above 8 MiB', async () => {
+    const cluster = await Queues.start('order');
+    const thread = vi.spyOn(scriptTask as { run: typeof scriptTask.run }, 'run');
+    const lines = (mib: number) => ['SET n 0', measure(text(mib)), 'INCR n'];
+    expect(await replies(cluster, lines(2))).toEqual(['OK', `(integer) ${2 * MIB}`, `(integer) ${2 * MIB + 1}`]);
+    expect(thread).not.toHaveBeenCalled();
+    expect(await replies(cluster, lines(9))).toEqual(['OK', `(integer) ${9 * MIB}`, `(integer) ${9 * MIB + 1}`]);
+    expect(thread).toHaveBeenCalledOnce();
+  });
+
+  it('gets a definite error past a limit, and its connection stays usable', async () => {
+    const cluster = await Queues.start('limits', small);
+    const lines = [
+      measure(text(5)),
+      measure(`${text(3)} `.repeat(6)),
+      `GET k ${text(2)}`,
+      `EVAL ${text(2)} 0`,
+      `SUBSCRIBE ${text(2)}`,
+      'GET n',
+    ];
+    expect(await replies(cluster, lines)).toEqual([
+      'ERR value of 5242880 bytes; the limit is 4194304; a higher --memory-limit raises that',
+      expect.stringMatching(/^ERR too-large request of more than 16777216 bytes.*--memory-limit.*nothing was done/),
+      "ERR wrong number of arguments for 'get' command",
+      'ERR value of 2097152 bytes; the limit is 1048576',
+      'ERR value of 2097152 bytes; the limit is 1048576',
+      '(nil)',
+    ]);
+  });
+
+  it('needs the permissions for all of its keys', async () => {
+    const cluster = await Queues.start('permissions');
+    const password = 'a-long-password-for-tests';
+    expect(await cluster.run(`ACL SETUSER ann on >${password} ~a* +@read +@write`)).toBe('OK');
+    const lines = [`SET b ${text(2)}`, `MSET ${'a 1 '.repeat(100)}b ${text(2)}`, `PUBLISH c ${text(2)}`];
+    expect(await replies(cluster, [`AUTH ann ${password}`, ...lines])).toEqual([
+      'OK',
+      expect.stringMatching(/NOPERM .* one of the keys/),
+      expect.stringMatching(/NOPERM /),
+      expect.stringMatching(/NOPERM .* the 'publish' command/),
+    ]);
+    expect(await cluster.run('DBSIZE')).toBe('(integer) 0');
+  });
+});
+
+describe('a large queue of MULTI', () => {
+  const many = Array.from({ length: 18 }, () => `SET k ${text(1)}`);
+
+  it('runs with a large command in its place, or is discarded', async () => {
+    const cluster = await Queues.start('place');
+    const queue = ['MULTI', 'SET n 0', measure(text(2)), 'INCR n', 'CLIENT GETNAME'];
+    const all = await replies(cluster, [...queue, 'DISCARD', 'GET n', ...queue, 'EXEC', 'MULTI', 'SADD s a', 'EXEC']);
+    expect(all.slice(0, 7)).toEqual(['OK', 'QUEUED', 'QUEUED', 'QUEUED', 'QUEUED', 'OK', '(nil)']);
+    expect(JSON.parse(all[12]!)).toEqual(['OK', `(integer) ${2 * MIB}`, `(integer) ${2 * MIB + 1}`, '(nil)']);
+    expect(all.at(-1)).toBe('["(integer) 1"]');
+  });
+
+  it('may have more than 16 MiB, and still checks WATCH', async () => {
+    const cluster = await Queues.start('many');
+    const queue = ['MULTI', 'INCR n', ...many, 'INCR n', 'EXEC'];
+    expect((await replies(cluster, ['WATCH w', 'SET w 1', ...queue])).at(-1)).toBe('(nil)');
+    const executed = (await replies(cluster, ['WATCH w', ...queue])).at(-1);
+    expect(JSON.parse(executed!)).toEqual(['(integer) 1', ...many.map(() => 'OK'), '(integer) 2']);
+  });
+
+  it('does nothing past a limit', async () => {
+    const cluster = await Queues.start('past', small);
+    for (const [queue, error] of [
+      [many, /^ERR too-large request of more than 16777216 bytes/],
+      [[measure(text(5))], /EXECABORT/],
+    ] as const)
+      expect((await replies(cluster, ['MULTI', 'INCR n', ...queue, 'EXEC', 'GET n'])).slice(-2)).toEqual([
+        expect.stringMatching(error),
+        '(nil)',
+      ]);
+  });
+});
+
+describe('clients that send more than the budget', () => {
+  it('are all answered', async () => {
+    const cluster = await Queues.start('crowd', small);
+    const sent = Array.from({ length: 8 }, () => cluster.client(cluster.node(2), 'resp'));
+    const answers: unknown[] = [];
+    for (const client of sent) client.send(measure(text(3)), (reply) => answers.push(reply));
+    await cluster.until(() => answers.length === sent.length);
+    expect(answers).toEqual(sent.map(() => `(integer) ${3 * MIB}`));
+  });
+
+  it('do not wait for long for one that has stalled, whose request is refused', async () => {
+    const cluster = await Queues.start('stall', small);
+    const stalled = cluster.client(cluster.node(2), 'resp');
+    const request = Buffer.from(respRequest(measure(`${text(3)} ${text(3)}`, 'stalled').split(' ')));
+    stalled.sendRaw(request.subarray(0, 5 * MIB));
+    await cluster.sleep(500);
+    expect(await replies(cluster, ['SET a 1', measure(text(3))])).toEqual(['OK', `(integer) ${3 * MIB}`]);
+    stalled.sendRaw(request.subarray(5 * MIB));
+    expect(await stalled.ask('PING')).toMatch(/TRYAGAIN this large request came too slowly/);
+    expect(await cluster.run('EXISTS stalled')).toBe('(integer) 0');
+  });
+});
