@@ -1,5 +1,4 @@
 /** The commands on lists. A list is the values of the main tree, by rank. */
-import { addCost } from '../lua/deferred-cost.js';
 import { ValueType } from '../store/collections.js';
 import { type Command, type Family, syntaxError } from './arguments.js';
 import { type Collection, open } from './collections/collection.js';
@@ -125,15 +124,8 @@ function ltrim(keyspace: Keyspace, [, key, start, stop]: readonly string[]): Rep
 // By value
 
 /** The ranks of a value among the `count` elements at one end, the outermost first. */
-function* ranksOf(tree: Tree, value: string, end: End, count = tree.size): Generator<number> {
-  const [from, to] = spanAt(end, count, tree.size);
-  let rank = end === 'first' ? from : to - 1;
-  for (const entry of tree.entries(from, to, end === 'last')) {
-    if (entry.value.length === value.length) addCost(value.length >> 8);
-    if (entry.value === value) yield rank;
-    rank += end === 'first' ? 1 : -1;
-  }
-}
+const ranksOf = (tree: Tree, value: string, end: End, count = tree.size): Generator<number> =>
+  tree.ranksOf(value, ...spanAt(end, count, tree.size), end === 'last');
 
 function linsert(keyspace: Keyspace, [, key, where, pivot, value]: readonly string[]): Reply {
   const offset = endNamed(where!, 'BEFORE', 'AFTER') === 'first' ? 0 : 1;

@@ -51,6 +51,8 @@ const openSorted = (keyspace: Keyspace, key: string): Collection => open(keyspac
 // An entry of either tree: only those of the side tree have a value.
 const memberIn = ({ key, value }: TreeItem): string => (value === '' ? key.slice(SCORE_BYTES) : key);
 const scoreAt = ({ key, value }: TreeItem): number => scoreIn(value === '' ? key : value);
+/** The key of the same member in the other tree. */
+const keyAcross = ({ key, value }: TreeItem): string => (value === '' ? key.slice(SCORE_BYTES) : value + key);
 
 type Scored = readonly [member: string, score: Typed];
 
@@ -124,15 +126,10 @@ function zadd(isIncrement: boolean): Command {
 
 function zrem(keyspace: Keyspace, args: readonly string[]): Reply {
   const set = openSorted(keyspace, args[1]!);
-  let removed = 0;
-  for (let i = 2; i < args.length; i++) {
-    const bytes = set.side.delete(args[i]!);
-    if (bytes === undefined) continue;
-    set.main.delete(bytes + args[i]);
-    removed++;
-  }
+  const removed = set.side.deleteAll(args.slice(2));
+  set.main.deleteAll(removed.map(keyAcross));
   set.save();
-  return removed;
+  return removed.length;
 }
 
 function zmscore(keyspace: Keyspace, args: readonly string[]): Reply {
@@ -253,11 +250,21 @@ function zcount(by: By): Command {
   };
 }
 
+/** If so large a part of a set goes, to test all members is cheaper than to sort those that go. */
+const minSweptShare = 1 / 16;
+const minSweptMembers = 100;
+
 /** Removes a span of one tree, and its members from the other tree. */
 function removeSpan(set: Collection, tree: Tree, [from, to]: Span): void {
-  for (const { key, value } of tree.entries(from, to)) {
-    if (tree === set.main) set.side.delete(key.slice(SCORE_BYTES));
-    else set.main.delete(value + key);
+  const other = tree === set.main ? set.side : set.main;
+  if (to - from < Math.max(minSweptMembers, minSweptShare * tree.size))
+    other.deleteAll(Array.from(tree.entries(from, to), keyAcross));
+  else {
+    const [first, last] = [tree.at(from).key, tree.at(to - 1).key];
+    other.deleteWhere((entry) => {
+      const key = keyAcross(entry);
+      return first <= key && key <= last;
+    });
   }
   tree.deleteRange(from, to);
   set.save();

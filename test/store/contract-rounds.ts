@@ -134,7 +134,7 @@ function malformed(make: MakeHarness): void {
     'too many batches': payload(nothing, [2 ** 27, 16, 0, 0]),
     'a part of an effect': payload(u32(1, 0)),
     'a key beyond the end': payload(u32(1, 2 ** 32 - 1, 1)),
-    'an unknown effect': payload(operation(8, pageKey(trashId, 0))),
+    'an unknown effect': payload(operation(9, pageKey(trashId, 0))),
     'an unknown flag': payload(operation(1, 'a', '', 16)),
     'an unknown type': payload(join(u32(1 + (6 << 16), 0, 0))),
     'a typed deletion': payload(join(u32(2 + (1 << 16), 0, 0))),

@@ -64,6 +64,24 @@ export function countOf(page: string, isLeaf: boolean, end = page.length): numbe
   return count;
 }
 
+/**
+ * The index and the offset of each entry of a list's leaf that may have a value: its length byte and its last byte are
+ * right. Ids that count up differ at their end.
+ */
+export function candidatesIn(page: string, value: string): (readonly [index: number, at: number])[] {
+  const found: (readonly [number, number])[] = [];
+  const wanted = value.length > maxShortBytes ? largeMark : value.length;
+  // An entry with an empty value ends with its length byte.
+  const last = wanted === 0 ? 0 : value.charCodeAt(value.length - 1);
+  for (let index = 0, at = 0; at < page.length; index++) {
+    const length = page.charCodeAt(at + 1);
+    const end = at + 2 + (length === largeMark ? referenceBytes : length);
+    if (length === wanted && (length === largeMark || page.charCodeAt(end - 1) === last)) found.push([index, at]);
+    at = end;
+  }
+  return found;
+}
+
 /** The offset of the entry that ends at `end`. */
 export function entryBefore(page: string, end: number): number {
   let at = 0;

@@ -39,7 +39,7 @@ const tooLarge = new Failure(
 /** After the id in a head that has pages: the next number, u32, and the logical bytes of the pages, u48. */
 const stateBytes = 10;
 const lastNumber = 2 ** 32 - 1;
-/** In place of those bytes, which nobody knows after a cut. */
+/** In place of those bytes, which are unknown after a cut. */
 const uncounted = '\xff'.repeat(6);
 
 /** The logical bytes of a page. */
@@ -186,6 +186,12 @@ export class Pages {
   value(page: string, at: number): string {
     const start = keyEnd(page, at);
     return hasLargeValue(page, at) ? this.read(u32At(page, start)) : page.slice(start, start + page.charCodeAt(at + 1));
+  }
+
+  /** It reads a large value only if that has the right length. */
+  hasValue(page: string, at: number, value: string): boolean {
+    if (hasLargeValue(page, at) && u24At(page, keyEnd(page, at) + 4) !== value.length) return false;
+    return this.value(page, at) === value;
   }
 
   /** Negative, zero or positive as the entry's key is smaller than `key`, equal to it or greater. */

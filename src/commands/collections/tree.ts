@@ -13,8 +13,9 @@
  * member holds the same pages, so a damaged collection would stop one leader after the other.
  */
 import { assert, InvariantError } from '../../assert/assert.js';
-import { addCost } from '../../lua/deferred-cost.js';
+import { addCost, read } from '../../lua/deferred-cost.js';
 import {
+  candidatesIn,
   childAt,
   childEntry,
   countAt,
@@ -147,6 +148,36 @@ export class Tree {
     return old;
   }
 
+  /** Deletes those of the keys that exist, with one edit of each leaf, and returns their entries. It sorts `keys`. */
+  deleteAll(keys: string[]): TreeItem[] {
+    const deleted: TreeItem[] = [];
+    if (keys.length > 1) addCost(keys.reduce((steps, key) => steps + 12 + (read(key).length >> 5), 0));
+    keys.sort();
+    let i = 0;
+    const isDeleted = (page: string, at: number): boolean | undefined => {
+      for (; i < keys.length; i++) {
+        const order = this.#pages.compare(page, at, keys[i]!);
+        if (order < 0) return false;
+        if (order > 0) continue;
+        deleted.push({ key: keys[i++]!, value: this.#pages.value(page, at) });
+        return true;
+      }
+      return undefined;
+    };
+    while (i < keys.length) {
+      const leaf = this.#byKey(keys[i]!);
+      if (this.#isFound) this.#filter(leaf, isDeleted);
+      else i++;
+    }
+    return deleted;
+  }
+
+  /** Deletes the entries that pass a test, with one edit of each leaf. */
+  deleteWhere(test: (entry: TreeItem) => boolean): void {
+    for (let rank = 0; rank < this.size; )
+      rank += this.#filter(this.#byRank(rank, rank), (page, at) => test(this.#entry(page, at)));
+  }
+
   /** The number of entries with a smaller key. */
   rank(key: string): number {
     const leaf = this.#byKey(key);
@@ -175,6 +206,19 @@ export class Tree {
       } else {
         for (let start = at; start < page.length && low < high; start = entryEnd(page, start), low++)
           yield this.#entry(page, start);
+      }
+    }
+  }
+
+  /** The ranks from `from` on and before `to` whose entries have a value. The caller writes nothing meanwhile. */
+  *ranksOf(value: string, from: number, to: number, isReverse: boolean): Generator<number> {
+    for (const [page, first] of this.#leaves(this.root, this.height, 0, from, to, isReverse)) {
+      const found = candidatesIn(page, value);
+      addCost(8 + (page.length >> 6));
+      for (const [index, at] of isReverse ? found.reverse() : found) {
+        if (first + index < from || first + index >= to) continue;
+        addCost(2 + (value.length >> 8));
+        if (this.#pages.hasValue(page, at, value)) yield first + index;
       }
     }
   }
@@ -249,6 +293,30 @@ export class Tree {
   #entry(page: string, at: number): TreeItem {
     addCost(6);
     return { key: this.#pages.key(page, at), value: this.#pages.value(page, at) };
+  }
+
+  /** The leaves with ranks of a range, each with its first rank. `first`: that of `page`. */
+  *#leaves(
+    page: string,
+    height: number,
+    first: number,
+    from: number,
+    to: number,
+    isReverse: boolean,
+  ): Generator<readonly [string, number]> {
+    if (height === 0) return yield [page, first];
+    const children: (readonly [number, number])[] = [];
+    for (let at = 0, rank = first; at < page.length && rank < to; at = entryEnd(page, at)) {
+      const next = rank + countAt(page, at);
+      if (next > from) children.push([childAt(page, at), rank]);
+      rank = next;
+    }
+    addCost(16 + children.length);
+    for (const [number, rank] of isReverse ? children.reverse() : children) {
+      const child = this.#pages.read(number);
+      if (height === 1) yield [child, rank];
+      else yield* this.#leaves(child, height - 1, rank, from, to, isReverse);
+    }
   }
 
   /** The place of the key in its leaf, or of the next greater one. */
@@ -350,6 +418,26 @@ export class Tree {
     addCost(count);
     this.#write(leaf, spliced(page, at, end, ''), -count);
     return count;
+  }
+
+  /** Tests the entries of a leaf from a place on, until the test says undefined. Returns how many of them stay. */
+  #filter(leaf: Place, isDeleted: (page: string, at: number) => boolean | undefined): number {
+    const { page } = leaf;
+    let [kept, keptFrom, stayed, removed] = ['', 0, 0, 0];
+    for (let at = leaf.at; at < page.length; at = entryEnd(page, at)) {
+      const verdict = isDeleted(page, at);
+      if (verdict === undefined) break;
+      if (verdict) {
+        this.#pages.freeKey(page, at);
+        this.#pages.freeValue(page, at);
+        kept += page.slice(keptFrom, at);
+        keptFrom = entryEnd(page, at);
+        removed++;
+      } else stayed++;
+    }
+    addCost(removed + (stayed >> 1));
+    if (removed > 0) this.#write(leaf, kept + page.slice(keptFrom), -removed);
+    return stayed;
   }
 
   /**

@@ -3,6 +3,7 @@ import { runRequest, shortBudget } from '../../../src/executor/run-request.js';
 import { Budget } from '../../../src/lua/budget.js';
 import { keyspaceOver } from '../../support/keyspace.js';
 import { countCosts } from './costs.js';
+import { check } from './tree-checker.js';
 
 describe('the cost of collections', () => {
   countCosts(1_000, 2);
@@ -16,6 +17,30 @@ describe('the cost of collections', () => {
     const [small, large] = [new Budget(Number.POSITIVE_INFINITY), new Budget(Number.POSITIVE_INFINITY)];
     expect([add(3_000, small), add(30_000, large)]).toEqual(['done', 'done']);
     expect(large.steps / small.steps).toBeLessThan(15);
+  });
+
+  it.each([
+    ['LREM key 1 absent', 0, 0.3],
+    ['LPOS key 0 RANK -1', 0, 0.3],
+    ['ZREMRANGEBYRANK key 5 -6', 19_990, 12],
+    ['ZREMRANGEBYLEX key (0 +', 19_999, 12],
+    ['ZREMRANGEBYSCORE key 100 (1100', 1_000, 3],
+  ])('is a few steps for each of 20,000 elements in %s', (line, reply, stepsEach) => {
+    const keyspace = keyspaceOver();
+    const run = (program: string[], budget = new Budget(Number.POSITIVE_INFINITY)) =>
+      runRequest({ program, permissions: 'all' }, keyspace, budget);
+    const ids = Array.from({ length: 20_000 }, (_, i) => String(i));
+    run(
+      line[0] === 'L'
+        ? ['RPUSH', 'key', ...ids]
+        : ['ZADD', 'key', ...ids.flatMap((id, i) => [id, ids[(i * 7_919) % 20_000]!])],
+    );
+    // A command pays a quarter of its steps.
+    const budget = new Budget((stepsEach * 20_000) / 4);
+    expect(run(line.split(' '), budget)).toMatchObject({ reply });
+    const { main, side } = check(keyspace.get('key')!.value, keyspace);
+    expect(main.length).toBe(20_000 - reply);
+    if (line[0] === 'Z') expect(side.map(({ key, value }) => value + key).sort()).toEqual(main.map(({ key }) => key));
   });
 
   it('sends a large command to a thread by its steps, before the clock does', () => {

@@ -45,7 +45,7 @@ const length = fc.constantFrom(0, 5, 31, 33, 120, 248, 249, 253, 254, 700);
 const textOf = (n: number, bytes: number): string => (bytes === 0 ? '' : String(n).padStart(bytes, '\xfe'));
 const steps = fc.array(
   fc.record({
-    kind: fc.constantFrom('add', 'add', 'add', 'change', 'delete', 'range'),
+    kind: fc.constantFrom('add', 'add', 'add', 'change', 'delete', 'range', 'many'),
     isSide: fc.boolean(),
     count: fc.oneof(fc.nat(4), fc.nat(250)),
     start: fc.nat(999),
@@ -79,17 +79,34 @@ function byRank(tree: Tree, model: TreeItem[], { kind, isSide }: Step, n: number
   model.splice(rank, kind === 'add' ? 0 : 1, ...(kind === 'delete' ? [] : [{ key: '', value }]));
 }
 
+/** Deletes scattered entries at once: by their keys, among absent and repeated ones, or by their values. */
+function deleteMany(tree: Tree, model: TreeItem[], { count, start, keyBytes }: Step, hasKeys: boolean): void {
+  const drawn = model.filter((_, i) => i % (1 + (count % 7)) === 0 && i >= start % 50);
+  const field = hasKeys ? 'key' : 'value';
+  const texts = [...drawn, ...drawn.slice(0, 3)].map((entry) => entry[field]).concat(textOf(start, keyBytes));
+  const isDeleted = (entry: TreeItem) => texts.includes(entry[field]);
+  if (hasKeys && start % 3 > 0) assert.deepEqual(tree.deleteAll(texts.toReversed()), model.filter(isDeleted));
+  else tree.deleteWhere(isDeleted);
+  model.splice(0, model.length, ...model.filter((entry) => !isDeleted(entry)));
+}
+
 function play(tree: Tree, model: TreeItem[], step: Step, edit: typeof byKey): void {
   const { kind, count, start, stride, valueBytes } = step;
   const from = start % (model.length + 1);
   if (kind === 'range') {
     tree.deleteRange(from, from + count);
     model.splice(from, count);
-  } else for (let i = 0; i < count; i++) edit(tree, model, step, (start + i * stride) % 1_000, textOf(i, valueBytes));
+  } else if (kind === 'many') deleteMany(tree, model, step, edit === byKey);
+  else for (let i = 0; i < count; i++) edit(tree, model, step, (start + i * stride) % 1_000, textOf(i, valueBytes));
   assert.equal(tree.size, model.length);
   assert.deepEqual([...tree.entries(from, from + count)], model.slice(from, from + count));
   assert.deepEqual([...tree.entries(from, from + count, true)], model.slice(from, from + count).reverse());
   if (from < model.length) assert.deepEqual(tree.at(from), model[from]);
+  if (edit === byKey) return;
+  const value = model[stride % model.length]?.value ?? '';
+  const ranks = [...model.keys()].slice(from, from + 3 * count).filter((rank) => model[rank]!.value === value);
+  assert.deepEqual([...tree.ranksOf(value, from, from + 3 * count, false)], ranks);
+  assert.deepEqual([...tree.ranksOf(value, from, from + 3 * count, true)], ranks.reverse());
 }
 
 describe('the tree', () => {
