@@ -188,10 +188,10 @@ export class Pages {
     return hasLargeValue(page, at) ? this.read(u32At(page, start)) : page.slice(start, start + page.charCodeAt(at + 1));
   }
 
-  /** It reads a large value only if that has the right length. */
+  /** It does not read a large value whose reference states another length. */
   hasValue(page: string, at: number, value: string): boolean {
-    if (hasLargeValue(page, at) && u24At(page, keyEnd(page, at) + 4) !== value.length) return false;
-    return this.value(page, at) === value;
+    const stated = hasLargeValue(page, at) ? u24At(page, keyEnd(page, at) + 4) : 0;
+    return (stated === 0 || stated === value.length) && this.value(page, at) === value;
   }
 
   /** Negative, zero or positive as the entry's key is smaller than `key`, equal to it or greater. */

@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Collection, open } from '../../../src/commands/collections/collection.js';
 import type { Tree, TreeItem } from '../../../src/commands/collections/tree.js';
+import { maxLimits } from '../../../src/commands/limits.js';
 import { Failure } from '../../../src/commands/replies/reply.js';
 import { seeded } from '../../../src/commands/scripts/seeded.js';
 import { type Program, runRequest } from '../../../src/executor/run-request.js';
@@ -175,6 +176,14 @@ describe('the tree', () => {
       });
     const { main } = subject.change(({ main }) => expect(main.rank(keyOf(41))).toBe(41));
     expect(main.map(({ key }) => key.charCodeAt(key.length - 1))).toEqual([...Array(60).keys()]);
+  });
+
+  it('finds a value that is longer than `inlineBytes`', () => {
+    const keyspace = keyspaceOver(undefined, { limits: { ...maxLimits, inlineBytes: 300 } });
+    keyspace.begin('all');
+    const { main } = open(keyspace, 'key', ValueType.list);
+    for (const n of [1, 2, 1]) main.insertAt(0, textOf(n, 700));
+    expect([...main.ranksOf(textOf(1, 700), 0, 3, false)]).toEqual([0, 2]);
   });
 
   it('passes over the pages in use when its numbers wrap around', () => {
