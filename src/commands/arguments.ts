@@ -1,7 +1,7 @@
 /** What the families of commands have in common. Words are bytes as Latin-1 text. */
 import { read } from '../lua/deferred-cost.js';
 import type { Keyspace } from './keyspace.js';
-import { Failure, maxReplyBytes, type Reply } from './replies/reply.js';
+import { Failure, type Reply } from './replies/reply.js';
 
 export { wrongType } from './keyspace.js';
 
@@ -19,7 +19,6 @@ export const maxValueBytes = 1_048_576;
 
 export const notInteger = new Failure('ERR value is not an integer or out of range');
 export const syntaxError = new Failure('ERR syntax error');
-export const replyTooLong = new Failure(`ERR reply of more than ${maxReplyBytes} bytes; ask for less at a time`);
 
 /** Sums of two integers of so many characters are exact as numbers. */
 const shortDigits = 15;

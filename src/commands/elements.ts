@@ -9,7 +9,8 @@ import { separator, type Tree, type TreeItem } from './collections/tree.js';
 import type { Keyspace } from './keyspace.js';
 import type { Meter } from './listing/glob.js';
 import { endOf, type Scan, scanOf, scopeOf } from './listing/scan.js';
-import { Failure, maxReplyBytes, nullArray, type Reply } from './replies/reply.js';
+import { replyFits, replyTooLong } from './replies/limit.js';
+import { Failure, nullArray, type Reply } from './replies/reply.js';
 
 // Arguments
 
@@ -85,17 +86,13 @@ export class ReplyLimit {
   /** `count`: the number of texts, or fewer. `remedy` ends the error. */
   constructor(remedy: string, count = 0) {
     this.#remedy = remedy;
-    if (count * framingBytes > maxReplyBytes) this.#refuse();
+    if (!replyFits(count * framingBytes)) throw replyTooLong(remedy);
   }
 
   add(text: string): string {
     this.#bytes += framingBytes + text.length;
-    if (this.#bytes > maxReplyBytes) this.#refuse();
+    if (!replyFits(this.#bytes)) throw replyTooLong(this.#remedy);
     return text;
-  }
-
-  #refuse(): never {
-    throw new Failure(`ERR reply of more than ${maxReplyBytes} bytes; ${this.#remedy}`);
   }
 }
 

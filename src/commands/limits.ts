@@ -6,7 +6,7 @@
  */
 
 import { LARGE_VERSION } from '../store/rounds.js';
-import { Failure } from './replies/reply.js';
+import { Failure, shortReplyBytes } from './replies/reply.js';
 
 export interface Limits {
   /** The cluster's data version has large values, rounds of several entries, and subtrees in the trash. */
@@ -48,12 +48,19 @@ export const maxLimits = limitsOf(LARGE_VERSION);
 export const requestBytesOf = ({ commitBytes, replyBytes }: Limits): number => Math.min(commitBytes, 2 * replyBytes);
 
 const higherLimit = '; a higher --memory-limit raises that';
-const moreMemory = '; more memory for the node raises that';
+const moreMemory = '; more memory for the node raises the limit';
 
 export function valueTooLarge(bytes: number, { valueBytes, hasLargeVersion }: Limits): Failure {
   const remedy = hasLargeVersion && valueBytes < maxLimits.valueBytes ? higherLimit : '';
   return new Failure(`ERR value of ${bytes} bytes; the limit is ${valueBytes}${remedy}`);
 }
+
+/** The end of the error for a reply of more than `bytes`. */
+export const replyRemedy = (bytes: number): string =>
+  bytes > shortReplyBytes && bytes < maxLimits.replyBytes ? moreMemory : '';
+
+/** Of a string in a script. */
+export const stringBytesOf = ({ valueBytes, replyBytes }: Limits): number => Math.max(16 * MIB, valueBytes, replyBytes);
 
 export function requestTooLarge(limits: Limits): Failure {
   const bytes = requestBytesOf(limits);

@@ -2,13 +2,19 @@
 import { reservedChannelError } from '../protocol/sentinel.js';
 import type { Command, Family } from './arguments.js';
 import type { Message } from './keyspace.js';
+import { valueTooLarge } from './limits.js';
 import { Failure, Status } from './replies/reply.js';
 import { wrongNumber } from './table/lookup.js';
+
+/** In every cluster, a script may publish so much. */
+const minMessageBytes = 16 * 1024 ** 2;
 
 function publish(kind: Message['kind']): Command {
   return (keyspace, [name, channel, text], isHeard) => {
     const reserved = reservedChannelError(channel!);
     if (reserved) return new Failure(reserved);
+    const { limits } = keyspace;
+    if (text!.length > Math.max(limits.valueBytes, minMessageBytes)) return valueTooLarge(text!.length, limits);
     keyspace.publish({ kind, channel: channel!, text: text! });
     // To count the subscribers takes a request to every node, and one more run.
     return isHeard ? keyspace.answer([name!, channel!]) : 0;

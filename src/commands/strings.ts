@@ -10,13 +10,13 @@ import {
   maxValueBytes,
   minInteger,
   notInteger,
-  replyTooLong,
   syntaxError,
   type TimeUnit,
   timeUnits,
 } from './arguments.js';
-import { type Keyspace, maxReadBytes } from './keyspace.js';
+import type { Keyspace } from './keyspace.js';
 import { add, format, isFiniteNumber, parse } from './numbers/long-double.js';
+import { replyFits, replyTooLong } from './replies/limit.js';
 import { Failure, ok, type Reply } from './replies/reply.js';
 import { wrongNumber } from './table/lookup.js';
 
@@ -136,7 +136,7 @@ function mget(keyspace: Keyspace, args: readonly string[]): Reply {
     const item = keyspace.get(args[i]!);
     const value = item?.type === ValueType.string ? item.value : null;
     bytes += value?.length ?? 0;
-    if (bytes > maxReadBytes) return replyTooLong;
+    if (!replyFits(bytes, true)) return replyTooLong();
     values.push(value);
   }
   return values;

@@ -4,7 +4,8 @@
  * an object for each word or reply would cost the node's thread as much as the run.
  */
 
-import { encode, Ready, type Reply, sizeOf } from '../commands/replies/reply.js';
+import { ChunkWriter } from '../commands/replies/chunks.js';
+import { encode, LongReply, Ready, type Reply, shortReplyBytes, sizeOf } from '../commands/replies/reply.js';
 import { Reader, Writer } from '../commands/replies/wire.js';
 import type { Script } from '../commands/scripts/run.js';
 import { commandNamed } from '../commands/table/lookup.js';
@@ -56,10 +57,12 @@ export interface Replies {
   readonly each: Iterator<Reply, undefined>;
 }
 
-/** One text with the replies to the parts of an EXEC, in both versions of RESP. */
-export function joinReplies(replies: readonly Reply[]): string {
+/** The replies to the parts of an EXEC. Short ones are one text with both versions of RESP, for a HELLO among them. */
+export function joinReplies(replies: readonly Reply[], isThree: boolean): string | LongReply {
+  const bytes = sizeOf(replies);
+  if (bytes > shortReplyBytes) return joinLong(replies, isThree);
   const writer = new Writer();
-  writer.number(sizeOf(replies));
+  writer.number(bytes);
   for (const reply of replies) {
     const [two, three] = [encode(reply, false), encode(reply, true)];
     writer.text(two);
@@ -68,7 +71,34 @@ export function joinReplies(replies: readonly Reply[]): string {
   return writer.content;
 }
 
-export function splitReplies(joined: string): Replies {
+function joinLong(replies: readonly Reply[], isThree: boolean): LongReply {
+  const writer = new ChunkWriter();
+  const lengths = Uint32Array.from(replies, (reply) => {
+    const before = writer.bytes;
+    writer.reply(reply, isThree);
+    return writer.bytes - before;
+  });
+  return writer.finish(lengths) as LongReply;
+}
+
+function* splitLong({ chunks, lengths }: LongReply): Generator<Reply, undefined> {
+  let [next, at] = [0, 0];
+  for (let left of lengths!) {
+    const pieces: Uint8Array[] = [];
+    while (left > 0) {
+      const piece = chunks[next]!.subarray(at, at + left);
+      pieces.push(piece);
+      left -= piece.length;
+      at += piece.length;
+      if (at === chunks[next]!.length) [next, at] = [next + 1, 0];
+    }
+    yield new LongReply(pieces);
+  }
+}
+
+export function splitReplies(joined: string | LongReply): Replies {
+  // Its thread has checked the size.
+  if (joined instanceof LongReply) return { bytes: 0, each: splitLong(joined) };
   const reader = new Reader(joined);
   function* each(): Generator<Reply, undefined> {
     while (!reader.isDone) {

@@ -14,8 +14,10 @@
  */
 
 import type { Message } from '../commands/keyspace.js';
+import { ChunkWriter } from '../commands/replies/chunks.js';
+import { execTooLong } from '../commands/replies/limit.js';
 import { type Encoding, encodeFor } from '../commands/replies/line-reply.js';
-import { encode, Failure, maxReplyBytes, type Reply, sizeOf } from '../commands/replies/reply.js';
+import { encode, Failure, LongReply, type Reply, sizeOf } from '../commands/replies/reply.js';
 import { commandNamed } from '../commands/table/lookup.js';
 import { PackedWords, takeInSlices } from '../store/packed-words.js';
 import { repliedTo } from '../store/session-record.js';
@@ -29,7 +31,6 @@ import { failed } from './forwarder.js';
 import { listings } from './listing/listing.js';
 import { pause } from './pause.js';
 import { blockedIn, type Call, noProgress, noWrites, type Progress, type Result, type Run } from './request.js';
-import { execTooLong } from './run-request.js';
 import { maxWeight, waitOf } from './wait.js';
 import { clientLeft } from './waiters.js';
 import { Repeated } from './write-path.js';
@@ -42,8 +43,13 @@ const commandBytes = 64;
 /** A run pauses while its client does not read, and checks again at this interval. */
 const cloggedMs = 5;
 
-const encodeReply = (encoding: Encoding, reply: Reply): string =>
-  reply instanceof Repeated ? `${reply.text}\n` : encodeFor(encoding, reply);
+/** The bytes of a reply. */
+type Bytes = string | LongReply;
+
+function encodeReply(encoding: Encoding, reply: Reply): Bytes {
+  if (reply instanceof LongReply) return reply;
+  return reply instanceof Repeated ? `${reply.text}\n` : encodeFor(encoding, reply);
+}
 
 /** A Failure is the reply. Any other error is a bug, and stops the node. */
 function asReply(error: unknown): Failure {
@@ -79,9 +85,14 @@ export class Dispatcher {
         else replies = await this.#advance(client, client, calls);
         if (replies === undefined) break;
         at += replies.length;
-        for (const reply of replies as readonly string[]) {
-          meters.replied(reply);
-          text += reply;
+        for (const reply of replies as readonly Bytes[]) {
+          if (typeof reply === 'string') {
+            meters.replied(reply);
+            text += reply;
+            continue;
+          }
+          for (const bytes of [text, reply]) this.#executor.server.connections.writeAhead(client, bytes);
+          text = '';
         }
         if (at === requests.length) break;
         await this.#writeAhead(client, text);
@@ -131,7 +142,7 @@ export class Dispatcher {
   }
 
   /** The bytes of a reply that this node has decided. A session keeps it, so that a late copy gets it too. */
-  async #withoutEffects(client: Client, reply: Reply, sequenced: Sequenced | undefined): Promise<string> {
+  async #withoutEffects(client: Client, reply: Reply, sequenced: Sequenced | undefined): Promise<Bytes> {
     if (!sequenced) return encodeReply(client, reply);
     const kept = await this.#executor.writePath.submitCommit({ ...noWrites, sequenced }, reply, client);
     return encodeReply(client, kept!);
@@ -161,7 +172,7 @@ export class Dispatcher {
   }
 
   /** The bytes of the reply to an EXEC, a listing, or a script that is unknown here or has wrong arguments. */
-  async #alone(client: Client, request: Submitted): Promise<string> {
+  async #alone(client: Client, request: Submitted): Promise<Bytes> {
     const executor = this.#executor;
     const { args, packed, sequenced } = request;
     const { name } = commandNamed(args[0]!)!;
@@ -177,7 +188,7 @@ export class Dispatcher {
       if (callOf(request, executor.scripts) === noScript) await executor.scripts.catchUp();
       const call = callOf(request, executor.scripts);
       if (call instanceof Failure) return await this.#withoutEffects(client, call, sequenced);
-      return (await this.#complete(client, client, call)) as string;
+      return (await this.#complete(client, client, call)) as Bytes;
     } catch (error) {
       return encodeReply(client, asReply(error));
     }
@@ -290,7 +301,7 @@ export class Dispatcher {
   // EXEC
 
   /** All that concerns keys is one call. Then the node answers the other commands, each in its place. */
-  async #exec(client: Client, request: Submitted): Promise<string> {
+  async #exec(client: Client, request: Submitted): Promise<Bytes> {
     const { scripts } = this.#executor;
     let exec = await execOf(request, scripts, this.#pause);
     if (exec.places.includes(noScript)) {
@@ -300,7 +311,8 @@ export class Dispatcher {
     const { call, places } = exec;
     const reply = call ? await this.#complete(client, undefined, call) : [];
     // From a thread.
-    if (typeof reply === 'string') return this.#withOwnAnswers(client, places, splitReplies(reply));
+    if (typeof reply === 'string' || reply instanceof LongReply)
+      return this.#withOwnAnswers(client, places, splitReplies(reply));
     if (Array.isArray(reply)) return this.#withOwnAnswers(client, places, listed(reply));
     // The leader and threads know the outcome. Their UNKNOWN says that the EXEC took effect, and its reply is too long.
     const isDone = reply instanceof Failure && reply.code === 'UNKNOWN' && !(reply instanceof Undecided);
@@ -308,11 +320,13 @@ export class Dispatcher {
     return encodeReply(client, reply);
   }
 
-  async #withOwnAnswers(client: Client, places: readonly Place[], replies: Replies): Promise<string> {
+  async #withOwnAnswers(client: Client, places: readonly Place[], replies: Replies): Promise<Bytes> {
     const answer = (args: Args) => this.#executor.server.carryOut(client, args);
     let { bytes } = replies;
     let inRow = 0;
-    let text = `*${places.length}\r\n`;
+    const { replyBytes } = this.#executor.limits;
+    const writer = new ChunkWriter();
+    writer.text(`*${places.length}\r\n`);
     const ahead: Reply[] = [];
     for (let i = 0; i < places.length; i++) {
       const place = places[i];
@@ -323,13 +337,13 @@ export class Dispatcher {
       const ownBytes = isOwn ? sizeOf(reply) : 0;
       bytes += ownBytes;
       // HELLO among them changes the version.
-      if (bytes <= maxReplyBytes) text += encode(reply, client.version === 3);
+      if (bytes <= replyBytes) writer.reply(reply, client.version === 3);
       inRow += commandBytes + ownBytes;
       if (inRow < bytesInRow) continue;
       await this.#pause();
       inRow = 0;
     }
-    return bytes > maxReplyBytes ? encode(execTooLong, false) : text;
+    return bytes > replyBytes ? encode(execTooLong(replyBytes), false) : writer.finish();
   }
 }
 

@@ -15,7 +15,7 @@
 
 import type { Answers, Message } from '../commands/keyspace.js';
 import { type Limits, limitsOf } from '../commands/limits.js';
-import type { Reply } from '../commands/replies/reply.js';
+import type { LongReply, Reply } from '../commands/replies/reply.js';
 import type { ClusterRequest } from '../protocol/cluster.js';
 import type { Replica } from '../replica/replica.js';
 import { isConfig } from '../store/rounds.js';
@@ -37,7 +37,9 @@ import { RoundWrites, type WritePath } from './write-path.js';
 export interface Server {
   readonly connections: {
     /** Sends the first bytes of a reply. False: the client does not read. */
-    writeAhead(client: Client, bytes: string): boolean;
+    writeAhead(client: Client, bytes: string | LongReply): boolean;
+    /** Resolves when clients have read enough of their long replies, so that a thread may make another. */
+    spaceForLong(): Promise<void>;
     /** Goes on reading from a blocked client, to notice when it leaves. */
     readOn(client: Client): void;
     disconnect(client: Client): void;

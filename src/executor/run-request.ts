@@ -5,7 +5,6 @@
  * Invariant: `runRequest` does not throw, and a request that is not `done` has changed nothing.
  */
 
-import { replyTooLong } from '../commands/arguments.js';
 import { callCommand, KeyTooLong, keyRefusal, refusalInScript } from '../commands/commands.js';
 import { foundTooMuch } from '../commands/database.js';
 import {
@@ -18,7 +17,8 @@ import {
 } from '../commands/keyspace.js';
 import { maxFoundBytes } from '../commands/listing/scan.js';
 import { tooManyLong } from '../commands/long-names.js';
-import { Failure, FailureAfterEffects, maxReplyBytes, type Reply, sizeOf } from '../commands/replies/reply.js';
+import { execTooLong, limitReply, replyFits, replyTooLong } from '../commands/replies/limit.js';
+import { Failure, FailureAfterEffects, type Reply, sizeOf } from '../commands/replies/reply.js';
 import { isOverrun, runLua, type Script } from '../commands/scripts/run.js';
 import { keysOf } from '../commands/table/lookup.js';
 import { Budget } from '../lua/budget.js';
@@ -82,8 +82,6 @@ export function shortBudget(time: () => number): Budget {
 const maxWrittenBytes = 16 * 1024 ** 2;
 /** What a request may hold before its end. Commands such as SETRANGE make much of few bytes. */
 const maxChangedBytes = 2 * maxWrittenBytes;
-/** MGET and KEYS may exceed the limit of other replies when they come alone, as in the kernel. */
-const maxPlainReplyBytes = 32 * 1024 ** 2;
 const maxReadKeys = 200_000;
 const maxChangedKeys = 100_000;
 const maxMessages = 100_000;
@@ -94,7 +92,6 @@ const listedTooMuch = new Failure(
   `ERR scripts, and commands between MULTI and EXEC, can list 1000000 keys of ${maxFoundBytes} bytes in all, and here are more; nothing was done`,
 );
 const execTooLarge = new Failure(`EXECABORT the commands made more than ${maxChangedBytes} bytes; nothing was done`);
-export const execTooLong = new Failure(`UNKNOWN EXEC took effect, but its reply has more than ${maxReplyBytes} bytes`);
 
 export const noChanges: Changes = {
   wipes: false,
@@ -113,6 +110,7 @@ export function runRequest(request: Request, keyspace: Keyspace, budget: Budget)
   const { program, permissions, watched, answers } = request;
   keyspace.begin(permissions, answers);
   forgetCost();
+  limitReply(keyspace.limits, budget);
   let outcome: Outcome;
   try {
     if (watched && !keyspace.hasRevisions(watched.checks)) return { kind: 'conflict' };
@@ -153,7 +151,8 @@ function runProgram(program: Program, keyspace: Keyspace, budget: Budget): Reply
   if ('parts' in program) return runQueue(program.parts, keyspace, budget);
   if ('source' in program) return longKeysIn(program.keys) ?? evaluate(program, keyspace, budget, 'ERR');
   const reply = runCommand(program, keyspace, budget);
-  return sizeOf(reply) > maxPlainReplyBytes ? replyTooLong : reply;
+  if (!replyFits(sizeOf(reply), true)) throw new Refused(replyTooLong());
+  return reply;
 }
 
 const longKeysIn = (keys: readonly string[]): Failure | undefined => tooManyLong('keys of a script or EXEC', 128, keys);
@@ -171,9 +170,9 @@ function runQueue(parts: readonly Part[], keyspace: Keyspace, budget: Budget): R
     if (reply === foundTooMuch) throw new Refused(listedTooMuch);
     if (keyspace.usage.bytes > maxChangedBytes) throw new Refused(execTooLarge);
     bytes += sizeOf(reply);
-    if (bytes <= maxReplyBytes) replies.push(reply);
+    if (replyFits(bytes)) replies.push(reply);
   }
-  return bytes > maxReplyBytes ? execTooLong : replies;
+  return replyFits(bytes) ? replies : execTooLong();
 }
 
 /** Runs work that has no limit of steps: only the clock ends it. */

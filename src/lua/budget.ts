@@ -11,6 +11,8 @@ export class Overrun extends ScriptEnd {}
 export interface OwnThread {
   /** Maximum call depth. */
   readonly depth: number;
+  /** Maximum length of a string, if that is more than on the node's thread. */
+  readonly stringBytes?: number;
   /** Polled every few milliseconds, with the steps so far. */
   mayGoOn(steps: number): boolean;
 }

@@ -27,7 +27,8 @@ export const maxResults = 8_000;
 const safeDepth = 200;
 /** Tables that an access may pass by `__index` or `__newindex`. */
 const maxHops = 100;
-const maxStringBytes = 16 * 1024 ** 2;
+/** A longer string needs a thread that allows it. */
+const shortStringBytes = 16 * 1024 ** 2;
 
 /** The metamethods of the operators. */
 const events: Readonly<Record<string, string>> = {
@@ -154,7 +155,10 @@ export class Machine {
 
   /** Throws if a string of this length would exceed the limit. */
   checkStringLength(bytes: number): void {
-    if (bytes > maxStringBytes) throw new LuaError('not enough memory');
+    if (bytes <= shortStringBytes) return;
+    const { thread } = this.#budget;
+    if (!thread) throw new Overrun();
+    if (bytes > (thread.stringBytes ?? 0)) throw new LuaError('not enough memory');
   }
 
   call(callee: Value, args: Value[], line: number, name: Name = '', use: Use = 'used'): Value[] {

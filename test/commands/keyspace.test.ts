@@ -6,7 +6,7 @@ import { type Outcome, type Program, type Request, runRequest } from '../../src/
 import { Budget } from '../../src/lua/budget.js';
 import { logicalSize } from '../../src/store/store.js';
 import { Dice } from '../store/dice.js';
-import { keyspaceOver, MapSource, scriptOf } from '../support/keyspace.js';
+import { keyspaceOver, MapSource, scriptOf, smallLimits } from '../support/keyspace.js';
 
 /** That of a thread, where alone a script has the steps to reach most limits. */
 const longBudget = () => new Budget(1e9, { depth: 200, mayGoOn: () => true });
@@ -66,7 +66,9 @@ describe('the changes of a request', () => {
 
   it('leave out a script of an EXEC that was ended', () => {
     const ended = scriptOf("redis.call('flushall') redis.call('publish', 'c', 'm') return ('x'):rep(9e6)");
-    const { reply, changes } = done(keyspaceOver(), { parts: [['INCR', 'a'], ended, ['INCR', 'a']] });
+    const { reply, changes } = done(keyspaceOver(undefined, { limits: smallLimits }), {
+      parts: [['INCR', 'a'], ended, ['INCR', 'a']],
+    });
     expect(encode(reply, false)).toMatch(/^\*3\r\n:1\r\n-ERR reply of more than .*\r\n:2\r\n$/);
     expect(changes).toMatchObject({ wipes: false, messages: [], effects: [{ key: 'a', value: '2' }] });
   });

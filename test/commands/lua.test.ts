@@ -6,8 +6,8 @@ import { addLibraries } from '../../src/lua/library.js';
 import { Machine } from '../../src/lua/machine.js';
 import { LuaError, ScriptEnd, showNumber, type Value } from '../../src/lua/values.js';
 
-function run(source: string): Value[] {
-  const machine = new Machine(new Budget(5_000_000));
+function run(source: string, budget = new Budget(5_000_000)): Value[] {
+  const machine = new Machine(budget);
   addLibraries(machine, { float: () => 0.5 });
   return compile(source, machine, 'test')([]);
 }
@@ -99,6 +99,6 @@ describe('a script that', () => {
     ['is nested too deep', `return ${'('.repeat(10_000)}1${')'.repeat(10_000)}`],
     ['is no Lua', 'return }'],
   ])('%s gets an error', (_, source) => {
-    expect(() => run(source)).toThrow(LuaError);
+    expect(() => run(source, new Budget(5_000_000, { depth: 200, mayGoOn: () => true }))).toThrow(LuaError);
   });
 });

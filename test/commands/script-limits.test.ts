@@ -5,13 +5,15 @@ import type { Keyspace } from '../../src/commands/keyspace.js';
 import { encode } from '../../src/commands/replies/reply.js';
 import { type Program, runRequest, shortBudget } from '../../src/executor/run-request.js';
 import { Budget } from '../../src/lua/budget.js';
-import { keyspaceOver, MapSource, scriptOf } from '../support/keyspace.js';
+import { keyspaceOver, MapSource, scriptOf, smallLimits } from '../support/keyspace.js';
 
 const keys = Array.from({ length: 1_000 }, (_, i) => `key:${i}`);
 const longKeys = keys.slice(0, 50).map((key) => key + 'k'.repeat(60_000));
 
 const holding = (names = keys): Keyspace =>
   keyspaceOver(new MapSource(Object.fromEntries(names.map((name) => [name, '1']))));
+
+const threadBudget = () => new Budget(5_000_000, { depth: 200, mayGoOn: () => true });
 
 /** The start of the reply, or the kind of another outcome. */
 function reply(program: string | Program, keyspace = holding(), budget = new Budget(5_000_000)): string {
@@ -102,7 +104,8 @@ it.each([
   "redis.acl_check_cmd('mget', unpack(t))",
   'cmsgpack.pack(unpack(t))',
 ])('%s does not copy more than a string can hold', (call) => {
-  expect(reply(`${unread} ${call}`)).toMatch(/^-ERR .*not enough memory/);
+  expect(reply(`${unread} ${call}`)).toBe('overrun');
+  expect(reply(`${unread} ${call}`, holding(), threadBudget())).toMatch(/^-ERR .*not enough memory/);
 });
 
 it('a thread checks its memory while strings are read whose steps were counted long before', () => {
@@ -162,8 +165,9 @@ it.each([
   "{verbatim_string = {format = 'txt', string = s}}",
 ])('a reply of many times %s is refused', (element) => {
   const of = (count: number) => `local s, t = ('x'):rep(1e6), {} for i = 1, ${count} do t[i] = ${element} end return t`;
-  expect(reply(of(9))).toMatch(/^-ERR reply of more than/);
-  expect(reply(of(600))).toMatch(/^-ERR reply of more than/);
+  expect(reply(of(9))).toBe('overrun');
+  const small = () => keyspaceOver(new MapSource(), { limits: smallLimits });
+  for (const count of [9, 600]) expect(reply(of(count), small(), threadBudget())).toMatch(/^-ERR reply of more than/);
 });
 
 it('the scripts of an EXEC share their steps, and take back that EXEC alone', () => {
@@ -197,5 +201,7 @@ it("a command that overwrites many long values leaves the node's thread when it 
 
 it('an EXEC makes no reply that is longer than a string can be', () => {
   const gets = Array.from({ length: 600 }, () => ['get', 'k']);
-  expect(reply({ parts: [['set', 'k', 'x'.repeat(1e6)], ['dbsize'], ...gets] })).toMatch(/^-UNKNOWN/);
+  expect(reply({ parts: [['set', 'k', 'x'.repeat(1e6)], ['dbsize'], ...gets] }, holding(), threadBudget())).toMatch(
+    /^-UNKNOWN/,
+  );
 });

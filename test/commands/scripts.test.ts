@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { describe, expect, it } from 'vitest';
 import type { Keyspace } from '../../src/commands/keyspace.js';
 import { Recent } from '../../src/executor/scripts/recent.js';
-import { MapSource, scriptOf, surroundings } from '../support/keyspace.js';
+import { MapSource, scriptOf, smallLimits, surroundings } from '../support/keyspace.js';
 
 // Node.js loads these itself. Under Vitest an import is undefined if the stack overflows while it is read.
 const built = createRequire(new URL('../../dist/', import.meta.url));
@@ -12,7 +12,8 @@ const { encode } = built('./commands/replies/reply.js') as typeof import('../../
 const executor = built('./commands/keyspace.js') as typeof import('../../src/commands/keyspace.js');
 const { runRequest } = built('./executor/run-request.js') as typeof import('../../src/executor/run-request.js');
 
-const newKeyspace = (): Keyspace => new executor.Keyspace(new MapSource({ k: 'old' }), surroundings());
+const newKeyspace = (): Keyspace =>
+  new executor.Keyspace(new MapSource({ k: 'old' }), surroundings({ limits: smallLimits }));
 const threadBudget = () => new Budget(5_000_000, { depth: 1_000, mayGoOn: () => true });
 
 /** The reply, or the kind of another outcome. */

@@ -36,7 +36,12 @@ const failures: readonly (readonly [what: string, source: string, error: RegExp,
   ['recurses for ever', 'local function f() return 1 + f() end f()', /stack overflow/, true],
   ['does not compile', 'end', /^ERR Error compiling script/, false],
   ['loops', "while true do string.rep('x', 16e6) end", /^ERR the script took more than 5000 ms/, false],
-  ['returns too much', "return ('x'):rep(9e6)", /^ERR reply of more than/, false],
+  [
+    'returns too much',
+    "local s = ('x'):rep(9e6) s = {s, s, s, s, s, s} return {s, s, s, s, s}",
+    /^ERR reply of more than/,
+    false,
+  ],
   [
     'writes more than an entry holds',
     "for i = 1, 20 do redis.call('setrange', 'big' .. i, 1048000, 'x') end",

@@ -43,6 +43,9 @@ export class MapSource implements Source {
   }
 }
 
+/** Those of a node with the least memory. */
+export const smallLimits = { ...maxLimits, replyBytes: 8 * 1024 ** 2 };
+
 /** Log time is far from the wall clock, as in a cluster that has been stopped. */
 export function surroundings(given: Partial<Surroundings> = {}): Surroundings {
   const random = { float: Math.random };

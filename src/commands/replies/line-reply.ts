@@ -9,7 +9,6 @@ import {
   Failure,
   FailureAfterEffects,
   Fields,
-  maxReplyBytes,
   Pairs,
   Prose,
   Push,
@@ -19,6 +18,7 @@ import {
   readyValue,
   Several,
   Status,
+  shortReplyBytes,
   sizeOf,
   Typed,
 } from './reply.js';
@@ -36,13 +36,13 @@ export function encodeFor({ protocol, version, isRaw }: Encoding, reply: Reply):
 }
 
 /** Not ERR, which would say that nothing has happened. */
-const tooLong = `UNKNOWN too-large the command has run, but its reply has more than ${maxReplyBytes} bytes`;
+const tooLong = `UNKNOWN too-large the command has run, but its reply has more than ${shortReplyBytes} bytes`;
 
 /** The line without its newline. `isRaw`: the connection has sent REPLIES RAW. */
 export function lineReply(reply: Reply, isRaw: boolean): string {
   if (reply instanceof ReadyLine) return reply.text;
-  const line = sizeOf(reply) > 2 * maxReplyBytes ? tooLong : topLevel(reply, isRaw ? quoteRaw : quote);
-  return line.length > maxReplyBytes ? tooLong : line;
+  const line = sizeOf(reply) > 2 * shortReplyBytes ? tooLong : topLevel(reply, isRaw ? quoteRaw : quote);
+  return line.length > shortReplyBytes ? tooLong : line;
 }
 
 type Quote = (bytes: string) => string;

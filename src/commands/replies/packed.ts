@@ -4,6 +4,7 @@ import {
   Failure,
   FailureAfterEffects,
   Fields,
+  LongReply,
   NestedFields,
   Pairs,
   Prose,
@@ -39,6 +40,12 @@ interface PackedObject {
 }
 
 export type Packed = null | number | bigint | string | PackedObject | readonly Packed[];
+
+/** A reply that crosses between threads. Batches never carry a long one. */
+export type Crossing = Packed | Pick<LongReply, 'chunks' | 'lengths'>;
+
+export const arrived = (reply: Crossing): Reply =>
+  typeof reply === 'object' && reply && 'chunks' in reply ? new LongReply(reply.chunks, reply.lengths) : unpack(reply);
 
 export function pack(reply: Reply): Packed {
   if (reply === null || typeof reply !== 'object') return reply;

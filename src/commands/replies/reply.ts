@@ -88,6 +88,17 @@ export class Ready {
     this.three = three;
   }
 }
+/** A reply in its client's version of RESP, as bytes (chunks.ts). Only a `ChunkWriter` or a socket takes it. */
+export class LongReply extends Ready {
+  readonly chunks: readonly Uint8Array[];
+  /** If the chunks hold the replies to the parts of an EXEC: the bytes of each. */
+  readonly lengths: Uint32Array | undefined;
+  constructor(chunks: readonly Uint8Array[], lengths?: Uint32Array) {
+    super('');
+    this.chunks = chunks;
+    this.lengths = lengths;
+  }
+}
 export type Reply =
   | null
   | number
@@ -109,8 +120,8 @@ export const ok = new Status('OK');
 export const nullArray = new Ready('*-1\r\n');
 export const double = (text: string): Typed => new Typed(',', text, text);
 
-/** As for the replies of the kernel. */
-export const maxReplyBytes = 8 * 1024 ** 2;
+/** The limit for the kernel, for the node's own thread, and for a line. */
+export const shortReplyBytes = 8 * 1024 ** 2;
 
 /** About the bytes of a reply, found without making it: it may hold one long text very many times. */
 export function sizeOf(reply: Reply): number {

@@ -1,11 +1,11 @@
 /** How replies become values of Lua in scripts, and the other way round. */
 import type { Machine } from '../../lua/machine.js';
 import { LuaTable, ScriptEnd, showNumber, toInteger, type Value } from '../../lua/values.js';
+import { replyExcess, replyFits } from '../replies/limit.js';
 import {
   Elements,
   Failure,
   Fields,
-  maxReplyBytes,
   NestedFields,
   ok,
   Pairs,
@@ -93,7 +93,7 @@ export function toReply(result: Value, resp: number, machine: Machine): Reply {
 }
 
 function checkSize(bytes: number): void {
-  if (bytes > maxReplyBytes) throw new ScriptEnd(`reply of more than ${maxReplyBytes} bytes; nothing was done`);
+  if (!replyFits(bytes)) throw new ScriptEnd(replyExcess('nothing was done'));
 }
 
 function replyOf(value: Value, resp: number, depth: number, count: (value: Value) => void): Reply {

@@ -1,12 +1,14 @@
 /** XREAD and XREADGROUP. A call that finds nothing writes nothing, so a blocked one may be repeated at will. */
 
 import { type Command, type Family, syntaxError } from '../arguments.js';
-import { integer, type ReplyLimit } from '../elements.js';
+import type { TreeItem } from '../collections/tree.js';
+import { integer } from '../elements.js';
 import type { Keyspace } from '../keyspace.js';
-import { Failure, NestedFields, nullArray, type Reply } from '../replies/reply.js';
+import { replyFits, replyTooLong, takesLongReplies } from '../replies/limit.js';
+import { Failure, NestedFields, nullArray, type Reply, sizeOf } from '../replies/reply.js';
 import { Group } from './group.js';
 import { after, type Id, idOf, idText, maxId } from './ids.js';
-import { entryReply, replyLimit, Stream } from './stream.js';
+import { entryReply, fewerEntries, Stream } from './stream.js';
 
 /** The COUNT of a call that has waited and names none, as in Redis. */
 const countAfterWaiting = 1_000;
@@ -67,50 +69,79 @@ function positionOf(keyspace: Keyspace, key: string, text: string, { group }: Op
   return text === '>' ? maxId : idOf(text);
 }
 
-/** undefined: the stream is left out of the reply. */
-function readAfter(stream: Stream, id: Id, { count }: Options, limit: ReplyLimit): Reply | undefined {
-  if (id >= stream.lastId) return undefined;
-  const replies = stream.read({ from: stream.entries.rank(after(id)), to: stream.entries.size }, count, limit);
-  return replies.length > 0 ? replies : undefined;
+/** The space in a reply, which ends before the first entry that does not fit. It has at least one. */
+class Space {
+  isFull = false;
+  #bytes: number;
+  #isEmpty = true;
+
+  constructor(keys: readonly string[]) {
+    this.#bytes = sizeOf(keys) + 8 * keys.length;
+  }
+
+  /** The reply for an entry, which may have been deleted. Undefined: it does not fit. */
+  take({ key, value }: { readonly key: Id; readonly value: TreeItem['value'] | undefined }): Reply | undefined {
+    const reply = value === undefined ? [idText(key), nullArray] : entryReply({ key, value });
+    this.#bytes += sizeOf(reply);
+    const fits = replyFits(this.#bytes);
+    if (!fits && !takesLongReplies()) throw replyTooLong(fewerEntries);
+    this.isFull = !fits && !this.#isEmpty;
+    this.#isEmpty = false;
+    return this.isFull ? undefined : reply;
+  }
 }
 
-function deliverNew(group: Group, time: number, options: Options, limit: ReplyLimit): Reply | undefined {
-  const { count, consumer, needsAck } = options;
-  const { entries } = group.stream;
-  const from = entries.rank(after(group.lastId));
-  if (from === entries.size) return undefined;
+/** The entries after an id that fit. */
+function entriesAfter({ entries }: Stream, id: Id, count: number, space: Space) {
+  const from = entries.rank(after(id));
   const ids: Id[] = [];
   const replies: Reply[] = [];
+  if (from === entries.size) return undefined;
   for (const entry of entries.entries(from, Math.min(entries.size, from + count))) {
+    const reply = space.take(entry);
+    if (reply === undefined) break;
     ids.push(entry.key);
-    replies.push(entryReply(entry, limit));
+    replies.push(reply);
   }
+  return ids.length > 0 ? { ids, replies } : undefined;
+}
+
+function deliverNew(group: Group, time: number, options: Options, space: Space): Reply | undefined {
+  const { count, consumer, needsAck } = options;
+  const found = entriesAfter(group.stream, group.lastId, count, space);
+  if (!found) return undefined;
   group.touch(consumer, time);
-  group.advance(ids);
-  if (needsAck) for (const id of ids) group.assign({ id, consumer, time, deliveries: 1n });
+  group.advance(found.ids);
+  if (needsAck) for (const id of found.ids) group.assign({ id, consumer, time, deliveries: 1n });
   group.save();
-  return replies;
+  return found.replies;
 }
 
 /** Delivers the pending entries of a consumer again. */
-function deliverPending(group: Group, id: Id, time: number, { count, consumer }: Options, limit: ReplyLimit): Reply {
+function deliverPending(group: Group, id: Id, time: number, options: Options, space: Space): Reply | undefined {
+  const { count, consumer } = options;
   group.touch(consumer, time);
-  const replies = [...group.pending(consumer, count, after(id))].map((pending) => {
+  const replies: Reply[] = [];
+  for (const pending of [...group.pending(consumer, count, after(id))]) {
     const value = group.stream.entries.get(pending.id);
-    if (value === undefined) return [idText(pending.id), nullArray];
-    group.assign({ ...pending, time, deliveries: pending.deliveries + 1n });
-    return entryReply({ key: pending.id, value }, limit);
-  });
+    const reply = space.take({ key: pending.id, value });
+    if (reply === undefined) break;
+    if (value !== undefined) group.assign({ ...pending, time, deliveries: pending.deliveries + 1n });
+    replies.push(reply);
+  }
   group.save();
-  return replies;
+  // An empty array would say that nothing is pending.
+  return space.isFull && replies.length === 0 ? undefined : replies;
 }
 
-function readStream(keyspace: Keyspace, key: string, id: Id, options: Options, limit: ReplyLimit): Reply | undefined {
+/** Undefined: the stream is left out of the reply. */
+function readStream(keyspace: Keyspace, key: string, id: Id, options: Options, space: Space): Reply | undefined {
   const stream = new Stream(keyspace, key);
-  if (options.group === undefined) return readAfter(stream, id, options, limit);
+  if (options.group === undefined)
+    return id < stream.lastId ? entriesAfter(stream, id, options.count, space)?.replies : undefined;
   const group = Group.find(stream, options.group)!;
   const time = keyspace.wallTime;
-  return id === maxId ? deliverNew(group, time, options, limit) : deliverPending(group, id, time, options, limit);
+  return id === maxId ? deliverNew(group, time, options, space) : deliverPending(group, id, time, options, space);
 }
 
 function read(hasGroup: boolean): Command {
@@ -120,11 +151,11 @@ function read(hasGroup: boolean): Command {
     const firstId = (end + 1 + args.length) / 2;
     const keys = args.slice(end + 1, firstId);
     const ids = keys.map((key, i) => positionOf(keyspace, key, args[firstId + i]!, options));
-    const limit = replyLimit();
-    // A reply that turns out too long delivers nothing.
+    const space = new Space(keys);
+    // A line that turns out too long delivers nothing.
     const found = keyspace.atomically(() =>
       keys.flatMap((key, i) => {
-        const entries = readStream(keyspace, key, ids[i]!, options, limit);
+        const entries = space.isFull ? undefined : readStream(keyspace, key, ids[i]!, options, space);
         return entries === undefined ? [] : [[key, entries] as const];
       }),
     );

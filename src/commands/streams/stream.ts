@@ -48,13 +48,16 @@ function unpackFields(packed: string): readonly string[] {
   return args;
 }
 
-export const replyLimit = (): ReplyLimit => new ReplyLimit('ask for fewer entries at a time, with COUNT');
+export const fewerEntries = 'ask for fewer entries at a time, with COUNT';
+export const replyLimit = (): ReplyLimit => new ReplyLimit(fewerEntries);
 
-export function entryReply({ key, value }: TreeItem, limit: ReplyLimit): Reply {
+export function entryReply({ key, value }: TreeItem, limit?: ReplyLimit): Reply {
   const fields = unpackFields(value);
-  for (const text of fields) limit.add(text);
+  const id = idText(key);
+  limit?.add(id);
+  for (const text of fields) limit?.add(text);
   addCost(10 + fields.length);
-  return [limit.add(idText(key)), fields];
+  return [id, fields];
 }
 
 /** Ranks `from` ≤ r < `to`. */

@@ -7,7 +7,7 @@
  * only by the run that took effect.
  */
 
-import { pack, unpack } from '../../commands/replies/packed.js';
+import { arrived, pack } from '../../commands/replies/packed.js';
 import { Failure, type Reply } from '../../commands/replies/reply.js';
 import { keysOf } from '../../commands/table/lookup.js';
 import { threadCount } from '../../replica/health/memory.js';
@@ -76,7 +76,7 @@ export class Optimistic {
   /** Why a long source is no script; undefined: it is one. */
   async problemOf(source: string): Promise<Failure | undefined> {
     const output = await this.#pool.use([], (worker) => worker.call({ source }));
-    const reply = output.kind === 'done' ? unpack(output.reply) : null;
+    const reply = output.kind === 'done' ? arrived(output.reply) : null;
     return reply instanceof Failure ? reply : undefined;
   }
 
@@ -94,6 +94,7 @@ export class Optimistic {
   }
 
   async #long(job: Job, worker: Worker): Promise<Result> {
+    await this.#executor.server.connections.spaceForLong();
     if (job.request.bulk) job.since = this.#now();
     const once = () => this.#try(job, (one) => this.#runOnThread(job, one, worker));
     for (let conflicts = 1, result = await once(); ; conflicts++) {
@@ -146,7 +147,7 @@ export class Optimistic {
           state: pin.state,
           slot: worker.slot,
           count,
-          encoding: { protocol: client.protocol, isRaw: client.isRaw },
+          encoding: { protocol: client.protocol, version: client.version, isRaw: client.isRaw },
         },
         limitMs,
       );
@@ -156,6 +157,6 @@ export class Optimistic {
     }
     if (!pin.release()) return undefined;
     this.#executor.cursors.addAll(output.cursors);
-    return output.kind === 'done' ? { ...output, reply: unpack(output.reply) } : output;
+    return output.kind === 'done' ? { ...output, reply: arrived(output.reply) } : output;
   }
 }

@@ -4,10 +4,12 @@
  */
 
 import type { Source } from '../../commands/keyspace.js';
+import { stringBytesOf } from '../../commands/limits.js';
 import { type CursorList, Cursors } from '../../commands/listing/cursors.js';
+import { encodeInChunks } from '../../commands/replies/chunks.js';
 import { type Encoding, lineReply } from '../../commands/replies/line-reply.js';
-import { type Packed, pack, unpack } from '../../commands/replies/packed.js';
-import { encode, Failure, Ready, ReadyLine, type Reply } from '../../commands/replies/reply.js';
+import { type Crossing, type Packed, pack, unpack } from '../../commands/replies/packed.js';
+import { Failure, LongReply, Ready, ReadyLine, type Reply, shortReplyBytes } from '../../commands/replies/reply.js';
 import { problemOf } from '../../commands/scripts/run.js';
 import type { ThreadContext, ThreadTask } from '../../env/env.js';
 import { Budget } from '../../lua/budget.js';
@@ -26,14 +28,14 @@ interface Order {
   /** The number of keys in the state. */
   readonly count: number;
   /** The thread encodes the reply, which may have so many elements that the node's own thread would stall. */
-  readonly encoding: Pick<Encoding, 'protocol' | 'isRaw'>;
+  readonly encoding: Encoding;
 }
 
 /** A source alone is only compiled: the reply is its problem, or null. */
 export type Input = Order | { readonly source: string };
 
 /** `cursors`: those that SCAN has added. */
-export type Output = Attempted<Packed> & { readonly cursors: CursorList };
+export type Output = Attempted<Crossing> & { readonly cursors: CursorList };
 
 /** The speed of the simulation's threads, which is that of a slow machine. */
 const stepsPerMs = 20_000;
@@ -41,13 +43,20 @@ const stepsPerMs = 20_000;
 const maxDepth = 20_000;
 const depthPerMb = 1_000;
 
-function encoded(reply: Reply, { protocol, isRaw }: Order['encoding']): Reply {
+function encoded(reply: Reply, { protocol, version, isRaw }: Encoding): Reply {
   if (reply instanceof Failure) return reply;
   if (protocol === 'line') return new ReadyLine(lineReply(reply, isRaw));
-  return new Ready(encode(reply, false), encode(reply, true));
+  const bytes = encodeInChunks(reply, version === 3);
+  if (bytes instanceof LongReply) return bytes;
+  return version === 3 ? new Ready('', bytes) : new Ready(bytes);
 }
 
-function runOrder(order: Order, budget: Budget): Output {
+function crossing(reply: Reply, context: ThreadContext): Crossing {
+  if (!(reply instanceof LongReply)) return pack(reply);
+  return { chunks: reply.chunks.map((chunk) => context.transfer(chunk)), lengths: reply.lengths };
+}
+
+function runOrder(order: Order, budget: Budget, context: ThreadContext): Output {
   const reader = new PinnedReader(order.state, order.slot);
   const source: Source = {
     read: (key) => reader.read(key),
@@ -60,20 +69,24 @@ function runOrder(order: Order, budget: Budget): Output {
   const request = { ...order.attempt.request, answers, program: bulk ? programOf(bulk) : program };
   if (isRefused(request.program, permissions)) return { kind: 'done', reply: pack(revoked), messages: [], cursors: [] };
   const cursors = new Cursors();
-  const result = attempt({ ...order.attempt, request }, source, cursors, budget);
+  const { encoding } = order;
+  const limits = { ...order.attempt.limits, ...(encoding.protocol === 'line' && { replyBytes: shortReplyBytes }) };
+  const result = attempt({ ...order.attempt, limits, request }, source, cursors, budget);
   if (result.kind !== 'done') return { ...result, cursors: [] };
   const { reply } = result;
   // The node puts its own replies between those of an EXEC.
-  const packed = 'parts' in program && Array.isArray(reply) ? joinReplies(reply) : pack(encoded(reply, order.encoding));
-  return { ...result, reply: packed, cursors: cursors.all };
+  const isExec = 'parts' in program && Array.isArray(reply);
+  const ready = isExec ? joinReplies(reply, encoding.version === 3) : encoded(reply, encoding);
+  return { ...result, reply: crossing(ready, context), cursors: cursors.all };
 }
 
 export function runTask(input: Input, context: ThreadContext): Output {
   const budget = new Budget(Number.POSITIVE_INFINITY, {
     depth: Math.min(maxDepth, depthPerMb * context.stackMb),
+    stringBytes: 'attempt' in input ? stringBytesOf(input.attempt.limits) : 0,
     mayGoOn: (steps) => context.mayGoOn(steps / stepsPerMs),
   });
-  if ('attempt' in input) return runOrder(input, budget);
+  if ('attempt' in input) return runOrder(input, budget, context);
   return { kind: 'done', reply: pack(problemOf(input.source, budget) ?? null), messages: [], cursors: [] };
 }
 

@@ -8,6 +8,8 @@
  *     recent entries of the log                 8 to 32     `logCacheBytes`
  *     the ring of changes                       2 to 32     `ringBytes`
  *     unread replies and waiting requests       64 to 256   `clientBytes`
+ *     long replies and messages                 32 to 256   src/server/clients/long-output.ts
+ *     large requests                            16 to 128   src/server/clients/intake.ts
  *     threads of long requests                  the rest    `threadCount`, src/env/real-thread-main.ts
  *
  * The lower figures are for 256 MiB. The peaks are not reserved side by side, which would leave a small node no memory

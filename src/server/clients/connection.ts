@@ -4,10 +4,13 @@ import type { Socket, Timer } from '../../env/env.js';
 import type { Client } from '../../executor/client.js';
 import type { Permissions } from '../../protocol/permissions.js';
 import type { Backlog } from './backlog.js';
-import type { Gathered } from './intake.js';
+import type { Gathered } from './gathered.js';
+import type { PacedSocket } from './paced-socket.js';
 
 export interface Connection {
-  readonly socket: Socket;
+  socket: Socket;
+  /** The same as `socket`, once the connection has had long output. */
+  paced: PacedSocket | undefined;
   /** The store's slot; -1 until the first bytes have shown the protocol, and after the connection has closed. */
   slot: number;
   head: Uint8Array | undefined;
@@ -49,6 +52,7 @@ export interface Connection {
 export function newConnection(socket: Socket, excess: boolean, isEmbedded = false): Connection {
   return {
     socket,
+    paced: undefined,
     slot: -1,
     head: undefined,
     held: false,

@@ -10,6 +10,7 @@
  * slot's socket.
  */
 
+import type { LongReply } from '../../commands/replies/reply.js';
 import type { Socket } from '../../env/env.js';
 import type { Client } from '../../executor/client.js';
 import { isSubscriber, keepsSubscriptions, newClient } from '../../executor/client.js';
@@ -33,6 +34,7 @@ import { ConnectionLimiter } from './connection-limiter.js';
 import { faultOfClient, faultOfHello } from './encryption.js';
 import { Input } from './input.js';
 import { Intake, type Taken } from './intake.js';
+import { LongOutput } from './long-output.js';
 import { answerRun, dropRun, type SubmittedRun } from './submitted.js';
 import { Unsent } from './unsent.js';
 
@@ -61,6 +63,7 @@ export class Connections implements StoreSink {
   #embedded = 0;
   readonly #byClient = new Map<Client, Connection>();
   readonly #unsent: Unsent;
+  readonly #longOutput: LongOutput;
   readonly #input: Input;
   readonly #intake: Intake;
   /**
@@ -79,10 +82,13 @@ export class Connections implements StoreSink {
     this.#store = node.replica.store;
     this.#node = node;
     this.limiter = new ConnectionLimiter(node.options);
-    this.#unsent = new Unsent(node.replica, (connection) => {
+    const tooSlow = (connection: Connection): void => {
       this.limiter.cutOff();
       this.#closeUnread(connection);
-    });
+    };
+    const drained = (connection: Connection): void => node.replica.guardWith((of) => this.#drained(of), connection);
+    this.#unsent = new Unsent(node.replica, tooSlow);
+    this.#longOutput = new LongOutput(node.executor, { drained, tooSlow });
     this.#intake = new Intake(node.executor, (connection) => this.#input.read(connection));
     this.#input = new Input(node.replica, this.#unsent, {
       finished: (connection) => this.#finish(connection),
@@ -354,6 +360,7 @@ export class Connections implements StoreSink {
   look(now: number): void {
     this.#input.look();
     this.#intake.look();
+    this.#longOutput.look();
     this.limiter.look(now);
   }
 
@@ -375,9 +382,12 @@ export class Connections implements StoreSink {
   }
 
   #drained(connection: Connection): void {
+    // The client has taken output, even if the next piece of a long one makes its count the same again.
+    if (connection.paced) this.#unsent.count(connection, 0);
+    const isDone = !connection.paced || this.#longOutput.pump(connection);
     this.#unsent.count(connection, connection.socket.queued);
     if (connection.backlog) connection.backlog.stallSeconds = 0;
-    if (!connection.clogged) return;
+    if (!connection.clogged || !isDone) return;
     connection.clogged = false;
     if (connection.slot < 0) return;
     this.#store.pause(connection.slot, false);
@@ -415,6 +425,7 @@ export class Connections implements StoreSink {
   #closed(connection: Connection): void {
     connection.ended = true;
     this.#forget(connection);
+    this.#longOutput.drop(connection);
     this.#unsent.count(connection, 0);
     this.#input.dropBacklog(connection);
     if (connection.slot < 0) return;
@@ -431,7 +442,8 @@ export class Connections implements StoreSink {
 
   /** Stops executing commands of a client that does not read its replies. */
   #limitUnread(connection: Connection): void {
-    if (!this.#unsent.limit(connection) || connection.clogged || connection.ended) return;
+    const hasMuch = this.#unsent.limit(connection) || connection.paced?.isBusy;
+    if (!hasMuch || connection.clogged || connection.ended) return;
     connection.clogged = true;
     this.#store.pause(connection.slot, true);
     this.#input.read(connection);
@@ -569,23 +581,31 @@ export class Connections implements StoreSink {
   }
 
   /** Sends a client something that is no reply. One that does not read it loses its connection. */
-  push(client: Client, bytes: string): void {
+  push(client: Client, bytes: string | LongReply): void {
     const connection = this.#byClient.get(client);
     if (!connection || connection.ended) return;
-    connection.socket.writeLatin1(bytes);
-    this.#limitUnread(connection);
+    this.#write(connection, bytes);
     if (connection.waiting <= maxPushedBytes) return;
     this.limiter.cutOffSubscriber();
     this.#closeUnread(connection);
   }
 
   /** Writes replies before the end of their run. False: the client has to read some before it gets more. */
-  writeAhead(client: Client, bytes: string): boolean {
+  writeAhead(client: Client, bytes: string | LongReply): boolean {
     const connection = this.#byClient.get(client);
     if (!connection || connection.ended) return true;
-    if (bytes !== '') connection.socket.writeLatin1(bytes);
-    this.#limitUnread(connection);
+    this.#write(connection, bytes);
     return !connection.clogged || this.#input.isStopped;
+  }
+
+  #write(connection: Connection, bytes: string | LongReply): void {
+    if (typeof bytes !== 'string') this.#longOutput.write(connection, bytes.chunks);
+    else if (bytes !== '') connection.socket.writeLatin1(bytes);
+    this.#limitUnread(connection);
+  }
+
+  spaceForLong(): Promise<void> {
+    return this.#longOutput.space();
   }
 
   async #replyLater(connection: Connection, client: Client, coming: Promise<string>): Promise<void> {

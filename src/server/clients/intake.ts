@@ -23,6 +23,7 @@ import { isExecutable, type RedisCommand } from '../../protocol/redis-row.js';
 import { maxWords, PackedWords, WordBlocks } from '../../store/packed-words.js';
 import { defaultLimits, LargeInput } from '../../store/store.js';
 import type { Connection } from './connection.js';
+import { Gathered } from './gathered.js';
 
 const { maxKey, maxValue, maxLine, maxTransaction } = defaultLimits;
 /** What a word takes on the thread that runs it, beside its bytes. */
@@ -34,27 +35,6 @@ const maxSlowSeconds = 3;
 const tooSlow = new Failure('TRYAGAIN this large request came too slowly while others waited; nothing was done');
 const queued = new Status('QUEUED');
 
-/** A request or a queue, from its first byte to its reply. */
-export class Gathered {
-  readonly connection: Connection;
-  words = new WordBlocks();
-  refusal: Failure | undefined;
-  /** Received, and not yet given back to the budget. */
-  bytes = 0;
-  /** The lengths of a request's longest word, and of its second. */
-  longest = 0;
-  secondBytes = 0;
-  /** Bytes that are left of the current word, with its line end. */
-  left = 0;
-  isComplete = false;
-  slowSeconds = 0;
-  lastBytes = 0;
-
-  constructor(connection: Connection) {
-    this.connection = connection;
-  }
-}
-
 /** What a complete request or EXEC has become: a reply, or a request that holds memory until `release`. */
 export type Taken = Failure | Status | { readonly request: Submitted; readonly release: () => void };
 
@@ -62,7 +42,7 @@ export class Intake {
   readonly #executor: Executor;
   readonly #read: (connection: Connection) => void;
   /** Oldest first. */
-  readonly #all = new Set<Gathered>();
+  readonly #all = new Map<Gathered, Connection>();
   readonly #waiting = new Set<Connection>();
   #bytes = 0;
 
@@ -77,9 +57,9 @@ export class Intake {
   }
 
   #begin(connection: Connection): Gathered {
-    const gathered = new Gathered(connection);
-    this.#all.add(gathered);
-    // The first piece comes without leave, and may be long.
+    const gathered = new Gathered();
+    this.#all.set(gathered, connection);
+    // The node cannot hold back a first piece, which may be long.
     const isFull = this.#bytes > 2 * this.#budgetBytes + requestBytesOf(this.#executor.limits);
     if (isFull) this.#refuse(gathered, failure('requestsFull'));
     return gathered;
@@ -138,7 +118,7 @@ export class Intake {
   /** Whether more words are within the limit of a request. If not, it is refused. */
   #admits(gathered: Gathered, moreBytes: number, moreWords: number): boolean {
     const { limits } = this.#executor;
-    const { largeRequest, largeQueue } = gathered.connection;
+    const { largeRequest, largeQueue } = this.#all.get(gathered)!;
     const bytes = moreBytes + (largeRequest?.words.bytes ?? 0) + (largeQueue?.words.bytes ?? 0);
     const count = moreWords + (largeRequest?.words.count ?? 0) + (largeQueue?.words.count ?? 0);
     if (bytes <= maxTransaction || bytes + wordBytes * count <= requestBytesOf(limits)) return true;
@@ -150,7 +130,7 @@ export class Intake {
   #end(connection: Connection, isQueued: boolean): Taken {
     const request = connection.largeRequest!;
     connection.largeRequest = undefined;
-    const refusal = request.refusal ?? refusalOf(request);
+    const refusal = request.refusal ?? refusalOf(request, connection);
     if (!refusal && !isQueued) return this.#submit(request, maxLine);
     const queue = connection.largeQueue;
     if (!refusal && queue && !queue.refusal) {
@@ -215,12 +195,13 @@ export class Intake {
     if (gathered.refusal) return;
     gathered.bytes += bytes;
     this.#bytes += bytes;
-    if (this.#mustWait(gathered.connection)) this.#setWaiting(gathered.connection, true);
+    const connection = this.#all.get(gathered)!;
+    if (this.#mustWait(connection)) this.#setWaiting(connection, true);
   }
 
   #mustWait(connection: Connection): boolean {
     const isGrowing = [connection.largeRequest, connection.largeQueue].some((one) => one && !one.refusal);
-    return isGrowing && this.#bytes >= this.#budgetBytes && this.#all.values().next().value!.connection !== connection;
+    return isGrowing && this.#bytes >= this.#budgetBytes && this.#all.values().next().value !== connection;
   }
 
   #setWaiting(connection: Connection, waits: boolean): void {
@@ -236,8 +217,8 @@ export class Intake {
 
   /** To be called every second. */
   look(): void {
-    for (const gathered of this.#all) {
-      const { connection, bytes, lastBytes, isComplete } = gathered;
+    for (const [gathered, connection] of this.#all) {
+      const { bytes, lastBytes, isComplete } = gathered;
       // A queue does not grow while its next command arrives.
       const isPending = isComplete || connection.awaitsMemory || (connection.largeRequest ?? gathered) !== gathered;
       gathered.slowSeconds = isPending || bytes - lastBytes >= slowBytes ? 0 : gathered.slowSeconds + 1;
@@ -259,12 +240,8 @@ function takesLarge(row: RedisCommand): boolean {
 const longValue = (bytes: number): Failure => new Failure(`ERR value of ${bytes} bytes; the limit is ${maxValue}`);
 
 /** The checks that the kernel makes of other requests. The executor checks the permissions for the later words. */
-function refusalOf({
-  connection: { client, permissions },
-  words,
-  longest,
-  secondBytes,
-}: Gathered): Failure | undefined {
+function refusalOf(request: Gathered, { client, permissions }: Connection): Failure | undefined {
+  const { words, longest, secondBytes } = request;
   const { blocks, count } = words.packed;
   const args = new PackedWords(blocks).take(firstWords, maxKey + 1);
   const row = commandNamed(args[0]!);

@@ -10,7 +10,8 @@
 
 import type { Message } from '../../commands/keyspace.js';
 import { tooManyLong } from '../../commands/long-names.js';
-import { encode, type Failure, Push, type Reply, Several } from '../../commands/replies/reply.js';
+import { chunkBytes, encodeInChunks } from '../../commands/replies/chunks.js';
+import { encode, type Failure, type LongReply, Push, type Reply, Several } from '../../commands/replies/reply.js';
 import type { Client } from '../../executor/client.js';
 import { type Count, Patterns, refusalOfPatterns } from '../../executor/listing/matcher.js';
 import { inSlices } from '../../executor/pause.js';
@@ -57,7 +58,7 @@ export class PubSub {
     for (const name of ['publish', 'audience', 'names', 'counts'])
       node.replica.peers.on(name, (args) => this.#asked(args));
     this.relay = new Relay(node.replica, node.replica.peers, {
-      deliver: (message) => this.#deliver(message),
+      deliver: (message) => this.#paced(message, this.#deliver(message)),
       missed: (from) => this.#disconnectSubscribers(from),
     });
   }
@@ -140,13 +141,14 @@ export class PubSub {
   publish(kind: 'channel' | 'shard', channel: string, text: string): Promise<number> {
     const message = { kind, channel, text };
     const own = this.#deliver(message);
-    return this.#window.run(messageBytes + channel.length + text.length, async () => {
+    const sent = this.#window.run(messageBytes + channel.length + text.length, async () => {
       // Older programs get each message by itself, and miss it while their link is down.
       const others = await (this.relay.isActive
         ? this.relay.send(message)
         : this.#node.replica.peers.ask(['publish', kind, channel, text]));
       return others.reduce<number>((sum, count) => sum + Number(count), await own);
     });
+    return this.#paced(message, sent);
   }
 
   /** Tells the subscribers of this node of a Sentinel event. `textFor` makes the message for one of them. */
@@ -200,14 +202,25 @@ export class PubSub {
   #deliver({ kind, channel, text }: Message): Count {
     // A member with an older program accepts any channel from its clients.
     if (sentinelChannels.has(channel)) return 0;
+    const { connections } = this.#node;
+    const isLong = text.length > chunkBytes;
+    let body: string | LongReply | undefined;
     const send = (head: readonly string[], clients: Iterable<Client>): void => {
-      const texts = { 2: '', 3: '' };
+      // All subscribers share the chunks of a long text.
+      body ??= isLong ? encodeInChunks(text, false) : text;
+      const texts: Record<2 | 3, string | LongReply> = { 2: '', 3: '' };
       for (const client of clients) {
-        texts[client.version] ||= encode(new Push([...head, text]), client.version === 3);
-        this.#node.connections.push(client, texts[client.version]);
+        texts[client.version] ||= (isLong ? encodeInChunks : encode)(new Push([...head, body]), client.version === 3);
+        connections.push(client, texts[client.version]);
       }
     };
     return this.#patterns.inOrder(() => this.#visit(kind, channel, send));
+  }
+
+  /** The publisher of a long message goes on only when the subscribers of this node have read enough. */
+  #paced<T extends Count>({ text }: Message, count: T): T | Promise<number> {
+    if (text.length <= chunkBytes) return count;
+    return Promise.resolve<number>(count).then((n) => this.#node.connections.spaceForLong().then(() => n));
   }
 
   // PUBSUB

@@ -8,6 +8,9 @@
  *
  *     messages  stream  number of the first  age of the last dropped one, or -1  (kind  channel  text  age)…
  *
+ * From data version 8 on, a long message is a sequence of *pieces*, each numbered like a message. A piece has the kind
+ * `kind offset total`, and only the last one has the channel. The receiver drops a message of which a piece is missing.
+ *
  * Ages are ms. They let a node ignore what was published before it started, or before it disconnected its subscribers:
  * none of its present subscribers existed then. Time in transit only makes a message seem newer, so it hides none.
  *
@@ -15,12 +18,14 @@
  */
 
 import type { Message } from '../../commands/keyspace.js';
+import { maxLimits } from '../../commands/limits.js';
 import type { Count } from '../../executor/listing/matcher.js';
 import type { RespValue } from '../../protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Peers } from '../../replica/peers/peer-requests.js';
 import type { Replica } from '../../replica/replica.js';
 import { leaseClock } from '../../replica/time/lease-clock.js';
+import { LARGE_VERSION } from '../../store/rounds.js';
 import { MAX_PEER_REQUEST_BYTES } from '../../transport/types.js';
 
 /** Programs that know this data version know the request `messages`. */
@@ -31,10 +36,29 @@ const overheadBytes = 256;
 /** The largest batch, unless it has only one message. So a batch has at most 2,048 messages. */
 const batchBytes = 512 * 1024;
 
-const sizeOf = ({ channel, text }: Message): number => overheadBytes + channel.length + text.length;
+/** A longer text travels in pieces of `batchBytes`, which a backlog counts apart: it holds two of the longest. */
+const maxWholeBytes = 1024 ** 2;
+const maxPiecesBytes = 2 * maxLimits.valueBytes + maxBacklogBytes;
+
+/** A message, or a piece of one. */
+type Relayed = Omit<Message, 'kind'> & { readonly kind: string };
+
+const sizeOf = ({ channel, text }: Relayed): number => overheadBytes + channel.length + text.length;
+const isPiece = ({ kind }: Relayed): boolean => kind.includes(' ');
+
+function piecesOf({ kind, channel, text }: Message): Relayed[] {
+  const pieces: Relayed[] = [];
+  for (let at = 0; at < text.length; at += batchBytes)
+    pieces.push({
+      kind: `${kind} ${at} ${text.length}`,
+      channel: at + batchBytes < text.length ? '' : channel,
+      text: text.slice(at, at + batchBytes),
+    });
+  return pieces;
+}
 
 interface QueuedMessage {
-  readonly message: Message;
+  readonly message: Relayed;
   /** When it was published, ms of the monotonic clock. */
   readonly at: number;
   /** Gives a waiting publisher the number of subscribers that the peer had. Only the first call counts. */
@@ -49,6 +73,7 @@ class Backlog {
   readonly #entries = new Map<number, QueuedMessage>();
   #first = 0;
   #bytes = 0;
+  #piecesBytes = 0;
   /** When the newest dropped message was published. */
   #droppedAt: number | undefined;
 
@@ -62,14 +87,19 @@ class Backlog {
 
   add(entry: QueuedMessage): void {
     this.#entries.set(this.#first + this.#entries.size, entry);
-    this.#bytes += sizeOf(entry.message);
-    while (this.#bytes > maxBacklogBytes) this.#droppedAt = this.#shift(0).at;
+    this.#count(entry.message, 1);
+    while (this.#bytes > maxBacklogBytes || this.#piecesBytes > maxPiecesBytes) this.#droppedAt = this.#shift(0).at;
+  }
+
+  #count(message: Relayed, sign: 1 | -1): void {
+    if (isPiece(message)) this.#piecesBytes += sign * sizeOf(message);
+    else this.#bytes += sign * sizeOf(message);
   }
 
   #shift(count: number): QueuedMessage {
     const entry = this.#entries.get(this.#first)!;
     this.#entries.delete(this.#first++);
-    this.#bytes -= sizeOf(entry.message);
+    this.#count(entry.message, -1);
     entry.settle?.(count);
     return entry;
   }
@@ -117,6 +147,8 @@ export class Relay {
   readonly #backlogs = new Map<NodeId, Backlog>();
   /** For each sender, the number of the next message to deliver. */
   readonly #expected = new Map<NodeId, { readonly stream: string; readonly next: number }>();
+  /** For each sender, the beginning of the message that arrives in pieces. */
+  readonly #begun = new Map<NodeId, string>();
   /** Counts the time of a suspended machine too, as the ages from other members do. */
   readonly #clock: () => number;
   /** No subscriber of this node is older than this time of `#clock`. */
@@ -144,16 +176,19 @@ export class Relay {
 
   /** Resolves with the number of subscribers on each member that has answered within the request time-out. */
   async send(message: Message): Promise<readonly number[]> {
-    const { env, options, roster } = this.#replica;
+    const { env, options, roster, versions } = this.#replica;
+    const pieces = message.text.length > maxWholeBytes && versions.active >= LARGE_VERSION ? piecesOf(message) : [];
+    const last = pieces.pop() ?? message;
     // Only a script can make such a message. A peer would close the link each time that it was sent.
-    if (sizeOf(message) > MAX_PEER_REQUEST_BYTES) return [];
+    if (sizeOf(last) > MAX_PEER_REQUEST_BYTES) return [];
     const at = env.clock.monotonic();
     const entries: QueuedMessage[] = [];
     const counts: Promise<number>[] = [];
     for (const { id } of roster.peers) {
       const backlog = this.#backlogs.get(id) ?? new Backlog(String(env.random.float()));
       this.#backlogs.set(id, backlog);
-      const entry: QueuedMessage = { message, at, settle: undefined };
+      for (const piece of pieces) backlog.add({ message: piece, at, settle: undefined });
+      const entry: QueuedMessage = { message: last, at, settle: undefined };
       if (this.#reaches(id)) counts.push(new Promise((resolve) => (entry.settle = resolve)));
       entries.push(entry);
       backlog.add(entry);
@@ -203,6 +238,7 @@ export class Relay {
     const now = this.#clock();
     const known = this.#expected.get(from);
     const next = known?.stream === stream ? known.next : 0;
+    if (first > next) this.#begun.delete(from);
     if (first > next && droppedAge >= 0 && now - droppedAge >= this.#horizon) {
       this.#horizon = now;
       this.#subscribers.missed(from);
@@ -210,10 +246,23 @@ export class Relay {
     const counts: Count[] = [];
     for (let at = 4; at < args.length; at += 4) {
       const isDue = first + counts.length >= next && now - Number(args[at + 3]) >= this.#horizon;
-      const message = { kind: args[at] as Message['kind'], channel: args[at + 1]!, text: args[at + 2]! };
-      counts.push(isDue ? this.#subscribers.deliver(message) : 0);
+      const message = isDue && this.#completed({ kind: args[at]!, channel: args[at + 1]!, text: args[at + 2]! }, from);
+      counts.push(message ? this.#subscribers.deliver(message) : 0);
     }
     this.#expected.set(from, { stream, next: Math.max(next, first + counts.length) });
     return Promise.all(counts);
+  }
+
+  /** The message that is complete with this one or this piece. */
+  #completed(relayed: Relayed, from: NodeId): Message | undefined {
+    const begun = this.#begun.get(from) ?? '';
+    this.#begun.delete(from);
+    if (!isPiece(relayed)) return relayed as Message;
+    const [kind, offset, total] = relayed.kind.split(' ');
+    if (offset !== '0' && begun.length !== Number(offset)) return undefined;
+    const text = offset === '0' ? relayed.text : begun + relayed.text;
+    if (text.length === Number(total)) return { kind: kind as Message['kind'], channel: relayed.channel, text };
+    this.#begun.set(from, text);
+    return undefined;
   }
 }

@@ -1,5 +1,6 @@
 /** INFO and CONFIG GET: what clients and tools look at when they connect. */
 
+import { requestBytesOf } from '../../commands/limits.js';
 import { globOf } from '../../commands/listing/glob.js';
 import { Failure, Fields, Prose, type Reply } from '../../commands/replies/reply.js';
 import { redisVersion } from '../../commands/table/lookup.js';
@@ -60,12 +61,17 @@ export function info(request: Request): Reply {
 // CONFIG
 
 function settings({ node }: Request): Readonly<Record<string, string>> {
+  const { limits } = node.executor;
   return {
     appendonly: 'yes',
+    'client-query-buffer-limit': String(requestBytesOf(limits)),
     databases: '1',
+    'max-commit-bytes': String(limits.commitBytes),
+    'max-reply-bytes': String(limits.replyBytes),
     maxmemory: String(node.replica.store.stats().limitBytes),
     'maxmemory-policy': 'noeviction',
     'notify-keyspace-events': '',
+    'proto-max-bulk-len': String(limits.valueBytes),
     save: '',
   };
 }

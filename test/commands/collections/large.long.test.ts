@@ -40,7 +40,7 @@ it('combines and trims large collections on a thread, and refuses a reply that w
   expect(await client.ask('ZREMRANGEBYRANK z 1 -2')).toBe(`(integer) ${size - 2}`);
   expect((await client.ask('ZRANGE z 0 -1 WITHSCORES'))!.match(/\d+/g)).toEqual(['0', '3', '9999', '3']);
   expect(await client.ask('SINTERCARD 2 s s')).toBe(`(integer) ${size}`);
-  expect(await client.ask('SRANDMEMBER s -2000000')).toMatch(/^ERR reply of more than .* SSCAN/);
+  expect(await client.ask('SRANDMEMBER s -200000000')).toMatch(/^ERR reply of more than .* SSCAN/);
 }, 120_000);
 
 it('continues a scan on every node, and after the death of the leader that gave its cursor', async () => {

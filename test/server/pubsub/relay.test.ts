@@ -177,8 +177,10 @@ it('below version 6 a message travels by itself, as older programs expect, and n
   expect(listener.texts()).toEqual(['a', 'b']);
 });
 
-it("a script's message that is too long for a link stays on its node, and harms no link or later message", async () => {
-  const { cluster, one, three, publish } = await started('too long');
+it("below version 8 a script's message that is too long for a link stays on its node, and harms nothing", async () => {
+  const makeStore: NodeOptions['makeStore'] = (options) =>
+    Object.assign(new WasmStore(options), { versions: { oldest: 1, newest: 7 } });
+  const { cluster, one, three, publish } = await started('too long', { makeStore });
   const listener = await listen(cluster, three, 'SUBSCRIBE news');
   const script = (bytes: number) => `redis.call('publish','other',string.rep('a',${bytes}));`;
   const publisher = cluster.client(one, 'resp');

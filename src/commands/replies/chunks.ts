@@ -1,0 +1,75 @@
+/** Encodes replies of RESP that may be long, as chunks of bytes: no string ever holds all of one. */
+
+import { Elements, encode, Fields, LongReply, NestedFields, Pairs, Push, type Reply } from './reply.js';
+
+export const chunkBytes = 1024 ** 2;
+
+export class ChunkWriter {
+  /** So far. */
+  bytes = 0;
+  readonly #chunks: Uint8Array[] = [];
+  #text = '';
+
+  text(text: string): void {
+    this.bytes += text.length;
+    for (let at = 0; at < text.length; at += chunkBytes) {
+      this.#text += text.slice(at, at + chunkBytes);
+      if (this.#text.length >= chunkBytes) this.#flush();
+    }
+  }
+
+  /** The same bytes as `encode` makes. */
+  reply(reply: Reply, isThree: boolean): void {
+    if (reply instanceof LongReply) for (const chunk of reply.chunks) this.#adopt(chunk);
+    else if (typeof reply === 'string' && reply.length > chunkBytes)
+      for (const text of [`$${reply.length}\r\n`, reply, '\r\n']) this.text(text);
+    else if (Array.isArray(reply)) this.#list(`*${reply.length}`, reply, isThree);
+    else if (reply instanceof Elements || reply instanceof Push)
+      this.#list(`${!isThree ? '*' : reply instanceof Push ? '>' : '~'}${reply.values.length}`, reply.values, isThree);
+    else if (reply instanceof Fields || reply instanceof Pairs) this.#pairs(reply, isThree);
+    else this.text(encode(reply, isThree));
+  }
+
+  #list(head: string, values: readonly Reply[], isThree: boolean): void {
+    this.text(`${head}\r\n`);
+    for (const value of values) this.reply(value, isThree);
+  }
+
+  #pairs(reply: Fields | Pairs, isThree: boolean): void {
+    const { entries } = reply;
+    if (reply instanceof (isThree ? Pairs : NestedFields)) {
+      this.reply(entries, isThree);
+      return;
+    }
+    this.text(isThree ? `%${entries.length}\r\n` : `*${2 * entries.length}\r\n`);
+    for (const entry of entries) for (const value of entry) this.reply(value, isThree);
+  }
+
+  /** Adds bytes without a copy. Neighbours in one buffer become one chunk again. */
+  #adopt(chunk: Uint8Array): void {
+    this.#flush();
+    this.bytes += chunk.length;
+    const last = this.#chunks.at(-1);
+    if (last?.buffer !== chunk.buffer || last.byteOffset + last.length !== chunk.byteOffset) this.#chunks.push(chunk);
+    else
+      this.#chunks[this.#chunks.length - 1] = new Uint8Array(last.buffer, last.byteOffset, last.length + chunk.length);
+  }
+
+  #flush(): void {
+    if (this.#text !== '') this.#chunks.push(Buffer.from(this.#text, 'latin1'));
+    this.#text = '';
+  }
+
+  /** Latin-1 text, if all is shorter than a chunk. `lengths`: see `LongReply`. */
+  finish(lengths?: Uint32Array): string | LongReply {
+    if (this.#chunks.length === 0) return this.#text;
+    this.#flush();
+    return new LongReply(this.#chunks, lengths);
+  }
+}
+
+export function encodeInChunks(reply: Reply, isThree: boolean): string | LongReply {
+  const writer = new ChunkWriter();
+  writer.reply(reply, isThree);
+  return writer.finish();
+}

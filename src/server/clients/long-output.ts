@@ -1,0 +1,116 @@
+/**
+ * Long replies and messages, which are chunks of bytes. A socket gets the next piece when it has taken the last one, so
+ * nothing is copied or encrypted ahead, and subscribers share the chunks of a message.
+ *
+ * The unsent chunks of all connections have one budget, apart from short replies (unsent.ts). While it is used up, no
+ * thread begins a request, and publishers of long messages wait. Then the node closes the connections that do not read,
+ * and in the end those that read too slowly.
+ */
+
+import type { Timers } from '../../env/env.js';
+import type { Executor } from '../../executor/executor.js';
+import type { Connection } from './connection.js';
+import { PacedSocket } from './paced-socket.js';
+
+/** While requests wait, a client may take nothing for so long; and they wait for so long for clients that do read. */
+const maxIdleSeconds = 5;
+const maxWaitSeconds = 15;
+
+interface LongOutputEvents {
+  /** The socket of a connection takes more. */
+  drained(connection: Connection): void;
+  /** Has to destroy the socket. */
+  tooSlow(connection: Connection): void;
+}
+
+export class LongOutput {
+  readonly #executor: Executor;
+  readonly #timers: Timers;
+  readonly #events: LongOutputEvents;
+  /** For each unsent chunk, the number of connections that still have to write it. */
+  readonly #readers = new Map<Uint8Array, number>();
+  #bytes = 0;
+  /** Longest waiting first. */
+  readonly #busy = new Set<Connection>();
+  readonly #deferred = new Set<Connection>();
+  readonly #waiting: (() => void)[] = [];
+  #waitSeconds = 0;
+
+  constructor(executor: Executor, events: LongOutputEvents) {
+    this.#executor = executor;
+    this.#timers = executor.replica.env.timers;
+    this.#events = events;
+  }
+
+  get #isFull(): boolean {
+    return this.#bytes >= this.#executor.limits.replyBytes;
+  }
+
+  /** Resolves when the budget has space. A reply that a thread has just made counts already. */
+  async space(): Promise<void> {
+    await new Promise<void>((resolve) => this.#timers.defer(resolve));
+    if (this.#isFull) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+  }
+
+  write(connection: Connection, chunks: readonly Uint8Array[]): void {
+    connection.paced ??= new PacedSocket(connection.socket, this.#sent);
+    connection.socket = connection.paced;
+    for (const chunk of chunks) {
+      const readers = this.#readers.get(chunk) ?? 0;
+      if (readers === 0) this.#bytes += chunk.length;
+      this.#readers.set(chunk, readers + 1);
+      connection.paced.add(chunk, true);
+    }
+    this.#busy.add(connection);
+    this.#goOnSoon(connection);
+  }
+
+  readonly #sent = (chunk: Uint8Array): void => {
+    const readers = this.#readers.get(chunk)! - 1;
+    if (readers > 0) {
+      this.#readers.set(chunk, readers);
+      return;
+    }
+    this.#readers.delete(chunk);
+    this.#bytes -= chunk.length;
+    if (this.#isFull) return;
+    this.#waitSeconds = 0;
+    for (const resolve of this.#waiting.splice(0)) resolve();
+  };
+
+  /** Goes on with the output of a connection. Returns whether the socket has taken all of it. */
+  pump(connection: Connection): boolean {
+    const paced = connection.paced!;
+    if (!paced.pump()) this.#goOnSoon(connection);
+    if (!paced.isBusy) this.#busy.delete(connection);
+    return !paced.isBusy && paced.queued === 0;
+  }
+
+  #goOnSoon(connection: Connection): void {
+    if (this.#deferred.has(connection)) return;
+    this.#deferred.add(connection);
+    this.#timers.defer(() => {
+      this.#deferred.delete(connection);
+      if (this.#busy.has(connection)) this.#events.drained(connection);
+    });
+  }
+
+  /** The connection has closed. */
+  drop(connection: Connection): void {
+    connection.paced?.clear();
+    this.#busy.delete(connection);
+  }
+
+  /** To be called every second. */
+  look(): void {
+    if (this.#waiting.length > 0) this.#waitSeconds++;
+    for (const { paced } of this.#busy) paced!.idleSeconds++;
+    const closeIf = (isSlow: (paced: PacedSocket) => boolean): void => {
+      for (const connection of this.#busy)
+        if (this.#waiting.length > 0 && connection.paced!.isBusy && isSlow(connection.paced!))
+          this.#events.tooSlow(connection);
+    };
+    closeIf(({ idleSeconds }) => idleSeconds > maxIdleSeconds);
+    closeIf(() => this.#waitSeconds > maxWaitSeconds);
+  }
+}

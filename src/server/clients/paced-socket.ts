@@ -1,0 +1,120 @@
+/** Stands for a connection's socket from its first long output on. Later writes wait behind that output. */
+
+import type { Socket, SocketHandlers } from '../../env/env.js';
+
+const pieceBytes = 128 * 1024;
+/** After so many bytes to one client, the node serves the others. */
+const bytesInRow = 4 * 1024 ** 2;
+
+interface Pending {
+  readonly bytes: Uint8Array;
+  readonly isLong: boolean;
+}
+
+export class PacedSocket implements Socket {
+  idleSeconds = 0;
+  readonly #socket: Socket;
+  readonly #sent: (chunk: Uint8Array) => void;
+  /** By their number, from `#first` on. `#at` bytes of the first one are written. */
+  readonly #pending = new Map<number, Pending>();
+  #first = 0;
+  #at = 0;
+  #shortBytes = 0;
+  #isEnded = false;
+
+  constructor(socket: Socket, sent: (chunk: Uint8Array) => void) {
+    this.#socket = socket;
+    this.#sent = sent;
+  }
+
+  get remote(): string {
+    return this.#socket.remote;
+  }
+
+  get encryption(): Socket['encryption'] {
+    return this.#socket.encryption;
+  }
+
+  /** Without the long chunks that wait here. */
+  get queued(): number {
+    return this.#socket.queued + this.#shortBytes;
+  }
+
+  get inFlight(): number | undefined {
+    return this.#socket.inFlight;
+  }
+
+  get isBusy(): boolean {
+    return this.#pending.size > 0;
+  }
+
+  add(bytes: Uint8Array, isLong: boolean): void {
+    this.#pending.set(this.#first + this.#pending.size, { bytes, isLong });
+    if (!isLong) this.#shortBytes += bytes.length;
+  }
+
+  write(bytes: Uint8Array): void {
+    if (this.isBusy) this.add(bytes, false);
+    else this.#socket.write(bytes);
+  }
+
+  writeCopy(bytes: Uint8Array, start: number, end: number): void {
+    if (this.isBusy) this.add(Buffer.from(bytes.subarray(start, end)), false);
+    else this.#socket.writeCopy(bytes, start, end);
+  }
+
+  writeLatin1(text: string): void {
+    if (this.isBusy) this.add(Buffer.from(text, 'latin1'), false);
+    else this.#socket.writeLatin1(text);
+  }
+
+  /** Writes what the socket takes at once. False: it would take more, and no `drain` will say so. */
+  pump(): boolean {
+    for (let written = 0; this.isBusy && this.#socket.queued === 0; ) {
+      if (written >= bytesInRow) return false;
+      const { bytes } = this.#pending.get(this.#first)!;
+      const piece = bytes.subarray(this.#at, this.#at + pieceBytes);
+      this.#socket.write(piece);
+      this.idleSeconds = 0;
+      this.#at += piece.length;
+      written += piece.length + 1_024;
+      if (this.#at === bytes.length) this.#shift();
+    }
+    if (this.#isEnded && !this.isBusy) this.#socket.end();
+    return true;
+  }
+
+  #shift(): void {
+    const { bytes, isLong } = this.#pending.get(this.#first)!;
+    this.#pending.delete(this.#first++);
+    this.#at = 0;
+    if (isLong) this.#sent(bytes);
+    else this.#shortBytes -= bytes.length;
+  }
+
+  clear(): void {
+    while (this.isBusy) this.#shift();
+  }
+
+  pause(): void {
+    this.#socket.pause();
+  }
+
+  resume(): void {
+    this.#socket.resume();
+  }
+
+  end(): void {
+    this.#isEnded = true;
+    if (!this.isBusy) this.#socket.end();
+  }
+
+  destroy(): void {
+    this.clear();
+    this.#socket.destroy();
+  }
+
+  on(handlers: SocketHandlers): void {
+    this.#socket.on(handlers);
+  }
+}

@@ -1,0 +1,149 @@
+/** Replies and messages that are too long for the node's own thread. */
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { ChunkWriter, encodeInChunks } from '../../../src/commands/replies/chunks.js';
+import * as replies from '../../../src/commands/replies/reply.js';
+import { scriptTask } from '../../../src/executor/optimistic/task.js';
+import { respRequest, respValue } from '../../../src/protocol/resp-client.js';
+import { Queues } from '../../commands/collections/queues.js';
+
+const MIB = 1024 ** 2;
+const element = 'v'.repeat(MIB / 2);
+/** Replies have up to 16 MiB, which is also the budget of long output. */
+const small = { memoryBytes: 128 * MIB, memoryLimitBytes: 32 * MIB };
+const repeated = (mib: number): string => `EVAL return('v'):rep(${mib * MIB}) 0`;
+const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
+
+/** A connection that keeps the bytes that it gets. */
+function connect(cluster: Queues, id = 2) {
+  const socket = cluster.dial(cluster.node(id));
+  const chunks: Uint8Array[] = [];
+  const state = { bytes: 0, isClosed: false };
+  const data = (bytes: Uint8Array) => {
+    chunks.push(bytes);
+    state.bytes += bytes.length;
+  };
+  const close = () => Object.assign(state, { isClosed: true });
+  socket.on({ data, end: close, drain: () => {}, close });
+  const send = (...lines: string[]) =>
+    socket.write(Buffer.from(lines.map((line) => respRequest(line.split(' '))).join('')));
+  const take = (): string => {
+    state.bytes = 0;
+    return Buffer.concat(chunks.splice(0)).toString('latin1');
+  };
+  return {
+    socket,
+    state,
+    send,
+    async gets(expected: string): Promise<void> {
+      await cluster.until(() => state.bytes >= expected.length || state.isClosed);
+      const text = take();
+      expect(text === expected, text.slice(0, 200)).toBe(true);
+    },
+    async ask(line: string): Promise<string> {
+      send(line, 'ECHO end');
+      await cluster.until(() => Buffer.concat(chunks.slice(-2)).subarray(-9).toString() === bulk('end'));
+      return take();
+    },
+  };
+}
+
+async function fill(cluster: Queues, command: string, count: number): Promise<void> {
+  for (let i = 0; i < count; i++) await cluster.run(`${command} ${element}`);
+}
+
+afterEach(() => void vi.restoreAllMocks());
+
+it('chunks have the bytes of `encode` for every kind of reply', () => {
+  const { Elements, Fields, NestedFields, Pairs, Push, double, encode, nullArray, ok } = replies;
+  const entries = [['a', double('1.5')] as const, ['b', [null, nullArray, 'x'.repeat(2.5 * MIB)]] as const];
+  const reply = [
+    ok,
+    7,
+    new Fields(entries),
+    new NestedFields(entries),
+    new Pairs(entries),
+    new Elements([new Push([])]),
+  ];
+  for (const isThree of [false, true]) {
+    const { chunks } = encodeInChunks(reply, isThree) as replies.LongReply;
+    expect(Buffer.concat(chunks).toString('latin1') === encode(reply, isThree)).toBe(true);
+    expect(Math.max(...chunks.map(({ length }) => length))).toBeLessThan(2 * MIB);
+  }
+  expect(new ChunkWriter().finish()).toBe('');
+});
+
+describe('a long reply', () => {
+  it('comes from a command, a script and an EXEC, in its place and in the version of its client', async () => {
+    const cluster = await Queues.start('kinds');
+    await fill(cluster, 'RPUSH l', 18);
+    const list = `*18\r\n${bulk(element).repeat(18)}`;
+    const client = connect(cluster);
+    client.send('LLEN l', 'LRANGE l 0 -1', 'INCR n', repeated(17), 'GET none');
+    await client.gets(`:18\r\n${list}:1\r\n${bulk('v'.repeat(17 * MIB))}$-1\r\n`);
+    await client.ask('HELLO 3 SETNAME c');
+    client.send('MULTI', 'GET none', 'LRANGE l 0 -1', 'CLIENT GETNAME', 'LPOP l 18', 'INCR n', 'EXEC', 'LLEN l');
+    await client.gets(`+OK\r\n${'+QUEUED\r\n'.repeat(5)}*5\r\n_\r\n${list}${bulk('c')}${list}:2\r\n:0\r\n`);
+  });
+
+  it('changes nothing past the limit, which is lower for a line', async () => {
+    const cluster = await Queues.start('limit', small);
+    await fill(cluster, 'RPUSH l', 33);
+    expect(await cluster.run('LPOP l 33', 2)).toMatch(/^ERR reply of more than 16777216 bytes; .*more memory for/);
+    expect(await cluster.ask(cluster.node(2), 'LPOP l 17')).toMatch(/^ERR too-large reply of more than 8388608 /);
+    expect(await cluster.run('LLEN l')).toBe('(integer) 33');
+    expect(await cluster.run('CONFIG GET max-reply-bytes proto-max-bulk-len')).toMatch(/16777216.*4194304/);
+  });
+
+  it('of XREAD and XREADGROUP has the entries that fit, also after blocking', async () => {
+    const cluster = await Queues.start('streams', { ...small, memoryLimitBytes: 64 * MIB });
+    await cluster.run('XGROUP CREATE s g 0 MKSTREAM');
+    await fill(cluster, 'XADD s * f', 40);
+    const client = connect(cluster);
+    const count = async (line: string) => (respValue(await client.ask(line))!.value as string[][][])[0]![1]!.length;
+    expect(await count('XREAD BLOCK 0 STREAMS s 0')).toBe(31);
+    expect(await count('XREADGROUP GROUP g c BLOCK 0 STREAMS s >')).toBe(31);
+    expect(await count('XREADGROUP GROUP g c STREAMS s >')).toBe(9);
+    expect(await count('XREADGROUP GROUP g c STREAMS s 0')).toBe(31);
+  });
+
+  it('waits for clients that read, and not for one that never does', async () => {
+    const cluster = await Queues.start('budget', small);
+    const thread = vi.spyOn(scriptTask as { run: typeof scriptTask.run }, 'run');
+    const clients = Array.from({ length: 5 }, () => connect(cluster));
+    for (const client of clients) {
+      client.socket.pause();
+      client.send(repeated(12));
+    }
+    await cluster.sleep(2_000);
+    expect(thread).toHaveBeenCalledTimes(2);
+    expect(await cluster.run('SADD s a', 2)).toBe('(integer) 1');
+    const [deaf, ...others] = clients;
+    for (const client of others) client.socket.resume();
+    for (const client of others) await client.gets(bulk('v'.repeat(12 * MIB)));
+    const [second, last] = others;
+    second!.socket.pause();
+    second!.send(repeated(12));
+    await cluster.sleep(500);
+    last!.send(repeated(12));
+    await last!.gets(bulk('v'.repeat(12 * MIB)));
+    deaf!.socket.resume();
+    await cluster.until(() => deaf!.state.isClosed);
+  });
+});
+
+it('long messages reach the subscribers of every node in order, from PUBLISH and from scripts', async () => {
+  const cluster = await Queues.start('messages');
+  const subscribers = [1, 2, 3].map((id) => connect(cluster, id));
+  for (const subscriber of subscribers) {
+    subscriber.send('SUBSCRIBE c');
+    await subscriber.gets(`*3\r\n${bulk('subscribe')}${bulk('c')}:1\r\n`);
+  }
+  const texts = ['first', 'abc'.repeat(11 * MIB), 'between', 'w'.repeat(3 * MIB), 'last'];
+  const lines = texts.map((text) => `PUBLISH c ${text}`);
+  lines[3] = `EVAL return\tredis.call('publish','c',('w'):rep(${3 * MIB})) 0`;
+  const publisher = connect(cluster);
+  publisher.send(...lines);
+  await publisher.gets(':3\r\n'.repeat(5));
+  const expected = texts.map((text) => `*3\r\n${bulk('message')}${bulk('c')}${bulk(text)}`).join('');
+  for (const subscriber of subscribers) await subscriber.gets(expected);
+});
