@@ -47,7 +47,8 @@ export { AGAIN, NO_VALUE, read, READ, READ_TOO_LARGE, readRange } from './reader
 // ---- a front
 export { F_ARGS, F_CHANNEL, F_CONN } from './layout';
 export { ALL, ASK, deferredConnections, resumeReads } from './front/reads/deferred';
-export { connOpen, connRelease } from './front/conn';
+export { connOpen } from './front/conn';
+export { requestAnswered } from './front/host';
 export {
   answer,
   catchingUp,

@@ -37,7 +37,7 @@ import { hashKey, renewHash } from '../table/hash';
 import { serveHolders } from '../table/holders';
 import { resetPins } from '../table/pins';
 import { returnReaders, stopReaders } from '../table/readers';
-import { KIND_PAGE, KIND_SYSTEM, kindOf, MAX_TYPE, NAMESPACE, newRecord, TYPE_MASK } from '../table/record';
+import { KIND_PAGE, KIND_SYSTEM, kindOf, NAMESPACE, newRecord, TYPE_LARGE_STRING, TYPE_MASK } from '../table/record';
 import { restartRing, stopRing } from '../table/ring';
 import { asEntry, SE_HEAD } from '../table/snapshot';
 import { stateHash } from '../table/statehash';
@@ -155,7 +155,7 @@ function loadWindow(n: u32): u32 {
 function goodRecord(kind: u32, key: u32, keyLen: u32, valueLen: u32, deadline: u64): bool {
   if (kind == KIND_SYSTEM) return goodSystemRecord(key, keyLen, valueLen, deadline);
   if (kind == KIND_PAGE) return keyLen == PAGE_KEY_BYTES && deadline == 0;
-  return (kind & 1) == 0 && kind <= 2 * MAX_TYPE;
+  return (kind & 1) == 0 && kind <= 2 * TYPE_LARGE_STRING;
 }
 
 function loadEntry(p: u32, hash: u64): u32 {

@@ -19,11 +19,13 @@
  *              MET                  u64 revision of an ATOMIC, u32 keys that it deleted
  *              UNMET                u64 position of the condition of an ATOMIC that did not hold
  *              APPLIED, GAP         u64 sequence of an own entry
+ *              LONG                 u64 bytes of the outcome that follows, in the same block
  *              ROUND                u64 index of a round that decides own batches
  *
  * VALUES are the values of several keys, LIST the outcomes of several steps. REVISION says at which revision the
  * outcome after it was read. SESSION gives the connection a session; it is no reply. LINE is a whole reply of the line
- * protocol. APPLIED, GAP and ROUND are for the host, not for a client.
+ * protocol. LONG announces large strings that exceed the usual limit of a reply. APPLIED, GAP and ROUND are for the
+ * host, not for a client.
  *
  * Outcomes go to *streams*: one for each front (memory/fronts.ts), one for the host, and one for the caller of `run`.
  * The state half writes a stream and frees what has been read. No client may learn of a write before other clients can
@@ -59,6 +61,7 @@ export const MET: u32 = 15;
 export const UNMET: u32 = 16;
 export const LINE: u32 = 17;
 export const ROUND: u32 = 18;
+export const LONG: u32 = 19;
 
 /** Flags beside the slot: the request was answered without being carried out; the request was a read. */
 export const UNDONE: u32 = 64 << 16;
@@ -108,9 +111,14 @@ export function putLine(o: usize, to: u32, p: usize, length: u32): void {
 }
 
 function putWithLength(o: usize, to: u32, kind: u32, p: usize, length: u32): void {
+  copy(<u32>inline.always(putBlank(o, to, kind, length)), <u32>p, length);
+}
+
+/** Writes BYTES or a LINE without the bytes. Returns the address for them. */
+export function putBlank(o: usize, to: u32, kind: u32, length: u32): usize {
   const at = put(o, to, kind, 4 + pad4(length));
   store<u32>(at, length);
-  copy(<u32>at + 4, <u32>p, length);
+  return at + 4;
 }
 
 /** Bytes that stay where they are until the outcome is read. */
@@ -167,7 +175,7 @@ export function putRevision(o: usize, to: u32, revision: u64, bytes: u32): void 
   putNote(o, to, REVISION, revision);
 }
 
-/** REVISION, UNMET, APPLIED, GAP or ROUND. */
+/** REVISION, LONG, UNMET, APPLIED, GAP or ROUND. */
 export function putNote(o: usize, to: u32, kind: u32, n: u64): void {
   store<u64>(put(o, to, kind, 8), n);
 }
@@ -194,7 +202,7 @@ export function outcomeError(at: usize): u32 {
   return load<u8>(at, 3);
 }
 
-/** The address after an outcome, with the elements of a list and the outcome that follows a REVISION. */
+/** The address after an outcome, with the elements of a list and the outcome that follows a REVISION or LONG. */
 export function afterOutcome(at: usize): usize {
   switch (outcomeKind(at)) {
     case DONE:
@@ -213,6 +221,7 @@ export function afterOutcome(at: usize): usize {
       return next;
     }
     case REVISION:
+    case LONG:
       return afterOutcome(at + 12);
     case MET:
       return at + 16;

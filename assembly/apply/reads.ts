@@ -6,8 +6,10 @@ import { Err } from './errors';
 import * as outcomes from './outcomes';
 import { COUNT, ENTRY, EXISTS, EXPIRES, GET, MGET, PTTL, requestKind, TYPE } from './requests';
 import { READS_STATE } from '../layout';
+import { chainReserve } from '../memory/chain';
 import { none, pad4 } from '../memory/memory';
-import { leavesOwed } from '../memory/pages';
+import { leavesOwed, owedPages, reserve } from '../memory/pages';
+import { copyLarge, CURRENT, isLarge, stringLength } from '../table/large';
 import { RecordHeader } from '../table/record';
 import { findAt, findCurrent, newest, published, publishedTime, userKeys, visible } from '../table/version';
 
@@ -57,7 +59,7 @@ export function lookUp(key: usize, length: u32, current: bool): RecordHeader {
 // @ts-ignore: decorator
 @inline
 export function isCollection(record: RecordHeader): bool {
-  return !!record && record.type != 0;
+  return !!record && record.shownType != 0;
 }
 
 /** The live record of a key, as MGET sees it; 0: absent, or no string. */
@@ -72,7 +74,7 @@ export function readInteger(request: usize, current: bool): i64 {
   if (kind == EXISTS) return countLive(request, current);
   if (kind == COUNT) return current ? userKeys() : visible.keys;
   const record = lookUp(request + 8, load<u32>(request, 4), current);
-  if (kind == TYPE) return !record ? -1 : <i64>record.type;
+  if (kind == TYPE) return !record ? -1 : <i64>record.shownType;
   const deadline = !record ? 0 : record.deadline;
   if (kind == EXPIRES) return dateOf(!!record, deadline, state.wallGap);
   return timeLeft(!!record, deadline, current ? newest.time : publishedTime(), kind == PTTL);
@@ -108,8 +110,37 @@ export function readCurrent(o: usize, to: u32, request: usize): void {
 
 function putValue(o: usize, to: u32, record: RecordHeader): void {
   if (!record) outcomes.putNil(o, to);
-  else if (record.type != 0) outcomes.putError(o, to, Err.WRONG_TYPE);
-  else outcomes.putBytes(o, to, record.value, record.valueLength);
+  else if (record.type == 0) outcomes.putBytes(o, to, record.value, record.valueLength);
+  else if (isCollection(record)) outcomes.putError(o, to, Err.WRONG_TYPE);
+  else putLarge(o, to, record, Err.REQUESTS_FULL);
+}
+
+/** Writes a large string of the current state as an outcome of its own; without the memory for it, `error`. */
+export function putLarge(o: usize, to: u32, head: RecordHeader, error: u32): void {
+  if (admitLarge(o, to, 12 + stringLength(head, CURRENT))) putString(o, to, head);
+  else outcomes.putError(o, to, error);
+}
+
+/** Writes a string of the current state. A large one needs `admitLarge` first. */
+export function putString(o: usize, to: u32, record: RecordHeader): void {
+  if (!isLarge(record)) return outcomes.putBytes(o, to, record.value, record.valueLength);
+  const length = stringLength(record, CURRENT);
+  copyLarge(outcomes.putBlank(o, to, outcomes.BYTES, length), record, length, CURRENT);
+}
+
+const MAX_LONG_BYTES: u64 = 256 << 20;
+
+/**
+ * Prepares for an outcome of up to `bytes` bytes that has large strings, for which the entry has reserved no memory.
+ * False if there is none. A front gives the host those commands whose replies it expects to be long, so an outcome is
+ * LONG only if its key has become large since.
+ */
+export function admitLarge(o: usize, to: u32, bytes: u64): bool {
+  if (bytes > MAX_LONG_BYTES || !reserve(owedPages() + <u32>(bytes >> 16) + 2)) return false;
+  if (bytes <= state.maxBytes || (to & 0xffff) == outcomes.NO_SLOT) return true;
+  chainReserve(o, 12 + <u32>bytes);
+  outcomes.putNote(o, to, outcomes.LONG, bytes);
+  return true;
 }
 
 /** Bytes of an entry's outcome besides its value: a list, the head of the value with its padding, and two integers. */
@@ -127,24 +158,31 @@ function readMany(o: usize, to: u32, request: usize, asEntries: bool): void {
   let elements: u32 = 0;
   let entries: u32 = 0;
   let bytes: u32 = 0;
+  let large: u64 = 0;
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
     const record = lookUp(key + 4, load<u32>(key), true);
     if (asEntries && isCollection(record)) return outcomes.putError(o, to, Err.WRONG_TYPE);
     elements++;
     bytes += !record || record.type != 0 ? 1 : record.valueLength + 1;
+    if (isLarge(record)) large += stringLength(record, CURRENT) + 1;
     if (asEntries && record) entries++;
     if (bytes > state.maxBytes) return outcomes.putError(o, to, Err.REPLY_TOO_LONG);
   }
   bytes += 12 * (elements - entries) + ENTRY_BYTES * entries;
+  if (large != 0 && !admitLarge(o, to, 20 + large + bytes)) {
+    return outcomes.putError(o, to, large > state.maxBytes ? Err.REPLY_TOO_LONG : Err.REQUESTS_FULL);
+  }
   // Many short values make an outcome that is much larger than its reply, and than the spare pages.
-  if (bytes > outcomes.MAX_OUTCOME_BYTES && !leavesOwed((bytes >> 16) + 2, 0))
+  if (large == 0 && bytes > outcomes.MAX_OUTCOME_BYTES && !leavesOwed((bytes >> 16) + 2, 0))
     return outcomes.putError(o, to, Err.REQUESTS_FULL);
+  bytes += <u32>large;
   if (asEntries) outcomes.putRevision(o, to, newest.revision, 8 + bytes);
   outcomes.putElements(o, to, outcomes.VALUES, elements, bytes);
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
     const record = lookUpString(key + 4, load<u32>(key), true);
     if (asEntries && record) outcomes.putElements(o, 0, outcomes.VALUES, 3, 0);
-    putValue(o, 0, record);
+    if (record) putString(o, 0, record);
+    else outcomes.putNil(o, 0);
     if (asEntries && record) putRevisionAndTtl(o, record, newest.time);
   }
 }

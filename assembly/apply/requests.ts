@@ -56,6 +56,8 @@ export const EXPIRES: u32 = 11;
 export const ENTRY: u32 = 12;
 export const CHANGES: u32 = 13;
 export const TYPE: u32 = 14;
+/** Was a GET or an MGET, which the host answers (front/reads/large.ts). */
+export const HANDED_OVER: u32 = 15;
 
 /** Limit in bytes for the requests of one batch of reads or of one entry. */
 export const MAX_REQUESTS: u32 = 4 << 20;

@@ -20,7 +20,7 @@ import { ROUND_STATE, STAGE_SIZE } from '../layout';
 import { addressOf, copy, equal } from '../memory/memory';
 import { expiryWork } from '../table/expiry';
 import { hashKey } from '../table/hash';
-import { flagsOf, KIND_PAGE, KIND_SYSTEM, MAX_TYPE, RecordHeader } from '../table/record';
+import { flagsOf, KIND_PAGE, KIND_SYSTEM, RecordHeader, TYPE_LARGE_STRING } from '../table/record';
 import { growSome, locate } from '../table/table';
 import { isTrashEnd, PAGE_KEY_BYTES } from '../table/trash';
 import * as versions from '../table/version';
@@ -118,7 +118,8 @@ function goodEffect(at: u32): bool {
   const flags = <u32>asOperation(at).flags;
   const key = asOperation(at).keyLength;
   const value = asOperation(at).valueLength;
-  if (typeOf(at) > (code == EFFECT_PUT ? MAX_TYPE : 0)) return false;
+  const maxType = <u64>validation.version >= LARGE_VERSION ? TYPE_LARGE_STRING : TYPE_LARGE_STRING - 1;
+  if (typeOf(at) > (code == EFFECT_PUT ? maxType : 0)) return false;
   if (code == EFFECT_WIPE) return flags == FIRST && key + value == 0;
   if (code == EFFECT_SESSION) {
     return flags == 0 && isSessionKey(at + HEAD, key) && goodSession(at + HEAD, at + HEAD + key, value);

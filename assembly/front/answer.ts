@@ -9,14 +9,15 @@ import { Cause, conn, connAnswered, connClosed, Connection, connOwner, connRepli
 import { front } from './front';
 import { noteApplied, noteLoss } from './txn/gates';
 import { entriesEnd, lineReply, listBegin, listElement, listEnd, pageBegin, pageEnd } from './line/reply';
+import { reserveLong } from './redis/long-values';
 import { redisReply } from './redis/transforms';
 import { respElement, respListEnd } from './resp/reply';
 import { draftBegin, draftReply, replyBegin, replyBytes, replyDrop, replyEnd, sliceBegin, sliceFull } from './output';
 import { localOutcome } from './local-reply';
 import { Err } from '../apply/errors';
 import {
-  afterOutcome, ERROR_WORD, IS_READ, nextOutcome, outcomeError, outcomeKind, outcomesEnd, outcomesRead, outcomeSlot,
-  putErrorNumber, SESSION, SESSION_NOTE_BYTES, UNDONE,
+  afterOutcome, ERROR_WORD, IS_READ, LONG, nextOutcome, outcomeError, outcomeKind, outcomesEnd, outcomesRead,
+  outcomeSlot, putError, putErrorNumber, SESSION, SESSION_NOTE_BYTES, UNDONE,
 } from '../apply/outcomes';
 import { F_CHANNEL, F_LOCAL_REPLY_BYTES, OWN } from '../layout';
 
@@ -131,6 +132,7 @@ export function answerApplied(): bool {
 function deliverOutcome(at: usize): usize {
   const slot = outcomeSlot(at);
   if (outcomeKind(at) == SESSION) return attachSession(slot, at);
+  if (outcomeKind(at) == LONG) return deliverLong(conn(slot), at + 12, <u32>load<u64>(at, 4));
   const flags = (<u32>load<u8>(at, 2)) << 16;
   const c = conn(slot);
   if ((flags & IS_READ) != 0 && !connClosed(c)) front.reads++;
@@ -138,6 +140,20 @@ function deliverOutcome(at: usize): usize {
     noteLoss(c, at + 8, load<u32>(at, 4));
   const next = replyTo(slot, at, (flags & UNDONE) == 0);
   if (c.gate != 0) noteApplied(c);
+  return next;
+}
+
+/** Delivers an outcome of `bytes` bytes with large strings. They do not count for the limit of a reply in RESP. */
+function deliverLong(c: Connection, at: usize, bytes: u32): usize {
+  if ((c.flags & (Flag.RESP | Flag.CLOSED)) != Flag.RESP) return deliverOutcome(at);
+  if (!reserveLong(bytes)) {
+    putError(localOutcome(), 0, (load<u32>(at) & IS_READ) != 0 ? Err.REQUESTS_FULL : Err.VALUE_LOST);
+    sendLocalReply(connSlot(c), true);
+    return afterOutcome(at);
+  }
+  front.maxReply += bytes;
+  const next = deliverOutcome(at);
+  front.maxReply -= bytes;
   return next;
 }
 

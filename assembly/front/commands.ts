@@ -37,7 +37,7 @@ import { FRAME, isLong } from './redis/long-values';
 import { barrierCause, countCommand, keysCommand, rangeCommand } from './listing/ranges';
 import { refusalOf, refuseFor } from './permissions';
 import { atomicCommand } from './line/atomic';
-import { redisHelp, redisLine } from './line/redis';
+import { hostLine, redisHelp, redisLine } from './line/redis';
 import { NO_COMMAND, numberAt, parseSequence } from './line/sequence';
 import { delexCommand, encodeStep, expireCommand, stepsInForce } from './steps';
 import * as transact from './txn/transact';
@@ -236,11 +236,11 @@ function setCommand(c: Connection): u32 {
   const bad = setOptions();
   if (bad != null) return errorWord(c, front.setFlags, bad);
   if (tooLong(key, front.maxKey)) return keyError(c, key);
-  if (tooLong(value, front.maxValue)) return valueError(c, value);
+  if (tooLong(value, front.maxValue)) return largeSet(c, value);
   const flags = front.setFlags;
   const ttl = front.setTtl;
   const old: Word | null = front.setOld;
-  if (old != null && tooLong(old, front.maxValue)) return valueError(c, old);
+  if (old != null && tooLong(old, front.maxValue)) return largeSet(c, old);
   if (transact.inTransaction(c)) return transact.txnSet(c, flags, ttl, key, value, old);
   const isStep = (flags & (FLAG_IFEQ | OpFlag.KEEP)) != 0;
   if (isStep && !stepsInForce()) return refuseOldVersion(c);
@@ -255,6 +255,11 @@ function setCommand(c: Connection): u32 {
     encodeStep(c, Outcome.STATUS, Effect.PUT | (deadline << 4), key, old, value.start, value.length, ttl, condition);
   }
   return Cause.NONE;
+}
+
+/** A SET with a word that no record can hold. Its options mean the same to the executor. */
+function largeSet(c: Connection, long: Word): u32 {
+  return transact.inTransaction(c) ? valueError(c, long) : hostLine(c, long);
 }
 
 /**
@@ -458,11 +463,13 @@ export function keyRead(c: Connection, kind: u32): u32 {
   if (transact.inTransaction(c)) return kind == GET ? transact.txnGet(c, key) : transact.txnTtl(c, key, kind == PTTL);
   const cause = readCause(c);
   if (cause != Cause.NONE) return cause;
+  const expected = kind == GET ? expectedBytes(c, key.start, key.length) : 0;
+  if (expected != 0 && isLong(c, expected)) return Cause.IDLE;
   const request = joinRequest(c, kind, 8 + pad4(key.length));
   if (request == 0) return Cause.AGAIN;
   store<u32>(request, key.length, 4);
   putWord(request + 8, key);
-  if (kind == GET) expectReply(expectedBytes(c, request + 8, key.length));
+  expectReply(expected);
   return Cause.NONE;
 }
 

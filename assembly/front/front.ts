@@ -102,6 +102,8 @@ export class Front {
 
   /** The flags of the current SEQ. */
   seqFlags: u32;
+  /** The buffer with the large string that was read last (reads/large.ts), or 0. */
+  joined: u32;
 
   /** The address of `gathering`, for lists.ts. */
   get gatheringHolder(): usize { return OWN + offsetof<Front>('gathering'); }

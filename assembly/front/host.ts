@@ -12,7 +12,8 @@ import { answerApplied, draftOutcomes } from './answer';
 import { dropWatcher, endAllWaits, failParked, reauthorizePoll, noticeChanges, pollsInit } from './changes/waits';
 import { dropDeferred, failAllDeferred, joinQueue } from './reads/deferred';
 import {
-  Cause, conn, connAnswered, connOverWindow, connRetire, connReuse, connWake, connWakeWaiting, Flag, heldDrop,
+  Cause, conn, connAnswered, connOverWindow, connRelease, connRetire, connReuse, connWake, connWakeWaiting, Flag,
+  heldDrop,
 } from './conn';
 import { FAIL_CONNECTION, front } from './front';
 import { leaveGate } from './txn/gates';
@@ -20,6 +21,7 @@ import { readChannel } from './channel';
 import { releaseUnused } from './txn/holding';
 import { dropAllWalks } from './listing/listing';
 import { draftDrop, draftStart, outputAt, nextOutputBlock } from './output';
+import { dropJoined } from './reads/large';
 import { failReads } from './reads/reads';
 import { endMulti } from './redis/multi';
 import { redisNamesInit } from './redis/names';
@@ -117,6 +119,12 @@ export function connPause(slot: u32, on: bool): void {
   else connWake(c);
 }
 
+/** The host has answered the requests of a connection. */
+export function requestAnswered(slot: u32): void {
+  connRelease(slot);
+  if ((conn(slot).flags & Flag.DEFERRED) != 0) joinQueue(conn(slot));
+}
+
 /** While `on`, a command that needs a later version than the one in force waits instead of being refused. */
 export function catchingUp(on: u32): void {
   front.catchingUp = on;
@@ -209,6 +217,9 @@ export function outputNext(): u32 {
     answerApplied();
     next = nextOutputBlock();
   }
-  if (next == 0) connReuse();
+  if (next == 0) {
+    connReuse();
+    dropJoined();
+  }
   return <u32>next;
 }

@@ -11,6 +11,7 @@ import { pad4 } from '../memory/memory';
 import { BYTES, putBytesAt, putDone, putError, putErrorNumber, putErrorWord, putTextAt } from '../apply/outcomes';
 import { listBytes, listReserve, listAdvance } from './lists';
 import { Msg } from './messages';
+import { emitWords } from './output';
 import { transformFits, assignCurrentTransform } from './redis/transforms';
 import { ANSWERED, BEGIN, MAX_REQUESTS, showsTime } from '../apply/requests';
 import { versionInForce } from '../apply/apply';
@@ -96,6 +97,14 @@ export function joinRequest(c: Connection, kind: u32, bytes: u32): usize {
   if (hasTransform) assignCurrentTransform(c);
   connJoined(c, writing ? Flag.WRITING : Flag.READING);
   return request;
+}
+
+/** Hands the current command to the host, once the connection is idle. The connection then waits for its release. */
+export function leaveToHost(c: Connection): u32 {
+  if (!connIdle(c)) return Cause.IDLE;
+  c.flags |= Flag.CONTROL;
+  emitWords(connSlot(c));
+  return Cause.NONE;
 }
 
 // ---- replies that need no state

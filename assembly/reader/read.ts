@@ -15,6 +15,8 @@ export const AGAIN: u32 = 1;
 /** The values of these keys do not fit in the reader slot. */
 export const READ_TOO_LARGE: u32 = 2;
 export const NO_VALUE: u32 = 0xffffffff;
+/** In place of the length of a large string, which a reader slot has no space for. */
+const LARGE_VALUE: u32 = 0xfffffffe;
 
 const ATTEMPTS: u32 = 64;
 /** A page ends after so many keys, even if most of them are absent at its revision. */
@@ -79,15 +81,19 @@ function readPage(reader: ReaderSlot, maximum: u32): bool {
       key = newest.key;
       keyLen = length;
       examined++;
-      if (!record || isHidden(reader, record)) continue;
-      at = putBytes(putBytes(at, key, length), record.key + length, bytes);
+      if (!record || (isHidden(reader, record) && record.shownType != 0)) continue;
+      at = putBytes(at, key, length);
+      if (isHidden(reader, record)) {
+        store<u32>(at, LARGE_VALUE);
+        at += 4;
+      } else at = putBytes(at, record.key + length, bytes);
       entries++;
     }
   }
   return endPage(reader, entries);
 }
 
-/** Only the executor, which reads at a pin, may see the head of a collection. */
+/** Only the executor, which reads at a pin, may see the head of a collection or of a large string. */
 function isHidden(reader: ReaderSlot, record: RecordHeader): bool {
   return record.type != 0 && reader.isPinned == 0;
 }
@@ -116,7 +122,7 @@ function readAll(reader: ReaderSlot, n: u32): u32 {
     if (end - at < 4) return 0;
     reader.foundType = !record ? 0 : <f64>record.type;
     if (!record || isHidden(reader, record)) {
-      store<u32>(at, NO_VALUE);
+      store<u32>(at, record && record.shownType == 0 ? LARGE_VALUE : NO_VALUE);
       at += 4;
       continue;
     }

@@ -40,8 +40,10 @@ export class RecordHeader extends Version {
   get isPage(): bool { return (this.keyWord & FLAG_PAGE) != 0; }
   /** Whether the record belongs to a user's key: it is neither a system record nor a page. */
   get isUser(): bool { return (this.keyWord & NAMESPACE) == 0; }
-  /** 0 for a string; otherwise the record is the head of a collection (src/store/collections.ts). */
+  /** 0 for a string; otherwise the record is the head of a collection or large string (src/store/collections.ts). */
   get type(): u32 { return (this.keyWord & TYPE_MASK) >> TYPE_SHIFT; }
+  /** The type as clients see it. */
+  get shownType(): u32 { return this.type == TYPE_LARGE_STRING ? 0 : this.type; }
   get isDeleted(): bool { return (this.keyWord & FLAG_DELETED) != 0; }
   get isLoose(): bool { return (this.keyWord & FLAG_LOOSE) != 0; }
 }
@@ -91,7 +93,8 @@ export const NAMESPACE: u32 = FLAG_SYSTEM | FLAG_PAGE;
 const TYPE_SHIFT: u32 = 25;
 export const TYPE_MASK: u32 = 7 << TYPE_SHIFT;
 export const LENGTH_MASK: u32 = (1 << TYPE_SHIFT) - 1;
-export const MAX_TYPE: u32 = 5;
+/** The last type. Clients see it as a string (large.ts). */
+export const TYPE_LARGE_STRING: u32 = 6;
 
 /** A record's kind (docs/formats.md, "State hash") is one of these, or twice the type of a user's record. */
 export const KIND_SYSTEM: u32 = 1;

@@ -56,8 +56,7 @@ export function headLeaves(head: RecordHeader): bool {
 
 /** The address of the key of the page that counts trash records. The next call here overwrites it. */
 export function counterKey(): u32 {
-  setKey(0, END_NUMBER);
-  return KEY;
+  return pageKey(0, END_NUMBER);
 }
 
 /** The number of the next trash record. `counter` may be 0. */
@@ -66,19 +65,21 @@ export function numberIn(counter: RecordHeader): u32 {
 }
 
 export function newCounter(number: u32, revision: u64): RecordHeader {
-  setKey(0, END_NUMBER);
+  pageKey(0, END_NUMBER);
   store<u32>(COUNTER, number);
   return newPage(COUNTER, COUNTER_BYTES, revision);
 }
 
 export function newTrash(number: u32, value: u32, length: u32, revision: u64): RecordHeader {
-  setKey(TRASH_ID, number);
+  pageKey(TRASH_ID, number);
   return newPage(value, length, revision);
 }
 
-function setKey(id: u64, number: u32): void {
+/** Builds the key of a page, and returns its address. The next call here overwrites it. */
+export function pageKey(id: u64, number: u32): u32 {
   store<u64>(KEY, id);
   store<u32>(KEY, number, ID_BYTES);
+  return KEY;
 }
 
 /** Builds the page whose key is at KEY. */

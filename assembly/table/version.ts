@@ -211,8 +211,8 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader, options: u
   } else if (record.isSystem) countSystem(logical, sum);
   else if (user != 0) {
     trash.headEnters(record);
-    const type = isTouch && (options & CHANGES_PAGES) == 0 ? ring.CHANGE_TOUCH : ring.CHANGE_HEAD_BASE + record.type;
-    noteKey(type, record.revision, record);
+    const isWritten = !isTouch || (options & CHANGES_PAGES) != 0;
+    noteKey(isWritten ? ring.CHANGE_HEAD_BASE + record.shownType : ring.CHANGE_TOUCH, record.revision, record);
   }
 }
 

@@ -63,8 +63,8 @@ export function decodeList(line: Buffer): (Buffer | null)[] | undefined {
 export interface Page {
   /** The revision of the state in which the page was read. */
   readonly revision: number;
-  /** Keys in order. They have values only if these were asked for. */
-  readonly entries: readonly { readonly key: Buffer; readonly value: Buffer | undefined }[];
+  /** Keys in order. They have values only if these were asked for, and are not too large for the page. */
+  readonly entries: readonly { readonly key: Buffer; readonly value: Buffer | undefined; readonly isTooLarge?: true }[];
   /** Where the next page begins: at this key, or below it in reverse. Undefined: there is none. */
   readonly next: Buffer | undefined;
 }
@@ -76,10 +76,14 @@ export function decodePage(line: Buffer): Page | undefined {
   if (revision === undefined) return undefined;
   const hasValues = reader.skip(',"entries":[');
   if (!hasValues && !reader.skip(',"keys":[')) return undefined;
-  const entries: { key: Buffer; value: Buffer | undefined }[] = [];
+  const entries: Page['entries'][number][] = [];
   while (!reader.skip(']')) {
     if (entries.length > 0 && !reader.skip(',')) return undefined;
     const key = !hasValues || reader.skip('[') ? reader.string() : undefined;
+    if (key !== undefined && hasValues && reader.skip(',null]')) {
+      entries.push({ key, value: undefined, isTooLarge: true });
+      continue;
+    }
     const value = hasValues && reader.skip(',') ? reader.string() : undefined;
     if (key === undefined || (hasValues && (value === undefined || !reader.skip(']')))) return undefined;
     entries.push({ key, value });

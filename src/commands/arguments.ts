@@ -15,7 +15,6 @@ export type Command = (keyspace: Keyspace, args: readonly string[], isHeard: boo
 export type Family = Readonly<Record<string, Command>>;
 
 export const maxKeyBytes = 65_536;
-export const maxValueBytes = 1_048_576;
 
 export const notInteger = new Failure('ERR value is not an integer or out of range');
 export const syntaxError = new Failure('ERR syntax error');

@@ -1,16 +1,21 @@
 /** The commands on the bits of a string. Bits count from the highest one of the first byte. */
 import { addCost, read } from '../lua/deferred-cost.js';
-import { type Command, type Family, integerOf, maxValueBytes, notInteger, syntaxError } from './arguments.js';
+import { type Command, type Family, integerOf, notInteger, syntaxError } from './arguments.js';
+import { lengthOf, putString, sliceOf, spliceString, stringAt } from './collections/large-strings.js';
 import type { Keyspace } from './keyspace.js';
+import { type Limits, valueRemedy } from './limits.js';
 import { Failure, type Reply } from './replies/reply.js';
 
 const badOffset = new Failure('ERR bit offset is not an integer or out of range');
-const tooLong = new Failure(
-  `ERR string exceeds maximum allowed size: a value has up to 1 MiB, so the last bit offset is ${8 * maxValueBytes - 1}`,
-);
+
+function tooLong(limits: Limits): Failure {
+  const size = `a value has up to ${limits.valueBytes / 1024 ** 2} MiB`;
+  const last = `the last bit offset is ${8 * limits.valueBytes - 1}`;
+  return new Failure(`ERR string exceeds maximum allowed size: ${size}, so ${last}${valueRemedy(limits)}`);
+}
 
 function valueAt(keyspace: Keyspace, key: string): string | undefined {
-  const value = keyspace.string(key)?.value;
+  const value = stringAt(keyspace, key);
   return value && read(value);
 }
 
@@ -30,33 +35,41 @@ function offsetOf(text: string, unit = 1): number {
 /** Beyond its end a value has zeros. */
 const bitAt = (value: string, offset: number): number => (value.charCodeAt(offset >>> 3) >> (7 - (offset & 7))) & 1;
 
-/** Changes the bytes of a value, which first grows to hold the bit `last`. Writes it only if it has changed. */
-function change<T>(keyspace: Keyspace, key: string, last: number, edit: (bytes: Buffer) => T): T {
-  const old = valueAt(keyspace, key);
-  if (last >= 8 * maxValueBytes) throw tooLong;
-  const bytes = Buffer.alloc(Math.max(old?.length ?? 0, (last >>> 3) + 1));
-  bytes.write(old ?? '', 'latin1');
-  addCost(bytes.length >> 4);
-  const result = edit(bytes);
-  const value = bytes.toString('latin1');
-  if (value !== old) keyspace.put(key, value, keyspace.get(key)?.deadline ?? 0);
-  return result;
+/**
+ * Performs operations on the bytes from the first one that they touch to the last. The value first grows to hold what
+ * they write, and is written only if it has changed.
+ */
+function performAll(keyspace: Keyspace, key: string, operations: readonly Operation[]): Reply[] {
+  const item = keyspace.string(key);
+  const length = lengthOf(keyspace, item);
+  let [from, to, newLength] = [Number.POSITIVE_INFINITY, 0, length];
+  for (const { name, offset, bits } of operations) {
+    const end = Math.ceil((offset + bits) / 8);
+    [from, to] = [Math.min(from, offset >>> 3), Math.max(to, end)];
+    if (name !== 'GET') newLength = Math.max(newLength, end);
+  }
+  if (newLength > Math.max(length, keyspace.limits.valueBytes)) throw tooLong(keyspace.limits);
+  [from, to] = [Math.min(from, newLength), Math.min(to, newLength)];
+  const old = sliceOf(keyspace, item, from, to);
+  addCost(Math.max(to - from, 0) >> 4);
+  const bytes = Buffer.alloc(Math.max(to - from, 0));
+  bytes.write(old, 'latin1');
+  const replies = operations.map((one) => perform(bytes, { ...one, offset: one.offset - 8 * from }));
+  const part = bytes.toString('latin1');
+  if (part !== old) spliceString(keyspace, key, from, part);
+  return replies;
 }
 
 function getbit(keyspace: Keyspace, [, key, text]: readonly string[]): Reply {
   const offset = offsetOf(text!);
-  return bitAt(valueAt(keyspace, key!) ?? '', offset);
+  return bitAt(sliceOf(keyspace, keyspace.string(key!), offset >>> 3, (offset >>> 3) + 1), offset & 7);
 }
 
 function setbit(keyspace: Keyspace, [, key, text, bit]: readonly string[]): Reply {
   const offset = offsetOf(text!);
   if (bit !== '0' && bit !== '1') return new Failure('ERR bit is not an integer or out of range');
-  const field = { offset, bits: 1, isSigned: false };
-  return change(keyspace, key!, offset, (bytes) => {
-    const old = fieldIn(bytes, field);
-    putField(bytes, field, BigInt(bit));
-    return Number(old);
-  });
+  const set = { name: 'SET', offset, bits: 1, isSigned: false, operand: BigInt(bit), overflow: 'WRAP' };
+  return Number(performAll(keyspace, key!, [set])[0]);
 }
 
 // Ranges
@@ -125,7 +138,8 @@ function bitop(keyspace: Keyspace, [, word, destination, ...keys]: readonly stri
   const operator = operators.get(name);
   if (!operator) return syntaxError;
   if (name === 'NOT' && keys.length > 1) return new Failure('ERR BITOP NOT must be called with a single source key.');
-  const length = keys.reduce((most, key) => Math.max(most, valueAt(keyspace, key)?.length ?? 0), 0);
+  const length = keys.reduce((most, key) => Math.max(most, lengthOf(keyspace, keyspace.string(key))), 0);
+  addCost(length >> 4);
   const result = Buffer.alloc(length, name === 'AND' ? 0xff : 0);
   for (const key of keys) {
     const value = valueAt(keyspace, key) ?? '';
@@ -134,7 +148,7 @@ function bitop(keyspace: Keyspace, [, word, destination, ...keys]: readonly stri
     addCost((value.length >> 2) + (length >> 8));
   }
   if (length === 0) keyspace.delete(destination!);
-  else keyspace.put(destination!, result.toString('latin1'), 0);
+  else putString(keyspace, destination!, result.toString('latin1'), 0);
   return length;
 }
 
@@ -218,16 +232,9 @@ function perform(bytes: Uint8Array, operation: Operation): Reply {
 function bitfield(isReadOnly: boolean): Command {
   return (keyspace, args) => {
     const operations = operationsOf(args);
-    const performAll = (bytes: Uint8Array) => operations.map((operation) => perform(bytes, operation));
-    const writes = operations.filter(({ name }) => name !== 'GET');
-    if (writes.length === 0) {
-      const value = valueAt(keyspace, args[1]!) ?? '';
-      addCost(value.length >> 6);
-      return performAll(Buffer.from(value, 'latin1'));
-    }
-    if (isReadOnly) return new Failure('ERR BITFIELD_RO only supports the GET subcommand');
-    const last = writes.reduce((most, { offset, bits }) => Math.max(most, offset + bits - 1), 0);
-    return change(keyspace, args[1]!, last, performAll);
+    if (isReadOnly && operations.some(({ name }) => name !== 'GET'))
+      return new Failure('ERR BITFIELD_RO only supports the GET subcommand');
+    return performAll(keyspace, args[1]!, operations);
   };
 }
 

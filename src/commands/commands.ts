@@ -9,7 +9,7 @@ import { type Permissions, Refusal, refusalOfResp, wordsOf } from '../protocol/p
 import { redisCommands } from '../protocol/redis-commands.js';
 import type { RedisCommand } from '../protocol/redis-row.js';
 import { Quarters } from '../store/reserve.js';
-import { type Family, maxKeyBytes, maxValueBytes } from './arguments.js';
+import { type Family, maxKeyBytes } from './arguments.js';
 import { bitCommands } from './bits.js';
 import { blockingCommands } from './blocking.js';
 import { databaseCommands } from './database.js';
@@ -18,6 +18,7 @@ import { hyperLogLogCommands } from './hyperloglog.js';
 import { keyCommands } from './keys.js';
 import type { Keyspace } from './keyspace.js';
 import { lcsCommands } from './lcs.js';
+import { type Limits, valueTooLarge } from './limits.js';
 import { listCommands } from './lists.js';
 import { objectCommands } from './objects.js';
 import { Failure, type Reply } from './replies/reply.js';
@@ -86,12 +87,12 @@ const readOnly = new Failure('ERR Write commands are not allowed from read-only 
 /** Ends a script, which `pcall` cannot prevent. */
 export class KeyTooLong extends Failure {}
 
-function lengthProblem(args: readonly string[]): Failure | undefined {
+function lengthProblem(args: readonly string[], limits: Limits): Failure | undefined {
   if (args.every(({ length }) => length <= maxKeyBytes)) return undefined;
   const key = keysOf(args).find(({ length }) => length > maxKeyBytes);
   if (key !== undefined) return new KeyTooLong(`ERR key of ${key.length} bytes; the limit is ${maxKeyBytes}`);
-  const value = args.find(({ length }) => length > maxValueBytes);
-  if (value !== undefined) return new Failure(`ERR value of ${value.length} bytes; the limit is ${maxValueBytes}`);
+  const value = args.find(({ length }) => length > limits.valueBytes);
+  if (value !== undefined) return valueTooLarge(value.length, limits);
   return undefined;
 }
 
@@ -108,7 +109,7 @@ export function callCommand(keyspace: Keyspace, args: readonly string[], isReadO
   if (isReadOnly && entry.writes) return readOnly;
   if (entry.quarters > keyspace.quarters) keyspace.quarters = entry.quarters;
   // A message is no value: only the limits of its script bound it.
-  const problem = entry.row.needs === 'publish' ? undefined : lengthProblem(args);
+  const problem = entry.row.needs === 'publish' ? undefined : lengthProblem(args, keyspace.limits);
   try {
     return problem ?? entry.run(keyspace, args, isHeard);
   } catch (error) {

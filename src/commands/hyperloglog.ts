@@ -10,6 +10,7 @@
 import { addCost, read } from '../lua/deferred-cost.js';
 import type { Family } from './arguments.js';
 import { u24, u24At } from './collections/entries.js';
+import { putString, sliceOf, stringAt } from './collections/large-strings.js';
 import type { Keyspace } from './keyspace.js';
 import { Failure, ok, type Reply } from './replies/reply.js';
 
@@ -27,7 +28,7 @@ const empty = `HYLL\x01${'\0'.repeat(11)}\x7f\xff`;
 const isDense = (value: string): boolean => value[4] === '\0';
 
 function valueAt(keyspace: Keyspace, key: string): string | undefined {
-  const value = keyspace.string(key)?.value;
+  const value = stringAt(keyspace, key);
   if (value === undefined) return undefined;
   const fits = isDense(read(value)) ? value.length === denseBytes : value[4] === '\x01' && value.length >= headerBytes;
   if (!fits || !value.startsWith('HYLL')) throw new Failure('WRONGTYPE Key is not a valid HyperLogLog string value.');
@@ -88,13 +89,13 @@ function writeDense(registers: Uint8Array, bytes: Buffer): void {
 function save(keyspace: Keyspace, key: string, registers: Uint8Array, staysDense: boolean): void {
   const old = keyspace.get(key);
   const bytes = Buffer.alloc(denseBytes);
-  bytes.write(old?.value ?? empty, 0, headerBytes, 'latin1');
+  bytes.write(old ? sliceOf(keyspace, old, 0, headerBytes) : empty, 0, headerBytes, 'latin1');
   const sparseEnd = staysDense ? undefined : writeSparse(registers, bytes);
   if (sparseEnd === undefined) writeDense(registers, bytes);
   bytes[4] = sparseEnd === undefined ? 0 : 1;
   bytes[15]! |= 0x80;
   addCost(size >> 3);
-  keyspace.put(key, bytes.toString('latin1', 0, sparseEnd), old?.deadline ?? 0);
+  putString(keyspace, key, bytes.toString('latin1', 0, sparseEnd), old?.deadline ?? 0);
 }
 
 // The hash: MurmurHash64A, with the seed of Redis
@@ -186,7 +187,7 @@ function addToDense(keyspace: Keyspace, key: string, old: string, elements: read
   }
   if (value === old) return 0;
   const stale = String.fromCharCode(value.charCodeAt(15) | 0x80);
-  keyspace.put(key, value.slice(0, 15) + stale + value.slice(16), keyspace.get(key)!.deadline);
+  putString(keyspace, key, value.slice(0, 15) + stale + value.slice(16), keyspace.get(key)!.deadline);
   return 1;
 }
 

@@ -14,7 +14,7 @@ import type { Random } from '../env/env.js';
 import { addCost } from '../lua/deferred-cost.js';
 import { ScriptEnd } from '../lua/values.js';
 import type { Permissions } from '../protocol/permissions.js';
-import { ID_BYTES, noPages, PAGE_KEY_BYTES, pageKey, ValueType } from '../store/collections.js';
+import { ID_BYTES, isString, noPages, PAGE_KEY_BYTES, pageKey, ValueType } from '../store/collections.js';
 import { Quarters } from '../store/reserve.js';
 import { logicalSize, type OnSkip, SKIPPED_KEYS } from '../store/store.js';
 import type { Limits } from './limits.js';
@@ -26,7 +26,7 @@ import { Reader } from './replies/wire.js';
 export const wrongType = new Failure('WRONGTYPE Operation against a key holding the wrong kind of value');
 
 export interface Item {
-  /** A string, or the head of a collection. */
+  /** A string, or the head of a collection or of a large string. */
   readonly value: string;
   readonly type: ValueType;
   readonly deadline: number;
@@ -276,10 +276,10 @@ export class Keyspace {
     return this.#find(key, this.#top) ?? undefined;
   }
 
-  /** Throws `wrongType` for a collection. */
+  /** The item of a string, which may be large (collections/large-strings.ts). Throws `wrongType` for a collection. */
   string(key: string): Item | undefined {
     const item = this.get(key);
-    if (item && item.type !== ValueType.string) throw wrongType;
+    if (item && !isString(item.type)) throw wrongType;
     return item;
   }
 

@@ -1,7 +1,8 @@
 /** LCS: the longest common subsequence of two strings. Of several, it finds the one that Redis does. */
 import { addCost, read } from '../lua/deferred-cost.js';
-import { ValueType } from '../store/collections.js';
+import { isString } from '../store/collections.js';
 import { type Family, integerOf, notInteger, syntaxError } from './arguments.js';
+import { textOf } from './collections/large-strings.js';
 import type { Keyspace } from './keyspace.js';
 import { Failure, Fields, type Reply } from './replies/reply.js';
 
@@ -70,8 +71,8 @@ function optionsOf(args: readonly string[]) {
 
 function stringAt(keyspace: Keyspace, key: string): string {
   const item = keyspace.get(key);
-  if (item && item.type !== ValueType.string) throw new Failure('ERR The specified keys must contain string values');
-  return read(item?.value ?? '');
+  if (item && !isString(item.type)) throw new Failure('ERR The specified keys must contain string values');
+  return read(item ? textOf(keyspace, item) : '');
 }
 
 function lcs(keyspace: Keyspace, args: readonly string[]): Reply {

@@ -50,10 +50,12 @@ export const requestBytesOf = ({ commitBytes, replyBytes }: Limits): number => M
 const higherLimit = '; a higher --memory-limit raises that';
 const moreMemory = '; more memory for the node raises the limit';
 
-export function valueTooLarge(bytes: number, { valueBytes, hasLargeVersion }: Limits): Failure {
-  const remedy = hasLargeVersion && valueBytes < maxLimits.valueBytes ? higherLimit : '';
-  return new Failure(`ERR value of ${bytes} bytes; the limit is ${valueBytes}${remedy}`);
-}
+/** The end of an error at the limit of values. */
+export const valueRemedy = ({ valueBytes, hasLargeVersion }: Limits): string =>
+  hasLargeVersion && valueBytes < maxLimits.valueBytes ? higherLimit : '';
+
+export const valueTooLarge = (bytes: number, limits: Limits): Failure =>
+  new Failure(`ERR value of ${bytes} bytes; the limit is ${limits.valueBytes}${valueRemedy(limits)}`);
 
 /** The end of the error for a reply of more than `bytes`. */
 export const replyRemedy = (bytes: number): string =>

@@ -1,5 +1,5 @@
 /** The commands that describe how a key is stored. */
-import { ValueType } from '../store/collections.js';
+import { isString, ValueType } from '../store/collections.js';
 import { logicalSize } from '../store/store.js';
 import { type Command, type Family, integerOf, notInteger, syntaxError } from './arguments.js';
 import { Contents } from './collections/collection.js';
@@ -31,8 +31,8 @@ function pageBytes(keyspace: Keyspace, { type, value }: Item, samples: number): 
 }
 
 function encoding(item: Item, keyspace: Keyspace): string {
-  if (item.type !== ValueType.string) return encodings[item.type][pageBytes(keyspace, item, 1) > 0 ? 1 : 0];
-  if (item.value.length > maxEmbeddedBytes) return 'raw';
+  if (!isString(item.type)) return encodings[item.type][pageBytes(keyspace, item, 1) > 0 ? 1 : 0];
+  if (item.type === ValueType.largeString || item.value.length > maxEmbeddedBytes) return 'raw';
   return integerOf(item.value) === undefined ? 'embstr' : 'int';
 }
 

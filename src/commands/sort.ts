@@ -1,9 +1,10 @@
 /** SORT and SORT_RO. ALPHA compares bytes, as Redis does in the C locale. */
 
 import { addCost, read } from '../lua/deferred-cost.js';
-import { ValueType } from '../store/collections.js';
+import { isString, ValueType } from '../store/collections.js';
 import { type Command, type Family, maxKeyBytes, syntaxError } from './arguments.js';
 import { open, replace } from './collections/collection.js';
+import { textOf } from './collections/large-strings.js';
 import { integer, ReplyLimit } from './elements.js';
 import { type Keyspace, wrongType } from './keyspace.js';
 import { scopeOf } from './listing/scan.js';
@@ -35,7 +36,7 @@ function lookupOf(keyspace: Keyspace, option: string, pattern: string): Lookup {
     const key = prefix + element + suffix;
     addCost(key.length >> 4);
     const item = key.length > maxKeyBytes ? undefined : keyspace.get(key);
-    if (field === '') return item?.type === ValueType.string ? item.value : null;
+    if (field === '') return item && isString(item.type) ? textOf(keyspace, item) : null;
     return (item?.type === ValueType.hash ? open(keyspace, key, ValueType.hash).main.get(field) : null) ?? null;
   };
 }

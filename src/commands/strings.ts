@@ -1,33 +1,38 @@
 /** The commands on strings. */
-import { addCost, noteJoined, read } from '../lua/deferred-cost.js';
+import { addCost, read } from '../lua/deferred-cost.js';
 import { respMessages } from '../protocol/resp.js';
-import { ValueType } from '../store/collections.js';
+import { isString, ValueType } from '../store/collections.js';
 import {
   type Command,
   deadlineOf,
   type Family,
   integerOf,
-  maxValueBytes,
   minInteger,
   notInteger,
   syntaxError,
   type TimeUnit,
   timeUnits,
 } from './arguments.js';
+import { lengthOf, putString, sliceOf, spliceString, stringAt, textOf } from './collections/large-strings.js';
 import type { Keyspace } from './keyspace.js';
+import { valueRemedy } from './limits.js';
 import { add, format, isFiniteNumber, parse } from './numbers/long-double.js';
 import { replyFits, replyTooLong } from './replies/limit.js';
 import { Failure, ok, type Reply } from './replies/reply.js';
 import { wrongNumber } from './table/lookup.js';
 
 const overflow = new Failure('ERR increment or decrement would overflow');
-const tooLong = new Failure('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
 
-const valueAt = (keyspace: Keyspace, key: string): string | null => keyspace.string(key)?.value ?? null;
+const valueAt = (keyspace: Keyspace, key: string): string | null => stringAt(keyspace, key) ?? null;
+const lengthAt = (keyspace: Keyspace, key: string): number => lengthOf(keyspace, keyspace.string(key));
+
+/** Whether a key has this value. A large string of another length is not read. */
+const hasValue = (keyspace: Keyspace, key: string, value: string): boolean =>
+  lengthAt(keyspace, key) === value.length && valueAt(keyspace, key) === value;
 
 /** Changes the value of a key and keeps its deadline. */
 function rewrite(keyspace: Keyspace, key: string, value: string): void {
-  keyspace.put(key, value, keyspace.get(key)?.deadline ?? 0);
+  putString(keyspace, key, value, keyspace.get(key)?.deadline ?? 0);
 }
 
 // Getting and setting
@@ -76,8 +81,8 @@ function optionsOf(name: 'set' | 'getex', args: readonly string[]): Options | Fa
 function holds(keyspace: Keyspace, key: string, condition: string | undefined, operand: string): boolean {
   if (condition === 'NX') return !keyspace.get(key);
   if (condition === 'XX') return keyspace.get(key) !== undefined;
-  if (condition === 'IFEQ') return valueAt(keyspace, key) === operand;
-  return condition !== 'IFNE' || valueAt(keyspace, key) !== operand;
+  if (condition === 'IFEQ') return hasValue(keyspace, key, operand);
+  return condition !== 'IFNE' || !hasValue(keyspace, key, operand);
 }
 
 function set(keyspace: Keyspace, args: readonly string[]): Reply {
@@ -90,7 +95,7 @@ function set(keyspace: Keyspace, args: readonly string[]): Reply {
   const old = gets ? valueAt(keyspace, key!) : null;
   const isDone = holds(keyspace, key!, condition, operand);
   if (isDone && expiry === 'KEEPTTL') rewrite(keyspace, key!, value!);
-  else if (isDone) keyspace.put(key!, value!, deadline);
+  else if (isDone) putString(keyspace, key!, value!, deadline);
   return gets ? old : isDone ? ok : null;
 }
 
@@ -98,7 +103,7 @@ function setex(unit: TimeUnit): Command {
   return (keyspace, [name, key, time, value]) => {
     const deadline = deadlineOf(keyspace, time!, unit, name!, true);
     if (deadline instanceof Failure) return deadline;
-    keyspace.put(key!, value!, deadline);
+    putString(keyspace, key!, value!, deadline);
     return ok;
   };
 }
@@ -107,11 +112,12 @@ function getex(keyspace: Keyspace, args: readonly string[]): Reply {
   const options = optionsOf('getex', args);
   if (options instanceof Failure) return options;
   const item = keyspace.string(args[1]!);
-  if (!item || options.expiry === undefined) return item?.value ?? null;
+  if (!item || options.expiry === undefined) return valueAt(keyspace, args[1]!);
   const deadline = options.unit ? deadlineOf(keyspace, options.time, options.unit, 'getex', true) : 0;
   if (deadline instanceof Failure) return deadline;
-  if (deadline !== 0 || item.deadline !== 0) keyspace.put(args[1]!, item.value, deadline);
-  return item.value;
+  const value = textOf(keyspace, item);
+  if (deadline !== 0 || item.deadline !== 0) keyspace.expire(args[1]!, deadline);
+  return value;
 }
 
 function getdel(keyspace: Keyspace, [, key]: readonly string[]): Reply {
@@ -134,7 +140,7 @@ function mget(keyspace: Keyspace, args: readonly string[]): Reply {
   const values: (string | null)[] = [];
   for (let i = 1, bytes = 0; i < args.length; i++) {
     const item = keyspace.get(args[i]!);
-    const value = item?.type === ValueType.string ? item.value : null;
+    const value = item && isString(item.type) ? textOf(keyspace, item) : null;
     bytes += value?.length ?? 0;
     if (!replyFits(bytes, true)) return replyTooLong();
     values.push(value);
@@ -147,7 +153,7 @@ function mset(ifAbsent: boolean): Command {
   return (keyspace, args) => {
     if (args.length % 2 === 0) return wrongNumber(args[0]!);
     if (ifAbsent && args.some((key, i) => i % 2 === 1 && keyspace.get(key))) return 0;
-    for (let i = 1; i < args.length; i += 2) keyspace.put(args[i]!, args[i + 1]!, 0);
+    for (let i = 1; i < args.length; i += 2) putString(keyspace, args[i]!, args[i + 1]!, 0);
     return ifAbsent ? 1 : ok;
   };
 }
@@ -161,7 +167,7 @@ function increment(sign: 1 | -1): Command {
     if (by === undefined) return notInteger;
     if (sign < 0 && by === minInteger) return new Failure('ERR decrement would overflow');
     const item = keyspace.string(args[1]!);
-    const old = item ? integerOf(item.value) : 0;
+    const old = !item ? 0 : item.type === ValueType.string ? integerOf(item.value) : undefined;
     if (old === undefined) return notInteger;
     const isShort = typeof old === 'number' && typeof by === 'number';
     const sum = isShort ? old + sign * by : BigInt(old) + BigInt(sign) * BigInt(by);
@@ -187,36 +193,34 @@ function incrByFloat(keyspace: Keyspace, [, key, by]: readonly string[]): Reply 
 function getrange(keyspace: Keyspace, [, key, first, last]: readonly string[]): Reply {
   const [a, b] = [integerOf(first!), integerOf(last!)];
   if (a === undefined || b === undefined) return notInteger;
-  const value = valueAt(keyspace, key!) ?? '';
+  const item = keyspace.string(key!);
   if (a < 0 && b < 0 && a > b) return '';
-  const at = (n: number | bigint) => Math.max(Number(n) + (n < 0 ? value.length : 0), 0);
-  return read(value).slice(at(a), at(b) + 1);
+  const length = lengthOf(keyspace, item);
+  const at = (n: number | bigint) => Math.max(Number(n) + (n < 0 ? length : 0), 0);
+  return sliceOf(keyspace, item, Math.min(at(a), length), at(b) + 1);
 }
 
-/** Writes bytes at an offset, after zeros if the value is shorter. Returns the new length. */
-function splice(keyspace: Keyspace, key: string, at: number, bytes: string): number {
-  const old = valueAt(keyspace, key) ?? '';
-  const value = old.slice(0, at).padEnd(at, '\0') + bytes + old.slice(at + bytes.length);
-  addCost(value.length >> 4);
-  rewrite(keyspace, key, value);
-  return value.length;
+/** Returns the new length of a value that has `length` bytes. */
+function splice(keyspace: Keyspace, key: string, length: number, at: number, bytes: string): Reply {
+  const { limits } = keyspace;
+  const newLength = Math.max(length, at + bytes.length);
+  if (newLength > Math.max(length, limits.valueBytes))
+    return new Failure(`ERR string exceeds maximum allowed size (proto-max-bulk-len)${valueRemedy(limits)}`);
+  spliceString(keyspace, key, at, bytes);
+  return newLength;
 }
 
 function setrange(keyspace: Keyspace, [, key, offset, bytes]: readonly string[]): Reply {
   const from = integerOf(offset!);
   if (from === undefined) return notInteger;
   if (from < 0) return new Failure('ERR offset is out of range');
-  const length = valueAt(keyspace, key!)?.length ?? 0;
-  if (bytes === '') return length;
-  return Number(from) + bytes!.length > maxValueBytes ? tooLong : splice(keyspace, key!, Number(from), bytes!);
+  const length = lengthAt(keyspace, key!);
+  return bytes === '' ? length : splice(keyspace, key!, length, Number(from), bytes!);
 }
 
 function append(keyspace: Keyspace, [, key, bytes]: readonly string[]): Reply {
-  const value = (valueAt(keyspace, key!) ?? '') + bytes;
-  if (value.length > maxValueBytes) return tooLong;
-  noteJoined(value.length);
-  rewrite(keyspace, key!, value);
-  return value.length;
+  const length = lengthAt(keyspace, key!);
+  return splice(keyspace, key!, length, length, bytes!);
 }
 
 export const stringCommands: Family = {
@@ -237,7 +241,7 @@ export const stringCommands: Family = {
   incrby: increment(1),
   decrby: increment(-1),
   incrbyfloat: incrByFloat,
-  strlen: (keyspace, [, key]) => valueAt(keyspace, key!)?.length ?? 0,
+  strlen: (keyspace, [, key]) => lengthAt(keyspace, key!),
   getrange,
   substr: getrange,
   setrange,

@@ -463,6 +463,7 @@ export const messages = {
   repliesOption: 'ERR syntax REPLIES takes RAW or JSON, not \x01',
   mayNotUseChannel: 'ERR denied this user may not use this channel',
   wrongType: 'ERR wrong-type the key holds another type of value than this command works on; TYPE names it',
+  valueLost: 'UNKNOWN lost the command was carried out; this node had no memory for the large value in its reply',
 } as const;
 export type MessageName = keyof typeof messages;
 export const messageNames = Object.keys(messages) as MessageName[];

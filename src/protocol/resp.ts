@@ -33,6 +33,7 @@ const shared: Partial<Record<MessageName, string>> = {
   diskFull: '-MISCONF the disk of this node, or those of a majority, have no room; nothing was done',
   requestsFull: '-TRYAGAIN this node has no memory for more requests now; nothing was done',
   valuesCarried: '-TRYAGAIN commands that arrived together move more than 16 MiB of stored values; nothing was done',
+  valueLost: '-UNKNOWN the command took effect, but this node had no memory for the large value in its reply',
   valueGrown: '-ERR string exceeds maximum allowed size (proto-max-bulk-len)',
   notLoggedIn: '-NOAUTH Authentication required.',
   mayNotRun: "-NOPERM this user has no permissions to run the '\x01' command",

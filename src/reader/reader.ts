@@ -5,6 +5,8 @@
  * again if the writer has reused memory meanwhile (assembly/table/readers.ts). So a reader costs the node nothing, and
  * a thread that stands still, even in the middle of a read, holds up nothing.
  *
+ * Caveat: a call that meets a string of more than 1 MiB throws a RangeError, which names the key.
+ *
  * Invariant: all values of one call are those of one published revision, which `revision` then tells. It never goes
  * back. What a reader sees is committed, but the node may lag behind its cluster: `atLeast` waits for a revision.
  */
@@ -58,6 +60,7 @@ export const ReaderSlot = { given: 0, free: -1, ended: -2 } as const;
 /** No key has more bytes. */
 const LONGEST_KEY = 65_536;
 const NO_VALUE = 0xffff_ffff;
+const LARGE_VALUE = 0xffff_fffe;
 /** Short values share memory, as those of Buffer.allocUnsafe do. */
 const SHORT_BYTES = 256;
 const POOL_BYTES = 16_384;
@@ -69,6 +72,11 @@ const Outcome = { read: 0, again: 1, tooLarge: 2 } as const;
 const defaultTimeoutMs = 5_000;
 const noData =
   'the node has no data yet, because no leader has told it what is committed; start a majority of its cluster, and await node.ready()';
+
+function tooLarge(key: Bytes): RangeError {
+  const name = JSON.stringify(Buffer.from(key).toString());
+  return new RangeError(`the value of ${name} has more than 1 MiB, which a reader cannot read; ask a client for it`);
+}
 
 export class Reader {
   readonly #kernel: Kernel;
@@ -130,6 +138,7 @@ export class Reader {
     this.#put(key, this.#keys);
     this.#run(1);
     const length = this.#words.getUint32(this.#values, true);
+    if (length === LARGE_VALUE) throw tooLarge(key);
     if (length !== NO_VALUE) return this.#take(this.#values + 4, length);
     if (this.#words.getFloat64(this.#foundType, true) === 0) return undefined;
     throw new WrongTypeError('the key holds a collection, not a string; read it with a command of its type');
@@ -146,10 +155,11 @@ export class Reader {
     }
     this.#run(keys.length);
     let at = this.#values;
-    return keys.map(() => {
+    return keys.map((key) => {
       const length = this.#words.getUint32(at, true);
       at += 4;
       if (length === NO_VALUE) return undefined;
+      if (length === LARGE_VALUE) throw tooLarge(key);
       at += length;
       return this.#take(at - length, length);
     });
@@ -178,7 +188,11 @@ export class Reader {
       return this.#take(at - length, length);
     };
     const count = this.#words.getUint32(this.#kernel.constant('READER_ENTRIES'), true);
-    const entries = Array.from({ length: count }, () => ({ key: take(), value: take() }));
+    const entries = Array.from({ length: count }, () => {
+      const key = take();
+      if (this.#words.getUint32(at, true) === LARGE_VALUE) throw tooLarge(key);
+      return { key, value: take() };
+    });
     const hasMore = this.#words.getUint32(this.#kernel.constant('READER_MORE'), true) === 1;
     return { revision: this.revision, entries, next: hasMore ? Buffer.concat([take(), Buffer.alloc(1)]) : undefined };
   }

@@ -3,11 +3,14 @@
  * queue of trash. Only src/commands/collections/ knows what is inside heads and pages.
  */
 
-/** By their numbers in records. The names are those of TYPE. */
-export const typeNames = ['string', 'list', 'set', 'zset', 'hash', 'stream'] as const;
-export const ValueType = { string: 0, list: 1, set: 2, zset: 3, hash: 4, stream: 5 } as const;
+/** By their numbers in records. The names are those of TYPE. The record of a large string is a head. */
+export const typeNames = ['string', 'list', 'set', 'zset', 'hash', 'stream', 'string'] as const;
+export const ValueType = { string: 0, list: 1, set: 2, zset: 3, hash: 4, stream: 5, largeString: 6 } as const;
 export type ValueType = (typeof ValueType)[keyof typeof ValueType];
-export type CollectionType = Exclude<ValueType, typeof ValueType.string>;
+export type CollectionType = Exclude<ValueType, typeof ValueType.string | typeof ValueType.largeString>;
+
+export const isString = (type: ValueType): type is Exclude<ValueType, CollectionType> =>
+  type === ValueType.string || type === ValueType.largeString;
 
 /** A record's kind (docs/formats.md, "State hash") is one of these, or twice the type of a user's record. */
 export const Kind = { system: 1, page: 16 } as const;

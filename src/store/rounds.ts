@@ -9,7 +9,7 @@
 import { HEAD_BYTES, HEADER_BYTES, ORIGIN_BYTES, pad4 } from '../format/format.js';
 import type { Latin1Buffer } from '../format/latin1.js';
 import type { Crc32c } from '../log/types.js';
-import { PAGE_KEY_BYTES, trashEndKey, typeNames, type ValueType } from './collections.js';
+import { PAGE_KEY_BYTES, trashEndKey, typeNames, ValueType } from './collections.js';
 import { crc32c as crc32cInScript } from './crc32c.js';
 import { isGoodSession, sessionKey } from './session-record.js';
 import { type Batch, EntryType, MAX_RECORD_BYTES, type Store } from './store.js';
@@ -437,6 +437,7 @@ function isGoodEffect(effect: EffectReader, version: number): boolean {
   const { code, flags, valueLength, deadline } = effect;
   const { first, splice, keepsPages, timed } = EffectFlag;
   if (effect.type !== 0 && code !== EffectCode.put) return false;
+  if (effect.type === ValueType.largeString && version < LARGE_VERSION) return false;
   if (code === EffectCode.wipe) return flags === first && effect.keyLength + valueLength === 0;
   if (code === EffectCode.session) return flags === 0 && isGoodSession(effect.key, effect.value);
   if (code === EffectCode.trash) return version >= LARGE_VERSION && (flags & ~first) === 0 && effect.keyLength === 0;

@@ -18,7 +18,15 @@ import { type Latin1Buffer, latin1View } from '../format/latin1.js';
 import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
 import { type Permissions, Refusal, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
 import { maxWords } from './packed-words.js';
-import { type GiveUp, type LargeInput, type Protocol, type Sequenced, StoreEvent, type StoreLimits, type StoreSink } from './store.js';
+import {
+  type GiveUp,
+  type LargeInput,
+  type Protocol,
+  type Sequenced,
+  StoreEvent,
+  type StoreLimits,
+  type StoreSink,
+} from './store.js';
 import { RESP_BASE, readTally, type Tally } from './tally.js';
 
 const TWO_32 = 4_294_967_296;
@@ -167,7 +175,7 @@ export class WasmFront {
   }
 
   release(slot: number): void {
-    this.exports.connRelease!(slot);
+    this.exports.requestAnswered!(slot);
   }
 
   ingest(nowMs: number): void {

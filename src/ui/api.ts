@@ -129,8 +129,9 @@ export interface Element {
 export interface Value extends Omit<KeyRow, 'preview'> {
   /** To be passed to `write`. Of a string, its revision; of a collection, the revision at which it was read. */
   readonly revision: number;
-  /** All of a string: up to 1 MiB. */
+  /** All of a string of up to 1 MiB; of a longer one the beginning, which cannot be edited. */
   readonly text?: Bytes;
+  readonly isCut?: true;
   /** A page of a collection, and the `cursor` of the next page. */
   readonly elements?: readonly Element[];
   readonly next?: string;

@@ -5,6 +5,7 @@ import { isReply, UiError } from './problem.js';
 
 const pageKeys = 50;
 const previewBytes = 100;
+const maxTextBytes = 1024 ** 2;
 const maxElementLength = 4_096;
 /** A page has fewer elements if these are too large for a reply. */
 const pageElements = 50;
@@ -67,8 +68,16 @@ export async function readValue(link: Link, key: Bytes, cursor: string | undefin
   if (!row) return null;
   const { type, size, ttlMs } = row;
   if (type !== 'string') return { key, type, size, ttlMs, revision, ...(await readElements(link, row, cursor)) };
+  if (size > maxTextBytes) return readLarge(link, row);
   const [entry] = (await link.read<{ entries: ([Bytes, number] | null)[] }>('ENTRY', key)).entries;
   return entry ? { key, type, size, ttlMs, revision: entry[1], text: entry[0] } : null;
+}
+
+/** Unlike ENTRY, RANGE has the revision of a string that is too large for a reply. */
+async function readLarge(link: Link, { key, type, size, ttlMs }: KeyRow): Promise<Value | null> {
+  const { entries } = await link.read<{ entries: [Bytes, unknown, number][] }>('RANGE', key, `${key}\0`, 'REVISIONS');
+  const text = await link.read<Bytes>('GETRANGE', key, 0, maxElementLength - 1);
+  return entries[0] ? { key, type, size, ttlMs, revision: entries[0][2], text, isCut: true } : null;
 }
 
 type Pair = readonly [Bytes, Bytes];

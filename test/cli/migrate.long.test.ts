@@ -50,11 +50,11 @@ it('exports what it has imported: any bytes, and lifetimes', async () => {
   ];
   const skipped = [
     { key: 'trip:old', value: '', expires: '2001-01-01T00:00:00Z' },
-    { key: 'trip:long', value: 'v'.repeat(1024 ** 2 + 1) },
+    { key: 'trip:long', value: 'v'.repeat(64 * 1024 ** 2 + 1) },
   ];
   const { stdout } = await run(['import', fileOf('trip', [...objects, ...skipped, { key: 'trip', value: '' }])]);
   expect(stdout).toBe(
-    'copied 4 keys, skipped 2\n  1 expired (such as "trip:old")\n  1 with a value above 1 MiB (such as "trip:long")\n',
+    'copied 4 keys, skipped 2\n  1 expired (such as "trip:old")\n  1 with a value above 64 MiB (such as "trip:long")\n',
   );
   const found = await exported('trip:');
   expect(found).toEqual([objects[0], { ...objects[1], expires: expect.any(String) }, objects[2]]);
@@ -175,12 +175,7 @@ describe('from Redis', () => {
           .replace(/^overwrote .*\n/m, '')
           .split('\n')
           .sort(),
-      ).toEqual([
-        '',
-        '  1 with a value above 1 MiB (such as "long")',
-        '  1 with an element above 1 MiB (such as "wide")',
-        'copied 5,010 keys, skipped 2',
-      ]);
+      ).toEqual(['', 'copied 5,012 keys, skipped 0']);
     const found = await exported('redis:');
     expect(found.filter(({ key, value, expires }) => value === key.slice(6).repeat(200) && !expires)).toHaveLength(
       keys,
@@ -195,7 +190,7 @@ describe('from Redis', () => {
     const own = Number(cluster.node(1).address.split(':').at(-1));
     expect(await run(['import', `redis://:p%40ss@127.0.0.1:${port}/2`])).toMatchObject({ code: 0 });
     expect(await contents(own)).toEqual(expected);
-    expect(await client.exists('wide')).toBeFalsy();
+    expect(await client.exists('wide')).toBeTruthy();
     const { stdout, stderr } = await run(['export', 'c:']);
     expect(stderr).toContain('exported 9 keys');
     await client.command('FLUSHALL');

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { callCommand, hasFunction } from '../../src/commands/commands.js';
 import type { Item } from '../../src/commands/keyspace.js';
+import { limitsOf } from '../../src/commands/limits.js';
 import { encode, Failure } from '../../src/commands/replies/reply.js';
 import { commandNamed, fitsArity, keysOf } from '../../src/commands/table/lookup.js';
 import { runRequest } from '../../src/executor/run-request.js';
@@ -96,7 +97,8 @@ class Pair {
     const inKernel = (key: string) => harness.store.read(key, harness.logTime);
     const revisions = keys.map((key) => inKernel(key)?.revision);
     const reply = harness.send(this.#slot, Buffer.from(respRequest(words), 'latin1'));
-    const keyspace = keyspaceOver(this.#source, { logTime: harness.logTime, wallTime: harness.wallMs });
+    const times = { logTime: harness.logTime, wallTime: harness.wallMs };
+    const keyspace = keyspaceOver(this.#source, { ...times, limits: limitsOf(5) });
     const outcome = runRequest({ program: words, permissions: 'all' }, keyspace, new Budget(0));
     if (outcome.kind !== 'done') expect.fail(outcome.kind);
     const { wipes, effects } = outcome.changes;

@@ -27,11 +27,13 @@ class Workload {
   readonly pair: Pair;
   private readonly dice: Dice;
   private readonly steps: RandomSteps;
+  private readonly types: number;
   private sequence = 0;
 
   constructor(dice: Dice, pair: Pair, version: bigint) {
     this.dice = dice;
     this.pair = pair;
+    this.types = version < 8n ? 6 : 7;
     this.steps = new RandomSteps(dice, this.key, this.text);
     this.steps.atomics = true;
     pair.commitPayload(configPayload({ key: 'version', value: u64(version) }), EntryType.config, 'version');
@@ -56,6 +58,8 @@ class Workload {
     const store = pair.stores[0]!;
     if (dice.once(3)) {
       const key = this.page();
+      // The length of a large string.
+      if (key === pageKey(idOf(1), 0)) return page(key, pageKey('', dice.below(dice.of(3, 200))));
       return dice.once(4) ? page(key, null) : { kind: 'page', key, ...this.edit(store.page(key), this.text()) };
     }
     const [key, keepsPages] = [this.key(), dice.once(6)];
@@ -65,7 +69,14 @@ class Workload {
     if (dice.once(8)) return { kind: 'delete', key, keepsPages };
     if (dice.once(8)) return retime(key, found?.length ?? 0, deadline);
     const fresh = dice.of('', noPages, idOf(1), idOf(dice.below(99))) + this.text();
-    return { kind: 'put', key, deadline, keepsPages, type: dice.below(6) as ValueType, ...this.edit(found, fresh) };
+    return {
+      kind: 'put',
+      key,
+      deadline,
+      keepsPages,
+      type: dice.below(this.types) as ValueType,
+      ...this.edit(found, fresh),
+    };
   }
 
   round(): void {
@@ -104,7 +115,7 @@ describe('both stores', () => {
     const make = (n: number) =>
       new Pair(new JsStore(testOptions(n)), new WasmStore(testOptions(n), 'debug', HEAP_BEGINS + 420));
     const pair = make(1);
-    const work = new Workload(dice, pair, seed % 3 === 0 ? 6n : 7n);
+    const work = new Workload(dice, pair, BigInt(6 + (seed % 3)));
     let taken: Taken[] | undefined;
     const ends = new Set<string | undefined>();
     for (let i = 0; i < 700; i++) {

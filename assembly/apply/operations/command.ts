@@ -5,9 +5,12 @@
 import * as answers from './answers';
 import { Err } from '../errors';
 import * as outcomes from '../outcomes';
+import { putLarge } from '../reads';
 import { reserveLogical } from './records';
 import { currentStream, nextCommandSlot, YIELD } from '../undecided';
 import { COMMAND_STATE } from '../../layout';
+import { isLarge } from '../../table/large';
+import { RecordHeader } from '../../table/record';
 
 @unmanaged
 export class CommandState {
@@ -132,9 +135,11 @@ export function endConflict(key: u32, length: u32): void {
   if (endCommand()) outcomes.putErrorWord(commandState.stream, commandState.slot, Err.CONFLICT, key, length);
 }
 
-/** Ends a command that has no sequence with a copy of a value. */
-export function endBytes(p: u32, length: u32): void {
-  if (endCommand()) outcomes.putBytes(commandState.stream, commandState.slot, p, length);
+/** Ends a command that has no sequence with a copy of a record's string. */
+export function endString(record: RecordHeader): void {
+  if (!endCommand()) return;
+  if (isLarge(record)) putLarge(commandState.stream, commandState.slot, record, Err.VALUE_LOST);
+  else outcomes.putBytes(commandState.stream, commandState.slot, record.value, record.valueLength);
 }
 
 /** Ends a GET of `run` with a value, which stays where it is until the outcome is read. */

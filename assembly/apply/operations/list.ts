@@ -21,6 +21,7 @@
 import { commandState } from './command';
 import { Err } from '../errors';
 import * as outcomes from '../outcomes';
+import { admitLarge, putString } from '../reads';
 import { finishRecord, fitsReserve, FOR_LOCKS, recordIn } from './records';
 import {
   acceptCarried, carryOutcome, decideStep, FAILED, freedByStep, isWrongType, lengthAfter, newKind, newStepRecord,
@@ -34,6 +35,7 @@ import { alloc, free } from '../../memory/alloc';
 import { addressOf, check, copy, equal, FAIL_MEMORY, FAIL_REVISION, none } from '../../memory/memory';
 import { owedPages, pageBudget } from '../../memory/pages';
 import { hashKey } from '../../table/hash';
+import { CURRENT, isLarge, stringLength } from '../../table/large';
 import {
   asRecord, expired, FLAG_DELETED, flagsOf, freeRecord, kindOf, logicalSize, newRecord, RecordHeader,
 } from '../../table/record';
@@ -176,7 +178,7 @@ function judge(at: u32): u32 {
     state.place = state.step;
     state.phase = EFFECTS;
   } else {
-    stepOutcome(at, record, lengthAfter(UNCHANGED, record), false, 0);
+    stepOutcome(at, record, lengthAfter(at, UNCHANGED, record), false, 0);
     endStep(at);
   }
   return GOES_ON;
@@ -214,7 +216,7 @@ function carryOut(at: u32): u32 {
     state.place = at + operationBytes(at);
     return GOES_ON;
   }
-  stepOutcome(at, state.seen, lengthAfter(change, record), true, state.changed);
+  stepOutcome(at, state.seen, lengthAfter(at, change, record), true, state.changed);
   endStep(at);
   return GOES_ON;
 }
@@ -345,15 +347,21 @@ function writeFirst(): void {
 /** Maximum size of the outcome of a step without its value, in bytes. */
 const MAX_HEAD: u32 = 12;
 
-/** Writes the outcomes of all steps as a LIST. MAX_CARRIED bounds the values in it. */
+/** Writes the outcomes of all steps as a LIST. MAX_CARRIED bounds the values in it, except large ones. */
 function putSteps(o: usize, to: u32): void {
   const end = state.outcome;
   const steps = (end - state.outcomes) / OUTCOME_BYTES;
   let values: u32 = 0;
+  let large: u64 = 0;
   for (let at = state.outcomes; at < end; at += OUTCOME_BYTES) {
-    if (load<u32>(at) == outcomes.BYTES) values += asRecord(load<u32>(at, 4)).valueLength;
+    if (load<u32>(at) != outcomes.BYTES) continue;
+    const record = asRecord(load<u32>(at, 4));
+    if (isLarge(record)) large += stringLength(record, CURRENT);
+    else values += record.valueLength;
   }
-  outcomes.putElements(o, to, outcomes.LIST, steps, values + steps * MAX_HEAD);
+  const bytes = large + values + steps * MAX_HEAD;
+  if (large != 0 && !admitLarge(o, to, 8 + bytes)) return outcomes.putError(o, to, Err.VALUE_LOST);
+  outcomes.putElements(o, to, outcomes.LIST, steps, <u32>bytes);
   for (let at = state.outcomes; at < end; at += OUTCOME_BYTES) putStep(o, load<u32>(at), load<i64>(at, 4));
 }
 
@@ -361,7 +369,6 @@ function putStep(o: usize, kind: u32, payload: i64): void {
   if (kind == outcomes.DONE) outcomes.putDone(o, 0);
   else if (kind == outcomes.NIL) outcomes.putNil(o, 0);
   else if (kind == outcomes.INTEGER) outcomes.putInteger(o, 0, payload);
-  else if (kind == outcomes.BYTES)
-    outcomes.putBytes(o, 0, asRecord(<u32>payload).value, asRecord(<u32>payload).valueLength);
+  else if (kind == outcomes.BYTES) putString(o, 0, asRecord(<u32>payload));
   else outcomes.putError(o, 0, kind >> 8);
 }

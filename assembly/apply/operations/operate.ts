@@ -4,7 +4,7 @@
 import * as command from './command';
 import { commitSome } from './commit';
 import { Err } from '../errors';
-import { formatInteger, isInteger, parseInteger } from './integer';
+import { formatInteger, parseInteger } from './integer';
 import { BYTES, DONE, INTEGER } from '../outcomes';
 import { isCollection } from '../reads';
 import {
@@ -12,16 +12,17 @@ import {
 } from './records';
 import { sessionOperation } from './sessions';
 import {
-  acceptCarried, carryOutcome, decideStep, DELETED, FAILED, freedByStep, isWrongType, lengthAfter, newKind,
-  newStepRecord, quartersFor, stepCommand, stepHolds, stepOutcome, stepState, UNCHANGED, WRITTEN,
+  acceptCarried, carryOutcome, decideStep, DELETED, FAILED, freedByStep, holdsInteger, isWrongType, lengthAfter,
+  newKind, newStepRecord, quartersFor, stepCommand, stepHolds, stepOutcome, stepState, UNCHANGED, WRITTEN,
 } from './step';
 import { asOperation, valueEffect } from './step-format';
 import { Effect, Op, OpFlag } from '../../format';
 import { HEAD, mayExpire, operationBytes } from '../validate';
 import * as window from './window';
 import { OPERATE_STATE, SCRATCH_BASE } from '../../layout';
-import { check, equal, FAIL_MEMORY } from '../../memory/memory';
+import { check, FAIL_MEMORY } from '../../memory/memory';
 import { expiryWork } from '../../table/expiry';
+import { CURRENT, stringEquals } from '../../table/large';
 import { asRecord, freeBlank, kindOf, logicalSize, RecordHeader } from '../../table/record';
 import { growSome } from '../../table/table';
 import { touchKeys, touchValues } from '../../table/touch';
@@ -139,8 +140,9 @@ function operation(at: u32, hash: u64, slot: u32, block: RecordHeader): void {
 @inline
 function getKey(record: RecordHeader): void {
   if (!record) command.endNil();
-  else if (record.type != 0) command.endError(Err.WRONG_TYPE);
-  else command.endValue(record.value, record.valueLength);
+  else if (record.type == 0) command.endValue(record.value, record.valueLength);
+  else if (isCollection(record)) command.endError(Err.WRONG_TYPE);
+  else command.endString(record);
 }
 
 // @ts-ignore: decorator
@@ -220,14 +222,14 @@ function step(at: u32, hash: u64, slot: u32): void {
     putRecord(hash, slot, block);
   } else if (change == DELETED) removeRecord(hash, slot, nextRevision());
   acceptCarried();
-  stepOutcome(at, record, lengthAfter(change, record), holds, change == UNCHANGED ? 0 : 1);
+  stepOutcome(at, record, lengthAfter(at, change, record), holds, change == UNCHANGED ? 0 : 1);
   endStep(stepState.outcome, stepState.payload);
 }
 
 function endStep(kind: u32, payload: i64): void {
   if (kind == DONE) command.endDone();
   else if (kind == INTEGER) command.endInteger(payload);
-  else if (kind == BYTES) command.endBytes(asRecord(<u32>payload).value, asRecord(<u32>payload).valueLength);
+  else if (kind == BYTES) command.endString(asRecord(<u32>payload));
   else command.endNil();
 }
 
@@ -236,7 +238,7 @@ function compareAndSet(at: u32, hash: u64, slot: u32): void {
   if (isCollection(record)) return command.endError(Err.WRONG_TYPE);
   const value = at + HEAD + asOperation(at).keyLength;
   const expected = load<u32>(value);
-  if (!record || record.valueLength != expected || !equal(record.value, value + 4, expected)) return command.endNil();
+  if (!record || !stringEquals(record, CURRENT, value + 4, expected)) return command.endNil();
   const fresh = value + 4 + expected;
   if (!writeValue(at, hash, slot, fresh, value + asOperation(at).valueLength - fresh))
     return command.endError(Err.OUT_OF_MEMORY);
@@ -246,7 +248,7 @@ function compareAndSet(at: u32, hash: u64, slot: u32): void {
 function increment(at: u32, hash: u64, slot: u32): void {
   const record = liveIn(slot);
   if (isCollection(record)) return command.endError(Err.WRONG_TYPE);
-  if (record && !isInteger(record.value, record.valueLength)) return command.endError(Err.NOT_INTEGER);
+  if (record && !holdsInteger(record)) return command.endError(Err.NOT_INTEGER);
   const old = !record ? 0 : parseInteger(record.value, record.valueLength);
   const by = load<i64>(at + HEAD + asOperation(at).keyLength);
   const sum = old + by;

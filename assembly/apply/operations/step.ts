@@ -3,12 +3,14 @@
  * table: `operate.ts` does that for a single STEP, and `list.ts` for the steps of a COMMIT.
  *
  * Carried bytes are those of new values that the entry does not contain, and those of values that outcomes hold. An
- * entry may carry MAX_CARRIED, which bounds the memory that it needs (validate.ts).
+ * entry may carry MAX_CARRIED, which bounds the memory that it needs (validate.ts). Of a large string only the head
+ * counts.
  */
 import { formatInteger, isInteger, parseInteger } from './integer';
 import { FOR_LOCKS, freedBy, sizeOf } from './records';
 import { STEP_STATE } from '../../layout';
-import { addressOf, check, copy, equal, FAIL_MEMORY } from '../../memory/memory';
+import { addressOf, check, copy, FAIL_MEMORY } from '../../memory/memory';
+import { CURRENT, isLarge, stringEquals, stringLength } from '../../table/large';
 import { kindOf, newRecord, RecordHeader } from '../../table/record';
 import {
   asOperation, AT_END, dataOf, deadlineCondition, deadlineEffect, keepsValue, operandOf, outcomeOf, SPLICE_BYTES,
@@ -93,7 +95,7 @@ function valueHolds(at: u32, record: RecordHeader): bool {
   const operand = operandOf(at);
   if (condition == Condition.EQUAL || condition == Condition.DIFFERENT) {
     const length = load<u32>(operand);
-    const same = !!record && record.valueLength == length && equal(record.value, operand + 4, length);
+    const same = !!record && stringEquals(record, CURRENT, operand + 4, length);
     return same == (condition == Condition.EQUAL);
   }
   return (!record ? 0 : record.revision) == load<u64>(operand);
@@ -161,7 +163,7 @@ function measure(at: u32, record: RecordHeader, effect: u32): u32 {
   const bytes = valueEnd(at) - data;
   let length = <u64>bytes + (effect == Effect.STAMP ? STAMP_DIGITS : 0);
   if (effect == Effect.ADD) {
-    if (record && !isInteger(record.value, record.valueLength)) return FAILED | Err.NOT_INTEGER;
+    if (record && !holdsInteger(record)) return FAILED | Err.NOT_INTEGER;
     const old = !record ? 0 : parseInteger(record.value, record.valueLength);
     const by = load<i64>(data);
     const sum = old + by;
@@ -169,12 +171,19 @@ function measure(at: u32, record: RecordHeader, effect: u32): u32 {
     stepState.sum = sum;
     length = formatInteger(sum, STEP_STATE + ST_TEXT);
   } else if (effect == Effect.SPLICE) {
+    // Fronts of a version with large strings leave splices to the executor.
+    if (isLarge(record)) return FAILED | Err.VALUE_GROWN;
     const before: u32 = !record ? 0 : record.valueLength;
     length = max(<u64>before, <u64>spliceOffset(data, before) + <u64>(bytes - SPLICE_BYTES));
     if (length > <u64>load<u32>(data, SPLICE_LONGEST)) return FAILED | Err.VALUE_GROWN;
   }
   stepState.length = <u32>length;
   return 0;
+}
+
+/** Whether a record's string is an integer. A large one never is. */
+export function holdsInteger(record: RecordHeader): bool {
+  return !isLarge(record) && isInteger(record.value, record.valueLength);
 }
 
 /** The offset of a splice in a value of `before` bytes. */
@@ -256,10 +265,10 @@ function splice(at: u32, record: RecordHeader, to: u32): void {
 
 // ---- outcomes
 
-/** The length of the value after a step. `record` is what it saw, and `change` what it made of that. */
-export function lengthAfter(change: u32, record: RecordHeader): u32 {
-  if (change == WRITTEN) return stepState.length;
-  return change == DELETED || !record ? 0 : record.valueLength;
+/** The length of the value after the STEP at `at`. `record` is what it saw, and `change` what it made of that. */
+export function lengthAfter(at: u32, change: u32, record: RecordHeader): u32 {
+  if (change == WRITTEN && !keepsValue(at)) return stepState.length;
+  return change == DELETED || !record ? 0 : stringLength(record, CURRENT);
 }
 
 export function setOutcome(kind: u32, payload: i64): void {

@@ -37,13 +37,13 @@ export function putChanges(c: Connection, w: Watcher): bool {
   return fits;
 }
 
-/** The reply of TYPE for the collection that has changed, whose text is a mark and the name; 0: it is no collection. */
+/** The reply of TYPE for the head that has changed, whose text is a mark and the name; 0: it is no head. */
 function typeMessage(change: ring.Change): u32 {
-  return change.type > ring.CHANGE_HEAD_BASE ? RespMsg.TYPE_STRING + change.type - ring.CHANGE_HEAD_BASE : 0;
+  return change.type >= ring.CHANGE_HEAD_BASE ? RespMsg.TYPE_STRING + change.type - ring.CHANGE_HEAD_BASE : 0;
 }
 
 function nameOf(type: u32): u64 {
-  if (type > ring.CHANGE_HEAD_BASE) return ascii('modify');
+  if (type >= ring.CHANGE_HEAD_BASE) return ascii('modify');
   if (type == ring.CHANGE_SET) return ascii('set');
   if (type == ring.CHANGE_DELETE) return ascii('delete');
   if (type == ring.CHANGE_EXPIRE) return ascii('expire');

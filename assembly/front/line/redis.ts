@@ -11,12 +11,14 @@ import { rollbackMessage } from '../listing/listing';
 import { Cmd, Msg } from '../messages';
 import { REQUEST_RAW, REQUEST_SEQUENCED, requestSpace, SEQUENCE_BYTES } from '../output';
 import { RESP_BASE, refusalOf, refuseFor } from '../permissions';
-import { atomicInForce, replyWith, replyText, replyWithWord, refuseOldVersion } from '../place';
+import { atomicInForce, replyWith, replyText, replyWithWord, refuseOldVersion, versionCause } from '../place';
 import { RedisCommand, RUN_OF_EXECUTOR } from '../redis/command';
 import { arityFits, indexOf, redisCommand } from '../redis/names';
 import { noteCommand, tallyCommand } from '../tally';
 import { findCommand } from '../text';
 import { parseSequence } from './sequence';
+import { versionInForce } from '../../apply/apply';
+import { LARGE_VERSION } from '../../apply/validate';
 
 function commandNamed(w: Word): RedisCommand | null {
   const command = redisCommand(w);
@@ -47,8 +49,14 @@ export function redisLine(c: Connection): u32 {
   if (c.txn != null) return replyWithWord(c, Msg.NOT_IN_TRANSACTION, command.upperName, command.nameLength);
   if (isSequenced && c.session == 0) return replyWith(c, Msg.NO_SESSION);
   if (isSequenced && !atomicInForce()) return refuseOldVersion(c);
-  const long = longWord();
-  if (long != null) return valueError(c, long);
+  return hostLine(c, longWord());
+}
+
+/** Hands the current line to the host. `long`: a word of it that no record can hold, if there is one. */
+export function hostLine(c: Connection, long: Word | null): u32 {
+  if (long != null && versionInForce() < LARGE_VERSION) {
+    return versionCause(c) != Cause.NONE ? versionCause(c) : valueError(c, long);
+  }
   if (!connIdle(c)) return Cause.IDLE;
   c.flags |= Flag.CONTROL;
   sendToHost(c);
@@ -77,7 +85,7 @@ function joinRun(c: Connection, run: u32): bool {
   return true;
 }
 
-/** The first word that is longer than a value may be. The splitter of RESP rejects such a word too. */
+/** The first word that is longer than the value of a record may be. */
 function longWord(): Word | null {
   for (let i: u32 = 1, n = wordCount(); i < n; i++) if (tooLong(word(i), front.maxValue)) return word(i);
   return null;

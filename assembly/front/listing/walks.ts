@@ -11,12 +11,15 @@ import { front } from '../front';
 import { heapFree, heapAllocate } from '../heap';
 import { heldTime, holdRevision, releaseRevision } from '../txn/holding';
 import { Msg } from '../messages';
-import { replyBytes, replyOver } from '../output';
+import { outputAt, replyBytes, replyOver, wrote } from '../output';
+import { joinLarge } from '../reads/large';
 import { nextWrite } from '../txn/own';
-import { entryKey, IS_DEL, IS_HEAD, noteRange, rangeSeed, seenLength, seenTimeLeft, seenValue } from '../txn/txn';
+import {
+  entryKey, IS_DEL, IS_HEAD, noteRange, rangeSeed, seenHead, seenLength, seenTimeLeft, seenValue,
+} from '../txn/txn';
 import { versionInForce } from '../../apply/apply';
 import { Err } from '../../apply/errors';
-import { putBytesAt, putElements, putInteger, VALUES } from '../../apply/outcomes';
+import { putBytesAt, putElements, putInteger, putNil, VALUES } from '../../apply/outcomes';
 import { timeLeft } from '../../apply/reads';
 import { maxRanged, RANGE_VERSION } from '../../apply/validate';
 import { ownChannel } from '../../memory/fronts';
@@ -24,6 +27,7 @@ import { none, pad4 } from '../../memory/memory';
 import { rangeHash } from '../../order/digest';
 import { AFTER, BEFORE, FROM, LAST_KEY, lastExamined, listKeys } from '../../order/walk';
 import { EQUAL, firstDifference, isBefore } from '../../order/word';
+import { isLarge, stringLength } from '../../table/large';
 import { RecordHeader } from '../../table/record';
 import { published, publishedTime } from '../../table/version';
 import { localOutcome } from '../local-reply';
@@ -89,6 +93,8 @@ const SLACK: u32 = 32;
 const FIRST: u32 = 32;
 /** A page that has this many bytes ends. */
 const PAGE_BYTES: u32 = 1 << 20;
+/** In place of the length of a value. */
+const NO_VALUE = u32.MAX_VALUE;
 
 /** Why a slice ended: it reached its budget, the end of the range or the limit of the listing, or memory ran out. */
 export const UNFINISHED: u32 = 0;
@@ -217,11 +223,14 @@ function mergeBatch(request: Listing, walk: Walk, n: u32, last: RecordHeader, fi
     }
     if (order == LATER) {
       const ttl = timeLeft(true, record.deadline, walk.time, true);
-      if (isListed(request, record.type != 0)) {
+      if (record.type == 0 || (request.flags & WITH_VALUES) == 0) {
         putFound(request, walk, key, length, record.value, record.valueLength, record.revision, ttl);
-      }
-    } else if ((own.flags & IS_DEL) == 0 && isListed(request, (own.flags & IS_HEAD) != 0)) {
-      putFound(request, walk, key, length, seenValue(txn, own), seenLength(own), 0, seenTimeLeft(txn, own, true));
+      } else if (!putHead(request, walk, record, record.revision, ttl)) return NO_SPACE;
+    } else if ((own.flags & IS_DEL) == 0) {
+      const ttl = seenTimeLeft(txn, own, true);
+      if ((own.flags & IS_HEAD) == 0 || (request.flags & WITH_VALUES) == 0) {
+        putFound(request, walk, key, length, seenValue(txn, own), seenLength(own), 0, ttl);
+      } else if (!putHead(request, walk, seenHead(txn, own), 0, ttl)) return NO_SPACE;
     }
     if (isFull(request, walk)) return stopAt(walk, key, length, STOPPED);
     if (order == LATER) continue;
@@ -230,9 +239,27 @@ function mergeBatch(request: Listing, walk: Walk, n: u32, last: RecordHeader, fi
   }
 }
 
-/** A listing with values leaves out collections. Its digest still covers them. */
-function isListed(request: Listing, isCollection: bool): bool {
-  return !isCollection || (request.flags & WITH_VALUES) == 0;
+/**
+ * A listing with values leaves out collections, though its digest covers them. It has null as the value of a large
+ * string that does not fit the page. False when memory is exhausted.
+ */
+function putHead(request: Listing, walk: Walk, head: RecordHeader, revision: u64, ttl: i64): bool {
+  if (!isLarge(head)) return true;
+  // The rest of a reply is for the key where the next page begins.
+  const maxBytes = front.maxReply - (front.maxReply >> 4);
+  const before = replyBytes();
+  const length = stringLength(head, walk.revision);
+  if (before + length <= maxBytes) {
+    const value = joinLarge(head, length, walk.revision);
+    if (value == 0) return false;
+    putFound(request, walk, head.key, head.keyLength, value, length, revision, ttl);
+    if (replyBytes() <= maxBytes) return true;
+    // Escapes have made it too long.
+    wrote(outputAt() - (replyBytes() - before));
+    walk.found--;
+  }
+  putFound(request, walk, head.key, head.keyLength, 0, NO_VALUE, revision, ttl);
+  return true;
 }
 
 /** Whether an own write comes before a record in the direction of the walk, or has the same key. */
@@ -276,7 +303,8 @@ function putFound(
   const reply = localOutcome();
   if ((flags & WITH_VALUES) != 0) putElements(reply, 0, VALUES, (flags & WITH_REVISIONS) != 0 ? 4 : 2, 0);
   putBytesAt(reply, 0, key, length);
-  if ((flags & WITH_VALUES) != 0) putBytesAt(reply, 0, value, bytes);
+  if (bytes == NO_VALUE) putNil(reply, 0);
+  else if ((flags & WITH_VALUES) != 0) putBytesAt(reply, 0, value, bytes);
   if ((flags & WITH_REVISIONS) != 0) {
     putInteger(reply, 0, <i64>revision);
     putInteger(reply, 0, ttl);

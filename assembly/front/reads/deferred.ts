@@ -11,10 +11,10 @@
  * for much delays others by one reply at most.
  *
  * Invariants: a connection with deferred reads has Flag.DEFERRED, and all its later reads are deferred too. It is
- * either in the queue or paused. Only the first read of a connection in the queue can have a walk in progress
- * (listing.ts).
+ * in the queue, or paused, or the host answers its first read (large.ts). Only the first read of a connection in the
+ * queue can have a walk in progress (listing.ts).
  */
-import { conn, connAnswered, Connection, connRetire, connSlot, Flag } from '../conn';
+import { conn, connAnswered, Connection, connReplied, connRetire, connSlot, Flag } from '../conn';
 import { pollSlice } from '../changes/poll';
 import { front } from '../front';
 import { heapFree } from '../heap';
@@ -23,8 +23,9 @@ import { listReserve, listAdvance } from '../lists';
 import * as requests from '../../apply/requests';
 import { mayHold, releaseUnused } from '../txn/holding';
 import { listingSlice, dropWalkOf } from '../listing/listing';
-import { outputBytes, sliceBegin, sliceFull } from '../output';
-import { answerRead, refuseRead } from './published';
+import { emit, EVENT_CLOSE, outputBytes, sliceBegin, sliceFull } from '../output';
+import { handOver } from './large';
+import { answerRead, ANY_LENGTH, refuseRead } from './published';
 import { detectCreatedKeys } from '../redis/watch';
 import { needsPin, Listing } from '../listing/walks';
 
@@ -54,6 +55,12 @@ export function deferRead(request: usize): void {
   const bytes = requests.requestBytes(request);
   if ((c.flags & Flag.DEFERRED) != 0) packDeferred(c);
   const at = listReserve(c.deferredHolder, bytes);
+  if (at == 0 && (c.flags & Flag.CONTROL) != 0) {
+    // An error would overtake the host's reply.
+    if ((c.flags & Flag.CLOSING) == 0) emit(EVENT_CLOSE, connSlot(c), 0);
+    c.flags |= Flag.CLOSING | Flag.OVER;
+    return connAnswered(c);
+  }
   if (at == 0) {
     failDeferred(c, Err.REQUESTS_FULL);
     return refuseRead(request, Err.REQUESTS_FULL, true);
@@ -81,9 +88,9 @@ function packDeferred(c: Connection): void {
   c.deferredAt = requests.LIST_HEADER;
 }
 
-/** Adds the connection to the end of the queue, unless it is paused or already there. */
+/** Adds the connection to the end of the queue, unless it has to wait or is already there. */
 export function joinQueue(c: Connection): void {
-  if ((c.flags & (Flag.PAUSED | Flag.IN_READ_QUEUE)) != 0) return;
+  if ((c.flags & (Flag.PAUSED | Flag.CONTROL | Flag.IN_READ_QUEUE)) != 0) return;
   const slot = connSlot(c) + 1;
   c.flags |= Flag.IN_READ_QUEUE;
   c.nextDeferred = 0;
@@ -146,8 +153,13 @@ function answerDeferred(c: Connection): i32 {
     const next = request + requests.requestBytes(request);
     lookups += 1 + (requests.requestBytes(request) >> 4);
     const kind = requests.requestKind(request);
-    if (kind != requests.KEYS && kind != requests.CHANGES) answerRead(request, u32.MAX_VALUE);
-    else {
+    if (kind == requests.HANDED_OVER) connReplied(c, front.maxValue, true);
+    else if (kind != requests.KEYS && kind != requests.CHANGES) {
+      if (!answerRead(request, ANY_LENGTH)) {
+        handOver(c, request);
+        return <i32>(watched + lookups);
+      }
+    } else {
       front.examined = 0;
       const isDone = kind == requests.KEYS ? listingSlice(changetype<Listing>(request)) : pollSlice(request);
       lookups += front.examined * LOOKUPS_EACH;
@@ -162,14 +174,16 @@ function answerDeferred(c: Connection): i32 {
   return <i32>(watched + lookups);
 }
 
-/** Answers all deferred reads for a connection with an error. */
+/** Answers all deferred reads for a connection with an error, unless they wait behind one that the host answers. */
 function failDeferred(c: Connection, error: u32): void {
-  if ((c.flags & Flag.DEFERRED) == 0) return;
+  if ((c.flags & (Flag.DEFERRED | Flag.CONTROL)) != Flag.DEFERRED) return;
   const at = c.deferredAt;
   const list = detach(c);
   const end = requests.listEnd(list);
-  for (let request = list + at; request < end; request += requests.requestBytes(request))
-    refuseRead(request, error, true);
+  for (let request = list + at; request < end; request += requests.requestBytes(request)) {
+    if (requests.requestKind(request) == requests.HANDED_OVER) connAnswered(c);
+    else refuseRead(request, error, true);
+  }
   heapFree(<u32>list);
 }
 

@@ -5,27 +5,49 @@ import { conn, Connection, Flag } from '../conn';
 import { front } from '../front';
 import { replyBytes, replyOver } from '../output';
 import { txnBegin } from '../txn/txn';
+import { putJoined, showsString } from './large';
+import { versionInForce } from '../../apply/apply';
 import { Err } from '../../apply/errors';
 import * as outcomes from '../../apply/outcomes';
 import { isCollection, lookUp, putRevisionAndTtl, readInteger, wallKnown } from '../../apply/reads';
 import * as requests from '../../apply/requests';
+import { LARGE_VERSION } from '../../apply/validate';
 import { none, pad4 } from '../../memory/memory';
+import { isLarge, stringLength } from '../../table/large';
 import { RecordHeader } from '../../table/record';
 import { published, publishedTime } from '../../table/version';
 import { localOutcome } from '../local-reply';
 import { answerLong, isLong } from '../redis/long-values';
 import { failWatch, noteWatched } from '../redis/watch';
 
-/** Writes the value of a record as an outcome, nil for 0, or the error for a collection. */
-function putValueOutcome(o: usize, record: RecordHeader): void {
+/** As `maxBytes`: the read is the first deferred one of its connection. */
+export const ANY_LENGTH = u32.MAX_VALUE;
+
+/** Writes the value of a record as an outcome, or nil for 0. Returns 0; or an error, and then writes nothing. */
+// @ts-ignore: decorator
+@inline
+function putValueOutcome(o: usize, record: RecordHeader): u32 {
   if (!record) outcomes.putNil(o, 0);
-  else if (record.type != 0) outcomes.putError(o, 0, Err.WRONG_TYPE);
-  else outcomes.putBytesAt(o, 0, record.value, record.valueLength);
+  else if (record.type == 0) outcomes.putBytesAt(o, 0, record.value, record.valueLength);
+  else return isCollection(record) ? Err.WRONG_TYPE : putJoined(o, record, published());
+  return 0;
+}
+
+/** Writes the outcome of a GET that has found a head. False: it has to be deferred, or handed to the host. */
+function putHeadOutcome(c: Connection, head: RecordHeader, maxBytes: u32): bool {
+  const isResp = (c.flags & Flag.RESP) != 0;
+  if (isLarge(head) && (maxBytes != ANY_LENGTH || (isResp && showsString(c)))) return false;
+  if (isLarge(head) && isResp) outcomes.putDone(localOutcome(), 0);
+  else {
+    const problem = putValueOutcome(localOutcome(), head);
+    if (problem != 0) outcomes.putError(localOutcome(), 0, problem);
+  }
+  return true;
 }
 
 /**
  * Answers a request of a batch. False when the reply has more than about `maxBytes` bytes, or when the request is a
- * listing or a poll; then it is not answered.
+ * listing or a poll; then it is not answered. With ANY_LENGTH, false says that the host has to answer a GET or MGET.
  */
 export function answerRead(request: usize, maxBytes: u32): bool {
   const kind = requests.requestKind(request);
@@ -33,7 +55,8 @@ export function answerRead(request: usize, maxBytes: u32): bool {
   if (kind == requests.GET) {
     const record = lookUp(request + 8, load<u32>(request, 4), false);
     if (record && record.valueLength > maxBytes) return false;
-    putValueOutcome(localOutcome(), record);
+    if (!record || record.type == 0) putValueOutcome(localOutcome(), record);
+    else if (!putHeadOutcome(conn(slot), record, maxBytes)) return false;
   } else if (kind == requests.KEYS || kind == requests.CHANGES) return false;
   else if (kind == requests.MGET || kind == requests.ENTRY)
     return answerMany(slot, request, maxBytes, kind == requests.ENTRY);
@@ -72,28 +95,30 @@ function answerMany(slot: u32, request: usize, maxBytes: u32, asEntries: bool): 
   else answer.beginList(c);
   for (let key = request + 8; key < end && !replyOver(); key += 4 + pad4(load<u32>(key))) {
     let record = lookUp(key + 4, load<u32>(key), false);
-    if (isCollection(record)) {
-      // To ENTRY, nil would mean that the key is absent, and that a write with IFREV 0 can succeed.
-      if (asEntries) {
-        answer.dropList();
-        refuseRead(request, Err.WRONG_TYPE, true);
-        return true;
-      }
-      record = none<RecordHeader>();
-    }
-    if (replyBytes() + (!record ? 0 : record.valueLength) > maxBytes) {
+    // To ENTRY, nil would mean that the key is absent, and that a write with IFREV 0 can succeed.
+    if (isCollection(record) && !asEntries) record = none<RecordHeader>();
+    const isPassedOn = isLarge(record) && (maxBytes != ANY_LENGTH || (c.flags & Flag.RESP) != 0);
+    if (isPassedOn || replyBytes() + (!record ? 0 : record.valueLength) > maxBytes) {
       answer.dropList();
       return false;
     }
     const element = localOutcome();
     if (asEntries && record) outcomes.putElements(element, 0, outcomes.VALUES, 3, 0);
-    putValueOutcome(element, record);
+    const problem = putValueOutcome(element, record);
+    if (problem != 0) {
+      answer.dropList();
+      refuseRead(request, problem, true);
+      return true;
+    }
     if (asEntries && record) putRevisionAndTtl(element, record, publishedTime());
     answer.addElement(c, i++);
   }
   if (isLong(c, replyBytes())) {
     answer.dropList();
-    if (!answerLong(c, request + 8, end)) refuseRead(request, Err.REPLY_TOO_LONG, true);
+    if (!answerLong(c, request + 8, end)) {
+      if (versionInForce() >= LARGE_VERSION) return false;
+      refuseRead(request, Err.REPLY_TOO_LONG, true);
+    }
   } else {
     if (asEntries) answer.endEntries();
     else answer.endList(c, i);
@@ -119,8 +144,9 @@ export function refuseRead(request: usize, error: u32, done: bool): void {
 export function answerStale(c: Connection, key: usize, length: u32): u32 {
   const reply = localOutcome();
   const record = lookUp(key, length, false);
-  if (!isCollection(record)) outcomes.putNote(reply, 0, outcomes.REVISION, published());
-  putValueOutcome(reply, record);
+  outcomes.putNote(reply, 0, outcomes.REVISION, published());
+  const problem = putValueOutcome(reply, record);
+  if (problem != 0) outcomes.putError(localOutcome(), 0, problem);
   front.reads++;
   return answer.replyNow(c);
 }
@@ -140,5 +166,5 @@ export function expectReply(bytes: u32): void {
 /** The length of the published value of a key; 0 when there is none. */
 export function publishedLength(key: usize, length: u32): u32 {
   const record = lookUp(key, length, false);
-  return !record ? 0 : record.valueLength;
+  return !record ? 0 : stringLength(record, published());
 }

@@ -13,6 +13,7 @@ import { HEAD, putBulk, putHead, putNull, STAR } from '../resp/reply';
 import { lookUpString } from '../../apply/reads';
 import { pad4 } from '../../memory/memory';
 import { owedPages, reserve as reservePages, SPARE_PAGES } from '../../memory/pages';
+import { isLarge } from '../../table/large';
 
 /** The limit for such a reply, as a multiple of the usual limit. */
 const LIMIT_FACTOR: u64 = 4;
@@ -26,18 +27,28 @@ export function isLong(c: Connection, bytes: u64): bool {
   return bytes + HEAD > front.maxReply && (c.flags & Flag.RESP) != 0;
 }
 
-/** Answers with the published values of the keys from `first` to `end`. False: too long, or no memory for it. */
+/** Makes space for a reply of `bytes` bytes. False if too little memory would remain for entries. */
+export function reserveLong(bytes: u32): bool {
+  if (!reservePages((bytes >> 16) + 2 + owedPages() + SPARE_PAGES)) return false;
+  reserve(bytes + SLACK);
+  return true;
+}
+
+/**
+ * Answers with the published values of the keys from `first` to `end`. False: they are too long, one is a large
+ * string, or there is no memory for them.
+ */
 export function answerLong(c: Connection, first: usize, end: usize): bool {
   let bytes: u64 = HEAD;
   let elements: u32 = 0;
   for (let key = first; key < end; key += 4 + pad4(load<u32>(key))) {
     const record = lookUpString(key + 4, load<u32>(key), false);
+    if (isLarge(record)) return false;
     bytes += FRAME + (!record ? 0 : record.valueLength);
     elements++;
     if (bytes > LIMIT_FACTOR * front.maxReply) return false;
   }
-  if (!reservePages(<u32>(bytes >> 16) + 2 + owedPages() + SPARE_PAGES)) return false;
-  reserve(<u32>bytes + SLACK);
+  if (!reserveLong(<u32>bytes)) return false;
   // For the output each element is a reply, and within the limit.
   replyBegin(connSlot(c));
   putHead(STAR, elements);

@@ -15,8 +15,8 @@ import { countCommand } from '../listing/ranges';
 import { front } from '../front';
 import { listBytes } from '../lists';
 import { Msg } from '../messages';
-import { emitWords, putText, replyBegin, replyEnd, reserve, wrote } from '../output';
-import { replyWith, replyDone, replyWithWord } from '../place';
+import { putText, replyBegin, replyEnd, reserve, wrote } from '../output';
+import { leaveToHost, replyWith, replyDone, replyWithWord } from '../place';
 import { RespCmd, RespMsg } from '../resp/messages';
 import { respText, respTextLength } from '../resp/texts';
 import { RESP_BASE, refusalOf, refuseFor } from '../permissions';
@@ -29,7 +29,9 @@ import * as multi from './multi';
 import { arityFits, indexOf, redisCommand, shortWord } from './names';
 import { clearTransform } from './transforms';
 import * as strings from './strings';
+import { versionInForce } from '../../apply/apply';
 import { Err } from '../../apply/errors';
+import { LARGE_VERSION } from '../../apply/validate';
 import { failWatch } from './watch';
 import { Word } from '../input/word';
 import { RedisCommand } from './command';
@@ -50,7 +52,7 @@ export function runRequest(c: Connection): u32 {
   front.command = command;
   const refusal = refusalOf(c, id);
   if (refusal != 0) return markAborted(c, refuseFor(c, refusal, command.name, command.nameLength));
-  const code: u32 = command.code;
+  const code = codeOf(command);
   if ((c.flags & Flag.SUBSCRIBER) != 0 && code != RespCmd.QUIT) return hostCommand(c, code == RespCmd.RESET);
   if ((c.flags & Flag.MULTI) == 0 || runsInMulti(code)) return inline.always(dispatch(c, code));
   if (code == RespCmd.CHANGES) return markAborted(c, replyWith(c, RespMsg.CHANGES_IN_MULTI));
@@ -60,6 +62,17 @@ export function runRequest(c: Connection): u32 {
   const transforms = listBytes(c.queuedTransformsHolder);
   multi.beginQueueing();
   return multi.endQueueing(c, dispatch(c, code), steps, transforms);
+}
+
+/**
+ * 0: the host answers the command. Only the executor writes large strings, and a front cannot know whether a splice
+ * will meet or make one. Apply could not pass the splice on either: later commands of its connection would overtake it.
+ */
+// @ts-ignore: decorator
+@inline
+function codeOf(command: RedisCommand): u32 {
+  const code: u32 = command.code;
+  return (code == RespCmd.APPEND || code == RespCmd.SETRANGE) && versionInForce() >= LARGE_VERSION ? 0 : code;
 }
 
 /** Refuses the current command, because it has waited for too long. */
@@ -283,7 +296,5 @@ function hostCommand(c: Connection, resets: bool): u32 {
     multi.endMulti(c);
     c.flags &= ~Flag.RESP3;
   }
-  c.flags |= Flag.CONTROL;
-  emitWords(connSlot(c));
-  return Cause.NONE;
+  return leaveToHost(c);
 }

@@ -7,13 +7,14 @@ import { Cause, Connection } from '../conn';
 import { commandDone, operationsAt } from '../encode';
 import { front } from '../front';
 import { putPadding } from '../operation';
-import { replyWith, deletionsOnly, refuseOldVersion, writeCause } from '../place';
+import { replyWith, deletionsOnly, leaveToHost, refuseOldVersion, writeCause } from '../place';
 import { publishedLength } from '../reads/published';
 import { reserveCarried, stepsInForce } from '../steps';
 import { transformFits, assignCurrentTransform, addCurrent } from './transforms';
+import { versionInForce } from '../../apply/apply';
 import { Err } from '../../apply/errors';
 import { Condition, DeadlineEffect, Effect, Op, OpFlag, Outcome } from '../../format';
-import { HEAD } from '../../apply/validate';
+import { HEAD, LARGE_VERSION } from '../../apply/validate';
 import { F_STEP, OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
 import { listReserve, listAdvance } from '../lists';
@@ -154,7 +155,11 @@ export function sendStep(c: Connection): u32 {
   if (cause != Cause.NONE) return cause;
   if (!transformFits(c)) return Cause.AGAIN;
   if (carries(current.outcome, effects)) {
-    if (!reserveCarried(c, publishedLength(key.start, key.length))) return Cause.ENTRY;
+    const length = publishedLength(key.start, key.length);
+    if (current.outcome == Outcome.VALUE && length > front.maxValue && versionInForce() >= LARGE_VERSION) {
+      return leaveToHost(c);
+    }
+    if (!reserveCarried(c, length)) return Cause.ENTRY;
   }
   assignCurrentTransform(c);
   commandDone(c, putStep(operationsAt(c), false));

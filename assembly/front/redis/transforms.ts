@@ -57,7 +57,7 @@ export const EXEC: u32 = 2;
 /** The length of a value. */
 export const LENGTH: u32 = 3;
 /** A part of a value: data holds its first and last byte. */
-const RANGE: u32 = 4;
+export const RANGE: u32 = 4;
 /** The name of a type, from its number; `none` for -1. */
 export const TYPE_NAME: u32 = 5;
 /** A time to live in ms, shown in seconds. */
@@ -197,10 +197,24 @@ function packTransforms(c: Connection): void {
   c.transformsAt = LIST_HEADER;
 }
 
-/** Removes the first transform that is left. */
-function dropFirst(c: Connection, transform: Transform): void {
+function firstTransform(c: Connection): Transform {
+  return changetype<Transform>(c.transforms + c.transformsAt);
+}
+
+/** The kind of transform of the connection's next reply. */
+export function nextTransform(c: Connection): u32 {
+  const hasOne = (c.flags & Flag.HAS_TRANSFORMS) != 0 && firstTransform(c).request == c.answered;
+  return hasOne ? firstTransform(c).kind : PLAIN;
+}
+
+/** The first (0) or the last (1) byte of the next transform, which is a RANGE. */
+export function rangeBound(c: Connection, which: u32): i64 {
+  return load<i64>(firstTransform(c).data + 8 * which);
+}
+
+export function dropFirstTransform(c: Connection): void {
   const list: usize = c.transforms;
-  const next = transform.end;
+  const next = firstTransform(c).end;
   c.transformsAt = <u32>(next - list);
   if (next < listEnd(list)) return;
   c.flags &= ~Flag.HAS_TRANSFORMS;
@@ -221,12 +235,12 @@ export function redisReply(c: Connection, at: usize): usize {
   const flags = c.flags;
   const isResp3 = (flags & Flag.RESP3) != 0;
   if ((flags & Flag.HAS_TRANSFORMS) == 0) return resp.respReply(at, isResp3);
-  const transform = changetype<Transform>(c.transforms + c.transformsAt);
+  const transform = firstTransform(c);
   if (transform.request != c.answered) return resp.respReply(at, isResp3);
   const next = outcomes.afterOutcome(at);
   putTransformed(transform, at, isResp3);
   resp.respEnd(transform.kind == EXEC ? RespMsg.EXEC_REPLY_TOO_LONG : Err.REPLY_TOO_LONG);
-  dropFirst(c, transform);
+  dropFirstTransform(c);
   return next;
 }
 

@@ -2,7 +2,7 @@
  * The commands of an open transaction. All except COMMIT get their reply at once, from the transaction's own writes and
  * the pinned revision.
  */
-import { addElement, beginList, beginPage, endEntries, endList, replyNow } from '../answer';
+import { addElement, beginList, beginPage, dropList, endEntries, endList, replyNow } from '../answer';
 import { heapFree, heapAllocate } from '../heap';
 import { Cause, Connection, Flag, openTxn } from '../conn';
 import { commandDone, entryFits, operationsAt, sequenceBytes } from '../encode';
@@ -15,13 +15,16 @@ import { equal, pad4 } from '../../memory/memory';
 import { Cmd, Msg } from '../messages';
 import { replyOver } from '../output';
 import { atomicInForce, replyWith, replyDone, deletionsOnly, refuseOldVersion, writeCause } from '../place';
+import { putJoined } from '../reads/large';
 import { Err } from '../../apply/errors';
 import { formatInteger, isInteger, parseInteger } from '../../apply/operations/integer';
 import { putBytesAt, putDone, putElements, putError, putInteger, putNil, VALUES } from '../../apply/outcomes';
+import { isCollection } from '../../apply/reads';
 import { GUARD_HEAD, HEAD, TTL_BYTES } from '../../apply/validate';
+import { isLarge, stringEquals } from '../../table/large';
 import {
   addBytes, HAS_TTL, HAS_WRITE, IS_HEAD, KEEPS, checkCost, commandBegin, dropEntries, entry, countOnce, keptExpiry,
-  noteCheck, noteDel, noteSet, putCommitBody, lookUpKey, reserveValue, seenCollection, seenDeadline, seenLength,
+  noteCheck, noteDel, noteSet, putCommitBody, lookUpKey, reserveValue, seenDeadline, seenHead, seenLength,
   seenLive, seenTimeLeft, seenValue, ensureEntry, ttlBytes, txnDrop, txnOnlyDeletes, staysWithinLimit, writeCost,
 } from './txn';
 import { putWord, word, wordCount } from '../input/words';
@@ -51,10 +54,17 @@ function answerWrite(c: Connection, applies: bool): u32 {
   return replyNow(c);
 }
 
-/** Writes the value that the transaction sees as an outcome; nil for a collection. */
-function putValueOutcome(txn: Transaction, e: TxnKey): void {
-  if (seenLive(e) && !seenCollection(e)) putBytesAt(localOutcome(), 0, seenValue(txn, e), seenLength(e));
-  else putNil(localOutcome(), 0);
+function seenCollection(txn: Transaction, e: TxnKey): bool {
+  return isCollection(seenHead(txn, e));
+}
+
+/** Writes the value that the transaction sees as an outcome; nil for a collection. Returns 0, or else an error. */
+function putValueOutcome(o: usize, txn: Transaction, e: TxnKey): u32 {
+  const head = seenHead(txn, e);
+  if (isLarge(head)) return putJoined(o, head, txn.revision);
+  if (seenLive(e) && !head) putBytesAt(o, 0, seenValue(txn, e), seenLength(e));
+  else putNil(o, 0);
+  return 0;
 }
 
 /** Refuses a command as a whole, and removes the entries that it has created. */
@@ -76,13 +86,13 @@ export function txnGet(c: Connection, key: Word): u32 {
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
-  if (seenCollection(e)) return wrongType(c, i, kept);
+  if (seenCollection(txn, e)) return wrongType(c, i, kept);
   const added = checkCost(e);
   if (!staysWithinLimit(txn, added, 0)) return refuse(c, txn, kept, Msg.TRANSACTION_TOO_LARGE);
   noteCheck(txn, i);
   addBytes(txn, added, 0);
-  putValueOutcome(txn, e);
-  return replyNow(c);
+  const problem = putValueOutcome(localOutcome(), txn, e);
+  return problem != 0 ? answerError(c, problem) : replyNow(c);
 }
 
 /**
@@ -129,13 +139,15 @@ function wrongType(c: Connection, i: u32, kept: u32): u32 {
 }
 
 /** The flag of a write that keeps the value seen. */
-function keptType(e: TxnKey): u32 {
-  return seenCollection(e) ? IS_HEAD : 0;
+function keptType(txn: Transaction, e: TxnKey): u32 {
+  return seenHead(txn, e) ? IS_HEAD : 0;
 }
 
 /** Whether the transaction sees this value, a word. */
 function seesValue(txn: Transaction, e: TxnKey, value: Word): bool {
   const length = value.length;
+  const head = seenHead(txn, e);
+  if (head) return stringEquals(head, txn.revision, <u32>value.start, length);
   return seenLive(e) && seenLength(e) == length && equal(<u32>seenValue(txn, e), <u32>value.start, length);
 }
 
@@ -146,7 +158,7 @@ export function txnSet(c: Connection, flags: u32, ttl: u64, key: Word, value: Wo
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
-  if (old != null && seenCollection(e)) return wrongType(c, i, kept);
+  if (old != null && seenCollection(txn, e)) return wrongType(c, i, kept);
   const condition = flags & (OpFlag.NX | OpFlag.XX);
   const applies = old != null ? seesValue(txn, e, old) : condition == 0 || seenLive(e) == (condition == OpFlag.XX);
   const keeps = (flags & OpFlag.KEEP) != 0;
@@ -164,7 +176,7 @@ export function txnCas(c: Connection, key: Word, expected: Word, value: Word): u
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
-  if (seenCollection(e)) return wrongType(c, i, kept);
+  if (seenCollection(txn, e)) return wrongType(c, i, kept);
   const applies = seesValue(txn, e, expected);
   if (!finish(c, i, kept, true, applies, value.start, value.length, keptExpiry(e), keptTtl(e))) {
     return Cause.NONE;
@@ -179,7 +191,7 @@ export function txnDeleteIf(c: Connection, key: Word, old: Word | null): u32 {
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
-  if (old != null && seenCollection(e)) return wrongType(c, i, kept);
+  if (old != null && seenCollection(txn, e)) return wrongType(c, i, kept);
   const applies = old == null ? seenLive(e) : seesValue(txn, e, old);
   const added = checkCost(e) + (applies ? 12 + pad4(e.keyBytes) : 0);
   const removed = applies ? writeCost(e) : 0;
@@ -197,11 +209,11 @@ export function txnIncr(c: Connection, key: Word, by: i64, ttl: u64): u32 {
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
-  if (seenCollection(e)) return wrongType(c, i, kept);
+  if (seenCollection(txn, e)) return wrongType(c, i, kept);
   let problem: u32 = 0;
   let sum: i64 = by;
   if (seenLive(e)) {
-    if (!isInteger(<u32>seenValue(txn, e), seenLength(e))) problem = Err.NOT_INTEGER;
+    if (seenHead(txn, e) || !isInteger(<u32>seenValue(txn, e), seenLength(e))) problem = Err.NOT_INTEGER;
     else {
       const old = parseInteger(<u32>seenValue(txn, e), seenLength(e));
       sum = old + by;
@@ -247,7 +259,7 @@ export function txnPersist(c: Connection, key: Word): u32 {
     }
   } else {
     const value = applies ? seenValue(txn, e) : 0;
-    if (!finish(c, i, kept, true, applies, value, applies ? seenLength(e) : 0, keptType(e), 0)) return Cause.NONE;
+    if (!finish(c, i, kept, true, applies, value, applies ? seenLength(e) : 0, keptType(txn, e), 0)) return Cause.NONE;
   }
   return answerInteger(c, applies ? 1 : 0);
 }
@@ -280,7 +292,7 @@ export function txnExpire(c: Connection, key: Word, ms: u64, condition: u32): u3
     e.ttl = ms;
   } else {
     const value = applies ? seenValue(txn, e) : 0;
-    if (!finish(c, i, kept, true, applies, value, applies ? seenLength(e) : 0, HAS_TTL | keptType(e), ms))
+    if (!finish(c, i, kept, true, applies, value, applies ? seenLength(e) : 0, HAS_TTL | keptType(txn, e), ms))
       return Cause.NONE;
   }
   return answerInteger(c, applies ? 1 : 0);
@@ -349,7 +361,7 @@ function readKeys(c: Connection, txn: Transaction, code: u32, entries: u32, n: u
     const i = load<u32>(entries + k * 4);
     noteCheck(txn, i);
     if (seenLive(entry(txn, i))) live++;
-    if (seenCollection(entry(txn, i))) hasCollection = true;
+    if (seenCollection(txn, entry(txn, i))) hasCollection = true;
   }
   if (code == Cmd.ENTRY && hasCollection) {
     answerError(c, Err.WRONG_TYPE);
@@ -363,22 +375,27 @@ function readKeys(c: Connection, txn: Transaction, code: u32, entries: u32, n: u
   else beginList(c);
   for (let k: u32 = 0; k < n && !replyOver(); k++) {
     const e = entry(txn, load<u32>(entries + k * 4));
-    if (code == Cmd.ENTRY) putEntryOutcome(txn, e);
-    else putValueOutcome(txn, e);
+    const problem = code == Cmd.ENTRY ? putEntryOutcome(txn, e) : putValueOutcome(localOutcome(), txn, e);
+    if (problem != 0) {
+      dropList();
+      answerError(c, problem);
+      return;
+    }
     addElement(c, k);
   }
   if (code == Cmd.ENTRY) endEntries();
   else endList(c, n);
 }
 
-/** The outcome of ENTRY for one key. An own write has no revision yet, and shows 0. */
-function putEntryOutcome(txn: Transaction, e: TxnKey): void {
+/** The outcome of ENTRY for one key. An own write has no revision yet, and shows 0. Returns 0, or an error. */
+function putEntryOutcome(txn: Transaction, e: TxnKey): u32 {
   const element = localOutcome();
-  if (!seenLive(e)) return putNil(element, 0);
+  if (!seenLive(e)) return putValueOutcome(element, txn, e);
   putElements(element, 0, VALUES, 3, 0);
-  putBytesAt(element, 0, seenValue(txn, e), seenLength(e));
+  const problem = putValueOutcome(element, txn, e);
   putInteger(element, 0, (e.flags & HAS_WRITE) != 0 ? 0 : <i64>e.record.revision);
   putInteger(element, 0, seenTimeLeft(txn, e, true));
+  return problem;
 }
 
 /** Ends the transaction of a COMMIT that is refused, if it has one. `cause` is that of the reply, and is returned. */

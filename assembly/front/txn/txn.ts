@@ -19,10 +19,11 @@ import { Op, OpFlag } from '../../format';
 import { FAIL_TRANSACTION, front } from '../front';
 import { Msg } from '../messages';
 import { Err } from '../../apply/errors';
-import { isCollection, timeLeft } from '../../apply/reads';
+import { timeLeft } from '../../apply/reads';
 import { hashKey } from '../../table/hash';
 import { ownChannel } from '../../memory/fronts';
-import { check, equal, pad4 } from '../../memory/memory';
+import { check, equal, none, pad4 } from '../../memory/memory';
+import { RecordHeader } from '../../table/record';
 import { LAST_DEADLINE, RANGE_HEAD, RANGE_NUMBER, RANGE_REVISIONS, TTL_BYTES } from '../../apply/validate';
 import { findAt } from '../../table/version';
 import { TxnKey, Transaction } from './structures';
@@ -340,9 +341,14 @@ export function seenLive(e: TxnKey): bool {
   return (e.flags & HAS_WRITE) != 0 ? (e.flags & IS_DEL) == 0 : !!e.record;
 }
 
-/** Whether the key holds a collection for the transaction. Call `lookUpKey` first. */
-export function seenCollection(e: TxnKey): bool {
-  return (e.flags & HAS_WRITE) != 0 ? (e.flags & IS_HEAD) != 0 : isCollection(e.record);
+/**
+ * The head of the collection or large string that the key holds for the transaction, or 0. Call `lookUpKey` first. An
+ * own write of a head changes only the deadline.
+ */
+export function seenHead(txn: Transaction, e: TxnKey): RecordHeader {
+  if ((e.flags & HAS_WRITE) == 0) return e.record && e.record.type != 0 ? e.record : none<RecordHeader>();
+  if ((e.flags & IS_HEAD) == 0) return none<RecordHeader>();
+  return findAt(<u32>entryKey(txn, e), e.keyBytes, 0, txn.revision, txn.time);
 }
 
 /** The value that the transaction sees. The key must exist for it. */

@@ -2,13 +2,14 @@
  * Runs `distributed export`. It reads the same stream as a backup, so it shows one moment, and a slow reader costs the
  * node nothing. docs/migrating.md has the format.
  *
- * Strings are written as they arrive. The head and the pages of a collection come in any order, so they are kept in
- * memory until the stream has ended, and are then read by the commands that a node would run.
+ * Strings are written as they arrive. The head and the pages of a collection or a large string come in any order, so
+ * they are kept in memory until the stream has ended, and are then read by the commands that a node would run.
  */
 
 import { isUtf8 } from 'node:buffer';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Address } from '../../client/address.js';
+import { stringAt } from '../../commands/collections/large-strings.js';
 import { callCommand } from '../../commands/commands.js';
 import { Keyspace, type Source } from '../../commands/keyspace.js';
 import { maxLimits } from '../../commands/limits.js';
@@ -19,10 +20,11 @@ import { Failure, respValue } from '../../protocol/resp-client.js';
 import type { BackupHeader } from '../../replica/backup/file.js';
 import { isLiveKey, recordsIn } from '../../replica/backup/records.js';
 import { Kind, typeNames, ValueType } from '../../store/collections.js';
+import { defaultLimits } from '../../store/store.js';
 import { CliError, printable, tell } from '../report.js';
 import { type Ask, partsOf } from './collections.js';
 import { download } from './download.js';
-import type { Part } from './source.js';
+import type { Item, Part } from './source.js';
 import { counted, interruptible, print, withProgress } from './streams.js';
 
 /** The last date that JavaScript can write. */
@@ -42,8 +44,8 @@ export async function exportKeys(addresses: readonly Address[], prefix: string):
     }
     let text = '';
     for await (const part of kept.parts(header)) {
-      text += lineOf(part);
-      if (part.isLast) keys++;
+      text += 'rows' in part ? lineOf(part) : stringLine(bytesOf(part.key), bytesOf(part.value), part.expiresMs);
+      if (!('rows' in part) || part.isLast) keys++;
       if (text.length < printedBytes) continue;
       await print(text);
       text = '';
@@ -73,7 +75,7 @@ function linesOf(chunk: Buffer, header: BackupHeader, prefix: Buffer, kept: Kept
     const type = (kind / 2) as ValueType;
     if (type !== ValueType.string)
       kept.heads.set(key.toString('latin1'), { type, deadline, bytes: Buffer.from(value) });
-    else lines.push(`{${field('key', key)},${field('value', value)}${expires(dateOf(deadline, header))}}\n`);
+    else lines.push(stringLine(key, value, dateOf(deadline, header)));
   }
   return lines;
 }
@@ -100,7 +102,7 @@ class Kept implements Source {
     return this.heads.size;
   }
 
-  async *parts(header: BackupHeader): AsyncGenerator<Part> {
+  async *parts(header: BackupHeader): AsyncGenerator<Item | Part> {
     const times = { logTime: header.state.logTimeMs, wallTime: header.dateMs };
     const surroundings = { ...times, random: { float: Math.random }, cursors: new Cursors(), limits: maxLimits };
     const ask: Ask = async (words) => {
@@ -108,7 +110,12 @@ class Kept implements Source {
       return respValue(encode(reply, false))!.value;
     };
     for (const [key, { type, deadline }] of this.heads) {
-      const about = { key, type: typeNames[type] as Part['type'], expiresMs: dateOf(deadline, header) };
+      const expiresMs = dateOf(deadline, header);
+      if (type === ValueType.largeString) {
+        yield { key, value: stringAt(new Keyspace(this, surroundings), key)!, expiresMs };
+        continue;
+      }
+      const about = { key, type: typeNames[type] as Part['type'], expiresMs };
       const unreadable = (why: string) => new CliError(`cannot export ${word(key)}: ${why}`);
       try {
         for await (const part of partsOf(ask, about)) {
@@ -122,16 +129,25 @@ class Kept implements Source {
   }
 }
 
+const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
+
+const stringLine = (key: Buffer, value: Buffer, expiresMs: number | undefined): string =>
+  `{${field('key', key)},${field('value', value)}${expires(expiresMs)}}\n`;
+
+/** Escapes would make a large value with control characters, such as a bitmap, six times as long. */
+const isText = (bytes: Buffer): boolean =>
+  isUtf8(bytes) && (bytes.length <= defaultLimits.maxValue || !/[\0-\x08\x0e-\x1f\x7f]/.test(bytes.toString('latin1')));
+
 function lineOf({ key, type, section, rows, isLast, expiresMs }: Part): string {
   const isBare = type === 'list' || type === 'set';
   const list = rows.map((row) => (isBare ? word(row[0]!) : `[${row.map(word)}]`));
-  const start = `${field('key', Buffer.from(key, 'latin1'))},"type":"${type}"`;
+  const start = `${field('key', bytesOf(key))},"type":"${type}"`;
   return `{${start},"${section}":[${list}]${expires(expiresMs)}${isLast ? '' : ',"more":true'}}\n`;
 }
 
 function word(text: string): string {
-  const bytes = Buffer.from(text, 'latin1');
-  return isUtf8(bytes) ? printable(JSON.stringify(bytes.toString())) : `{"base64":"${bytes.toString('base64')}"}`;
+  const bytes = bytesOf(text);
+  return isText(bytes) ? printable(JSON.stringify(bytes.toString())) : `{"base64":"${bytes.toString('base64')}"}`;
 }
 
 const dateOf = (deadline: number, { state, dateMs }: BackupHeader): number | undefined =>
@@ -141,6 +157,6 @@ const expires = (dateMs: number | undefined): string =>
   dateMs === undefined ? '' : `,"expires":"${dateText(dateMs)}"`;
 
 const field = (name: string, bytes: Buffer): string =>
-  isUtf8(bytes)
+  isText(bytes)
     ? `"${name}":${printable(JSON.stringify(bytes.toString()))}`
     : `"${name}Base64":"${bytes.toString('base64')}"`;

@@ -16,7 +16,7 @@ import {
 import { nameOf } from './streams.js';
 
 /** The longest key and value fit, with every byte escaped. */
-const maxLineBytes = 16 * 1024 ** 2;
+const maxLineBytes = 400 * 1024 ** 2;
 /** etcdctl writes one object, and a string of JavaScript holds little more than this. */
 const maxEtcdBytes = 500 * 1024 ** 2;
 const knownOfAll = ['key', 'keyBase64', 'expires', 'ttlMs', 'type'];

@@ -9,6 +9,8 @@
  * that each happens once and in order. The first of them deletes the key, so the import as a whole can be repeated.
  * A collection that the source does not complete is deleted: a part of it must not pass for the whole.
  *
+ * A command with a large value goes alone (large-writes.ts), after those before it.
+ *
  * An EXISTS before each batch counts the keys that it overwrites. A dry run sends nothing else.
  */
 import type { Address } from '../../client/address.js';
@@ -24,6 +26,7 @@ import type { ErrorReply } from '../../client/error-reply.js';
 import { defaultLimits } from '../../store/store.js';
 import { CliError, printable, reasonOf, refusal } from '../report.js';
 import { bytesIn, commandsOf } from './collections.js';
+import { valueLimitOf, writeLarge } from './large-writes.js';
 import { type Item, type Part, reasons, type Skip, type Source, type Words } from './source.js';
 import { interruptible, print, withProgress } from './streams.js';
 import { shown, Tally } from './tally.js';
@@ -63,7 +66,7 @@ class Batch {
   }
 
   add(item: Item | Part | Skip): void {
-    this.#bytes += item.key.length;
+    this.#bytes += isLarge(item) ? batchBytes : item.key.length;
     if ('value' in item) {
       this.strings.push(item);
       this.#bytes += item.value.length;
@@ -75,18 +78,21 @@ class Batch {
   }
 }
 
+/** Whether an item has a value or an element of more than so many bytes. */
+function exceeds(item: Item | Part | Skip, maxBytes: number): boolean {
+  if (!('rows' in item)) return 'value' in item && item.value.length > maxBytes;
+  // An entry of a stream is stored without its id, and may have a short field beside a value of full size.
+  const isLong = (row: Words) => item.type === 'stream' && bytesIn(row.slice(1)) + 4 * row.length > maxBytes + 64;
+  return item.rows.some((row) => isLong(row) || row.some(({ length }) => length > maxBytes));
+}
+
+const isLarge = (item: Item | Part | Skip): boolean => exceeds(item, defaultLimits.maxValue);
+
 /** Why an item cannot be copied; undefined: it can. */
-function problemOf(item: Item | Part | Skip): string | undefined {
+function problemOf(item: Item | Part | Skip, maxBytes: number): string | undefined {
   if ('skipped' in item) return item.skipped;
-  const { maxKey, maxValue } = defaultLimits;
-  if (item.key.length > maxKey) return reasons.longKey;
-  if ('value' in item) {
-    if (item.value.length > maxValue) return reasons.longValue;
-  } else {
-    const isLong = (row: Words) =>
-      item.type === 'stream' ? bytesIn(row) + 4 * row.length > maxValue : row.some(({ length }) => length > maxValue);
-    if (item.rows.some(isLong)) return reasons.longElement;
-  }
+  if (item.key.length > defaultLimits.maxKey) return reasons.longKey;
+  if (exceeds(item, maxBytes)) return 'value' in item ? reasons.longValue(maxBytes) : reasons.longElement(maxBytes);
   return item.expiresMs !== undefined && item.expiresMs <= Date.now() ? reasons.expired : undefined;
 }
 
@@ -147,6 +153,8 @@ class Importer {
   readonly #incomplete = new Set<string>();
   /** Whether SETs were sent whose outcome is not known. */
   #isInDoubt = false;
+  /** The longest value of the cluster, which is asked for when the first large one comes. */
+  #valueBytes: number | undefined;
 
   constructor(addresses: readonly Address[], isDryRun: boolean) {
     this.tally = new Tally(isDryRun);
@@ -218,7 +226,8 @@ class Importer {
           yield batch;
           batch = new Batch();
         }
-        const skipped = problemOf(item);
+        if (isLarge(item)) this.#valueBytes ??= await valueLimitOf(this.#members.addresses);
+        const skipped = problemOf(item, this.#valueBytes ?? defaultLimits.maxValue);
         if (earlier !== 'skipped') {
           if (skipped === undefined) batch.add(item);
           else this.tally.skip({ key: item.key, skipped });
@@ -237,7 +246,8 @@ class Importer {
       this.tally.copied += strings.length;
       for (const part of writes) if ('rows' in part && part.isLast) this.tally.complete(part);
     } else {
-      await this.#writeStrings(strings);
+      await this.#writeStrings(strings.filter((item) => !isLarge(item)));
+      for (const item of strings.filter(isLarge)) await this.#writeLargeString(item);
       await this.#writeCollections(writes);
     }
     this.tally.overwritten += overwritten;
@@ -262,11 +272,19 @@ class Importer {
     this.#engine ??= new Engine({ platform, addresses: this.#members.addresses, timeoutMs: replyMs + patienceMs });
     const engine = this.#engine;
     const write = (words: Words) => engine.write(words.map((word) => Buffer.from(word, 'latin1')));
+    const writeInTurn = async (one: Part | Skip): Promise<void> => {
+      for (const words of commandsFor(one)) await writeLarge(this.#members.addresses, words);
+    };
     const failed = new Map<string, Error>();
-    const outcomes = writes.map((one) => {
+    const outcomes: Promise<unknown>[] = [];
+    for (const one of writes) {
       this.#incomplete.add(one.key);
-      return Promise.all(commandsFor(one).map(write)).catch((error: Error) => error);
-    });
+      // A large part fills its batch, so no other follows it.
+      const writing = isLarge(one)
+        ? Promise.all(outcomes).then(() => writeInTurn(one))
+        : Promise.all(commandsFor(one).map(write));
+      outcomes.push(writing.catch((error: Error) => error));
+    }
     // In order: a collection is complete only if none of its parts has failed.
     for (const [i, one] of writes.entries()) {
       const outcome = await outcomes[i];
@@ -291,6 +309,16 @@ class Importer {
     this.tally.copied += refusals.filter((one) => !one).length;
     const first = refusals.findIndex(Boolean);
     if (first >= 0) throw new CliError(`cannot write ${shown(items[first]!.key)}: ${refusal(refusals[first]!)}`);
+  }
+
+  async #writeLargeString({ key, value, expiresMs }: Item): Promise<void> {
+    const lifetime = expiresMs === undefined ? [] : ['PX', `${lifetimeMs(expiresMs, Date.now())}`];
+    this.#isInDoubt = true;
+    await writeLarge(this.#members.addresses, ['SET', key, value, ...lifetime]).catch(({ message }: Error) => {
+      throw new CliError(`cannot write ${shown(key)}: ${printable(message)}`);
+    });
+    this.#isInDoubt = false;
+    this.tally.copied++;
   }
 
   #send(line: () => string): Promise<Answer> {

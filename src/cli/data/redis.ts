@@ -7,9 +7,9 @@ import { connect, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Address, formatAddress, withoutLogin } from '../../client/address.js';
 import { dial, type TlsOptions } from '../../client/tls.js';
+import { maxLimits } from '../../commands/limits.js';
 import { lacksAuthority, whyClosed } from '../../env/reasons.js';
 import { Failure, type RespValue, respRequest } from '../../protocol/resp-client.js';
-import { defaultLimits } from '../../store/store.js';
 import { CliError, printable, tell } from '../report.js';
 import { partsOf, skippedFor } from './collections.js';
 import { opened, type Read, readerOf } from './download.js';
@@ -19,6 +19,7 @@ import { type Item, isCollectionType, type Part, reasons, type Skip, type Source
 const pageKeys = 2_000;
 const groupBytes = 1024 ** 2;
 const groupCollections = 64;
+const { valueBytes } = maxLimits;
 
 interface RedisUrl extends Address {
   readonly database: number;
@@ -204,7 +205,7 @@ async function sortOut(redis: Redis, keys: Words): Promise<Sorted> {
     if (isWrongType(lengths[i])) continue;
     const denied = skippedFor(lengths[i]);
     const length = denied ? 0 : Number(redis.expect(lengths[i]));
-    if (denied || length > defaultLimits.maxValue) skips.push({ key, skipped: denied ?? reasons.longValue });
+    if (denied || length > valueBytes) skips.push({ key, skipped: denied ?? reasons.longValue(valueBytes) });
     else if (bytes + length < groupBytes) {
       groups.at(-1)!.push(key);
       bytes += length;

@@ -1,7 +1,8 @@
 /** `get`, `set`, `del` and `list`. Each resolves with its exit code. */
 import { isUtf8 } from 'node:buffer';
 import { isLockKey } from '../../client/coordination/keys.js';
-import { hasCode } from '../../client/core/errors.js';
+import { hasCode, tooLargeToList } from '../../client/core/errors.js';
+import { longestLine } from '../../client/core/session.js';
 import { endOf } from '../../client/db/keys.js';
 import { indentJson } from '../display/json.js';
 import { bare, linesOf, quoted, textOf } from '../display/words.js';
@@ -38,15 +39,14 @@ export async function runSet(key: string, given: string | undefined, flags: SetF
   return isSet ? 0 : 1;
 }
 
-const maxValueBytes = 1 << 20;
-
 async function readInput(): Promise<Buffer> {
   if (process.stdin.isTTY) throw new CliError('set needs a value: as an argument, or from a pipe or file', 2);
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
     bytes += chunk.length;
-    if (bytes > maxValueBytes) throw new CliError('the input is larger than 1 MiB, the limit of a value');
+    if (bytes > longestLine)
+      throw new CliError('the input is larger than 8 MiB, the limit of a line; use redis-cli -x');
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);
@@ -58,7 +58,7 @@ export async function runDel(keys: readonly string[], flags: VerbFlags): Promise
   return deleted === new Set(keys).size ? 0 : 1;
 }
 
-type Row = readonly [key: Buffer, value?: Buffer];
+type Row = readonly [key: Buffer, value?: Buffer | null];
 
 interface Page {
   readonly keys?: readonly Buffer[];
@@ -80,6 +80,8 @@ export function runList(prefix: string, flags: ListFlags): Promise<number> {
       const page = (await core.read(words)) as unknown as Page;
       const all = page.entries ?? page.keys!.map((key): Row => [key]);
       const rows = all.filter(([key]) => !isLockKey(key.toString('latin1')));
+      const [large] = rows.find(([, value]) => value === null) ?? [];
+      if (large) throw tooLargeToList(textOf(large));
       isEmpty &&= all.length === 0;
       if (!(await print(listed(rows, flags)))) break;
       left -= rows.length;

@@ -62,7 +62,7 @@ export class Election {
   async #candidates(options: CallOptions): Promise<Buffer[]> {
     const values: Buffer[] = [];
     for await (const { entries } of pagesOf(this.#core, this.#queue.prefix, options))
-      values.push(...entries.map(([, value]) => value));
+      values.push(...entries.map(([, value]) => value!));
     return values;
   }
 

@@ -24,7 +24,10 @@ const longWaitMs = 30_000;
 const shortWaitMs = 10;
 
 export interface Change {
-  /** `flush` has no key, and concerns every prefix. `modify` is any write of a collection: its value is the type. */
+  /**
+   * `flush` has no key, and concerns every prefix. `modify` is any write of a collection or of a large string: its
+   * value is the type.
+   */
   readonly type: 'set' | 'modify' | 'delete' | 'expire' | 'flush';
   readonly key: string;
   readonly value: Buffer | undefined;

@@ -18,7 +18,8 @@ export interface Update {
 
 interface Page {
   readonly revision: number;
-  readonly entries: readonly (readonly [key: Buffer, value: Buffer, revision: number])[];
+  /** A value is null if it is too large for the page. */
+  readonly entries: readonly (readonly [key: Buffer, value: Buffer | null, revision: number])[];
   readonly next: Buffer | null;
 }
 
@@ -44,10 +45,13 @@ async function hasReached(core: Core, prefix: string, revision: number, options:
   return (page as unknown as Page).revision >= revision;
 }
 
+/** Whether the change has written a string whose value it does not carry. */
+export const isLargeString = ({ type, value }: Change): boolean => type === 'modify' && String(value) === 'string';
+
 /** Applies changes to keys. */
 export function apply(keys: Map<string, Change>, changes: readonly Change[]): void {
   for (const change of changes) {
-    if (change.type === 'set') keys.set(change.key, change);
+    if (change.type === 'set' || isLargeString(change)) keys.set(change.key, change);
     else if (change.type === 'flush') keys.clear();
     else keys.delete(change.key);
   }
@@ -62,8 +66,8 @@ class Assembly {
   addPage({ entries }: Page): void {
     for (const [bytes, value, revision] of entries) {
       const key = bytes.toString();
-      if (this.#changed !== 'all' && !this.#changed.has(key))
-        this.keys.set(key, { type: 'set', key, value: Buffer.from(value), revision });
+      if (this.#changed === 'all' || this.#changed.has(key)) continue;
+      this.keys.set(key, { type: value ? 'set' : 'modify', key, value: Buffer.from(value ?? 'string'), revision });
     }
   }
 

@@ -236,7 +236,7 @@ export class Queue {
     let revision = Number.POSITIVE_INFINITY;
     for await (const page of pagesOf(this.#core, this.prefix, wait.options, isStale)) {
       revision = Math.min(revision, page.revision);
-      for (const [key, value] of page.entries) stamps.set(key.toString(), stampOf(value));
+      for (const [key, value] of page.entries) stamps.set(key.toString(), stampOf(value!));
     }
     return { stamps, revision };
   }

@@ -2,7 +2,7 @@ import type { CallOptions } from '../core/core.js';
 import { DistributedError } from '../core/errors.js';
 import { checkInteger, checkOptions, checkString } from '../db/arguments.js';
 import type { Scope } from '../db/codecs.js';
-import { follow, type Update } from './follow.js';
+import { follow, isLargeString, type Update } from './follow.js';
 import { isLockKey } from './keys.js';
 import { unreachable, Wait } from './wait.js';
 
@@ -15,7 +15,7 @@ interface ChangedOptions extends CallOptions {
 export interface Mirror<T> extends ReadonlyMap<string, T> {
   /** The revision of the state that it shows. */
   readonly revision: number;
-  /** The keys that it leaves out because their values cannot be decoded. */
+  /** The keys that it leaves out because their values cannot be decoded, or have more than 1 MiB. */
   readonly errors: ReadonlyMap<string, Error>;
   /** Aborts when the mirror no longer follows the cluster. It keeps its last state. */
   readonly signal: AbortSignal;
@@ -37,6 +37,9 @@ export function mirror<T, In>(scope: Scope<T, In>, prefix: string, options: Call
     },
   );
 }
+
+const tooLarge = (key: string): DistributedError =>
+  new DistributedError('too-large', `the value of ${JSON.stringify(key)} is too large for a mirror; read it with get`);
 
 function refuse(): never {
   throw new TypeError('a mirror is read-only; write with the client');
@@ -129,12 +132,14 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
     for (const change of changes) {
       const key = change.key.slice(this.#scope.prefix.length);
       // A collection matters only where it replaces a string.
-      if (isLockKey(change.key) || (change.type === 'modify' && !this.has(key) && !this.#errors.has(key))) continue;
+      const isCollection = change.type === 'modify' && !isLargeString(change);
+      if (isLockKey(change.key) || (isCollection && !this.has(key) && !this.#errors.has(key))) continue;
       isChanged = true;
       this.#errors.delete(key);
       if (change.type === 'flush') this.#forget();
       else if (change.type === 'set') this.#put(key, change.value!);
       else super.delete(key);
+      if (isLargeString(change)) this.#errors.set(key, tooLarge(change.key));
     }
     this.#revision = revision;
     if (!isChanged) return;

@@ -13,8 +13,8 @@ export interface WatchOptions {
 }
 
 /**
- * `reset` means: forget all keys. The strings that exist follow as `set`. `modify` means that a collection was written,
- * so the key holds no string; `valueType` is its type as TYPE names it.
+ * `reset` means: forget all keys. The strings that exist follow as `set`. `modify` means that a collection or a string
+ * of more than 1 MiB was written; `valueType` is its type as TYPE names it.
  */
 export type WatchEvent<T> = {
   readonly revision: number;

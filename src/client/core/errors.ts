@@ -48,6 +48,10 @@ export const hasCode = (error: unknown, ...codes: readonly ErrorCode[]): error i
 export const cancelled = (signal: AbortSignal): DistributedError =>
   new DistributedError('cancelled', 'the signal of the call was aborted', { cause: signal.reason });
 
+/** For a key whose value a page of RANGE has as null. */
+export const tooLargeToList = (key: string): DistributedError =>
+  new DistributedError('too-large', `the value of ${JSON.stringify(key)} is too large for a listing; read it alone`);
+
 /** Beside the errors, because the fields of DistributedError are public API. */
 const replies = new WeakMap<DistributedError, ErrorReply>();
 

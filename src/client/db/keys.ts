@@ -1,7 +1,7 @@
 /** The calls that a space and a transaction have in common. */
 import { isLockKey } from '../coordination/keys.js';
 import type { CallOptions } from '../core/core.js';
-import { DistributedError, hasCode } from '../core/errors.js';
+import { DistributedError, hasCode, tooLargeToList } from '../core/errors.js';
 import type { Answer } from '../core/reply.js';
 import type { Word } from '../words.js';
 import { checkInteger, checkOptions, checkString, checkTtl, wrong } from './arguments.js';
@@ -110,10 +110,11 @@ export class Keys<T, In = T> {
     for (let left = limit; left > 0; ) {
       const words = ['RANGE', from, to, 'LIMIT', String(Math.min(left, pageKeys)), 'VALUES'];
       const page = await this.#target.read(isReverse ? [...words, 'REVERSE'] : words, options);
-      const { entries, next } = page as { entries: [Buffer, Buffer][]; next: Buffer | null };
+      const { entries, next } = page as { entries: [Buffer, Buffer | null][]; next: Buffer | null };
       for (const [bytes, value] of entries) {
         const key = bytes.toString('utf8', skipped);
         if (isLockKey(key)) continue;
+        if (value === null) throw tooLargeToList(key);
         left--;
         yield { key, value: this.#codec.decode(value, key) };
       }

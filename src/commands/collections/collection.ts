@@ -12,7 +12,7 @@ import { endMark, entryEnd } from './entries.js';
 import { type PageSpace, Pages } from './pages.js';
 import { Tree } from './tree.js';
 
-const emptyHead = `${noPages}\0`;
+export const emptyHead = `${noPages}\0`;
 const maxMetaBytes = 255;
 
 /** What a head holds. */

@@ -3,7 +3,7 @@
  * edit changes one region of the page, and a round logs only that region.
  *
  * An entry is the length bytes of its key and its value, and then both. A large key or value is in a page of its own,
- * and the entry has a reference to that.
+ * or in a sequence of pages, and the entry has a reference to that.
  */
 
 /** A longer key or value is large. */
@@ -11,7 +11,7 @@ export const maxShortBytes = 253;
 /** In place of a length byte: the end of a root in a head, and a large key or value. */
 export const endMark = 254;
 export const largeMark = 255;
-/** The number of a page, u32, and its length, u24. */
+/** The number of a page, u32, and its length, u24; with the length 0, the first page of a sequence. */
 export const referenceBytes = 7;
 /** So many first bytes of a large key precede its reference, and decide most comparisons. */
 export const prefixBytes = 32;
@@ -45,6 +45,10 @@ export const countAt = (page: string, at: number): number => u32At(page, keyEnd(
 
 /** A field is a key or a value as an entry has it, after its length byte. */
 export const emptyField = '\0';
+
+export const largeField = (prefix: string, number: number, length: number): string =>
+  String.fromCharCode(largeMark) + prefix + u32(number) + u24(length);
+export const sequenceField = (prefix: string, first: number): string => largeField(prefix, first, 0);
 
 export const keyField = (page: string, at: number): string => page[at] + page.slice(at + 2, keyEnd(page, at));
 

@@ -17,17 +17,20 @@ import {
   hasLargeKey,
   hasLargeValue,
   keyEnd,
-  largeMark,
+  largeField,
   maxShortBytes,
   prefixBytes,
   referenceBytes,
+  sequenceField,
   u24,
   u24At,
   u32,
   u32At,
 } from './entries.js';
+import { Sequence } from './sequence.js';
 
-export type PageSpace = Pick<Keyspace, 'page' | 'putPage' | 'putTrash' | 'random'>;
+export type PageSpace = Pick<Keyspace, 'page' | 'putPage' | 'putTrash' | 'random'> &
+  Partial<Pick<Keyspace, 'limits' | 'isInScript'>>;
 
 /** As for all writes of a request. */
 const maxWrittenBytes = 16 * 1024 ** 2;
@@ -50,7 +53,7 @@ export class Pages {
   bytes = 0;
   /** Whether an entry has been written since the last `flush`, in a page or in a root. */
   isChanged = false;
-  readonly #space: PageSpace;
+  readonly space: PageSpace;
   #id = noPages;
   /** 0 with an id: these are the pages of a subtree in the trash, which owns neither the id nor its free numbers. */
   #next = 0;
@@ -61,7 +64,7 @@ export class Pages {
   #cuts: string[] | undefined;
 
   constructor(space: PageSpace, head: string) {
-    this.#space = space;
+    this.space = space;
     if (head.startsWith(noPages)) return;
     this.#id = head.slice(0, ID_BYTES);
     this.#next = u32At(head, ID_BYTES);
@@ -90,7 +93,7 @@ export class Pages {
 
   #find(number: number): string | null | undefined {
     const page = this.#changed?.get(number);
-    return page !== undefined || this.#id === noPages ? page : this.#space.page(pageKey(this.#id, number));
+    return page !== undefined || this.#id === noPages ? page : this.space.page(pageKey(this.#id, number));
   }
 
   /** Returns the number of a new page. Numbers wrap around, and then pass over those that are still in use. */
@@ -102,6 +105,16 @@ export class Pages {
       if (this.#find(number)) continue;
       this.write(number, page, 0);
       return number;
+    }
+  }
+
+  /** Makes the next `count` new pages get consecutive numbers. */
+  findRun(count: number): void {
+    for (let free = 0; free < count; free++) {
+      const wraps = this.#next + count - 1 > lastNumber;
+      if (!wraps && !this.#find(this.#next + free)) continue;
+      this.#next = wraps ? 1 : this.#next + free + 1;
+      free = -1;
     }
   }
 
@@ -147,9 +160,9 @@ export class Pages {
     if (changed && (hasPages || this.#id !== noPages)) {
       if (this.#id === noPages) this.#id = this.#newId();
       if (!hasPages || changed.get(0) === null) changed.set(0, hasPages ? '' : null);
-      for (const [number, page] of changed) this.#space.putPage(pageKey(this.#id, number), page);
+      for (const [number, page] of changed) this.space.putPage(pageKey(this.#id, number), page);
     }
-    if (this.#cuts) for (const tree of this.#cuts) this.#space.putTrash(this.#id + u32(0) + uncounted + tree);
+    if (this.#cuts) for (const tree of this.#cuts) this.space.putTrash(this.#id + u32(0) + uncounted + tree);
     this.#changed = this.#cuts = undefined;
     this.#changedBytes = 0;
     this.isChanged = false;
@@ -161,31 +174,45 @@ export class Pages {
   }
 
   #newId(): string {
-    const { random } = this.#space;
+    const { random } = this.space;
     const high = u32(random.float() * 2 ** 32);
     for (let low = random.float() * 2 ** 32; ; low++) {
       const id = u32(low) + high;
-      if (id !== noPages && id !== trashId && this.#space.page(pageKey(id, 0)) === undefined) return id;
+      if (id !== noPages && id !== trashId && this.space.page(pageKey(id, 0)) === undefined) return id;
     }
   }
 
   // Keys and values, which may be large. `at` is the offset of an entry.
 
-  /** The field for a key or a value. The entry that gets it owns the page of a large one. */
+  /** The field for a key or a value. The entry that gets it owns the pages of a large one. */
   field(text: string, isKey: boolean): string {
     if (text.length <= maxShortBytes) return String.fromCharCode(text.length) + text;
     const prefix = isKey ? read(text).slice(0, prefixBytes) : '';
-    return String.fromCharCode(largeMark) + prefix + u32(this.add(text)) + u24(text.length);
+    const { limits } = this.space;
+    if (!limits?.hasLargeVersion || text.length <= limits.inlineBytes)
+      return largeField(prefix, this.add(text), text.length);
+    return sequenceField(prefix, Sequence.add(this, text, limits.inlineBytes).first);
   }
 
   key(page: string, at: number): string {
     const end = keyEnd(page, at);
-    return hasLargeKey(page, at) ? this.read(u32At(page, end - referenceBytes)) : page.slice(at + 2, end);
+    return hasLargeKey(page, at) ? this.#large(page, end - referenceBytes) : page.slice(at + 2, end);
   }
 
   value(page: string, at: number): string {
     const start = keyEnd(page, at);
-    return hasLargeValue(page, at) ? this.read(u32At(page, start)) : page.slice(start, start + page.charCodeAt(at + 1));
+    return hasLargeValue(page, at) ? this.#large(page, start) : page.slice(start, start + page.charCodeAt(at + 1));
+  }
+
+  #large(page: string, referenceAt: number): string {
+    const number = u32At(page, referenceAt);
+    return u24At(page, referenceAt + 4) > 0 ? this.read(number) : new Sequence(this, number).slice();
+  }
+
+  /** The number and the length of each page of the large key or value with this reference. */
+  referenced(page: string, referenceAt: number): Iterable<readonly [number: number, length: number]> {
+    const [number, length] = [u32At(page, referenceAt), u24At(page, referenceAt + 4)];
+    return length > 0 ? [[number, length]] : new Sequence(this, number).pages();
   }
 
   /** It does not read a large value whose reference states another length. */
@@ -213,8 +240,9 @@ export class Pages {
   /** The logical bytes of the pages of an entry's large key and value. */
   largeBytes(page: string, at: number): number {
     const end = keyEnd(page, at);
-    const keyBytes = hasLargeKey(page, at) ? sizeOf(u24At(page, end - referenceBytes + 4)) : 0;
-    return keyBytes + (hasLargeValue(page, at) ? sizeOf(u24At(page, end + 4)) : 0);
+    const keyPages = hasLargeKey(page, at) ? this.referenced(page, end - referenceBytes) : [];
+    const valuePages = hasLargeValue(page, at) ? this.referenced(page, end) : [];
+    return [...keyPages, ...valuePages].reduce((sum, [, length]) => sum + sizeOf(length), 0);
   }
 
   freeKey(page: string, at: number): void {
@@ -226,6 +254,6 @@ export class Pages {
   }
 
   #free(page: string, referenceAt: number): void {
-    this.write(u32At(page, referenceAt), null, u24At(page, referenceAt + 4));
+    for (const [number, length] of this.referenced(page, referenceAt)) this.write(number, null, length);
   }
 }

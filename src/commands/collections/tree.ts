@@ -49,6 +49,9 @@ const maxMergedBytes = 0.9 * maxPageBytes;
 /** A change of both trees logs what lies between its two places in the head, so an inner root is very small. */
 export const maxRootBytes = (height: number): number => (height === 0 ? 1_024 : 64);
 
+/** A removal from a leaf ends after the entry that brings it to so many pages. Only sequences can. */
+const maxFreedPages = 512;
+
 const runEntries = 16;
 /** Of the entries of the run that is being searched, and of its end. */
 const offsets = new Uint16Array(runEntries + 1);
@@ -256,7 +259,10 @@ export class Tree {
     }
   }
 
-  /** Deletes up to `limit` entries from a rank on, as far as they share a leaf. Returns their number. */
+  /**
+   * Deletes up to `limit` entries from a rank on, as far as they share a leaf and have few pages of their own. Returns
+   * their number.
+   */
   deleteInLeaf(rank: number, limit: number): number {
     return this.#remove(this.#byRank(rank, this.size - 1), limit);
   }
@@ -264,9 +270,13 @@ export class Tree {
   /** The numbers of all pages below a page. */
   *numbers(page = this.root, height = this.height): Generator<number> {
     for (let at = 0; at < page.length; at = entryEnd(page, at)) {
-      if (hasLargeKey(page, at)) yield u32At(page, keyEnd(page, at) - referenceBytes);
-      if (height > 0 || hasLargeValue(page, at)) yield childAt(page, at);
-      if (height > 0) yield* this.numbers(this.#pages.read(childAt(page, at)), height - 1);
+      const end = keyEnd(page, at);
+      if (hasLargeKey(page, at))
+        for (const [number] of this.#pages.referenced(page, end - referenceBytes)) yield number;
+      if (hasLargeValue(page, at)) for (const [number] of this.#pages.referenced(page, end)) yield number;
+      if (height === 0) continue;
+      yield childAt(page, at);
+      yield* this.numbers(this.#pages.read(childAt(page, at)), height - 1);
     }
   }
 
@@ -411,7 +421,9 @@ export class Tree {
     const { page, at } = leaf;
     let end = at;
     let count = 0;
+    const maxChanged = this.#pages.changedCount + maxFreedPages;
     for (; count < limit && end < page.length; end = entryEnd(page, end), count++) {
+      if (this.#pages.changedCount >= maxChanged) break;
       this.#pages.freeKey(page, end);
       this.#pages.freeValue(page, end);
     }

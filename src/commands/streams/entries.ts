@@ -93,7 +93,7 @@ function xadd(keyspace: Keyspace, args: readonly string[], isHeard: boolean): Re
   if (lacksSequence && id <= lastId && increment(lastId).startsWith(id.slice(0, 8))) id = increment(lastId);
   if (id <= lastId)
     return new Failure('ERR The ID specified in XADD is equal or smaller than the target stream top item');
-  stream.append(id, packFields(args, options.end + 1));
+  stream.append(id, packFields(args, options.end + 1, keyspace.limits));
   trim(keyspace, stream, options);
   stream.save();
   return isHeard ? idText(id) : null;

@@ -8,30 +8,37 @@
  */
 import { addCost } from '../../lua/deferred-cost.js';
 import { ValueType } from '../../store/collections.js';
-import { integerOf, maxValueBytes, notInteger } from '../arguments.js';
+import { integerOf, notInteger } from '../arguments.js';
 import { type Collection, open } from '../collections/collection.js';
 import type { Tree, TreeItem } from '../collections/tree.js';
 import { ReplyLimit } from '../elements.js';
 import type { Keyspace } from '../keyspace.js';
+import { maxLimits, valueRemedy } from '../limits.js';
 import { Failure, type Reply } from '../replies/reply.js';
 import { type Id, i64At, idBytes, idText, increment, minId, u64, u64At } from './ids.js';
 
 /** A value of full size fits beside a short field. */
-const maxEntryBytes = maxValueBytes + 64;
+const extraBytes = 64;
+/** A length is a byte; or this mark and 3 bytes; or the mark, 3 zeros and 4 bytes. The highest byte comes first. */
 const longLength = 255;
 /** Trimming with `~` removes entries in runs of so many, so that most calls leave the first page alone. */
 export const runEntries = 100;
 
 /** Packs the words from `from` on. */
-export function packFields(args: readonly string[], from: number): string {
+export function packFields(args: readonly string[], from: number, limits = maxLimits): string {
+  const maxBytes = limits.valueBytes + extraBytes;
   let packed = '';
   for (let i = from; i < args.length; i++) {
     const { length } = args[i]!;
     if (length < longLength) packed += String.fromCharCode(length);
-    else packed += String.fromCharCode(longLength, length >>> 16, (length >>> 8) & 255, length & 255);
+    else {
+      const mark = length < 2 ** 24 ? [longLength] : [longLength, 0, 0, 0, length >>> 24];
+      packed += String.fromCharCode(...mark, (length >>> 16) & 255, (length >>> 8) & 255, length & 255);
+    }
     packed += args[i];
-    if (packed.length > maxEntryBytes)
-      throw new Failure(`ERR stream entry of more than ${maxEntryBytes} bytes; spread its fields over several entries`);
+    if (packed.length <= maxBytes) continue;
+    const advice = `spread its fields over several entries${valueRemedy(limits)}`;
+    throw new Failure(`ERR stream entry of more than ${maxBytes} bytes; ${advice}`);
   }
   return packed;
 }
@@ -40,8 +47,10 @@ function unpackFields(packed: string): readonly string[] {
   const args: string[] = [];
   for (let at = 0; at < packed.length; ) {
     let length = packed.charCodeAt(at++);
-    if (length === longLength)
-      length = (packed.charCodeAt(at++) << 16) | (packed.charCodeAt(at++) << 8) | packed.charCodeAt(at++);
+    if (length === longLength) {
+      const end = at + (packed.startsWith('\0\0\0', at) ? 7 : 3);
+      for (length = 0; at < end; ) length = (length << 8) | packed.charCodeAt(at++);
+    }
     args.push(packed.slice(at, at + length));
     at += length;
   }

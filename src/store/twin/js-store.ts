@@ -61,6 +61,7 @@ import { Front } from './front/front.js';
 import { Reads, type View } from './front/reads.js';
 import { Replies } from './front/replies.js';
 import { TransactionRunner } from './front/transaction.js';
+import { shown } from './large.js';
 import { SnapshotLoader, SnapshotWriter } from './snapshot.js';
 import { Table } from './table.js';
 
@@ -85,7 +86,11 @@ export class JsStore extends Front implements Store {
     const texts = new Texts(limits);
     const replies = new Replies(texts, limits.maxReply);
     const reads = new Reads(table, texts, replies, limits.maxReply);
-    const newest: View = { find: (key) => table.current(key), count: () => table.liveKeys(), time: () => table.time };
+    const newest: View = {
+      find: (key) => shown(table, table.current(key)),
+      count: () => table.liveKeys(),
+      time: () => table.time,
+    };
     const entries = new Entries(options, texts, replies, reads, newest);
     const transactions = new TransactionRunner(table, texts, limits);
     const isUnloaded = () => options.starts > 1 && this.applied === 0;

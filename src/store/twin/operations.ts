@@ -15,9 +15,10 @@ import { INTEGER_DATA, MAX_COMMIT_DATA } from '../session-record.js';
 import { type Found, logicalSize } from '../store.js';
 import type { Texts } from '../texts.js';
 import { EntryView } from './entry-view.js';
+import { shown } from './large.js';
 import { RangeCheck } from './ranges.js';
 import { newSessionSize, type Sessions } from './sessions.js';
-import { isCollection, Steps } from './steps.js';
+import { isCollection, isHead, Steps } from './steps.js';
 import type { Table, TableRecord } from './table.js';
 import { parseInteger } from './text.js';
 
@@ -173,9 +174,11 @@ export class Operations {
     }
     if (code === Op.persist) return this.persist(key, live);
     if (isCollection(live)) return this.texts.fixed.wrongType;
-    if (code === Op.get) return live === undefined ? NIL : quote(live.value);
-    if (code === Op.incr) return this.incr(key, record, live, keyAt + keyLength);
-    return live === undefined ? NIL : this.cas(key, record, live, keyAt + keyLength, valueLength);
+    if (code === Op.incr)
+      return isHead(live) ? this.texts.fixed.notInteger : this.incr(key, record, live, keyAt + keyLength);
+    if (live === undefined) return NIL;
+    const found = shown(this.table, live);
+    return code === Op.get ? quote(found.value) : this.cas(key, record, found, keyAt + keyLength, valueLength);
   }
 
   private register(owner: number): string {

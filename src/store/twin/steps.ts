@@ -15,9 +15,11 @@ import {
 } from '../../format/format.js';
 import type { Latin1Buffer } from '../../format/latin1.js';
 import { quote } from '../../format/quote.js';
+import { isString } from '../collections.js';
 import { type Found, logicalSize } from '../store.js';
 import type { Texts } from '../texts.js';
 import type { EntryView } from './entry-view.js';
+import { shown } from './large.js';
 import type { Table } from './table.js';
 import { parseInteger } from './text.js';
 
@@ -127,7 +129,7 @@ export class Steps {
     const { table } = this;
     let growth = this.wipes ? -table.wipeableBytes : 0;
     for (const [key, state] of this.states) {
-      if (!this.wipes) growth -= table.freedBy(key, table.record(key), countsTrash && !isCollection(state));
+      if (!this.wipes) growth -= table.freedBy(key, table.record(key), countsTrash && !isHead(state));
       if (state !== undefined) growth += logicalSize(key.length, state.value.length);
     }
     return growth;
@@ -158,7 +160,7 @@ export class Steps {
       }
       if (change === 'none') continue;
       // States are written in this order, and heads enter the trash in the order of the steps that drop them.
-      if (isCollection(this.current(part.key))) this.states.delete(part.key);
+      if (isHead(this.current(part.key))) this.states.delete(part.key);
       this.states.set(part.key, change === 'delete' ? undefined : change);
       changed++;
       if (part.effect === Effect.delete) this.deleted++;
@@ -179,7 +181,7 @@ export class Steps {
   }
 
   private valueHolds({ key, condition, operand, revision }: Step): boolean {
-    const found = this.current(key);
+    const found = condition === Condition.none ? undefined : shown(this.table, this.current(key));
     switch (condition) {
       case Condition.absent:
         return found === undefined;
@@ -252,6 +254,7 @@ export class Steps {
     if (step.effect === Effect.stamp) {
       return { carried: 0, build: () => String(this.table.revision + 1).padStart(STAMP_DIGITS, '0') + step.bytes };
     }
+    if (isHead(found)) return { error: step.effect === Effect.splice ? 'valueGrown' : 'notInteger' };
     if (step.effect === Effect.splice) return splice(step, old);
     const number = parseInteger(found?.value ?? '0');
     if (number === undefined) return { error: 'notInteger' };
@@ -267,9 +270,9 @@ export class Steps {
       case Outcome.integer:
         return holds ? `(integer) ${this.sum}` : this.texts.fixed.nil;
       case Outcome.length:
-        return `(integer) ${this.current(key)?.value.length ?? 0}`;
+        return `(integer) ${shown(this.table, this.current(key))?.value.length ?? 0}`;
       case Outcome.value:
-        return before === undefined ? this.texts.fixed.nil : quote(before.value);
+        return before === undefined ? this.texts.fixed.nil : quote(shown(this.table, before).value);
       case Outcome.timeLeft:
         return `(integer) ${before === undefined ? -2 : before.deadline === 0 ? -1 : before.deadline - this.table.time}`;
       case Outcome.date:
@@ -280,8 +283,10 @@ export class Steps {
   }
 }
 
-/** Whether a record is the head of a collection. No client may see the value of one. */
-export const isCollection = (found: Pick<Found, 'type'> | undefined): boolean => !!found?.type;
+/** Whether a record is the head of a collection or of a large string. No client may see the value of one. */
+export const isHead = (found: Pick<Found, 'type'> | undefined): boolean => !!found?.type;
+
+export const isCollection = (found: Pick<Found, 'type'> | undefined): boolean => !!found && !isString(found.type);
 
 function readsString({ outcome, condition, effect }: Step): boolean {
   if (outcome === Outcome.value || outcome === Outcome.length) return true;

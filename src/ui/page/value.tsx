@@ -71,13 +71,13 @@ export function KeyPane({ name, listeners, isShown, isWatched, onWrite, onClose 
       {draft && (
         <Editor {...{ name, draft, value }} onConflict={refresh} onDone={finish} onCancel={() => setDraft(undefined)} />
       )}
-      {value && !draft && <Actions type={value.type} begin={begin} />}
+      {value && !draft && <Actions value={value} begin={begin} />}
       {value === null && !draft && (
         <Empty title="This key does not exist">It was deleted, or its lifetime ended.</Empty>
       )}
       {value?.text !== undefined && draft?.kind !== 'text' && (
         <div class="value">
-          <Block bytes={value.text} />
+          <Block bytes={value.isCut ? `${value.text}…` : value.text} />
         </div>
       )}
       {value?.elements && <Elements value={value} begin={draft ? undefined : begin} />}
@@ -88,10 +88,10 @@ export function KeyPane({ name, listeners, isShown, isWatched, onWrite, onClose 
 
 type Begin = (kind: Draft['kind'], element?: Element) => void;
 
-function Actions({ type, begin }: { readonly type: KeyType; readonly begin: Begin }) {
+function Actions({ value: { type, isCut }, begin }: { readonly value: Value; readonly begin: Begin }) {
   return (
     <div class="buttons">
-      {type === 'string' && (
+      {type === 'string' && !isCut && (
         <button type="button" onClick={() => begin('text')}>
           Edit
         </button>

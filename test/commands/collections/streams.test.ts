@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { callCommand } from '../../../src/commands/commands.js';
 import type { Changes, Keyspace } from '../../../src/commands/keyspace.js';
+import { maxLimits } from '../../../src/commands/limits.js';
 import { encode, Failure, NestedFields, nullArray, ok, type Reply } from '../../../src/commands/replies/reply.js';
 import { Dice } from '../../store/dice.js';
 import { keyspaceOver, MapSource } from '../../support/keyspace.js';
@@ -8,12 +9,13 @@ import { keyspaceOver, MapSource } from '../../support/keyspace.js';
 /** Runs each command as a request of its own, at a time that the test sets. */
 class Server {
   time = 1_000;
+  limits = maxLimits;
   keyspace!: Keyspace;
   changes!: Changes;
   readonly #source = new MapSource();
 
   call(...words: readonly (string | number)[]): Reply {
-    this.keyspace = keyspaceOver(this.#source, { wallTime: this.time });
+    this.keyspace = keyspaceOver(this.#source, { wallTime: this.time, limits: this.limits });
     this.keyspace.begin('all');
     const reply = callCommand(this.keyspace, words.map(String));
     this.changes = this.keyspace.finish();
@@ -174,6 +176,7 @@ describe('streams', () => {
 
   test('an entry holds one value of full size, and not two', () => {
     const [server, value] = [new Server(), 'v'.repeat(1024 ** 2)];
+    server.limits = { ...maxLimits, valueBytes: value.length };
     expect(server.call('XADD', 's', 1, 'field', value)).toBe('1-0');
     expect(encode(server.call('XADD', 's', 2, 'a', value, 'b', value), false)).toMatch(/^-ERR stream entry of more/);
     expect(server.call('XRANGE', 's', '-', '+')).toEqual([['1-0', ['field', value]]]);

@@ -34,6 +34,14 @@ export function check(head: string, source: { page(key: string): string | undefi
     return page;
   }
 
+  function sequence(first: number): string {
+    const header = visit(first);
+    const [length, pageBytes] = [numberAt(header, 0, 4), numberAt(header, 4, 4)];
+    const parts = Array.from({ length: Math.ceil(length / pageBytes) }, (_, i) => visit(first + 1 + i));
+    assert(parts.every((part, i) => part.length === Math.min(pageBytes, length - i * pageBytes)));
+    return parts.join('');
+  }
+
   /** Returns the entries up to the end or its mark, and the offset of that. */
   function parse(page: string, from = 0): [TreeItem[], number] {
     const entries: TreeItem[] = [];
@@ -42,8 +50,9 @@ export function check(head: string, source: { page(key: string): string | undefi
       const start = at;
       at += length === 255 ? prefix + 7 : length;
       if (length !== 255) return page.slice(start, at);
-      const text = visit(numberAt(page, at - 7, 4));
-      assert(text.length > 253 && text.length === numberAt(page, at - 3, 3));
+      const [number, stated] = [numberAt(page, at - 7, 4), numberAt(page, at - 3, 3)];
+      const text = stated === 0 ? sequence(number) : visit(number);
+      assert(stated === 0 || (text.length > 253 && text.length === stated));
       assert(text.startsWith(page.slice(start, start + prefix)));
       return text;
     };

@@ -6,6 +6,7 @@
 import { quote } from '../../../format/quote.js';
 import type { Found, GiveUp } from '../../store.js';
 import type { Texts } from '../../texts.js';
+import { shown } from '../large.js';
 import { isCollection } from '../steps.js';
 import type { Table } from '../table.js';
 import type { Connection } from './connection.js';
@@ -57,7 +58,7 @@ export class Reads {
     this.replies = replies;
     this.maxReply = maxReply;
     this.published = {
-      find: (key) => table.at(key, table.published, table.publishedTime),
+      find: (key) => shown(table, table.at(key, table.published, table.publishedTime), table.published),
       count: () => table.publishedKeys,
       time: () => table.publishedTime,
     };

@@ -10,8 +10,9 @@ import { allocate } from '../../../format/latin1.js';
 import type { Command } from '../../../protocol/commands.js';
 import type { Found, StoreLimits } from '../../store.js';
 import type { Texts } from '../../texts.js';
+import { shown } from '../large.js';
 import { ttlBytes } from '../operations.js';
-import { isCollection } from '../steps.js';
+import { isCollection, isHead } from '../steps.js';
 import type { Table } from '../table.js';
 import { parseInteger } from '../text.js';
 import { type SetOptions, setOptions } from './options.js';
@@ -40,7 +41,7 @@ interface Value {
 type Write = Value | undefined;
 
 export function writeFlags(write: Value): number {
-  return expiryFlag(write.expiry) | (isCollection(write) ? OpFlag.keepType : 0);
+  return expiryFlag(write.expiry) | (isHead(write) ? OpFlag.keepType : 0);
 }
 
 function expiryFlag(expiry: Expiry | undefined): number {
@@ -135,6 +136,11 @@ export class TransactionRunner {
     return { type, value, expiry: deadline === 0 ? undefined : { keeps: true, ms: deadline } };
   }
 
+  /** The same with the bytes of a large string in place of its head. */
+  private seen(transaction: Transaction, key: string): Write {
+    return shown(this.table, this.state(transaction, key), transaction.revision);
+  }
+
   /** Returns the value of a key as the transaction sees it. */
   private view(transaction: Transaction, key: string): string | undefined {
     return this.state(transaction, key)?.value;
@@ -145,9 +151,9 @@ export class TransactionRunner {
     const keys = words.slice(1);
     switch (command.name) {
       case 'GET':
-        return { line: valueLine(this.state(transaction, key), this.texts) };
+        return { line: valueLine(this.seen(transaction, key), this.texts) };
       case 'MGET':
-        return { line: valueList(keys, (k) => this.state(transaction, k), this.limits.maxReply) };
+        return { line: valueList(keys, (k) => this.seen(transaction, k), this.limits.maxReply) };
       case 'EXISTS':
         return { line: `(integer) ${keys.filter((k) => this.view(transaction, k) !== undefined).length}` };
       case 'SET':
@@ -203,7 +209,7 @@ export class TransactionRunner {
   private planIncr(transaction: Transaction, key: string, by: string | undefined): Plan {
     const state = this.state(transaction, key);
     if (isCollection(state)) return { line: this.texts.fixed.wrongType };
-    const current = parseInteger(state?.value ?? '0');
+    const current = isHead(state) ? undefined : parseInteger(state?.value ?? '0');
     if (current === undefined) return { line: this.texts.fixed.notInteger };
     const sum = current + BigInt(by ?? '1');
     if (sum !== BigInt.asIntN(64, sum)) return { line: this.texts.fixed.overflow };
@@ -214,7 +220,7 @@ export class TransactionRunner {
   }
 
   private planCas(transaction: Transaction, key: string, expected: string, value: string): Plan {
-    const state = this.state(transaction, key);
+    const state = this.seen(transaction, key);
     if (isCollection(state)) return { line: this.texts.fixed.wrongType };
     if (state?.value !== expected) return { line: NIL };
     return { line: OK, writes: new Map([[key, { ...state, value }]]) };

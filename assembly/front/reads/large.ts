@@ -1,0 +1,81 @@
+/**
+ * Reads of large strings (table/large.ts). The line protocol has them as far as they fit a reply: the front gathers
+ * the pages in a buffer. A RESP connection may get much longer replies, so its read goes to the host instead.
+ *
+ * Only the first deferred read of a connection is handed over. It stays in the list, with the kind HANDED_OVER, until
+ * the host has released the connection. So later reads wait behind it, and later writes wait for an idle connection.
+ */
+import { Connection, connSlot, Flag } from '../conn';
+import { front } from '../front';
+import { heapAllocate, heapFree } from '../heap';
+import { requestSpace } from '../output';
+import { dropFirstTransform, LENGTH, nextTransform, PLAIN, RANGE, rangeBound } from '../redis/transforms';
+import { Err } from '../../apply/errors';
+import { formatInteger } from '../../apply/operations/integer';
+import { putBytesAt } from '../../apply/outcomes';
+import { HANDED_OVER, MGET, requestKind } from '../../apply/requests';
+import { F_SCRATCH, OWN } from '../../layout';
+import { pad4 } from '../../memory/memory';
+import { copyLarge, stringLength } from '../../table/large';
+import { RecordHeader } from '../../table/record';
+
+/** Encoders read 16 bytes at a time. */
+const SLACK: u32 = 16;
+
+/** Writes a large string as an outcome, which must be read at once. Returns 0; or an error, and then writes nothing. */
+export function putJoined(o: usize, head: RecordHeader, revision: u64): u32 {
+  const length = stringLength(head, revision);
+  if (length > front.maxReply) return Err.REPLY_TOO_LONG;
+  if (joinLarge(head, length, revision) == 0) return Err.REQUESTS_FULL;
+  putBytesAt(o, 0, front.joined, length);
+  return 0;
+}
+
+/** The address of a copy of a large string, until the next call; 0 when memory is exhausted. */
+export function joinLarge(head: RecordHeader, length: u32, revision: u64): usize {
+  dropJoined();
+  front.joined = heapAllocate(length + SLACK);
+  if (front.joined != 0) copyLarge(front.joined, head, length, revision);
+  return front.joined;
+}
+
+export function dropJoined(): void {
+  if (front.joined != 0) heapFree(front.joined);
+  front.joined = 0;
+}
+
+/** Whether the reply to the next read of a RESP connection shows the string. Others only ask whether it exists. */
+export function showsString(c: Connection): bool {
+  const transform = nextTransform(c);
+  return transform == PLAIN || transform == LENGTH || transform == RANGE;
+}
+
+/** Gives the host the command that the first deferred read of a RESP connection stands for. */
+export function handOver(c: Connection, request: usize): void {
+  const transform = nextTransform(c);
+  const isMany = requestKind(request) == MGET;
+  const keys = isMany ? request + 8 : request + 4;
+  const keysBytes = <u32>(request + 8 + pad4(load<u32>(request, 4)) - keys);
+  let words: u32 = transform == RANGE ? 3 : 1;
+  for (let key = keys; key < keys + keysBytes; key += 4 + pad4(load<u32>(key))) words++;
+  const bounds = OWN + F_SCRATCH;
+  const end = transform == RANGE ? putNumber(putNumber(bounds, rangeBound(c, 0)), rangeBound(c, 1)) : bounds;
+  const name: u64 = isMany ? ascii('MGET')
+    : transform == RANGE ? ascii('GETRANGE') : transform == LENGTH ? ascii('STRLEN') : ascii('GET');
+  const nameLength = 8 - (<u32>clz(name) >> 3);
+  const at = requestSpace(connSlot(c), words, 4 + pad4(nameLength) + keysBytes + <u32>(end - bounds));
+  store<u32>(at, nameLength);
+  store<u64>(at, name, 4);
+  memory.copy(at + 4 + pad4(nameLength), keys, keysBytes);
+  memory.copy(at + 4 + pad4(nameLength) + keysBytes, bounds, end - bounds);
+  if (transform != PLAIN) dropFirstTransform(c);
+  store<u32>(request, connSlot(c) | (HANDED_OVER << 16));
+  c.flags |= Flag.CONTROL | Flag.IN_RUN;
+}
+
+/** Writes a number as a word of a request. Returns the address after it. */
+function putNumber(at: usize, n: i64): usize {
+  const length = formatInteger(n, <u32>at + 4);
+  store<u32>(at, length);
+  return at + 4 + pad4(length);
+}

@@ -1,0 +1,72 @@
+/**
+ * Sends the commands of an import that have a word of more than 1 MiB. A line may be too short for them, so they go in
+ * RESP, each on a connection of its own. RESP has no retry sessions: only a command that has had no effect is repeated.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Address, formatAddress } from '../../client/address.js';
+import { loginFor } from '../../client/login.js';
+import { dial } from '../../client/tls.js';
+import { maxLimits } from '../../commands/limits.js';
+import { whyClosed } from '../../env/reasons.js';
+import { Failure, type RespValue, respRequest } from '../../protocol/resp-client.js';
+import { defaultLimits } from '../../store/store.js';
+import { CliError } from '../report.js';
+import { opened, readerOf } from './download.js';
+import { ReplyDecoder } from './replies.js';
+import type { Words } from './source.js';
+
+const patienceMs = 30_000;
+const pauseMs = 200;
+
+/** The longest value of the cluster. A user who may not ask has to try. */
+export async function valueLimitOf(addresses: readonly Address[]): Promise<number> {
+  const reply = await askAny(addresses, ['CONFIG', 'GET', 'proto-max-bulk-len']);
+  if (reply instanceof Failure && reply.code === 'NOPERM') return maxLimits.valueBytes;
+  return (Array.isArray(reply) && Number(reply[1])) || defaultLimits.maxValue;
+}
+
+/** Rejects with a CliError. */
+export async function writeLarge(addresses: readonly Address[], words: Words): Promise<void> {
+  const reply = await askAny(addresses, words);
+  if (reply instanceof Failure) throw new CliError(reply.text);
+}
+
+async function askAny(addresses: readonly Address[], words: Words): Promise<RespValue> {
+  const deadline = performance.now() + patienceMs;
+  for (let tries = 0; ; tries++) {
+    const reply = await ask(addresses[tries % addresses.length]!, words);
+    const isRefused = reply instanceof Failure && /^(TRYAGAIN|CLUSTERDOWN)$/.test(reply.code);
+    if (!isRefused || performance.now() > deadline) return reply;
+    await sleep(pauseMs);
+  }
+}
+
+/** A connection that fails gives the error that a node would: TRYAGAIN before the command is sent, then UNKNOWN. */
+async function ask(address: Address, words: Words): Promise<RespValue> {
+  const { socket, opens } = dial(address);
+  const read = readerOf(socket);
+  const decoder = new ReplyDecoder();
+  const exchange = async (command: Words): Promise<RespValue> => {
+    socket.write(respRequest(command), 'latin1');
+    for (;;) {
+      const bytes = await read();
+      const replies = bytes && decoder.push(bytes.toString('latin1'));
+      if (!replies) throw new Error(whyClosed(undefined));
+      if (replies.length > 0) return replies[0]!;
+    }
+  };
+  let code = 'TRYAGAIN';
+  try {
+    await opened(socket, opens);
+    const login = loginFor(address);
+    const asBytes = (text: string): string => Buffer.from(text).toString('latin1');
+    const refusal = login && (await exchange(['AUTH', asBytes(login.user), asBytes(login.password)]));
+    if (refusal instanceof Failure && !login?.isOptional) return refusal;
+    code = 'UNKNOWN';
+    return await exchange(words);
+  } catch (error) {
+    return new Failure(`${code} ${formatAddress(address)}: ${whyClosed(error as Error)}`);
+  } finally {
+    socket.destroy();
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * Strings of any length. One of up to `limits.inlineBytes` is the value of its record. A longer one is *large*: its
+ * record is the head of a list with one element, a sequence (sequence.ts) that begins with page 0. So the trash, copies
+ * and snapshots treat it as a collection, and the kernel finds its bytes by the id alone (assembly/table/large.ts).
+ */
+import { addCost, noteJoined, read } from '../../lua/deferred-cost.js';
+import { ValueType } from '../../store/collections.js';
+import type { Item, Keyspace } from '../keyspace.js';
+import { Contents, emptyHead } from './collection.js';
+import { emptyField, entryOf, sequenceField } from './entries.js';
+import { Sequence } from './sequence.js';
+
+/** The kernel takes no large string for an integer. */
+const maxIntegerBytes = 20;
+
+// An `item` is that of a string; undefined stands for an empty one.
+
+const isLarge = (item: Item | undefined): item is Item & { type: typeof ValueType.largeString } =>
+  item?.type === ValueType.largeString;
+
+const sequenceOf = (keyspace: Keyspace, { value }: Item): Sequence =>
+  new Sequence(new Contents(keyspace, value).pages, 0);
+
+export const textOf = (keyspace: Keyspace, item: Item): string =>
+  item.type === ValueType.string ? item.value : sequenceOf(keyspace, item).slice();
+
+export const lengthOf = (keyspace: Keyspace, item: Item | undefined): number =>
+  isLarge(item) ? sequenceOf(keyspace, item).length : (item?.value.length ?? 0);
+
+/** The bytes from `from` on and before `to`, as far as there are any. */
+export const sliceOf = (keyspace: Keyspace, item: Item | undefined, from: number, to: number): string =>
+  isLarge(item) ? sequenceOf(keyspace, item).slice(from, to) : read(item?.value ?? '').slice(from, to);
+
+/** The string of a key. Throws `wrongType` for a collection. */
+export function stringAt(keyspace: Keyspace, key: string): string | undefined {
+  const item = keyspace.string(key);
+  return item && textOf(keyspace, item);
+}
+
+const staysInline = ({ limits }: Keyspace, length: number): boolean =>
+  length <= limits.inlineBytes || length <= maxIntegerBytes || !limits.hasLargeVersion;
+
+/** Replaces whatever the key holds. */
+export function putString(keyspace: Keyspace, key: string, text: string, deadline: number): void {
+  if (staysInline(keyspace, text.length)) keyspace.put(key, text, deadline);
+  else keyspace.put(key, newHead(keyspace, text), deadline, ValueType.largeString);
+}
+
+function newHead(keyspace: Keyspace, text: string): string {
+  const contents = new Contents(keyspace, emptyHead);
+  const { first } = Sequence.add(contents.pages, text, keyspace.limits.inlineBytes);
+  contents.main.root = entryOf(emptyField, sequenceField('', first));
+  return contents.flush();
+}
+
+/** Writes bytes into the string of a key, after zeros if the offset is beyond its end. The key keeps its deadline. */
+export function spliceString(keyspace: Keyspace, key: string, at: number, bytes: string): void {
+  const item = keyspace.string(key);
+  const deadline = item?.deadline ?? 0;
+  const old = isLarge(item) ? undefined : (item?.value ?? '');
+  if (old !== undefined && staysInline(keyspace, Math.max(old.length, at + bytes.length))) {
+    keyspace.put(key, splicedInline(old, at, bytes), deadline);
+    return;
+  }
+  const contents = new Contents(keyspace, old === undefined ? item!.value : newHead(keyspace, old));
+  new Sequence(contents.pages, 0).splice(at, bytes);
+  keyspace.put(key, contents.flush(), deadline, ValueType.largeString);
+}
+
+function splicedInline(old: string, at: number, bytes: string): string {
+  if (at === old.length) {
+    noteJoined(at + bytes.length);
+    return old + bytes;
+  }
+  addCost(Math.max(old.length, at + bytes.length) >> 4);
+  return old.slice(0, at).padEnd(at, '\0') + bytes + old.slice(at + bytes.length);
+}

@@ -1,0 +1,88 @@
+/**
+ * A byte string that is too long for one page (docs/formats.md, "Sequences"). Its first page has its length and the
+ * size of a full page, each a u32. The bytes are in the pages with the next numbers, all full except the last.
+ */
+import { addCost } from '../../lua/deferred-cost.js';
+import { u32, u32At } from './entries.js';
+
+/** What a sequence needs of the pages of its collection (pages.ts). */
+interface Pages {
+  readonly space: { readonly isInScript?: boolean };
+  read(number: number): string;
+  write(number: number, page: string, oldLength: number): void;
+  add(page: string): number;
+  findRun(count: number): void;
+}
+
+/** With its record's header and key, such a page fills 64 KiB, so the kernel needs no longer run of memory. */
+const maxPageBytes = 65_408;
+
+export class Sequence {
+  readonly first: number;
+  readonly #pages: Pages;
+  readonly #pageBytes: number;
+  #length: number;
+
+  constructor(pages: Pages, first: number) {
+    const header = pages.read(first);
+    this.first = first;
+    this.#pages = pages;
+    this.#length = u32At(header, 0);
+    this.#pageBytes = u32At(header, 4);
+  }
+
+  static add(pages: Pages, text: string, inlineBytes: number): Sequence {
+    const pageBytes = Math.min(inlineBytes, maxPageBytes);
+    pages.findRun(1 + Math.ceil(text.length / pageBytes));
+    const sequence = new Sequence(pages, pages.add(u32(0) + u32(pageBytes)));
+    sequence.splice(0, text);
+    return sequence;
+  }
+
+  get length(): number {
+    return this.#length;
+  }
+
+  /** The number and the length of each page. */
+  *pages(): Generator<readonly [number: number, length: number]> {
+    yield [this.first, 8];
+    for (let at = 0; at < this.#length; at += this.#pageBytes)
+      yield [this.#numberAt(at), Math.min(this.#pageBytes, this.#length - at)];
+  }
+
+  /** The bytes from `from` on and before `to`, as far as there are any. */
+  slice(from = 0, to = this.#length): string {
+    const end = Math.min(to, this.#length);
+    const parts: string[] = [];
+    this.#charge(end - from);
+    for (let start = from - (from % this.#pageBytes); start < end; start += this.#pageBytes)
+      parts.push(this.#pages.read(this.#numberAt(start)).slice(Math.max(from - start, 0), end - start));
+    return parts.join('');
+  }
+
+  /** Writes bytes at an offset, after zeros if it is beyond the end. It grows only if it has the newest pages. */
+  splice(at: number, bytes: string): void {
+    const [from, end] = [Math.min(at, this.#length), at + bytes.length];
+    this.#charge(end - from);
+    for (let start = from - (from % this.#pageBytes); start < end; start += this.#pageBytes) {
+      const old = start < this.#length ? this.#pages.read(this.#numberAt(start)) : '';
+      const before = Math.min(Math.max(at - start, 0), this.#pageBytes);
+      const middle = bytes.slice(Math.max(start - at, 0), Math.max(start + this.#pageBytes - at, 0));
+      const page = old.slice(0, before).padEnd(before, '\0') + middle + old.slice(before + middle.length);
+      if (old === '') this.#pages.add(page);
+      else this.#pages.write(this.#numberAt(start), page, old.length);
+    }
+    if (end <= this.#length) return;
+    this.#length = end;
+    this.#pages.write(this.first, u32(end) + u32(this.#pageBytes), 8);
+  }
+
+  #numberAt(offset: number): number {
+    return this.first + 1 + Math.floor(offset / this.#pageBytes);
+  }
+
+  /** Before the work, so that a request leaves the node's thread for about 12 MiB. A script's steps count fourfold. */
+  #charge(bytes: number): void {
+    addCost(Math.max(bytes, 0) / (this.#pages.space.isInScript ? 64 : 14));
+  }
+}

@@ -1,0 +1,33 @@
+/** Reads large strings (docs/formats.md, "Large strings"), as assembly/table/large.ts does. */
+import { ID_BYTES, noPages, pageKey, ValueType } from '../collections.js';
+import type { Found } from '../store.js';
+import type { Table } from './table.js';
+
+const MAX_LENGTH = 64 * 1024 ** 2;
+
+/**
+ * A record as clients see it: a large string has its bytes, and the type of any string. `revision`: that at which the
+ * record was found; by default the newest state.
+ */
+export function shown<T extends Pick<Found, 'type' | 'value'> | undefined>(
+  table: Table,
+  found: T,
+  revision?: number,
+): T {
+  if (found?.type !== ValueType.largeString) return found;
+  const id = found.value.length < ID_BYTES ? noPages : found.value.slice(0, ID_BYTES);
+  const pageOf = (number: number): string | undefined => {
+    const key = pageKey(id, number);
+    return (revision === undefined ? table.pages.current(key) : table.pages.at(key, revision, 0))?.value;
+  };
+  const first = Buffer.from(pageOf(0)?.slice(0, 4) ?? '', 'latin1');
+  const length = first.length < 4 ? 0 : Math.min(first.readUInt32LE(), MAX_LENGTH);
+  // JavaScript copies the pages only if the value is read.
+  let value = '';
+  for (let number = 1; value.length < length; number++) {
+    const page = pageOf(number);
+    if (page === undefined) break;
+    value += page.slice(0, length - value.length);
+  }
+  return { ...found, type: ValueType.string, value: value.padEnd(length, '\0') };
+}

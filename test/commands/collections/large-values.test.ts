@@ -1,0 +1,122 @@
+/** Strings and elements in sequences of pages: commands cannot tell, and no page is lost or left behind. */
+import { expect, it } from 'vitest';
+import { limitsOf } from '../../../src/commands/limits.js';
+import { encode } from '../../../src/commands/replies/reply.js';
+import { runRequest, shortBudget } from '../../../src/executor/run-request.js';
+import { ValueType } from '../../../src/store/collections.js';
+import { JsStore } from '../../../src/store/twin/js-store.js';
+import { WasmStore } from '../../../src/store/wasm-store.js';
+import { Dice } from '../../store/dice.js';
+import { testOptions } from '../../store/harness.js';
+import { scriptOf } from '../../support/keyspace.js';
+import { RoundsOnStore } from './rounds-on-store.js';
+import { check } from './tree-checker.js';
+
+const MIB = 1024 ** 2;
+const keys = ['a', 'b', 'c', 'd'];
+
+function randomCommand(dice: Dice): (string | number)[] {
+  const key = dice.of(...keys);
+  const text = () => dice.of('x', '1', 'abc\xff\0').repeat(dice.of(0, 1, 9, 31, 32, 33, 64, 300, 301));
+  const n = () => dice.below(dice.of(40, 700));
+  const signed = () => n() * dice.of(1, -1);
+  const field = () => ['u8', 'i13', 'i64'].flatMap((type) => dice.of(['GET', type, 8 * n()], ['INCRBY', type, n(), 7]));
+  return dice.of<() => (string | number)[]>(
+    () => ['SET', key, text(), ...dice.of([], ['GET'], ['KEEPTTL'], ['IFEQ', text()], ['IFNE', text()], ['EX', 900])],
+    () => [dice.of('GET', 'STRLEN', 'GETDEL', 'INCR', 'TYPE', 'PTTL', 'PERSIST', 'BITCOUNT', 'DEL', 'PFCOUNT'), key],
+    () => [dice.of('APPEND', 'APPEND', 'GETSET', 'SETNX', 'PFADD'), key, text()],
+    () => ['SETRANGE', key, n(), text()],
+    () => ['GETRANGE', key, signed(), signed()],
+    () => dice.of(['SETBIT', key, 9 * n(), dice.below(2)], ['GETBIT', key, 9 * n()], ['BITPOS', key, 1, signed()]),
+    () => ['BITFIELD', key, ...field()],
+    () => dice.of(['BITOP', 'XOR', key, 'a', 'b'], ['MGET', ...keys], ['MSET', key, text(), 'a', text()]),
+    () => dice.of(['GETEX', key, 'EX', 500], ['DELEX', key, 'IFEQ', text()], ['LCS', key, 'none', 'LEN']),
+    () => dice.of(['RENAME', key, dice.of(...keys)], ['COPY', key, dice.of(...keys), 'REPLACE']),
+    () => dice.of(['HSET', key, text(), text()], ['HDEL', key, text()], ['HGETALL', key]),
+    () => dice.of(['RPUSH', key, text(), text()], ['LPOP', key], ['LSET', key, 0, text()], ['LRANGE', key, 0, -1]),
+    () => dice.of(['ZADD', key, n(), text()], ['ZREM', key, text()], ['ZRANGE', key, 0, -1], ['SADD', key, text()]),
+    () => dice.of(['XADD', key, 'MAXLEN', 2, '*', text(), text()], ['XRANGE', key, '-', '+']),
+  )();
+}
+
+it.each([1, 2])('random commands reply the same with pages of 32 bytes, seed %i', (seed) => {
+  const dice = new Dice(seed);
+  const plain = new RoundsOnStore(new JsStore(testOptions()), { hasLargeVersion: false });
+  const paged = new RoundsOnStore(new WasmStore(testOptions(), 'debug'), { inlineBytes: 32 });
+  let large = 0;
+  for (let i = 0; i < 2_500; i++) {
+    const command = randomCommand(dice);
+    const [expected, reply] = [plain, paged].map((one) => encode(one.call(...command).reply, false));
+    expect(reply, JSON.stringify(command)).toBe(expected);
+    const item = paged.store.read(dice.of(...keys), paged.store.logTime);
+    if (item && item.type !== ValueType.string) check(item.value, paged.store);
+    if (item?.type === ValueType.largeString) large++;
+  }
+  expect(large).toBeGreaterThan(300);
+  paged.call('DEL', ...keys);
+  paged.freeTrash(50);
+  expect(paged.bytes).toBe(0);
+});
+
+const realSize = () => new RoundsOnStore(new WasmStore(testOptions()));
+
+it('touches few pages for a part of a large string', () => {
+  const rounds = realSize();
+  rounds.call('SET', 'a', 'x'.repeat(MIB));
+  expect(rounds.call('APPEND', 'a', 'y').reply).toBe(MIB + 1);
+  expect(rounds.call('SETRANGE', 'a', 5 * MIB, 'z').reply).toBe(5 * MIB + 1);
+  for (const [reply, ...command] of [
+    [5 * MIB + 1, 'STRLEN', 'a'],
+    ['xy\0', 'GETRANGE', 'a', MIB - 1, MIB + 1],
+    [5 * MIB + 2, 'APPEND', 'a', '!'],
+    [5 * MIB + 2, 'SETRANGE', 'a', 2 * MIB, 'middle'],
+    [0, 'SETBIT', 'a', 24 * MIB, 1],
+    [1, 'GETBIT', 'a', 24 * MIB],
+    [1, 'EXPIRE', 'a', 100],
+    ['raw', 'OBJECT', 'ENCODING', 'a'],
+  ]) {
+    const ran = rounds.call(...command);
+    expect(ran.reply).toBe(reply);
+    expect(ran.reads).toBeLessThan(4);
+    expect(ran.logged).toBeLessThan(200);
+  }
+  expect(rounds.call('MEMORY', 'USAGE', 'a').reply).toBe(rounds.bytes);
+  expect(rounds.bytes).toBeLessThan(5.1 * MIB);
+});
+
+it('leaves the thread of the node for more than about 12 MiB, in a command and in a script', () => {
+  const rounds = realSize();
+  rounds.call('SETRANGE', 'few', 6 * MIB, 'x');
+  rounds.call('SETRANGE', 'many', 15 * MIB, 'x');
+  const kinds = (key: string) =>
+    [['GET', key], scriptOf("return #redis.call('get', KEYS[1])", key)].map(
+      (program) =>
+        runRequest(
+          { program, permissions: 'all' },
+          rounds.keyspace(),
+          shortBudget(() => 0),
+        ).kind,
+    );
+  expect([kinds('few'), kinds('many')]).toEqual([
+    ['done', 'done'],
+    ['overrun', 'overrun'],
+  ]);
+});
+
+it('frees a leaf of large elements in bounded steps', () => {
+  const rounds = new RoundsOnStore(new WasmStore(testOptions()), { inlineBytes: 4 });
+  rounds.call('RPUSH', 'a', ...Array(50).fill('x'.repeat(1_000)));
+  rounds.call('DEL', 'a');
+  expect(Math.max(...rounds.freeTrash(100))).toBeLessThan(1_000);
+  expect(rounds.bytes).toBe(0);
+});
+
+it('refuses to grow a string past the limit, and names the remedy', () => {
+  const rounds = new RoundsOnStore(new JsStore(testOptions()), limitsOf(8, 16 * MIB));
+  expect(rounds.call('SETRANGE', 'a', 2 * MIB - 1, 'x').reply).toBe(2 * MIB);
+  for (const command of [
+    ['APPEND', 'a', 'x'],
+    ['SETBIT', 'a', 16 * MIB, 1],
+  ])
+    expect(encode(rounds.call(...command).reply, false)).toMatch(/^-ERR string exceeds .*higher --memory-limit/);
+});
