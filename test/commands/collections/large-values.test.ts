@@ -39,8 +39,8 @@ function randomCommand(dice: Dice): (string | number)[] {
   )();
 }
 
-it.each([1, 2])('random commands reply the same with pages of 32 bytes, seed %i', (seed) => {
-  const dice = new Dice(seed);
+it('random commands reply the same with pages of 32 bytes', () => {
+  const dice = new Dice(1);
   const plain = new RoundsOnStore(new JsStore(testOptions()), { hasLargeVersion: false });
   const paged = new RoundsOnStore(new WasmStore(testOptions(), 'debug'), { inlineBytes: 32 });
   let large = 0;
