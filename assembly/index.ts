@@ -76,6 +76,7 @@ export {
 } from './front/host';
 export { waitsDue, watchWork } from './front/changes/waits';
 export { readChannel } from './front/channel';
+export { setReserved } from './front/reserved';
 export { gatesHold } from './front/txn/gates';
 export { markExecAborted } from './front/redis/hosted';
 export { ingest, addInput, stagedFin, maxStaging, reserveInput } from './front/input/ingest';

@@ -10,7 +10,8 @@
  * 5. Apply the operations, or the effects of a round.
  *
  * All this happens in slices of a bounded number of work units. The results become visible at the end of the last slice
- * or between two entries, never in the middle of an entry.
+ * or between two entries, never in the middle of an entry or of a chain (round.ts).
+ * A piece of a chain skips steps 3 and 4.
  */
 import { goodSession, isSessionKey } from './operations/answers';
 import { FOR_NODE, FOR_NONE, FOR_REQUESTS, FOR_RUN, refersToValues } from './operations/command';
@@ -19,7 +20,7 @@ import { allRead, beginSlice, FOR_CALLER, outcomesFull, release, releaseOutcomes
 import { noteWall } from './reads';
 import { follows, isOriginKey, isOwn, ORIGIN_VALUE_BYTES, putOrigin, stateOfOrigin } from './origins';
 import { limits, putValue } from './operations/records';
-import { admitRound, applyEffects, endRound, validateEffects, validateRoundStart } from './round';
+import { admitRound, applyEffects, endRound, isInChain, validateEffects, validateRoundStart } from './round';
 import * as space from './space';
 import { stepsBegin } from './operations/step';
 import { beginRequests, endRequests, hasRequests, noteGap } from './undecided';
@@ -196,6 +197,7 @@ export function apply(): u32 {
     if (left <= 0 || (phase == NONE && outcomesFull())) return endSlice(MORE);
     if (phase == NONE) left -= beginEntry();
     else if (phase == VALIDATING) left = validateEntry(left);
+    else if (phase == VALIDATED && isInChain()) beginPiece();
     else if (phase == VALIDATED) {
       // This entry will not be finished in this slice. Publish the earlier ones, so that they need not wait for it.
       if (unitsAhead() > left && newest.applied != visible.applied) publishAll();
@@ -240,7 +242,7 @@ function applyUnit(): u32 {
  * retires, so that freeing keeps up with any load. An entry waits for the rest (sweep.ts) only if it lacks memory.
  */
 function endSlice(outcome: u32): u32 {
-  const isBetweenEntries = applyState.phase <= VALIDATED;
+  const isBetweenEntries = applyState.phase <= VALIDATED && !isInChain();
   if (isBetweenEntries && (newest.applied != visible.applied || newest.revision != published())) publishAll();
   reclaim(VERSIONS_AFTER);
   return outcome;
@@ -262,10 +264,10 @@ function beginEntry(): i32 {
   const type = <u32>load<u8>(record, HEADER_TYPE);
   applyState.end = payload + bytes;
   applyState.own = 0;
+  const version = versionInForce();
   const isData = type == TYPE_DATA && bytes >= PAYLOAD_HEADER && asPayload(payload).reserved == 0;
-  if (isData) validateStart(payload + PAYLOAD_HEADER, bytes - PAYLOAD_HEADER, versionInForce(), false);
-  const isRound = type == TYPE_ROUND && versionInForce() >= ROUND_VERSION;
-  if (isData || (isRound && validateRoundStart(payload, bytes, versionInForce()))) {
+  if (isData) validateStart(payload + PAYLOAD_HEADER, bytes - PAYLOAD_HEADER, version, false);
+  if (isData || (type == TYPE_ROUND && version >= ROUND_VERSION && validateRoundStart(payload, bytes, version))) {
     applyState.effect = type;
     applyState.phase = VALIDATING;
     return 1;
@@ -309,7 +311,18 @@ function endEntry(): void {
   }
   applyState.phase = NONE;
   applyState.record = min(STAGE_BASE + STAGE_SIZE, (applyState.end + 63) & ~63);
+  if (isInChain() && space.isExclusive()) return;
   if (space.releaseSpace()) publishAll();
+}
+
+/** Lets a validated piece take effect. One that is no well-formed round has none. */
+function beginPiece(): void {
+  if (applyState.effect != TYPE_ROUND) {
+    endRound();
+    return endEntry();
+  }
+  space.makePieceSpace();
+  applyState.phase = OPERATIONS;
 }
 
 /** Log time after this entry takes effect. */
@@ -394,7 +407,7 @@ function beginEffect(): void {
 function applyRound(budget: i32): i32 {
   const left = applyEffects(budget);
   if (left < 0) return 0;
-  endRound(load<u64>(applyState.record, HEADER_INDEX));
+  endRound();
   endEntry();
   return left;
 }
@@ -500,7 +513,7 @@ function configure(payload: u32): void {
  * applied. In these three cases nothing has changed.
  */
 export function run(operations: u32, bytes: u32): u32 {
-  if (applyState.phase > VALIDATED) return RUN_BUSY;
+  if (applyState.phase > VALIDATED || isInChain()) return RUN_BUSY;
   if (applyState.phase != NONE) applyState.phase = NONE;
   compactStop();
   serveHolders();

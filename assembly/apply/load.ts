@@ -24,6 +24,7 @@ import { applyFrom, goodSystemRecord, nothingStaged, restoreSettings } from './a
 import { forgetWall } from './reads';
 import { ownSequence } from './origins';
 import { releaseOutcomes } from './outcomes';
+import { abandonChain } from './round';
 import { decideUpTo } from './undecided';
 import { LAST_DEADLINE } from './validate';
 import { ARGS_BASE, LOAD_STATE, SCRATCH_BASE } from '../layout';
@@ -74,6 +75,7 @@ const LOAD_ENTRY_AT: u32 = 8;
 export function loadBegin(): void {
   serveHolders();
   check(nothingStaged() && !snapshotRunning() && !compacting(), FAIL_LOAD);
+  abandonChain();
   stopReaders();
   resetPins();
   resetVersions();

@@ -2,6 +2,9 @@
  * Rounds: entries that hold what the leader has executed (docs/formats.md, "Payload of a round"). Their effects have no
  * conditions and no outcomes, so a round is valid only on the state that the leader saw: directly after its base.
  *
+ * A round may go on in the entries after it, its *pieces*. Such a *chain* has one log time, removes expired records
+ * once, and is published as a whole. The host stages it only if all of it is committed (src/replica/applier.ts).
+ *
  * Effects have the layout of operations, and a deadline where a SET has its time to live. An effect that keeps bytes of
  * a value states their number, so the entry alone bounds the memory for its new records.
  */
@@ -13,7 +16,7 @@ import { FOR_HOST, NO_SLOT, putNote, ROUND } from './outcomes';
 import { decideUpTo, noteGap } from './undecided';
 import {
   addHeadTrash, addRecord, addTrash, HEAD, HEAD_RESERVED, inRange, LARGE_VERSION, MALFORMED, operationBytes, padded,
-  TTL_BYTES, UNFINISHED, VALID, validateStart, validation,
+  ROUND_VERSION, TTL_BYTES, UNFINISHED, VALID, validateStart, validation,
 } from './validate';
 import { OpFlag } from '../format';
 import { ROUND_STATE, STAGE_SIZE } from '../layout';
@@ -41,7 +44,8 @@ class RoundHead {
   batches: u32;
   effectBytes: u32;
   resultBytes: u32;
-  onlyFrees: u32; // 0 or 1; for the node
+  onlyFrees: u16; // 0 or 1; for the node
+  pieces: u16;
 
   get firstBatch(): u32 { return addressOf(this) + <u32>offsetof<RoundHead>(); }
   get effects(): u32 { return this.firstBatch + this.batches * BATCH_BYTES; }
@@ -53,6 +57,9 @@ class RoundState {
   place: u32; // address of the next effect
   bytes: u64; // of the payload, and of the values that the effects validated so far keep
   own: u64; // the last own sequence in the round; 0: none
+  index: u64; // of the round, also while its pieces are applied
+  pieces: u32; // that have yet to end
+  isInChain: bool; // the round itself has ended
 }
 const state = changetype<RoundState>(ROUND_STATE);
 
@@ -85,7 +92,9 @@ export function validateRoundStart(payload: u32, bytes: u32, version: u64): bool
   const head = changetype<RoundHead>(payload);
   if (bytes < <u32>offsetof<RoundHead>() || head.onlyFrees > 1 || head.batches > MAX_BATCHES) return false;
   if (<u64>(head.effects - payload) + <u64>head.effectBytes + <u64>head.resultBytes != <u64>bytes) return false;
+  if (head.pieces != 0 && version < LARGE_VERSION) return false;
   state.head = head;
+  state.place = head.effects;
   state.bytes = bytes;
   validateStart(head.effects, head.effectBytes, version, false);
   for (let i: u32 = 0; i < head.batches; i++) addRecord(ORIGIN_RECORD_BYTES);
@@ -196,7 +205,8 @@ export function admitRound(index: u64): bool {
     state.own = sequenceOf(batch);
     if (!isNext) noteGap(state.own);
   }
-  state.place = end;
+  state.index = index;
+  state.pieces = isNext ? head.pieces : 0;
   expiryWork();
   return isNext;
 }
@@ -268,9 +278,21 @@ function copySpliced(to: u32, length: u32, splice: Splice, old: RecordHeader): v
   copy(to + suffixAt, old.value + splice.oldLength - splice.suffix, splice.suffix);
 }
 
-/** Tells the host of the own batches that round `index` has decided. */
-export function endRound(index: u64): void {
-  if (state.own == 0) return;
-  putNote(FOR_HOST, NO_SLOT, ROUND, index);
+/** Whether the next entry, or the current one, is a piece. Nothing may be published meanwhile. */
+export function isInChain(): bool {
+  return state.isInChain;
+}
+
+/** A round or a piece has ended. After the last one, tells the host of the own batches that the round has decided. */
+export function endRound(): void {
+  if (state.isInChain) state.pieces--;
+  state.isInChain = state.pieces != 0;
+  if (state.isInChain || state.own == 0) return;
+  putNote(FOR_HOST, NO_SLOT, ROUND, state.index);
   decideUpTo(state.own);
+}
+
+/** A snapshot replaces the state, with the part of a chain that it has. */
+export function abandonChain(): void {
+  state.isInChain = false;
 }

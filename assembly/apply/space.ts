@@ -14,7 +14,8 @@
  * So any entry needs no more than the state that it leaves, and one unit.
  *
  * Invariant: no read sees half an entry. In exclusive mode no client, snapshot or thread holds a revision, readers on
- * other threads wait, and `apply` does not return before the entry has ended.
+ * other threads wait, and `apply` does not return before the entry has ended. In a chain it returns for the next piece,
+ * and the host does nothing else until the last one.
  */
 import { isJudgingSteps, stepsAhead } from './operations/commit';
 import { carriedPages, classPages, recordPages, trashPages, trashRecords, validation } from './validate';
@@ -142,6 +143,11 @@ export function makeEntrySpace(need: u32): u32 {
   pageBudget.owed = pages;
   pageBudget.isPerUnit = pages < need ? 1 : 0;
   return DONE;
+}
+
+/** Lets a piece of a chain begin. Compaction needs a published state, so it is incremental if pages are short. */
+export function makePieceSpace(): void {
+  if (!isExclusive() && !reserveAtOnce(entryPages(0, false))) pageBudget.isPerUnit = 1;
 }
 
 /** As `makeFreeRun`. The last resorts are a table without a successor, and memory beyond the soft limit. */

@@ -29,6 +29,7 @@ import {
   atomicInForce, replyWith, replyDone, replyWithNumber, replyText, replyWithWord, deletionsOnly, joinRequest,
   readCause, refuseOldVersion, versionCause, writeCause,
 } from './place';
+import { keyCause, keysCause } from './reserved';
 import { noteCommand } from './tally';
 import { Command, findCommand, helpLength, helpText } from './text';
 import { rollbackMessage } from './listing/listing';
@@ -245,7 +246,7 @@ function setCommand(c: Connection): u32 {
   const isStep = (flags & (FLAG_IFEQ | OpFlag.KEEP)) != 0;
   if (isStep && !stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
-  const cause = inline.always(writeCause(c));
+  const cause = keyCause(c, key);
   if (cause != Cause.NONE) return cause;
   if (!isStep) inline.always(encodeSet(c, flags, key, value, ttl));
   else {
@@ -312,7 +313,7 @@ function persistCommand(c: Connection): u32 {
   if (tooLong(key, front.maxKey)) return keyError(c, key);
   if (transact.inTransaction(c)) return transact.txnPersist(c, key);
   if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
-  const cause = writeCause(c);
+  const cause = keyCause(c, key);
   if (cause != Cause.NONE) return cause;
   if (persistsFull()) return Cause.ENTRY;
   encodePersist(c, key);
@@ -338,7 +339,7 @@ function incrCommand(c: Connection): u32 {
   if (transact.inTransaction(c)) return transact.txnIncr(c, key, by, ttl);
   if (ttl != 0 && !stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
-  const cause = writeCause(c);
+  const cause = keyCause(c, key);
   if (cause != Cause.NONE) return cause;
   if (ttl == 0) encodeIncr(c, key, by);
   else {
@@ -358,7 +359,7 @@ function casCommand(c: Connection): u32 {
   if (tooLong(value, front.maxValue)) return valueError(c, value);
   if (transact.inTransaction(c)) return transact.txnCas(c, key, expected, value);
   if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
-  const cause = writeCause(c);
+  const cause = keyCause(c, key);
   if (cause == Cause.NONE) encodeCas(c, key, expected, value);
   return cause;
 }
@@ -369,7 +370,7 @@ export function delCommand(c: Connection): u32 {
   if (transact.inTransaction(c)) return transact.txnKeys(c, Cmd.DEL);
   const bytes = keysBytes(12);
   if (!entryCanHold(bytes + sequenceBytes())) return replyWith(c, Msg.TRANSACTION_TOO_LARGE);
-  const cause = writeCause(c);
+  const cause = keysCause(c, 1);
   if (cause != Cause.NONE) return cause;
   if (!entryFits(bytes + sequenceBytes())) return Cause.ENTRY;
   let to = operationsAt(c);

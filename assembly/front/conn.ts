@@ -173,6 +173,8 @@ export namespace Cause {
   export const LATE: u32 = 8;
   /** Wait until the gate of a contested key admits the connection (gates.ts). */
   export const GATE: u32 = 9;
+  /** Wait until no keys are reserved (reserved.ts). */
+  export const RESERVED: u32 = 10;
   /** Wait until the next `ingest`: the host must first take output, or a buffer could not grow. */
   export const AGAIN: u32 = 7;
 }
@@ -385,7 +387,7 @@ export function connHold(c: Connection, cause: u32): void {
   if (cause == Cause.NONE) return;
   if (c.since == 0) c.since = front.now;
   if (cause == Cause.AGAIN) connWake(c);
-  else if (cause == Cause.ENTRY || cause == Cause.READS) {
+  else if (cause == Cause.ENTRY || cause == Cause.READS || cause == Cause.RESERVED) {
     front.waitingLast = connAppend(front.waitingFirst, front.waitingLast, c);
     if (front.waitingFirst == 0) front.waitingFirst = front.waitingLast;
   }

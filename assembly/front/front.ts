@@ -105,6 +105,9 @@ export class Front {
   /** The buffer with the large string that was read last (reads/large.ts), or 0. */
   joined: u32;
 
+  /** 1: some keys are reserved (reserved.ts). */
+  hasReservation: u32;
+
   /** The address of `gathering`, for lists.ts. */
   get gatheringHolder(): usize { return OWN + offsetof<Front>('gathering'); }
 }

@@ -8,7 +8,8 @@ import { commandDone, operationsAt } from './encode';
 import { front } from './front';
 import { Msg } from './messages';
 import { putPadding } from './operation';
-import { replyWith, deletionsOnly, refuseOldVersion, writeCause } from './place';
+import { replyWith, deletionsOnly, refuseOldVersion } from './place';
+import { keyCause } from './reserved';
 import { publishedLength } from './reads/published';
 import { inTransaction, txnDeleteIf, txnExpire } from './txn/transact';
 import { word, wordCount } from './input/words';
@@ -97,7 +98,7 @@ export function expireCommand(c: Connection, unit: i64): u32 {
   if (inTransaction(c)) return txnExpire(c, key, ms, condition);
   if (!stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
-  const cause = writeCause(c);
+  const cause = keyCause(c, key);
   if (cause != Cause.NONE) return cause;
   if (!reserveCarried(c, publishedLength(key.start, key.length))) return Cause.ENTRY;
   encodeStep(c, Outcome.COUNT, DeadlineEffect.LIFETIME << 4, key, null, 0, 0, ms, condition << 4);
@@ -132,7 +133,7 @@ export function delexCommand(c: Connection): u32 {
 function deleteIf(c: Connection, key: Word, old: Word | null): u32 {
   if (inTransaction(c)) return txnDeleteIf(c, key, old);
   if (!stepsInForce()) return refuseOldVersion(c);
-  const cause = writeCause(c);
+  const cause = keyCause(c, key);
   if (cause == Cause.NONE) encodeStep(c, Outcome.COUNT, Effect.DELETE, key, old, 0, 0, 0);
   return cause;
 }

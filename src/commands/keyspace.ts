@@ -114,7 +114,7 @@ export interface Changes {
   /** Records for the trash: subtrees that were cut off. The heads of their collections are among `effects`. */
   readonly trash: readonly string[];
   readonly messages: readonly Message[];
-  /** Of the keys and values in `effects` and `pages`. */
+  /** Of the keys and values that `effects` and `pages` put. Deletions are bounded by the data. */
   readonly bytes: number;
   /** Logical bytes that the state gains; negative: loses. What a wipe frees is not counted. */
   readonly growth: number;
@@ -124,8 +124,9 @@ export interface Changes {
   readonly quarters: Quarters;
 }
 
-/** A request keeps so many bytes of the values that it has read, and a script may read no more. */
+/** A request keeps the records that it has read last, up to so many bytes and keys. */
 export const maxReadBytes = 64 * 1024 ** 2;
+const maxReadRecords = 16_384;
 /** Some server calls go to every node. */
 const maxServerCalls = 1_000;
 const maxPageKeys = 1_000;
@@ -137,6 +138,9 @@ const maxRebalancedBytes = 8 * 1024;
 
 const noTrash: readonly string[] = [];
 
+const bytesOf = (key: string, value: string | null | undefined): number =>
+  typeof value === 'string' ? key.length + value.length : 0;
+
 class Layer {
   /** null: deleted. */
   readonly items = new Map<string, Item | null>();
@@ -146,7 +150,7 @@ class Layer {
   readonly messages: Message[] = [];
   /** The layers below, and the source, have no keys any more. */
   wipes = false;
-  /** Of the keys, values, pages and messages here. */
+  /** Of the keys, values, pages and messages here, without deletions. */
   bytes = 0;
   readonly below: Layer | undefined;
 
@@ -156,14 +160,14 @@ class Layer {
 
   set(key: string, item: Item | null): void {
     const old = this.items.get(key);
-    this.bytes += (item?.value.length ?? 0) + (old === undefined ? key.length : -(old?.value.length ?? 0));
+    this.bytes += bytesOf(key, item?.value) - bytesOf(key, old?.value);
     this.items.set(key, item);
   }
 
   setPage(key: string, value: string | null): void {
     this.pages ??= new Map();
     const old = this.pages.get(key);
-    this.bytes += (value?.length ?? 0) + (old === undefined ? key.length : -(old?.length ?? 0));
+    this.bytes += bytesOf(key, value) - bytesOf(key, old);
     this.pages.set(key, value);
   }
 
@@ -176,9 +180,9 @@ class Layer {
   wipe(): void {
     for (const record of this.trash ?? []) this.bytes -= record.length;
     this.trash = undefined;
-    for (const [key, value] of this.pages ?? []) this.bytes -= key.length + (value?.length ?? 0);
+    for (const [key, value] of this.pages ?? []) this.bytes -= bytesOf(key, value);
     this.pages = undefined;
-    for (const [key, item] of this.items) this.bytes -= key.length + (item?.value.length ?? 0);
+    for (const [key, item] of this.items) this.bytes -= bytesOf(key, item?.value);
     this.items.clear();
     this.wipes = true;
   }
@@ -219,7 +223,7 @@ class Totals {
   newBytes = 0;
 
   add(key: string, value: string | undefined, old: string | undefined): void {
-    this.bytes += key.length + (value?.length ?? 0);
+    this.bytes += bytesOf(key, value);
     if (value !== undefined) this.#count(1, key, value);
     if (old !== undefined) this.#count(-1, key, old);
     else this.newBytes += value?.length ?? 0;
@@ -394,9 +398,8 @@ export class Keyspace {
     this.#permissions = permissions;
     this.#answers = answers;
     this.#serverCalls = undefined;
-    if (this.#read.size > 0) this.#read = new Map();
-    if (this.#readPages.size > 0) this.#readPages = new Map();
-    this.#readBytes = this.#longKeys = 0;
+    this.#forgetReads();
+    this.#longKeys = 0;
     this.#blocked = undefined;
     this.quarters = Quarters.none;
   }
@@ -452,7 +455,7 @@ export class Keyspace {
 
   /** What the request has used so far. A key that several of its layers have written counts for each. */
   get usage() {
-    const usage = { readKeys: this.#read.size, readBytes: this.#readBytes, keys: 0, messages: 0, bytes: 0 };
+    const usage = { keys: 0, messages: 0, bytes: 0 };
     for (let layer = this.#top; layer.below; layer = layer.below) {
       usage.keys += layer.items.size;
       usage.messages += layer.messages.length;
@@ -551,15 +554,21 @@ export class Keyspace {
     const known = this.#readPages.get(key);
     if (known !== undefined) return known;
     const stored = this.#source.page(key) ?? null;
-    if (this.#countRead(stored?.length ?? 0)) this.#readPages.set(key, stored);
+    this.#countRead(stored?.length ?? 0);
+    this.#readPages.set(key, stored);
     return stored;
   }
 
-  /** Returns whether the request may keep what it has read. */
-  #countRead(bytes: number): boolean {
-    this.#readBytes += bytes;
+  #countRead(bytes: number): void {
     addCost(10 + (bytes >> 8));
-    return this.#readBytes <= maxReadBytes;
+    if (this.#readBytes > maxReadBytes || this.#read.size + this.#readPages.size >= maxReadRecords) this.#forgetReads();
+    this.#readBytes += bytes;
+  }
+
+  #forgetReads(): void {
+    if (this.#read.size > 0) this.#read = new Map();
+    if (this.#readPages.size > 0) this.#readPages = new Map();
+    this.#readBytes = 0;
   }
 
   #find(key: string, top: Layer): Item | null {
@@ -577,7 +586,8 @@ export class Keyspace {
     // A Map compares a long key with each other one of its length (./long-names.ts).
     if (isLong(key)) addCost(++this.#longKeys * (key.length >> 7));
     const stored = this.#source.read(key, this.logTime) ?? null;
-    if (this.#countRead(stored?.value.length ?? 0)) this.#read.set(key, stored);
+    this.#countRead(stored?.value.length ?? 0);
+    this.#read.set(key, stored);
     return stored;
   }
 

@@ -265,7 +265,9 @@ export interface ThreadContext {
    */
   mayGoOn(workedMs: number): boolean;
   /** Moves bytes of the output to the caller without a copy, if they are all of their buffer. Returns them. */
-  transfer<Bytes extends Uint8Array>(bytes: Bytes): Bytes;
+  transfer<Bytes extends ArrayBufferView>(bytes: Bytes): Bytes;
+  /** Lasts from one call to the next, unless the thread is ended in between. */
+  readonly kept: { value?: unknown };
 }
 
 /**

@@ -41,6 +41,8 @@ function isHeapFull(): boolean {
 
 const isProcessFull = (): boolean => process.memoryUsage.rss() > maxResidentBytes;
 
+const kept = {};
+
 function runTask(input: unknown): void {
   let isFull = false;
   const mayGoOn = (): boolean => {
@@ -49,10 +51,10 @@ function runTask(input: unknown): void {
   };
   const moved = new Set<ArrayBuffer>();
   const transfer: ThreadContext['transfer'] = (bytes) => {
-    if (bytes.buffer instanceof ArrayBuffer && bytes.length === bytes.buffer.byteLength) moved.add(bytes.buffer);
+    if (bytes.buffer instanceof ArrayBuffer && bytes.byteLength === bytes.buffer.byteLength) moved.add(bytes.buffer);
     return bytes;
   };
-  const output = run(input, { stackMb, mayGoOn, transfer });
+  const output = run(input, { stackMb, mayGoOn, transfer, kept });
   parentPort!.postMessage((isFull ? { end: 'memory' } : { output }) satisfies ThreadResult<unknown>, [...moved]);
 }
 

@@ -9,6 +9,7 @@
  *               a call: its part, or for an EXEC its parts and checks; answers
  *               a commit: checks, absent pages, ranges, count + 1 or 0, effects, lifetimes, log time, wipes,
  *               intent, growth, line
+ *               a chain: a commit; reservation, footprints, pieces, index, from time, until time
  *     part      0 and the list of words; or for a script its flags, its source or digest, keys, arguments
  *     results   a text for each batch of the round. In it, for each run: replies, messages, stop, details
  *
@@ -26,7 +27,16 @@ import { HEADER_BYTES } from '../format/format.js';
 import { Quarters } from '../store/reserve.js';
 import { isNumber } from '../store/session-record.js';
 import { type Batch, MAX_RECORD_BYTES, type Sequenced } from '../store/store.js';
-import { type Call, type Commit, type KeptScript, type Progress, type Run, stops, type Task } from './request.js';
+import {
+  type Call,
+  type ChainReference,
+  type Commit,
+  type KeptScript,
+  type Progress,
+  type Run,
+  stops,
+  type Task,
+} from './request.js';
 import type { Part, Watched } from './run-request.js';
 
 const SEQUENCE_AT = HEADER_BYTES + 24;
@@ -34,7 +44,7 @@ const TASKS_AT = HEADER_BYTES + 32;
 const MARK_AT = HEADER_BYTES + 36;
 const RUNS_AT = HEADER_BYTES + 40;
 
-const Kind = { end: 0, single: 1, exec: 2, commit: 3 } as const;
+const Kind = { end: 0, single: 1, exec: 2, commit: 3, chain: 4 } as const;
 const ScriptFlag = { script: 1, readOnly: 2, digest: 4 } as const;
 
 const encodings: readonly (Encoding | undefined)[] = [
@@ -68,6 +78,8 @@ export function headOf(record: Uint8Array): Batch {
  */
 const onlyDeletesIntent = 1;
 
+const chainFields = ['reservation', 'footprints', 'pieces', 'index', 'fromTime', 'untilTime'] as const;
+
 const readText = (reader: Reader): string => reader.text();
 const readReply = (reader: Reader): Reply => unpack(readValue(reader));
 
@@ -99,7 +111,8 @@ export class BatchWriter extends Writer {
 
   #task(task: Task): void {
     const { sequenced } = task;
-    this.number('checks' in task ? Kind.commit : 'parts' in task.program ? Kind.exec : Kind.single);
+    if ('checks' in task) this.number(task.chain ? Kind.chain : Kind.commit);
+    else this.number('parts' in task.program ? Kind.exec : Kind.single);
     this.number(sequenced?.session ?? 0);
     if (sequenced) for (const n of [sequenced.sequence, sequenced.lowest, Number(sequenced.ordered)]) this.number(n);
     if ('checks' in task) this.#commit(task);
@@ -154,6 +167,7 @@ export class BatchWriter extends Writer {
     // The lowest bit is the sign.
     this.number(2 * Math.abs(commit.growth) + Number(commit.growth < 0));
     this.text(commit.line);
+    if (commit.chain) for (const field of chainFields) this.number(commit.chain[field]);
   }
 
   finish({ origin, sequence }: Batch): Uint8Array {
@@ -183,7 +197,8 @@ class BatchReader extends Reader {
     const tasks: Task[] = [];
     for (let kind = this.number(); kind !== Kind.end; kind = this.number()) {
       const sequenced = this.#sequenced();
-      tasks.push(kind === Kind.commit ? this.#commit(sequenced) : this.#call(kind === Kind.exec, sequenced));
+      if (kind === Kind.chain) tasks.push({ ...this.#commit(sequenced), chain: this.#chain() });
+      else tasks.push(kind === Kind.commit ? this.#commit(sequenced) : this.#call(kind === Kind.exec, sequenced));
     }
     return { identity, encoding, tasks };
   }
@@ -232,6 +247,12 @@ class BatchReader extends Reader {
     this.#needsSources ||= source === undefined;
     const isReadOnly = (flags & ScriptFlag.readOnly) !== 0;
     return { source: source ?? '', keys: this.list(readText), args: this.list(readText), isReadOnly };
+  }
+
+  #chain(): ChainReference {
+    const chain = { reservation: 0, footprints: 0, pieces: 0, index: 0, fromTime: 0, untilTime: 0 };
+    for (const field of chainFields) chain[field] = this.number();
+    return chain;
   }
 
   #commit(sequenced: Sequenced | undefined): Commit {

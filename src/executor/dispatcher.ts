@@ -219,8 +219,16 @@ export class Dispatcher {
       calls[0] = { ...call, blocked: waitOf(call.program as Args, blockedIn(details)) };
       return replies;
     }
+    if (stop === 'reserved' && replies.length > 0) return replies;
     let reply: Reply;
     try {
+      if (stop === 'reserved') {
+        await this.#executor.reservations.ended();
+        // As for any blocked client that has left: it takes nothing.
+        const keys = client.hasLeft && blockingKeysOf(call);
+        if (keys) calls[0] = { ...call, blocked: waitOf(call.program as Args, { keys, timeoutMs: 0 }) };
+        return replies;
+      }
       if (stop !== 'overrun') {
         const more =
           stop === 'asks'

@@ -6,9 +6,10 @@
  *     reading.ts      reads, behind the read barrier; listing/ has KEYS and SCAN
  *     forwarder.ts    writes, in batches to the leader, which runs them in rounds (leader.ts, round.ts)
  *     optimistic/     long requests, on threads
+ *     reservations/   how long requests commit, whatever others write
  *     waiters.ts      blocked clients
  *     scripts/        the sources of scripts
- *     legacy/         writes while the cluster has a data version without rounds
+ *     legacy/         writes while the cluster has a data version without rounds, or without reservations
  *
  * `Executor` only composes these parts. A part reaches the others through it, and the server only through `Server`.
  */
@@ -17,21 +18,25 @@ import type { Answers, Message } from '../commands/keyspace.js';
 import { type Limits, limitsOf } from '../commands/limits.js';
 import type { LongReply, Reply } from '../commands/replies/reply.js';
 import type { ClusterRequest } from '../protocol/cluster.js';
+import type { Thresholds } from '../replica/options.js';
 import type { Replica } from '../replica/replica.js';
 import { isConfig } from '../store/rounds.js';
 import type { Client } from './client.js';
 import { Dispatcher } from './dispatcher.js';
 import { Forwarder } from './forwarder.js';
 import { Leader } from './leader.js';
+import { LeasedWrites } from './legacy/leased.js';
 import { LegacyWrites } from './legacy/legacy.js';
+import { WriteLease } from './legacy/write-lease.js';
 import { ClusterCursors } from './listing/cluster-cursors.js';
 import { Matcher } from './listing/matcher.js';
 import { Optimistic } from './optimistic/optimistic.js';
-import { WriteLease } from './optimistic/write-lease.js';
 import { Reading } from './reading.js';
+import { Reservations } from './reservations/reservations.js';
+import { ReservingWrites } from './reservations/reserving.js';
 import { Scripts } from './scripts/scripts.js';
 import { Waiters } from './waiters.js';
-import { RoundWrites, type WritePath } from './write-path.js';
+import type { WritePath } from './write-path.js';
 
 /** What the executor needs of the server above it. Replies are bytes as Latin-1 text. */
 export interface Server {
@@ -53,6 +58,13 @@ export interface Server {
   askLeader(request: ClusterRequest, patienceMs: number): Promise<string>;
 }
 
+const defaultThresholds: Executor['thresholds'] = {
+  roundBytes: 17 * 1024 ** 2,
+  pieceBytes: 1024 ** 2,
+  optimisticKeys: 2_000,
+  optimisticChecks: 20_000,
+};
+
 export class Executor {
   readonly replica: Replica;
   readonly server: Server;
@@ -66,7 +78,10 @@ export class Executor {
   readonly cursors: ClusterCursors;
   readonly lease: WriteLease;
   readonly optimistic: Optimistic;
-  readonly #roundWrites = new RoundWrites(this);
+  readonly reservations: Reservations;
+  readonly thresholds: Omit<Thresholds, keyof Limits>;
+  readonly #reservingWrites = new ReservingWrites(this);
+  readonly #leasedWrites = new LeasedWrites(this);
   readonly #legacyWrites: LegacyWrites;
   /** Undefined: the settings may have changed. */
   #limits: Limits | undefined;
@@ -77,13 +92,16 @@ export class Executor {
     this.matcher = new Matcher(replica.env.timers);
     this.cursors = new ClusterCursors(replica);
     this.lease = new WriteLease(replica);
+    this.reservations = new Reservations(replica);
+    this.thresholds = { ...defaultThresholds, ...replica.options.thresholds };
     this.optimistic = new Optimistic(this);
     this.#legacyWrites = new LegacyWrites(this);
   }
 
   /** How writes reach the log at the cluster's data version. That version may rise while a request waits. */
   get writePath(): WritePath {
-    return this.#legacyWrites.isInForce ? this.#legacyWrites : this.#roundWrites;
+    if (this.limits.hasLargeVersion) return this.#reservingWrites;
+    return this.#legacyWrites.isInForce ? this.#legacyWrites : this.#leasedWrites;
   }
 
   /** As of the last applied entry. */
@@ -100,6 +118,7 @@ export class Executor {
   applied(records: readonly Uint8Array[]): void {
     for (const record of records) {
       if (isConfig(record)) this.#limits = undefined;
+      this.reservations.applied(record);
       if (this.waiters.size > 0) this.waiters.applied(record);
     }
   }
@@ -107,6 +126,7 @@ export class Executor {
   /** The store has loaded a snapshot. */
   loaded(): void {
     this.#limits = undefined;
+    this.reservations.end();
     this.waiters.loaded();
   }
 
@@ -119,6 +139,7 @@ export class Executor {
   interrupt(): void {
     this.#legacyWrites.stop();
     this.optimistic.stop();
+    this.reservations.stop();
     this.waiters.stop();
   }
 }

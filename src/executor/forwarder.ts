@@ -22,6 +22,7 @@ const maxBatches = 4;
 const maxTasks = 512;
 /** A batch ends with the task that reaches this many bytes. */
 const enoughBytes = 1024 ** 2;
+const pieceMs = 50;
 
 interface Waiting {
   run: Run;
@@ -104,6 +105,7 @@ export class Forwarder {
     this.#tasks += tasks;
     const since = runs.reduce((first, { since }) => Math.min(first, since), Number.POSITIVE_INFINITY);
     outbox.add({ sequence, record, payloadCrc: store.crc32c(record.subarray(HEADER_BYTES)) }, since, {
+      patienceMs: patienceFor(runs),
       givenUp: (why, mayHaveLeft) => {
         isGivenUp = true;
         for (const waiting of runs) fail(waiting, mayHaveLeft ? unknownFor(why) : refusedFor(why));
@@ -163,6 +165,13 @@ export class Forwarder {
     this.refuse(Number.POSITIVE_INFINITY, 'stopping');
   }
 }
+
+/** The time that a batch gets beyond the request time-out: a slow disk needs it for the pieces of a chain. */
+const patienceFor = (runs: readonly Waiting[]): number =>
+  runs.reduce(
+    (ms, { run: { tasks } }) => ms + ('checks' in tasks[0]! ? (tasks[0].chain?.pieces ?? 0) * pieceMs : 0),
+    0,
+  );
 
 /** What a run has published. A commit is alone in its run. */
 function messagesOf({ run }: Waiting, { replies, messages }: Progress): readonly Message[] {

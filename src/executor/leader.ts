@@ -61,8 +61,9 @@ export class Leader {
   }
 
   get #isApplied(): boolean {
-    const { raft, store, snapshots } = this.#executor.replica;
-    return !snapshots.loading && store.applied === raft!.lastIndex;
+    const { raft, store, snapshots, applier } = this.#executor.replica;
+    // The watch of a reservation sees entries when the applier is done with them.
+    return !snapshots.loading && !applier.isBusy && store.applied === raft!.lastIndex;
   }
 
   /** Keeps plain entries from going ahead of a batch that arrives with them: it would wait for their commit. */

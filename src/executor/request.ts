@@ -4,6 +4,7 @@ import type { Blocked, Changes, Message } from '../commands/keyspace.js';
 import type { Encoding } from '../commands/replies/line-reply.js';
 import { Ready, type Reply } from '../commands/replies/reply.js';
 import type { Script } from '../commands/scripts/run.js';
+import { keysOf } from '../commands/table/lookup.js';
 import type { Identity } from '../replica/users/users.js';
 import type { Sequenced } from '../store/store.js';
 import type { Bulk } from './bulk.js';
@@ -58,6 +59,23 @@ export interface Encoded extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes
   /** For each effect with a deadline: `1` if that is a time to live from `logTime` on, else `0`. */
   readonly lifetimes: string;
   readonly logTime: number;
+  /** In place of checks and effects. */
+  readonly chain?: ChainReference | undefined;
+}
+
+/** What a run has read is as it was in the state after the entry `index`, from one log time on and before another. */
+export interface Rechecked {
+  readonly index: number;
+  readonly fromTime: number;
+  readonly untilTime: number;
+}
+
+/** A commit whose footprints and pieces the leader has already (reservations/). */
+export interface ChainReference extends Rechecked {
+  readonly reservation: number;
+  /** How many of each. */
+  readonly footprints: number;
+  readonly pieces: number;
 }
 
 export const noWrites: Encoded = {
@@ -95,9 +113,9 @@ export interface Run {
 /**
  * Why the first task without a reply was not run. `later`: there is none, or no time or space was left for it.
  * `writes`: it was tried outside a round. `overrun`: it is too long for the node's thread. `blocks`: it has
- * found nothing, and waits (waiters.ts).
+ * found nothing, and waits (waiters.ts). `reserved`: it writes a key of a long request (reservations/).
  */
-export const stops = ['later', 'writes', 'overrun', 'asks', 'needs-sources', 'blocks'] as const;
+export const stops = ['later', 'writes', 'overrun', 'asks', 'needs-sources', 'blocks', 'reserved'] as const;
 export type Stop = (typeof stops)[number];
 
 /** How far a run has got. */
@@ -139,3 +157,6 @@ export const noReplies = new Ready('*-1\r\n');
 export interface LongRequest extends Request, Pick<Call, 'bulk'> {}
 
 export const partsOf = (program: Program) => ('parts' in program ? program.parts : [program]);
+
+export const declaredKeys = (program: Program): readonly string[] =>
+  partsOf(program).flatMap((part) => ('source' in part ? part.keys : keysOf(part)));

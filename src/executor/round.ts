@@ -8,7 +8,8 @@
  *   is returned with the rest of its run.
  * - Each task is judged on its own. One that is refused or returned leaves no trace.
  * - No task follows a commit that writes, because the write buffer does not have its effects.
- * - A round is never larger than a store can stage.
+ * - No entry of a round is larger than a store can stage.
+ * - No task but its holder's commit writes a key that is reserved (reservations/).
  */
 
 import { assert } from '../assert/assert.js';
@@ -30,7 +31,7 @@ import { type EncodedEffects, effectsAt, readsHold } from './optimistic/commit.j
 import type { Precheck } from './precheck.js';
 import { type Commit, noProgress, type Progress, type Run, type Stop, type Task } from './request.js';
 import { noChanges } from './run-request.js';
-import { runCall, Slice } from './slice.js';
+import { type Ran, runCall, Slice } from './slice.js';
 
 /** A round takes no further task once it has so many bytes. */
 const enoughBytes = 1024 ** 2;
@@ -50,6 +51,8 @@ interface Done {
   readonly changes: Changes;
   /** The effects of a commit. Then `changes` has only their sums. */
   readonly encoded?: EncodedEffects | undefined;
+  /** In their place: the entries that follow the round. */
+  readonly pieces?: readonly Proposal[];
 }
 
 /** The new record of a task's session. */
@@ -70,6 +73,7 @@ export class Round {
   #resultBytes = 0;
   #isClosed = false;
   #hasFreed = false;
+  #pieces: readonly Proposal[] = [];
   /** The last sequence of each origin, and the record of each session, that this round has changed. */
   readonly #sequences = new Map<string, number>();
   readonly #sessions = new Map<number, string>();
@@ -127,13 +131,14 @@ export class Round {
     this.#results.batch(runs.map((run) => this.#run(run)));
   }
 
-  /** The entry. Undefined: the round has done nothing, or a malformed batch has made it too large. */
-  finish(): Proposal | undefined {
+  /** The entries. None: the round has done nothing, or a malformed batch has made it too large. */
+  finish(): readonly Proposal[] {
     assert(this.#executor.replica.store.applied === this.#base, 'round: the state has changed while the tasks ran');
     this.#writer.extend(this.#pages.take());
     const results = this.#results.finish();
     const hasWorked = this.#sequences.size > 0 || this.#hasFreed;
-    return hasWorked && this.#writer.fits([], results.length) ? this.#writer.finish(results) : undefined;
+    if (!hasWorked || !this.#writer.fits([], results.length)) return [];
+    return [this.#writer.finish(results, this.#pieces.length), ...this.#pieces];
   }
 
   #run(run: Run): Progress {
@@ -173,9 +178,10 @@ export class Round {
       return outcome.stop;
     }
     const reply = encodeReply(run, outcome.reply);
-    if (packedValues(reply) > maxReplyValues) {
+    const stop = packedValues(reply) > maxReplyValues ? 'overrun' : this.#isReserved(outcome) ? 'reserved' : undefined;
+    if (stop) {
       this.#keyspace.undo();
-      return 'overrun';
+      return stop;
     }
     const line = sequenced && ('checks' in task ? task.line : String(reply).slice(0, -1));
     const refusal = this.#keep({ ...outcome, reply }, sequenced && this.#noted(sequenced, line!), progress);
@@ -189,37 +195,55 @@ export class Round {
   }
 
   /** Undefined: a check has failed. */
-  #commit(commit: Commit): Done | undefined {
-    const { checks, ranges, wipes, growth, onlyDeletes, quarters } = commit;
+  #commit(commit: Commit): Done | Exclude<Ran, Done> | undefined {
+    const { checks, ranges, chain, wipes, growth, onlyDeletes, quarters } = commit;
+    const changes = { ...noChanges, wipes, growth, onlyDeletes, quarters };
+    if (chain) {
+      const pieces = this.#executor.reservations.piecesOf(chain, this.#keyspace.logTime);
+      return pieces === 'early' ? { stop: 'reserved', details: [] } : pieces && { reply: ok, changes, pieces };
+    }
     this.#slice.count(ranges.reduce((steps, { count }) => steps + 10 * count, checks.length));
     if (!readsHold(commit, this.#keyspace)) return undefined;
     if (commit.effects === '') return { reply: ok, changes: noChanges };
-    const encoded = effectsAt(commit, this.#keyspace.logTime);
-    return { reply: ok, changes: { ...noChanges, wipes, growth, onlyDeletes, quarters }, encoded };
+    return { reply: ok, changes, encoded: effectsAt(commit, this.#keyspace.logTime) };
+  }
+
+  #isReserved({ changes, encoded, pieces }: Done): boolean {
+    const { keys } = this.#executor.reservations;
+    if (!keys || pieces) return false;
+    return encoded ? keys.isTouchedByEffects(encoded.effects) : keys.isTouchedByChanges(changes);
   }
 
   /** Makes a task part of the round if memory, entry and disks have space for it. Else returns an error, or a stop. */
-  #keep({ reply, changes, encoded }: Done, noted: Noted | undefined, progress: Progress) {
-    const effects = encoded ? [] : effectsOf(changes);
+  #keep({ reply, changes, encoded, pieces }: Done, noted: Noted | undefined, progress: Progress) {
+    const isCommit = encoded !== undefined || pieces !== undefined;
+    const effects = isCommit ? [] : effectsOf(changes);
     if (noted) effects.push(noted.effect);
     const growth = changes.growth + (noted?.growth ?? 0);
     const usedBytes = (changes.wipes ? 0 : this.#usedBytes) + growth;
     if (!changes.onlyDeletes && growth > 0 && !this.#fits(usedBytes, changes)) return failure('outOfMemory');
     let messageBytes = 0;
     for (const { channel, text } of changes.messages) messageBytes += framingBytes + channel.length + text.length;
-    const bytes = effectBytes(effects) + (encoded?.bytes ?? 0) + encodedBytes(reply) + messageBytes;
+    let bytes = effectBytes(effects) + (encoded?.bytes ?? 0) + encodedBytes(reply) + messageBytes;
+    const { limits, thresholds } = this.#executor;
+    if (limits.hasLargeVersion && !isCommit && bytes > thresholds.roundBytes && changes !== noChanges) return 'overrun';
     if (bytes > maxTaskBytes) return tooLarge;
+    if (pieces) for (const { record } of pieces) bytes += record.length;
     const { entryBytes, deletionBytes } = this.#executor.replica.freeSpace.accepted;
     const space = changes.onlyDeletes ? deletionBytes : entryBytes;
     // What writes nothing needs no entry: the node that was asked can run it.
-    if (bytes > space) return encoded || effects.length > 0 ? failure('diskFull') : 'overrun';
+    if (bytes > space) return isCommit || effects.length > 0 ? failure('diskFull') : 'overrun';
     if (this.#resultBytes > 0 && this.#bytes + bytes > space) return 'later';
     this.#writer.request(this.#pages.keep(effects), changes.onlyDeletes);
     if (encoded) {
       this.#writer.extend(this.#pages.take());
       this.#writer.encodedRequest(encoded.effects, encoded.bytes, changes.onlyDeletes);
     }
-    this.#isClosed = encoded !== undefined;
+    if (pieces) {
+      this.#pieces = pieces;
+      this.#executor.reservations.forgetPieces();
+    }
+    this.#isClosed = isCommit;
     this.#usedBytes = usedBytes;
     if (noted) this.#sessions.set(noted.effect.number, noted.effect.record);
     for (const message of changes.messages) progress.messages.push(message);

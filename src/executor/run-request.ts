@@ -7,21 +7,15 @@
 
 import { callCommand, KeyTooLong, keyRefusal, refusalInScript } from '../commands/commands.js';
 import { foundTooMuch } from '../commands/database.js';
-import {
-  type Allowed,
-  type Answers,
-  type Blocked,
-  type Changes,
-  type Keyspace,
-  maxReadBytes,
-} from '../commands/keyspace.js';
+import type { Allowed, Answers, Blocked, Changes, Keyspace } from '../commands/keyspace.js';
+import { type Limits, maxLimits } from '../commands/limits.js';
 import { maxFoundBytes } from '../commands/listing/scan.js';
 import { tooManyLong } from '../commands/long-names.js';
 import { execTooLong, limitReply, replyFits, replyTooLong } from '../commands/replies/limit.js';
 import { Failure, FailureAfterEffects, type Reply, sizeOf } from '../commands/replies/reply.js';
 import { isOverrun, runLua, type Script } from '../commands/scripts/run.js';
 import { keysOf } from '../commands/table/lookup.js';
-import { Budget } from '../lua/budget.js';
+import { Budget, Overrun } from '../lua/budget.js';
 import { forgetCost, paidBy, takeDeferredCost } from '../lua/deferred-cost.js';
 import { ScriptEnd } from '../lua/values.js';
 
@@ -78,20 +72,20 @@ export function shortBudget(time: () => number): Budget {
   return new Budget(shortSteps, undefined, () => time() > until);
 }
 
-/** As for any transaction. */
-const maxWrittenBytes = 16 * 1024 ** 2;
-/** What a request may hold before its end. Commands such as SETRANGE make much of few bytes. */
-const maxChangedBytes = 2 * maxWrittenBytes;
-const maxReadKeys = 200_000;
-const maxChangedKeys = 100_000;
+/** What a request may hold on the node's thread. Commands such as SETRANGE make much of few bytes. */
+const maxShortBytes = 32 * 1024 ** 2;
 const maxMessages = 100_000;
 
-const tooLarge = new Failure(`ERR too-large transaction of more than ${maxWrittenBytes} bytes; nothing was done`);
-const readTooMuch = new Failure(`ERR a script may read ${maxReadBytes} bytes of values; nothing was done`);
+function tooLarge({ commitBytes, hasLargeVersion }: Limits): Refused {
+  const isLowered = commitBytes < maxLimits.commitBytes;
+  const remedy = hasLargeVersion ? 'a higher memory limit of the cluster' : 'an upgrade of all members';
+  const text = `ERR too-large transaction of more than ${commitBytes} bytes; nothing was done`;
+  return new Refused(new Failure(isLowered ? `${text}, and ${remedy} allows more` : text));
+}
+
 const listedTooMuch = new Failure(
   `ERR scripts, and commands between MULTI and EXEC, can list 1000000 keys of ${maxFoundBytes} bytes in all, and here are more; nothing was done`,
 );
-const execTooLarge = new Failure(`EXECABORT the commands made more than ${maxChangedBytes} bytes; nothing was done`);
 
 export const noChanges: Changes = {
   wipes: false,
@@ -122,7 +116,7 @@ export function runRequest(request: Request, keyspace: Keyspace, budget: Budget)
     }
     // It reads the old values of keys that were only written, which may be long.
     const changes = byClock(budget, () => keyspace.finish());
-    if (changes.bytes > maxWrittenBytes) throw new Refused(tooLarge);
+    if (changes.bytes > keyspace.limits.commitBytes) throw tooLarge(keyspace.limits);
     outcome = { kind: 'done', reply: marked(reply, changes), changes };
   } catch (error) {
     keyspace.undo();
@@ -168,7 +162,7 @@ function runQueue(parts: readonly Part[], keyspace: Keyspace, budget: Budget): R
     if (budget.steps - before + replies.length > 1_000) budget.checkClock();
     const reply = 'source' in part ? evaluateQueued(part, keyspace, budget) : runCommand(part, keyspace, budget);
     if (reply === foundTooMuch) throw new Refused(listedTooMuch);
-    if (keyspace.usage.bytes > maxChangedBytes) throw new Refused(execTooLarge);
+    checkUsage(keyspace, budget, 'EXECABORT');
     bytes += sizeOf(reply);
     if (replyFits(bytes)) replies.push(reply);
   }
@@ -218,21 +212,17 @@ function evaluate(script: Script, keyspace: Keyspace, budget: Budget, code: stri
     const reply = refusal ?? callCommand(keyspace, args, isReadOnly, isHeard);
     if (reply === foundTooMuch) throw new Refused(listedTooMuch);
     if (reply instanceof KeyTooLong) throw new Refused(reply);
-    const excess = excessOf(keyspace, budget);
-    if (excess) throw new Refused(new Failure(`${code} the script ${excess}; nothing was done`));
+    checkUsage(keyspace, budget, code);
     return reply;
   };
   keyspace.isInScript = true;
   return runLua(script, { permissions, random, call }, budget);
 }
 
-function excessOf({ usage }: Keyspace, { thread }: Budget): string | undefined {
-  if (usage.readBytes > maxReadBytes) throw new Refused(readTooMuch);
-  if (usage.readKeys > maxReadKeys) return `used more than ${maxReadKeys} keys`;
-  if (usage.keys > maxChangedKeys) return `changed more than ${maxChangedKeys} keys`;
-  if (usage.messages > maxMessages) return `published more than ${maxMessages} messages`;
-  // In the steps of a short script only writes, such as copies, make so many bytes.
-  if (usage.bytes > maxChangedBytes && !thread) throw new Refused(tooLarge);
-  if (usage.bytes > maxChangedBytes) return `made more than ${maxChangedBytes} bytes of keys, values and messages`;
-  return undefined;
+/** Ends a request before it takes the memory for more than it could commit. It may still delete some of that. */
+function checkUsage({ usage, limits }: Keyspace, { thread }: Budget, code: string): void {
+  if (usage.messages > maxMessages)
+    throw new Refused(new Failure(`${code} the script published more than ${maxMessages} messages; nothing was done`));
+  if (usage.bytes > 2 * limits.commitBytes) throw tooLarge(limits);
+  if (usage.bytes > maxShortBytes && !thread) throw new Overrun();
 }

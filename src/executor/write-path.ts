@@ -7,9 +7,8 @@ import { failure } from './errors.js';
 import type { Executor } from './executor.js';
 import type { Attempt, Done } from './optimistic/attempt.js';
 import type { Job, TryOnce } from './optimistic/optimistic.js';
-import { contended } from './optimistic/run-failure.js';
-import { leaseMs } from './optimistic/write-lease.js';
 import { type Commit, noWrites, type Progress, type Result, type Run } from './request.js';
+import { sleep } from './reservations/reservations.js';
 
 export interface WritePath {
   /** Whether a run that may write is first tried on this node, which answers it if it only reads. */
@@ -25,35 +24,38 @@ export interface WritePath {
   readonly format: Attempt['format'];
   /** Runs a job without a thread, if this path does that. */
   runInline(job: Job, keys: readonly string[], tryOnce: TryOnce): Promise<Result | 'overrun'> | 'overrun';
-  /** `logTime`: that of the attempt. */
-  commit(job: Job, done: Done, logTime: number): Promise<Result | undefined>;
-  /** Runs a job again after its latest conflict. Throws when it has had its tries. */
+  commit(job: Job, done: Done): Promise<Result | undefined>;
+  /** Runs a job again after its latest conflict, or with 0 because it is large. Throws when it has had its tries. */
   retry<T>(job: Job, conflicts: number, once: () => Promise<T>): Promise<T>;
 }
 
 /** The line that a session has kept for a sequence. The request has had no effect this time. */
 export class Repeated extends Status {}
 
-/** Runs on a thread that may end in a conflict. Those that outlast a lease have fewer. */
-const maxTries = 10;
-const maxLongTries = 3;
+/** How soon a chain that has read at a later log time than the leader's is sent again. */
+const earlyMs = 5;
 
-export class RoundWrites implements WritePath {
+/** What all data versions with rounds share. They differ in what follows a conflict. */
+export abstract class RoundWrites implements WritePath {
   readonly triesLocally = false;
   readonly format = 'round';
-  readonly #executor: Executor;
+  protected readonly executor: Executor;
 
   constructor(executor: Executor) {
-    this.#executor = executor;
+    this.executor = executor;
   }
 
   submit(run: Run): Promise<Progress> {
-    return this.#executor.forwarder.submit(run);
+    return this.executor.forwarder.submit(run);
   }
 
   async submitCommit(commit: Omit<Commit, 'line'>, reply: Reply, client: Client): Promise<Reply | undefined> {
     const tasks = [{ ...commit, line: commit.sequenced ? lineReply(reply, client.isRaw) : '' }];
-    const [outcome] = (await this.submit({ identity: client.identity, encoding: undefined, tasks })).replies;
+    const run = { identity: client.identity, encoding: undefined, tasks };
+    let progress = await this.submit(run);
+    for (; progress.stop === 'reserved'; progress = await this.submit(run))
+      await (commit.chain ? sleep(this.executor.replica, earlyMs) : this.executor.reservations.ended());
+    const [outcome] = progress.replies;
     if (typeof outcome === 'string') return new Repeated(outcome);
     if (outcome instanceof Status) return reply;
     // A commit that writes nothing comes back if the disks have no space even for that.
@@ -71,11 +73,5 @@ export class RoundWrites implements WritePath {
     return answer === undefined ? undefined : { reply: answer, messages: answer === reply ? messages : [] };
   }
 
-  /** The last run has shown whether a lease is long enough for the job. */
-  retry<T>({ runSince }: Job, conflicts: number, once: () => Promise<T>): Promise<T> {
-    const { replica, lease } = this.#executor;
-    const ms = replica.now() - runSince;
-    if (conflicts >= (ms < leaseMs ? maxTries : maxLongTries)) throw contended;
-    return ms > 2 * leaseMs ? once() : lease.during(once);
-  }
+  abstract retry<T>(job: Job, conflicts: number, once: () => Promise<T>): Promise<T>;
 }

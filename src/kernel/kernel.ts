@@ -148,6 +148,8 @@ export class Kernel {
   judge: Judge = () => 0;
   /** A front asks this for the owner of a connection's sessions. */
   owner: (slot: number) => number = () => 0;
+  /** A front asks this whether the key at an address is reserved. */
+  reserves: (key: number, length: number) => boolean = () => false;
   private readonly module: object;
   private readonly memory: WasmMemory;
   private readonly raw: Readonly<Record<string, unknown>>;
@@ -162,7 +164,8 @@ export class Kernel {
     this.own = own;
     const judge: Judge = (slot, command, words, count) => this.judge(slot, command, address(words), count);
     const owner = (slot: number): number => this.owner(slot);
-    this.raw = new wasm.Instance(module, { env: { memory, fail, own, judge, owner } }).exports;
+    const reserves = (key: number, length: number): boolean => this.reserves(address(key), length);
+    this.raw = new wasm.Instance(module, { env: { memory, fail, own, judge, owner, reserves } }).exports;
     this.exports = this.raw as KernelExports;
     this.buffer = memory.buffer;
     this.bytes = new Uint8Array(memory.buffer);

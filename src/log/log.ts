@@ -305,6 +305,7 @@ export function inspectLog(disk: Disk, directory: string, crc32c: Crc32c) {
     snapshot: newest?.info,
     lastIndex: table.last,
     lastTerm: table.term(table.last),
+    term: (index: number) => table.term(index),
     openSnapshot: () => newest && SnapshotFile.open(folder, newest.path),
     /** The entries that the log still holds, from `index` on. */
     *entriesFrom(index: number): Generator<Entry> {

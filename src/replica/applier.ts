@@ -4,10 +4,15 @@
  * The store takes in several entries at once (`stage`), and carries them out in slices, so that other events run in
  * between. It may have no memory for the next entry. If a snapshot under way keeps old versions, the node waits for the
  * end of that snapshot; otherwise it cannot go on, and stops.
+ *
+ * Invariant: the store gets no entry of a chain (src/store/rounds.ts) before the fate of the chain is committed. A
+ * whole chain counts as one entry: the node is busy until its end, so no snapshot begins inside it.
  */
 
 import { assert, InvariantError } from '../assert/assert.js';
 import type { Timer } from '../env/env.js';
+import type { Entry } from '../raft/types.js';
+import { fateOfChain, piecesAfter, recordToApply } from '../store/rounds.js';
 import { outOfMemory } from './health/memory.js';
 import type { Replica } from './replica.js';
 
@@ -22,7 +27,12 @@ export class Applier {
   /** Index of the last entry that the store received. */
   staged: number;
   /** The store has not finished the entries that it received. */
-  isBusy = false;
+  #isApplying = false;
+  /** The last piece of the last whole chain that the store has begun. */
+  #chainEnd = 0;
+  /** The next entry, if it begins a chain whose fate is open; and the commit index when that was last the case. */
+  #openChain: Entry | undefined;
+  #openAt = 0;
   /** The store has no memory for the next entry until a snapshot no longer needs old versions. */
   #waitsForMemory = false;
   #retry: Timer | undefined;
@@ -34,15 +44,33 @@ export class Applier {
     this.staged = replica.store.applied;
   }
 
+  /** The store is in the middle of entries, or of a chain. */
+  get isBusy(): boolean {
+    return this.#isApplying || this.staged < this.#chainEnd;
+  }
+
+  /**
+   * Whether the published state serves a read with this read index. An index inside a chain shows that the chain was
+   * not committed, so no node had applied it.
+   */
+  serves(index: number): boolean {
+    return index <= this.#openAt || index <= this.#replica.store.applied;
+  }
+
+  /** No entry can be applied before the rest of a chain is committed. */
+  get awaitsChain(): boolean {
+    return this.#openChain !== undefined;
+  }
+
   /** Applies entries up to `commit`. Returns true if work is left, and other events should run first. */
   apply(commit: number): boolean {
-    while (!this.#waitsForMemory && (this.isBusy || this.staged < commit)) {
-      if (!this.isBusy) this.#stage(commit);
-      const state = this.#replica.store.apply();
+    const { store } = this.#replica;
+    while (!this.#waitsForMemory && (this.#isApplying || this.#stageNext(commit))) {
+      const state = store.apply();
       if (state === 'no-memory') this.#waitForMemory();
-      else this.isBusy = state === 'more';
+      else this.#isApplying = state === 'more';
       if (!this.isBusy) this.#applied();
-      else if (!this.#waitsForMemory) return !this.#awaitsSnapshot();
+      else if (!this.#waitsForMemory && !store.showsHalfAChain) return !this.#awaitsSnapshot();
     }
     return false;
   }
@@ -56,29 +84,72 @@ export class Applier {
     return true;
   }
 
+  /** False: there is nothing to stage. */
+  #stageNext(commit: number): boolean {
+    const { log } = this.#replica;
+    if (this.staged >= this.#chainEnd) {
+      if (this.staged < commit && !this.#isStillOpen(commit)) this.#stage(commit);
+    } else if (this.staged + 1 >= log.firstIndex()) this.#stagePieces();
+    // A snapshot has replaced the log, and will replace the state.
+    else this.#chainEnd = this.#records.length = 0;
+    return this.#isApplying;
+  }
+
+  #isStillOpen(commit: number): boolean {
+    if (this.#openChain && fateOfChain(this.#openChain, this.#replica.log, commit) !== 'open')
+      this.#openChain = undefined;
+    if (this.#openChain) this.#openAt = commit;
+    return this.#openChain !== undefined;
+  }
+
   #stage(commit: number): void {
-    const { store, log, versions, snapshots, users } = this.#replica;
+    const { store, log, versions, users } = this.#replica;
     assert(store.applied === this.staged, 'applier: the store has applied other entries than it received');
     assert(this.#records.length === 0, 'applier: applied entries were not reported');
     const entries = log.entries(this.staged + 1, commit, stageBytes);
     for (let i = 0; i < entries.length; i++) {
       const entry = entries[i]!;
-      if (entry.index !== this.staged + 1)
-        throw new InvariantError(`entry ${entry.index} came where ${this.staged + 1} was due`);
-      if (!versions.admits(entry)) {
-        if (!this.isBusy) versions.refuse(entry);
+      if (piecesAfter(entry.bytes) > 0) {
+        // The entries before a chain are published first.
+        if (i === 0) this.#beginChain(entry, commit);
         return;
       }
-      if (!store.stage(entry.bytes)) break;
-      this.staged = entry.index;
-      this.#records.push(entry.bytes);
-      snapshots.stages(entry.bytes.length);
-      this.isBusy = true;
+      if (!versions.admits(entry)) {
+        if (i === 0) versions.refuse(entry);
+        return;
+      }
       // Replies to later entries depend on the users, which the node reads only between groups of entries.
-      if (users.staged(entry)) break;
+      if (!this.#hand(entry.index, entry.bytes) || users.staged(entry)) return;
     }
-    if (!this.isBusy) throw new Error(`the store has no space for entry ${this.staged + 1}`);
-    assert(this.staged <= (this.#replica.raft?.commit ?? 0), 'applier: the store received an uncommitted entry');
+  }
+
+  #beginChain(entry: Entry, commit: number): void {
+    this.#openChain = entry;
+    if (this.#isStillOpen(commit)) return;
+    const record = recordToApply(entry, this.#replica.log, commit);
+    this.#chainEnd = entry.index + piecesAfter(record);
+    this.#hand(entry.index, record);
+  }
+
+  #stagePieces(): void {
+    for (const { index, bytes } of this.#replica.log.entries(this.staged + 1, this.#chainEnd, stageBytes))
+      if (!this.#hand(index, bytes)) return;
+  }
+
+  /** Gives the store an entry. False: it has to apply the earlier ones first. */
+  #hand(index: number, record: Uint8Array): boolean {
+    const { store, snapshots, raft } = this.#replica;
+    if (index !== this.staged + 1) throw new InvariantError(`entry ${index} came where ${this.staged + 1} was due`);
+    assert(index <= (raft?.commit ?? 0), 'applier: the store receives an uncommitted entry');
+    if (!store.stage(record)) {
+      if (!this.#isApplying) throw new Error(`the store has no space for entry ${index}`);
+      return false;
+    }
+    this.staged = index;
+    this.#records.push(record);
+    snapshots.stages(record.length);
+    this.#isApplying = true;
+    return true;
   }
 
   #applied(): void {
@@ -111,6 +182,8 @@ export class Applier {
     assert(!this.isBusy, 'applier: a snapshot was loaded while entries were being applied');
     assert(store.applied === index, 'applier: the loaded state is not that of its snapshot');
     this.staged = index;
+    this.#openChain = undefined;
+    this.#chainEnd = this.#openAt = 0;
     versions.refresh();
     users.refresh();
     application.loaded();

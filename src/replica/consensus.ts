@@ -115,12 +115,12 @@ export class Consensus {
     return this.raftForInput()?.propose(proposal);
   }
 
-  /** As the leader, appends the round that `compute` makes, if any. Its header has the times that `compute` gets. */
-  proposeRound(compute: (logTime: number, wall: number) => Proposal | undefined): void {
+  /** As the leader, appends the entries of the round that `compute` makes, at once and with the times that it gets. */
+  proposeRound(compute: (logTime: number, wall: number) => readonly Proposal[]): void {
     const at = this.#stamp(this.#raft!.term);
-    const proposal = compute(at.logTime, at.wall);
+    const entries = compute(at.logTime, at.wall);
     this.#computedAt = at;
-    if (proposal) this.propose(proposal);
+    for (const entry of entries) this.propose(entry);
     this.#computedAt = undefined;
   }
 

@@ -207,6 +207,14 @@ export const nodeOptionTable = {
     default: 5_000,
     help: 'how long a command waits for a majority',
   },
+  /** How long one run of a script, or of another long request, may take, ms. */
+  scriptTimeoutMs: {
+    flag: '--script-timeout <time>',
+    type: 'duration',
+    bounds: [10, 3_600_000],
+    default: 60_000,
+    help: 'how long a script may run',
+  },
   /**
    * How the node answers reads. `quorum`: the leader asks a majority whether it still leads (dissertation §6.4).
    * `lease`: the leader relies on the members' clocks instead (§6.4.1); all members must use the same mode. `stale`:

@@ -14,6 +14,13 @@ export type NodeLog = (level: LogLevel, text: string, event: LogEvent) => void;
 export interface Thresholds {
   /** Of a string or an element in one record. */
   readonly inlineBytes: number;
+  /** Of the effects and the reply of a request in one entry. */
+  readonly roundBytes: number;
+  /** A piece of a chain ends with the effect that reaches this. */
+  readonly pieceBytes: number;
+  /** Keys that a long request writes, and that it reads or lists, without a reservation. */
+  readonly optimisticKeys: number;
+  readonly optimisticChecks: number;
   /** Of the entries that a trim removes without the trash. */
   readonly trimEntries: number;
 }

@@ -42,6 +42,8 @@ const maxSmallInFlight = 128;
 const firstNudgeMs = 1_000;
 
 export interface Owner {
+  /** The entry times out so much later. */
+  readonly patienceMs?: number;
   /** The number is decided, even if it was given up. `outcome`: that of an entry's command, if it has taken place. */
   decided(outcome: CommandOutcome | undefined): void;
   givenUp(why: GiveUp, mayHaveLeft: boolean): void;
@@ -101,6 +103,12 @@ export class Outbox {
   /** When the first command of the oldest undecided entry arrived; undefined: no entry is undecided. */
   get since(): number | undefined {
     return this.#undecided[0]?.since;
+  }
+
+  /** Whether a write that has waited since this time, or longer, is undecided or in the open entry. */
+  hasWritesSince(time: number): boolean {
+    const { openCommands, openSince } = this.#store;
+    return (openCommands > 0 && openSince <= time) || this.#undecided.some(({ since }) => since <= time);
   }
 
   /** Whether the open entry can be sealed now. */
@@ -227,7 +235,7 @@ export class Outbox {
    */
   giveUp(deadline: number, placeBy: number, hasLeader: boolean): GiveUp {
     this.#undecided.forEach((entry, position) => {
-      if (entry.givenUp || entry.since > deadline) return;
+      if (entry.givenUp || entry.since + (entry.owner?.patienceMs ?? 0) > deadline) return;
       this.#giveUp(entry, hasLeader ? 'timeout' : 'no-leader');
       // The original may be lost or still on its way. So the empty entry is sent too, and the one that comes first in
       // the log counts.

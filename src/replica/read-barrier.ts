@@ -15,7 +15,7 @@
  *
  * Reads must continue where writes cannot, on full or slow disks. So a batch neither waits long nor fails because no
  * recent entry comes. After `patienceMs` it shows the log time that there is, and so do all later batches until the
- * node applies something new.
+ * node applies something new. Nor does it wait for the rest of a chain, behind which a recent entry would come.
  */
 
 import type { NodeId } from '../raft/types.js';
@@ -83,7 +83,7 @@ export class ReadBarrier {
 
   get #isBehind(): boolean {
     const index = this.#inFlight?.index;
-    return index !== undefined && this.#store.applied < index;
+    return index !== undefined && !this.#replica.applier.serves(index);
   }
 
   /** Refuses reads whose index this node cannot apply until its disk has free space. */
@@ -201,8 +201,9 @@ export class ReadBarrier {
 
   /** Whether the batch's index is applied, and the log time is recent enough for it. */
   #isDue(batch: Batch, now: number): boolean {
-    if (batch.index === undefined || this.#store.applied < batch.index) return false;
-    if (batch.wantsTime && !this.#isRecent(batch, now)) {
+    const { applier } = this.#replica;
+    if (batch.index === undefined || !applier.serves(batch.index)) return false;
+    if (batch.wantsTime && !applier.awaitsChain && !this.#isRecent(batch, now)) {
       if (!batch.awaitsTime) this.#replica.passingTime.wanted();
       batch.awaitsTime = true;
       batch.awaitsSince ??= now;
@@ -226,7 +227,7 @@ export class ReadBarrier {
   giveUp(deadline: number, hasLeader: boolean): void {
     const batch = this.#inFlight;
     if (batch === undefined || batch.since > deadline) return;
-    if (batch.index !== undefined && this.#store.applied >= batch.index) {
+    if (batch.index !== undefined && this.#replica.applier.serves(batch.index)) {
       // The batch only waits for its evaluation, or for a recent entry, which it no longer needs.
       if (batch.awaitsTime) this.#oldTimeAt = this.#store.applied;
       return;

@@ -170,9 +170,11 @@ export class Node implements Application, Server {
     this.localAdmin.look();
     this.#announcer.look();
     this.pubsub.relay.look();
+    this.executor.reservations.look();
   }
 
   roleChanged(): void {
+    this.executor.reservations.look();
     this.#announcer.look();
   }
 

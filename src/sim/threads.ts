@@ -2,7 +2,7 @@
  * Simulated threads. A task runs at once, on copies of its data, and its result arrives after the time that it has
  * reported. Its memory is not limited, because the size of a heap differs from run to run.
  */
-import type { Thread, ThreadResult, Threads, ThreadTask, Timer, Timers } from '../env/env.js';
+import type { Thread, ThreadContext, ThreadResult, Threads, ThreadTask, Timer, Timers } from '../env/env.js';
 
 /** The way to a thread and back. */
 const messageMs = 0.2;
@@ -13,6 +13,7 @@ function resultOf<Input, Output>(
   { run }: ThreadTask<Input, Output>,
   input: Input,
   maxMs: number,
+  kept: ThreadContext['kept'],
 ): readonly [ms: number, result: ThreadResult<Output>] {
   let ms = 0;
   const mayGoOn = (workedMs: number): boolean => {
@@ -20,7 +21,7 @@ function resultOf<Input, Output>(
     return ms < maxMs;
   };
   try {
-    const output = structuredClone(run(structuredClone(input), { stackMb, mayGoOn, transfer: (bytes) => bytes }));
+    const output = structuredClone(run(structuredClone(input), { stackMb, mayGoOn, transfer: (bytes) => bytes, kept }));
     return ms < maxMs ? [ms, { output }] : [maxMs, { end: 'time' }];
   } catch (error) {
     return [ms, { end: 'error', message: String(error) }];
@@ -31,12 +32,16 @@ export function simThreads(timers: Pick<Timers, 'after'>): Threads {
   return {
     open<Input, Output>(task: ThreadTask<Input, Output>): Thread<Input, Output> {
       let timer: Timer | undefined;
+      let kept = {};
       return {
         call: (input, maxMs, done) => {
-          const [ms, result] = resultOf(task, input, maxMs);
+          const [ms, result] = resultOf(task, input, maxMs, kept);
           timer = timers.after(ms + messageMs, () => done(result));
         },
-        stop: () => timer?.cancel(),
+        stop: () => {
+          timer?.cancel();
+          kept = {};
+        },
       };
     },
   };

@@ -2,6 +2,9 @@
  * Rounds: entries in which the leader logs what it has executed (docs/formats.md, "Payload of a round"). The leader
  * writes one with `RoundWriter`; the nodes that were asked find their replies with `readRound`.
  *
+ * A round that is too large for an entry is a *chain*: it states the number of *pieces* that follow it. A piece is a
+ * round with nothing but effects. Its base is 0, so it has no effect outside a chain.
+ *
  * Keys and values are Latin-1 strings, with one character per byte.
  *
  * Invariant: `finish` returns only rounds that every store can stage and finds well-formed.
@@ -9,10 +12,11 @@
 import { HEAD_BYTES, HEADER_BYTES, ORIGIN_BYTES, pad4 } from '../format/format.js';
 import type { Latin1Buffer } from '../format/latin1.js';
 import type { Crc32c } from '../log/types.js';
+import type { Entry } from '../raft/types.js';
 import { PAGE_KEY_BYTES, trashEndKey, typeNames, ValueType } from './collections.js';
 import { crc32c as crc32cInScript } from './crc32c.js';
 import { isGoodSession, sessionKey } from './session-record.js';
-import { type Batch, EntryType, MAX_RECORD_BYTES, type Store } from './store.js';
+import { type Batch, EntryType, type KeyTest, MAX_RECORD_BYTES, type Store } from './store.js';
 
 /** The first data version with rounds. */
 export const ROUND_VERSION = 6;
@@ -66,6 +70,7 @@ const BATCH_COUNT_AT = HEADER_BYTES + 8;
 const EFFECT_BYTES_AT = HEADER_BYTES + 12;
 const RESULT_BYTES_AT = HEADER_BYTES + 16;
 const ONLY_FREES_AT = HEADER_BYTES + 20;
+const PIECES_AT = HEADER_BYTES + 22;
 const BATCHES_AT = HEADER_BYTES + 24;
 const BATCH_BYTES = 32;
 const DEADLINE_BYTES = 8;
@@ -81,6 +86,29 @@ export function isRound(record: Uint8Array): boolean {
 }
 
 export const isConfig = (record: Uint8Array): boolean => record[TYPE_AT] === EntryType.config;
+
+/** The number of pieces that follow a record; 0 unless it begins a chain. */
+export function piecesAfter(record: Uint8Array): number {
+  return isRound(record) && record.length >= BATCHES_AT ? record[PIECES_AT]! | (record[PIECES_AT + 1]! << 8) : 0;
+}
+
+/**
+ * What became of the chain that an entry begins, as far as the log is decided: up to `last`. A leader appends a chain
+ * at once, so only an entry of another term can interrupt it.
+ */
+export function fateOfChain(entry: Entry, log: { term(index: number): number }, last: number) {
+  const end = entry.index + piecesAfter(entry.bytes);
+  if (log.term(Math.min(end, last)) !== entry.term) return 'interrupted';
+  return end <= last ? 'whole' : 'open';
+}
+
+/** What a store gets for an entry. The round of a chain that is not whole up to `last` becomes a no-op. */
+export function recordToApply(entry: Entry, log: { term(index: number): number }, last: number): Uint8Array {
+  if (piecesAfter(entry.bytes) === 0 || fateOfChain(entry, log, last) === 'whole') return entry.bytes;
+  const noop = Uint8Array.from(entry.bytes);
+  noop[TYPE_AT] = EntryType.noop;
+  return noop;
+}
 
 /** The revision that the first writing request takes in a round that follows the published state at `timeMs`. */
 export function firstRevision(store: Pick<Store, 'stats' | 'earliestDeadline'>, timeMs: number): number {
@@ -272,7 +300,7 @@ export class RoundWriter {
    * Encodes the round: space for the leader's header, and the payload. Stores do not interpret `results`. Throws
    * RangeError for a round that is too large or malformed, which must not be proposed.
    */
-  finish(results: Uint8Array): { readonly record: Uint8Array; readonly payloadCrc: number } {
+  finish(results: Uint8Array, pieces = 0): { readonly record: Uint8Array; readonly payloadCrc: number } {
     if (!this.fits([], results.length)) throw new RangeError(`a round has at most ${MAX_RECORD_BYTES} bytes`);
     const resultsAt = this.bytes - this.#keptBytes;
     const record = Buffer.alloc(resultsAt + results.length) as Latin1Buffer;
@@ -288,6 +316,7 @@ export class RoundWriter {
     record.writeUInt32LE(resultsAt - at, EFFECT_BYTES_AT);
     record.writeUInt32LE(results.length, RESULT_BYTES_AT);
     record[ONLY_FREES_AT] = this.#onlyFrees ? 1 : 0;
+    record.writeUInt16LE(pieces, PIECES_AT);
     for (const logged of this.#sessions.values()) at = logged.write(record, at);
     for (const logged of this.#effects) {
       if (logged instanceof Logged) at = logged.write(record, at);
@@ -309,6 +338,7 @@ export interface Round {
   readonly origins: readonly Batch[];
   /** The leader has found that its requests only delete or shrink data, so a full disk takes the round. */
   readonly onlyFrees: boolean;
+  readonly pieces: number;
   readonly effects: Uint8Array;
   readonly results: Uint8Array;
 }
@@ -320,7 +350,7 @@ export function readRound(record: Uint8Array): Round | undefined {
   const batches = bytes.readUInt32LE(BATCH_COUNT_AT);
   const effectsAt = BATCHES_AT + batches * BATCH_BYTES;
   const resultsAt = effectsAt + bytes.readUInt32LE(EFFECT_BYTES_AT);
-  if (batches > MAX_ROUND_BATCHES || bytes.readUInt32LE(ONLY_FREES_AT) > 1) return undefined;
+  if (batches > MAX_ROUND_BATCHES || bytes.readUInt16LE(ONLY_FREES_AT) > 1) return undefined;
   if (resultsAt + bytes.readUInt32LE(RESULT_BYTES_AT) !== record.length) return undefined;
   const origins: Batch[] = [];
   for (let at = BATCHES_AT; at < effectsAt; at += BATCH_BYTES) {
@@ -328,7 +358,8 @@ export function readRound(record: Uint8Array): Round | undefined {
   }
   const effects = record.subarray(effectsAt, resultsAt);
   const onlyFrees = record[ONLY_FREES_AT] === 1;
-  return { base: readU64(bytes, BASE_AT), origins, onlyFrees, effects, results: record.subarray(resultsAt) };
+  const pieces = bytes.readUInt16LE(PIECES_AT);
+  return { base: readU64(bytes, BASE_AT), origins, onlyFrees, pieces, effects, results: record.subarray(resultsAt) };
 }
 
 /** Reads encoded effects one after the other. Its fields describe the current one. */
@@ -373,6 +404,10 @@ export class EffectReader {
     return this.#bytes.toString('latin1', this.#keyAt, this.#keyAt + this.keyLength);
   }
 
+  keyPasses(test: KeyTest): boolean {
+    return test(this.#bytes, this.#keyAt, this.#keyAt + this.keyLength);
+  }
+
   get value(): string {
     const at = this.#keyAt + this.keyLength;
     return this.#bytes.toString('latin1', at, at + this.valueLength);
@@ -411,7 +446,7 @@ export class EffectReader {
 /** Whether a round's record follows the rules of docs/formats.md, "Payload of a round". */
 export function isWellFormed(record: Uint8Array, version = LARGE_VERSION): boolean {
   const round = readRound(record);
-  if (round === undefined) return false;
+  if (round === undefined || (round.pieces > 0 && version < LARGE_VERSION)) return false;
   const kept = keptBytesOf(round.effects, version);
   return kept !== undefined && record.length + kept <= MAX_RECORD_BYTES;
 }

@@ -80,8 +80,8 @@
  * share one. Two system records take revisions of their own: the origin's record, before the first command of a data
  * entry that takes effect, and the session's record, after each command that has a sequence.
  *
- * `apply` publishes once, when it returns, but not after a slice that ends inside an entry. Reads, BEGIN and `stats`
- * see only published state. Side reads see the state at their position in the entry.
+ * `apply` publishes once, when it returns, but not after a slice that ends inside an entry or a chain (rounds.ts).
+ * Reads, BEGIN and `stats` see only published state. Side reads see the state at their position in the entry.
  *
  * ## Expiry
  *
@@ -244,6 +244,9 @@ export interface Found {
  */
 export type OnSkip = (next: string) => boolean;
 export const SKIPPED_KEYS = 8_192;
+
+/** A test of the key in `bytes` from `start` to `end`. */
+export type KeyTest = (bytes: Uint8Array, start: number, end: number) => boolean;
 
 /** A number of an origin's sequence that a round decides. `origin` has 24 bytes: identity, start counter and nonce. */
 export interface Batch {
@@ -409,6 +412,11 @@ export interface Store extends Snapshots {
    * FENCE, which clients need to delete exactly once. It answers other writes with `ERR disk-full`, in order.
    */
   acceptOnlyDeletions(on: boolean): void;
+  /**
+   * Holds the connections that come to a write of such a key, or to a wipe, until a call with undefined. Their requests
+   * do not time out meanwhile. Only the kernel can do this.
+   */
+  holdWrites?(isReserved: KeyTest | undefined): void;
   /** While `on`, the store answers GET key STALE with `ERR no-leader`. It is the one read that needs no read index. */
   refuseStaleReads(on: boolean): void;
   /** Answers all requests of the open entry with an error. None of its commands takes effect. */
@@ -460,6 +468,8 @@ export interface Store extends Snapshots {
    * `no-memory`: the state after the next entry does not fit, and no read sees any part of it. The node must stop.
    */
   apply(): 'done' | 'more' | 'no-memory';
+  /** After `apply`: memory is so short that a part of a chain is published. Nothing may run before its next piece. */
+  readonly showsHalfAChain?: boolean;
   /** After `more`: whether the entry waits for the memory that a snapshot keeps, so the next call can wait. */
   takeSnapshotWait?(): boolean;
 

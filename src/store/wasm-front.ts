@@ -20,6 +20,7 @@ import { type Permissions, Refusal, refusalOfLine, refusalOfResp, type Words } f
 import { maxWords } from './packed-words.js';
 import {
   type GiveUp,
+  type KeyTest,
   type LargeInput,
   type Protocol,
   type Sequenced,
@@ -197,6 +198,13 @@ export class WasmFront {
 
   refuseStaleReads(on: boolean): void {
     this.exports.refuseStaleReads!(on ? 1 : 0);
+  }
+
+  holdWrites(isReserved: KeyTest | undefined): void {
+    const { kernel } = this;
+    if (isReserved) kernel.reserves = (at, length) => isReserved(kernel.bytesTo(at + length), at, at + length);
+    else kernel.reserves = () => false;
+    this.exports.setReserved!(isReserved ? 1 : 0);
   }
 
   acceptOnlyDeletions(on: boolean): void {

@@ -117,7 +117,11 @@ export class WasmStore extends WasmFront implements Store {
 
   apply(): 'done' | 'more' | 'no-memory' {
     const outcome = this.state.apply();
-    return this.answer() || this.state.loading ? outcome : 'more';
+    return this.showsHalfAChain || this.answer() || this.state.loading ? outcome : 'more';
+  }
+
+  get showsHalfAChain(): boolean {
+    return this.state.kernel.exports.isExclusive!() !== 0;
   }
 
   takeSnapshotWait(): boolean {

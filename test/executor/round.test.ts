@@ -69,19 +69,28 @@ function roundWith({
     versions: { active: 7 },
     freeSpace: { accepted: { entryBytes, deletionBytes: 1e6 } },
   } as const;
-  return new Round(fake({ replica, scripts: { kept: { source: () => undefined } } }), {
-    logTime,
-    wallTime: 1,
-    random,
-    cursors: new Cursors(),
-    limits: maxLimits,
-  });
+  return new Round(
+    fake({
+      replica,
+      limits: maxLimits,
+      thresholds: { roundBytes: 2 ** 24 },
+      reservations: {},
+      scripts: { kept: { source: () => undefined } },
+    }),
+    {
+      logTime,
+      wallTime: 1,
+      random,
+      cursors: new Cursors(),
+      limits: maxLimits,
+    },
+  );
 }
 
 /** For each run of the batches: its replies, each up to the first blank, and why it has stopped. */
 function outcomes(round: Round, ...batches: readonly Uint8Array[]): readonly string[] {
   for (const batch of batches) round.add(batch);
-  const runs = splitResults(readRound(round.finish()!.record)!.results).flatMap(readResults);
+  const runs = splitResults(readRound(round.finish()[0]!.record)!.results).flatMap(readResults);
   return runs.map(({ replies, stop }) => [...replies.map((reply) => String(reply).split(/\s/)[0]), stop].join(' '));
 }
 
@@ -166,7 +175,7 @@ describe('the pages of a round', () => {
     const round = roundWith();
     round.add(batchOf(1, runOf(pushes(100))));
     const keys: string[] = [];
-    for (const effect = new EffectReader(readRound(round.finish()!.record)!.effects); effect.next(); )
+    for (const effect = new EffectReader(readRound(round.finish()[0]!.record)!.effects); effect.next(); )
       if (effect.code === EffectCode.page) keys.push(effect.key);
     expect(keys.length).toBeGreaterThan(5);
     expect(new Set(keys).size).toBe(keys.length);
@@ -185,7 +194,7 @@ describe('the pages of a round', () => {
       for (const [i, tasks] of rounds.entries()) {
         const round = roundWith({ store, random, entryBytes: 1e7 });
         round.add(batchOf(i + 1, runOf(tasks)));
-        harness.commit(round.finish()!, EntryType.round);
+        harness.commit(round.finish()[0]!, EntryType.round);
         harness.applyAll();
       }
       const keyspace = keyspaceOver(store);
@@ -231,7 +240,7 @@ describe('the commit of a long script', () => {
     const round = roundWith({ logTime: 50 });
     round.add(batchOf(1, runOf([commitOf(source)])));
     const deadlines: number[] = [];
-    for (const effect = new EffectReader(readRound(round.finish()!.record)!.effects); effect.next(); )
+    for (const effect = new EffectReader(readRound(round.finish()[0]!.record)!.effects); effect.next(); )
       deadlines.push(effect.deadline);
     expect(deadlines).toEqual([70, 0, 59]);
   });

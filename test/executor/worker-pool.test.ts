@@ -1,6 +1,6 @@
 /** The threads for long scripts, and the queue in front of them. */
 import { expect, it } from 'vitest';
-import { Failure } from '../../src/commands/replies/reply.js';
+import type { Failure } from '../../src/commands/replies/reply.js';
 import { Admission } from '../../src/executor/optimistic/admission.js';
 import { WorkerPool } from '../../src/executor/optimistic/worker-pool.js';
 import { simThreads } from '../../src/sim/threads.js';
@@ -10,22 +10,22 @@ import { World } from '../../src/sim/world.js';
 function newQueue() {
   const world = new World('queue');
   const { timers } = world.addHost('a');
-  const admission = new Admission(timers, 2, new Failure('TRYAGAIN'));
+  const admission = new Admission(timers, 2, 150);
   const enter = (...keys: readonly string[]) =>
     admission
-      .run(keys, 150, () => new Promise((resolve) => timers.after(100, () => resolve('done'))))
-      .catch(({ text }: Failure) => text)
+      .run(keys, () => new Promise((resolve) => timers.after(100, () => resolve('done'))))
+      .catch(({ code }: Failure) => code)
       .then((end) => `${end} at ${world.now}`);
   return { enter, play: () => world.play(() => false, 1_000) };
 }
 
-it('bounds how many scripts run, how many wait, and for how long', async () => {
+it('bounds how many scripts run, and how long the others wait', async () => {
   const { enter, play } = newQueue();
   const ends = Array.from({ length: 1_005 }, () => enter());
   await play();
   const counts: Record<string, number> = {};
   for (const end of await Promise.all(ends)) counts[end] = (counts[end] ?? 0) + 1;
-  expect(counts).toEqual({ 'done at 100': 2, 'done at 200': 2, 'TRYAGAIN at 150': 998, 'TRYAGAIN at 0': 3 });
+  expect(counts).toEqual({ 'done at 100': 2, 'done at 200': 2, 'TRYAGAIN at 150': 1_001 });
 });
 
 it('lets a script pass one that waits for a key', async () => {
@@ -37,7 +37,7 @@ it('lets a script pass one that waits for a key', async () => {
 
 it('refuses scripts that run, wait or arrive when the node stops', async () => {
   const { timers } = new World('pool').addHost('a');
-  const pool = new WorkerPool({ timers, threads: simThreads(timers) }, 4);
+  const pool = new WorkerPool({ timers, threads: simThreads(timers) }, 4, 60_000);
   const use = () => pool.use(['a'], (worker) => worker.call({ source: '' })).catch(({ text }: Failure) => text);
   const ends = [use(), use()];
   pool.stop();

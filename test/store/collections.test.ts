@@ -5,7 +5,7 @@ import type { BackupHeader } from '../../src/replica/backup/file.js';
 import { checked } from '../../src/replica/backup/records.js';
 import { rewrite } from '../../src/replica/restore/rewrite.js';
 import { noPages, pageKey, trashEndKey, trashId, type ValueType } from '../../src/store/collections.js';
-import { onlyDeletes } from '../../src/store/deletions.js';
+import { onlyDeletes } from '../../src/store/entry-operations.js';
 import { type Effect, effectBytes, RoundWriter } from '../../src/store/rounds.js';
 import { EntryType } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';

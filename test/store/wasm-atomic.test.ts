@@ -1,6 +1,6 @@
 /** The commands on which the client of `connect` builds: what they reply, and what they leave in the store. */
 import { describe, expect, test } from 'vitest';
-import { onlyDeletes } from '../../src/store/deletions.js';
+import { onlyDeletes } from '../../src/store/entry-operations.js';
 import { EntryType, type StoreLimits } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';

@@ -113,6 +113,10 @@ export function ingest(now: f64): void {
 function resumeInput(c: Connection): void {
   if ((c.flags & Flag.CLOSED) != 0) return connRetire(c);
   const cause = c.cause;
+  if (cause == Cause.RESERVED) {
+    c.since = front.now;
+    if (front.hasReservation != 0) return connHold(c, cause);
+  }
   // Other connections have used the free space. Continue to wait, without parsing the line again.
   if (!connLate(c)) {
     if (cause == Cause.ENTRY && entryFull()) return connHold(c, Cause.ENTRY);

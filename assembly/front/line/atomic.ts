@@ -15,6 +15,7 @@ import { Msg } from '../messages';
 import { putOperation, putPadding } from '../operation';
 import { Condition, DeadlineEffect, Effect, Op, OpFlag } from '../../format';
 import { atomicInForce, replyWith, replyWithNumber, deletionsOnly, refuseOldVersion, writeCause } from '../place';
+import { isReserved } from '../reserved';
 import { publishedLength } from '../reads/published';
 import { reserveCarried } from '../steps';
 import { Err } from '../../apply/errors';
@@ -78,6 +79,7 @@ function dataBytes(clause: u32, i: u32): u32 {
 export function atomicCommand(c: Connection): u32 {
   let bytes: u64 = 0;
   let carried: u64 = 0;
+  let waits = false;
   let hasEffect = false;
   let writes = false;
   for (let i: u32 = 1, n = wordCount(); i < n; ) {
@@ -99,6 +101,7 @@ export function atomicCommand(c: Connection): u32 {
     if (length > front.maxValue) return replyWithNumber(c, Msg.VALUE_TOO_LONG, length);
     bytes += HEAD + pad4(key.length + dataBytes(clause, i)) + (timeIn(clause, i) == 0 ? 0 : TTL_BYTES);
     hasEffect = !isCondition(clause);
+    if (hasEffect && isReserved(key.start, key.length)) waits = true;
     if (hasEffect && effectOf(clause) != Effect.DELETE) writes = true;
     if (hasEffect && effectOf(clause) == Effect.KEEP) carried += 1 + publishedLength(key.start, key.length);
     i = next;
@@ -106,7 +109,7 @@ export function atomicCommand(c: Connection): u32 {
   if (bytes > front.maxTransaction) return replyWith(c, Msg.ATOMIC_TOO_LARGE);
   if (!atomicInForce()) return refuseOldVersion(c);
   if (writes && deletionsOnly()) return replyWith(c, Err.DISK_FULL);
-  return joinEntry(c, <u32>bytes, <u32>min(carried, MAX_CARRIED));
+  return waits ? Cause.RESERVED : joinEntry(c, <u32>bytes, <u32>min(carried, MAX_CARRIED));
 }
 
 /** Adds a valid ATOMIC to the open entry. Its STEPs have `bytes` bytes, and keep values of about `carried` bytes. */

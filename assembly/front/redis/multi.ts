@@ -21,7 +21,7 @@ import { reserveCarried, stepsInForce } from '../steps';
 import { putWord, word, wordCount } from '../input/words';
 import { execHosted, keepWords } from './hosted';
 import { EXEC, assignTransform, reserveTransform } from './transforms';
-import { carries, storesData } from './step';
+import { carries, storesData, writesReserved } from './step';
 import { Err } from '../../apply/errors';
 import { asList, LIST_HEADER, WATCH } from '../../apply/requests';
 import { asOperation, outcomeOf, STEP_DATA } from '../../apply/operations/step-format';
@@ -176,7 +176,7 @@ function execute(c: Connection): u32 {
   const carried = measure(c, steps);
   if (carried == (REFUSED | Err.REPLY_TOO_LONG) && hostTakesLarge()) return execHosted(c);
   if (carried >= REFUSED) return replyWith(c, carried - REFUSED);
-  const cause = writeCause(c);
+  const cause = queueWaits(c, steps) ? Cause.RESERVED : writeCause(c);
   if (cause != Cause.NONE) return cause;
   if (!entryFits(bytes) || (carried != 0 && !reserveCarried(c, carried - 1))) return Cause.ENTRY;
   assignExecTransform(c);
@@ -184,6 +184,15 @@ function execute(c: Connection): u32 {
   at = copyList(at, c.watchedHolder, checks);
   commandDone(c, copyList(at, c.queuedHolder, steps));
   return Cause.NONE;
+}
+
+/** Whether one of the queued steps, of `steps` bytes, has to wait for a reservation. */
+function queueWaits(c: Connection, steps: u32): bool {
+  const from: usize = c.queued + LIST_HEADER;
+  for (let at = from; front.hasReservation != 0 && at < from + steps; at += operationBytes(<u32>at)) {
+    if (writesReserved(asOperation(at).effects, at + STEP_DATA, asOperation(at).keyLength)) return true;
+  }
+  return false;
 }
 
 function copyList(at: usize, holder: usize, bytes: u32): usize {

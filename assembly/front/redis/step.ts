@@ -8,6 +8,7 @@ import { commandDone, operationsAt } from '../encode';
 import { front } from '../front';
 import { putPadding } from '../operation';
 import { replyWith, deletionsOnly, leaveToHost, refuseOldVersion, writeCause } from '../place';
+import { isReserved } from '../reserved';
 import { publishedLength } from '../reads/published';
 import { reserveCarried, stepsInForce } from '../steps';
 import { transformFits, assignCurrentTransform, addCurrent } from './transforms';
@@ -143,6 +144,11 @@ export function storesData(effects: u32): bool {
     effects != Effect.WIPE;
 }
 
+/** Whether a step with these effects has to wait for a reservation. */
+export function writesReserved(effects: u32, key: usize, length: u32): bool {
+  return effects == Effect.WIPE ? front.hasReservation != 0 : effects != 0 && isReserved(key, length);
+}
+
 /** Sends the step, which is the whole command. Returns the cause for which it must wait. */
 export function sendStep(c: Connection): u32 {
   const key = current.key;
@@ -151,7 +157,7 @@ export function sendStep(c: Connection): u32 {
   if (!stepsInForce()) return refuseOldVersion(c);
   const effects = current.effects;
   if (deletionsOnly() && storesData(effects)) return replyWith(c, Err.DISK_FULL);
-  const cause = writeCause(c);
+  const cause = writesReserved(effects, key.start, key.length) ? Cause.RESERVED : writeCause(c);
   if (cause != Cause.NONE) return cause;
   if (!transformFits(c)) return Cause.AGAIN;
   if (carries(current.outcome, effects)) {

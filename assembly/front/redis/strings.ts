@@ -7,7 +7,8 @@ import { front } from '../front';
 import { Cmd, Msg } from '../messages';
 import { putOperation } from '../operation';
 import { Condition, DeadlineEffect, Effect, Op, OpFlag, Outcome } from '../../format';
-import { replyWith, replyWithBytes, replyWithWord, deletionsOnly, refuseOldVersion, writeCause } from '../place';
+import { replyWith, replyWithBytes, replyWithWord, deletionsOnly, refuseOldVersion } from '../place';
+import { keyCause, keysCause } from '../reserved';
 import { RespMsg } from '../resp/messages';
 import { stepsInForce } from '../steps';
 import { word, wordCount } from '../input/words';
@@ -187,7 +188,7 @@ function addCondition(options: u32): void {
 function plainSet(c: Connection): u32 {
   if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
   if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
-  const cause = writeCause(c);
+  const cause = keyCause(c, word(1));
   if (cause == Cause.NONE) encodeSet(c, 0, word(1), word(2), 0);
   return cause;
 }
@@ -262,7 +263,7 @@ export function msetCommand(c: Connection, ifAbsent: bool): u32 {
   if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
   if (!entryCanHold(bytes)) return replyWith(c, Msg.TRANSACTION_TOO_LARGE);
   setTransform(IN_LIST | (ifAbsent ? ANY : PLAIN));
-  const cause = writeCause(c);
+  const cause = keysCause(c, 2);
   if (cause != Cause.NONE) return cause;
   if (!transformFits(c)) return Cause.AGAIN;
   if (!entryFits(bytes)) return Cause.ENTRY;
@@ -306,7 +307,7 @@ export function addCommand(c: Connection, hasBy: bool, sign: i64): u32 {
   }
   if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
   if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
-  const cause = writeCause(c);
+  const cause = keyCause(c, word(1));
   if (cause == Cause.NONE) encodeIncr(c, word(1), by * sign);
   return cause;
 }

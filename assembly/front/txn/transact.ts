@@ -26,6 +26,7 @@ import {
   addBytes, HAS_TTL, HAS_WRITE, IS_HEAD, KEEPS, checkCost, commandBegin, dropEntries, entry, countOnce, keptExpiry,
   noteCheck, noteDel, noteSet, putCommitBody, lookUpKey, reserveValue, seenDeadline, seenHead, seenLength,
   seenLive, seenTimeLeft, seenValue, ensureEntry, ttlBytes, txnDrop, txnOnlyDeletes, staysWithinLimit, writeCost,
+  txnWritesReserved,
 } from './txn';
 import { putWord, word, wordCount } from '../input/words';
 import { F_SCRATCH, OWN } from '../../layout';
@@ -421,7 +422,7 @@ export function txnCommit(c: Connection): u32 {
     return replyDone(c);
   }
   if (deletionsOnly() && !txnOnlyDeletes(txn)) return commitRefused(c, replyWith(c, Err.DISK_FULL));
-  const cause = writeCause(c);
+  const cause = txnWritesReserved(txn) ? Cause.RESERVED : writeCause(c);
   if (cause != Cause.NONE) return cause;
   const body = (isGuarded ? HEAD + pad4(word(2).length + 4 + word(3).length) : 0) + (writes ? txn.bytes : 0);
   if (!entryFits(sequenceBytes() + HEAD + body)) return Cause.ENTRY;

@@ -13,7 +13,8 @@
  */
 import { heapFree, heapAllocate } from '../heap';
 import { heldTime, holdRevision, releaseRevision } from './holding';
-import { conn, Connection, connSlot, Flag, openTxn } from '../conn';
+import { Cause, conn, Connection, connSlot, Flag, openTxn } from '../conn';
+import { isReserved } from '../reserved';
 import { putOperation, putPadding } from '../operation';
 import { Op, OpFlag } from '../../format';
 import { FAIL_TRANSACTION, front } from '../front';
@@ -125,7 +126,12 @@ export function txnDrop(c: Connection): void {
  * Rolls back the transactions whose last use was before `since`. Their connections learn of it with the next command.
  */
 export function rollBackIdle(since: f64): void {
-  for (let txn = front.oldestTxn; txn != null && txn.usedAt < since; txn = front.oldestTxn) rollBack(txn, 0);
+  for (let txn = front.oldestTxn; txn != null && txn.usedAt < since; txn = front.oldestTxn) {
+    // Its COMMIT has arrived.
+    if (conn(txn.slot).cause != Cause.RESERVED) rollBack(txn, 0);
+    else if (front.now < since) return;
+    else txnUsed(txn);
+  }
 }
 
 /** Rolls back the transaction that has been idle for the longest time, to free memory. */
@@ -522,6 +528,15 @@ export function txnOnlyDeletes(txn: Transaction): bool {
     i = e.nextWrite;
   }
   return true;
+}
+
+export function txnWritesReserved(txn: Transaction): bool {
+  for (let i = txn.firstWrite; i != 0 && front.hasReservation != 0; ) {
+    const e = entry(txn, i - 1);
+    if (isReserved(txn.arena + e.key, e.keyBytes)) return true;
+    i = e.nextWrite;
+  }
+  return false;
 }
 
 /** Writes the checks and operations of the COMMIT at `body`, and returns the address after them. */

@@ -12,7 +12,6 @@ import { addCost, read } from '../../lua/deferred-cost.js';
 import { ID_BYTES, noPages, PAGE_KEY_BYTES, pageKey, trashId } from '../../store/collections.js';
 import { logicalSize } from '../../store/store.js';
 import type { Keyspace } from '../keyspace.js';
-import { Failure } from '../replies/reply.js';
 import {
   hasLargeKey,
   hasLargeValue,
@@ -31,13 +30,6 @@ import { Sequence } from './sequence.js';
 
 export type PageSpace = Pick<Keyspace, 'page' | 'putPage' | 'putTrash' | 'random'> &
   Partial<Pick<Keyspace, 'limits' | 'isInScript'>>;
-
-/** As for all writes of a request. */
-const maxWrittenBytes = 16 * 1024 ** 2;
-const maxChangedPages = 100_000;
-const tooLarge = new Failure(
-  `ERR too-large change of a collection: more than ${maxWrittenBytes} bytes or ${maxChangedPages} pages; change fewer elements at a time`,
-);
 
 /** After the id in a head that has pages: the next number, u32, and the logical bytes of the pages, u48. */
 const stateBytes = 10;
@@ -59,7 +51,6 @@ export class Pages {
   #next = 0;
   /** null: freed. */
   #changed: Map<number, string | null> | undefined;
-  #changedBytes = 0;
   /** The height and the root of each subtree that was cut off. */
   #cuts: string[] | undefined;
 
@@ -123,11 +114,9 @@ export class Pages {
     assert(page !== '', 'collection: an empty page is written');
     const length = page?.length ?? 0;
     this.#changed ??= new Map();
-    this.#changedBytes += length - (this.#changed.get(number)?.length ?? 0);
     this.#changed.set(number, page);
     this.bytes += sizeOf(length) - sizeOf(oldLength);
     addCost(15 + (length >> 7));
-    if (this.#changedBytes > maxWrittenBytes || this.#changed.size > maxChangedPages) throw tooLarge;
   }
 
   /** Leaves all pages below a root to the trash, unread. */
@@ -164,7 +153,6 @@ export class Pages {
     }
     if (this.#cuts) for (const tree of this.#cuts) this.space.putTrash(this.#id + u32(0) + uncounted + tree);
     this.#changed = this.#cuts = undefined;
-    this.#changedBytes = 0;
     this.isChanged = false;
     if (!this.isCounted) return this.#id + u32(this.#next) + uncounted;
     if (hasPages) return this.#id + u32(this.#next) + u24(this.bytes % 2 ** 24) + u24(this.bytes / 2 ** 24);

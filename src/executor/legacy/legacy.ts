@@ -35,9 +35,9 @@ export class LegacyWrites implements WritePath {
   #isStopped = false;
 
   constructor(executor: Executor) {
-    const { env, peers } = executor.replica;
+    const { env, peers, options } = executor.replica;
     this.#executor = executor;
-    this.#admission = new Admission(env.timers, Number.POSITIVE_INFINITY, contended);
+    this.#admission = new Admission(env.timers, Number.POSITIVE_INFINITY, options.requestTimeoutMs);
     // Members of an earlier release ask the leader to run a script (0: it has not), and for a write lease (1: go on).
     peers.on('run', () => 0);
     peers.on('turn', () => 1);
@@ -62,7 +62,7 @@ export class LegacyWrites implements WritePath {
     const { replica, cursors } = this.#executor;
     const now = () => replica.now();
     const once = () => tryOnce((one: Attempt) => attempt(one, replica.store, cursors, shortBudget(now)));
-    return this.#admission.run(keys, replica.options.requestTimeoutMs, async () => {
+    return this.#admission.run(keys, async () => {
       let result = await once();
       for (let conflicts = 1; result === undefined; conflicts++) result = await this.retry(job, conflicts, once);
       return result;
@@ -79,11 +79,14 @@ export class LegacyWrites implements WritePath {
     return once();
   }
 
-  async commit(job: Job, { reply, messages, writes }: Done, logTime: number): Promise<Result | undefined> {
+  async commit(job: Job, { reply, messages, writes }: Done): Promise<Result | undefined> {
     if (!writes) return { reply, messages };
     const { replica } = this.#executor;
     if (replica.versions.active < minVersion) throw failure('oldVersion');
-    const operations = operationsOf(writes, Math.max(replica.store.logTime, logTime + replica.now() - job.runSince));
+    const operations = operationsOf(
+      writes,
+      Math.max(replica.store.logTime, job.runTime + replica.now() - job.runSince),
+    );
     if (operations.length > MAX_RECORD_BYTES - defaultLimits.maxEntry) throw tooLarge;
     const outcome = await this.#propose(operations);
     if (outcome === CommandOutcome.conflict) return undefined;

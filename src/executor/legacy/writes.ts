@@ -10,7 +10,7 @@ import type { Write, Writes } from './operations.js';
 
 /** `overrun`: this needs a thread. */
 export function entryWrites(ended: Ended): { readonly writes: Writes } | Failure | 'overrun' {
-  const { reads, keyspace, source, budget, seed } = ended;
+  const { reads, keyspace, source, budget } = ended;
   const { logTime } = keyspace;
   let { wipes, effects } = ended.changes;
   if (effects.some(({ type }) => type !== ValueType.string)) return failure('oldVersion');
@@ -22,16 +22,16 @@ export function entryWrites(ended: Ended): { readonly writes: Writes } | Failure
     reads.counted = undefined;
     if (wipes) [wipes, effects] = [false, withDeletions(effects, all)];
   }
-  const read = reads.finish(seed);
+  const read = reads.finish();
   if (read instanceof Failure) return read;
   return { writes: { ...read, wipes, effects: effects.map((effect) => writeOf(ended, effect)) } };
 }
 
 function writeOf({ reads, keyspace }: Ended, { key, value, deadline }: Effect): Write {
-  const before = reads.deadlineOf(key);
   if (deadline === 0) return { key, value, expiry: 'never', ms: 0 };
+  const before = reads.deadlineOf(key, keyspace.logTime);
   if (deadline === before) return { key, value, expiry: 'kept', ms: deadline };
-  if (keyspace.isLifetime(deadline, before)) return { key, value, expiry: 'after', ms: deadline - keyspace.logTime };
+  if (keyspace.isFromLifetime(deadline)) return { key, value, expiry: 'after', ms: deadline - keyspace.logTime };
   return { key, value, expiry: 'at', ms: deadline };
 }
 

@@ -4,50 +4,106 @@ import type { Message, Source, Surroundings } from '../../commands/keyspace.js';
 import { Failure, type Reply } from '../../commands/replies/reply.js';
 import { seeded } from '../../commands/scripts/seeded.js';
 import type { Budget } from '../../lua/budget.js';
+import type { Thresholds } from '../../replica/options.js';
 import type { Args } from '../calls.js';
+import { failure } from '../errors.js';
 import type { Writes } from '../legacy/operations.js';
 import { entryWrites } from '../legacy/writes.js';
-import type { Encoded, LongRequest } from '../request.js';
+import { declaredKeys, type Encoded, type LongRequest, partsOf } from '../request.js';
+import type { Footprint } from '../reservations/footprint.js';
 import { type Outcome, runRequest } from '../run-request.js';
 import { type Wait, waitOf } from '../wait.js';
-import { DelayedKeyspace, roundWrites } from './commit.js';
+import { type Chain, chainOf, DelayedKeyspace, type Ended, roundWrites, wroteManyKeys } from './commit.js';
 import { ReadSet } from './read-set.js';
 
 export interface Attempt extends Pick<Surroundings, 'logTime' | 'wallTime' | 'limits'> {
   readonly request: LongRequest;
   readonly seed: number;
   /** How its writes reach the log (write-path.ts). */
-  readonly format: keyof typeof encoders;
+  readonly format: 'round' | 'entry';
+  /** Undefined: the data version has no reservations. */
+  readonly reserving?: Reserving | undefined;
+}
+
+interface Reserving extends Pick<Thresholds, 'roundBytes' | 'pieceBytes' | 'optimisticKeys' | 'optimisticChecks'> {
+  /** The request holds a reservation. */
+  readonly isReserved: boolean;
+  /** It reads at a log time that is yet to come. So its result counts only after a commit, even if it only reads. */
+  readonly isAhead: boolean;
+}
+
+/** What may make a run conflict: a write to its keys, or the end of a lifetime. */
+export interface Exposure {
+  readonly footprint: Footprint;
+  readonly earliestDeadline: number;
 }
 
 export interface Done<Answer = Reply> {
   readonly kind: 'done';
   readonly reply: Answer;
   readonly messages: readonly Message[];
-  /** With neither `commit` nor `writes` it has only read, and one state. */
+  /** Without `commit`, `chain` and `writes` it has only read, and one state. */
   readonly commit?: Encoded;
+  readonly chain?: Chain;
+  readonly exposure?: Exposure;
   /** In place of `commit`, for data version 5. */
   readonly writes?: Writes;
 }
 
+/** `large`: it has written so many keys that it runs again under a reservation. */
 export type Attempted<Answer = Reply> =
   | Done<Answer>
+  | { readonly kind: 'large'; readonly exposure: Exposure }
   | { readonly kind: 'blocks'; readonly blocked: Wait }
   | Exclude<Outcome, { kind: 'done' | 'blocks' }>;
 
-const encoders = { round: roundWrites, entry: entryWrites };
+/** The leader of an older data version may check all reads of a script in one step. */
+const maxLegacyReads = 200_000;
 
-export function attempt(one: Attempt, source: Source, cursors: Surroundings['cursors'], budget: Budget): Attempted {
-  const { request, logTime, wallTime, limits, seed, format } = one;
-  const reads = new ReadSet(source);
+/** `keep` gets the reads of a run whose result is a chain: they have to be checked again. */
+export function attempt(
+  one: Attempt,
+  source: Source,
+  cursors: Surroundings['cursors'],
+  budget: Budget,
+  keep?: (reads: ReadSet) => void,
+): Attempted {
+  const { request, logTime, wallTime, limits, seed, reserving } = one;
+  const reads = new ReadSet(source, Math.floor(seed * 2 ** 52));
   const keyspace = new DelayedKeyspace(reads, { logTime, wallTime, random: seeded(seed), cursors, limits });
+  if (reserving && !reserving.isReserved) keyspace.maxKeys = reserving.optimisticKeys;
   const outcome = runRequest(request, keyspace, budget);
   if (outcome.kind === 'blocks') return { ...outcome, blocked: waitOf(request.program as Args, outcome.blocked) };
   if (outcome.kind !== 'done') return outcome;
   const { changes, reply } = outcome;
+  if (reply === wroteManyKeys) return { kind: 'large', exposure: exposureOf(request, reads) };
   const done: Done = { kind: 'done', reply, messages: changes.messages };
-  if (!changes.wipes && changes.effects.length === 0) return done;
-  const encoded = encoders[format]({ changes, reads, keyspace, source, budget, seed: Math.floor(seed * 2 ** 52) });
+  if (!changes.wipes && changes.effects.length === 0 && !reserving?.isAhead) return done;
+  const ended = { changes, reads, keyspace, source, budget };
+  if (reserving && needsChain(ended, reserving)) {
+    keep?.(reads);
+    return { ...done, exposure: exposureOf(request, reads), chain: chainOf(ended, reserving.pieceBytes) };
+  }
+  const encoded = encode(one, ended);
   if (encoded === 'overrun') return { kind: 'overrun' };
-  return encoded instanceof Failure ? { kind: 'done', reply: encoded, messages: [] } : { ...done, ...encoded };
+  if (encoded instanceof Failure) return { kind: 'done', reply: encoded, messages: [] };
+  return { ...done, ...encoded, ...(reserving && { exposure: exposureOf(request, reads) }) };
+}
+
+function encode({ request, format }: Attempt, ended: Ended) {
+  if (ended.reads.readKeys > maxLegacyReads && partsOf(request.program).some((part) => 'source' in part))
+    return failure('oldVersion');
+  return format === 'round' ? roundWrites(ended) : entryWrites(ended);
+}
+
+function needsChain(
+  { changes, reads }: Ended,
+  { isReserved, isAhead, optimisticChecks, roundBytes }: Reserving,
+): boolean {
+  if (isReserved || isAhead || changes.bytes + reads.bytes > roundBytes) return true;
+  return Math.max(reads.readKeys + reads.listedKeys, changes.effects.length + changes.pages.length) > optimisticChecks;
+}
+
+function exposureOf({ program }: LongRequest, reads: ReadSet): Exposure {
+  return { footprint: reads.footprint(declaredKeys(program)), earliestDeadline: reads.earliestDeadline };
 }

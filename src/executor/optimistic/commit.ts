@@ -1,6 +1,6 @@
 /**
  * The end of an optimistic run as bytes. Its thread encodes them, and the leader copies the effects into a round. So no
- * node's thread keeps an object for each of up to 200,000 keys, which would stall it for longer than an election.
+ * node's thread keeps an object for each of millions of keys, which would stall it for longer than an election.
  *
  * Invariant: each key that the run has written is checked, unless the run has wiped. So growth and splices, which the
  * thread has computed from the old values, are right whenever the checks hold.
@@ -10,16 +10,24 @@ import { type Changes, Keyspace, type Source } from '../../commands/keyspace.js'
 import { Failure } from '../../commands/replies/reply.js';
 import { Writer } from '../../commands/replies/wire.js';
 import type { Budget } from '../../lua/budget.js';
+import type { ValueType } from '../../store/collections.js';
 import { EffectReader, RoundWriter, readRound, requestBytes } from '../../store/rounds.js';
 import { effectsOf } from '../effects.js';
 import { tooLarge } from '../errors.js';
 import type { Check, Commit, Encoded } from '../request.js';
+import { Refused } from '../run-request.js';
 import { listingsHold, type ReadSet } from './read-set.js';
+
+/** No client gets this reply. */
+export const wroteManyKeys = new Failure('ERR the request needs a reservation');
 
 /** For a run that takes effect later than its log time: a time to live begins at the commit, and a date stays. */
 export class DelayedKeyspace extends Keyspace {
   /** The deadlines that commands have made from a time to live. */
   readonly #fromLifetimes = new Set<number>();
+  /** A run that writes more keys ends with `wroteManyKeys`. */
+  maxKeys = Number.POSITIVE_INFINITY;
+  #writes = 0;
 
   override deadlineIn(ms: number): number {
     const deadline = super.deadlineIn(ms);
@@ -31,9 +39,24 @@ export class DelayedKeyspace extends Keyspace {
     return super.deadlineIn(date - this.wallTime);
   }
 
-  /** Whether a deadline comes from a time to live. `before`: the deadline that the key had. */
-  isLifetime(deadline: number, before: number): boolean {
-    return deadline !== before && this.#fromLifetimes.has(deadline);
+  /** A key that had this deadline before may merely have kept it. */
+  isFromLifetime(deadline: number): boolean {
+    return this.#fromLifetimes.has(deadline);
+  }
+
+  override put(key: string, value: string, deadline: number, type?: ValueType): void {
+    super.put(key, value, deadline, type);
+    this.#countWrite();
+  }
+
+  override delete(key: string): boolean {
+    const hasDeleted = super.delete(key);
+    if (hasDeleted) this.#countWrite();
+    return hasDeleted;
+  }
+
+  #countWrite(): void {
+    if (++this.#writes > this.maxKeys && this.usage.keys > this.maxKeys) throw new Refused(wroteManyKeys);
   }
 }
 
@@ -44,8 +67,6 @@ export interface Ended {
   readonly keyspace: DelayedKeyspace;
   readonly source: Source;
   readonly budget: Budget;
-  /** For the hashes of listings. */
-  readonly seed: number;
 }
 
 function encodeChecks(checks: readonly Check[]): string {
@@ -57,18 +78,55 @@ function encodeChecks(checks: readonly Check[]): string {
   return writer.content;
 }
 
-export function roundWrites({ changes, reads, keyspace, seed }: Ended): { readonly commit: Encoded } | Failure {
-  const read = reads.finish(seed);
-  if (read instanceof Failure) return read;
-  const { wipes, growth, onlyDeletes, quarters } = changes;
-  const writer = new RoundWriter(0, () => 0);
-  writer.request(effectsOf(changes));
-  if (!writer.fits([], 0)) return tooLarge;
-  const { effects } = readRound(writer.finish(new Uint8Array(0)).record)!;
+/** Effects as the entry of a chain. */
+export interface Piece {
+  readonly record: Uint8Array;
+  /** As `Encoded` has them. */
+  readonly lifetimes: string;
+}
+
+export interface Chain extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes' | 'quarters'> {
+  readonly pieces: Piece[];
+}
+
+/** The effects of a run, in writers of about `maxBytes` each. Together they are one request. */
+function writersOf(changes: Changes, maxBytes: number): RoundWriter[] {
+  const writers: RoundWriter[] = [];
+  for (const effect of effectsOf(changes)) {
+    const isFirst = writers.length === 0;
+    if (isFirst || writers.at(-1)!.bytes >= maxBytes) writers.push(new RoundWriter(0, () => 0));
+    if (isFirst) writers[0]!.request([effect]);
+    else writers.at(-1)!.extend([effect]);
+  }
+  return writers;
+}
+
+function pieceOf(writer: RoundWriter, { reads, keyspace }: Ended): Piece {
+  const { record } = writer.finish(new Uint8Array(0));
+  const isLifetime = ({ key, deadline }: EffectReader): boolean =>
+    keyspace.isFromLifetime(deadline) && reads.deadlineOf(key, keyspace.logTime) !== deadline;
   let lifetimes = '';
-  for (const effect = new EffectReader(effects); effect.next(); )
-    if (effect.deadline !== 0)
-      lifetimes += keyspace.isLifetime(effect.deadline, reads.deadlineOf(effect.key)) ? '1' : '0';
+  for (const effect = new EffectReader(readRound(record)!.effects); effect.next(); )
+    if (effect.deadline !== 0) lifetimes += isLifetime(effect) ? '1' : '0';
+  return { record, lifetimes };
+}
+
+export function chainOf(ended: Ended, pieceBytes: number): Chain {
+  const { wipes, growth, onlyDeletes, quarters } = ended.changes;
+  const pieces = writersOf(ended.changes, pieceBytes).map((writer) => pieceOf(writer, ended));
+  return { pieces, wipes, growth, onlyDeletes, quarters };
+}
+
+/** The commit of a run in one task, with all of its checks. */
+export function roundWrites(ended: Ended): { readonly commit: Encoded } | Failure {
+  const { changes, reads, keyspace } = ended;
+  const read = reads.finish();
+  if (read instanceof Failure) return read;
+  const [writer] = writersOf(changes, Number.POSITIVE_INFINITY);
+  if (!writer!.fits([], 0)) return tooLarge;
+  const { record, lifetimes } = pieceOf(writer!, ended);
+  const { effects } = readRound(record)!;
+  const { wipes, growth, onlyDeletes, quarters } = changes;
   const commit: Encoded = {
     ...read,
     checks: encodeChecks(read.checks),
@@ -95,15 +153,18 @@ export interface EncodedEffects {
   readonly bytes: number;
 }
 
+/** Lets the times to live in effects begin later. */
+export function delayLifetimes(effects: Uint8Array, lifetimes: string, delayMs: number): void {
+  const effect = new EffectReader(effects);
+  for (let at = 0; delayMs > 0 && at < lifetimes.length && effect.next(); )
+    if (effect.deadline !== 0 && lifetimes[at++] === '1')
+      effect.setDeadline(Math.min(effect.deadline + delayMs, Number.MAX_SAFE_INTEGER));
+}
+
 /** The effects for a round at `logTime`, where times to live begin. Throws if they are malformed. */
 export function effectsAt(commit: Commit, logTime: number): EncodedEffects {
   const effects = Buffer.from(commit.effects, 'latin1');
-  const { lifetimes } = commit;
-  const delayMs = Math.max(0, logTime - commit.logTime);
-  const effect = new EffectReader(effects);
-  for (let at = 0; at < lifetimes.length && effect.next(); )
-    if (effect.deadline !== 0 && lifetimes[at++] === '1')
-      effect.setDeadline(Math.min(effect.deadline + delayMs, Number.MAX_SAFE_INTEGER));
+  delayLifetimes(effects, commit.lifetimes, logTime - commit.logTime);
   const bytes = requestBytes(effects);
   if (bytes === undefined) throw new RangeError('the effects of a commit are malformed');
   return { effects, bytes };

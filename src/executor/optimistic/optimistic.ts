@@ -7,28 +7,22 @@
  * only by the run that took effect.
  */
 
+import type { Surroundings } from '../../commands/keyspace.js';
 import { arrived, pack } from '../../commands/replies/packed.js';
 import { Failure, type Reply } from '../../commands/replies/reply.js';
-import { keysOf } from '../../commands/table/lookup.js';
 import { threadCount } from '../../replica/health/memory.js';
-import type { Sequenced } from '../../store/store.js';
+import type { Sequenced, Store } from '../../store/store.js';
 import type { WasmStore } from '../../store/wasm-store.js';
 import type { Client } from '../client.js';
 import type { Executor } from '../executor.js';
-import { type LongRequest, noReplies, partsOf, type Result } from '../request.js';
-import type { Attempt, Attempted } from './attempt.js';
+import { declaredKeys, type LongRequest, noReplies, type Rechecked, type Result } from '../request.js';
+import type { Holder } from '../reservations/holder.js';
+import type { Attempt, Attempted, Exposure } from './attempt.js';
 import { ended, RunFailure } from './run-failure.js';
-import type { Output } from './task.js';
-import { maxRunMs, outOfMemory, type Worker, WorkerPool } from './worker-pool.js';
+import type { Order, Output, Pinned } from './task.js';
+import { outOfMemory, type Worker, WorkerPool } from './worker-pool.js';
 
 const revoked = new Failure('NOPERM the permissions of this user changed while the request ran; nothing was done');
-
-/** A bulk request has a second more for so many arguments: a slow machine needs seconds to go through a million. */
-const argsPerSecond = 25_000;
-/** No run on a thread begins after so many times the limit of one run. */
-const maxFullRuns = 4;
-
-const runLimitMs = ({ bulk }: LongRequest): number => maxRunMs + 1_000 * Math.floor((bulk?.count ?? 0) / argsPerSecond);
 
 export interface Job {
   /** With the answers that its runs have asked for. */
@@ -40,6 +34,15 @@ export interface Job {
   /** When it came here (a bulk request: got its thread), and when its last run began: ms of the monotonic clock. */
   since: number;
   runSince: number;
+  /** The log time of that run, and how long it took, ms. */
+  runTime: number;
+  runMs: number;
+  /** Of the last run that has written. */
+  exposure?: Exposure | undefined;
+  /** Its reservation, which ends with it. */
+  holder?: Holder | undefined;
+  /** Checks the reads of a run whose result is a chain, on the present state. Undefined: a conflict. */
+  recheck?: () => Promise<Rechecked | undefined>;
 }
 
 /** One run on the state that the store has now. Undefined: that state was lost meanwhile. */
@@ -54,22 +57,35 @@ export class Optimistic {
 
   constructor(executor: Executor) {
     this.#executor = executor;
-    this.#pool = new WorkerPool(executor.replica.env, threadCount(executor.replica.options));
+    const { env, options } = executor.replica;
+    this.#pool = new WorkerPool(env, threadCount(options), options.scriptTimeoutMs);
   }
 
   /** A request with a sequence commits even if it only reads. May reject with a Failure. The caller publishes. */
   async run(request: LongRequest, client: Client, sequenced?: Sequenced): Promise<Result> {
     const { env } = this.#executor.replica;
     const since = this.#now();
-    const job: Job = { request, client, sequenced, seed: env.random.float(), since, runSince: since };
-    const keys = partsOf(request.program).flatMap((part) => ('source' in part ? part.keys : keysOf(part)));
+    const job: Job = {
+      request,
+      client,
+      sequenced,
+      seed: env.random.float(),
+      since,
+      runSince: since,
+      runTime: 0,
+      runMs: 0,
+    };
+    // Without reservations, two requests that name the same key take turns.
+    const keys = this.#executor.limits.hasLargeVersion ? [] : declaredKeys(request.program);
     try {
       const inline = this.#executor.writePath.runInline(job, keys, (runner) => this.#try(job, runner));
       const result = inline === 'overrun' ? inline : await inline;
       if (result !== 'overrun') return result;
-      return await this.#pool.use(keys, (worker) => this.#long(job, worker), request.bulk !== undefined);
+      return await this.#pool.use(keys, (worker) => this.#long(job, worker));
     } catch (error) {
       throw error instanceof RunFailure ? error.of(request.program) : error;
+    } finally {
+      job.holder?.end();
     }
   }
 
@@ -96,6 +112,7 @@ export class Optimistic {
   async #long(job: Job, worker: Worker): Promise<Result> {
     await this.#executor.server.connections.spaceForLong();
     if (job.request.bulk) job.since = this.#now();
+    job.recheck = () => this.#recheck(job, worker);
     const once = () => this.#try(job, (one) => this.#runOnThread(job, one, worker));
     for (let conflicts = 1, result = await once(); ; conflicts++) {
       if (result === 'overrun') throw outOfMemory;
@@ -107,56 +124,78 @@ export class Optimistic {
   /** Runs the request until it has all of its answers, and commits. Undefined: a conflict. */
   async #try(job: Job, runner: Runner): Promise<Result | 'overrun' | undefined> {
     for (;;) {
-      const { writePath, logTime, running } = await this.#executor.reading.behindBarrier(({ logTime, wallTime }) => {
-        job.runSince = this.#now();
-        const { writePath, limits } = this.#executor;
-        const { request, seed } = job;
-        const one: Attempt = { request, seed, logTime, wallTime, limits, format: writePath.format };
-        return { writePath, logTime, running: runner(one) };
-      });
+      const { writePath, running } = await this.#executor.reading.behindBarrier((surroundings) => ({
+        writePath: this.#executor.writePath,
+        running: runner(this.#beginRun(job, surroundings)),
+      }));
       const ran = await running;
+      job.runMs = this.#now() - job.runSince;
       // As for a transaction: an ACL change completes once every node enforces it.
       if (this.#executor.replica.users.permissionsOf(job.client.identity) !== job.request.permissions) throw revoked;
       if (ran === undefined) return undefined;
       if (ran.kind === 'overrun') return 'overrun';
       if (ran.kind === 'blocks') return { reply: null, messages: [], blocked: ran.blocked };
       if (ran.kind === 'conflict') return { reply: noReplies, messages: [] };
-      if (ran.kind === 'done') return writePath.commit(job, ran, logTime);
+      if (ran.kind !== 'asks') job.exposure = ran.exposure;
+      if (ran.kind === 'large') return this.#executor.writePath.retry(job, 0, () => this.#try(job, runner));
+      if (ran.kind === 'done') return writePath.commit(job, ran);
       const answers = await this.#executor.server.resolveServerCalls(ran.serverCalls, job.request.answers);
       job.request = { ...job.request, answers };
     }
   }
 
-  async #runOnThread({ client, since }: Job, one: Attempt, worker: Worker): Promise<Attempted | undefined> {
-    const limitMs = runLimitMs(one.request);
-    const totalMs = maxFullRuns * limitMs;
-    if (this.#now() - since >= totalMs) throw ended(`took more than ${totalMs} ms in all of its runs`);
+  #beginRun(job: Job, now: Surroundings): Attempt {
+    const { writePath, limits, thresholds } = this.#executor;
+    const { request, seed, holder } = job;
+    const isReserved = holder !== undefined;
+    const logTime = Math.max(now.logTime, isReserved && !holder.isLost ? holder.heldTime : 0);
+    const aheadMs = logTime - now.logTime;
+    [job.runSince, job.runTime] = [this.#now(), logTime];
+    const reserving = limits.hasLargeVersion ? { ...thresholds, isReserved, isAhead: aheadMs > 0 } : undefined;
+    return { request, seed, logTime, wallTime: now.wallTime + aheadMs, limits, format: writePath.format, reserving };
+  }
+
+  async #runOnThread({ client }: Job, one: Attempt, worker: Worker): Promise<Attempted | undefined> {
+    const { answers = new Map<string, Reply>(), ...request } = one.request;
+    const output = await this.#callPinned(worker, one.logTime, {
+      attempt: { ...one, request },
+      answers: Array.from(answers, ([serverCall, answer]) => [serverCall, pack(answer)]),
+      encoding: { protocol: client.protocol, version: client.version, isRaw: client.isRaw },
+    });
+    if (!output) return undefined;
+    this.#executor.cursors.addAll(output.cursors);
+    return output.kind === 'done' ? { ...output, reply: arrived(output.reply) } : output;
+  }
+
+  async #recheck({ runTime, exposure }: Job, worker: Worker): Promise<Rechecked | undefined> {
+    const { store } = this.#executor.replica;
+    const { running, ...rechecked } = await this.#executor.reading.again(({ logTime }) => {
+      const fromTime = Math.max(logTime, runTime);
+      const untilTime = Math.max(earliestDeadline(exposure!, store), fromTime + 1);
+      return { index: store.applied, fromTime, untilTime, running: this.#callPinned(worker, fromTime) };
+    });
+    return (await running)?.kind === 'done' ? rechecked : undefined;
+  }
+
+  /** Calls the thread on the present state. Undefined: that state was lost meanwhile. */
+  async #callPinned(worker: Worker, logTime: number, order?: Omit<Order, keyof Pinned>): Promise<Output | undefined> {
     // Only the kernel hands requests to the executor.
     const store = this.#executor.replica.store as WasmStore;
     worker.slot ||= store.newReaderSlot();
     if (worker.slot === 0) throw outOfMemory;
-    const { answers = new Map<string, Reply>(), ...request } = one.request;
-    const count = store.count(one.logTime);
-    const pin = store.pin(one.logTime);
-    let output: Output;
+    const count = store.count(logTime);
+    const pin = store.pin(logTime);
     try {
-      output = await worker.call(
-        {
-          attempt: { ...one, request },
-          answers: Array.from(answers, ([serverCall, answer]) => [serverCall, pack(answer)]),
-          state: pin.state,
-          slot: worker.slot,
-          count,
-          encoding: { protocol: client.protocol, version: client.version, isRaw: client.isRaw },
-        },
-        limitMs,
-      );
-    } catch (error) {
+      const output = await worker.call({ ...order, state: pin.state, slot: worker.slot, count });
+      return pin.release() ? output : undefined;
+    } finally {
       pin.release();
-      throw error;
     }
-    if (!pin.release()) return undefined;
-    this.#executor.cursors.addAll(output.cursors);
-    return output.kind === 'done' ? { ...output, reply: arrived(output.reply) } : output;
   }
+}
+
+/** A log time before which no key that a run has read or listed expires. */
+export function earliestDeadline({ footprint, earliestDeadline }: Exposure, store: Store): number {
+  const ofListed = footprint.ranges.length > 0 ? store.earliestDeadline : undefined;
+  return Math.min(earliestDeadline, ofListed ?? Number.MAX_SAFE_INTEGER);
 }

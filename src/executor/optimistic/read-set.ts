@@ -7,11 +7,18 @@
 import type { Keyspace, Source, Stored } from '../../commands/keyspace.js';
 import { Failure } from '../../commands/replies/reply.js';
 import { HashSum, StateHasher } from '../../format/state-hash.js';
+import type { Budget } from '../../lua/budget.js';
+import { pageKey } from '../../store/collections.js';
 import type { OnSkip } from '../../store/store.js';
 import type { Check, Encoded, Listed } from '../request.js';
+import { allKeys, type Footprint, mergedRanges, type Range } from '../reservations/footprint.js';
+import { KeyLog } from './key-log.js';
 
 /** Keys that are listed at once. */
 const pageKeys = 1_000;
+
+/** The end of the key of page 0. */
+const firstPage = pageKey('', 0);
 
 const hasher = new StateHasher();
 /** The longest key, and the bytes after it that the hash reads. */
@@ -40,34 +47,44 @@ export const listedTooMany = new Failure(
 /** A Source that notes what is read of another one. */
 export class ReadSet implements Source {
   readonly #source: Source;
-  readonly #keys = new Map<string, Pick<Stored, 'revision' | 'deadline'>>();
-  /** Of collections. Another request may take the id that this one has chosen for a new collection. */
-  readonly #absentPages = new Set<string>();
-  /** Of listings, by their bounds. */
-  readonly #pages = new Map<string, { readonly from: string; readonly to: string; readonly keys: readonly string[] }>();
+  /** Of all hashes; below 2^52. */
+  readonly #seed: number;
+  readonly #keys: KeyLog;
+  /** Page 0 of the ids that new collections have taken. The revision of a head covers all other pages. */
+  readonly #absentPages: KeyLog;
+  /** The pages of listings, by their bounds. */
+  readonly #ranges = new Map<string, Listed>();
+  #rangeBytes = 0;
   /** The number of all keys, if it was read. */
   counted: number | undefined;
+  /** Of the keys that were read. Those of listed keys are not known. */
+  earliestDeadline = Number.POSITIVE_INFINITY;
 
-  constructor(source: Source) {
+  constructor(source: Source, seed: number) {
     this.#source = source;
+    this.#seed = seed;
+    this.#keys = new KeyLog(seed >>> 0);
+    this.#absentPages = new KeyLog(seed >>> 0);
   }
 
   read(key: string, timeMs: number): Stored | undefined {
     const stored = this.#source.read(key, timeMs);
-    this.#keys.set(key, { revision: stored?.revision ?? 0, deadline: stored?.deadline ?? 0 });
+    this.#keys.add(key, stored?.revision ?? 0);
+    if (stored?.deadline) this.earliestDeadline = Math.min(this.earliestDeadline, stored.deadline);
     return stored;
   }
 
   page(key: string): string | undefined {
     const page = this.#source.page(key);
-    if (page === undefined) this.#absentPages.add(key);
+    if (page === undefined && key.endsWith(firstPage)) this.#absentPages.add(key, 0);
     return page;
   }
 
   keys(from: string, end: string, limit: number, timeMs: number, onSkip?: OnSkip): readonly string[] {
     const keys = this.#source.keys(from, end, limit, timeMs, onSkip);
     const to = keys.length < limit ? end : `${keys.at(-1)}\0`;
-    this.#pages.set(`${from.length} ${from}${to}`, { from, to, keys });
+    this.#ranges.set(`${from.length} ${from}${to}`, listed(from, to, keys, this.#seed));
+    this.#rangeBytes += 1_024 + from.length + to.length;
     return keys;
   }
 
@@ -78,31 +95,75 @@ export class ReadSet implements Source {
 
   /** Lists all keys, which covers every earlier listing and the count. */
   listAll(timeMs: number): readonly string[] {
-    this.#pages.clear();
+    this.#ranges.clear();
     const pages = [this.keys('', '', pageKeys, timeMs)];
     while (pages.at(-1)!.length === pageKeys) pages.push(this.keys(`${pages.at(-1)!.at(-1)}\0`, '', pageKeys, timeMs));
     return pages.flat();
   }
 
   get hasListed(): boolean {
-    return this.#pages.size > 0;
+    return this.#ranges.size > 0;
   }
 
-  /** `seed`: of the hashes of listings. */
-  finish(seed: number): Reads | Failure {
-    const pages = [...this.#pages.values()];
-    if (pages.reduce((sum, { keys }) => sum + keys.length, 0) > maxListedKeys) return listedTooMany;
-    return {
-      checks: Array.from(this.#keys, ([key, { revision }]) => ({ key, revision })),
-      absentPages: [...this.#absentPages],
-      ranges: pages.map(({ from, to, keys }) => listed(from, to, keys, seed)),
-      count: this.counted,
-    };
+  get readKeys(): number {
+    return this.#keys.size;
+  }
+
+  /** About what its checks take in a commit. A listing counts for its time too. */
+  get bytes(): number {
+    return this.#keys.bytes + this.#absentPages.bytes + this.#rangeBytes;
+  }
+
+  get listedKeys(): number {
+    let count = 0;
+    for (const range of this.#ranges.values()) count += range.count;
+    return count;
   }
 
   /** The deadline that a key had when it was read; 0: none. */
-  deadlineOf(key: string): number {
-    return this.#keys.get(key)?.deadline ?? 0;
+  deadlineOf(key: string, timeMs: number): number {
+    return this.#source.read(key, timeMs)?.deadline ?? 0;
+  }
+
+  /** For a leader that checks each read itself. */
+  finish(): Reads | Failure {
+    if (this.listedKeys > maxListedKeys) return listedTooMany;
+    const checks: Check[] = [];
+    const absentPages: string[] = [];
+    this.#keys.every((key, revision) => checks.push({ key, revision }) > 0);
+    this.#absentPages.every((key) => absentPages.push(key) > 0);
+    return { checks, absentPages, ranges: [...this.#ranges.values()], count: this.counted };
+  }
+
+  /** With the keys that the request names, which its next run may read. */
+  footprint(declared: Iterable<string>): Footprint {
+    const seed = this.#seed >>> 0;
+    const named = new KeyLog(seed);
+    for (const key of declared) named.add(key, 0);
+    const logs = [this.#keys, this.#absentPages, named];
+    const hashes = new Float64Array(logs.reduce((sum, { size }) => sum + size, 0));
+    let first = 0;
+    for (const log of logs) {
+      log.copyHashes(hashes, first);
+      first += log.size;
+    }
+    const ranges = Array.from(this.#ranges.values(), ({ from, to }): Range => [from, to]);
+    return { seed, hashes: hashes.sort(), ranges: this.counted === undefined ? mergedRanges(ranges) : [allKeys] };
+  }
+
+  /** Whether a later state has all that was read. */
+  holdsIn(later: Source, timeMs: number, budget: Budget): boolean {
+    const isSame = (key: string, revision: number): boolean => {
+      budget.spend(20);
+      return (later.revisionOf?.(key, timeMs) ?? later.read(key, timeMs)?.revision ?? 0) === revision;
+    };
+    const isListed = (range: Listed): boolean => {
+      budget.spend(10 * range.count);
+      return isUnchanged(range, later.keys(range.from, range.to, range.count + 1, timeMs));
+    };
+    if (this.counted !== undefined && this.counted !== later.count(timeMs)) return false;
+    if (!this.#keys.every(isSame) || !this.#absentPages.every((key) => later.page(key) === undefined)) return false;
+    return [...this.#ranges.values()].every(isListed);
   }
 }
 

@@ -1,6 +1,6 @@
 /**
  * What a thread for scripts does: one attempt on a pinned state, which it reads in the kernel's memory. It changes
- * nothing, so the thread can be ended at any moment.
+ * nothing, so the thread can be ended at any moment. The reads of a chain stay on the thread for its next call.
  */
 
 import type { Source } from '../../commands/keyspace.js';
@@ -17,22 +17,29 @@ import { PinnedReader, type PinnedState } from '../../store/pinned.js';
 import { joinReplies, programOf } from '../bulk.js';
 import { isRefused, revoked } from '../slice.js';
 import { type Attempt, type Attempted, attempt } from './attempt.js';
+import { ReadSet } from './read-set.js';
 
-interface Order {
-  /** Its request has no answers: they would lose their classes. */
-  readonly attempt: Attempt;
-  readonly answers: readonly (readonly [serverCall: string, answer: Packed])[];
+export interface Pinned {
   readonly state: PinnedState;
   /** The reader slot of the thread. */
   readonly slot: number;
   /** The number of keys in the state. */
   readonly count: number;
+}
+
+export interface Order extends Pinned {
+  /** Its request has no answers: they would lose their classes. */
+  readonly attempt: Attempt;
+  readonly answers: readonly (readonly [serverCall: string, answer: Packed])[];
   /** The thread encodes the reply, which may have so many elements that the node's own thread would stall. */
   readonly encoding: Encoding;
 }
 
-/** A source alone is only compiled: the reply is its problem, or null. */
-export type Input = Order | { readonly source: string };
+/**
+ * A source alone is only compiled: the reply is its problem, or null. A state alone is checked against the reads of the
+ * attempt before it: the output is `done` or a conflict.
+ */
+export type Input = Order | Pinned | { readonly source: string };
 
 /** `cursors`: those that SCAN has added. */
 export type Output = Attempted<Crossing> & { readonly cursors: CursorList };
@@ -56,14 +63,17 @@ function crossing(reply: Reply, context: ThreadContext): Crossing {
   return { chunks: reply.chunks.map((chunk) => context.transfer(chunk)), lengths: reply.lengths };
 }
 
-function runOrder(order: Order, budget: Budget, context: ThreadContext): Output {
-  const reader = new PinnedReader(order.state, order.slot);
-  const source: Source = {
+function sourceOf({ state, slot, count }: Pinned): Source {
+  const reader = new PinnedReader(state, slot);
+  return {
     read: (key) => reader.read(key),
     page: (key) => reader.page(key),
     keys: (from, to, limit) => reader.keys(from, to, limit),
-    count: () => order.count,
+    count: () => count,
   };
+}
+
+function runOrder(order: Order, budget: Budget, context: ThreadContext): Output {
   const answers = new Map(order.answers.map(([serverCall, answer]) => [serverCall, unpack(answer)]));
   const { bulk, program, permissions } = order.attempt.request;
   const request = { ...order.attempt.request, answers, program: bulk ? programOf(bulk) : program };
@@ -71,8 +81,12 @@ function runOrder(order: Order, budget: Budget, context: ThreadContext): Output 
   const cursors = new Cursors();
   const { encoding } = order;
   const limits = { ...order.attempt.limits, ...(encoding.protocol === 'line' && { replyBytes: shortReplyBytes }) };
-  const result = attempt({ ...order.attempt, limits, request }, source, cursors, budget);
+  const result = attempt({ ...order.attempt, limits, request }, sourceOf(order), cursors, budget, (reads) => {
+    context.kept.value = reads;
+  });
   if (result.kind !== 'done') return { ...result, cursors: [] };
+  for (const { record } of result.chain?.pieces ?? []) context.transfer(record);
+  if (result.exposure) context.transfer(result.exposure.footprint.hashes);
   const { reply } = result;
   // The node puts its own replies between those of an EXEC.
   const isExec = 'parts' in program && Array.isArray(reply);
@@ -86,13 +100,18 @@ export function runTask(input: Input, context: ThreadContext): Output {
     stringBytes: 'attempt' in input ? stringBytesOf(input.attempt.limits) : 0,
     mayGoOn: (steps) => context.mayGoOn(steps / stepsPerMs),
   });
+  const reads = context.kept.value;
+  context.kept.value = undefined;
   if ('attempt' in input) return runOrder(input, budget, context);
-  return { kind: 'done', reply: pack(problemOf(input.source, budget) ?? null), messages: [], cursors: [] };
+  if ('state' in input && !(reads instanceof ReadSet && reads.holdsIn(sourceOf(input), input.state.timeMs, budget)))
+    return { kind: 'conflict', cursors: [] };
+  const problem = 'source' in input ? problemOf(input.source, budget) : undefined;
+  return { kind: 'done', reply: pack(problem ?? null), messages: [], cursors: [] };
 }
 
 export const scriptTask: ThreadTask<Input, Output> = {
   module: import.meta.url,
   run: runTask,
-  heapMb: 256,
+  heapMb: 1_024,
   stackMb: 64,
 };

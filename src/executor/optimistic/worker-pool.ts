@@ -1,30 +1,26 @@
-/** The threads for long scripts, and the bounded queue in front of them. */
+/** The threads for long scripts, and the queue in front of them. */
 
 import type { Failure } from '../../commands/replies/reply.js';
 import type { Env, Thread, ThreadEnd, Timer } from '../../env/env.js';
 import { Admission, stopping } from './admission.js';
-import { ended, RunFailure } from './run-failure.js';
+import { ended } from './run-failure.js';
 import { type Input, type Output, scriptTask } from './task.js';
 
-const maxWaitMs = 10_000;
-/** After this time Redis calls itself busy. */
-export const maxRunMs = 5_000;
 /** An unused thread ends, and frees its memory. */
 const idleMs = 10_000;
 
 export const outOfMemory = ended('took too much memory');
-const crowded = new RunFailure('TRYAGAIN', (subject) => `too many long ${subject}s wait on this node`);
 
 function failureOf(result: ThreadEnd, maxMs: number): Failure {
   if (result.end === 'error') return ended(`failed on its thread (${result.message})`);
-  return result.end === 'time' ? ended(`took more than ${maxMs} ms`) : outOfMemory;
+  return result.end === 'time' ? ended(`took more than ${maxMs} ms, which --script-timeout sets`) : outOfMemory;
 }
 
 export interface Worker {
   /** The reader slot of its thread, once a script has needed one; else 0. */
   slot: number;
   /** One run on the thread. Rejects with a Failure. */
-  call(input: Input, maxMs?: number): Promise<Output>;
+  call(input: Input): Promise<Output>;
 }
 
 interface Member extends Worker {
@@ -42,14 +38,14 @@ export class WorkerPool {
   readonly #free: Member[];
   #isStopped = false;
 
-  constructor({ timers, threads }: Pick<Env, 'timers' | 'threads'>, threadCount: number) {
+  constructor({ timers, threads }: Pick<Env, 'timers' | 'threads'>, threadCount: number, maxMs: number) {
     this.#timers = timers;
-    this.#admission = new Admission(timers, threadCount, crowded);
+    this.#admission = new Admission(timers, threadCount);
     this.#members = Array.from({ length: threadCount }, () => {
       const member: Member = {
         thread: threads.open(scriptTask),
         slot: 0,
-        call: (input, maxMs = maxRunMs) => this.#call(member, input, maxMs),
+        call: (input) => this.#call(member, input, maxMs),
       };
       return member;
     });
@@ -57,11 +53,11 @@ export class WorkerPool {
   }
 
   /**
-   * Gives work a thread until it is over. `keys`: those that it names. A bulk request (bulk.ts) is here for its size,
-   * and may be cheap: it waits for its turn, however long scripts occupy the threads.
+   * Gives work a thread until it is over. It waits for its turn, however long others occupy the threads, and for work
+   * that has one of the same `keys`.
    */
-  use<T>(keys: readonly string[], work: (worker: Worker) => Promise<T>, isBulk = false): Promise<T> {
-    return this.#admission.run(keys, isBulk ? undefined : maxWaitMs, async () => {
+  use<T>(keys: readonly string[], work: (worker: Worker) => Promise<T>): Promise<T> {
+    return this.#admission.run(keys, async () => {
       const member = this.#free.pop()!;
       member.idle?.cancel();
       try {

@@ -27,8 +27,8 @@ import type { Disk, DiskError } from '../../env/env.js';
 import { readable } from '../recovery/quarantine.js';
 import { MIN_SEGMENT, type Space, spaceOf } from './space.js';
 
-/** The largest entry in bytes. A higher limit would say nothing more. */
-const MAX_ENTRY_BYTES = 32 * 1024 ** 2;
+/** Bytes of the largest chain of entries. A higher limit would say nothing more. */
+const MAX_ENTRY_BYTES = 1024 ** 3;
 /** Number of calls of `check` between two attempts to create a segment beyond the limit. */
 const CHECKS_BETWEEN_TRIALS = 60;
 /** A batch that has waited during this many calls of `check` in a row counts as having no space. */

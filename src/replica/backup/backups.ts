@@ -19,6 +19,7 @@ import type { Socket, Timer } from '../../env/env.js';
 import { toHex } from '../../log/bytes.js';
 import { BLOCK_CONTENT } from '../../log/snapshots/snapshot-file.js';
 import { LogError, type SnapshotReader } from '../../log/types.js';
+import { recordToApply } from '../../store/rounds.js';
 import type { SnapshotState } from '../../store/snapshot.js';
 import { versionIn } from '../membership/versions.js';
 import { NodeError } from '../options.js';
@@ -288,7 +289,8 @@ class Transfer {
         throw new NodeError('its log has dropped entries that were not sent yet');
       const entries = log.entries(next, applied, BLOCK_CONTENT);
       next += entries.length;
-      yield Buffer.concat(entries.map(({ bytes }) => this.#encoder.frame(FrameKind.entry, bytes)));
+      const records = entries.map((entry) => recordToApply(entry, log, log.lastIndex()));
+      yield Buffer.concat(records.map((record) => this.#encoder.frame(FrameKind.entry, record)));
     }
   }
 }

@@ -27,14 +27,14 @@
 import type { LogEvent } from '../../env/log-event.js';
 import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
-import { onlyDeletes } from '../../store/deletions.js';
+import { onlyDeletes } from '../../store/entry-operations.js';
 import { hasCommands } from '../../store/store.js';
 import type { SpaceFor, SpaceNotice } from '../../transport/types.js';
 import type { LogLevel } from '../options.js';
 import type { Replica } from '../replica.js';
 
-/** Size of the largest possible entry. */
-const maxBytes = 32 * 1024 ** 2;
+/** Size of the largest chain, which counts as one entry here. */
+const maxBytes = 1024 ** 3;
 const unlimited: SpaceFor = { entryBytes: maxBytes, deletionBytes: maxBytes };
 const none: SpaceFor = { entryBytes: 0, deletionBytes: 0 };
 

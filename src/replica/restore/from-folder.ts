@@ -6,6 +6,7 @@
  *
  * Invariant: the folder is only read until the other members were asked and the operator has agreed.
  */
+
 import type { Env } from '../../env/env.js';
 import { toHex } from '../../log/bytes.js';
 import { join } from '../../log/files.js';
@@ -16,6 +17,7 @@ import { finishReplacement, isBeingReplaced } from '../../log/recovery/replaceme
 import { DAMAGED_FILE } from '../../log/recovery/salvage.js';
 import type { ClusterStatus } from '../../protocol/cluster.js';
 import { MEMBERS_KEY } from '../../store/config.js';
+import { recordToApply } from '../../store/rounds.js';
 import type { Store } from '../../store/store.js';
 import { outOfMemory } from '../health/memory.js';
 import { askStatus } from '../membership/ask.js';
@@ -127,9 +129,10 @@ function applyAll(log: ReadOnlyLog, store: Store): number | undefined {
     if (entry.index <= (log.snapshot?.index ?? 0)) continue;
     const version = versionSetBy(entry);
     if (version !== undefined) checkVersion(version, store.versions);
-    if (store.stage(entry.bytes)) continue;
+    const record = recordToApply(entry, log, log.lastIndex);
+    if (store.stage(record)) continue;
     applyStaged(store);
-    if (!store.stage(entry.bytes)) throw new Error(`the store has no space for entry ${entry.index}`);
+    if (!store.stage(record)) throw new Error(`the store has no space for entry ${entry.index}`);
   }
   applyStaged(store);
   return dateMs;

@@ -2,7 +2,8 @@
  * Log time: milliseconds that the leader stamps on its entries. It never goes back, and no jump of a wall clock moves
  * it: a new leader continues from the time of the last entry in its log, by its own monotonic clock. To that time it
  * adds how long it heard the old leader after it had received the entry. Otherwise the time to live of all keys would
- * be extended when a leader crashes after a while without writes. Time without a leader does not count.
+ * be extended when a leader crashes after a while without writes. Time without a leader does not count, nor
+ * does the time for which a long request holds it (src/executor/reservations/reservations.ts).
  *
  * Invariant: between two stamps, no more log time passes than real time, whichever nodes stamp them, as long as their
  * clocks run equally fast. This holds because a node never receives an entry before it was stamped. So no key expires
@@ -25,6 +26,8 @@ export class LogTime {
   /** Log time minus monotonic time, for this term, ms. */
   #offset = 0;
   #now = 0;
+  /** Log time does not pass this. */
+  #heldAt = Number.POSITIVE_INFINITY;
   /** Log time of the last entry. */
   #stamped = 0;
   /** Wall clock minus log time in the last entry, ms. */
@@ -46,8 +49,16 @@ export class LogTime {
   /** The present log time, ms, of this node as the leader of `term`. No later entry of the term has a lower stamp. */
   now(term: number): number {
     if (term !== this.#term) this.#begin(term);
-    this.#now = Math.max(this.#now, Math.floor(this.#clock.monotonic() + this.#offset));
+    const real = this.#clock.monotonic();
+    this.#offset = Math.min(this.#offset, this.#heldAt - real + 0.5);
+    this.#now = Math.max(this.#now, Math.floor(real + this.#offset));
     return this.#now;
+  }
+
+  /** Lets the log time of `term` stand still once it has reached `logTime`, until the next call. Infinity: never. */
+  holdAt(term: number, logTime: number): void {
+    if (term === this.#term) this.now(term);
+    this.#heldAt = logTime;
   }
 
   /** The stamp for a new entry of `term`, ms. */
@@ -115,6 +126,7 @@ export class LogTime {
     if (this.#isLast()) this.#now += Math.floor(this.#followed.heardAt - this.#followed.since);
     this.#offset = this.#now - this.#clock.monotonic();
     this.#term = term;
+    this.#heldAt = Number.POSITIVE_INFINITY;
   }
 
   /** Log time and wall clock of the last entry. If that is the last one of a snapshot, its wall clock is not known. */

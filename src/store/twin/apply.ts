@@ -111,7 +111,12 @@ export class Applier {
   /** The current entry if it is a round, and its effects once it has begun. */
   private round: Round | undefined;
   private effects: Effects | undefined;
-  /** The last own sequence in the current entry; 0: none. */
+  /** The index of the last round that has begun, and how many of its pieces have yet to end. */
+  private roundIndex = 0;
+  private pieces = 0;
+  /** That round itself has ended, and its last piece has not. */
+  private isInChain = false;
+  /** The last own sequence in the current entry or chain; 0: none. */
   private ownSequence = 0;
   private readonly heapLimitBytes: number;
 
@@ -145,7 +150,7 @@ export class Applier {
 
   /** The operations of an entry are partly carried out, so nothing is published. */
   get underWay(): boolean {
-    return this.phase === Phase.carryOut;
+    return this.phase === Phase.carryOut || this.isInChain;
   }
 
   /** Runs one slice; see `Store.apply`. */
@@ -159,6 +164,9 @@ export class Applier {
         this.begin(this.staged[this.stagedAt]!);
       } else if (this.phase === Phase.judge) {
         if (!this.judge()) return this.finish('more');
+      } else if (this.phase === Phase.judged && this.isInChain) {
+        this.effects = new Effects(this.round?.effects ?? new Uint8Array(0), this.table, this.sessions);
+        this.phase = Phase.carryOut;
       } else if (this.phase === Phase.judged) {
         if (this.mustPublishFirst()) return this.finish('more');
         this.takeEffect();
@@ -169,7 +177,7 @@ export class Applier {
   }
 
   private finish<Outcome>(outcome: Outcome): Outcome {
-    this.publish();
+    if (!this.isInChain) this.publish();
     this.staged.splice(0, this.stagedAt);
     this.stagedAt = 0;
     return outcome;
@@ -228,8 +236,12 @@ export class Applier {
     const done = (this.effects ?? this.operations).step(this.table.retain ? this.unitsLeft : Number.MAX_SAFE_INTEGER);
     if (!done) return false;
     this.unitsLeft -= this.ownUnits;
-    if (this.ownSequence > 0 && this.round !== undefined) this.own.round(this.index + 1, this.ownSequence);
-    else if (this.ownSequence > 0) this.own.end(this.ownSequence);
+    if (this.isInChain) this.pieces--;
+    this.isInChain = this.pieces > 0;
+    if (this.ownSequence > 0 && !this.isInChain) {
+      if (this.effects) this.own.round(this.roundIndex, this.ownSequence);
+      else this.own.end(this.ownSequence);
+    }
     this.end();
     return true;
   }
@@ -267,7 +279,7 @@ export class Applier {
   /** Finishes the current entry, whether it had an effect or not. */
   private end(): void {
     this.phase = Phase.none;
-    this.ownSequence = 0;
+    if (!this.isInChain) this.ownSequence = 0;
     this.round = undefined;
     this.effects = undefined;
     this.index++;
@@ -281,7 +293,7 @@ export class Applier {
   /** Applies the validated entry. */
   private takeEffect(): void {
     const { table } = this;
-    table.retain = table.pinned || this.unitsAhead > this.unitsLeft;
+    table.retain = table.pinned || this.unitsAhead > this.unitsLeft || Boolean(this.round?.pieces);
     table.time = this.entryTime;
     this.expire();
     if (this.effectType === EntryType.config) this.config();
@@ -323,8 +335,10 @@ export class Applier {
   }
 
   /** Begins to carry out the effects. False if the round is a no-op. */
-  private beginRound({ base, origins, effects }: Round): boolean {
+  private beginRound({ base, origins, pieces, effects }: Round): boolean {
     if (!this.admit(origins, base === this.index)) return false;
+    this.roundIndex = this.index + 1;
+    this.pieces = pieces;
     this.effects = new Effects(effects, this.table, this.sessions);
     return true;
   }
@@ -395,6 +409,8 @@ export class Applier {
   /** Removes all records before a load. */
   reset(): void {
     this.table.reset();
+    this.pieces = this.ownSequence = 0;
+    this.isInChain = false;
   }
 
   /** Adds a loaded record. False when its key is already there or it is malformed. */

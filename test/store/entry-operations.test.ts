@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { HEADER_BYTES } from '../../src/format/format.js';
-import { onlyDeletes } from '../../src/store/deletions.js';
+import { onlyDeletes } from '../../src/store/entry-operations.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { commit, dataPayload, del, peer, set } from './payloads.js';
 import { atomic, guarded, step } from './steps.js';

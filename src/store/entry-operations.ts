@@ -1,9 +1,19 @@
 /**
- * Decides whether an entry only checks keys, deletes data or manages sessions, from its encoded operations
- * (docs/formats.md, "Operation"). The node asks only while disks are full.
+ * What the encoded operations of an entry would do (docs/formats.md, "Operation"). The node asks only while disks are
+ * full, or keys are reserved.
  */
-import { Effect, HEAD_BYTES, HEADER_BYTES, Op, OpFlag, PAYLOAD_HEADER_BYTES, pad4 } from '../format/format.js';
+import {
+  Effect,
+  HEAD_BYTES,
+  HEADER_BYTES,
+  Op,
+  OpFlag,
+  PAYLOAD_HEADER_BYTES,
+  pad4,
+  TTL_BYTES,
+} from '../format/format.js';
 import { isRound, readRound } from './rounds.js';
+import type { KeyTest } from './store.js';
 
 /** The effects of a STEP that only checks, and of one that deletes. Neither has a time. */
 const freeingEffects: ReadonlySet<number> = new Set([Effect.keep, Effect.delete]);
@@ -36,6 +46,29 @@ function onlyAllowed(allowed: ReadonlySet<number>, view: DataView, from: number,
     } else return false;
   }
   return at === end;
+}
+
+/** The operations that have no key of a user, or only read it. */
+const writesNoKey: ReadonlySet<number> = new Set([Op.session, Op.seq, Op.fence, Op.range]);
+
+/** Whether a data entry wipes, or has a write to such a key. Its conditions need not hold. */
+export function mayWrite(record: Uint8Array, isKey: KeyTest): boolean {
+  const view = new DataView(record.buffer, record.byteOffset, record.length);
+  for (let at = HEADER_BYTES + PAYLOAD_HEADER_BYTES; at + HEAD_BYTES <= record.length; ) {
+    const [code, flags, effects] = [record[at]!, record[at + 1]!, record[at + 3]!];
+    const [keyAt, keyBytes] = [at + HEAD_BYTES, view.getUint32(at + 4, true)];
+    if (code === Op.commit) {
+      // The operations of its body follow as if they were the entry's.
+      const isGuarded = flags === OpFlag.guard && keyAt + HEAD_BYTES <= record.length;
+      at = skipChecks(view, isGuarded ? afterOperation(view, keyAt) : keyAt, keyBytes, record.length);
+      continue;
+    }
+    if (code === Op.step && effects === Effect.wipe) return true;
+    const writes = code === Op.step ? effects !== 0 : !writesNoKey.has(code);
+    if (writes && isKey(record, keyAt, Math.min(keyAt + keyBytes, record.length))) return true;
+    at = afterOperation(view, at) + (flags & OpFlag.ttl ? TTL_BYTES : 0);
+  }
+  return false;
 }
 
 function afterOperation(view: DataView, at: number): number {

@@ -1,6 +1,7 @@
 /**
- * The write lease, which lets a long script commit beside constant writes to its keys. While a node holds it, the
- * leader keeps back what other nodes send, and neither of the two seals anything but the commits of long scripts.
+ * The write lease, which lets a long script commit beside constant writes to its keys at data versions 6 and 7. While a
+ * node holds it, the leader keeps back what other nodes send, and neither of the two seals anything but the commits of
+ * long scripts.
  *
  * Invariant: the lease saves repetition, and nothing depends on it. What a script has read is checked all the same, so
  * a lease may end early, or be granted by a node that leads no more.

@@ -1,0 +1,39 @@
+/**
+ * Writes to the keys that a long request has reserved (src/executor/reservations/). An entry holds the writes of many
+ * clients, so the front holds such a write back before it encodes it, with the later input of its connection.
+ *
+ * Invariant: a connection with Cause.RESERVED is in the waiting list, and its time does not run out.
+ */
+import { Cause, Connection, connWakeWaiting } from './conn';
+import { front } from './front';
+import { writeCause } from './place';
+import { Word } from './input/word';
+import { word, wordCount } from './input/words';
+
+// @ts-ignore: decorator
+@external("env", "reserves")
+declare function reserves(key: usize, length: u32): bool;
+
+/** With 1, the front asks the host about the keys of each write. */
+export function setReserved(on: u32): void {
+  front.hasReservation = on;
+  if (on == 0) connWakeWaiting();
+}
+
+export function isReserved(key: usize, length: u32): bool {
+  return front.hasReservation != 0 && reserves(key, length);
+}
+
+/** `writeCause` for a write to one key. */
+export function keyCause(c: Connection, key: Word): u32 {
+  if (front.hasReservation != 0 && reserves(key.start, key.length)) return Cause.RESERVED;
+  return inline.always(writeCause(c));
+}
+
+/** `writeCause` for a write to the keys in the words 1, 1 + `step`, and so on. */
+export function keysCause(c: Connection, step: u32): u32 {
+  for (let i: u32 = 1; front.hasReservation != 0 && i < wordCount(); i += step) {
+    if (isReserved(word(i).start, word(i).length)) return Cause.RESERVED;
+  }
+  return writeCause(c);
+}

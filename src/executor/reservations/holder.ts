@@ -1,0 +1,161 @@
+/**
+ * A reservation (reservations.ts) as its request sees it. Each step tells whether the leader has accepted it. After one
+ * that it has not, the reservation is lost, and the request has to take another.
+ */
+
+import type { Timer } from '../../env/env.js';
+import type { NodeId } from '../../raft/types.js';
+import type { Replica } from '../../replica/replica.js';
+import { refusedFor } from '../errors.js';
+import type { Executor } from '../executor.js';
+import type { Piece } from '../optimistic/commit.js';
+import { pause } from '../pause.js';
+import type { Footprint } from './footprint.js';
+import { type Reservations, refused, renewMs, sleep } from './reservations.js';
+
+/** Of one message: a megabyte. */
+const hashesInPart = 131_072;
+/** So many pieces are on their way, and so before other clients' writes on the link. */
+const piecesInFlight = 4;
+/** A follower may take twice as long as the leader to get a footprint, and this much more. */
+const followerPatienceMs = 300;
+const retryMs = 20;
+
+const textOf = (view: ArrayBufferView): string =>
+  Buffer.from(view.buffer, view.byteOffset, view.byteLength).toString('latin1');
+
+export class Holder {
+  readonly id: number;
+  /** Those that the leader has. */
+  readonly footprints = new Set<Footprint>();
+  /** The log time that the leader does not pass, and when it has reached that by this node's clock; 0: none. */
+  heldTime = 0;
+  #heldFrom = 0;
+  readonly #replica: Replica;
+  readonly #reservations: Reservations;
+  #leader: NodeId = 0;
+  #term = 0;
+  #isRefused = false;
+  #renewing: Timer | undefined;
+
+  constructor({ replica, reservations }: Executor) {
+    this.#replica = replica;
+    this.#reservations = reservations;
+    this.id = Math.floor(replica.env.random.float() * 2 ** 52);
+  }
+
+  get isLost(): boolean {
+    return this.#isRefused || this.#term !== this.#replica.raft?.term;
+  }
+
+  /** Waits for its turn, for as long as there is a leader. Rejects with a Failure. */
+  async take(): Promise<void> {
+    const replica = this.#replica;
+    for (let answeredAt = replica.now(), answer = 0; answer !== 1; ) {
+      if (this.#reservations.isStopped) throw refusedFor('stopping');
+      if (replica.now() - answeredAt > replica.options.requestTimeoutMs) throw refusedFor('no-leader');
+      [this.#leader, this.#term] = [replica.consensus.leader, replica.raft?.term ?? 0];
+      answer = await this.#ask(this.#leader, 'take');
+      if (answer === refused) await sleep(replica, retryMs);
+      else answeredAt = replica.now();
+    }
+    this.#renewing = replica.env.timers.every(renewMs, () => this.#tellAll('keep'));
+  }
+
+  /** Reserves the keys of a footprint. Then this node has applied the writes that were under way. */
+  async add(footprint: Footprint): Promise<boolean> {
+    if (this.footprints.has(footprint)) return !this.isLost;
+    const replica = this.#replica;
+    const began = replica.now();
+    let index = await this.#send(this.#leader, footprint);
+    if (!this.#accepts(index)) return false;
+    this.footprints.add(footprint);
+    const until = replica.now() + 2 * (replica.now() - began) + followerPatienceMs;
+    let pending = 0;
+    for (const member of this.#members.filter((id) => id !== this.#leader)) {
+      pending++;
+      void this.#send(member, footprint).then((applied) => {
+        index = Math.max(index, applied);
+        pending--;
+      });
+    }
+    while (pending > 0 && replica.now() < until) await sleep(replica, 1);
+    const behindUntil = replica.now() + replica.options.requestTimeoutMs;
+    while (replica.store.applied < index && replica.now() < behindUntil && !this.isLost) await sleep(replica, 1);
+    return true;
+  }
+
+  async #send(member: NodeId, { seed, hashes, ranges }: Footprint): Promise<number> {
+    for (let first = 0; ; first += hashesInPart) {
+      const isLast = first + hashesInPart >= hashes.length;
+      const part = textOf(hashes.subarray(first, first + hashesInPart));
+      const answer = await this.#ask(
+        member,
+        'keys',
+        seed,
+        hashes.length,
+        first,
+        part,
+        ...(isLast ? ranges.flat() : []),
+      );
+      if (isLast || answer === refused) return answer;
+    }
+  }
+
+  /** Has the leader hold the log time that is so many ms away. */
+  async holdTime(leadMs: number): Promise<void> {
+    const logTime = await this.#ask(this.#leader, 'time', leadMs);
+    if (this.#accepts(logTime)) [this.heldTime, this.#heldFrom] = [logTime, this.#replica.now() + leadMs];
+  }
+
+  /** Resolves when the leader has probably reached the time that it holds. */
+  async reachTime(): Promise<void> {
+    const left = () => this.#heldFrom - this.#replica.now();
+    while (left() > 0 && !this.isLost && !this.#reservations.isStopped)
+      await sleep(this.#replica, Math.min(left() + 1, renewMs));
+  }
+
+  /** Sends the leader the effects of a run at `runTime`, and empties the list, which frees their memory. */
+  async upload(pieces: Piece[], runTime: number): Promise<boolean> {
+    const inFlight: Promise<number>[] = [];
+    for (let number = 0; pieces.length + inFlight.length > 0; ) {
+      const piece = inFlight.length < piecesInFlight ? pieces.shift() : undefined;
+      if (piece)
+        inFlight.push(this.#ask(this.#leader, 'piece', number++, runTime, piece.lifetimes, textOf(piece.record)));
+      else if (!this.#accepts(await inFlight.shift()!)) return false;
+    }
+    return true;
+  }
+
+  end(): void {
+    this.#renewing?.cancel();
+    this.#isRefused = true;
+    this.#tellAll('end');
+  }
+
+  get #members(): NodeId[] {
+    const { id, roster } = this.#replica;
+    return [id, ...roster.peers.map((peer) => peer.id).filter((other) => other !== id)];
+  }
+
+  #tellAll(verb: string): void {
+    for (const member of this.#members) void this.#ask(member, verb);
+  }
+
+  #accepts(answer: number): boolean {
+    this.#isRefused ||= answer === refused;
+    return !this.#isRefused;
+  }
+
+  async #ask(member: NodeId, verb: string, ...args: readonly (string | number)[]): Promise<number> {
+    const replica = this.#replica;
+    const words = [verb, this.id, this.#term, ...args].map(String);
+    if (replica.isStopped) return refused;
+    if (member === replica.id) {
+      await pause(replica);
+      return this.#reservations.answer(words);
+    }
+    const answer = await replica.peers.askOne(member, ['reserve', ...words]);
+    return typeof answer === 'number' ? answer : refused;
+  }
+}

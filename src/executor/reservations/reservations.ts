@@ -1,0 +1,252 @@
+/**
+ * A *reservation* lets a long request commit beside constant writes to its keys, and lets the leader validate a read
+ * set that it never sees. This is the side of the members; holder.ts is that of the request.
+ *
+ * The leader grants one reservation at a time, in order of arrival, since two could wait for each other. The holder
+ * sends the footprint of each run (footprint.ts) to all members. Their fronts then hold writes to these keys back, and
+ * the leader's rounds return them. All other writes go on. The leader also *watches* the keys: it notes the last entry
+ * that may have written one. The holder checks its reads on a state after that entry, sends its effects as the pieces
+ * of a chain, and commits.
+ *
+ * Invariants:
+ *
+ * - Safety rests on the watch alone. A member that misses a footprint only causes a conflict.
+ * - A commit is valid only for the reservation, the term and all the footprints for which its holder has checked.
+ * - A reservation ends with the term, and when its holder is silent. A pause follows, in which the writes that have
+ *   waited go on.
+ * - A request that waits has had no effect.
+ *
+ * No reservation keeps a key from expiring. For that the holder reads at a later log time, at which the leader holds
+ * the log time until the commit.
+ */
+
+import type { Timer } from '../../env/env.js';
+import { HEADER_BYTES } from '../../format/format.js';
+import { readHeader } from '../../log/record.js';
+import type { Proposal } from '../../raft/types.js';
+import type { Replica } from '../../replica/replica.js';
+import { isWellFormed, readRound } from '../../store/rounds.js';
+import { refusedFor } from '../errors.js';
+import { delayLifetimes } from '../optimistic/commit.js';
+import type { ChainReference } from '../request.js';
+import { KeySet, type Range } from './footprint.js';
+
+/** The answer to a holder whose reservation this member does not have. */
+export const refused = -1;
+/** A holder repeats `take` and `keep` at this interval. */
+export const renewMs = 500;
+const maxSilenceMs = 6 * renewMs;
+/** The pause after a reservation is half as long as that has lasted, within these bounds. */
+const minPauseMs = 5;
+const maxPauseMs = 250;
+/** So many times, 1 ms apart, a member looks whether its earlier writes are decided. */
+const maxLooks = 250;
+/** How soon a returned request is sent again by a node that knows of no reservation. */
+const retryMs = 20;
+
+interface Claim {
+  readonly id: number;
+  heardAt: number;
+  /** Answers a `take` that waits. */
+  granted?: () => void;
+}
+
+interface Reservation extends Claim {
+  readonly term: number;
+  readonly since: number;
+  readonly keys: KeySet;
+  /** The hashes of the footprint that is arriving. */
+  arriving?: Float64Array | undefined;
+  /** On the leader: the last entry that may have written one of the keys, and the effects of the holder. */
+  touchedAt: number;
+  pieces: Proposal[];
+}
+
+export class Reservations {
+  readonly #replica: Replica;
+  #current: Reservation | undefined;
+  #waiting: (() => void)[] = [];
+  /** On the leader. */
+  #queue: Claim[] = [];
+  #pause: Timer | undefined;
+  #isStopped = false;
+
+  constructor(replica: Replica) {
+    this.#replica = replica;
+    replica.peers.on('reserve', (args) => this.answer(args.slice(1)));
+  }
+
+  /** The keys that are reserved. */
+  get keys(): KeySet | undefined {
+    return this.#current?.keys.footprints.length ? this.#current.keys : undefined;
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
+  /** Resolves when a request that a round has returned may be sent again. Rejects with a Failure. */
+  async ended(): Promise<void> {
+    if (this.#isStopped) throw refusedFor('stopping');
+    if (this.#current) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    else await sleep(this.#replica, retryMs);
+  }
+
+  /** The pieces of a valid commit in a round at `logTime`. `early`: it has read at a later time. */
+  piecesOf(chain: ChainReference, logTime: number): readonly Proposal[] | 'early' | undefined {
+    const current = this.#current;
+    if (current?.id !== chain.reservation || current.term !== this.#replica.raft!.term) return undefined;
+    if (current.keys.footprints.length !== chain.footprints || current.pieces.length !== chain.pieces) return undefined;
+    if (current.touchedAt > chain.index || logTime >= chain.untilTime) return undefined;
+    return logTime < chain.fromTime ? 'early' : current.pieces;
+  }
+
+  /** The log has the pieces now. */
+  forgetPieces(): void {
+    this.#current!.pieces = [];
+  }
+
+  /** The store has applied this entry. */
+  applied(record: Uint8Array): void {
+    const current = this.#current;
+    if (current && this.#leads && current.keys.isTouchedByEntry(record)) current.touchedAt = readHeader(record).index;
+  }
+
+  /** Ends what belongs to an earlier term or to a silent holder. */
+  look(): void {
+    const silentSince = this.#replica.now() - maxSilenceMs;
+    this.#queue = this.#leads ? this.#queue.filter(({ heardAt }) => heardAt > silentSince) : [];
+    const current = this.#current;
+    if (current && (current.heardAt <= silentSince || current.term !== this.#replica.raft?.term)) this.end();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.end();
+    this.#pause?.cancel();
+    for (const { granted } of this.#queue.splice(0)) granted?.();
+  }
+
+  end(): void {
+    const current = this.#current;
+    if (!current) return;
+    const { store, consensus, env, guard, wake } = this.#replica;
+    this.#current = undefined;
+    store.holdWrites?.(undefined);
+    consensus.logTime.holdAt(current.term, Number.POSITIVE_INFINITY);
+    for (const resolve of this.#waiting.splice(0)) resolve();
+    wake();
+    const pauseMs = Math.min(Math.max((this.#replica.now() - current.since) / 2, minPauseMs), maxPauseMs);
+    this.#pause?.cancel();
+    this.#pause = env.timers.after(pauseMs, () => {
+      this.#pause = undefined;
+      guard(() => this.#grantNext());
+    });
+  }
+
+  get #leads(): boolean {
+    return this.#replica.raft?.role === 'leader';
+  }
+
+  // The requests of holders
+
+  /** `args`: a verb, the id and the term of the reservation, and the verb's own. */
+  answer([verb, idText, termText, ...args]: readonly string[]): number | Promise<number> {
+    const [id, term] = [Number(idText), Number(termText)];
+    this.look();
+    if (this.#isStopped || term !== this.#replica.raft?.term) return refused;
+    if (verb === 'take') return this.#leads ? this.#take(id) : refused;
+    if (verb === 'end') this.#queue = this.#queue.filter((claim) => claim.id !== id);
+    // The leader has accepted the footprint before any other member gets it.
+    if (verb === 'keys' && !this.#leads && this.#current?.id !== id) this.#begin(id);
+    const current = this.#current;
+    if (current?.id !== id) return refused;
+    current.heardAt = this.#replica.now();
+    if (verb === 'keys') return this.#addKeys(current, args);
+    if (verb === 'time') return this.#holdTime(Number(args[0]));
+    if (verb === 'piece') return this.#addPiece(current, args);
+    if (verb === 'end') this.end();
+    return 0;
+  }
+
+  #begin(id: number): void {
+    this.end();
+    const [now, { term }] = [this.#replica.now(), this.#replica.raft!];
+    this.#current = { id, term, since: now, heardAt: now, keys: new KeySet(), touchedAt: 0, pieces: [] };
+  }
+
+  /** 1: granted. 0: not yet; the holder asks again, and keeps its place. */
+  async #take(id: number): Promise<number> {
+    if (this.#current?.id === id) return 1;
+    const { env, options } = this.#replica;
+    const claim = this.#queue.find((one) => one.id === id) ?? { id, heardAt: 0 };
+    if (!this.#queue.includes(claim)) this.#queue.push(claim);
+    claim.heardAt = this.#replica.now();
+    await new Promise<void>((resolve) => {
+      const timer = env.timers.after(Math.min(renewMs, options.requestTimeoutMs / 2), resolve);
+      claim.granted = () => {
+        timer.cancel();
+        resolve();
+      };
+      this.#grantNext();
+    });
+    return Number(this.#current?.id === id);
+  }
+
+  #grantNext(): void {
+    const next = this.#current || this.#pause || !this.#leads ? undefined : this.#queue.shift();
+    if (!next) return;
+    this.#begin(next.id);
+    next.granted?.();
+  }
+
+  /** A part of a footprint. After the last one, answers with an applied index that covers this node's earlier writes. */
+  #addKeys(current: Reservation, [seed, count, first, text, ...bounds]: readonly string[]): number | Promise<number> {
+    const { store } = this.#replica;
+    const part = Buffer.from(text!, 'latin1');
+    if (first === '0') current.arriving = new Float64Array(Number(count));
+    const hashes = current.arriving;
+    const end = 8 * Number(first) + part.length;
+    if (hashes?.length !== Number(count) || !(end <= hashes.byteLength)) return refused;
+    part.copy(new Uint8Array(hashes.buffer), end - part.length);
+    if (end < hashes.byteLength) return 0;
+    const ranges = Array.from({ length: bounds.length >> 1 }, (_, at): Range => [bounds[2 * at]!, bounds[2 * at + 1]!]);
+    current.keys.footprints.push({ seed: Number(seed), hashes, ranges });
+    current.arriving = undefined;
+    current.touchedAt = store.applied;
+    store.holdWrites?.(current.keys.has);
+    return this.#settled();
+  }
+
+  /** Writes that were under way when the keys arrived would only be conflicts. */
+  async #settled(): Promise<number> {
+    const replica = this.#replica;
+    const since = replica.now();
+    for (let looks = 0; looks < maxLooks && replica.outbox.hasWritesSince(since); looks++) await sleep(replica, 1);
+    return replica.store.applied;
+  }
+
+  /** Returns the log time that will not pass before the reservation ends. */
+  #holdTime(leadMs: number): number {
+    const { consensus } = this.#replica;
+    const leading = consensus.leading();
+    if (!leading) return refused;
+    consensus.logTime.holdAt(leading.term, leading.logTime + leadMs);
+    return leading.logTime + leadMs;
+  }
+
+  /** The times to live in a piece begin now. Piece 0 begins a new chain. */
+  #addPiece(current: Reservation, [number, runTime, lifetimes, text]: readonly string[]): number {
+    const { store, consensus } = this.#replica;
+    const leading = consensus.leading();
+    if (number === '0') current.pieces = [];
+    const record = Buffer.from(text!, 'latin1');
+    if (!leading || Number(number) !== current.pieces.length || !isWellFormed(record)) return refused;
+    delayLifetimes(readRound(record)!.effects, lifetimes!, leading.logTime - Number(runTime));
+    current.pieces.push({ record, payloadCrc: store.crc32c(record.subarray(HEADER_BYTES)) });
+    return 0;
+  }
+}
+
+export const sleep = ({ env }: Pick<Replica, 'env'>, ms: number): Promise<void> =>
+  new Promise((resolve) => env.timers.after(ms, resolve));

@@ -1,0 +1,67 @@
+/**
+ * How a long request commits, from data version 8 on. It does not fail for contention:
+ *
+ * 1. Its first run is optimistic, and commits in one task with all of its checks. A run that only reads ends here, and
+ *    one that loops holds nobody up.
+ * 2. After a conflict, or once it has written many keys, it reserves what it has declared and read, and runs again.
+ * 3. A run under a reservation, or with a large read set or many bytes, reserves its own footprint. Its thread checks
+ *    its reads on a later state, the leader's watch answers for all that came after that state, and the effects are
+ *    committed as a chain.
+ * 4. If keys that it reads expire meanwhile, it reads at the time of its commit. If it reads other keys each time, it
+ *    reserves all.
+ */
+
+import type { Done } from '../optimistic/attempt.js';
+import { earliestDeadline, type Job } from '../optimistic/optimistic.js';
+import { contended } from '../optimistic/run-failure.js';
+import { noWrites, type Result } from '../request.js';
+import { RoundWrites } from '../write-path.js';
+import { allKeys, type Footprint } from './footprint.js';
+import { Holder } from './holder.js';
+
+const conflictsBeforeAllKeys = 5;
+/** Only lost leaders, lost snapshots and nodes whose front holds nothing back cause so many. */
+const maxConflicts = 20;
+/** A run, its check and its upload take about this many times as long as the run alone. */
+const leadShare = 1.3;
+
+const everything: Footprint = { seed: 0, hashes: new Float64Array(0), ranges: [allKeys] };
+
+export class ReservingWrites extends RoundWrites {
+  override async commit(job: Job, done: Done): Promise<Result | undefined> {
+    const { chain } = done;
+    if (!chain) return super.commit(job, done);
+    const { pieces, ...sums } = chain;
+    const count = pieces.length;
+    const holder = await this.#reserve(job, job.exposure!.footprint);
+    const checked = holder && (await job.recheck!());
+    if (!holder || !checked || !(await holder.upload(pieces, job.runTime))) return undefined;
+    await holder.reachTime();
+    const reference = { ...checked, reservation: holder.id, footprints: holder.footprints.size, pieces: count };
+    return super.commit(job, { ...done, commit: { ...noWrites, ...sums, chain: reference } });
+  }
+
+  async retry<T>(job: Job, conflicts: number, once: () => Promise<T>): Promise<T> {
+    if (conflicts >= maxConflicts) throw contended;
+    const { replica } = this.executor;
+    const { exposure } = job;
+    const footprint = conflicts >= conflictsBeforeAllKeys ? everything : exposure?.footprint;
+    const holder = footprint && (await this.#reserve(job, footprint));
+    // A run that was cut short tells nothing of the time that the next one takes.
+    if (!holder || !exposure || conflicts === 0) return once();
+    const leadMs = Math.ceil(leadShare * job.runMs) + 20;
+    const commitTime = job.runTime + (replica.now() - job.runSince) + leadMs;
+    if (holder.heldTime !== 0 || earliestDeadline(exposure, replica.store) <= commitTime) await holder.holdTime(leadMs);
+    return once();
+  }
+
+  /** Undefined: the leader has not accepted the footprint. */
+  async #reserve(job: Job, footprint: Footprint): Promise<Holder | undefined> {
+    if (!job.holder || job.holder.isLost) {
+      job.holder?.end();
+      job.holder = new Holder(this.executor);
+      await job.holder.take();
+    }
+    return (await job.holder.add(footprint)) ? job.holder : undefined;
+  }
+}

@@ -1,0 +1,181 @@
+/** Long requests beside other clients' writes: reservations, and commits of several entries. */
+import { describe, expect, it } from 'vitest';
+import type { NodeOptions } from '../../src/replica/options.js';
+import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
+
+const thresholds = { optimisticKeys: 20, optimisticChecks: 50, roundBytes: 2_000, pieceBytes: 500 };
+const script = (source: string, ...keys: readonly string[]) =>
+  ['EVAL', source.replaceAll(' ', '\t'), keys.length, ...keys].join(' ');
+/** A simulated thread takes about so many ms for this. */
+const spin = (ms: number): string => `for i = 1, ${ms * 10_000} do end`;
+/** Writes enough keys to need a reservation. */
+const fill = (count: number, value = "'v'"): string =>
+  `for i = 1, ${count} do redis.call('set', 'k' .. i, ${value}) end`;
+
+async function started(seed: string, options: Partial<NodeOptions> = {}, kinds = ['wasm', 'wasm', 'wasm'] as const) {
+  const cluster = new SimCluster(seed, kinds, { thresholds, ...options });
+  cluster.startAll();
+  while ((await cluster.ask(cluster.node(1), 'PEXPIRE nothing 1')) !== '(integer) 0') await cluster.sleep(50);
+  const leader = await cluster.leader();
+  const [holder, other] = cluster.nodes.filter((node) => node !== leader) as [SimNode, SimNode];
+  const ask = (node: SimNode, line: string) => cluster.client(node, 'resp').ask(line, 600_000);
+  return { cluster, leader, holder, other, ask };
+}
+
+/** Repeats lines on one connection until `stop`, which returns the replies to the last line and the longest wait. */
+function repeat(cluster: SimCluster, node: SimNode, protocol: 'line' | 'resp', ...lines: readonly string[]) {
+  const client = cluster.client(node, protocol);
+  const replies: (string | undefined)[] = [];
+  let [isOver, longestMs] = [false, 0];
+  const running = (async () => {
+    while (!isOver) {
+      const since = cluster.now;
+      replies.push((await Promise.all(lines.map((line) => client.ask(line, 600_000)))).at(-1));
+      longestMs = Math.max(longestMs, cluster.now - since);
+      await cluster.sleep(20);
+    }
+  })();
+  return async () => {
+    isOver = true;
+    await running;
+    return { replies, longestMs };
+  };
+}
+
+describe('a long script commits beside constant writes to its key', () => {
+  const double = script(`local n = redis.call('get', 'hot') ${spin(100)} return redis.call('set', 'copy', n or 0)`);
+
+  it.each([
+    ['line', 'SET hot 1'],
+    ['line', 'INCR hot'],
+    ['line', 'ATOMIC SET hot 1'],
+    ['line', 'BEGIN', 'SET hot 1', 'COMMIT'],
+    ['resp', 'SET hot 1'],
+    ['resp', 'SETEX hot 100 1'],
+    ['resp', 'MSET cold 1 hot 1'],
+    ['resp', 'SET hot 1', 'DEL cold hot'],
+    ['resp', 'MULTI', 'INCR hot', 'EXEC'],
+    ['resp', 'SET hot 1', 'FLUSHALL'],
+    ['resp', script("return redis.call('incr', 'hot')")],
+  ] as const)('%s: %s %s %s', async (protocol, ...lines) => {
+    const { cluster, holder, ask } = await started('hot');
+    const stops = cluster.nodes.map((node) => repeat(cluster, node, protocol, ...lines));
+    const since = cluster.now;
+    expect(await ask(holder, double)).toBe('OK');
+    // Two runs: no write has got past the reservation.
+    expect(cluster.now - since).toBeLessThan(2.9 * (await timeOf(cluster, () => ask(holder, script(spin(100))))));
+    for (const stop of stops) expect((await stop()).replies.filter((reply) => /^(ERR|UNK)/.test(reply!))).toEqual([]);
+    cluster.assertHealthy();
+  });
+});
+
+async function timeOf(cluster: SimCluster, work: () => Promise<unknown>): Promise<number> {
+  const since = cluster.now;
+  await work();
+  return cluster.now - since;
+}
+
+it('while a script holds its keys for 30 s, their writers wait without an error, and all others go on', async () => {
+  const { cluster, leader, holder, other, ask } = await started('30 s');
+  const { term } = JSON.parse((await cluster.ask(leader, 'STATUS'))!);
+  const slow = "local s = ('x'):rep(1e6) for i = 1, 45000 do s:find('y', 1, true) end";
+  const running = ask(holder, script(`redis.call('incr', 'hot') ${fill(30)} ${slow} return 7`));
+  await cluster.sleep(500);
+  const waiting = [
+    repeat(cluster, other, 'line', 'INCR hot'),
+    repeat(cluster, leader, 'line', 'BEGIN', 'SET k1 w', 'COMMIT'),
+    repeat(cluster, holder, 'resp', script("return redis.call('incr', 'hot')")),
+  ];
+  const going = cluster.nodes.flatMap((node) => [
+    repeat(cluster, node, 'line', 'INCR cold', 'GET hot'),
+    repeat(cluster, node, 'resp', 'HINCRBY hash f 1', 'PING'),
+  ]);
+  const reply = await running;
+  cluster.assertHealthy();
+  expect(reply).toBe('(integer) 7');
+  for (const stop of going) expect((await stop()).longestMs).toBeLessThan(250);
+  for (const stop of waiting) {
+    const { replies, longestMs } = await stop();
+    expect(longestMs).toBeGreaterThan(30_000);
+    expect(replies[0]).toMatch(/^(OK|\(integer\) [23])$/);
+  }
+  expect(JSON.parse((await cluster.ask(leader, 'STATUS'))!).term).toBe(term);
+});
+
+it('a script that loops holds up no writer of its keys', async () => {
+  const { cluster, holder, other, ask } = await started('loop', { scriptTimeoutMs: 500 });
+  const stop = repeat(cluster, other, 'line', 'INCR hot');
+  const reply = await ask(holder, script("while true do redis.call('incr', KEYS[1]) end", 'hot'));
+  expect(reply).toMatch(/took more than 500 ms, which --script-timeout sets/);
+  expect((await stop()).longestMs).toBeLessThan(50);
+});
+
+it.each([
+  ['reads', "for i = 1, 3000 do n = n + redis.call('exists', 'e' .. i) end"],
+  ['lists', "n = #redis.call('keys', 'e*')"],
+])('a script that %s keys while they expire commits what is true at its commit', async (_, count) => {
+  const { cluster, holder, ask } = await started('expiry');
+  await ask(holder, script("for i = 1, 3000 do redis.call('set', 'e' .. i, 1, 'px', 2 * i) end"));
+  const source = `local n = 0 ${count} ${spin(100)} redis.call('set', 'lifetime', 1, 'px', 1e5) return n`;
+  const counted = Number((await ask(holder, script(source)))!.split(' ')[1]);
+  const after = "return {#redis.call('keys', 'e*'), 1e5 - redis.call('pttl', 'lifetime')}";
+  const [left, passedMs] = (await ask(holder, script(after)))!.match(/\d+/g)!.map(Number);
+  expect(counted).toBeGreaterThan(2_000);
+  expect(Math.abs(counted - passedMs! / 2 - left!)).toBeLessThanOrEqual(1);
+  cluster.assertHealthy();
+});
+
+it('a script that reads other keys in each run commits', async () => {
+  const { cluster, holder, other, ask } = await started('moving');
+  const slot = "'t' .. math.floor(redis.call('time')[2] / 1000) % 97";
+  const stop = repeat(cluster, other, 'resp', script("for i = 0, 96 do redis.call('incr', 't' .. i) end"));
+  expect(await ask(holder, script(`redis.call('get', ${slot}) ${spin(100)} return redis.call('set', 'a', 1)`))).toBe(
+    'OK',
+  );
+  await stop();
+});
+
+it('a reservation ends with the node of its holder', async () => {
+  const { cluster, holder, other, ask } = await started('holder dies');
+  void ask(holder, script(`redis.call('incr', 'hot') ${fill(30)} ${spin(1_000)}`));
+  await cluster.sleep(200);
+  cluster.kill(holder);
+  const since = cluster.now;
+  expect(await cluster.ask(other, 'INCR hot', 10_000)).toBe('(integer) 1');
+  expect(cluster.now - since).toBeGreaterThan(1_000);
+});
+
+it('a client that leaves while its pop waits for a reservation takes nothing', async () => {
+  const { cluster, holder, other, ask } = await started('leaves');
+  await ask(holder, 'RPUSH list a');
+  const running = ask(holder, script(`redis.call('llen', 'list') ${fill(30)} ${spin(1_000)}`));
+  await cluster.sleep(200);
+  const leaving = cluster.client(other, 'resp');
+  leaving.send('BLPOP list 0', () => {});
+  await cluster.sleep(100);
+  leaving.close();
+  await running;
+  await cluster.sleep(500);
+  expect(await ask(other, 'LLEN list')).toBe('(integer) 1');
+});
+
+it('a chain takes effect once and whole, whenever its leader dies', async () => {
+  const outcomes = new Set<string | undefined>();
+  for (let delayMs = 0; delayMs < 400; delayMs += 25) {
+    const { cluster, leader, holder, other, ask } = await started(`chain ${delayMs}`, { appendBytes: 600 });
+    for (const node of cluster.nodes) node.slowDisk(3, 3);
+    const stop = repeat(cluster, other, 'resp', 'MGET k1 k400 runs');
+    const running = ask(holder, script(`redis.call('incr', 'runs') ${fill(400, "('v'):rep(2000)")} return 1`));
+    await cluster.sleep(delayMs);
+    cluster.kill(leader);
+    expect(await running).toBe('(integer) 1');
+    cluster.start(leader);
+    expect(await ask(other, 'GET runs')).toBe('"1"');
+    for (const reply of (await stop()).replies) outcomes.add(reply?.replaceAll(/v+/g, 'v').replaceAll('\\"', ''));
+    await cluster.sleep(1_000);
+    cluster.assertHealthy();
+    expect(await cluster.ask(leader, 'COUNT')).toBe('(integer) 401');
+    cluster.assertHealthy();
+  }
+  expect([...outcomes].toSorted()).toEqual(['["(nil)","(nil)","(nil)"]', '["v","v","1"]']);
+});
