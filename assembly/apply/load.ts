@@ -25,6 +25,7 @@ import { forgetWall } from './reads';
 import { ownSequence } from './origins';
 import { releaseOutcomes } from './outcomes';
 import { abandonChain } from './round';
+import { releaseSpace } from './space';
 import { decideUpTo } from './undecided';
 import { LAST_DEADLINE } from './validate';
 import { ARGS_BASE, LOAD_STATE, SCRATCH_BASE } from '../layout';
@@ -76,6 +77,7 @@ export function loadBegin(): void {
   serveHolders();
   check(nothingStaged() && !snapshotRunning() && !compacting(), FAIL_LOAD);
   abandonChain();
+  releaseSpace();
   stopReaders();
   resetPins();
   resetVersions();

@@ -76,10 +76,10 @@ export function shortBudget(time: () => number): Budget {
 const maxShortBytes = 32 * 1024 ** 2;
 const maxMessages = 100_000;
 
-function tooLarge({ commitBytes, hasLargeVersion }: Limits): Refused {
+function tooLarge({ commitBytes, hasLargeVersion }: Limits, code = 'ERR'): Refused {
   const isLowered = commitBytes < maxLimits.commitBytes;
   const remedy = hasLargeVersion ? 'a higher memory limit of the cluster' : 'an upgrade of all members';
-  const text = `ERR too-large transaction of more than ${commitBytes} bytes; nothing was done`;
+  const text = `${code} too-large transaction of more than ${commitBytes} bytes; nothing was done`;
   return new Refused(new Failure(isLowered ? `${text}, and ${remedy} allows more` : text));
 }
 
@@ -223,6 +223,6 @@ function evaluate(script: Script, keyspace: Keyspace, budget: Budget, code: stri
 function checkUsage({ usage, limits }: Keyspace, { thread }: Budget, code: string): void {
   if (usage.messages > maxMessages)
     throw new Refused(new Failure(`${code} the script published more than ${maxMessages} messages; nothing was done`));
-  if (usage.bytes > 2 * limits.commitBytes) throw tooLarge(limits);
+  if (usage.bytes > 2 * limits.commitBytes) throw tooLarge(limits, code);
   if (usage.bytes > maxShortBytes && !thread) throw new Overrun();
 }

@@ -63,6 +63,8 @@ export const EffectCode = {
 /** `first`: the effect begins a request, and so takes the next revision. `timed`: a deadline follows it. */
 export const EffectFlag = { first: 1, splice: 2, keepsPages: 4, timed: 8 } as const;
 
+/** Offsets in the header of any record. */
+const INDEX_AT = 8;
 const TYPE_AT = 48;
 /** Offsets in a round's record. */
 const BASE_AT = HEADER_BYTES;
@@ -86,6 +88,8 @@ export function isRound(record: Uint8Array): boolean {
 }
 
 export const isConfig = (record: Uint8Array): boolean => record[TYPE_AT] === EntryType.config;
+
+export const indexOf = (record: Uint8Array): number => readU64(bufferOf(record), INDEX_AT);
 
 /** The number of pieces that follow a record; 0 unless it begins a chain. */
 export function piecesAfter(record: Uint8Array): number {

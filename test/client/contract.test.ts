@@ -357,7 +357,7 @@ function errorContract(connect: Connect): void {
       [client.set('a', '1', { ttlMs: 0.5 }), 'syntax'],
       [client.keys('', 0), 'syntax'],
       [client.set(Buffer.alloc(65_537), '1'), 'too-large'],
-      [client.set('a', Buffer.alloc(MiB + 1, 'x')), 'too-large'],
+      [client.command('CAS', 'a', '1', Buffer.alloc(MiB + 1, 'x')), 'too-large'],
     ] as const;
     for (const [call, code] of refused) await expect(call, code).rejects.toEqual(refusal(code));
     expect(await client.count()).toBe(0);

@@ -74,7 +74,7 @@ describe('plain calls', () => {
       const results = await Promise.allSettled([
         db.set('a', 'text'),
         db.increment('a'),
-        db.set('a', 'x'.repeat(1_048_577)),
+        db.set('k'.repeat(65_537), 'x'),
         db.set('a', 'x'.repeat(8_388_608)),
         db.set('a', 'last'),
         db.get('a'),

@@ -232,7 +232,7 @@ describe('bad input gets one line of explanation, and the connection stays open'
     ['noise after a valid first line', '\u0001\u0002 noise', /^ERR syntax unknown command/],
     ['HTTP after a valid first line', 'GET / HTTP/1.1', /^ERR syntax GET takes STALE after the key, not "HTTP\/1.1"$/],
     ['a key too long', `SET ${'k'.repeat(65_537)} v`, /^ERR too-large key of 65537 bytes; the limit is 65536$/],
-    ['a value too long', `SET k ${'v'.repeat(1_048_577)}`, /^ERR too-large value of 1048577 bytes; the limit is/],
+    ['a value too long', `CAS k v ${'v'.repeat(1_048_577)}`, /^ERR too-large value of 1048577 bytes; the limit is/],
     [
       'an option that is none',
       'SET a b YY',

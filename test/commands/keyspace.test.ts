@@ -1,12 +1,14 @@
 /** Requests that share a round: what each one sees, what it reports as its changes, and its limits. */
+
 import { describe, expect, it } from 'vitest';
 import type { Keyspace } from '../../src/commands/keyspace.js';
+import { limitsOf } from '../../src/commands/limits.js';
 import { encode } from '../../src/commands/replies/reply.js';
 import { type Outcome, type Program, type Request, runRequest } from '../../src/executor/run-request.js';
 import { Budget } from '../../src/lua/budget.js';
 import { logicalSize } from '../../src/store/store.js';
 import { Dice } from '../store/dice.js';
-import { keyspaceOver, MapSource, scriptOf, smallLimits } from '../support/keyspace.js';
+import { keyspaceOver, MapSource, scriptOf } from '../support/keyspace.js';
 
 /** That of a thread, where alone a script has the steps to reach most limits. */
 const longBudget = () => new Budget(1e9, { depth: 200, mayGoOn: () => true });
@@ -19,6 +21,9 @@ function done(keyspace: Keyspace, program: Program, more: Partial<Request> = {})
   if (outcome.kind !== 'done') expect.fail(outcome.kind);
   return outcome;
 }
+
+/** Of a cluster with little memory: a request may write 16 MiB. */
+const smallLimits = limitsOf(8, 64 * 1024 ** 2);
 
 const errorOf = (keyspace: Keyspace, program: Program): string => encode(done(keyspace, program).reply, false);
 
@@ -44,7 +49,7 @@ describe('the changes of a request', () => {
         { key: 't', value: '1', deadline: keyspace.logTime + 50 },
       ],
       messages: [],
-      bytes: 18,
+      bytes: 14,
       growth: logicalSize(3, 1) - logicalSize(3, 100) - logicalSize(4, 1) + logicalSize(1, 1),
       onlyDeletes: false,
     });
@@ -149,26 +154,30 @@ describe('a request beyond a limit', () => {
 
   it.each([
     [fill(17), /^-ERR too-large transaction of more than 16777216 bytes; nothing/],
-    [fill(40), /^-ERR the script made more than 33554432 bytes/],
-    ["for i = 1, 40 do redis.call('publish', 'c', ('m'):rep(1e6)) end", /^-ERR the script made more than 33554432/],
-    ["for i = 1, 100001 do redis.call('set', i, 1) end", /^-ERR the script changed more than 100000 keys/],
-    ["for i = 1, 200001 do redis.call('get', i) end", /^-ERR the script used more than 200000 keys/],
+    [fill(40), /^-ERR too-large .* a higher memory limit/],
+    ["for i = 1, 40 do redis.call('publish', 'c', ('m'):rep(1e6)) end", /^-ERR too-large .* a higher memory limit/],
     ["for i = 0, 1e5 do redis.call('publish', 'c', 'm') end", /^-ERR the script published more than 100000 messages/],
-    ["for i = 1, 70 do redis.call('get', 'big' .. i) end", /^-ERR a script may read 67108864 bytes of values/],
   ])('%s', (source, error) => {
-    const big = 'v'.repeat(1e6);
-    const keyspace = keyspaceOver(
-      new MapSource(Object.fromEntries(Array.from({ length: 71 }, (_, i) => [`big${i}`, big]))),
-    );
+    const keyspace = keyspaceOver(undefined, { limits: smallLimits });
     expect(errorOf(keyspace, scriptOf(`redis.call('set', 'first', 1) pcall(function() ${source} end)`))).toMatch(error);
     expect(done(keyspace, ['EXISTS', 'first']).reply).toBe(0);
   });
 
   it('takes its whole EXEC with it', () => {
-    const keyspace = keyspaceOver();
+    const keyspace = keyspaceOver(undefined, { limits: smallLimits });
     const commands = Array.from({ length: 40 }, (_, i) => ['SETRANGE', `${i}`, '1000000', 'x']);
-    expect(errorOf(keyspace, { parts: [['INCR', 'n'], scriptOf(fill(40))] })).toMatch(/^-EXECABORT the script made/);
-    expect(errorOf(keyspace, { parts: commands })).toMatch(/^-EXECABORT the commands made/);
+    expect(errorOf(keyspace, { parts: [['INCR', 'n'], scriptOf(fill(40))] })).toMatch(/^-EXECABORT too-large/);
+    expect(errorOf(keyspace, { parts: commands })).toMatch(/^-EXECABORT too-large/);
     expect(done(keyspace, ['DBSIZE']).reply).toBe(0);
   });
+});
+
+it.each([
+  ['changes', "for i = 1, 100001 do redis.call('set', i, 1) end"],
+  ['reads', "for i = 1, 200001 do redis.call('get', i) end"],
+  ['reads the bytes of', "for i = 1, 70 do redis.call('get', 'big' .. i) end"],
+])('no count limits the keys that a script %s', (_, source) => {
+  const big = 'v'.repeat(1e6);
+  const stored = new MapSource(Object.fromEntries(Array.from({ length: 71 }, (_, i) => [`big${i}`, big])));
+  expect(done(keyspaceOver(stored, { limits: smallLimits }), scriptOf(`${source} return 1`)).reply).toBe(1);
 });

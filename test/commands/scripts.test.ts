@@ -27,8 +27,8 @@ it.each([
   ['return {1/0, 0/0, 1e30, 2^53 + 2}', `*4\r\n${':-9223372036854775808\r\n'.repeat(3)}:9007199254740994\r\n`],
   ["return redis.status_reply('a\\r\\n+b')", '+a  +b\r\n'],
   [
-    "return {redis.call('set', 'k', 1), redis.pcall('set', 'k', ('v'):rep(2^20 + 1))}",
-    '*2\r\n+OK\r\n-ERR value of 1048577 bytes; the limit is 1048576\r\n',
+    "return {redis.call('set', 'k', 1), redis.pcall('incr', 'k', 'k')}",
+    '*2\r\n+OK\r\n-ERR Wrong number of args calling Redis command from script\r\n',
   ],
   ["return redis.error_reply('NO \\195\\164')", '-NO ä\r\n'],
 ])('%s is one reply that clients can read', (source, expected) => {

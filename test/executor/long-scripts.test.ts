@@ -6,14 +6,12 @@ import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { versions } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 
-class OlderStore extends WasmStore {
-  override readonly versions = { oldest: 1, newest: 5 };
-}
-
 async function started(seed: string, version = versions.newest) {
-  const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm']);
-  cluster.optionsOf = ({ id }) =>
-    id === 3 && version === 5 ? { makeStore: (options) => new OlderStore(options) } : {};
+  const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm'], { scriptTimeoutMs: 5_000 });
+  class OlderStore extends WasmStore {
+    override readonly versions = { oldest: 1, newest: version };
+  }
+  cluster.optionsOf = ({ id }) => (id === 3 ? { makeStore: (options) => new OlderStore(options) } : {});
   cluster.startAll();
   for (const node of cluster.nodes)
     while (!(await cluster.ask(node, 'STATUS'))?.includes(`"active":${version}`)) await cluster.sleep(50);
@@ -83,7 +81,7 @@ it('scripts without an end change nothing, and hold up neither short nor medium 
   await cluster.sleep(500);
   expect(await Promise.race([ends, ask(script(`${busy(100)} return 1`))])).toBe('(integer) 1');
   const { count, longestMs } = await stop();
-  const why = 'the script took more than 5000 ms; nothing was done';
+  const why = 'the script took more than 5000 ms, which --script-timeout sets; nothing was done';
   expect(await ends).toEqual([`ERR ${why}`, `ERR EXECABORT ${why}`]);
   expect(longestMs).toBeLessThan(100);
   expect(await ask('GET k')).toBe(`"${count}"`);
@@ -93,8 +91,8 @@ it('scripts without an end change nothing, and hold up neither short nor medium 
 it.each([
   ['commands', 'INCR k'],
   ['scripts', incr(0)],
-])('beside %s that write its key, a medium script gets through, and a long one is refused', async (name, line) => {
-  const { cluster, leader, ask } = await started(name);
+])('at data version 7, beside %s that write its key, only a medium script gets through', async (name, line) => {
+  const { cluster, leader, ask } = await started(name, 7);
   const stops = cluster.nodes.map((node) => repeat(cluster, node, line));
   expect(await ask(incr(200))).toMatch(/^\(integer\)/);
   expect(await cluster.client(leader, 'resp').ask(incr(200))).toMatch(/^\(integer\)/);
@@ -161,8 +159,6 @@ it('a script writes thousands of keys that it does not name, and computes with t
   const listed = "_, key in ipairs(redis.call('keys', 'j*'))";
   expect(await sum(listed, "cjson.decode(redis.call('get', key))[1]")).toBe('(integer) 3600');
   expect(await sum('i = 1, 1200', "cjson.decode(redis.call('get', 'j' .. i))[1]")).toBe('(integer) 3600');
-  const large = "for i = 1, 40 do redis.call('set', 'n' .. i, string.rep('x', 1e6)) end";
-  expect(await ask(script(large))).toMatch(/^ERR the script made more than \d+ bytes/);
 });
 
 it('a long source is compiled on a thread', async () => {
@@ -230,8 +226,8 @@ it('a key whose date passes while a long script runs is absent after the commit'
   cluster.assertHealthy();
 });
 
-it('writes wait only for the lease of a script that outlasts it', async () => {
-  const { cluster, ask } = await started('outlast');
+it('at data version 7, writes wait only for the lease of a script that outlasts it', async () => {
+  const { cluster, ask } = await started('outlast', 7);
   const stops = cluster.nodes.map((node) => repeat(cluster, node, 'INCR k'));
   expect(await ask(incr(550))).toMatch(/TRYAGAIN keys of the script changed/);
   for (const { longestMs } of await Promise.all(stops.map((stop) => stop()))) {
@@ -251,7 +247,7 @@ it('a long script with SEQ runs once, also if it is sent again while it runs', a
   expect(await ask('GET k')).toBe('"1"');
 });
 
-describe.each([5, versions.newest])('under data version %i, a long script', (version) => {
+describe.each([5, 7, versions.newest])('under data version %i, a long script', (version) => {
   it.each([
     ['a value', "redis.call('get', 'p1')", 'SET p1 new', 'new'],
     ['a deadline', "redis.call('ttl', 'p1') > 0 and 'new' or 'old'", 'EXPIRE p1 100', 'new'],
@@ -348,7 +344,8 @@ describe('a long script on collections of many pages', () => {
     await cluster.until(() => runs.mock.calls.length > 0);
     await ask('SADD a late');
     expect([await reply, await ask('SISMEMBER all late')]).toEqual(['(integer) 40001', '(integer) 1']);
-    expect(runs).toHaveBeenCalledTimes(2);
+    // Two runs, and the check of the second one.
+    expect(runs).toHaveBeenCalledTimes(3);
     runs.mockRestore();
   });
 

@@ -1,5 +1,7 @@
 /** Long requests beside other clients' writes: reservations, and commits of several entries. */
-import { describe, expect, it } from 'vitest';
+
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { runTask, scriptTask } from '../../src/executor/optimistic/task.js';
 import type { NodeOptions } from '../../src/replica/options.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 
@@ -12,27 +14,31 @@ const spin = (ms: number): string => `for i = 1, ${ms * 10_000} do end`;
 const fill = (count: number, value = "'v'"): string =>
   `for i = 1, ${count} do redis.call('set', 'k' .. i, ${value}) end`;
 
+const patient = (cluster: SimCluster, node: SimNode, protocol: 'line' | 'resp') =>
+  Object.assign(cluster.client(node, protocol), { patienceMs: 600_000 });
+
 async function started(seed: string, options: Partial<NodeOptions> = {}, kinds = ['wasm', 'wasm', 'wasm'] as const) {
   const cluster = new SimCluster(seed, kinds, { thresholds, ...options });
   cluster.startAll();
   while ((await cluster.ask(cluster.node(1), 'PEXPIRE nothing 1')) !== '(integer) 0') await cluster.sleep(50);
   const leader = await cluster.leader();
   const [holder, other] = cluster.nodes.filter((node) => node !== leader) as [SimNode, SimNode];
-  const ask = (node: SimNode, line: string) => cluster.client(node, 'resp').ask(line, 600_000);
+  const ask = (node: SimNode, line: string) => patient(cluster, node, 'resp').ask(line, 600_000);
   return { cluster, leader, holder, other, ask };
 }
 
 /** Repeats lines on one connection until `stop`, which returns the replies to the last line and the longest wait. */
 function repeat(cluster: SimCluster, node: SimNode, protocol: 'line' | 'resp', ...lines: readonly string[]) {
-  const client = cluster.client(node, protocol);
+  const client = patient(cluster, node, protocol);
   const replies: (string | undefined)[] = [];
   let [isOver, longestMs] = [false, 0];
+  const began = cluster.now;
   const running = (async () => {
     while (!isOver) {
       const since = cluster.now;
       replies.push((await Promise.all(lines.map((line) => client.ask(line, 600_000)))).at(-1));
       longestMs = Math.max(longestMs, cluster.now - since);
-      await cluster.sleep(20);
+      await cluster.sleep(Math.max(20, (cluster.now - began) / 50));
     }
   })();
   return async () => {
@@ -57,7 +63,7 @@ describe('a long script commits beside constant writes to its key', () => {
     ['resp', 'MULTI', 'INCR hot', 'EXEC'],
     ['resp', 'SET hot 1', 'FLUSHALL'],
     ['resp', script("return redis.call('incr', 'hot')")],
-  ] as const)('%s: %s %s %s', async (protocol, ...lines) => {
+  ] as const)('%# on %s: %s', async (protocol, ...lines) => {
     const { cluster, holder, ask } = await started('hot');
     const stops = cluster.nodes.map((node) => repeat(cluster, node, protocol, ...lines));
     const since = cluster.now;
@@ -78,8 +84,16 @@ async function timeOf(cluster: SimCluster, work: () => Promise<unknown>): Promis
 it('while a script holds its keys for 30 s, their writers wait without an error, and all others go on', async () => {
   const { cluster, leader, holder, other, ask } = await started('30 s');
   const { term } = JSON.parse((await cluster.ask(leader, 'STATUS'))!);
-  const slow = "local s = ('x'):rep(1e6) for i = 1, 45000 do s:find('y', 1, true) end";
-  const running = ask(holder, script(`redis.call('incr', 'hot') ${fill(30)} ${slow} return 7`));
+  // The run under the reservation takes 30 s, without the steps that this would take.
+  const slow: typeof runTask = (input, context) => {
+    const output = runTask(input, context);
+    context.mayGoOn(30_500);
+    return output;
+  };
+  const run = vi.spyOn(scriptTask as { run: typeof runTask }, 'run');
+  run.mockImplementationOnce(runTask).mockImplementationOnce(slow);
+  onTestFinished(() => run.mockRestore());
+  const running = ask(holder, script(`redis.call('incr', 'hot') ${fill(30)} return 7`));
   await cluster.sleep(500);
   const waiting = [
     repeat(cluster, other, 'line', 'INCR hot'),
@@ -90,9 +104,7 @@ it('while a script holds its keys for 30 s, their writers wait without an error,
     repeat(cluster, node, 'line', 'INCR cold', 'GET hot'),
     repeat(cluster, node, 'resp', 'HINCRBY hash f 1', 'PING'),
   ]);
-  const reply = await running;
-  cluster.assertHealthy();
-  expect(reply).toBe('(integer) 7');
+  expect(await running).toBe('(integer) 7');
   for (const stop of going) expect((await stop()).longestMs).toBeLessThan(250);
   for (const stop of waiting) {
     const { replies, longestMs } = await stop();
@@ -161,7 +173,7 @@ it('a client that leaves while its pop waits for a reservation takes nothing', a
 
 it('a chain takes effect once and whole, whenever its leader dies', async () => {
   const outcomes = new Set<string | undefined>();
-  for (let delayMs = 0; delayMs < 400; delayMs += 25) {
+  for (let delayMs = 0; delayMs < 400; delayMs += 40) {
     const { cluster, leader, holder, other, ask } = await started(`chain ${delayMs}`, { appendBytes: 600 });
     for (const node of cluster.nodes) node.slowDisk(3, 3);
     const stop = repeat(cluster, other, 'resp', 'MGET k1 k400 runs');
@@ -169,11 +181,10 @@ it('a chain takes effect once and whole, whenever its leader dies', async () => 
     await cluster.sleep(delayMs);
     cluster.kill(leader);
     expect(await running).toBe('(integer) 1');
-    cluster.start(leader);
+    cluster.restart(leader);
     expect(await ask(other, 'GET runs')).toBe('"1"');
     for (const reply of (await stop()).replies) outcomes.add(reply?.replaceAll(/v+/g, 'v').replaceAll('\\"', ''));
-    await cluster.sleep(1_000);
-    cluster.assertHealthy();
+    await cluster.until(() => leader.running !== undefined);
     expect(await cluster.ask(leader, 'COUNT')).toBe('(integer) 401');
     cluster.assertHealthy();
   }

@@ -9,7 +9,10 @@ const incr = (key: string) => script("return redis.call('incr', KEYS[1])", key);
 
 /** Starts three nodes, of which the first has the given store and leads. */
 async function ledBy(store: 'js' | 'wasm'): Promise<SimCluster> {
-  const cluster = new SimCluster(`failures ${store}`, [store, 'wasm', 'wasm']);
+  const cluster = new SimCluster(`failures ${store}`, [store, 'wasm', 'wasm'], {
+    memoryLimitBytes: 8 * 1024 ** 2,
+    scriptTimeoutMs: 5_000,
+  });
   for (const node of cluster.nodes) cluster.start(node, node.id === 1 ? {} : { electionMs: [20_000, 30_000] });
   while (!(await cluster.ask(cluster.node(2), 'STATUS'))?.includes(`"version":{"active":${versions.newest}`))
     await cluster.sleep(50);
@@ -43,7 +46,7 @@ const failures: readonly (readonly [what: string, source: string, error: RegExp,
     false,
   ],
   [
-    'writes more than an entry holds',
+    'writes more than its cluster allows',
     "for i = 1, 20 do redis.call('setrange', 'big' .. i, 1048000, 'x') end",
     /^ERR too-large /,
     false,

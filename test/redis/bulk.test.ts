@@ -72,23 +72,23 @@ describe('a request with very many words', () => {
   });
 
   it('waits for its turn while long scripts keep the threads, and is not refused', async () => {
-    const cluster = await Queues.start('behind scripts');
+    const cluster = await Queues.start('behind scripts', { scriptTimeoutMs: 6_000 });
     const scripts = [];
     for (let i = 0; i < 3; i++) {
-      // Each script reaches its time limit of 5 s, without the steps that this would take.
+      // Each script reaches its time limit, without the steps that this would take.
       vi.mocked(scriptTask.run).mockImplementationOnce((_, context) => {
-        context.mayGoOn(6_000);
+        context.mayGoOn(7_000);
         return { kind: 'overrun', cursors: [] };
       });
       scripts.push(await cluster.block(2, 'EVAL while\ttrue\tdo\tend 1 k0'));
       await cluster.sleep(200);
     }
     expect(await lastReply(cluster, [`SREM k0 ${keys(many)}`])).toBe('(integer) 0');
-    for (const script of scripts) expect(await cluster.repliesOf(script)).toEqual([expect.stringContaining('5000 ms')]);
+    for (const script of scripts) expect(await cluster.repliesOf(script)).toEqual([expect.stringContaining('6000 ms')]);
   });
 
-  it('has more time on its thread than a small request, in proportion to its size', async () => {
-    const cluster = await Queues.start('slow machine');
+  it('has the time of a script on its thread', async () => {
+    const cluster = await Queues.start('slow machine', { scriptTimeoutMs: 10_000 });
     for (const [workedMs, reply] of [
       [9_000, '(integer) 0'],
       [11_000, expect.stringContaining('took more than 10000 ms')],

@@ -1,14 +1,18 @@
 /** The limits of bit commands, LCS and SORT, which Redis does not have. cases/ holds what is as in Redis. */
+
 import { expect, it } from 'vitest';
 import { callCommand } from '../../src/commands/commands.js';
+import { limitsOf } from '../../src/commands/limits.js';
 import { encode } from '../../src/commands/replies/reply.js';
 import { runRequest } from '../../src/executor/run-request.js';
 import { Budget } from '../../src/lua/budget.js';
-import { keyspaceOver, MapSource } from '../support/keyspace.js';
+import { keyspaceOver, limitToShortReplies, MapSource } from '../support/keyspace.js';
 
+/** On a cluster with little memory, where a value has 1 MiB. */
 function caller(values: Readonly<Record<string, string>> = {}) {
-  const keyspace = keyspaceOver(new MapSource(values));
+  const keyspace = keyspaceOver(new MapSource(values), { limits: limitsOf(8, 8 * 1024 ** 2) });
   keyspace.begin('all');
+  limitToShortReplies();
   return (...words: string[]) => encode(callCommand(keyspace, words), false);
 }
 

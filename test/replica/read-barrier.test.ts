@@ -38,6 +38,7 @@ function setUp() {
       options: { read: 'quorum', heartbeatMs: 100 },
       store: store as unknown as Store,
       consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => asked.push(id) }) },
+      applier: { serves: (index) => index <= store.applied, awaitsChain: false },
       meters: { read() {} },
       passingTime: { maxAgeMs: 100, wanted: () => store.log.push('time wanted') },
       application: { connections: { hasSpace: () => true, flush: () => store.log.push('flushed') } },

@@ -81,7 +81,7 @@ function records(make: MakeHarness, makePlain: MakeHarness): void {
   });
 
   it.each<[string, number, string, number]>([
-    ['an unknown type', 6 << 25, 'k', 0],
+    ['an unknown type', 7 << 25, 'k', 0],
     ['an unknown flag', 1 << 29, 'k', 0],
     ['a system record with a type', 2 ** 31 + (1 << 25), 'k', 0],
     ['a page with a type', 9 << 25, first, 0],

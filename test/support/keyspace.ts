@@ -3,7 +3,10 @@
 import { Keyspace, type Source, type Stored, type Surroundings } from '../../src/commands/keyspace.js';
 import { maxLimits } from '../../src/commands/limits.js';
 import { Cursors } from '../../src/commands/listing/cursors.js';
+import { limitReply } from '../../src/commands/replies/limit.js';
+import { shortReplyBytes } from '../../src/commands/replies/reply.js';
 import type { Script } from '../../src/commands/scripts/run.js';
+import { Budget } from '../../src/lua/budget.js';
 
 export class MapSource implements Source {
   readonly records = new Map<string, Stored>();
@@ -56,3 +59,7 @@ export const keyspaceOver = (source: Source = new MapSource(), given: Partial<Su
   new Keyspace(source, surroundings(given));
 
 export const scriptOf = (source: string, ...keys: string[]): Script => ({ source, keys, args: [], isReadOnly: false });
+
+/** Gives commands that a test calls directly the limit of a reply on the line protocol. */
+export const limitToShortReplies = (): void =>
+  limitReply({ ...maxLimits, replyBytes: shortReplyBytes }, new Budget(0, { depth: 0, mayGoOn: () => true }));

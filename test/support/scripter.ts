@@ -61,7 +61,7 @@ export class Scripter {
   #mayFail(kind: keyof typeof scripts, error: string): boolean {
     // After an unknown outcome, the script may meet its own earlier run.
     if (error.startsWith('TRYAGAIN')) return kind === 'shared' || this.#unknown > 0;
-    // This limit counts real time, and on a busy machine the start of a thread takes that long.
+    // The limit of an earlier release counts real time, and on a busy machine the start of a thread takes that long.
     return kind === 'long' && error.startsWith('ERR the script took more than 5000 ms');
   }
 

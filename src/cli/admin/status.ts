@@ -8,7 +8,7 @@ import { type Address, Client, formatAddress, parseAddress } from '../../client/
 import { ask as askLine, ConnectionError } from '../../client/connection.js';
 import type { Failure } from '../../client/core/greeting.js';
 import { parseError } from '../../client/error-reply.js';
-import { loginFor } from '../../client/login.js';
+import { loginFor, loginMs } from '../../client/login.js';
 import { encodeRequest } from '../../protocol/cluster.js';
 import { formatBytes, shortagesOf } from '../../protocol/shortage.js';
 import type { MemberHere, NodeStatus } from '../../server/clients/status.js';
@@ -61,7 +61,9 @@ async function findMembers(
   let alone: { members: readonly MemberHere[]; via: Address } | undefined;
   for (const address of addresses) {
     try {
-      const members = (await ask(address, 'MEMBERS')) as readonly MemberHere[];
+      // A busy node takes seconds to check a password, and here no other node could answer for it.
+      const connectMs = loginFor(address) ? loginMs : timeoutMs;
+      const members = (await ask(address, 'MEMBERS', connectMs)) as readonly MemberHere[];
       if (!Array.isArray(members))
         reasons.push({ address, text: `${formatAddress(address)}: not a node of Distributed` });
       // A node with an empty folder lists only itself, without a vote.
@@ -98,8 +100,8 @@ async function askThrough(via: Address, id: number): Promise<NodeStatus | undefi
 }
 
 /** Sends a command to a node and returns its JSON reply. Rejects with a ConnectionError. */
-async function ask(address: Address, command: string): Promise<unknown> {
-  const client = await Client.connect(address, timeoutMs, timeoutMs);
+async function ask(address: Address, command: string, connectMs = timeoutMs): Promise<unknown> {
+  const client = await Client.connect(address, connectMs, timeoutMs);
   const line = await client
     .line(command)
     .catch((error: Error) => Promise.reject(new ConnectionError(address, error.message)))

@@ -92,9 +92,9 @@ function addList(command: Command, finish: Finish): void {
 }
 
 function addWatch(command: Command, finish: Finish): void {
-  const text = `Each line has the revision, the change (set, delete, expire, or modify for a collection or a large string), the key
-and the value, with tabs between them. 'reset' means: forget all keys; those that exist follow. The
-watch continues on another node if its own fails.\n${exitCodes('')}`;
+  const text = `Each line has the revision, the change (set, delete, expire, or modify for a collection
+or a large string), the key and the value, with tabs between them. 'reset' means: forget all keys;
+those that exist follow. The watch continues on another node if its own fails.\n${exitCodes('')}`;
   const revision = values.integer(0, Number.MAX_SAFE_INTEGER);
   command
     .description('Prints each change of the keys that begin with a prefix, until it is stopped.')

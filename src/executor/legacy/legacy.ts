@@ -13,7 +13,7 @@ import { failure, refusedFor, tooLarge, unknownFor, writeLost } from '../errors.
 import type { Executor } from '../executor.js';
 import { failed } from '../forwarder.js';
 import { Admission, stopping } from '../optimistic/admission.js';
-import { type Attempt, attempt, type Done } from '../optimistic/attempt.js';
+import { type Attempt, type Attempted, attempt, type Done } from '../optimistic/attempt.js';
 import type { Job, TryOnce } from '../optimistic/optimistic.js';
 import { contended } from '../optimistic/run-failure.js';
 import { noProgress, type Progress, type Result, type Run } from '../request.js';
@@ -61,7 +61,10 @@ export class LegacyWrites implements WritePath {
     if (job.request.bulk !== undefined) return 'overrun';
     const { replica, cursors } = this.#executor;
     const now = () => replica.now();
-    const once = () => tryOnce((one: Attempt) => attempt(one, replica.store, cursors, shortBudget(now)));
+    // The data version may have risen meanwhile, and only a thread can run under a reservation.
+    const runner = (one: Attempt): Attempted =>
+      one.reserving ? { kind: 'overrun' } : attempt(one, replica.store, cursors, shortBudget(now));
+    const once = () => tryOnce(runner);
     return this.#admission.run(keys, async () => {
       let result = await once();
       for (let conflicts = 1; result === undefined; conflicts++) result = await this.retry(job, conflicts, once);

@@ -76,7 +76,7 @@ export function attempt(
   if (outcome.kind === 'blocks') return { ...outcome, blocked: waitOf(request.program as Args, outcome.blocked) };
   if (outcome.kind !== 'done') return outcome;
   const { changes, reply } = outcome;
-  if (reply === wroteManyKeys) return { kind: 'large', exposure: exposureOf(request, reads) };
+  if (reply === wroteManyKeys) return { kind: 'large', exposure: exposureOf(request, reads, keyspace.written) };
   const done: Done = { kind: 'done', reply, messages: changes.messages };
   if (!changes.wipes && changes.effects.length === 0 && !reserving?.isAhead) return done;
   const ended = { changes, reads, keyspace, source, budget };
@@ -104,6 +104,9 @@ function needsChain(
   return Math.max(reads.readKeys + reads.listedKeys, changes.effects.length + changes.pages.length) > optimisticChecks;
 }
 
-function exposureOf({ program }: LongRequest, reads: ReadSet): Exposure {
-  return { footprint: reads.footprint(declaredKeys(program)), earliestDeadline: reads.earliestDeadline };
+function exposureOf({ program }: LongRequest, reads: ReadSet, written: Iterable<string> = []): Exposure {
+  return {
+    footprint: reads.footprint([...declaredKeys(program), ...written]),
+    earliestDeadline: reads.earliestDeadline,
+  };
 }

@@ -27,7 +27,8 @@ export class DelayedKeyspace extends Keyspace {
   readonly #fromLifetimes = new Set<number>();
   /** A run that writes more keys ends with `wroteManyKeys`. */
   maxKeys = Number.POSITIVE_INFINITY;
-  #writes = 0;
+  /** Up to then. */
+  readonly written = new Set<string>();
 
   override deadlineIn(ms: number): number {
     const deadline = super.deadlineIn(ms);
@@ -46,17 +47,18 @@ export class DelayedKeyspace extends Keyspace {
 
   override put(key: string, value: string, deadline: number, type?: ValueType): void {
     super.put(key, value, deadline, type);
-    this.#countWrite();
+    this.#noteWrite(key);
   }
 
   override delete(key: string): boolean {
     const hasDeleted = super.delete(key);
-    if (hasDeleted) this.#countWrite();
+    if (hasDeleted) this.#noteWrite(key);
     return hasDeleted;
   }
 
-  #countWrite(): void {
-    if (++this.#writes > this.maxKeys && this.usage.keys > this.maxKeys) throw new Refused(wroteManyKeys);
+  #noteWrite(key: string): void {
+    if (this.maxKeys === Number.POSITIVE_INFINITY) return;
+    if (this.written.add(key).size > this.maxKeys) throw new Refused(wroteManyKeys);
   }
 }
 

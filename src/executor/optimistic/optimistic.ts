@@ -134,6 +134,8 @@ export class Optimistic {
       if (this.#executor.replica.users.permissionsOf(job.client.identity) !== job.request.permissions) throw revoked;
       if (ran === undefined) return undefined;
       if (ran.kind === 'overrun') return 'overrun';
+      // What a run has seen ahead of the log time is true only from then on.
+      if (ran.kind === 'blocks' || ran.kind === 'conflict') await job.holder?.reachTime();
       if (ran.kind === 'blocks') return { reply: null, messages: [], blocked: ran.blocked };
       if (ran.kind === 'conflict') return { reply: noReplies, messages: [] };
       if (ran.kind !== 'asks') job.exposure = ran.exposure;
@@ -167,14 +169,18 @@ export class Optimistic {
     return output.kind === 'done' ? { ...output, reply: arrived(output.reply) } : output;
   }
 
-  async #recheck({ runTime, exposure }: Job, worker: Worker): Promise<Rechecked | undefined> {
-    const { store } = this.#executor.replica;
-    const { running, ...rechecked } = await this.#executor.reading.again(({ logTime }) => {
-      const fromTime = Math.max(logTime, runTime);
-      const untilTime = Math.max(earliestDeadline(exposure!, store), fromTime + 1);
-      return { index: store.applied, fromTime, untilTime, running: this.#callPinned(worker, fromTime) };
+  async #recheck(job: Job, worker: Worker): Promise<Rechecked | undefined> {
+    const { store, applier } = this.#executor.replica;
+    const exposure = job.exposure!;
+    const begun = await this.#executor.reading.again(({ logTime }) => {
+      // Inside an entry, the store's earliest deadline lacks the keys that this entry has removed as expired.
+      if (applier.isBusy && exposure.footprint.ranges.length > 0) return undefined;
+      const fromTime = Math.max(logTime, job.runTime);
+      const untilTime = Math.max(earliestDeadline(exposure, store), fromTime + 1);
+      return { rechecked: { index: store.applied, fromTime, untilTime }, running: this.#callPinned(worker, fromTime) };
     });
-    return (await running)?.kind === 'done' ? rechecked : undefined;
+    if (!begun) return this.#recheck(job, worker);
+    return (await begun.running)?.kind === 'done' ? begun.rechecked : undefined;
   }
 
   /** Calls the thread on the present state. Undefined: that state was lost meanwhile. */

@@ -22,10 +22,9 @@
 
 import type { Timer } from '../../env/env.js';
 import { HEADER_BYTES } from '../../format/format.js';
-import { readHeader } from '../../log/record.js';
 import type { Proposal } from '../../raft/types.js';
 import type { Replica } from '../../replica/replica.js';
-import { isWellFormed, readRound } from '../../store/rounds.js';
+import { indexOf, isWellFormed, readRound } from '../../store/rounds.js';
 import { refusedFor } from '../errors.js';
 import { delayLifetimes } from '../optimistic/commit.js';
 import type { ChainReference } from '../request.js';
@@ -96,9 +95,11 @@ export class Reservations {
   piecesOf(chain: ChainReference, logTime: number): readonly Proposal[] | 'early' | undefined {
     const current = this.#current;
     if (current?.id !== chain.reservation || current.term !== this.#replica.raft!.term) return undefined;
-    if (current.keys.footprints.length !== chain.footprints || current.pieces.length !== chain.pieces) return undefined;
+    // A run that has only read sends no pieces, so those of an earlier run may be left.
+    const pieces = chain.pieces === 0 ? [] : current.pieces;
+    if (current.keys.footprints.length !== chain.footprints || pieces.length !== chain.pieces) return undefined;
     if (current.touchedAt > chain.index || logTime >= chain.untilTime) return undefined;
-    return logTime < chain.fromTime ? 'early' : current.pieces;
+    return logTime < chain.fromTime ? 'early' : pieces;
   }
 
   /** The log has the pieces now. */
@@ -109,7 +110,7 @@ export class Reservations {
   /** The store has applied this entry. */
   applied(record: Uint8Array): void {
     const current = this.#current;
-    if (current && this.#leads && current.keys.isTouchedByEntry(record)) current.touchedAt = readHeader(record).index;
+    if (current && this.#leads && current.keys.isTouchedByEntry(record)) current.touchedAt = indexOf(record);
   }
 
   /** Ends what belongs to an earlier term or to a silent holder. */
@@ -200,7 +201,7 @@ export class Reservations {
     next.granted?.();
   }
 
-  /** A part of a footprint. After the last one, answers with an applied index that covers this node's earlier writes. */
+  /** A part of a footprint. The answer to the last one is an applied index that covers this node's earlier writes. */
   #addKeys(current: Reservation, [seed, count, first, text, ...bounds]: readonly string[]): number | Promise<number> {
     const { store } = this.#replica;
     const part = Buffer.from(text!, 'latin1');

@@ -2,7 +2,7 @@
  * How a long request commits, from data version 8 on. It does not fail for contention:
  *
  * 1. Its first run is optimistic, and commits in one task with all of its checks. A run that only reads ends here, and
- *    one that loops holds nobody up.
+ *    one that loops holds up no writer.
  * 2. After a conflict, or once it has written many keys, it reserves what it has declared and read, and runs again.
  * 3. A run under a reservation, or with a large read set or many bytes, reserves its own footprint. Its thread checks
  *    its reads on a later state, the leader's watch answers for all that came after that state, and the effects are

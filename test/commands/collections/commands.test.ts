@@ -6,7 +6,7 @@ import { Cursors } from '../../../src/commands/listing/cursors.js';
 import { scoreBytes, scoreIn, scoreOf, showScore } from '../../../src/commands/numbers/scores.js';
 import { Failure, type Reply } from '../../../src/commands/replies/reply.js';
 import { seeded } from '../../../src/commands/scripts/seeded.js';
-import { keyspaceOver, MapSource } from '../../support/keyspace.js';
+import { keyspaceOver, limitToShortReplies, MapSource } from '../../support/keyspace.js';
 
 const numbers = (count: number): string[] => Array.from({ length: count }, (_, i) => String(i));
 
@@ -27,6 +27,7 @@ class Database {
 
   call(command: string, more: readonly string[] = []): Reply {
     this.keyspace.begin('all');
+    limitToShortReplies();
     this.pages = 0;
     return callCommand(this.keyspace, [...command.split(' '), ...more]);
   }

@@ -26,7 +26,7 @@ const command = fc.record({
 type Command = typeof command extends fc.Arbitrary<infer T> ? T : never;
 type Model = Map<string, string | readonly string[]>;
 
-const tooLong = "local s, t = string.rep('x', 9000), {} for i = 1, 1000 do t[i] = s end return t";
+const tooLong = "redis.call('get', string.rep('k', 70000))";
 const elements = (count: number, bytes: number) => Array.from({ length: count }, (_, i) => `${i}`.padEnd(bytes, '.'));
 
 /** Changes the model, and returns what does the same to a store. */

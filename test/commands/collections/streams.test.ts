@@ -4,7 +4,7 @@ import type { Changes, Keyspace } from '../../../src/commands/keyspace.js';
 import { maxLimits } from '../../../src/commands/limits.js';
 import { encode, Failure, NestedFields, nullArray, ok, type Reply } from '../../../src/commands/replies/reply.js';
 import { Dice } from '../../store/dice.js';
-import { keyspaceOver, MapSource } from '../../support/keyspace.js';
+import { keyspaceOver, limitToShortReplies, MapSource } from '../../support/keyspace.js';
 
 /** Runs each command as a request of its own, at a time that the test sets. */
 class Server {
@@ -17,6 +17,7 @@ class Server {
   call(...words: readonly (string | number)[]): Reply {
     this.keyspace = keyspaceOver(this.#source, { wallTime: this.time, limits: this.limits });
     this.keyspace.begin('all');
+    limitToShortReplies();
     const reply = callCommand(this.keyspace, words.map(String));
     this.changes = this.keyspace.finish();
     const { records, pages } = this.#source;

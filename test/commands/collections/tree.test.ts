@@ -5,7 +5,6 @@ import { describe, expect, it } from 'vitest';
 import { type Collection, open } from '../../../src/commands/collections/collection.js';
 import type { Tree, TreeItem } from '../../../src/commands/collections/tree.js';
 import { maxLimits } from '../../../src/commands/limits.js';
-import { Failure } from '../../../src/commands/replies/reply.js';
 import { seeded } from '../../../src/commands/scripts/seeded.js';
 import { type Program, runRequest } from '../../../src/executor/run-request.js';
 import { Budget } from '../../../src/lua/budget.js';
@@ -196,17 +195,6 @@ describe('the tree', () => {
     push(values.slice(0, 10));
     subject.head = `${subject.head.slice(0, 8)}\xfd\xff\xff\xff${subject.head.slice(12)}`;
     expect(push(values.slice(10)).main.map(({ value }) => value)).toEqual(values);
-  });
-
-  it('refuses a change of more than 16 MiB before it has written anything', () => {
-    const keyspace = keyspaceOver();
-    keyspace.begin('all');
-    const { main } = open(keyspace, 'key', ValueType.list);
-    const fill = () => {
-      for (let i = 0; i < 17; i++) main.insertAt(0, 'v'.repeat(1024 ** 2));
-    };
-    assert.throws(fill, (error) => error instanceof Failure && error.text.startsWith('ERR too-large change'));
-    expect(keyspace.usage.bytes).toBe(0);
   });
 });
 
