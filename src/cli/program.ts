@@ -37,7 +37,7 @@ import { addVerbs } from './verbs/commands.js';
 const timeoutFlag = () =>
   flag(
     '--timeout <time>',
-    "how long to wait for a reply before trying another node (default: 15s, or more if the node's --request-timeout is longer)",
+    'how long to wait for a reply before trying another node (default: 15s, or more for a long script or --request-timeout)',
     values.duration(10, 3_600_000),
   );
 const reconnectFlag = () =>

@@ -85,7 +85,7 @@ export class Client {
   /**
    * Connects to `host:port` within `timeoutMs`, or rejects with an Error that gives the reason. `replyTimeoutMs` is the
    * time for which the node may owe a reply and send nothing before the client closes the connection; Infinity means no
-   * limit. The default is 30 s, or more if the `--request-timeout` of the node is longer.
+   * limit. The default is 30 s, or more if the `--request-timeout` of the node is longer or a long script is running.
    */
   static async connect(address: string | Address, timeoutMs = 5_000, replyTimeoutMs?: number): Promise<Client> {
     if (replyTimeoutMs !== undefined && !(replyTimeoutMs > 0))

@@ -187,6 +187,34 @@ describe.each(ways)('a node that does not answer a client $way', ({ connect }) =
   });
 
   it.each([
+    '{"longRequests":1,"reservedMs":null}',
+    '{"longRequests":0,"reservedMs":20000}',
+  ])('is kept while it says %s, and given up when it no longer does', async (busy) => {
+    const node = await startFake();
+    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+    try {
+      const answers = [busy, busy, '{"longRequests":0,"reservedMs":null}'];
+      node.script = (line) => (line === 'STATUS' ? answers.shift() : 'silent');
+      let lost: unknown;
+      (await connect(node)).get('a').catch((error: unknown) => (lost = error));
+      const pass = async (checks: number) => {
+        vi.advanceTimersByTime(3_000 * checks);
+        await new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
+      };
+      await pass(1);
+      for (const left of [2, 1, 0]) {
+        await pass(8);
+        await until('the node was asked', 10_000, () => answers.length === left && node.connections === 1);
+        expect(lost).toBeUndefined();
+      }
+      await pass(4);
+      expect(lost).toEqual(new ConnectionLost('no answer within 30000 ms'));
+    } finally {
+      vi.useRealTimers();
+    }
+  });
+
+  it.each([
     ['{"requestTimeoutMs":60000}', 65_000],
     ['{"requestTimeoutMs":5000}', 30_000],
     ['{}', 30_000],

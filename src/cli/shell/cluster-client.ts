@@ -68,7 +68,8 @@ export interface ClusterClientOptions {
   readonly addresses: readonly Address[];
   /**
    * The client leaves a node that owes a reply and sends nothing for this long. Undefined: 15 s, or more if the node's
-   * own time-out of requests is longer. The WAIT of a CHANGES, or the time-out of a blocking command, is added.
+   * own time-out of requests is longer or a long script is running. The WAIT of a CHANGES, or the time-out of a
+   * blocking command, is added.
    */
   readonly timeoutMs: number | undefined;
   /** How long to look for another member before giving up. */
@@ -502,8 +503,9 @@ export class ClusterClient {
     const isWaiting = () => this.#link.wire === wire && this.#next > this.#head && !this.#paused;
     const blockMs = () => waitMsOf(this.#items[this.#head]!.line);
     const giveUp = (limitMs: number) => this.#lost(wire.address, `no answer for ${limitMs + blockMs()} ms`);
-    const timeoutMs = this.#options.timeoutMs ?? limitFor(requestTimeoutMs, usualTimeoutMs);
-    this.#silenceTimer = watchSilence({ connection: wire, maxCheckMs, isWaiting, blockMs, giveUp }, timeoutMs);
+    const leastMs = limitFor(requestTimeoutMs, usualTimeoutMs);
+    const watched = { connection: wire, leastMs, maxCheckMs, isWaiting, blockMs, giveUp };
+    this.#silenceTimer = watchSilence(watched, this.#options.timeoutMs);
     const onConnected = this.#onConnected;
     this.#onConnected = undefined;
     onConnected?.();

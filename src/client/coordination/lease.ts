@@ -167,7 +167,7 @@ export class RenewedKey implements Lease {
     this.#at(this.#validUntilMs, () => this.#lapse());
     try {
       const words = ['ATOMIC', 'IFVALUE', key, value, 'PEXPIRE', key, `${ttlMs}`];
-      const answer = await this.#core.write(words, { timeoutMs: Math.max(1, this.#validUntilMs - sentMs) });
+      const answer = await this.#core.renew(words, Math.max(1, this.#validUntilMs - sentMs), () => !this.#isOver);
       if (!this.isKept) return;
       if (hasWritten(answer)) this.#extend(sentMs);
       else this.#end(this.#error('is lost: its key has expired, or was deleted or overwritten'));

@@ -76,5 +76,10 @@ export interface Core {
   read(words: readonly Word[], options?: CallOptions): Promise<Answer>;
   /** Sends a command that may follow SEQ. It happens once, in the order of the calls. */
   write(words: readonly Word[], options?: RequestOptions): Promise<Answer>;
+  /**
+   * Sends a write that may happen twice. While `isWanted`, it overtakes earlier ones that wait for a reservation. No
+   * write that is called after that happens before it.
+   */
+  renew(words: readonly Word[], timeoutMs: number, isWanted: () => boolean): Promise<Answer>;
   channel(): Channel;
 }

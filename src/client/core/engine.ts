@@ -4,6 +4,9 @@
  * A transaction commits in the session of its own connection, which the sequences of other calls do not reach. So it
  * begins only after the client's earlier writes are decided or fenced, and a COMMIT that has ended as unknown is fenced
  * before the client's next write leaves.
+ *
+ * While a reservation holds the main connection, renewals take a *bypass*: one more pipeline of the pool. No new write
+ * leaves before they are decided or fenced, or a late one could shorten a new lease of the same key.
  */
 import type { Word } from '../words.js';
 import { onAbort } from './abort.js';
@@ -57,6 +60,9 @@ export class Engine implements Core {
   readonly #used = new Set<Pipeline>();
   readonly #doubted = new Set<Pipeline>();
   readonly #waiting = new Set<(pipeline: Pipeline) => void>();
+  #bypass: Pipeline | undefined;
+  /** For each renewal in the main pipeline, a function that sends it on the bypass too. */
+  readonly #renewals = new Set<() => void>();
   /** The transactions that `close` waits for. */
   readonly #running = new Set<Promise<unknown>>();
   /** The `giveUp` of each `delayClose` that lasts. */
@@ -75,7 +81,7 @@ export class Engine implements Core {
     const platform = inBackground(options.platform);
     const members = new Members({ ...options, platform, isRaw: true, staysWithCluster: true, staggerMs });
     this.#host = { members, timeoutMs, clusterChanged: (error) => this.end(error) };
-    this.#main = new Pipeline({ ...this.#host, mayWrite: () => this.#mayWrite() });
+    this.#main = new Pipeline({ ...this.#host, mayWrite: () => this.#mayWrite(), held: () => this.#bypassRenewals() });
     this.#main.connect();
   }
 
@@ -124,6 +130,41 @@ export class Engine implements Core {
     return this.#ended ? Promise.reject(this.#ended) : this.#main.call('write', words, options);
   }
 
+  renew(words: readonly Word[], timeoutMs: number, isWanted: () => boolean): Promise<Answer> {
+    const deadlineMs = this.now() + timeoutMs;
+    const bypass = () => this.#writeOnBypass(words, { timeoutMs: deadlineMs - this.now() });
+    if (this.#main.isHeld) return bypass();
+    return new Promise((resolve, reject) => {
+      const repeat = (): void => {
+        if (isWanted()) bypass().then(resolve, reject);
+      };
+      this.#renewals.add(repeat);
+      void this.write(words, { timeoutMs })
+        .then(resolve, reject)
+        .then(() => this.#renewals.delete(repeat));
+    });
+  }
+
+  #bypassRenewals(): void {
+    for (const repeat of this.#renewals) repeat();
+    this.#renewals.clear();
+  }
+
+  async #writeOnBypass(words: readonly Word[], options: CallOptions): Promise<Answer> {
+    if (this.#ended) throw this.#ended;
+    this.#bypass ??= this.#take();
+    const pipeline = this.#bypass;
+    try {
+      return await pipeline.call('write', words, options);
+    } finally {
+      if (pipeline === this.#bypass && !pipeline.hasOpenWrites) {
+        this.#bypass = undefined;
+        this.#release(pipeline);
+        this.#main.wake();
+      }
+    }
+  }
+
   channel(): Channel {
     const pipeline = new Pipeline({ ...this.#host, timeoutMs: Number.POSITIVE_INFINITY, isPolling: true });
     const { members } = this.#host;
@@ -146,7 +187,7 @@ export class Engine implements Core {
   withPipeline<R>(signal: AbortSignal, use: (pipeline: Pipeline) => Promise<R>): Promise<R> {
     if (this.#ended) return Promise.reject(this.#ended);
     const run = async (): Promise<R> => {
-      if (this.#main.hasOpenWrites || this.#main.hasDoubt || this.#doubted.size > 0)
+      if (this.#main.hasOpenWrites || this.#main.hasDoubt || this.#doubted.size > 0 || this.#bypass)
         await fence(this.#main, { signal, timeoutMs: Number.POSITIVE_INFINITY });
       const pipeline = await this.#acquire(signal);
       try {
@@ -236,13 +277,14 @@ export class Engine implements Core {
     if (pipeline.hasDoubt) this.#doubted.add(pipeline);
     else this.#free.push(pipeline);
     const [waiter] = this.#waiting;
-    if (!waiter) return;
+    if (!waiter || this.#used.size >= this.#poolSize) return;
     this.#waiting.delete(waiter);
     waiter(this.#take());
   }
 
   /** Fences are sent only while a write waits for them, so a client without calls stays at rest. */
   #mayWrite(): boolean {
+    if (this.#bypass) return false;
     if (this.#doubted.size === 0) return true;
     if (!this.#isFencing) void this.#fenceDoubted();
     return false;

@@ -18,6 +18,8 @@ export interface Found {
   readonly leaderless: boolean;
   /** The time that the node may take for a reply; 0 if it does not tell. */
   readonly requestTimeoutMs: number;
+  /** How long a request has had keys reserved, so that writes to them wait; undefined if none has. */
+  readonly reservedMs: number | undefined;
   /** The reply to REPLIES, if that was sent. It shows whether the node has the commands of this release. */
   readonly replies: string | undefined;
 }
@@ -67,6 +69,7 @@ export function greet(wire: Wire, { login, isRaw }: Greeting, done: (result: Fou
 
 function found(wire: Wire, [members = '', status = '', replies]: readonly string[]): Found {
   const cluster = /"cluster":(?:null|"(\w+)")/.exec(status);
+  const reserved = /"reservedMs":(\d+)/.exec(status);
   return {
     wire,
     members: membersOf(members)!,
@@ -74,6 +77,7 @@ function found(wire: Wire, [members = '', status = '', replies]: readonly string
     stale: status.includes('"read":"stale"'),
     leaderless: status.includes('"leader":null'),
     requestTimeoutMs: Number(/"requestTimeoutMs":(\d+)/.exec(status)?.[1] ?? 0),
+    reservedMs: reserved ? Number(reserved[1]) : undefined,
     replies,
   };
 }

@@ -48,6 +48,8 @@ export interface PipelineHost {
   giveUp?(setback: Failure | readonly Failure[]): DistributedError | undefined;
   /** Whether a write may leave for the first time. If not, the host calls `wake` later. */
   mayWrite?(): boolean;
+  /** Called when `isHeld` becomes true. */
+  held?(): void;
   /** A node of another cluster has answered, and none of this one. */
   clusterChanged?(error: DistributedError): void;
 }
@@ -71,6 +73,8 @@ const isError = (line: Buffer): boolean => (line[0] === 0x45 || line[0] === 0x55
 export class Pipeline {
   /** Whether a write has ended as unknown, and no later one has fenced it. */
   hasDoubt = false;
+  /** Whether the node holds a write back for a reservation, and with it all later calls. */
+  isHeld = false;
   readonly #host: PipelineHost;
   readonly #platform: Platform;
   readonly #link: Link;
@@ -117,6 +121,7 @@ export class Pipeline {
     this.#watchdog = new Watchdog(host.members, this.#link, {
       limitMs: host.silenceMs,
       nudge: () => this.#ping(),
+      held: () => this.#held(),
       leave: (reason) => this.leave(reason),
     });
   }
@@ -271,6 +276,17 @@ export class Pipeline {
     return true;
   }
 
+  /** A write that was given up only delays later calls, so it is no reason to keep the connection. */
+  #held(): boolean {
+    const [first] = this.#owed;
+    if (typeof first !== 'object' || !(first.isWrite || first.kind === 'idempotent')) return false;
+    if (!this.isHeld) {
+      this.isHeld = true;
+      this.#host.held?.();
+    }
+    return !first.isSettled;
+  }
+
   /** Goes back to the first open call. */
   #rewind(): void {
     this.#dropped = this.#owed.length;
@@ -293,6 +309,7 @@ export class Pipeline {
   #onReply(line: Buffer): void {
     const call = this.#owed.shift();
     const isDropped = this.#dropped > 0;
+    this.isHeld = false;
     if (isDropped) this.#dropped--;
     if (call === undefined || call === 'ping') return;
     this.wake();
@@ -416,6 +433,7 @@ export class Pipeline {
   #disconnected(trouble: string | undefined): void {
     this.#trouble = trouble;
     this.#isBound = false;
+    this.isHeld = false;
     this.#owed = [];
     this.#leavesFor = undefined;
     this.#rewind();

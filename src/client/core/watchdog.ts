@@ -6,8 +6,12 @@
  * after some seconds, because the first connection alone may be dead. That time doubles until a call gets its reply:
  * otherwise a cluster that is slower than this would never answer.
  *
- * With a fixed limit there are no probes: the client leaves the node after that much silence, and not before.
+ * A node holds a write back while a long request has its key reserved, and its greeting tells of the reservation.
+ * Every other node would do the same, so that silence does not count.
+ *
+ * With a fixed limit the client probes only its own node, after that much silence, and leaves it unless that is why.
  */
+import type { Found } from './greeting.js';
 import type { Link } from './link.js';
 import type { Members } from './members.js';
 import type { Timer, Wire } from './platform.js';
@@ -17,11 +21,15 @@ interface WatchdogHost {
   readonly limitMs: number | undefined;
   /** Asks the node for a sign of life on the connection itself. Returns false if that is not possible. */
   nudge(): boolean;
+  /** The node holds writes back. Returns whether a caller waits for a write that is the next to be answered. */
+  held(): boolean;
   leave(reason: string): void;
 }
 
 const probeMs = 1_000;
 const minPatienceMs = 3_000;
+/** A reservation may reach a node this much later than a write that it holds. */
+const reservationLagMs = 500;
 
 export class Watchdog {
   readonly #members: Members;
@@ -30,6 +38,8 @@ export class Watchdog {
   #timer: Timer | undefined;
   /** The time since which the node owes a reply. */
   #sinceMs = 0;
+  /** The last time at which a reservation explained the silence. */
+  #heldMs = Number.NEGATIVE_INFINITY;
   /** The time of the next check. It outlasts `stop`, or calls with short deadlines would never lead to a probe. */
   #dueMs = 0;
   #patienceMs = minPatienceMs;
@@ -66,7 +76,8 @@ export class Watchdog {
     const wire = this.#link.wire;
     this.#timer = undefined;
     if (!wire) return;
-    const silentMs = this.#members.options.platform.now() - Math.max(this.#sinceMs, wire.heardMs);
+    const nowMs = this.#members.options.platform.now();
+    const silentMs = nowMs - Math.max(this.#sinceMs, wire.heardMs);
     const { limitMs } = this.#host;
     const silenceMs = limitMs ?? probeMs;
     // Timers may fire a little early.
@@ -75,12 +86,28 @@ export class Watchdog {
       return;
     }
     this.#checkIn(silenceMs);
-    if (limitMs !== undefined) this.#host.leave(`no answer within ${limitMs / 1_000} s`);
-    else if (!this.#host.nudge()) this.#probe(wire, silentMs >= this.#patienceMs);
+    if (limitMs !== undefined) this.#leaveUnlessHeld(wire, silentMs, limitMs);
+    else if (!this.#host.nudge()) this.#probe(wire, silentMs);
   }
 
-  #probe(wire: Wire, isOverdue: boolean): void {
+  /** Whether one reservation has lasted throughout the silence. Between two, the node would have answered. */
+  #isHeld({ reservedMs }: Found, silentMs: number): boolean {
+    return reservedMs !== undefined && reservedMs + reservationLagMs >= silentMs && this.#host.held();
+  }
+
+  #leaveUnlessHeld(wire: Wire, silentMs: number, limitMs: number): void {
     const { address, heardMs } = wire;
+    this.#link.probe([address], (found) => {
+      if (isFound(found)) found.wire.close();
+      if (wire.heardMs !== heardMs || (isFound(found) && this.#isHeld(found, silentMs))) return;
+      this.#host.leave(`no answer within ${limitMs / 1_000} s`);
+    });
+  }
+
+  #probe(wire: Wire, silentMs: number): void {
+    const { address, heardMs } = wire;
+    const nowMs = this.#members.options.platform.now();
+    const isOverdue = Math.min(silentMs, nowMs - this.#heldMs) >= this.#patienceMs;
     const others = this.#members.others(address);
     this.#link.probe(isOverdue ? [...others, address] : [address, ...others], (found) => {
       if (!isFound(found)) {
@@ -89,6 +116,7 @@ export class Watchdog {
         return;
       }
       if (wire.heardMs !== heardMs || (found.wire.address === address && !isOverdue)) {
+        if (wire.heardMs === heardMs && this.#isHeld(found, silentMs)) this.#heldMs = nowMs;
         found.wire.close();
         return;
       }

@@ -52,6 +52,8 @@ type Runner = (one: Attempt) => Attempted | Promise<Attempted | undefined>;
 export type TryOnce = (runner: Runner) => Promise<Result | 'overrun' | undefined>;
 
 export class Optimistic {
+  /** The requests that run, or wait for a thread or a reservation. */
+  count = 0;
   readonly #executor: Executor;
   readonly #pool: WorkerPool;
 
@@ -77,6 +79,7 @@ export class Optimistic {
     };
     // Without reservations, two requests that name the same key take turns.
     const keys = this.#executor.limits.hasLargeVersion ? [] : declaredKeys(request.program);
+    this.count++;
     try {
       const inline = this.#executor.writePath.runInline(job, keys, (runner) => this.#try(job, runner));
       const result = inline === 'overrun' ? inline : await inline;
@@ -85,6 +88,7 @@ export class Optimistic {
     } catch (error) {
       throw error instanceof RunFailure ? error.of(request.program) : error;
     } finally {
+      this.count--;
       job.holder?.end();
     }
   }

@@ -80,6 +80,11 @@ export class Reservations {
     return this.#current?.keys.footprints.length ? this.#current.keys : undefined;
   }
 
+  /** How long this node has known the present reservation. */
+  get ageMs(): number | undefined {
+    return this.#current && Math.round(this.#replica.now() - this.#current.since);
+  }
+
   get isStopped(): boolean {
     return this.#isStopped;
   }

@@ -90,5 +90,8 @@ function status(node: Node) {
     /** The last entry of this node's log, committed or not. */
     lastIndex: log.lastIndex(),
     dataVersion: node.replica.versions.active,
+    /** By these two, a client tells a late reply from a lost one. */
+    longRequests: node.executor.optimistic.count,
+    reservedMs: node.executor.reservations.ageMs ?? null,
   };
 }

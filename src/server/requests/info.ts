@@ -62,10 +62,13 @@ export function info(request: Request): Reply {
 
 function settings({ node }: Request): Readonly<Record<string, string>> {
   const { limits } = node.executor;
+  const scriptTimeout = String(node.options.scriptTimeoutMs);
   return {
     appendonly: 'yes',
+    'busy-reply-threshold': scriptTimeout,
     'client-query-buffer-limit': String(requestBytesOf(limits)),
     databases: '1',
+    'lua-time-limit': scriptTimeout,
     'max-commit-bytes': String(limits.commitBytes),
     'max-reply-bytes': String(limits.replyBytes),
     maxmemory: String(node.replica.store.stats().limitBytes),

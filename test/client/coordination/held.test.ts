@@ -1,0 +1,90 @@
+/** Clients whose writes wait for the reservation of a long script, in simulated time. */
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { Members } from '../../../src/client/core/members.js';
+import { Pipeline } from '../../../src/client/core/pipeline.js';
+import { runTask, scriptTask } from '../../../src/executor/optimistic/task.js';
+import { clientPlatform } from '../../../src/sim/client-platform.js';
+import type { SimCluster } from '../../../src/sim/sim.js';
+import { inCluster, tapped, track } from './support.js';
+
+/** Starts a script on node 1 that increments `hot`, and keeps it reserved for more than so many seconds. */
+async function reserve(cluster: SimCluster, seconds: number) {
+  const fill = "for i = 1, 6000 do redis.call('set', 'k' .. i, 1) end";
+  // The second run has the reservation. It takes the time without the steps.
+  const run = vi.spyOn(scriptTask as { run: typeof runTask }, 'run');
+  run.mockImplementationOnce(runTask).mockImplementationOnce((input, context) => {
+    const output = runTask(input, context);
+    context.mayGoOn(1_000 * seconds + 500);
+    return output;
+  });
+  onTestFinished(() => run.mockRestore());
+  const source = `redis.call('incr', 'hot') ${fill} return 7`.replaceAll(' ', '\t');
+  const client = Object.assign(cluster.client(cluster.node(1), 'resp'), { patienceMs: 600_000 });
+  const script = client.ask(`EVAL ${source} 0`, 600_000);
+  while ((await statusOf(cluster)).reservedMs === null) await cluster.sleep(50);
+  await cluster.sleep(200);
+  return { script };
+}
+
+const statusOf = async (cluster: SimCluster) => JSON.parse((await cluster.ask(cluster.node(1), 'STATUS'))!);
+const patient = { timeoutMs: 120_000 };
+
+it('a leader stays elected while its own write waits 30 s for a script, and that write is sent once', async () => {
+  await inCluster(async (cluster) => {
+    const { db, sent } = tapped(cluster, {}, [cluster.node(2)]);
+    const held = [await db.election('chief').campaign('a'), await db.lease('alive', 'a', { ttlMs: 4_000 })];
+    const rival = track(cluster.db().election('chief').campaign('b'));
+    const { script } = await reserve(cluster, 30);
+    expect((await statusOf(cluster)).longRequests).toBe(1);
+    const since = cluster.now;
+    expect(await db.increment('hot', 1, patient)).toBe(2);
+    expect(cluster.now - since).toBeGreaterThan(30_000);
+    expect([await script, sent('INCR')]).toEqual(['(integer) 7', 1]);
+    await cluster.sleep(10_000);
+    expect([...held.map((one) => one.held), rival.isSettled]).toEqual([true, true, false]);
+    expect(await statusOf(cluster)).toMatchObject({ longRequests: 0, reservedMs: null });
+    expect(await Promise.all(held.map((one) => one.release()))).toEqual([true, true]);
+    await db.close();
+  });
+});
+
+it('later calls go on once a held write is given up, and a node that fails during the wait is left', async () => {
+  await inCluster(async (cluster) => {
+    const leader = await cluster.leader();
+    const node = cluster.nodes.find((one) => one !== leader && one !== cluster.node(1))!;
+    const [hasty, waiting] = [tapped(cluster), tapped(cluster, {}, [node])];
+    const lock = await waiting.db.lock('job');
+    const script = track((await reserve(cluster, 12)).script);
+    const increment = waiting.db.increment('hot', 1, patient);
+    await expect(hasty.db.set('hot', '9', { timeoutMs: 2_500 })).rejects.toMatchObject({ definite: false });
+    await hasty.db.set('cold', '1');
+    cluster.world.network.partition([waiting.host], [node.host]);
+    const sendings = waiting.sent('INCR');
+    await cluster.sleep(3_000);
+    expect([waiting.sent('INCR') - sendings, script.isSettled]).toEqual([1, false]);
+    expect([await increment, lock.held, await hasty.db.get('hot')]).toEqual([2, true, '2']);
+  });
+});
+
+it('a pipeline with a fixed limit of silence, as that of import, stays with a node that holds its write', async () => {
+  await inCluster(async (cluster) => {
+    const { host, disk } = cluster.node(2);
+    const env = cluster.clients.env(disk);
+    const platform = clientPlatform(cluster.world, () => env);
+    const members = new Members({ platform, addresses: [{ host: host.name, port: 8080 }] });
+    const setbacks: unknown[] = [];
+    const giveUp = (setback: unknown) => void setbacks.push(setback);
+    const pipeline = new Pipeline({ members, ...patient, silenceMs: 1_000, giveUp });
+    await reserve(cluster, 3);
+    const since = cluster.now;
+    await pipeline.call('idempotent', ['SET', 'hot', '5']);
+    expect([cluster.now - since > 2_000, setbacks]).toEqual([true, []]);
+  });
+});
+
+it('CONFIG GET shows the time limit of scripts under both names of Redis', async () => {
+  await inCluster(async (cluster) => {
+    const reply = await cluster.client(cluster.node(1), 'resp').ask('CONFIG GET busy-reply-threshold lua-time-limit');
+    expect(reply).toMatch(/busy-reply-threshold.*60000.*lua-time-limit.*60000/);
+  });
+});
