@@ -39,7 +39,7 @@ describe('three nodes', () => {
 });
 
 describe('one node', () => {
-  withCluster(1);
+  withCluster(1, '--script-timeout', '5s');
 
   it('no page shows a connection that is not run', async () => {
     expect(await started(process.execPath, [program], [])('untested')).toEqual([]);

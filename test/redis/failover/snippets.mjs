@@ -54,11 +54,13 @@ const AsyncFunction = (async () => {}).constructor;
  * Runs a snippet, and resolves with its variable.
  *
  * `ports` replace 8080, 8081 and 8082. `version` is a package that replaces the one of its name, as `ioredis-5` does.
- * `edit` changes the code. `ca` and `password` are for TLS and the user `app`.
+ * `edit` changes the code. `ca` and `password` are for TLS and the user `app`. Time-outs that allow for scripts of a
+ * minute become 10 s, so that no test waits minutes for a command that was lost.
  */
 export async function run(file, name, { ports, version = '', edit = (code) => code, ca, password }) {
   const code = edit(snippet(file, name))
     .replace(/\b808([012])\b/g, (_, i) => ports[i % ports.length])
+    .replaceAll('Timeout: 130_000', 'Timeout: 10_000')
     .replaceAll('10.0.0.1', '127.0.0.1')
     .replace('certs/ca.pem', ca);
   const load = (from) => library(version.startsWith(from) ? version : from);
