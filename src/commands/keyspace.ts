@@ -127,6 +127,7 @@ export interface Changes {
 /** A request keeps the records that it has read last, up to so many bytes and keys. */
 export const maxReadBytes = 64 * 1024 ** 2;
 const maxReadRecords = 16_384;
+const maxAbsentRecords = 256;
 /** Some server calls go to every node. */
 const maxServerCalls = 1_000;
 const maxPageKeys = 1_000;
@@ -587,7 +588,8 @@ export class Keyspace {
     if (isLong(key)) addCost(++this.#longKeys * (key.length >> 7));
     const stored = this.#source.read(key, this.logTime) ?? null;
     this.#countRead(stored?.value.length ?? 0);
-    this.#read.set(key, stored);
+    // A request that deletes a million absent keys would spend more on keeping them than on reading some twice.
+    if (stored || this.#read.size < maxAbsentRecords) this.#read.set(key, stored);
     return stored;
   }
 

@@ -15,8 +15,11 @@ export class KeyLog {
   readonly #seed: number;
   #bytes: Latin1Buffer = latin1View(new Uint8Array(4_096));
   #end = 0;
-  /** Open addressing. The offset of an entry, plus 1; 0: free. */
-  #slots = new Uint32Array(64);
+  /**
+   * Open addressing. A slot is two words: the offset of an entry plus 1 (0: free), and the high bits of its hash. With
+   * those, neither a probe nor a rehash has to load entries, each of which would miss the processor's cache.
+   */
+  #slots = new Uint32Array(128);
 
   constructor(seed: number) {
     this.#seed = seed;
@@ -33,18 +36,19 @@ export class KeyLog {
     const bytes = this.#bytes;
     for (let i = 0; i < key.length; i++) bytes[at + HEAD_BYTES + i] = key.charCodeAt(i);
     const hash = hashOfKey(bytes, at + HEAD_BYTES, end, this.#seed);
-    const mask = this.#slots.length - 1;
-    let slot = (hash / 2 ** 20) & mask;
-    for (let other = this.#slots[slot]!; other !== 0; other = this.#slots[slot]!) {
-      if (bytes.readDoubleLE(other - 1) === hash && this.#keyAt(other - 1) === key) return;
-      slot = (slot + 1) & mask;
-    }
+    const slots = this.#slots;
+    const mask = slots.length - 1;
+    const tag = (hash / 2 ** 20) >>> 0;
+    let slot = (tag << 1) & mask;
+    for (; slots[slot] !== 0; slot = (slot + 2) & mask)
+      if (slots[slot + 1] === tag && this.#keyAt(slots[slot]! - 1) === key) return;
     bytes.writeDoubleLE(hash, at);
     bytes.writeDoubleLE(revision, at + 8);
     bytes.writeUInt32LE(key.length, at + 16);
-    this.#slots[slot] = at + 1;
+    slots[slot] = at + 1;
+    slots[slot + 1] = tag;
     this.#end = end;
-    if (2 * ++this.size > mask) this.#rehash();
+    if (4 * ++this.size > mask) this.#rehash();
   }
 
   /** In the order in which they were added. */
@@ -73,12 +77,15 @@ export class KeyLog {
   }
 
   #rehash(): void {
-    const slots = new Uint32Array(4 * this.#slots.length);
+    const old = this.#slots;
+    const slots = new Uint32Array(2 * old.length);
     const mask = slots.length - 1;
-    for (let at = 0; at < this.#end; at = this.#after(at)) {
-      let slot = (this.#bytes.readDoubleLE(at) / 2 ** 20) & mask;
-      while (slots[slot] !== 0) slot = (slot + 1) & mask;
-      slots[slot] = at + 1;
+    for (let from = 0; from < old.length; from += 2) {
+      if (old[from] === 0) continue;
+      let slot = (old[from + 1]! << 1) & mask;
+      while (slots[slot] !== 0) slot = (slot + 2) & mask;
+      slots[slot] = old[from]!;
+      slots[slot + 1] = old[from + 1]!;
     }
     this.#slots = slots;
   }
