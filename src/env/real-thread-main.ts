@@ -15,6 +15,8 @@ const maxBytes = Math.min(heapMb * MIB, Math.max(memoryBytes / 4, 64 * MIB), get
 const maxResidentBytes = memoryBytes - Math.max(memoryBytes / 16, 32 * MIB);
 /** A task may always have this much, live and as garbage: it is not the one that has filled the process. */
 const minBytes = 8 * MIB;
+/** More than the young generation holds, so short tasks do not leave so much. */
+const largeBytes = 64 * MIB;
 
 const usedBytes = (): number => {
   const heap = getHeapStatistics();
@@ -61,6 +63,7 @@ function runTask(input: unknown): void {
 parentPort!.on('message', (input: unknown) => {
   runTask(input);
   // The node needs the memory now, for the result. An idle thread would keep it.
-  if (usedBytes() > idleBytes + minBytes && process.memoryUsage.rss() > maxResidentBytes / 2) collectGarbage();
+  const bytes = usedBytes() - idleBytes;
+  if (bytes > largeBytes || (bytes > minBytes && process.memoryUsage.rss() > maxResidentBytes / 2)) collectGarbage();
 });
 parentPort!.postMessage('started');
