@@ -115,28 +115,10 @@ export type Result = Map<string, number>;
 export type Aggregate = (sum: number, score: number) => number;
 export type Operation = (operands: readonly Operand[], aggregate: Aggregate) => Result;
 
-/** Storing so many takes about half of the time that a request has on a thread. */
-const maxResultMembers = 200_000;
-const maxResultBytes = 8 * 1024 ** 2;
-const resultTooLarge = new Failure(
-  `ERR result of more than ${maxResultMembers} members or ${maxResultBytes} bytes; build it in parts, with SSCAN or ZSCAN`,
-);
-
-/** A result is built in memory and stored by one request, so it is refused as soon as it is known to be too large. */
-export class ResultBuilder {
-  readonly result: Result = new Map();
-  #bytes = 0;
-
-  /** `count`: the number of members, or fewer. */
-  constructor(count = 0) {
-    if (count > maxResultMembers) throw resultTooLarge;
-  }
-
-  add(member: string, score: number): void {
-    addCost(8 + (member.length >> 6));
-    this.#bytes += member.length;
-    if (this.result.set(member, score).size > maxResultMembers || this.#bytes > maxResultBytes) throw resultTooLarge;
-  }
+/** A result is built in memory. Its steps send a large one to a thread, whose memory is limited. */
+export function addMember(result: Result, member: string, score: number): void {
+  addCost(8 + (member.length >> 6));
+  result.set(member, score);
 }
 
 const entriesOf = ({ tree }: Operand): Iterable<TreeItem> => tree.entries(0, tree.size);
@@ -148,12 +130,11 @@ const bySize = (operands: readonly Operand[]): Operand[] => operands.toSorted((a
 
 export const union: Operation = (operands, aggregate) => {
   const sorted = bySize(operands);
-  const builder = new ResultBuilder(sorted.at(-1)!.tree.size);
-  const { result } = builder;
+  const result: Result = new Map();
   for (const operand of sorted) {
     for (const { key, value } of entriesOf(operand)) {
       const [old, score] = [result.get(key), zeroIfNaN(weighted(operand, value))];
-      if (old === undefined) builder.add(key, score);
+      if (old === undefined) addMember(result, key, score);
       else result.set(key, aggregate(old, score));
     }
   }
@@ -174,9 +155,9 @@ function* common(operands: readonly Operand[], aggregate: Aggregate): Generator<
 }
 
 export const intersection: Operation = (operands, aggregate) => {
-  const builder = new ResultBuilder();
-  for (const [member, score] of common(operands, aggregate)) builder.add(member, score);
-  return builder.result;
+  const result: Result = new Map();
+  for (const [member, score] of common(operands, aggregate)) addMember(result, member, score);
+  return result;
 };
 
 export const badLimit = new Failure("ERR LIMIT can't be negative");
@@ -191,10 +172,9 @@ export function countCommon(operands: readonly Operand[], limit: number): number
 export const difference: Operation = ([first, ...rest]) => {
   const others = bySize(rest);
   const largest = others.pop()?.tree;
-  const builder = new ResultBuilder(first!.tree.size - (largest?.size ?? 0));
-  const { result } = builder;
+  const result: Result = new Map();
   for (const { key, value } of entriesOf(first!))
-    if (!largest || !has(largest, key)) builder.add(key, weighted(first!, value));
+    if (!largest || !has(largest, key)) addMember(result, key, weighted(first!, value));
   // Each further operand costs no more than its own size.
   for (const other of others) {
     if (other.tree.size < result.size) for (const { key } of entriesOf(other)) result.delete(key);

@@ -33,6 +33,7 @@ import { boundOf, SCORE_BYTES, scoreBytes, scoreIn, scoreOf, showScore } from '.
 import { double, Failure, Pairs, type Reply, type Typed } from './replies/reply.js';
 import {
   type Aggregate,
+  addMember,
   badLimit,
   countCommon,
   difference,
@@ -41,7 +42,6 @@ import {
   type Operand,
   type Operation,
   type Result,
-  ResultBuilder,
   union,
   zeroIfNaN,
 } from './sets.js';
@@ -237,9 +237,9 @@ function zrange(form: Form): Command {
 
 function zrangestore(keyspace: Keyspace, args: readonly string[]): Reply {
   const { tree, span } = select(keyspace, args, 2, {});
-  const builder = new ResultBuilder(span[1] - span[0]);
-  for (const entry of tree.entries(...span)) builder.add(memberIn(entry), scoreAt(entry));
-  return store(keyspace, args[1]!, builder.result);
+  const result: Result = new Map();
+  for (const entry of tree.entries(...span)) addMember(result, memberIn(entry), scoreAt(entry));
+  return store(keyspace, args[1]!, result);
 }
 
 function zcount(by: By): Command {

@@ -15,7 +15,7 @@ import {
 } from './arguments.js';
 import { lengthOf, putString, sliceOf, spliceString, stringAt, textOf } from './collections/large-strings.js';
 import type { Keyspace } from './keyspace.js';
-import { valueRemedy } from './limits.js';
+import { maxLimits, valueRemedy } from './limits.js';
 import { add, format, isFiniteNumber, parse } from './numbers/long-double.js';
 import { replyFits, replyTooLong } from './replies/limit.js';
 import { Failure, ok, type Reply } from './replies/reply.js';
@@ -204,8 +204,10 @@ function getrange(keyspace: Keyspace, [, key, first, last]: readonly string[]): 
 function splice(keyspace: Keyspace, key: string, length: number, at: number, bytes: string): Reply {
   const { limits } = keyspace;
   const newLength = Math.max(length, at + bytes.length);
-  if (newLength > Math.max(length, limits.valueBytes))
-    return new Failure(`ERR string exceeds maximum allowed size (proto-max-bulk-len)${valueRemedy(limits)}`);
+  if (newLength > Math.max(length, limits.valueBytes)) {
+    const remedy = newLength <= maxLimits.valueBytes ? valueRemedy(limits) : '';
+    return new Failure(`ERR string exceeds maximum allowed size (proto-max-bulk-len)${remedy}`);
+  }
   spliceString(keyspace, key, at, bytes);
   return newLength;
 }

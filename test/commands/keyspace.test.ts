@@ -2,13 +2,12 @@
 
 import { describe, expect, it } from 'vitest';
 import type { Keyspace } from '../../src/commands/keyspace.js';
-import { limitsOf } from '../../src/commands/limits.js';
 import { encode } from '../../src/commands/replies/reply.js';
 import { type Outcome, type Program, type Request, runRequest } from '../../src/executor/run-request.js';
 import { Budget } from '../../src/lua/budget.js';
 import { logicalSize } from '../../src/store/store.js';
 import { Dice } from '../store/dice.js';
-import { keyspaceOver, MapSource, scriptOf } from '../support/keyspace.js';
+import { keyspaceOver, MapSource, scriptOf, smallLimits } from '../support/keyspace.js';
 
 /** That of a thread, where alone a script has the steps to reach most limits. */
 const longBudget = () => new Budget(1e9, { depth: 200, mayGoOn: () => true });
@@ -21,9 +20,6 @@ function done(keyspace: Keyspace, program: Program, more: Partial<Request> = {})
   if (outcome.kind !== 'done') expect.fail(outcome.kind);
   return outcome;
 }
-
-/** Of a cluster with little memory: a request may write 16 MiB. */
-const smallLimits = limitsOf(8, 64 * 1024 ** 2);
 
 const errorOf = (keyspace: Keyspace, program: Program): string => encode(done(keyspace, program).reply, false);
 

@@ -93,7 +93,7 @@ it('while a script holds its keys for 30 s, their writers wait without an error,
   const run = vi.spyOn(scriptTask as { run: typeof runTask }, 'run');
   run.mockImplementationOnce(runTask).mockImplementationOnce(slow);
   onTestFinished(() => run.mockRestore());
-  const running = ask(holder, script(`redis.call('incr', 'hot') ${fill(30)} return 7`));
+  const running = ask(holder, script(`redis.call('incr', 'hot') ${fill(30)} ${spin(50)} return 7`));
   await cluster.sleep(500);
   const waiting = [
     repeat(cluster, other, 'line', 'INCR hot'),

@@ -3,7 +3,7 @@ import { beforeAll, expect, it } from 'vitest';
 import { sha1 } from '../../src/env/sha1.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 
-const cluster = new SimCluster('script commits', ['wasm', 'wasm', 'wasm'], { memoryLimitBytes: 64 * 1024 ** 2 });
+const cluster = new SimCluster('script commits', ['wasm', 'wasm', 'wasm'], { memoryBytes: 64 * 1024 ** 2 });
 const connect = (id: number) => cluster.client(cluster.node(id), 'resp');
 const script = (source: string, ...keys: readonly string[]) =>
   ['EVAL', source.replaceAll(' ', '\t'), keys.length, ...keys].join(' ');

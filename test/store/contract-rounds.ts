@@ -3,13 +3,13 @@ import { describe, expect, it } from 'vitest';
 import { HEADER_BYTES } from '../../src/format/format.js';
 import { messages } from '../../src/protocol/commands.js';
 import { pageKey, trashEndKey, trashId } from '../../src/store/collections.js';
-import { type Effect, EffectCode, firstRevision } from '../../src/store/rounds.js';
+import { type Effect, EffectCode, firstRevision, LARGE_VERSION } from '../../src/store/rounds.js';
 import { Outcome, repliedTo, sessionKey, withAnswer, withReply } from '../../src/store/session-record.js';
 import { CommandOutcome, EntryType, MAX_RECORD_BYTES, StoreEvent } from '../../src/store/store.js';
 import type { MakeHarness } from './contract.js';
 import type { Harness } from './harness.js';
 import { commit, incr, join, operation, set, u32, u64 } from './payloads.js';
-import { foreign, play, put, remove, retime, roundOf, withRounds } from './rounds.js';
+import { chainOf, foreign, play, put, remove, retime, roundOf, withRounds } from './rounds.js';
 import { load, take } from './snapshots.js';
 
 const names = new Map<number, string>(Object.entries(StoreEvent).map(([name, kind]) => [kind, name]));
@@ -25,6 +25,56 @@ export function roundContract(makePlain: MakeHarness): void {
     batches(make, makePlain);
     sessions(make, makePlain);
     reads(make);
+    chains((options) => withRounds(makePlain(options), LARGE_VERSION), make);
+  });
+}
+
+function chains(make: MakeHarness, makeOlder: MakeHarness): void {
+  const apply = (h: Harness, entries: ReturnType<typeof chainOf>): void => {
+    for (const entry of entries) {
+      h.commit(entry, EntryType.round);
+      h.applyAll();
+    }
+  };
+
+  it('publishes a chain at its end, at one revision and one time, and then decides its batch', () => {
+    const h = make();
+    play(h, [], [put('brief', 'x'.repeat(50), h.logTime + 3)]);
+    const [before, first] = [h.store.stats(), h.records.length + 1];
+    const longer = { ...put('brief', 'x'.repeat(51)), old: 'x'.repeat(50) };
+    const entries = chainOf(first - 1, [h.store.sealBatch()], [put('a', '1')], [put('b', '2')], [longer]);
+    apply(h, entries.slice(0, -1));
+    expect([stored(h, 'a'), h.store.applied, h.store.stats().stateHash, events(h)]).toEqual([
+      undefined,
+      before.applied,
+      before.stateHash,
+      [],
+    ]);
+    apply(h, entries.slice(-1));
+    expect(['a', 'b', 'brief'].map((key) => h.store.revisionOf(key, 0))).toEqual(Array(3).fill(before.revision + 2));
+    expect([stored(h, 'brief'), h.store.applied]).toEqual([longer.value, first + 3]);
+    expect(events(h)).toEqual([`round ${first}`, 'applied 1']);
+  });
+
+  it.each([
+    ['after another base', make, 1],
+    ['below data version 8', makeOlder, 0],
+  ])('skips all of a chain %s', (_, makeIt, behind) => {
+    const h = makeIt();
+    apply(h, chainOf(h.records.length - behind, [foreign(1)], [put('a', '1')], [put('b', '2')]));
+    expect([h.store.stats().keys, h.store.applied]).toEqual([0, h.records.length]);
+  });
+
+  it('loads a snapshot in the middle of a chain, and goes on after it', () => {
+    const [h, ahead] = [make(), make()];
+    const entries = chainOf(1, [foreign(1)], [put('a', '1')], [put('b', '2')]);
+    apply(h, entries.slice(0, -1));
+    apply(ahead, entries);
+    expect(load(h.store, take(ahead.store))).toBe('ok');
+    play(ahead, [foreign(2)], [put('c', '3')]);
+    h.stage(ahead.records.at(-1)!);
+    h.applyAll();
+    expect([stored(h, 'c'), h.store.stats().stateHash]).toEqual(['3', ahead.store.stats().stateHash]);
   });
 }
 

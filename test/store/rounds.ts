@@ -49,3 +49,16 @@ export function play(harness: Harness, batches: readonly Batch[], ...requests: r
   harness.commit(roundOf(harness.records.length, batches, requests), EntryType.round);
   harness.applyAll();
 }
+
+/** The entries of a round with one request, whose effects are in these pieces. */
+export function chainOf(base: number, batches: readonly Batch[], ...pieces: readonly (readonly Effect[])[]) {
+  const round = new RoundWriter(base);
+  for (const { origin, sequence } of batches) round.origin(origin, sequence);
+  const encoded = pieces.map((effects, at) => {
+    const writer = new RoundWriter(0);
+    if (at === 0) writer.request(effects);
+    else writer.extend(effects);
+    return writer.finish(new Uint8Array(0));
+  });
+  return [round.finish(new Uint8Array(0), pieces.length), ...encoded];
+}

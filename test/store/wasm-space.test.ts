@@ -2,17 +2,19 @@
  * Entries whose worst case does not fit the memory (assembly/apply/space.ts). The store here has a hard limit. Its
  * twin, or a store without a limit, gives the expected state and replies.
  */
+
 import { describe, expect, test } from 'vitest';
 import { respRequest } from '../../src/protocol/resp-client.js';
 import { PinnedReader } from '../../src/store/pinned.js';
 import type { Effect } from '../../src/store/rounds.js';
+import { LARGE_VERSION } from '../../src/store/rounds.js';
 import { withReply } from '../../src/store/session-record.js';
 import { EntryType, type Store } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { commit, dataPayload, del, join, joinAll, peer, persist, session, set, setFor } from './payloads.js';
-import { head, play, put, remove, roundOf, withRounds } from './rounds.js';
+import { chainOf, head, play, put, remove, roundOf, withRounds } from './rounds.js';
 import { load, take } from './snapshots.js';
 import { atomicOf, list, step } from './steps.js';
 
@@ -114,6 +116,22 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     h.applyAll();
     expect(stateOf(store)).toEqual(after);
     expect([slices > 1, store.exclusiveEntries]).toEqual([true, 1]);
+    expectRightState(h);
+  });
+
+  test('applies a chain whose trash does not fit, and says so while a part of it is published', () => {
+    const store = small(build);
+    const h = withRounds(fill(new Harness(store), build), LARGE_VERSION);
+    const before = stateOf(store);
+    const pieces = times(16, (n) => keys.slice(500 * n, 500 * (n + 1)).map(remove));
+    let exposed = 0;
+    for (const entry of chainOf(h.records.length, [], ...pieces)) {
+      if (store.showsHalfAChain) exposed++;
+      else expect(stateOf(store)).toEqual(before);
+      h.commit(entry, EntryType.round);
+      while (store.apply() === 'more');
+    }
+    expect([exposed > 0, store.showsHalfAChain, store.exclusiveEntries]).toEqual([true, false, 1]);
     expectRightState(h);
   });
 

@@ -4,7 +4,6 @@ import { Keyspace, type Source, type Stored, type Surroundings } from '../../src
 import { maxLimits } from '../../src/commands/limits.js';
 import { Cursors } from '../../src/commands/listing/cursors.js';
 import { limitReply } from '../../src/commands/replies/limit.js';
-import { shortReplyBytes } from '../../src/commands/replies/reply.js';
 import type { Script } from '../../src/commands/scripts/run.js';
 import { Budget } from '../../src/lua/budget.js';
 
@@ -46,8 +45,8 @@ export class MapSource implements Source {
   }
 }
 
-/** Those of a node with the least memory. */
-export const smallLimits = { ...maxLimits, replyBytes: 8 * 1024 ** 2 };
+/** Those of a node and a cluster with little memory. */
+export const smallLimits = { ...maxLimits, commitBytes: 16 * 1024 ** 2, replyBytes: 8 * 1024 ** 2 };
 
 /** Log time is far from the wall clock, as in a cluster that has been stopped. */
 export function surroundings(given: Partial<Surroundings> = {}): Surroundings {
@@ -62,4 +61,4 @@ export const scriptOf = (source: string, ...keys: string[]): Script => ({ source
 
 /** Gives commands that a test calls directly the limit of a reply on the line protocol. */
 export const limitToShortReplies = (): void =>
-  limitReply({ ...maxLimits, replyBytes: shortReplyBytes }, new Budget(0, { depth: 0, mayGoOn: () => true }));
+  limitReply(smallLimits, new Budget(0, { depth: 0, mayGoOn: () => true }));

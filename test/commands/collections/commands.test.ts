@@ -75,10 +75,8 @@ it('refuses a long reply with the command that pages, and pops nothing then', ()
     'hrandfield h -9223372036854775807': 'HSCAN',
     'smembers s': 'SSCAN',
     'srandmember s -9': 'SSCAN',
-    'sunion s none': 'SSCAN',
     'zrange z 0 -1': 'ZSCAN',
     'zrandmember z -1000000000': 'ZSCAN',
-    'zunionstore s 1 z': 'ZSCAN',
     'lrange l 0 -1': 'shorter range',
     'lpop l 9': 'smaller count',
     'spop s 9': 'smaller count',
@@ -91,6 +89,15 @@ it('refuses a long reply with the command that pages, and pops nothing then', ()
   expect(database.pages).toBe(0);
   const [cursor, page] = database.call('sscan s 0') as [string, string[]];
   expect([page.length, (database.call(`sscan s ${cursor}`) as string[][])[1]!.length]).toEqual([5, 4]);
+});
+
+it('stores a union of any number of members and bytes', () => {
+  const database = new Database();
+  database.call(
+    'sadd s',
+    numbers(200_001).map((n) => n.padEnd(45, '.')),
+  );
+  expect(database.call('sunionstore all s none')).toBe(200_001);
 });
 
 it.each([

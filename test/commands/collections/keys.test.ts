@@ -11,7 +11,7 @@ import { logicalSize } from '../../../src/store/store.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
 import { WasmStore } from '../../../src/store/wasm-store.js';
 import { testOptions } from '../../store/harness.js';
-import { scriptOf } from '../../support/keyspace.js';
+import { scriptOf, smallLimits } from '../../support/keyspace.js';
 import { RoundsOnStore } from './rounds-on-store.js';
 import { check } from './tree-checker.js';
 
@@ -26,7 +26,7 @@ const command = fc.record({
 type Command = typeof command extends fc.Arbitrary<infer T> ? T : never;
 type Model = Map<string, string | readonly string[]>;
 
-const tooLong = "redis.call('get', string.rep('k', 70000))";
+const tooLong = "local s, t = string.rep('x', 9000), {} for i = 1, 1000 do t[i] = s end return t";
 const elements = (count: number, bytes: number) => Array.from({ length: count }, (_, i) => `${i}`.padEnd(bytes, '.'));
 
 /** Changes the model, and returns what does the same to a store. */
@@ -77,7 +77,7 @@ describe('the pages of collections', () => {
     ['the kernel', () => new WasmStore(testOptions(), 'debug')],
     ['the TypeScript store', () => new JsStore(testOptions())],
   ])('are neither lost nor leaked by any order of commands in %s', (_, newStore) => {
-    const rounds = new RoundsOnStore(newStore());
+    const rounds = new RoundsOnStore(newStore(), smallLimits);
     const model: Model = new Map();
     for (const [i, commands] of fc.sample(fc.array(command, { maxLength: 5 }), { seed: 1, numRuns: 400 }).entries()) {
       rounds.run({ parts: commands.map((one) => partOf(one, model)) });

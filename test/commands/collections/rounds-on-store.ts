@@ -71,7 +71,8 @@ export class RoundsOnStore {
       },
     };
     const keyspace = this.keyspace(source);
-    const outcome = runRequest({ program, permissions: 'all' }, keyspace, new Budget(Number.POSITIVE_INFINITY));
+    const budget = new Budget(Number.POSITIVE_INFINITY, { depth: 200, mayGoOn: () => true });
+    const outcome = runRequest({ program, permissions: 'all' }, keyspace, budget);
     assert(outcome.kind === 'done');
     return { ...outcome, reads, logged: this.#log(effectsOf(outcome.changes)) };
   }
