@@ -13,7 +13,7 @@ let cluster: Cluster;
 
 beforeAll(async () => {
   await run(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
-  cluster = await Cluster.start({ steady: true });
+  cluster = await Cluster.start({ steady: true, args: ['--script-timeout', '300s'] });
   for (const node of cluster.nodes) await newestVersion(node);
 });
 afterAll(async () => cluster?.stop());

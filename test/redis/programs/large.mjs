@@ -29,6 +29,8 @@ const MIB = 1024 ** 2;
 const partBytes = 100_000;
 /** A worker cannot renew its locks during a large request, which takes long on a busy machine, on Redis too. */
 const lockDuration = 300_000;
+/** Of the producer's jobs that await their reply. Without a bound, a busy machine never catches up. */
+const maxAdding = 100;
 
 const nodes = process.argv[2].split(',').map((address) => {
   const [host, port] = address.split(':');
@@ -103,8 +105,13 @@ class Trial {
   /** Times `action` beside 100 new jobs a second and a worker. */
   async measure(action, { worker = this.worker(() => sleep(5)), add = () => this.queue.add('small', {}) } = {}) {
     await worker.waitUntilReady?.();
-    const adding = [];
-    const producer = setInterval(() => adding.push(add().catch((error) => this.errors.push(error.message))), 10);
+    const adding = new Set();
+    const producer = setInterval(() => {
+      if (adding.size >= maxAdding) return;
+      const added = add().catch((error) => this.errors.push(error.message));
+      adding.add(added);
+      void added.then(() => adding.delete(added));
+    }, 10);
     const probe = new Thread(new URL('./large-probe.mjs', import.meta.url), { workerData: connection });
     try {
       await once(probe, 'message');
