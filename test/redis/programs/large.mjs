@@ -4,8 +4,8 @@
  *     large.mjs ADDRESS[,ADDRESS…] [CASE[=SIZE]…]
  *
  * Several addresses are a cluster, of which a follower is asked; one is a `redis-server`. A case without a size has its
- * full size, and all run if none is named. Each must succeed at its first call and without an election. It prints a line
- * of JSON: its time, and the longest waits of another client, in ms.
+ * full size, and all run if none is named. Each must succeed at its first call and without an election. It prints a
+ * line of JSON: its time, and the longest waits of another client, in ms.
  */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
