@@ -22,4 +22,6 @@ export interface NodeObserver {
   installed(index: number, term: number): void;
   /** The store has applied entries, or loaded a snapshot. */
   applied(store: Store): void;
+  /** As the leader, the node carries out a request of the holder of its reservation. */
+  reserved?(verb: string): void;
 }

@@ -3,6 +3,7 @@ import { getU32 } from '../../src/log/bytes.js';
 import type { Entry, Membership } from '../../src/raft/types.js';
 import type { NodeObserver } from '../../src/replica/observer.js';
 import type { SimNode } from '../../src/sim/cluster.js';
+import type { Census } from './census.js';
 import type { EntryMark, RaftChecker } from './check/raft.js';
 import type { Stage } from './stage.js';
 
@@ -13,7 +14,7 @@ function mark({ index, term, bytes }: Entry): EntryMark {
   return { index, term, id: getU32(bytes, CRC_AT) };
 }
 
-export function observerFor(node: SimNode, checker: RaftChecker, stage: Stage): NodeObserver {
+export function observerFor(node: SimNode, checker: RaftChecker, stage: Stage, census: Census): NodeObserver {
   const id = stage.knownAs(node);
   const watched = (look: () => void): void => {
     try {
@@ -55,6 +56,9 @@ export function observerFor(node: SimNode, checker: RaftChecker, stage: Stage): 
         if (raft.isVoter && committed && !joint) stage.votes(node);
         const before = checker.lastOf(id);
         if (ready.entries.length > 0) checker.appended(id, ready.entries.map(mark), raft.term, leads);
+        if (leads) census.appended(ready.entries);
+        else if (stage.onHalfAChain && ready.entries.length > 0 && census.isInChain(ready.entries.at(-1)!))
+          stage.onHalfAChain();
         if (ready.hardState?.vote === node.id) checker.granted(id, raft.term, id, before);
         for (const message of ready.messages) {
           const { type, term, to } = message;
@@ -77,6 +81,7 @@ export function observerFor(node: SimNode, checker: RaftChecker, stage: Stage): 
         const { term, prevIndex, prevTerm, entries } = message;
         checker.received(id, term, prevIndex, prevTerm, prevIndex + entries.length);
       }),
+    reserved: (verb) => census.reserved(verb),
     saved: ({ term, vote }) => checker.saved(id, term, vote),
     persisted: (index, term) => watched(() => checker.persisted(id, index, term)),
     installed: (index, term) => watched(() => checker.installed(id, index, term)),

@@ -6,6 +6,7 @@
  * Runs differ on purpose ("swarm testing", Groce et al. 2012): each uses only some kinds of faults, at its own rate. An
  * effect that is rare when all kinds occur together is common when few others do.
  */
+import type { Thresholds } from '../../src/replica/options.js';
 import { type Conditions, calm } from '../../src/sim/network.js';
 import { SeededRandom } from '../../src/sim/random.js';
 
@@ -31,6 +32,8 @@ export interface Plan {
   readonly hasQueues: boolean;
   /** Whether the kernels have so little memory that large requests do not fit beside the data. */
   readonly isNearlyFull: boolean;
+  /** The newest data version that the nodes know at first, and when, in ms of faults, their rolling upgrade begins. */
+  readonly upgrade: { readonly from: number; readonly at: number } | undefined;
   /** The duration of the faults, in simulated ms. */
   readonly ms: number;
   readonly conditions: Conditions;
@@ -44,6 +47,8 @@ export interface Plan {
     readonly appendBytes: number;
     readonly changeRingBytes: number;
     readonly read: 'quorum' | 'lease';
+    /** With tiny ones, the small requests of the workloads go the ways of large ones. */
+    readonly thresholds?: Partial<Thresholds>;
   };
   /** The size of each disk in log segments; 0: unlimited. */
   readonly diskSegments: number;
@@ -95,6 +100,8 @@ export function planOf(seed: number | string, options: PlanOptions): Plan {
   const isNearlyFull = !hasSmallDisks && new SeededRandom(`${seed}/memory`).chance(0.1);
   const appendBytes = new SeededRandom(`${seed}/appends`).integer(0, 2);
   const changeRingBytes = new SeededRandom(`${seed}/ring`).pick([512, 2_048, 65_536]);
+  const older = new SeededRandom(`${seed}/version`);
+  const large = new SeededRandom(`${seed}/thresholds`);
   return {
     seed,
     stores,
@@ -102,6 +109,7 @@ export function planOf(seed: number | string, options: PlanOptions): Plan {
     isSecure,
     hasQueues,
     isNearlyFull,
+    upgrade: older.chance(0.2) ? { from: older.pick([6, 7]), at: older.between(0.1, 0.6) * ms } : undefined,
     ms,
     conditions: {
       ...calm,
@@ -120,11 +128,25 @@ export function planOf(seed: number | string, options: PlanOptions): Plan {
       appendBytes: [1, 600, 4_194_304][appendBytes]!,
       changeRingBytes,
       read: pick('quorum', 'quorum', 'lease'),
+      ...(large.chance(0.5) && { thresholds: tinyThresholds(large, isNearlyFull) }),
     },
     diskSegments: hasSmallDisks ? 64 : 0,
     clients: pick(1, 1, 2),
     restMs: pick(300, 1_000, 2_000),
     faults: options.only ? faults.filter(({ number }) => options.only!.includes(number)) : faults,
+  };
+}
+
+function tinyThresholds(random: SeededRandom, isNearlyFull: boolean): Partial<Thresholds> {
+  return {
+    roundBytes: random.pick([150, 400, 2_000]),
+    optimisticKeys: random.pick([1, 2, 2_000]),
+    optimisticChecks: random.pick([1, 3, 20_000]),
+    trimEntries: 3,
+    // With tiny pages, the collections of workloads/bulk.ts would not fit, and each of their effects would be an entry.
+    ...(isNearlyFull
+      ? { pieceBytes: 65_536 }
+      : { pieceBytes: random.pick([1, 200, 2_000]), inlineBytes: random.pick([32, 64, 256]) }),
   };
 }
 

@@ -12,6 +12,10 @@ import type { NodeOptions } from '../../src/replica/options.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { SeededRandom } from '../../src/sim/random.js';
 import type { SimTls } from '../../src/sim/tls.js';
+import type { Store, StoreOptions } from '../../src/store/store.js';
+import { JsStore } from '../../src/store/twin/js-store.js';
+import { WasmStore } from '../../src/store/wasm-store.js';
+import { Census } from './census.js';
 import { RaftChecker } from './check/raft.js';
 import { Violation } from './check/violation.js';
 import { faultKind } from './faults/faults.js';
@@ -24,6 +28,7 @@ import { Calls } from './workloads/calls.js';
 import { Coordination } from './workloads/coordination.js';
 import { Deadlines } from './workloads/deadlines.js';
 import { Freshness } from './workloads/freshness.js';
+import { Large } from './workloads/large.js';
 import { Lists } from './workloads/lists.js';
 import { Queues } from './workloads/queues.js';
 import { Registers } from './workloads/registers.js';
@@ -43,6 +48,8 @@ const retriers = 2;
 const callers = 2;
 /** The number of keys to read at once. */
 const readsAtOnce = 100;
+/** Between the restarts of a rolling upgrade. */
+const upgradeStepMs = 500;
 
 export interface RunReport {
   readonly plan: Plan;
@@ -96,14 +103,20 @@ class SeedRun {
   readonly #freshness: Freshness;
   readonly #backups: Backups;
   readonly #bulk: Bulk;
+  readonly #large: Large;
+  readonly #census: Census;
   readonly #tell: (subject: string, what: string) => void;
   readonly #onFault: (fault: PlannedFault) => void;
   readonly #heals = new Set<() => void>();
+  /** The newest data version of the program that a node starts now; undefined: that of this one. */
+  #olderVersion: number | undefined;
   #failure: Error | undefined;
 
   constructor(plan: Plan, { tell, onFault = () => {} }: RunOptions) {
     this.#plan = plan;
     this.#onFault = onFault;
+    this.#olderVersion = plan.upgrade?.from;
+    this.#census = new Census(plan.upgrade !== undefined);
     this.#cluster = new SimCluster(plan.seed, plan.stores, plan.options);
     const { world } = this.#cluster;
     this.#tell = tell ? (subject, what) => tell(world.now, subject, what) : () => {};
@@ -121,7 +134,8 @@ class SeedRun {
     });
     this.#raft = new RaftChecker(plan.stores.length, (node) => node % folderNumbers);
     this.#stage.onLost = (node) => this.#raft.forget(node.id);
-    this.#cluster.observe = (node) => this.#stage.observerOf(node) ?? observerFor(node, this.#raft, this.#stage);
+    this.#cluster.observe = (node) =>
+      this.#stage.observerOf(node) ?? observerFor(node, this.#raft, this.#stage, this.#census);
     this.#works = {
       stage: this.#stage,
       random: new SeededRandom(`${plan.seed}/work`),
@@ -142,16 +156,18 @@ class SeedRun {
     this.#freshness = new Freshness(this.#works);
     this.#backups = new Backups(this.#works, plan.seed);
     this.#bulk = new Bulk(this.#works);
+    this.#large = new Large(this.#works);
   }
 
   async run(): Promise<RunReport> {
-    const { clients, ms, faults } = this.#plan;
+    const { clients, ms, faults, options, upgrade } = this.#plan;
     await this.#begin();
     this.#registers.start(clients + 1);
     this.#lists.start(clients + 1);
     this.#scripts.start(clients + 1);
     if (this.#plan.hasQueues) this.#queues.start();
     if (this.#plan.isNearlyFull) this.#bulk.start();
+    if (options.thresholds) this.#large.start();
     this.#singles.start(clients);
     // The store in JavaScript has no changes to watch.
     if (!this.#plan.stores.includes('js')) this.#coordination.start();
@@ -161,6 +177,7 @@ class SeedRun {
     this.#backups.start();
     this.#calls.start(callers);
     for (const fault of faults) this.#schedule(fault);
+    if (upgrade) this.#cluster.world.schedule(upgrade.at, undefined, 'upgrade', () => this.#upgrade(this.#stage.nodes));
     await this.#go(ms);
     this.#endFaults();
     await this.#finish();
@@ -196,13 +213,40 @@ class SeedRun {
   }
 
   #optionsOf({ id, store }: SimNode): Partial<NodeOptions> {
-    const { founding, isNearlyFull } = this.#plan;
+    const { founding } = this.#plan;
     const others = this.#cluster.peers.filter((peer) => peer.id !== id).map(({ address }) => address);
     return {
       // This applies to node 1, too, if it starts again without its folder.
       ...(founding === 'one by one' ? { peers: undefined, join: others } : {}),
-      ...(isNearlyFull && store === 'wasm' ? { makeStore: this.#bulk.makeStore } : {}),
+      makeStore: (options) => this.#makeStore(store, options),
     };
+  }
+
+  #makeStore(kind: SimNode['store'], options: StoreOptions): Store {
+    const isSmall = kind === 'wasm' && this.#plan.isNearlyFull;
+    const store = isSmall ? this.#bulk.makeStore(options) : new (kind === 'js' ? JsStore : WasmStore)(options);
+    this.#census.watch(store);
+    const newest = this.#olderVersion;
+    return newest === undefined ? store : Object.assign(store, { versions: { oldest: 1, newest } });
+  }
+
+  /** Restarts the nodes in turn with this program. One that is down gets it with its next start. */
+  #upgrade([node, ...rest]: readonly SimNode[]): void {
+    this.#olderVersion = undefined;
+    if (!node) return;
+    const { up, state } = node.host;
+    if (state === 'running') {
+      this.#tell('run', `node ${node.id} is upgraded`);
+      this.#stage.crash(node, 'kill');
+      this.#stage.revive(node);
+    }
+    const left = up && state !== 'running' ? [...rest, node] : rest;
+    if (left.length === 0) return;
+    const end = this.#stage.await('the upgrade');
+    this.#cluster.world.schedule(upgradeStepMs, undefined, 'upgrade', () => {
+      end();
+      this.#upgrade(left);
+    });
   }
 
   /** From now on the clients are a user, because their certificate names it, and a node judges each command. */
@@ -293,7 +337,8 @@ class SeedRun {
     await this.#everyNodeAnswers('SET settled 1', 'after the faults');
     await this.#agree(deadline);
     await this.#judge();
-    await this.#queues.finish((condition, what) => this.#goUntil(condition, world.now + calmMs, what));
+    const strings = [...this.#lists.keys, ...this.#large.keys];
+    await this.#queues.finish(strings, (condition, what) => this.#goUntil(condition, world.now + calmMs, what));
   }
 
   /** Waits until each member has carried out the command. */
@@ -408,6 +453,7 @@ class SeedRun {
         ...this.#raft.counts,
         ...this.#backups.counts,
         ...this.#bulk.counts,
+        ...this.#census.counts,
         'fresh reads': this.#freshness.reads,
       },
     };

@@ -46,6 +46,8 @@ export class Stage {
   onAlarm: (ms: number) => void = () => {};
   /** Called when a node's disk has forgotten what it acknowledged. */
   onLost: (node: SimNode) => void = () => {};
+  /** Called when the log of a follower ends inside a chain of entries. A fault sets it. */
+  onHalfAChain: (() => void) | undefined;
   /** Called before a node goes down, for whatever reason. */
   readonly onCrash = new Set<(node: SimNode) => void>();
   readonly #random: SeededRandom;

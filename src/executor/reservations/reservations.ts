@@ -168,6 +168,7 @@ export class Reservations {
     const current = this.#current;
     if (current?.id !== id) return refused;
     current.heardAt = this.#replica.now();
+    if (this.#leads) this.#replica.options.observer?.reserved?.(verb!);
     if (verb === 'keys') return this.#addKeys(current, args);
     if (verb === 'time') return this.#holdTime(Number(args[0]));
     if (verb === 'piece') return this.#addPiece(current, args);

@@ -46,6 +46,11 @@ describe('a cluster under faults', () => {
       'watch resets',
       'fenced writes refused',
       'exclusive entries',
+      'chains interrupted',
+      'plain writes held',
+      'log times held',
+      'subtrees cut',
+      'upgrades to large requests',
     ];
     const names = [
       'locks',
@@ -75,6 +80,16 @@ describe('a cluster under faults', () => {
       'calls of unknown outcome',
       'deadlines passed',
       'exclusive entries',
+      'chains',
+      'chains of several pieces',
+      'chains interrupted',
+      'footprints reserved',
+      'requests parked',
+      'plain writes held',
+      'log times held',
+      'large strings written',
+      'subtrees cut',
+      'upgrades to large requests',
     ];
     for (const name of names) expect(total('counts', name), name).toBeGreaterThan(rare.includes(name) ? 0 : count);
   });

@@ -18,7 +18,8 @@ export type QueueCall = { readonly key: string } & (
   /** The first element becomes the last one of `to`. */
   | { readonly kind: 'move'; readonly to: string }
   | { readonly kind: 'remove'; readonly element: number }
-  | { readonly kind: 'range'; readonly from: number; readonly count: number }
+  /** `trim` keeps the elements that `range` returns. */
+  | { readonly kind: 'range' | 'trim'; readonly from: number; readonly count: number }
   | { readonly kind: 'rename' | 'copy'; readonly to: string }
   /** `expire` gives the key a deadline, which has a number. `pass` deletes the keys that have this deadline. */
   | { readonly kind: 'expire' | 'pass'; readonly deadline: number }
@@ -103,6 +104,8 @@ function onElements(state: State, call: QueueCall, old: readonly number[]): [Sta
     }
     case 'range':
       return [state, old.slice(call.from, call.from + call.count)];
+    case 'trim':
+      return [changed(old.slice(call.from, call.from + call.count)), 'OK'];
     default:
       return [state, old.length];
   }

@@ -54,7 +54,10 @@ function move(
   const stayed = stage.nodes.find((node) => !hosts.has(node));
   const some = [...stage.nodes.slice(0, 2), ...(stayed ? [stayed] : [])];
   const hints = random.chance(0.5) ? { peers, join: undefined } : { peers: undefined, join: some.map(addressOf) };
-  cluster.optionsOf = (node) => (hosts.has(node) ? { ...hints, moved: true, advertise: addressOf(node) } : usual(node));
+  cluster.optionsOf = (node) =>
+    hosts.has(node)
+      ? { ...hints, moved: true, advertise: addressOf(node), makeStore: usual(node).makeStore! }
+      : usual(node);
   world.network.aliases.clear();
   let open = hosts.size;
   for (const [node, host] of hosts) {

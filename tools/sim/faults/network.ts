@@ -96,6 +96,28 @@ const bad = (
   inject: (stage, random) => weather(stage, someWays(stage, random), change(random)),
 });
 
+const inChain = 'power loss of the leader in a chain';
+
+/** On slow links, the leader loses power and the packets that it has sent, once a follower has a part of a chain. */
+function crashInChain(stage: Stage, random: SeededRandom): Heal {
+  const from = (nodes: Stage['nodes']) => nodes.flatMap((a) => stage.nodes.map((b): Way => [a.host, b.host]));
+  const heals = [weather(stage, from(stage.nodes), { bytesPerMs: 500, splitChance: 0.7, joinChance: 0 })];
+  stage.onHalfAChain = () => {
+    stage.onHalfAChain = undefined;
+    stage.count(inChain);
+    const leaders = stage.nodes.filter((node) => stage.leads(node));
+    heals.push(cut(stage, from(leaders)));
+    for (const node of leaders) {
+      stage.world.schedule(0, undefined, inChain, () => stage.crash(node, random.pick(['drop', 'tear'])));
+      heals.push(() => stage.revive(node));
+    }
+  };
+  return () => {
+    stage.onHalfAChain = undefined;
+    for (const heal of heals) heal();
+  };
+}
+
 function flap(stage: Stage, random: SeededRandom, ways: readonly Way[]): Heal {
   let over = false;
   let open: Heal | undefined;
@@ -115,6 +137,7 @@ function flap(stage: Stage, random: SeededRandom, ways: readonly Way[]): Heal {
 }
 
 export const networkFaults: readonly FaultKind[] = [
+  { name: inChain, countsItself: true, inject: crashInChain },
   ofPair('one-way cut', 'cut', (stage, way) => cut(stage, [way])),
   ofPair('link cut', 'cut', (stage, way) => cut(stage, both(...way))),
   {

@@ -11,7 +11,7 @@ import type { SimNode } from '../../../src/sim/cluster.js';
 import { checkQueues, type End, type QueueAnswer, type QueueCall, type QueueOperation } from '../check/queues.js';
 import { Violation } from '../check/violation.js';
 import { fastest } from './deadlines.js';
-import { countdown, tally, textOf, type Works, work } from './worker.js';
+import { countdown, refusal, tally, textOf, type Works, work } from './worker.js';
 
 const clients = 3;
 const maxSleepers = 3;
@@ -20,7 +20,6 @@ const maxCommands = 40;
 const maxUnknown = 3;
 /** A store keeps the two ends of its queue of trash in pages. */
 const permanentPages = 2;
-const refusal = /^ERR (CLUSTERDOWN|TRYAGAIN|MISCONF|.*older program)/;
 
 interface Pair {
   readonly keys: readonly [string, string];
@@ -81,6 +80,11 @@ const range = ({ isSorted }: Pair, key: string, from = 0, count = 10_000): Comma
   call: { kind: 'range', key, from, count },
 });
 
+const trim = (key: string, from: number, count: number): Command => ({
+  line: `LTRIM ${key} ${from} ${from + count - 1}`,
+  call: { kind: 'trim', key, from, count },
+});
+
 const del = (key: string): Command => ({ line: `DEL ${key}`, call: { kind: 'delete', key } });
 
 const popName = ({ isSorted }: Pair, end: End): string =>
@@ -117,6 +121,9 @@ export class Queues {
       return;
     }
     const commands = Array.from({ length: random.integer(1, 2) }, () => this.#command(pair));
+    // Only a long list has subtrees to cut.
+    const long = commands.find(({ call }) => call.kind === 'push' && call.elements.length >= 40);
+    if (long && random.chance(0.5)) commands.push(trim(long.call.key, random.pick([0, 25]), random.pick([2, 20])));
     this.#send(client, pair, commands, done);
   }
 
@@ -234,8 +241,11 @@ export class Queues {
 
   // After the faults
 
-  /** Checks that all sleepers wake, that each history is right, and that deleting all keys frees all pages. */
-  async finish(until: Until): Promise<void> {
+  /**
+   * Checks that all sleepers wake, that each history is right, and that deleting all keys frees all pages. `strings`:
+   * the keys of other workloads that may have pages.
+   */
+  async finish(strings: readonly string[], until: Until): Promise<void> {
     const { cluster, members } = this.#works.stage;
     const node = members.find(({ store }) => store !== 'js');
     if (node && this.#pairs.length > 0) {
@@ -245,6 +255,7 @@ export class Queues {
         if (members.includes(sleeper.node)) sleeper.client.send('PING', () => {});
         else sleeper.client.close();
       await this.#wakeSleepers(client, until);
+      client.send(`DEL ${strings.join(' ')}`, () => {});
       await this.#deleteAll(client, until);
       client.close();
       await this.#awaitNoPages(node, until);

@@ -24,6 +24,9 @@ export interface Works {
   active: number;
 }
 
+/** The errors of RESP that faults and upgrades explain. */
+export const refusal = /^ERR (CLUSTERDOWN|TRYAGAIN|MISCONF|.*older program)/;
+
 /** The outcome of a command: unknown after `UNKNOWN` or without a reply; refused, without any effect, after `ERR`. */
 export function outcomeOf(reply: string | undefined): 'acknowledged' | 'refused' | 'unknown' {
   if (reply === undefined || reply.startsWith('UNKNOWN')) return 'unknown';
