@@ -24,12 +24,12 @@ function harmedBy(...numbers: readonly number[]): typeof runPlan {
 it('a failure is reduced to the faults that it needs, and the printed command replays it', async () => {
   const run = harmedBy(5, 11);
   const told: string[] = [];
-  expect(await main(['--seed', '7'], (line) => told.push(line), run)).toBe(1);
-  expect(told[0]).toMatch(/^seed 7 FAILED: durability: a write is lost/);
+  expect(await main(['--seed', '5'], (line) => told.push(line), run)).toBe(1);
+  expect(told[0]).toMatch(/^seed 5 FAILED: durability: a write is lost/);
   expect(told[1]).toMatch(/^shrunk from \d+ to 2 faults in \d+ runs:$/);
   const command = 'replay: npm run sim -- ';
   const replay = told.at(-1)!;
-  expect(replay).toBe(`${command}--seed 7 --only 5,11 --trace`);
+  expect(replay).toBe(`${command}--seed 5 --only 5,11 --trace`);
 
   const again: string[] = [];
   const flags = replay.slice(command.length).split(' ');
