@@ -193,15 +193,11 @@ it('a script may read thousands of keys that it has not named', async () => {
   await client.ask(`MSET ${Array.from({ length: 1_000 }, (_, i) => `n${i} 1`).join(' ')}`);
   const found = "local\tk=redis.call('keys','n*')for\ti=1,#k\tdo\tredis.call('del',k[i])end\treturn\t#k";
   expect(await client.ask(`EVAL ${found} 0`)).toBe('(integer) 1000');
-  // More than one reply may have, and more than one script may read.
-  for (const [count, reply] of [
-    [20, /^\(integer\) 20000000$/],
-    [70, /^ERR a script may read 67108864 bytes of values/],
-    [20, /^\(integer\) 20000000$/],
-  ] as const) {
+  // More than a short reply may have, and more than a request keeps of what it has read.
+  for (const count of [20, 70]) {
     for (let i = 0; i < count; i++) await client.ask(`SET big${i} ${'v'.repeat(1_000_000)}`);
     const sum = `local\tn=0;for\ti=0,${count - 1}\tdo\tn=n+#redis.call('get','big'..i)end\treturn\tn`;
-    expect(await client.ask(`EVAL ${sum} 0`)).toMatch(reply);
+    expect(await client.ask(`EVAL ${sum} 0`)).toBe(`(integer) ${count * 1_000_000}`);
   }
   // Each key is known only when the one before is read.
   await client.ask(`MSET ${Array.from({ length: 700 }, (_, i) => `c${i} c${i + 1}`).join(' ')}`);

@@ -1,6 +1,7 @@
 /** The bound on replies that clients do not read. The sockets only count the bytes that they get. */
 
 import { describe, expect, it } from 'vitest';
+import { maxLimits } from '../../../src/commands/limits.js';
 import type { Socket, SocketHandlers, Tls } from '../../../src/env/env.js';
 import { realSecrets } from '../../../src/env/real-secrets.js';
 import { ReadBarrier } from '../../../src/replica/read-barrier.js';
@@ -85,7 +86,7 @@ function setUp(tls?: Tls, sized: { memoryBytes?: number } = {}) {
       env: replica.env,
       options: replica.options,
       replica,
-      executor: { waiters: { left() {} } },
+      executor: { replica, limits: maxLimits, waiters: { left() {} } },
       journal: { note() {}, noteFault() {} },
       answerClient() {},
       controlReply: () => ({ reply: '{}', quit: false }),
@@ -201,6 +202,7 @@ describe('unread replies', () => {
     expect(writer.send(writer.open(), `SET big ${'v'.repeat(mebibyte)}\n`)).toBe('OK\n');
     const reads: ReadBarrier = new ReadBarrier(
       fake({
+        applier: { serves: (index) => index <= store.applied, awaitsChain: false },
         options: { read: 'quorum', heartbeatMs: 100 },
         store,
         consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => reads.answer(id, 0, undefined) }) },
