@@ -16,7 +16,7 @@ import { FOR_HOST, NO_SLOT, putNote, ROUND } from './outcomes';
 import { decideUpTo, noteGap } from './undecided';
 import {
   addHeadTrash, addRecord, addTrash, HEAD, HEAD_RESERVED, inRange, LARGE_VERSION, MALFORMED, operationBytes, padded,
-  ROUND_VERSION, TTL_BYTES, UNFINISHED, VALID, validateStart, validation,
+  TTL_BYTES, UNFINISHED, VALID, validateStart, validation,
 } from './validate';
 import { OpFlag } from '../format';
 import { ROUND_STATE, STAGE_SIZE } from '../layout';
