@@ -80,7 +80,8 @@ function listens(port: number): Promise<boolean> {
 
 async function expectNothingLeft({ ports, dataDir }: Place): Promise<void> {
   await until('no process is left', 15_000, () => nodesIn(dataDir).length === 0);
-  for (const port of ports) expect(await listens(port)).toBe(false);
+  // A process that ends loses its command line before it closes its sockets.
+  for (const port of ports) await until(`port ${port} is free`, 15_000, async () => !(await listens(port)));
 }
 
 describe('distributed up', () => {
@@ -334,7 +335,8 @@ describe('distributed up', () => {
     const here = await place();
     const up = start(here.args);
     await ready(up, here.ports);
-    for (const pid of nodesIn(here.dataDir)) process.kill(pid, 'SIGSTOP');
+    const pids = nodesIn(here.dataDir);
+    for (const pid of pids) process.kill(pid, 'SIGSTOP');
     up.signal('SIGINT');
     // The second one counts only when it cannot be the echo of the first.
     await until('the second one counts', 10_000, () => {
@@ -342,6 +344,8 @@ describe('distributed up', () => {
       return up.exit !== undefined;
     });
     expect(up.exit).toEqual({ code: 1, signal: null });
+    // It has waited for them, so the next start finds its ports free.
+    for (const pid of pids) expect(() => process.kill(pid, 0)).toThrow('ESRCH');
     await expectNothingLeft(here);
   });
 

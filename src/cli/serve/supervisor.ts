@@ -15,6 +15,7 @@
  * node leads a process group of its own, so a Ctrl-C in the terminal reaches only the supervisor, which then stops the
  * nodes.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
@@ -54,6 +55,7 @@ const maxPauseMs = 10_000;
 const stableMs = 30_000;
 /** The supervisor kills a node that has not stopped within this time. */
 const maxStopMs = 20_000;
+const maxKillMs = 5_000;
 const ownProgram = fileURLToPath(new URL('../main.js', import.meta.url));
 
 const portsAdvice = 'pass the ports from before with --ports, or another --data-dir for a new cluster';
@@ -142,19 +144,23 @@ export class Supervisor {
         process.kill('SIGKILL');
       }
     }, maxStopMs);
-    const ended = this.#running().map(({ process }) => new Promise((resolve) => process.once('close', resolve)));
-    for (const { process } of this.#running()) process.kill('SIGTERM');
-    for (const node of this.#nodes) node.unfreeze();
-    await Promise.all(ended);
+    await this.#signalAll('SIGTERM');
     clearTimeout(timer);
   }
 
-  /** Kills all nodes that still run. */
-  kill(): void {
+  /** Kills all nodes that still run. Resolves when their ports are free, unless a disk hangs and so keeps a process. */
+  async kill(): Promise<void> {
     this.#stopping = true;
     for (const node of this.#nodes) clearTimeout(node.restartTimer);
-    for (const { process } of this.#running()) process.kill('SIGKILL');
+    await Promise.race([this.#signalAll('SIGKILL'), sleep(maxKillMs, undefined, { ref: false })]);
+  }
+
+  /** Resolves when all processes have ended. */
+  async #signalAll(signal: NodeJS.Signals): Promise<void> {
+    const ended = this.#running().map(({ process }) => new Promise((resolve) => process.once('close', resolve)));
+    for (const { process } of this.#running()) process.kill(signal);
     for (const node of this.#nodes) node.unfreeze();
+    await Promise.all(ended);
   }
 
   /** Undefined if the node is not one of this supervisor. */

@@ -40,13 +40,14 @@ export async function runUp(options: UpOptions): Promise<number> {
     unavailable: (line) => isUsual && interactive && log(line),
   });
   noteCluster(supervisor.addresses);
+  let exitCode = 0;
   let stop: () => void = () => {};
   const stopRequested = new Promise<void>((resolve) => {
     stop = resolve;
   });
   onSignals(stop, () => {
-    supervisor.kill();
-    process.exit(1);
+    exitCode = 1;
+    void supervisor.kill().then(() => process.exit(exitCode));
   });
   onOrphaned(stop);
   try {
@@ -67,7 +68,7 @@ export async function runUp(options: UpOptions): Promise<number> {
     page?.close();
     await supervisor.stop();
   }
-  return 0;
+  return exitCode;
 }
 
 function makeTerminal(options: UpOptions, addresses: readonly string[]): Terminal {
