@@ -9,11 +9,11 @@ import { typeName } from '../store/collections.js';
 import { databaseProblem, type Family } from './arguments.js';
 import type { Keyspace } from './keyspace.js';
 import { globOf, type Meter } from './listing/glob.js';
-import { endOf, flushProblem, maxFoundBytes, scanOf, scopeOf, visible } from './listing/scan.js';
+import { endOf, flushProblem, scanOf, scopeOf, visible } from './listing/scan.js';
+import { replyFits, replyTooLong } from './replies/limit.js';
 import { Failure, ok, type Reply } from './replies/reply.js';
 
 const meter: Meter = { spend: (work) => addCost(work / 4) };
-export const foundTooMuch = new Failure(`ERR reply of more than ${maxFoundBytes} bytes; use SCAN`);
 /** A page of SCAN ends when its keys have more bytes. */
 const maxPageBytes = 4 * 1024 ** 2;
 
@@ -35,7 +35,7 @@ function keys(keyspace: Keyspace, [, pattern]: readonly string[]): Reply {
   for (const key of visibleKeys(keyspace, glob.prefix)) {
     if (!glob.matches(key, meter)) continue;
     bytes += key.length;
-    if (bytes > maxFoundBytes) return foundTooMuch;
+    if (!replyFits(bytes, true)) return replyTooLong('use SCAN');
     found.push(key);
   }
   return found;

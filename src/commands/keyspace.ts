@@ -454,15 +454,11 @@ export class Keyspace {
     return this.#blocked;
   }
 
-  /** What the request has used so far. A key that several of its layers have written counts for each. */
-  get usage() {
-    const usage = { keys: 0, messages: 0, bytes: 0 };
-    for (let layer = this.#top; layer.below; layer = layer.below) {
-      usage.keys += layer.items.size;
-      usage.messages += layer.messages.length;
-      usage.bytes += layer.bytes;
-    }
-    return usage;
+  /** What the request has written and published so far. A key counts for each of its layers that has written it. */
+  get usedBytes(): number {
+    let bytes = 0;
+    for (let layer = this.#top; layer.below; layer = layer.below) bytes += layer.bytes;
+    return bytes;
   }
 
   /** Ends the request. */

@@ -11,13 +11,6 @@ import { scopeOf } from './listing/scan.js';
 import { SCORE_BYTES, scoreOf } from './numbers/scores.js';
 import { Failure, type Reply } from './replies/reply.js';
 
-// Sorting holds all elements in memory, with the values of BY.
-const maxElements = 1_000_000;
-const maxBytes = 64 * 1024 ** 2;
-const tooLarge = new Failure(
-  `ERR too-large SORT takes up to ${maxElements} elements of ${maxBytes} bytes in all; keep them in a sorted set`,
-);
-
 /** What a pattern finds for an element. */
 type Lookup = (element: string) => string | null;
 
@@ -93,11 +86,10 @@ function numberOf(text: string | null): number {
 }
 
 function sorted(elements: Iterable<string>, { by, isAlpha, isDescending }: Options): readonly string[] {
-  let bytes = 0;
   const rows = Array.from(elements, (element) => {
     const value = by(element);
-    bytes += element.length + (by === itself ? 0 : (value?.length ?? 0));
-    if (bytes > maxBytes) throw tooLarge;
+    // All rows stay in memory. Their cost sends a large sort to a thread, whose memory has a limit.
+    addCost(2 + ((element.length + (value?.length ?? 0)) >> 5));
     // With ALPHA an absent value comes first. Equal numbers are ordered by their elements.
     return isAlpha
       ? { element, number: value === null ? 0 : 1, text: value ?? '' }
@@ -125,7 +117,6 @@ function selected(keyspace: Keyspace, key: string, options: Options): Iterable<s
   const from = Math.min(Math.max(options.offset, 0), size);
   const to = options.count < 0 ? size : Math.min(from + options.count, size);
   if (!options.sorts) return options.isDescending ? elements(size - to, size - from, true) : elements(from, to, false);
-  if (size > maxElements) throw tooLarge;
   return sorted(elements(0, size, false), options).slice(from, to);
 }
 

@@ -18,6 +18,7 @@
  */
 
 import type { Message } from '../commands/keyspace.js';
+import { chunkBytes } from '../commands/replies/chunks.js';
 import type { Encoding } from '../commands/replies/line-reply.js';
 import { pack, unpack } from '../commands/replies/packed.js';
 import type { Reply } from '../commands/replies/reply.js';
@@ -316,7 +317,7 @@ export class ResultWriter extends Writer {
     for (const { replies, messages, stop, details } of runs) {
       writer.value(pack(replies));
       writer.number(messages.length);
-      for (const { kind, channel, text } of messages) writer.texts([kind, channel, text]);
+      for (const message of messages) writeMessage(writer, message);
       writer.number(stops.indexOf(stop));
       writer.texts(details);
     }
@@ -347,7 +348,33 @@ export function readResults(batch: string): readonly Progress[] {
   return runs;
 }
 
+const writeMessage = (writer: Writer, { kind, channel, text }: Message): void => writer.texts([kind, channel, text]);
+
 function readMessage(reader: Reader): Message {
   const [kind, channel, text] = reader.list(readText);
   return { kind: kind as Message['kind'], channel: channel!, text: text! };
 }
+
+/** The messages of a long request leave its thread as blocks of bytes, because there may be millions. */
+export function packMessages(messages: Iterable<Message>): Uint8Array[] {
+  const blocks: Uint8Array[] = [];
+  const writer = new Writer();
+  const flush = (): void => {
+    if (writer.content !== '') blocks.push(Buffer.from(writer.content, 'latin1'));
+    writer.content = '';
+  };
+  for (const message of messages) {
+    writeMessage(writer, message);
+    if (writer.content.length >= chunkBytes) flush();
+  }
+  flush();
+  return blocks;
+}
+
+/** Decodes each message only when it is taken. */
+export const unpackMessages = (blocks: readonly Uint8Array[]): Iterable<Message> => ({
+  *[Symbol.iterator]() {
+    for (const block of blocks)
+      for (const reader = new Reader(bufferOf(block).toString('latin1')); !reader.isDone; ) yield readMessage(reader);
+  },
+});

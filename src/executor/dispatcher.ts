@@ -180,10 +180,8 @@ export class Dispatcher {
       if (name === 'exec') return await this.#exec(client, request);
       if (Object.hasOwn(listings, name)) {
         const all = packed ? await takeInSlices(new PackedWords(packed.blocks), this.#pause) : args;
-        return encodeReply(
-          client,
-          await listings[name]!(all, executor, executor.replica.users.permissionsOf(client.identity)),
-        );
+        const reply = await listings[name]!(all, executor, executor.replica.users.permissionsOf(client.identity));
+        if (reply !== undefined) return encodeReply(client, reply);
       }
       if (callOf(request, executor.scripts) === noScript) await executor.scripts.catchUp();
       const call = callOf(request, executor.scripts);
@@ -296,14 +294,18 @@ export class Dispatcher {
   }
 
   /** Sends messages in their order. */
-  async publish(messages: readonly Message[]): Promise<void> {
+  async publish(messages: Iterable<Message>): Promise<void> {
     const { pubsub } = this.#executor.server;
-    for (let at = 0; at < messages.length; at += publishedTogether) {
-      // A node without peers waits for nothing else here.
-      if (at > 0) await this.#pause();
-      const some = messages.slice(at, at + publishedTogether);
-      await Promise.all(some.map(({ kind, channel, text }) => pubsub.publish(kind, channel, text)));
+    const sent: unknown[] = [];
+    for (const { kind, channel, text } of messages) {
+      if (sent.length === publishedTogether) {
+        await Promise.all(sent.splice(0));
+        // A node without peers waits for nothing else here.
+        await this.#pause();
+      }
+      sent.push(pubsub.publish(kind, channel, text));
     }
+    await Promise.all(sent);
   }
 
   // EXEC

@@ -120,8 +120,7 @@ export class Forwarder {
         assert(this.#batches > 0 || this.#tasks === 0, 'forwarder: tasks are undecided without a batch');
         if (!isGivenUp) this.#answer(runs, results);
         // Its clients have got UNKNOWN, but it has taken effect.
-        else if (results)
-          void this.#executor.dispatcher.publish(results.flatMap((one, at) => messagesOf(runs[at]!, one)));
+        else if (results) void this.#executor.dispatcher.publish(messagesOf(runs, results));
       },
     });
   }
@@ -173,11 +172,16 @@ const patienceFor = (runs: readonly Waiting[]): number =>
     0,
   );
 
-/** What a run has published. A commit is alone in its run. */
-function messagesOf({ run }: Waiting, { replies, messages }: Progress): readonly Message[] {
-  // The dispatcher removes calls from their run when it has their replies.
-  const [task] = run.tasks;
-  return task && 'checks' in task && replies[0] instanceof Status ? (task.messages ?? []) : messages;
+/** What runs have published. A commit is alone in its run. */
+function messagesOf(runs: readonly Waiting[], results: readonly Progress[]): Iterable<Message> {
+  const ofEach = results.map(({ replies, messages }, at) => {
+    // The dispatcher removes calls from their run when it has their replies.
+    const [task] = runs[at]!.run.tasks;
+    return task && 'checks' in task && replies[0] instanceof Status ? (task.messages ?? []) : messages;
+  });
+  return (function* () {
+    for (const messages of ofEach) yield* messages;
+  })();
 }
 
 /** Answers all tasks of a run with one error. */

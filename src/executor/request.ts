@@ -97,7 +97,7 @@ export interface Commit extends Encoded {
   /** With a sequence: the reply that the session keeps, as a line without its end. */
   readonly line: string;
   /** What the run has published. It stays on the node that was asked. */
-  readonly messages?: readonly Message[];
+  readonly messages?: Iterable<Message>;
 }
 
 export type Task = Call | Commit;
@@ -145,7 +145,7 @@ export function blockedIn([timeoutMs, count, ...rest]: readonly string[]): Block
 
 export interface Result {
   readonly reply: Reply;
-  readonly messages: readonly Message[];
+  readonly messages: Iterable<Message>;
   /** It has found nothing, so the reply does not count. */
   readonly blocked?: Wait;
 }

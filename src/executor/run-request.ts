@@ -6,10 +6,8 @@
  */
 
 import { callCommand, KeyTooLong, keyRefusal, refusalInScript } from '../commands/commands.js';
-import { foundTooMuch } from '../commands/database.js';
 import type { Allowed, Answers, Blocked, Changes, Keyspace } from '../commands/keyspace.js';
 import { type Limits, maxLimits } from '../commands/limits.js';
-import { maxFoundBytes } from '../commands/listing/scan.js';
 import { tooManyLong } from '../commands/long-names.js';
 import { execTooLong, limitReply, replyFits, replyTooLong } from '../commands/replies/limit.js';
 import { Failure, FailureAfterEffects, type Reply, sizeOf } from '../commands/replies/reply.js';
@@ -74,7 +72,6 @@ export function shortBudget(time: () => number): Budget {
 
 /** What a request may hold on the node's thread. Commands such as SETRANGE make much of few bytes. */
 const maxShortBytes = 32 * 1024 ** 2;
-const maxMessages = 100_000;
 
 function tooLarge({ commitBytes, hasLargeVersion }: Limits, code = 'ERR'): Refused {
   const isLowered = commitBytes < maxLimits.commitBytes;
@@ -82,10 +79,6 @@ function tooLarge({ commitBytes, hasLargeVersion }: Limits, code = 'ERR'): Refus
   const text = `${code} too-large transaction of more than ${commitBytes} bytes; nothing was done`;
   return new Refused(new Failure(isLowered ? `${text}, and ${remedy} allows more` : text));
 }
-
-const listedTooMuch = new Failure(
-  `ERR scripts, and commands between MULTI and EXEC, can list 1000000 keys of ${maxFoundBytes} bytes in all, and here are more; nothing was done`,
-);
 
 export const noChanges: Changes = {
   wipes: false,
@@ -161,7 +154,6 @@ function runQueue(parts: readonly Part[], keyspace: Keyspace, budget: Budget): R
     // Each of many commands may be too short to look at the budget itself. A few cheap ones stay, however late.
     if (budget.steps - before + replies.length > 1_000) budget.checkClock();
     const reply = 'source' in part ? evaluateQueued(part, keyspace, budget) : runCommand(part, keyspace, budget);
-    if (reply === foundTooMuch) throw new Refused(listedTooMuch);
     checkUsage(keyspace, budget, 'EXECABORT');
     bytes += sizeOf(reply);
     if (replyFits(bytes)) replies.push(reply);
@@ -210,7 +202,6 @@ function evaluate(script: Script, keyspace: Keyspace, budget: Budget, code: stri
       if (keysOf(args).some((key) => declared!.has(key))) throw new DeclaredKeyRefused();
     }
     const reply = refusal ?? callCommand(keyspace, args, isReadOnly, isHeard);
-    if (reply === foundTooMuch) throw new Refused(listedTooMuch);
     if (reply instanceof KeyTooLong) throw new Refused(reply);
     checkUsage(keyspace, budget, code);
     return reply;
@@ -220,9 +211,7 @@ function evaluate(script: Script, keyspace: Keyspace, budget: Budget, code: stri
 }
 
 /** Ends a request before it takes the memory for more than it could commit. It may still delete some of that. */
-function checkUsage({ usage, limits }: Keyspace, { thread }: Budget, code: string): void {
-  if (usage.messages > maxMessages)
-    throw new Refused(new Failure(`${code} the script published more than ${maxMessages} messages; nothing was done`));
-  if (usage.bytes > 2 * limits.commitBytes) throw tooLarge(limits, code);
-  if (usage.bytes > maxShortBytes && !thread) throw new Overrun();
+function checkUsage({ usedBytes, limits }: Keyspace, { thread }: Budget, code: string): void {
+  if (usedBytes > 2 * limits.commitBytes) throw tooLarge(limits, code);
+  if (usedBytes > maxShortBytes && !thread) throw new Overrun();
 }

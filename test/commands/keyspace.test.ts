@@ -152,7 +152,6 @@ describe('a request beyond a limit', () => {
     [fill(17), /^-ERR too-large transaction of more than 16777216 bytes; nothing/],
     [fill(40), /^-ERR too-large .* a higher memory limit/],
     ["for i = 1, 40 do redis.call('publish', 'c', ('m'):rep(1e6)) end", /^-ERR too-large .* a higher memory limit/],
-    ["for i = 0, 1e5 do redis.call('publish', 'c', 'm') end", /^-ERR the script published more than 100000 messages/],
   ])('%s', (source, error) => {
     const keyspace = keyspaceOver(undefined, { limits: smallLimits });
     expect(errorOf(keyspace, scriptOf(`redis.call('set', 'first', 1) pcall(function() ${source} end)`))).toMatch(error);

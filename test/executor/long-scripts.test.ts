@@ -128,6 +128,18 @@ it('a write during a run makes the script run again and publish once, and fails 
   expect(heard).toEqual([expect.stringContaining('42'), expect.stringContaining('pong')]);
 });
 
+it('a script publishes any number of messages, in their order', async () => {
+  const { cluster, follower, ask } = await started('messages');
+  const subscriber = cluster.client(follower, 'resp');
+  await subscriber.ask('SUBSCRIBE rare');
+  subscriber.pause();
+  const each = "redis.call('publish', i % 50000 == 1 and 'rare' or 'often', 'n' .. i)";
+  expect(await ask(script(`for i = 1, 100001 do ${each} end return redis.call('incr', 'k')`))).toBe('(integer) 1');
+  subscriber.resume();
+  const heard = await Promise.all([1, 2, 3].map(() => subscriber.ask('PING')));
+  expect(heard.map((message) => /n(\d+)/.exec(message!)?.[1])).toEqual(['1', '50001', '100001']);
+});
+
 it('a script on a thread has the rights of its client, answers of the node, and cursors', async () => {
   const { ask } = await started('tools');
   const late = (source: string) => script(`${busy(50)} return ${source}`);

@@ -1,10 +1,10 @@
-/** The limits of bit commands, LCS and SORT, which Redis does not have. cases/ holds what is as in Redis. */
+/** The limits and costs of bit commands, LCS and SORT. cases/ holds what is as in Redis. */
 
 import { expect, it } from 'vitest';
 import { callCommand } from '../../src/commands/commands.js';
 import { limitsOf } from '../../src/commands/limits.js';
 import { encode } from '../../src/commands/replies/reply.js';
-import { runRequest } from '../../src/executor/run-request.js';
+import { runRequest, shortBudget } from '../../src/executor/run-request.js';
 import { Budget } from '../../src/lua/budget.js';
 import { keyspaceOver, limitToShortReplies, MapSource } from '../support/keyspace.js';
 
@@ -44,10 +44,16 @@ it('refuses LCS above its limit, and lets the clock end a long one below it', ()
   expect(runRequest(request, keyspaceOver(new MapSource(values)), budget).kind).toBe('overrun');
 });
 
-it('refuses a SORT whose patterns find too much, and stores nothing', () => {
-  const call = caller({ w1: 'v'.repeat(1024 ** 2) });
-  call('RPUSH', 'l', ...Array<string>(65).fill('1'));
-  expect(call('SORT', 'l', 'BY', 'w*', 'ALPHA')).toMatch(/^-ERR too-large SORT/);
+it('sorts by patterns that find much on a thread, and stores nothing above the limit of a reply', () => {
+  const values = { w1: 'v'.repeat(1024 ** 2) };
+  const push = ['RPUSH', 'l', ...Array<string>(65).fill('1')];
+  const sort = ['SORT', 'l', 'BY', 'w*', 'ALPHA'];
+  const request = { program: { parts: [push, sort] }, permissions: 'all' } as const;
+  const budget = shortBudget(() => 0);
+  expect(runRequest(request, keyspaceOver(new MapSource(values)), budget).kind).toBe('overrun');
+  const call = caller(values);
+  call(...push);
+  expect(call(...sort)).toMatch(/^\*65\r\n/);
   expect(call('SORT', 'l', 'GET', 'w*', 'STORE', 'd')).toContain('use LIMIT');
   expect(call('EXISTS', 'd')).toBe(':0\r\n');
 });

@@ -133,7 +133,7 @@ describe('SCAN', () => {
   });
 });
 
-it('a script that lists too many keys fails alone', async () => {
+it('KEYS lists any number of keys, alone and in scripts, beside other requests', async () => {
   // More than 32 MiB of keys, and a few others.
   const names = Array.from({ length: 600 }, (_, i) => `many:${i}${i < 560 ? 'x'.repeat(60_000) : ''}`);
   const client = cluster.client(one, 'resp');
@@ -149,11 +149,10 @@ it('a script that lists too many keys fails alone', async () => {
       replies[i] = reply;
     });
   await cluster.until(() => Object.keys(replies).length === lines.length, 60_000);
-  const refused = expect.stringMatching(/^ERR scripts, .* can list 1000000 keys of 33554432 bytes in all/);
   const integers = (...numbers: readonly number[]) => numbers.map((n) => `(integer) ${n}`);
   expect([replies[0], replies[3], replies[6]].toSorted()).toEqual(integers(1, 2, 3));
-  expect([replies[1], replies[4]]).toEqual([refused, refused]);
-  expect([replies[2], replies[5]]).toEqual(integers(11, 1));
+  expect([replies[1], replies[2], replies[4], replies[5]]).toEqual(integers(600, 11, 600, 1));
+  expect((await client.ask('KEYS many:[12]*'))!.split('many:')).toHaveLength(223);
   expect(await client.ask('FLUSHALL')).toBe('OK');
   for (const one of [client, ...all]) one.close();
 });

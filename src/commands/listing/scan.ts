@@ -8,8 +8,6 @@ import { integerIn } from '../table/lookup.js';
 import { type Glob, globOf, type Meter } from './glob.js';
 
 const syntaxError = new Failure('ERR syntax error');
-/** Bytes of keys that KEYS, or a script, lists at most: the node holds them all at once. */
-export const maxFoundBytes = 32 * 1024 ** 2;
 /** A larger COUNT of SCAN is taken as this one. */
 const maxCount = 100_000;
 

@@ -8,8 +8,8 @@
 
 import type { Allowed } from '../../commands/keyspace.js';
 import { globOf } from '../../commands/listing/glob.js';
-import { endOf, maxFoundBytes, scanOf, scopeOf, visible } from '../../commands/listing/scan.js';
-import { Failure, type Reply } from '../../commands/replies/reply.js';
+import { endOf, scanOf, scopeOf, visible } from '../../commands/listing/scan.js';
+import { Failure, type Reply, shortReplyBytes } from '../../commands/replies/reply.js';
 import { typeName } from '../../store/collections.js';
 import type { Executor } from '../executor.js';
 
@@ -25,10 +25,10 @@ interface Tools {
   readonly permissions: Allowed;
 }
 
-/** Rejects with a Failure if the node cannot read. */
-type Listing = (args: readonly string[], executor: Executor, permissions: Allowed) => Promise<Reply>;
+/** Undefined: the reply is long, so a thread has to make it. Rejects with a Failure if the node cannot read. */
+type Listing = (args: readonly string[], executor: Executor, permissions: Allowed) => Promise<Reply | undefined>;
 
-function listing(list: (args: readonly string[], tools: Tools) => Promise<Reply>): Listing {
+function listing(list: (args: readonly string[], tools: Tools) => Promise<Reply | undefined>): Listing {
   return async (args, executor, permissions) => {
     await executor.reading.behindBarrier(() => {}, false);
     return list(args, { executor, permissions });
@@ -42,7 +42,6 @@ export const listings: Readonly<Record<string, Listing>> = {
   randomkey: listing(randomKey),
 };
 
-const foundTooMuch = new Failure(`ERR reply of more than ${maxFoundBytes} bytes; use SCAN`);
 /** Keys that one listing examines. */
 const pageKeys = 1_000;
 /** A page of SCAN that has more bytes of keys does not go on into the client's next prefix. */
@@ -101,7 +100,7 @@ async function* visibleKeys(tools: Tools, prefix: string): AsyncGenerator<readon
   for (const part of visible(scopeOf(tools.permissions), prefix)) yield* allKeys(tools, part);
 }
 
-async function keys([, pattern]: readonly string[], tools: Tools): Promise<Reply> {
+async function keys([, pattern]: readonly string[], tools: Tools): Promise<Reply | undefined> {
   const glob = globOf(pattern!, tools.executor.matcher);
   if (glob instanceof Failure) return glob;
   const found: string[] = [];
@@ -111,7 +110,7 @@ async function keys([, pattern]: readonly string[], tools: Tools): Promise<Reply
       bytes += key.length;
       found.push(key);
     }
-    if (bytes > maxFoundBytes) return foundTooMuch;
+    if (bytes > shortReplyBytes) return undefined;
   }
   return found;
 }

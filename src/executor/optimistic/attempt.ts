@@ -41,7 +41,7 @@ export interface Exposure {
 export interface Done<Answer = Reply> {
   readonly kind: 'done';
   readonly reply: Answer;
-  readonly messages: readonly Message[];
+  readonly messages: Iterable<Message>;
   /** Without `commit`, `chain` and `writes` it has only read, and one state. */
   readonly commit?: Encoded;
   readonly chain?: Chain;

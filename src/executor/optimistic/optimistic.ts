@@ -13,6 +13,7 @@ import { Failure, type Reply } from '../../commands/replies/reply.js';
 import { threadCount } from '../../replica/health/memory.js';
 import type { Sequenced, Store } from '../../store/store.js';
 import type { WasmStore } from '../../store/wasm-store.js';
+import { unpackMessages } from '../batch.js';
 import type { Client } from '../client.js';
 import type { Executor } from '../executor.js';
 import { declaredKeys, type LongRequest, noReplies, type Rechecked, type Result } from '../request.js';
@@ -170,7 +171,8 @@ export class Optimistic {
     });
     if (!output) return undefined;
     this.#executor.cursors.addAll(output.cursors);
-    return output.kind === 'done' ? { ...output, reply: arrived(output.reply) } : output;
+    if (output.kind !== 'done') return output;
+    return { ...output, reply: arrived(output.reply), messages: unpackMessages(output.published ?? []) };
   }
 
   async #recheck(job: Job, worker: Worker): Promise<Rechecked | undefined> {

@@ -14,6 +14,7 @@ import { problemOf } from '../../commands/scripts/run.js';
 import type { ThreadContext, ThreadTask } from '../../env/env.js';
 import { Budget } from '../../lua/budget.js';
 import { PinnedReader, type PinnedState } from '../../store/pinned.js';
+import { packMessages } from '../batch.js';
 import { joinReplies, programOf } from '../bulk.js';
 import { isRefused, revoked } from '../slice.js';
 import { type Attempt, type Attempted, attempt } from './attempt.js';
@@ -41,8 +42,8 @@ export interface Order extends Pinned {
  */
 export type Input = Order | Pinned | { readonly source: string };
 
-/** `cursors`: those that SCAN has added. */
-export type Output = Attempted<Crossing> & { readonly cursors: CursorList };
+/** `cursors`: those that SCAN has added. `published`: its messages, packed. */
+export type Output = Attempted<Crossing> & { readonly cursors: CursorList; readonly published?: readonly Uint8Array[] };
 
 /** The speed of the simulation's threads, which is that of a slow machine. */
 const stepsPerMs = 20_000;
@@ -91,7 +92,8 @@ function runOrder(order: Order, budget: Budget, context: ThreadContext): Output 
   // The node puts its own replies between those of an EXEC.
   const isExec = 'parts' in program && Array.isArray(reply);
   const ready = isExec ? joinReplies(reply, encoding.version === 3) : encoded(reply, encoding);
-  return { ...result, reply: crossing(ready, context), cursors: cursors.all };
+  const published = packMessages(result.messages).map((block) => context.transfer(block));
+  return { ...result, reply: crossing(ready, context), messages: [], published, cursors: cursors.all };
 }
 
 export function runTask(input: Input, context: ThreadContext): Output {
