@@ -5,6 +5,7 @@
  * Invariant: the store releases a pin by itself when it loads a snapshot or runs out of memory, and reads return
  * arbitrary data after that. So what a thread has computed counts only if `release` then says that the pin was held.
  */
+import type { Latin1Buffer } from '../format/latin1.js';
 import { attachKernel, type KernelExports, type SharedKernel } from '../kernel/kernel.js';
 import type { ValueType } from './collections.js';
 
@@ -45,7 +46,8 @@ const maxTries = 2_000;
 export class PinnedReader {
   readonly #exports: KernelExports;
   readonly #slot: number;
-  readonly #bytes: Buffer;
+  readonly #bytes: Latin1Buffer;
+  readonly #view: DataView;
   readonly #at: Readonly<Record<'keys' | 'results' | 'found' | 'entries' | 'more', number>>;
   /** The word that the thread sleeps on; nothing wakes it before the time. */
   readonly #sleep = new Int32Array(new SharedArrayBuffer(4));
@@ -56,7 +58,8 @@ export class PinnedReader {
     const size = kernel.constant('READER_SLOT_SIZE');
     this.#exports = kernel.exports;
     this.#slot = slot;
-    this.#bytes = Buffer.from(kernel.bytesTo(slot + size).buffer, slot, size);
+    this.#view = new DataView(kernel.bytesTo(slot + size).buffer, slot, size);
+    this.#bytes = Buffer.from(this.#view.buffer, slot, size) as Latin1Buffer;
     this.#at = {
       keys: kernel.constant('READER_KEYS'),
       results: kernel.constant('READER_RESULTS'),
@@ -70,10 +73,10 @@ export class PinnedReader {
   read(key: string): PinnedRecord | undefined {
     const value = key.length > maxKeyBytes ? undefined : this.#value(key, 0);
     if (value === undefined) return undefined;
-    const bytes = this.#bytes;
+    const view = this.#view;
     const { found } = this.#at;
-    const type = bytes.readDoubleLE(found + 16) as ValueType;
-    return { type, value, revision: bytes.readDoubleLE(found), deadline: bytes.readDoubleLE(found + 8) };
+    const type = view.getFloat64(found + 16, true) as ValueType;
+    return { type, value, revision: view.getFloat64(found, true), deadline: view.getFloat64(found + 8, true) };
   }
 
   /** The value of a page (collections.ts). */
@@ -84,9 +87,9 @@ export class PinnedReader {
   #value(key: string, flags: number): string | undefined {
     const { keys, results } = this.#at;
     this.#put(key, keys);
-    this.#bytes.writeUInt32LE(key.length | flags, keys);
+    this.#view.setUint32(keys, key.length | flags, true);
     this.#run(this.#exports.read!, 1);
-    return this.#bytes.readUInt32LE(results) === noValue ? undefined : this.#text(results);
+    return this.#view.getUint32(results, true) === noValue ? undefined : this.#text(results);
   }
 
   /** The first `limit` keys from `from` on and before `to`, in order; '' as `to`: no end. */
@@ -98,12 +101,12 @@ export class PinnedReader {
       this.#put(to.slice(0, maxKeyBytes + 1), this.#put(next.slice(0, maxKeyBytes + 1), keys));
       this.#run(this.#exports.readRange!, Math.min(limit - found.length, 1_024));
       let at = results;
-      for (let left = this.#bytes.readUInt32LE(entries); left > 0; left--) {
+      for (let left = this.#view.getUint32(entries, true); left > 0; left--) {
         const key = this.#text(at);
         found.push(key);
         at += 8 + key.length;
       }
-      if (this.#bytes.readUInt32LE(more) === 0) break;
+      if (this.#view.getUint32(more, true) === 0) break;
       next = `${this.#text(at)}\0`;
     }
     return found;
@@ -111,12 +114,12 @@ export class PinnedReader {
 
   /** Writes a length and a key. Returns the end. */
   #put(key: string, at: number): number {
-    this.#bytes.writeUInt32LE(key.length, at);
-    return at + 4 + this.#bytes.write(key, at + 4, 'latin1');
+    this.#view.setUint32(at, key.length, true);
+    return at + 4 + this.#bytes.latin1Write(key, at + 4, key.length);
   }
 
   #text(at: number): string {
-    return this.#bytes.toString('latin1', at + 4, at + 4 + this.#bytes.readUInt32LE(at));
+    return this.#bytes.latin1Slice(at + 4, at + 4 + this.#view.getUint32(at, true));
   }
 
   #run(read: KernelExports[string], count: number): void {

@@ -10,10 +10,13 @@ import { hashOfKey } from '../reservations/footprint.js';
 
 const HEAD_BYTES = 20;
 
+const viewOf = ({ buffer }: Uint8Array): DataView => new DataView(buffer);
+
 export class KeyLog {
   size = 0;
   readonly #seed: number;
   #bytes: Latin1Buffer = latin1View(new Uint8Array(4_096));
+  #view = viewOf(this.#bytes);
   #end = 0;
   /**
    * Open addressing. A slot is two words: the offset of an entry plus 1 (0: free), and the high bits of its hash. With
@@ -34,7 +37,7 @@ export class KeyLog {
     const end = at + HEAD_BYTES + key.length;
     if (end > this.#bytes.length) this.#grow(end);
     const bytes = this.#bytes;
-    for (let i = 0; i < key.length; i++) bytes[at + HEAD_BYTES + i] = key.charCodeAt(i);
+    bytes.latin1Write(key, at + HEAD_BYTES, key.length);
     const hash = hashOfKey(bytes, at + HEAD_BYTES, end, this.#seed);
     const slots = this.#slots;
     const mask = slots.length - 1;
@@ -42,9 +45,9 @@ export class KeyLog {
     let slot = (tag << 1) & mask;
     for (; slots[slot] !== 0; slot = (slot + 2) & mask)
       if (slots[slot + 1] === tag && this.#keyAt(slots[slot]! - 1) === key) return;
-    bytes.writeDoubleLE(hash, at);
-    bytes.writeDoubleLE(revision, at + 8);
-    bytes.writeUInt32LE(key.length, at + 16);
+    this.#view.setFloat64(at, hash, true);
+    this.#view.setFloat64(at + 8, revision, true);
+    this.#view.setUint32(at + 16, key.length, true);
     slots[slot] = at + 1;
     slots[slot + 1] = tag;
     this.#end = end;
@@ -54,16 +57,16 @@ export class KeyLog {
   /** In the order in which they were added. */
   every(holds: (key: string, revision: number) => boolean): boolean {
     for (let at = 0; at < this.#end; at = this.#after(at))
-      if (!holds(this.#keyAt(at), this.#bytes.readDoubleLE(at + 8))) return false;
+      if (!holds(this.#keyAt(at), this.#view.getFloat64(at + 8, true))) return false;
     return true;
   }
 
   copyHashes(target: Float64Array, first: number): void {
-    for (let at = 0, to = first; at < this.#end; at = this.#after(at)) target[to++] = this.#bytes.readDoubleLE(at);
+    for (let at = 0, to = first; at < this.#end; at = this.#after(at)) target[to++] = this.#view.getFloat64(at, true);
   }
 
   #after(at: number): number {
-    return at + HEAD_BYTES + this.#bytes.readUInt32LE(at + 16);
+    return at + HEAD_BYTES + this.#view.getUint32(at + 16, true);
   }
 
   #keyAt(at: number): string {
@@ -71,9 +74,10 @@ export class KeyLog {
   }
 
   #grow(minBytes: number): void {
-    const bytes = latin1View(new Uint8Array(Math.ceil(1.5 * minBytes)));
-    bytes.set(this.#bytes);
+    const bytes = latin1View(new Uint8Array(2 * minBytes));
+    bytes.set(this.#bytes.subarray(0, this.#end));
     this.#bytes = bytes;
+    this.#view = viewOf(bytes);
   }
 
   #rehash(): void {
