@@ -186,9 +186,12 @@ export class Intake {
     this.#readOn();
   }
 
+  /** A queue fails with its command, whose rest may never come. */
   #refuse(gathered: Gathered, refusal: Failure): void {
+    const { largeQueue } = this.#all.get(gathered)!;
     gathered.refusal = refusal;
     this.#release(gathered);
+    if (largeQueue && !largeQueue.refusal) this.#refuse(largeQueue, refusal);
   }
 
   #grow(gathered: Gathered, bytes: number): void {
@@ -223,9 +226,7 @@ export class Intake {
       const isPending = isComplete || connection.awaitsMemory || (connection.largeRequest ?? gathered) !== gathered;
       gathered.slowSeconds = isPending || bytes - lastBytes >= slowBytes ? 0 : gathered.slowSeconds + 1;
       gathered.lastBytes = bytes;
-      if (gathered.slowSeconds < maxSlowSeconds || this.#waiting.size === 0) continue;
-      if (connection.largeQueue) this.#refuse(connection.largeQueue, tooSlow);
-      this.#refuse(gathered, tooSlow);
+      if (gathered.slowSeconds >= maxSlowSeconds && this.#waiting.size > 0) this.#refuse(gathered, tooSlow);
     }
   }
 }

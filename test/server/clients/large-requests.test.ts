@@ -116,4 +116,15 @@ describe('clients that send more than the budget', () => {
     expect(await stalled.ask('PING')).toMatch(/TRYAGAIN this large request came too slowly/);
     expect(await cluster.run('EXISTS stalled')).toBe('(integer) 0');
   });
+
+  it('do not wait for the queue of one that has stalled in a refused command', async () => {
+    const cluster = await Queues.start('refused', small);
+    const stalled = cluster.client(cluster.node(2), 'resp');
+    await stalled.ask('MULTI');
+    expect(await stalled.ask(measure(text(3), 'stalled'))).toBe('QUEUED');
+    const request = Buffer.from(respRequest(['SET', 'stalled', text(5)]));
+    stalled.sendRaw(request.subarray(0, MIB));
+    await cluster.sleep(500);
+    expect(await replies(cluster, [measure(text(3))])).toEqual([`(integer) ${3 * MIB}`]);
+  });
 });
