@@ -97,7 +97,7 @@ export function runRequest(request: Request, keyspace: Keyspace, budget: Budget)
   const { program, permissions, watched, answers } = request;
   keyspace.begin(permissions, answers);
   forgetCost();
-  limitReply(keyspace.limits, budget);
+  limitReply(keyspace.limits, budget.thread !== undefined);
   let outcome: Outcome;
   try {
     if (watched && !keyspace.hasRevisions(watched.checks)) return { kind: 'conflict' };

@@ -129,6 +129,19 @@ async function contents(port: number, ...first: string[][]): Promise<unknown[]> 
   return seen;
 }
 
+it('exports and imports elements that are longer than a short reply', async () => {
+  const long = 'v'.repeat(9 * 1024 ** 2);
+  const objects = [
+    { key: 'elements:hash', type: 'hash', value: [['f', long]] },
+    { key: 'elements:list', type: 'list', value: ['a', long] },
+  ];
+  expect(await run(['import', fileOf('elements', objects)])).toMatchObject({ code: 0 });
+  const { stdout, stderr } = await run(['export', 'elements:']);
+  expect(stderr).toContain('exported 2 keys');
+  const lines = stdout.replaceAll(long, 'long').trim().split('\n').toSorted();
+  expect(lines).toEqual(objects.map((object) => JSON.stringify(object).replace(long, 'long')));
+});
+
 describe('from Redis', () => {
   const keys = 5_000;
   let port: number;

@@ -5,7 +5,6 @@ import { maxLimits } from '../../src/commands/limits.js';
 import { Cursors } from '../../src/commands/listing/cursors.js';
 import { limitReply } from '../../src/commands/replies/limit.js';
 import type { Script } from '../../src/commands/scripts/run.js';
-import { Budget } from '../../src/lua/budget.js';
 
 export class MapSource implements Source {
   readonly records = new Map<string, Stored>();
@@ -60,5 +59,4 @@ export const keyspaceOver = (source: Source = new MapSource(), given: Partial<Su
 export const scriptOf = (source: string, ...keys: string[]): Script => ({ source, keys, args: [], isReadOnly: false });
 
 /** Gives commands that a test calls directly the limit of a reply on the line protocol. */
-export const limitToShortReplies = (): void =>
-  limitReply(smallLimits, new Budget(0, { depth: 0, mayGoOn: () => true }));
+export const limitToShortReplies = (): void => limitReply(smallLimits, true);

@@ -14,6 +14,7 @@ import { callCommand } from '../../commands/commands.js';
 import { Keyspace, type Source } from '../../commands/keyspace.js';
 import { maxLimits } from '../../commands/limits.js';
 import { Cursors } from '../../commands/listing/cursors.js';
+import { limitReply } from '../../commands/replies/limit.js';
 import { encode } from '../../commands/replies/reply.js';
 import { dateText } from '../../env/date-text.js';
 import { Failure, respValue } from '../../protocol/resp-client.js';
@@ -105,6 +106,8 @@ class Kept implements Source {
   async *parts(header: BackupHeader): AsyncGenerator<Item | Part> {
     const times = { logTime: header.state.logTimeMs, wallTime: header.dateMs };
     const surroundings = { ...times, random: { float: Math.random }, cursors: new Cursors(), limits: maxLimits };
+    // One element may exceed the limit of a short reply.
+    limitReply(maxLimits, true);
     const ask: Ask = async (words) => {
       const reply = callCommand(new Keyspace(this, surroundings), words, true);
       return respValue(encode(reply, false))!.value;

@@ -3,7 +3,7 @@
  * refused before it takes memory. A thread runs one request at a time, as for the cost of steps (deferred-cost.ts).
  */
 
-import { type Budget, Overrun } from '../../lua/budget.js';
+import { Overrun } from '../../lua/budget.js';
 import { type Limits, replyRemedy } from '../limits.js';
 import { Failure, shortReplyBytes } from './reply.js';
 
@@ -15,11 +15,11 @@ let plainBytes = minPlainBytes;
 let isOnNodeThread = false;
 
 /** A request begins. */
-export function limitReply(limits: Limits, { thread }: Budget): void {
+export function limitReply(limits: Limits, hasOwnThread: boolean): void {
   replyBytes = limits.replyBytes;
   // Any one value can be read, with its key.
   plainBytes = Math.max(replyBytes, minPlainBytes, limits.valueBytes + limits.inlineBytes);
-  isOnNodeThread = !thread;
+  isOnNodeThread = !hasOwnThread;
 }
 
 /** Whether a reply may have so many bytes. Throws Overrun if only another thread may make it. */
