@@ -1,8 +1,10 @@
 /** What `distributed import` sends again, and when it gives up, on scripted nodes. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { writeLarge } from '../../src/cli/data/large-writes.js';
+import { parseAddress } from '../../src/client/address.js';
 import { messages } from '../../src/protocol/commands.js';
-import { freePort, runProgram } from '../support/cluster.js';
+import { freePort, runProgram, until } from '../support/cluster.js';
 import { FakeNode } from './fake-node.js';
 
 const input = ['a', 'b', 'c'].map((key) => `${JSON.stringify({ key, value: '1', ttlMs: 1e6 })}\n`).join('');
@@ -38,6 +40,21 @@ it('leaves a node only after its last reply, so that no SET there can overwrite 
   first.write(messages.noLeader);
   expect(await running).toMatchObject({ code: 0, stdout: 'copied 3 keys, skipped 0\n' });
   expect(setsOf(second).map(([, key]) => key)).toEqual(['"b"', '"c"']);
+});
+
+it('waits for the reply to a large write while the node tells of a reservation, and no longer', async () => {
+  const answers = ['{"reservedMs":20000}', '{"reservedMs":44000}', '{"reservedMs":null}'];
+  const node = await start((line) => (line === 'STATUS' ? answers.shift() : 'silent'));
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const outcome = writeLarge([parseAddress(node.address)], ['SET', 'a', '1']).catch(String);
+  await until('the write has arrived', 10_000, () => node.received.length > 0);
+  for (const left of [2, 1, 0]) {
+    vi.advanceTimersByTime(24_000);
+    await until('the node was asked', 10_000, () => answers.length === left && node.connections === 1);
+  }
+  vi.advanceTimersByTime(9_000);
+  expect(await outcome).toContain(`UNKNOWN ${node.address}: no answer for 30 s`);
 });
 
 it('sends the lifetime that is left at each sending', async () => {

@@ -268,8 +268,12 @@ class Importer {
 
   async #writeCollections(writes: readonly (Part | Skip)[]): Promise<void> {
     if (writes.length === 0) return;
-    const platform = realPlatform(Connection.open);
-    this.#engine ??= new Engine({ platform, addresses: this.#members.addresses, timeoutMs: replyMs + patienceMs });
+    this.#engine ??= new Engine({
+      platform: realPlatform(Connection.open),
+      addresses: this.#members.addresses,
+      timeoutMs: replyMs + patienceMs,
+      outlastsReservations: true,
+    });
     const engine = this.#engine;
     const write = (words: Words) => engine.write(words.map((word) => Buffer.from(word, 'latin1')));
     const writeInTurn = async (one: Part | Skip): Promise<void> => {

@@ -5,16 +5,18 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress } from '../../client/address.js';
 import { loginFor } from '../../client/login.js';
+import { watchSilence } from '../../client/silence.js';
 import { dial } from '../../client/tls.js';
 import { maxLimits } from '../../commands/limits.js';
 import { whyClosed } from '../../env/reasons.js';
 import { Failure, type RespValue, respRequest } from '../../protocol/resp-client.js';
 import { defaultLimits } from '../../store/store.js';
 import { CliError } from '../report.js';
-import { opened, readerOf } from './download.js';
+import { opened } from './download.js';
 import { ReplyDecoder } from './replies.js';
 import type { Words } from './source.js';
 
+/** From the first refusal, which may come after a long wait for a reservation. */
 const patienceMs = 30_000;
 const pauseMs = 200;
 
@@ -32,10 +34,11 @@ export async function writeLarge(addresses: readonly Address[], words: Words): P
 }
 
 async function askAny(addresses: readonly Address[], words: Words): Promise<RespValue> {
-  const deadline = performance.now() + patienceMs;
+  let deadline: number | undefined;
   for (let tries = 0; ; tries++) {
     const reply = await ask(addresses[tries % addresses.length]!, words);
     const isRefused = reply instanceof Failure && /^(TRYAGAIN|CLUSTERDOWN)$/.test(reply.code);
+    deadline ??= performance.now() + patienceMs;
     if (!isRefused || performance.now() > deadline) return reply;
     await sleep(pauseMs);
   }
@@ -44,12 +47,17 @@ async function askAny(addresses: readonly Address[], words: Words): Promise<Resp
 /** A connection that fails gives the error that a node would: TRYAGAIN before the command is sent, then UNKNOWN. */
 async function ask(address: Address, words: Words): Promise<RespValue> {
   const { socket, opens } = dial(address);
-  const read = readerOf(socket);
+  const pieces: AsyncIterator<Buffer, undefined> = socket[Symbol.asyncIterator]();
+  const watch = watchSilence({
+    connection: { address, heardMs: 0 },
+    isWaiting: () => true,
+    giveUp: (limitMs) => socket.destroy(new Error(`no answer for ${limitMs / 1_000} s`)),
+  });
   const decoder = new ReplyDecoder();
   const exchange = async (command: Words): Promise<RespValue> => {
     socket.write(respRequest(command), 'latin1');
     for (;;) {
-      const bytes = await read();
+      const bytes = (await pieces.next()).value;
       const replies = bytes && decoder.push(bytes.toString('latin1'));
       if (!replies) throw new Error(whyClosed(undefined));
       if (replies.length > 0) return replies[0]!;
@@ -67,6 +75,7 @@ async function ask(address: Address, words: Words): Promise<RespValue> {
   } catch (error) {
     return new Failure(`${code} ${formatAddress(address)}: ${whyClosed(error as Error)}`);
   } finally {
+    clearInterval(watch);
     socket.destroy();
   }
 }

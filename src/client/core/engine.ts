@@ -21,6 +21,7 @@ import type { Answer } from './reply.js';
 export interface EngineOptions extends Pick<MembersOptions, 'platform' | 'addresses' | 'login' | 'isAlone'> {
   readonly timeoutMs?: number | undefined;
   readonly poolSize?: number | undefined;
+  readonly outlastsReservations?: PipelineHost['outlastsReservations'];
 }
 
 const defaultTimeoutMs = 10_000;
@@ -74,13 +75,13 @@ export class Engine implements Core {
   #ended: DistributedError | undefined;
   #isDisconnected = false;
 
-  constructor({ timeoutMs = defaultTimeoutMs, poolSize = 16, ...options }: EngineOptions) {
+  constructor({ timeoutMs = defaultTimeoutMs, poolSize = 16, outlastsReservations, ...options }: EngineOptions) {
     this.timeoutMs = timeoutMs;
     this.#poolSize = poolSize;
     this.#platform = options.platform;
     const platform = inBackground(options.platform);
     const members = new Members({ ...options, platform, isRaw: true, staysWithCluster: true, staggerMs });
-    this.#host = { members, timeoutMs, clusterChanged: (error) => this.end(error) };
+    this.#host = { members, timeoutMs, outlastsReservations, clusterChanged: (error) => this.end(error) };
     this.#main = new Pipeline({ ...this.#host, mayWrite: () => this.#mayWrite(), held: () => this.#bypassRenewals() });
     this.#main.connect();
   }

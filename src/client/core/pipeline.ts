@@ -37,6 +37,8 @@ export interface PipelineHost {
   readonly members: Members;
   /** The deadline of a call that has none of its own. */
   readonly timeoutMs: number;
+  /** No call ends within `timeoutMs` of a moment at which the node has held a write back for a reservation. */
+  readonly outlastsReservations?: true | undefined;
   /** Whether the calls are long polls, so that silence is usual. */
   readonly isPolling?: true;
   /** A node is left after this much silence, and not before. Undefined: as soon as another one serves (watchdog.ts). */
@@ -103,6 +105,8 @@ export class Pipeline {
   #isAwake = false;
   #timer: Timer | undefined;
   #timerMs = 0;
+  /** Earlier deadlines count as this one. */
+  #leastDeadlineMs = Number.NEGATIVE_INFINITY;
   /** The latest reason for a delay. */
   #trouble: string | undefined;
   #verdict: { readonly error: DistributedError; readonly untilMs: number } | undefined;
@@ -280,6 +284,7 @@ export class Pipeline {
   #held(): boolean {
     const [first] = this.#owed;
     if (typeof first !== 'object' || !(first.isWrite || first.kind === 'idempotent')) return false;
+    if (this.#host.outlastsReservations) this.#leastDeadlineMs = this.#platform.now() + this.#host.timeoutMs;
     if (!this.isHeld) {
       this.isHeld = true;
       this.#host.held?.();
@@ -493,7 +498,8 @@ export class Pipeline {
     let earliestMs = Number.POSITIVE_INFINITY;
     for (const call of this.#calls) {
       if (call.isSettled) continue;
-      if (call.deadlineMs > nowMs) earliestMs = Math.min(earliestMs, call.deadlineMs);
+      const deadlineMs = Math.max(call.deadlineMs, this.#leastDeadlineMs);
+      if (deadlineMs > nowMs) earliestMs = Math.min(earliestMs, deadlineMs);
       else {
         error ??= new DistributedError('unreachable', `no answer before the deadline${reason ? ` (${reason})` : ''}`);
         this.#fail(call, error);

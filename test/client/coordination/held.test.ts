@@ -1,11 +1,12 @@
 /** Clients whose writes wait for the reservation of a long script, in simulated time. */
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { Engine } from '../../../src/client/core/engine.js';
 import { Members } from '../../../src/client/core/members.js';
 import { Pipeline } from '../../../src/client/core/pipeline.js';
 import { runTask, scriptTask } from '../../../src/executor/optimistic/task.js';
 import { clientPlatform } from '../../../src/sim/client-platform.js';
 import type { SimCluster } from '../../../src/sim/sim.js';
-import { inCluster, tapped, track } from './support.js';
+import { inCluster, isolate, tapped, track } from './support.js';
 
 /** Starts a script on node 1 that increments `hot`, and keeps it reserved for more than so many seconds. */
 async function reserve(cluster: SimCluster, seconds: number) {
@@ -79,6 +80,20 @@ it('a pipeline with a fixed limit of silence, as that of import, stays with a no
     const since = cluster.now;
     await pipeline.call('idempotent', ['SET', 'hot', '5']);
     expect([cluster.now - since > 2_000, setbacks]).toEqual([true, []]);
+  });
+});
+
+it('the engine of import waits past its time-out for a reservation, and not for a node that is gone', async () => {
+  await inCluster(async (cluster) => {
+    const { host, disk } = cluster.node(2);
+    const env = cluster.clients.env(disk);
+    const platform = clientPlatform(cluster.world, () => env);
+    const addresses = [{ host: host.name, port: 8080 }];
+    const engine = new Engine({ platform, addresses, timeoutMs: 2_000, outlastsReservations: true });
+    await reserve(cluster, 5);
+    expect(await Promise.all([engine.write(['INCR', 'hot']), engine.write(['INCR', 'cold'])])).toEqual([2, 1]);
+    isolate(cluster, cluster.clients);
+    await expect(engine.write(['INCR', 'hot'])).rejects.toMatchObject({ code: 'unreachable' });
   });
 });
 
