@@ -2,8 +2,12 @@
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { runTask, scriptTask } from '../../src/executor/optimistic/task.js';
+import { Holder } from '../../src/executor/reservations/holder.js';
 import type { NodeOptions } from '../../src/replica/options.js';
+import { ExpiryClock } from '../../src/replica/time/expiry.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
+import { versions } from '../../src/store/store.js';
+import { WasmStore } from '../../src/store/wasm-store.js';
 
 const thresholds = { optimisticKeys: 20, optimisticChecks: 50, roundBytes: 2_000, pieceBytes: 500 };
 const script = (source: string, ...keys: readonly string[]) =>
@@ -134,6 +138,65 @@ it.each([
   const [left, passedMs] = (await ask(holder, script(after)))!.match(/\d+/g)!.map(Number);
   expect(counted).toBeGreaterThan(2_000);
   expect(Math.abs(counted - passedMs! / 2 - left!)).toBeLessThanOrEqual(1);
+  cluster.assertHealthy();
+});
+
+it('a listing conflicts with the expiry of its key in an entry that is half applied during the check', async () => {
+  // No empty entry removes the key, so the MSET does. Its entry stands still after that, as if for a snapshot.
+  const expiry = vi.spyOn(ExpiryClock.prototype, 'look').mockReturnValue();
+  const pauses = { until: 0, count: 0 };
+  class PausingStore extends WasmStore {
+    override takeSnapshotWait = () => cluster.now < pauses.until && this.earliestDeadline === undefined;
+    override apply = () => (this.takeSnapshotWait() && ++pauses.count ? 'more' : super.apply());
+  }
+  onTestFinished(() => expiry.mockRestore());
+  const cluster = new SimCluster('half', ['wasm'], { thresholds, makeStore: (options) => new PausingStore(options) });
+  cluster.startAll();
+  const ask = (line: string) => patient(cluster, cluster.node(1), 'resp').ask(line, 600_000);
+  await cluster.leader();
+  expect(await ask('SET e 1 PX 100')).toBe('OK');
+  pauses.until = cluster.now + 1_000;
+  const counting = ask(script(`${fill(30)} ${spin(500)} return #redis.call('keys', 'e*')`));
+  await cluster.sleep(150);
+  expect(await ask(`MSET ${Array.from({ length: 20_000 }, (_, n) => `m${n} 1`).join(' ')}`)).toBe('OK');
+  expect([await counting, pauses.count > 0]).toEqual(['(integer) 0', true]);
+});
+
+it('a run that only reads commits after an earlier run has sent its writes in vain', async () => {
+  const { cluster, holder, ask } = await started('in vain');
+  const { upload } = Holder.prototype;
+  const uploads = vi.spyOn(Holder.prototype, 'upload').mockImplementationOnce(async function (this: Holder, ...args) {
+    await cluster.sleep(1_000);
+    return upload.apply(this, args);
+  });
+  onTestFinished(() => uploads.mockRestore());
+  await ask(holder, 'SET flag 1 PX 500');
+  const source = `${spin(50)} if redis.call('get', 'flag') then ${fill(30)} return 1 end return 0`;
+  expect(await ask(holder, script(source))).toBe('(integer) 0');
+  expect([uploads.mock.calls.length, await ask(holder, 'DBSIZE')]).toEqual([2, '(integer) 0']);
+});
+
+it('scripts that began on the thread of their node commit once when the data version rises from 5', async () => {
+  let newest = 5;
+  const { cluster, leader, holder, other, ask } = await started('rise', {
+    makeStore: (options) => Object.assign(new WasmStore(options), { versions: { oldest: 1, newest } }),
+  });
+  newest = versions.newest;
+  for (const node of [leader, holder, other]) {
+    cluster.kill(node);
+    cluster.restart(node);
+    if (node !== other) while ((await ask(node, 'SET up 1')) !== 'OK') await cluster.sleep(50);
+  }
+  // These take turns, so some wait while the version rises.
+  const counting = script(`${fill(30)} return redis.call('incr', KEYS[1])`, 'runs');
+  const loops = Array.from({ length: 3 }, async () => {
+    let count = 0;
+    for (; !holder.lines.some((line) => line.includes(`version ${newest} is in force`)); count++)
+      expect(await ask(holder, counting)).toMatch(/^\(integer\)/);
+    return count;
+  });
+  const runs = (await Promise.all(loops)).reduce((sum, count) => sum + count);
+  expect(await ask(holder, 'GET runs')).toBe(`"${runs}"`);
   cluster.assertHealthy();
 });
 

@@ -18,6 +18,7 @@ import type { Client } from '../client.js';
 import type { Executor } from '../executor.js';
 import { declaredKeys, type LongRequest, noReplies, type Rechecked, type Result } from '../request.js';
 import type { Holder } from '../reservations/holder.js';
+import { sleep } from '../reservations/reservations.js';
 import type { Attempt, Attempted, Exposure } from './attempt.js';
 import { ended, RunFailure } from './run-failure.js';
 import type { Order, Output, Pinned } from './task.js';
@@ -185,8 +186,10 @@ export class Optimistic {
       const untilTime = Math.max(earliestDeadline(exposure, store), fromTime + 1);
       return { rechecked: { index: store.applied, fromTime, untilTime }, running: this.#callPinned(worker, fromTime) };
     });
-    if (!begun) return this.#recheck(job, worker);
-    return (await begun.running)?.kind === 'done' ? begun.rechecked : undefined;
+    if (begun) return (await begun.running)?.kind === 'done' ? begun.rechecked : undefined;
+    // The entry may wait for a snapshot, and the node's loop must not spin meanwhile.
+    await sleep(this.#executor.replica, 1);
+    return this.#recheck(job, worker);
   }
 
   /** Calls the thread on the present state. Undefined: that state was lost meanwhile. */
