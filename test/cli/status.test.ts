@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { runStatus } from '../../src/cli/admin/status.js';
 import { parseAddress } from '../../src/client/address.js';
 import { FakeNode } from './fake-node.js';
@@ -100,6 +100,26 @@ describe('distributed status', () => {
         status: JSON.parse(status(i + 1)),
       })),
     });
+  });
+
+  it('waits longer for the log-in at its first node than for a status', async () => {
+    const [node] = await cluster([status(1)]);
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    node!.script = (line) => {
+      if (!line.startsWith('AUTH')) return line === 'STATUS' ? status(1) : undefined;
+      vi.advanceTimersByTime(9_000);
+      return 'OK';
+    };
+    const address = { ...parseAddress(node!.address), user: 'ann', password: 'secret' };
+    const told: string[] = [];
+    const code = await runStatus(
+      [address],
+      true,
+      () => {},
+      (text) => told.push(text),
+    );
+    expect({ code, told }).toEqual({ code: 0, told: [] });
   });
 
   it('asks the next address if one does not answer', async () => {

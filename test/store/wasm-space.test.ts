@@ -135,6 +135,21 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     expectRightState(h);
   });
 
+  test('leaves exclusive mode when a snapshot replaces half a chain', () => {
+    const store = small(build);
+    const h = withRounds(fill(new Harness(store), build), LARGE_VERSION);
+    const pieces = times(16, (n) => keys.slice(500 * n, 500 * (n + 1)).map(remove));
+    for (const entry of chainOf(h.records.length, [], ...pieces).slice(0, -1)) {
+      h.commit(entry, EntryType.round);
+      while (store.apply() === 'more');
+    }
+    expect(store.showsHalfAChain).toBe(true);
+    const ahead = withRounds(new Harness(new JsStore(testOptions(2))), LARGE_VERSION);
+    play(ahead, [], [put('a', '1')]);
+    expect(load(store, take(ahead.store))).toBe('ok');
+    expect([store.showsHalfAChain, stateOf(store)]).toEqual([false, stateOf(ahead.store)]);
+  });
+
   test('gives the replies of an EXEC whose records have moved meanwhile', () => {
     const reads = times(20, (n) => respRequest(['GETSET', `s${String(2 * n).padStart(4, '0')}`, `${n}`]));
     const writes = [respRequest(['MSET', ...keys.flatMap((key) => [key, key])]), respRequest(['GET', keys[7]!])];
