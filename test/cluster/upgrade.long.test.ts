@@ -2,18 +2,31 @@
  * Rolling upgrades from released programs. `program.tar.br` under test/released is such a program: what its build made.
  * It finds the packages that it needs in this project.
  */
+import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { versions } from '../../src/store/store.js';
+import { started as startSteps } from '../redis/failover/documented.js';
+import { startQueues } from '../redis/failover/queues.js';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
-import { Cluster, type NodePlace, removeFolder, type Status, temporaryFolder, until } from '../support/cluster.js';
+import {
+  Cluster,
+  type NodePlace,
+  removeFolder,
+  runProgram,
+  type Status,
+  temporaryFolder,
+  until,
+} from '../support/cluster.js';
 import { Writer } from '../support/durability.js';
 import { released, unpack } from '../support/released.js';
 import { Gate } from '../support/roaming-client.js';
 import { Scripter } from '../support/scripter.js';
+import { root } from '../support/sources.js';
 
 let folder: string;
 let cluster: Cluster | undefined;
@@ -31,6 +44,33 @@ const reach = (members: Cluster, version: number) =>
   until(`version ${version} is in force`, 20_000, async () => {
     const statuses = await members.statuses();
     return statuses.length === 3 && statuses.every((status) => numberOf(status) === version);
+  });
+
+async function startReleased(commit: string, steady = false): Promise<{ started: Cluster; version: number }> {
+  const directory = join(folder, commit);
+  unpack(commit, 'program', directory);
+  symlinkSync(fileURLToPath(new URL('../../node_modules', import.meta.url)), join(directory, 'node_modules'));
+  cluster = await Cluster.start({ program: join(directory, 'dist/cli/main.js'), steady });
+  const { version } = JSON.parse(readFileSync(join(released, commit, 'expected.json'), 'utf8')) as { version: number };
+  await reach(cluster, version);
+  return { started: cluster, version };
+}
+
+/** Restarts a node with the built program. Node 2 crashes, and the others stop in order. */
+async function upgrade(members: Cluster, node: NodePlace): Promise<void> {
+  if (node.id === 2) await node.kill();
+  else await node.terminate();
+  node.program = undefined;
+  await node.start();
+  const { commit } = await (await members.leader(60_000)).status();
+  await until(`node ${node.id} has caught up`, 20_000, async () => (await node.status()).applied >= commit);
+}
+
+const handOver = (members: Cluster, node: NodePlace) =>
+  until(`node ${node.id} leads`, 60_000, async () => {
+    if ((await members.leader()) === node) return true;
+    await runProgram(['cluster', 'transfer', `${node.id}`, '--at', node.address]);
+    return false;
   });
 
 /** Commands that the older members do not know, on a member that has the new program. None of them may stop one. */
@@ -52,13 +92,7 @@ async function askNewCommands(node: NodePlace): Promise<void> {
 it.each(
   readdirSync(released),
 )('members that run %s are upgraded one by one under load, and nothing is lost', async (commit) => {
-  const directory = join(folder, commit);
-  unpack(commit, 'program', directory);
-  symlinkSync(fileURLToPath(new URL('../../node_modules', import.meta.url)), join(directory, 'node_modules'));
-  const started = await Cluster.start({ program: join(directory, 'dist/cli/main.js') });
-  cluster = started;
-  const { version } = JSON.parse(readFileSync(join(released, commit, 'expected.json'), 'utf8')) as { version: number };
-  await reach(started, version);
+  const { started, version } = await startReleased(commit);
   const writers = Array.from({ length: 12 }, (_, i) => new Writer(`c${i}`, started, started.nodes[i % 3]!));
   const gate = new Gate();
   // The first release has no scripts.
@@ -75,12 +109,7 @@ it.each(
   for (const node of started.nodes) {
     await allWrite();
     expect(numberOf(await node.status())).toBe(version);
-    if (node.id === 2) await node.kill();
-    else await node.terminate();
-    node.program = undefined;
-    await node.start();
-    const { commit: reached } = await (await started.leader()).status();
-    await until(`node ${node.id} has caught up`, 20_000, async () => (await node.status()).applied >= reached);
+    await upgrade(started, node);
     if (node.id === 1 && version > 1 && version < 6) await askNewCommands(node);
   }
   await reach(started, versions.newest);
@@ -93,4 +122,68 @@ it.each(
     for (const writer of writers) expect(await writer.verify(node)).toEqual([]);
     if (scripters.length > 0) await Scripter.verify(scripters, node);
   }
+});
+
+/** Cleaning so many jobs takes more steps than a round allows, and fewer keys than data version 6 can commit. */
+const oldJobs = 800;
+
+/** Runs `clean` through one node after the other, without a pause, so that every step of an upgrade meets one. */
+function startCleaning({ nodes }: Cluster) {
+  const run = startSteps(process.execPath, ['test/redis/programs/long-scripts.mjs'], nodes);
+  const gate = new Gate();
+  let begun = 0;
+  /** Of each node, the number of its last long script that has committed. */
+  const committed = nodes.map(() => -1);
+  const work = gate.loop(async () => {
+    const [number, at] = [begun, begun++ % nodes.length];
+    const { isLong } = await run(`clean ${nodes[at]!.port} ${oldJobs}`);
+    if (isLong) committed[at] = number;
+  });
+  work.catch(() => gate.stop());
+  return {
+    /** Resolves when each node has committed a long script that began after this call. */
+    async onEachNode(): Promise<void> {
+      const first = begun;
+      await until('a long script of each node commits', 120_000, () => gate.stopped || Math.min(...committed) >= first);
+      if (gate.stopped) await work;
+    },
+    /** Resolves with the program's steps, for other requests. */
+    async stop() {
+      gate.stop();
+      await work;
+      return run;
+    },
+  };
+}
+
+it('members that run 1a0d523 are upgraded under BullMQ and long scripts, and no job is lost', async () => {
+  await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  const { started, version } = await startReleased('1a0d523', true);
+  const [jobs, cleaning, last] = [startQueues('bullmq', started), startCleaning(started), started.node(1)];
+  await jobs.wentOn();
+
+  // Old and new nodes work under a new leader, and then under an old one.
+  for (const [node, leader] of [
+    [started.node(2), started.node(2)],
+    [started.node(3), last],
+  ] as const) {
+    await upgrade(started, node);
+    await handOver(started, leader);
+    const { term } = await leader.status();
+    await Promise.all([jobs.wentOn(), cleaning.onEachNode()]);
+    expect(await leader.status()).toMatchObject({ role: 'leader', term, version: { active: version } });
+  }
+  await upgrade(started, last);
+  await reach(started, versions.newest);
+  await Promise.all([jobs.wentOn(), cleaning.onEachNode()]);
+
+  // Each is beyond a limit of the release: 1 MiB for a value, and 200,000 keys for a script.
+  const run = await cleaning.stop();
+  expect(await run(`add ${last.port} ${2 * 1024 ** 2}`)).toEqual({ isStored: true });
+  expect(await run(`drain ${last.port} 35000`)).toEqual({ left: 0 });
+
+  await jobs.wentOn();
+  const { open, ...about } = await jobs.end();
+  expect(open, JSON.stringify(about)).toEqual([]);
+  expect(new Set((await started.settled()).map(({ stateHash }) => stateHash)).size).toBe(1);
 });

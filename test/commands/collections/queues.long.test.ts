@@ -1,8 +1,8 @@
 /** BullMQ, Bull and Bee-Queue, unchanged, on three nodes whose leader dies again and again. */
-import { execFile, spawn } from 'node:child_process';
-import { createInterface } from 'node:readline';
+import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
+import { startQueues } from '../../redis/failover/queues.js';
 import { newestVersion } from '../../redis/server.js';
 import { Cluster } from '../../support/cluster.js';
 import { root } from '../../support/sources.js';
@@ -14,40 +14,12 @@ const features = {
   'bee-queue': 'delay, event, plain, retry, stalled',
 };
 
-/** What queues.mjs prints at its end. */
-interface Report {
-  readonly acknowledged: number;
-  /** The acknowledged jobs that have not completed. */
-  readonly open: readonly { id: string; hasRun: boolean; state: string }[];
-  readonly seen: Readonly<Record<string, number>>;
-  readonly errors: Readonly<Record<string, number>>;
-}
-
-function start(name: string, { nodes }: Cluster) {
-  const args = ['test/redis/failover/queues.mjs', name, ...nodes.map(({ address }) => address)];
-  const program = spawn(process.execPath, args, { cwd: root, stdio: ['pipe', 'pipe', 'inherit'] });
-  onTestFinished(() => void program.kill('SIGKILL'));
-  const lines = createInterface({ input: program.stdout })[Symbol.asyncIterator]();
-  const next = async (): Promise<Report> => JSON.parse((await lines.next()).value);
-  return {
-    /** Resolves when a new job has been added and processed. */
-    wentOn() {
-      program.stdin.write('\n');
-      return next();
-    },
-    end() {
-      program.stdin.end();
-      return next();
-    },
-  };
-}
-
 it('every acknowledged job completes while the leader dies 20 times', async () => {
   await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
   const cluster = await Cluster.start();
   onTestFinished(() => cluster.stop());
   await Promise.all(cluster.nodes.map(newestVersion));
-  const programs = Object.keys(features).map((name) => start(name, cluster));
+  const programs = Object.keys(features).map((name) => startQueues(name, cluster));
   const wentOn = () => Promise.all(programs.map((program) => program.wentOn()));
   await wentOn();
   for (let deaths = 0; deaths < 20; deaths++) {

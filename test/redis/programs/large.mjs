@@ -23,6 +23,7 @@ import { Worker as Thread } from 'node:worker_threads';
 import Bull from 'bull';
 import { FlowProducer, Job, Queue, QueueEvents, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
+import { addOldJobs } from './old-jobs.mjs';
 
 const MIB = 1024 ** 2;
 /** Of each job's data or result, in the cases whose size is a sum of bytes. */
@@ -54,21 +55,6 @@ const redis = new Redis(connection);
 const text = (bytes) => randomBytes(bytes / 2).toString('hex');
 const times = (count, make) => Array.from({ length: count }, (_, at) => make(at));
 
-/** Jobs `old-FIRST` to `old-LAST` as BullMQ stores them. Adding and processing so many would take minutes. */
-const fillScript = `
-local prefix, state, ids, scored = ARGV[1], ARGV[2], {}, {}
-for n = tonumber(ARGV[3]), tonumber(ARGV[4]) do
-  local id = 'old-' .. n
-  redis.call('HSET', prefix .. id, 'name', 'old', 'data', ARGV[5], 'opts', '{"attempts":0}', 'timestamp', n,
-    'delay', 0, 'priority', 0)
-  table.insert(ids, id)
-  table.insert(scored, n)
-  table.insert(scored, id)
-end
-if state == 'completed' then return redis.call('ZADD', prefix .. state, unpack(scored)) end
-if state == 'active' then redis.call('SADD', prefix .. 'stalled', unpack(ids)) end
-return redis.call('LPUSH', prefix .. state, unpack(ids))`;
-
 /** One case's queue, with all that has to be closed after it. */
 class Trial {
   #opened = [];
@@ -90,10 +76,8 @@ class Trial {
     return this.open(new Worker(this.name, processor, { ...common, ...options }));
   }
 
-  async fill(state, count, data = '{"to":"someone@example.com"}') {
-    const step = Math.min(250, Math.ceil(MIB / data.length));
-    for (let first = 1; first <= count; first += step)
-      await redis.eval(fillScript, 0, this.prefix, state, first, Math.min(first + step - 1, count), data);
+  fill(state, count, data) {
+    return addOldJobs(redis, this.prefix, state, count, data);
   }
 
   /** Checks a sample of the jobs that `fill` made. A worker takes the first ones. */
