@@ -47,7 +47,7 @@ export const maxLimits = limitsOf(LARGE_VERSION);
 /** Of a request or a queue of MULTI, which the node that was asked holds in its memory. */
 export const requestBytesOf = ({ commitBytes, replyBytes }: Limits): number => Math.min(commitBytes, 2 * replyBytes);
 
-const higherLimit = '; a higher --memory-limit raises that';
+export const higherLimit = '; a higher memory limit (distributed cluster memory-limit) raises that';
 const moreMemory = '; more memory for the node raises the limit';
 
 /** The end of an error at the limit of values. */

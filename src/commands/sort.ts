@@ -124,7 +124,9 @@ function sort(mayStore: boolean): Command {
   return (keyspace, args): Reply => {
     const options = optionsOf(keyspace, args, mayStore);
     const gets = options.gets.length > 0 ? options.gets : [itself];
-    const limit = new ReplyLimit('use LIMIT');
+    const limit = new ReplyLimit(
+      options.destination === undefined ? 'use LIMIT' : 'STORE has that limit too; use LIMIT',
+    );
     const values: (string | null)[] = [];
     for (const element of selected(keyspace, args[1]!, options)) {
       addCost(2 * gets.length);

@@ -356,19 +356,15 @@ function readMessage(reader: Reader): Message {
 }
 
 /** The messages of a long request leave its thread as blocks of bytes, because there may be millions. */
-export function packMessages(messages: Iterable<Message>): Uint8Array[] {
-  const blocks: Uint8Array[] = [];
+export function* packMessages(messages: Iterable<Message>): Generator<Uint8Array> {
   const writer = new Writer();
-  const flush = (): void => {
-    if (writer.content !== '') blocks.push(Buffer.from(writer.content, 'latin1'));
-    writer.content = '';
-  };
   for (const message of messages) {
     writeMessage(writer, message);
-    if (writer.content.length >= chunkBytes) flush();
+    if (writer.content.length < chunkBytes) continue;
+    yield Buffer.from(writer.content, 'latin1');
+    writer.content = '';
   }
-  flush();
-  return blocks;
+  if (writer.content !== '') yield Buffer.from(writer.content, 'latin1');
 }
 
 /** Decodes each message only when it is taken. */

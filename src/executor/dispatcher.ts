@@ -284,13 +284,11 @@ export class Dispatcher {
     return executor.writePath.submit(run);
   }
 
-  async #runOptimistically(client: Client, { program, watched, answers, sequenced, bulk }: Call): Promise<Result> {
+  #runOptimistically(client: Client, { program, watched, answers, sequenced, bulk }: Call): Promise<Result> {
     const { optimistic } = this.#executor;
     const { users } = this.#executor.replica;
     const permissions = users.permissionsOf(client.identity);
-    const result = await optimistic.run({ program, watched, answers, permissions, bulk }, client, sequenced);
-    if (!(result.reply instanceof Repeated)) await this.publish(result.messages);
-    return result;
+    return optimistic.run({ program, watched, answers, permissions, bulk }, client, sequenced);
   }
 
   /** Sends messages in their order. */

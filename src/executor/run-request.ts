@@ -7,7 +7,7 @@
 
 import { callCommand, KeyTooLong, keyRefusal, refusalInScript } from '../commands/commands.js';
 import type { Allowed, Answers, Blocked, Changes, Keyspace } from '../commands/keyspace.js';
-import { type Limits, maxLimits } from '../commands/limits.js';
+import { higherLimit, type Limits, maxLimits } from '../commands/limits.js';
 import { tooManyLong } from '../commands/long-names.js';
 import { execTooLong, limitReply, replyFits, replyTooLong } from '../commands/replies/limit.js';
 import { Failure, FailureAfterEffects, type Reply, sizeOf } from '../commands/replies/reply.js';
@@ -74,10 +74,9 @@ export function shortBudget(time: () => number): Budget {
 const maxShortBytes = 32 * 1024 ** 2;
 
 function tooLarge({ commitBytes, hasLargeVersion }: Limits, code = 'ERR'): Refused {
-  const isLowered = commitBytes < maxLimits.commitBytes;
-  const remedy = hasLargeVersion ? 'a higher memory limit of the cluster' : 'an upgrade of all members';
+  const remedy = hasLargeVersion ? higherLimit : '; an upgrade of all members raises that';
   const text = `${code} too-large transaction of more than ${commitBytes} bytes; nothing was done`;
-  return new Refused(new Failure(isLowered ? `${text}, and ${remedy} allows more` : text));
+  return new Refused(new Failure(commitBytes < maxLimits.commitBytes ? text + remedy : text));
 }
 
 export const noChanges: Changes = {

@@ -1,6 +1,8 @@
 /** Scripts that run on threads, and all scripts below data version 6, in simulated clusters. */
+
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sha1 } from '../../src/env/sha1.js';
+import { Dispatcher } from '../../src/executor/dispatcher.js';
 import { scriptTask } from '../../src/executor/optimistic/task.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { versions } from '../../src/store/store.js';
@@ -138,6 +140,16 @@ it('a script publishes any number of messages, in their order', async () => {
   subscriber.resume();
   const heard = await Promise.all([1, 2, 3].map(() => subscriber.ask('PING')));
   expect(heard.map((message) => /n(\d+)/.exec(message!)?.[1])).toEqual(['1', '50001', '100001']);
+});
+
+it('a script keeps its thread until its messages are sent, which bounds their memory', async () => {
+  const { cluster, ask } = await started('backlog');
+  const publish = vi.spyOn(Dispatcher.prototype, 'publish').mockImplementation(() => cluster.sleep(1_000));
+  onTestFinished(() => publish.mockRestore());
+  const replies = Array.from({ length: 6 }, () => ask(script(`redis.call('publish', 'c', 'm') ${busy(50)} return 1`)));
+  await cluster.sleep(900);
+  expect(publish).toHaveBeenCalledTimes(4);
+  expect(await Promise.all(replies)).toEqual(replies.map(() => '(integer) 1'));
 });
 
 it('a script on a thread has the rights of its client, answers of the node, and cursors', async () => {

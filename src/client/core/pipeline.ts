@@ -72,6 +72,8 @@ const isTransient = ({ definite, code, subcode }: ErrorReply): boolean =>
 /** The first byte decides for all results, so that these are not decoded twice. */
 const isError = (line: Buffer): boolean => (line[0] === 0x45 || line[0] === 0x55) && isErrorReply(line.toString());
 
+const heldState = 'holds a write back for the keys of a long script; a longer time-out outlasts that';
+
 export class Pipeline {
   /** Whether a write has ended as unknown, and no later one has fenced it. */
   hasDoubt = false;
@@ -199,7 +201,10 @@ export class Pipeline {
 
   #refusal({ line }: Call, nowMs: number): DistributedError | undefined {
     if (line.length * 3 > longestLine && Buffer.byteLength(line) > longestLine)
-      return new DistributedError('too-large', `a request of more than ${longestLine} bytes; send less at a time`);
+      return new DistributedError(
+        'too-large',
+        `a request of more than ${longestLine} bytes; send less at a time, or use a client of Redis`,
+      );
     return this.#verdict && nowMs < this.#verdict.untilMs ? this.#verdict.error : undefined;
   }
 
@@ -493,7 +498,8 @@ export class Pipeline {
     // A timer that fires a little early must not be set again and again.
     const nowMs = this.#platform.now() + 0.5;
     const { wire } = this.#link;
-    const reason = wire ? `${formatAddress(wire.address)} is silent, or reaches no majority` : this.#trouble;
+    const state = this.isHeld ? heldState : 'is silent, or reaches no majority';
+    const reason = wire ? `${formatAddress(wire.address)} ${state}` : this.#trouble;
     let error: DistributedError | undefined;
     let earliestMs = Number.POSITIVE_INFINITY;
     for (const call of this.#calls) {

@@ -3,7 +3,7 @@
  * on one state behind the read barrier, and changes nothing there. If it has only read, that is all. Otherwise it
  * commits if all that it has read is unchanged, or else runs again. The write path (write-path.ts) decides how.
  *
- * Invariant: only a conflict leads to another commit, so a request takes effect at most once. Its messages are returned
+ * Invariant: only a conflict leads to another commit, so a request takes effect at most once. Its messages are published
  * only by the run that took effect.
  */
 
@@ -19,6 +19,7 @@ import type { Executor } from '../executor.js';
 import { declaredKeys, type LongRequest, noReplies, type Rechecked, type Result } from '../request.js';
 import type { Holder } from '../reservations/holder.js';
 import { sleep } from '../reservations/reservations.js';
+import { Repeated } from '../write-path.js';
 import type { Attempt, Attempted, Exposure } from './attempt.js';
 import { ended, RunFailure } from './run-failure.js';
 import type { Order, Output, Pinned } from './task.js';
@@ -65,7 +66,7 @@ export class Optimistic {
     this.#pool = new WorkerPool(env, threadCount(options), options.scriptTimeoutMs);
   }
 
-  /** A request with a sequence commits even if it only reads. May reject with a Failure. The caller publishes. */
+  /** A request with a sequence commits even if it only reads. May reject with a Failure. */
   async run(request: LongRequest, client: Client, sequenced?: Sequenced): Promise<Result> {
     const { env } = this.#executor.replica;
     const since = this.#now();
@@ -85,14 +86,22 @@ export class Optimistic {
     try {
       const inline = this.#executor.writePath.runInline(job, keys, (runner) => this.#try(job, runner));
       const result = inline === 'overrun' ? inline : await inline;
-      if (result !== 'overrun') return result;
-      return await this.#pool.use(keys, (worker) => this.#long(job, worker));
+      if (result !== 'overrun') return await this.#finish(job, result);
+      // It keeps its thread while it publishes, so the messages that wait in a node are those of few requests.
+      return await this.#pool.use(keys, async (worker) => this.#finish(job, await this.#long(job, worker)));
     } catch (error) {
       throw error instanceof RunFailure ? error.of(request.program) : error;
     } finally {
       this.count--;
       job.holder?.end();
     }
+  }
+
+  async #finish(job: Job, result: Result): Promise<Result> {
+    job.holder?.end();
+    job.holder = undefined;
+    if (!(result.reply instanceof Repeated)) await this.#executor.dispatcher.publish(result.messages);
+    return result;
   }
 
   /** Why a long source is no script; undefined: it is one. */

@@ -92,7 +92,12 @@ function runOrder(order: Order, budget: Budget, context: ThreadContext): Output 
   // The node puts its own replies between those of an EXEC.
   const isExec = 'parts' in program && Array.isArray(reply);
   const ready = isExec ? joinReplies(reply, encoding.version === 3) : encoded(reply, encoding);
-  const published = packMessages(result.messages).map((block) => context.transfer(block));
+  const published: Uint8Array[] = [];
+  for (const block of packMessages(result.messages)) {
+    published.push(context.transfer(block));
+    // Messages may share one text, which takes its memory only here.
+    if (!budget.thread!.mayGoOn(budget.steps)) return { kind: 'overrun', cursors: [] };
+  }
   return { ...result, reply: crossing(ready, context), messages: [], published, cursors: cursors.all };
 }
 

@@ -93,7 +93,8 @@ it('the engine of import waits past its time-out for a reservation, and not for 
     await reserve(cluster, 5);
     expect(await Promise.all([engine.write(['INCR', 'hot']), engine.write(['INCR', 'cold'])])).toEqual([2, 1]);
     isolate(cluster, cluster.clients);
-    await expect(engine.write(['INCR', 'hot'])).rejects.toMatchObject({ code: 'unreachable' });
+    const message = expect.stringContaining('holds a write back for the keys of a long script');
+    await expect(engine.write(['INCR', 'hot'])).rejects.toMatchObject({ code: 'unreachable', message });
   });
 });
 

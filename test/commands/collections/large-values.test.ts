@@ -118,5 +118,5 @@ it('refuses to grow a string past the limit, and names the remedy', () => {
     ['APPEND', 'a', 'x'],
     ['SETBIT', 'a', 16 * MIB, 1],
   ])
-    expect(encode(rounds.call(...command).reply, false)).toMatch(/^-ERR string exceeds .*higher --memory-limit/);
+    expect(encode(rounds.call(...command).reply, false)).toMatch(/^-ERR string exceeds .*cluster memory-limit/);
 });
