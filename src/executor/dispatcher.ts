@@ -30,10 +30,18 @@ import type { Executor } from './executor.js';
 import { failed } from './forwarder.js';
 import { listings } from './listing/listing.js';
 import { pause } from './pause.js';
-import { blockedIn, type Call, noProgress, noWrites, type Progress, type Result, type Run } from './request.js';
+import {
+  blockedIn,
+  type Call,
+  noProgress,
+  noWrites,
+  type Progress,
+  Repeated,
+  type Result,
+  type Run,
+} from './request.js';
 import { maxWeight, waitOf } from './wait.js';
 import { clientLeft } from './waiters.js';
-import { Repeated } from './write-path.js';
 
 /** So many messages share a round trip to the other members. */
 const publishedTogether = 256;

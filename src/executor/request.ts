@@ -2,7 +2,7 @@
 
 import type { Blocked, Changes, Message } from '../commands/keyspace.js';
 import type { Encoding } from '../commands/replies/line-reply.js';
-import { Ready, type Reply } from '../commands/replies/reply.js';
+import { Ready, type Reply, Status } from '../commands/replies/reply.js';
 import type { Script } from '../commands/scripts/run.js';
 import { keysOf } from '../commands/table/lookup.js';
 import type { Identity } from '../replica/users/users.js';
@@ -149,6 +149,9 @@ export interface Result {
   /** It has found nothing, so the reply does not count. */
   readonly blocked?: Wait;
 }
+
+/** The line that a session has kept for a sequence. The request has had no effect this time. */
+export class Repeated extends Status {}
 
 /** The reply to an EXEC after a watched key has changed. */
 export const noReplies = new Ready('*-1\r\n');

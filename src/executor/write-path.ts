@@ -7,7 +7,7 @@ import { failure } from './errors.js';
 import type { Executor } from './executor.js';
 import type { Attempt, Done } from './optimistic/attempt.js';
 import type { Job, TryOnce } from './optimistic/optimistic.js';
-import { type Commit, noWrites, type Progress, type Result, type Run } from './request.js';
+import { type Commit, noWrites, type Progress, Repeated, type Result, type Run } from './request.js';
 import { sleep } from './reservations/reservations.js';
 
 export interface WritePath {
@@ -28,9 +28,6 @@ export interface WritePath {
   /** Runs a job again after its latest conflict, or with 0 because it is large. Throws when it has had its tries. */
   retry<T>(job: Job, conflicts: number, once: () => Promise<T>): Promise<T>;
 }
-
-/** The line that a session has kept for a sequence. The request has had no effect this time. */
-export class Repeated extends Status {}
 
 /** How soon a chain that has read at a later log time than the leader's is sent again. */
 const earlyMs = 5;

@@ -3,8 +3,8 @@
  * on one state behind the read barrier, and changes nothing there. If it has only read, that is all. Otherwise it
  * commits if all that it has read is unchanged, or else runs again. The write path (write-path.ts) decides how.
  *
- * Invariant: only a conflict leads to another commit, so a request takes effect at most once. Its messages are published
- * only by the run that took effect.
+ * Invariant: only a conflict leads to another commit, so a request takes effect at most once. Only the run that
+ * took effect publishes its messages.
  */
 
 import type { Surroundings } from '../../commands/keyspace.js';
@@ -16,10 +16,9 @@ import type { WasmStore } from '../../store/wasm-store.js';
 import { unpackMessages } from '../batch.js';
 import type { Client } from '../client.js';
 import type { Executor } from '../executor.js';
-import { declaredKeys, type LongRequest, noReplies, type Rechecked, type Result } from '../request.js';
+import { declaredKeys, type LongRequest, noReplies, type Rechecked, Repeated, type Result } from '../request.js';
 import type { Holder } from '../reservations/holder.js';
 import { sleep } from '../reservations/reservations.js';
-import { Repeated } from '../write-path.js';
 import type { Attempt, Attempted, Exposure } from './attempt.js';
 import { ended, RunFailure } from './run-failure.js';
 import type { Order, Output, Pinned } from './task.js';

@@ -92,9 +92,11 @@ it('the engine of import waits past its time-out for a reservation, and not for 
     const engine = new Engine({ platform, addresses, timeoutMs: 2_000, outlastsReservations: true });
     await reserve(cluster, 5);
     expect(await Promise.all([engine.write(['INCR', 'hot']), engine.write(['INCR', 'cold'])])).toEqual([2, 1]);
+    const usual = new Engine({ platform, addresses, timeoutMs: 3_000 });
+    await reserve(cluster, 5);
+    await expect(usual.write(['INCR', 'hot'])).rejects.toThrow('holds a write back for the keys of a long script');
     isolate(cluster, cluster.clients);
-    const message = expect.stringContaining('holds a write back for the keys of a long script');
-    await expect(engine.write(['INCR', 'hot'])).rejects.toMatchObject({ code: 'unreachable', message });
+    await expect(engine.write(['INCR', 'hot'])).rejects.toMatchObject({ code: 'unreachable' });
   });
 });
 

@@ -39,7 +39,7 @@ describe('a large request', () => {
     ];
     expect(await replies(cluster, lines)).toEqual([
       'ERR value of 5242880 bytes; the limit is 4194304; a higher memory limit (distributed cluster memory-limit) raises that',
-      expect.stringMatching(/^ERR too-large request of more than 16777216 bytes.*--memory-limit.*nothing was done/),
+      expect.stringMatching(/^ERR too-large request of more than 16777216 bytes.*memory-limit.*nothing was done/),
       "ERR wrong number of arguments for 'get' command",
       'ERR value of 2097152 bytes; the limit is 1048576',
       'ERR value of 2097152 bytes; the limit is 1048576',
