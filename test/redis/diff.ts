@@ -1,25 +1,32 @@
 /**
  * `npm run test:redis-diff`: sends the same random commands to a real `redis-server` and to a node, in RESP2 and RESP3,
  * and compares the replies. A case with a difference is made as short as possible and printed, in the format of cases/.
+ * The run ends with a table of the large sizes that it has reached.
  *
  *     npm run test:redis-diff -- --commands 100000 --seed 1 --family lists,strings
  */
 import { parseArgs } from 'node:util';
 import { Dice } from '../store/dice.js';
 import { Cluster, freePort } from '../support/cluster.js';
-import { escaped, type Protocol, request, wordText } from './fixtures.js';
+import { escaped, longRequest, type Protocol, request, wordText } from './fixtures.js';
 import { families } from './generators/families.js';
 import type { Generator, Words } from './generators/generator.js';
+import { largeFamilies } from './generators/large.js';
+import { LargeSizes } from './large-sizes.js';
 import { RespConnection } from './play.js';
-import { familyCase, type RandomStep, randomCase, relays } from './random-requests.js';
+import { familyCase, largeCase, type RandomStep, randomCase, relays } from './random-requests.js';
 import { withRedis } from './redis-server.js';
 import { elementsOf, inAnyOrder } from './replies.js';
-import { allCommands } from './server.js';
+import { newestVersion } from './server.js';
 
 /** The run ends after so many differences. */
 const maxShown = 20;
 /** A command that fills a collection has many thousand characters. */
 const maxLine = 500;
+/** A large case takes as long as hundreds of others, so the other families have this many for each. */
+const casesPerLargeCase = 40;
+
+type Family = Pick<Generator, 'comparisons'>;
 
 interface Difference {
   readonly step: number;
@@ -47,6 +54,7 @@ class Player {
       connection.send(Buffer.concat([request('RESET'), request('HELLO', String(protocol)), request('FLUSHALL')]));
       for (let i = 0; i < 3; i++) await connection.reply();
     }
+    const requests = steps.map(({ words }) => longRequest(words));
     const replies: string[] = [];
     try {
       for (let at = 0; at < steps.length; ) {
@@ -54,7 +62,7 @@ class Player {
         let end = at;
         while (steps[end]?.connection === connection) end++;
         const client = this.#connections[connection];
-        client.send(Buffer.concat(steps.slice(at, end).map(({ words }) => request(...words))));
+        client.send(Buffer.concat(requests.slice(at, end)));
         for (; at < end; at++) replies.push(await client.reply());
       }
     } catch (error) {
@@ -103,9 +111,12 @@ function isEqual(expected: string, got: string, chance: Chance): boolean {
   return a.length === b.length && a.every((element, i) => isEqual(element, b[i]!, chance));
 }
 
-/** Asks the family of a command, which a script may relay, whether two replies are as good as equal. */
-function isAlike(expected: string, got: string, sent: Words, family: Generator | undefined): boolean {
-  const words = sent[0] === 'eval' && relays.includes(sent[1]!) ? sent.slice(3) : sent;
+/** The command that a script relays, or else the command itself. */
+const relayed = (sent: Words): Words => (sent[0] === 'eval' && relays.includes(sent[1]!) ? sent.slice(3) : sent);
+
+/** Asks the family of a command whether two replies are as good as equal. */
+function isAlike(expected: string, got: string, sent: Words, family: Family | undefined): boolean {
+  const words = relayed(sent);
   return family?.comparisons?.[words[0]?.toLowerCase() ?? '']?.(expected, got, words) ?? false;
 }
 
@@ -113,18 +124,23 @@ async function differenceIn(
   steps: readonly RandomStep[],
   players: readonly [Player, Player],
   protocol: Protocol,
-  family: Generator | undefined,
+  family: Family | undefined,
+  sizes?: LargeSizes,
 ): Promise<Difference | undefined> {
   const [expected, got] = await Promise.all(players.map((player) => player.play(steps, protocol)));
   // In the case of a family, order and counts stay exact for all other commands.
   const ofCase = family ? undefined : chanceIn(steps.flatMap(({ words }) => words));
   const isRight = (a: string, b: string, words: Words) =>
     isEqual(a, b, ofCase ?? chanceIn(words)) || isAlike(a, b, words, family);
+  const note = (sent: Words, reply: string, isInMulti: boolean) =>
+    sizes?.note({ words: relayed(sent), reply }, isInMulti, sent[0] === 'eval');
   let queued: Words[] = [];
   const step = expected!.findIndex((reply, i) => {
     const [{ words }, other] = [steps[i]!, got![i] ?? 'no reply'];
     if (words[0] === 'MULTI' && reply === '+OK\r\n') queued = [];
     if (reply === '+QUEUED\r\n') queued.push(words);
+    else if (words[0] !== 'EXEC') note(words, reply, false);
+    else for (const [j, one] of elementsOf(reply).entries()) note(queued[j]!, one, true);
     if (isRight(reply, other, words)) return false;
     const [a, b] = [elementsOf(reply), elementsOf(other)];
     const isQueue = words[0] === 'EXEC' && a.length > 0 && a.length === b.length;
@@ -148,16 +164,43 @@ async function shortest(
 
 // ---- the run
 
+/** Two long replies are shown from just before their first different byte. */
+function fromDifference(expected: string, got: string): readonly string[] {
+  let same = 0;
+  while (same < expected.length && expected[same] === got[same]) same++;
+  const from = same < maxLine / 4 ? 0 : same - 20;
+  return [expected, got].map(
+    (reply) => (from > 0 ? `[${from} bytes]…` : '') + escaped(reply.slice(from, from + maxLine)),
+  );
+}
+
+const shownWord = (word: string): string =>
+  word.length > maxLine ? `${wordText(word.slice(0, 10))}…[${word.length} bytes]` : wordText(word);
+
 function shown(steps: readonly RandomStep[], { step, expected, got }: Difference, protocol: Protocol): string {
   const lines = steps.slice(0, step + 1).map(({ connection, words }) => {
-    return `${connection === 'a' ? '' : connection}> ${words.map(wordText).join(' ')}`;
+    return `${connection === 'a' ? '' : connection}> ${words.slice(0, maxLine).map(shownWord).join(' ')}`;
   });
-  const all = [...lines, `<${protocol} ${escaped(expected)}`, `     but a node replies ${escaped(got)}`];
+  const [ofRedis, ofNode] = fromDifference(expected, got);
+  const all = [...lines, `<${protocol} ${ofRedis}`, `     but a node replies ${ofNode}`];
   return all.map((line) => (line.length > maxLine ? `${line.slice(0, maxLine)}…` : line)).join('\n');
 }
 
+export interface Plan {
+  /** Of the families, which take turns. */
+  readonly names: Words;
+  readonly commands: number;
+  readonly seed: number;
+}
+
+export interface Outcome {
+  readonly commands: number;
+  readonly differences: number;
+  readonly sizes: LargeSizes['counts'];
+}
+
 export async function main(args: readonly string[]): Promise<number> {
-  const known = ['strings', ...Object.keys(families)];
+  const known = ['strings', ...Object.keys(families), ...Object.keys(largeFamilies)];
   const options = {
     commands: { type: 'string', default: '100000' },
     seed: { type: 'string', default: '1' },
@@ -169,47 +212,59 @@ export async function main(args: readonly string[]): Promise<number> {
     throw new Error('--commands takes a number above 0, --seed an integer');
   const names = values.family.split(',');
   if (names.some((name) => !known.includes(name))) throw new Error(`--family takes some of ${known.join(',')}`);
+  const { commands, differences, sizes } = await run({ names, commands: maximum, seed });
+  console.table(sizes);
+  console.log(`seed ${seed}: ${commands} commands, ${differences} differences`);
+  return differences;
+}
+
+/** Starts both servers, and prints each kind of difference once. */
+export async function run(plan: Plan): Promise<Outcome> {
   const cluster = await Cluster.start({ size: 1 });
   try {
-    await allCommands(cluster.nodes[0]!);
+    await newestVersion(cluster.nodes[0]!);
     return await withRedis(await freePort(), async ({ port }) => {
       const players = [new Player(port), new Player(cluster.nodes[0]!.port)] as const;
-      const found = await compare(players, names, maximum, seed);
+      await players[0].play([{ connection: 'a', words: ['CONFIG', 'SET', 'maxmemory', '0'] }], 2);
+      const outcome = await compare(players, plan);
       for (const player of players) player.close();
-      return found;
+      return outcome;
     });
   } finally {
     await cluster.stop();
   }
 }
 
-/** Plays cases until there were so many commands. Returns how many had a difference. */
-async function compare(
-  players: readonly [Player, Player],
-  names: Words,
-  maximum: number,
-  seed: number,
-): Promise<number> {
-  const known = new Set<string>();
+function caseOf(name: string, dice: Dice): { steps: readonly RandomStep[]; family: Family | undefined } {
+  const [large, family] = [largeFamilies[name], families[name]];
+  if (large) return { steps: largeCase(dice, large), family: large };
+  return { steps: family ? familyCase(dice, family) : randomCase(dice), family };
+}
+
+/** Plays cases until there were so many commands. */
+async function compare(players: readonly [Player, Player], plan: Plan): Promise<Outcome> {
+  const small = plan.names.filter((name) => !largeFamilies[name]);
+  const order = plan.names.flatMap((name) => (largeFamilies[name] ? name : []));
+  for (let i = 0; i < casesPerLargeCase; i++) order.push(...small);
+  const [known, sizes] = [new Set<string>(), new LargeSizes()];
   let commands = 0;
-  for (let i = 0; commands < maximum && known.size < maxShown; i++) {
-    const [dice, family] = [new Dice(seed * 1_000_003 + i), families[names[(i >> 1) % names.length]!]];
-    const steps = family ? familyCase(dice, family) : randomCase(dice);
-    const protocol: Protocol = i % 2 === 0 ? 2 : 3;
+  for (let i = 0; commands < plan.commands && known.size < maxShown; i++) {
+    const dice = new Dice(plan.seed * 1_000_003 + i);
+    const protocol = dice.of<Protocol>(2, 3);
+    const { steps, family } = caseOf(order[i % order.length]!, dice);
     commands += steps.length;
-    if (!(await differenceIn(steps, players, protocol, family))) continue;
+    if (!(await differenceIn(steps, players, protocol, family, sizes))) continue;
     const short = await shortest(
       steps,
       async (some) => (await differenceIn(some, players, protocol, family)) !== undefined,
     );
     const difference = await differenceIn(short, players, protocol, family);
     // One that does not come again is shown as it was.
-    const text = difference ? shown(short, difference, protocol) : `case ${i} of seed ${seed} differed once`;
+    const text = difference ? shown(short, difference, protocol) : `case ${i} of seed ${plan.seed} differed once`;
     // The same commands fail with other arguments.
     const kind = short.map(({ words }) => words[0]!.toLowerCase()).join(' ');
     if (!known.has(kind)) console.log(`${text}\n`);
     known.add(kind);
   }
-  console.log(`seed ${seed}: ${commands} commands, ${known.size} differences`);
-  return known.size;
+  return { commands, differences: known.size, sizes: sizes.counts };
 }

@@ -102,7 +102,10 @@ export function requestOf(step: Step): Buffer {
 }
 
 /** An array of bulk strings. */
-export function request(...words: readonly string[]): Buffer {
+export const request = (...words: readonly string[]): Buffer => longRequest(words);
+
+/** For more words than a call can take as arguments. */
+export function longRequest(words: readonly string[]): Buffer {
   const parts = words.map((word) => `$${word.length}\r\n${word}\r\n`);
   return Buffer.from(`*${words.length}\r\n${parts.join('')}`, 'latin1');
 }

@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net';
 import { dial } from '../support/line-client.js';
 import { type Case, type Protocol, request, requestOf } from './fixtures.js';
-import { replyEnd } from './replies.js';
+import { ReplyReader } from './replies.js';
 
 /** How long a reply may take before the case fails. */
 const maxMs = 60_000;
@@ -10,7 +10,7 @@ const maxMs = 60_000;
 /** A connection whose replies are awaited one at a time. */
 export class RespConnection {
   private readonly socket: Socket;
-  private received = '';
+  private readonly received = new ReplyReader();
   private isClosed = false;
   private wake = (): void => {};
 
@@ -18,7 +18,7 @@ export class RespConnection {
     this.socket = dial(port).socket.setNoDelay();
     this.socket.setEncoding('latin1');
     this.socket.on('data', (text: string) => {
-      this.received += text;
+      this.received.add(text);
       this.wake();
     });
     // A server that closes while bytes are on their way to it resets the connection.
@@ -35,17 +35,16 @@ export class RespConnection {
 
   /** The next reply. */
   async reply(): Promise<string> {
-    await this.until(() => replyEnd(this.received) >= 0 || this.isClosed, 'a reply');
-    const end = replyEnd(this.received);
-    if (end < 0) throw new Error(`the connection was closed after ${JSON.stringify(this.received)}`);
-    const reply = this.received.slice(0, end);
-    this.received = this.received.slice(end);
-    return reply;
+    const { received } = this;
+    await this.until(() => received.hasReply() || this.isClosed, 'a reply');
+    if (!received.hasReply()) throw new Error(`the connection was closed after ${JSON.stringify(received.rest)}`);
+    return received.next();
   }
 
   async closed(): Promise<void> {
     await this.until(() => this.isClosed, 'the end of the connection');
-    if (this.received !== '') throw new Error(`more than was expected: ${JSON.stringify(this.received)}`);
+    const { rest } = this.received;
+    if (rest !== '') throw new Error(`more than was expected: ${JSON.stringify(rest)}`);
   }
 
   close(): void {

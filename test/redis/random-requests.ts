@@ -1,10 +1,11 @@
 /**
  * Random commands, valid and not, as a seed decides: here those on strings and keys, in generators/ the other families.
- * Left out is what differs on purpose (docs/redis.md) or by chance: short times to live, values above 1 MiB, and
- * commands that one of both does not have.
+ * Left out is what differs on purpose (docs/redis.md) or by chance: short times to live, sizes beyond a node's limits,
+ * and commands that one of both does not have.
  */
 import type { Dice } from '../store/dice.js';
 import { key as familyKey, type Generator, type Make, perhaps, some, type Words } from './generators/generator.js';
+import type { LargeGenerator } from './generators/large.js';
 
 export interface RandomStep {
   readonly connection: 'a' | 'b';
@@ -158,9 +159,9 @@ function transaction(dice: Dice, source: Source): readonly RandomStep[] {
   ];
 }
 
-function stepsOf(dice: Dice, source: Source): readonly RandomStep[] {
+function stepsOf(dice: Dice, source: Source, maxGroups = 8): readonly RandomStep[] {
   return dice
-    .many(3, 8, (): readonly RandomStep[] => {
+    .many(3, maxGroups, (): readonly RandomStep[] => {
       if (dice.once(3)) return transaction(dice, source);
       return dice.many(1, 8, () => ({ connection: dice.once(8) ? 'b' : 'a', words: source.single(dice) }));
     })
@@ -192,6 +193,8 @@ const anyType: Make = (dice) => {
   );
 };
 
+const inOrder = (all: readonly Words[]): readonly RandomStep[] => all.map((made) => ({ connection: 'a', words: made }));
+
 /** Commands of two clients on the keys that a family has filled. */
 export function familyCase(dice: Dice, family: Generator): readonly RandomStep[] {
   const own = (): Words => {
@@ -208,5 +211,15 @@ export function familyCase(dice: Dice, family: Generator): readonly RandomStep[]
     return (family.isWatched?.(made) ?? true) ? made : beside();
   };
   const filling = [['set', 'text', '1'], ...family.fill(dice)];
-  return [...filling.map((made) => ({ connection: 'a', words: made }) as const), ...stepsOf(dice, { single, beside })];
+  return [...inOrder(filling), ...stepsOf(dice, { single, beside })];
+}
+
+/** A short case, since each command takes long. It ends by reading what the commands have left. */
+export function largeCase(dice: Dice, { fill, commands, contents }: LargeGenerator): readonly RandomStep[] {
+  const single = (): Words => {
+    const name = dice.of(...Object.keys(commands));
+    const made = [...name.split(' '), ...commands[name]!(dice)];
+    return name !== 'eval' && dice.once(3) ? ['eval', dice.of(...relays), '0', ...made] : made;
+  };
+  return [...inOrder(fill(dice)), ...stepsOf(dice, { single, beside: () => ['del', 'c'] }, 3), ...inOrder(contents)];
 }

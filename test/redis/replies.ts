@@ -17,7 +17,7 @@ interface Head {
   readonly elements: number;
 }
 
-/** The head of the reply at `at`, with the text of a bulk string; undefined when it is not complete. */
+/** The head of the reply at `at`, with the text of a bulk string, which may end beyond `text`. */
 function headAt(text: string, at: number): Head | undefined {
   const newline = text.indexOf('\r\n', at);
   if (newline < 0) return undefined;
@@ -25,7 +25,7 @@ function headAt(text: string, at: number): Head | undefined {
   const count = Math.max(Number(text.slice(at + 1, newline)), 0);
   const isBulk = '$=!'.includes(kind) && text[at + 1] !== '-';
   const end = newline + 2 + (isBulk ? count + 2 : 0);
-  return end > text.length ? undefined : { end, elements: aggregates[kind]?.(count) ?? 0 };
+  return { end, elements: aggregates[kind]?.(count) ?? 0 };
 }
 
 /** The end of the reply that begins at `at`; -1 when it is not complete. */
@@ -33,11 +33,50 @@ export function replyEnd(text: string, at = 0): number {
   let end = at;
   for (let left = 1; left > 0; left--) {
     const head = headAt(text, end);
-    if (head === undefined) return -1;
+    if (head === undefined || head.end > text.length) return -1;
     end = head.end;
     left += head.elements;
   }
   return end;
+}
+
+/** Cuts a stream into replies. It reads each byte once, however many pieces a long reply has. */
+export class ReplyReader {
+  /** The complete heads of the next reply. */
+  #read = '';
+  #unread = '';
+  /** The heads that the next reply still lacks. */
+  #left = 1;
+  /** The length of `#unread` at which its first head can be complete. */
+  #needed = 0;
+
+  get rest(): string {
+    return this.#read + this.#unread;
+  }
+
+  add(text: string): void {
+    this.#unread += text;
+  }
+
+  hasReply(): boolean {
+    while (this.#left > 0 && this.#unread.length >= this.#needed) {
+      const head = headAt(this.#unread, 0);
+      this.#needed = head?.end ?? this.#unread.length + 1;
+      if (head === undefined || head.end > this.#unread.length) break;
+      this.#read += this.#unread.slice(0, head.end);
+      this.#unread = this.#unread.slice(head.end);
+      this.#left += head.elements - 1;
+      this.#needed = 0;
+    }
+    return this.#left === 0;
+  }
+
+  /** Only after `hasReply`. */
+  next(): string {
+    const reply = this.#read;
+    [this.#read, this.#left] = ['', 1];
+    return reply;
+  }
 }
 
 /** The elements of an aggregate; none: the reply is no aggregate, or is empty or damaged. */

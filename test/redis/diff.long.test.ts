@@ -1,0 +1,13 @@
+/** The part of `npm run test:redis-diff` that `.ci/run` can afford: one case of each large family. */
+import { expect, it } from 'vitest';
+import { run } from './diff.js';
+import { largeFamilies } from './generators/large.js';
+
+it('random commands of large sizes get the replies of a redis-server', async () => {
+  // This seed reaches every size with a single collection of the largest. Changed generators may need another.
+  const { differences, sizes } = await run({ names: Object.keys(largeFamilies), commands: 150, seed: 13_854 });
+  expect(differences).toBe(0);
+  expect(Object.keys(sizes).filter((kind) => sizes[kind]!.all === 0)).toEqual([]);
+  for (const kind of ['argument above 1 MiB', 'reply above 1 MiB', 'trim of over 2,000 elements'])
+    expect(Math.min(sizes[kind]!.multi, sizes[kind]!.script), `${kind}, in MULTI and in scripts`).toBeGreaterThan(0);
+});
