@@ -15,10 +15,11 @@
  * node leads a process group of its own, so a Ctrl-C in the terminal reaches only the supervisor, which then stops the
  * nodes.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { toHex } from '../../log/bytes.js';
 import type { LogLevel } from '../../replica/options.js';
