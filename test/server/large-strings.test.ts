@@ -69,3 +69,15 @@ it('is no secret to a listing, a watch or a mirror', async () => {
   expect([...mirror.errors.keys(), mirror.size]).toEqual(['huge', 'other', 0]);
   db.close();
 });
+
+it('appends to a large string in a MULTI that a node has queued before it knew the data version', async () => {
+  const cluster = new SimCluster('early', ['wasm', 'wasm', 'wasm'], tiny);
+  cluster.startAll();
+  await cluster.until(() => cluster.node(2).running !== undefined, 1_000);
+  const client = cluster.client(cluster.node(2), 'resp');
+  expect([await client.ask('MULTI'), await client.ask('APPEND k x')]).toEqual(['OK', 'QUEUED']);
+  expect(await cluster.ask(cluster.node(2), 'STATUS')).not.toContain(`"active":${versions.newest}`);
+  await cluster.leader();
+  expect(await cluster.ask(cluster.node(2), `APPEND k ${'v'.repeat(40)}`)).toBe('(integer) 40');
+  expect(await client.ask('EXEC')).toBe('["(integer) 41"]');
+});

@@ -22,11 +22,22 @@ import { replyWith } from '../place';
 import { allWordsBytes, putAllWords, wordCount } from '../input/words';
 import { mustSpill, spillQueue } from '../resp/large';
 import { RespMsg } from '../resp/messages';
+import { versionInForce } from '../../apply/apply';
 import { asList, LIST_HEADER } from '../../apply/requests';
+import { ROUND_VERSION } from '../../apply/validate';
 import { pad4 } from '../../memory/memory';
 
 const MULTI: u64 = ascii('MULTI');
 const EXEC: u32 = ascii('EXEC');
+
+/**
+ * Only the executor writes large strings, and a front cannot know whether a splice will meet or make one. Apply could
+ * not pass the splice on either: later commands of its connection would overtake it. The rule begins before large
+ * strings do, because the front's version may be older than that under which its entry is applied.
+ */
+export function hostTakesSplices(): bool {
+  return versionInForce() >= ROUND_VERSION;
+}
 
 /** Keeps the words of the command that is being queued. False when memory is exhausted. */
 export function keepWords(c: Connection): bool {

@@ -12,14 +12,14 @@ import { heapFree } from '../heap';
 import { listBytes } from '../lists';
 import { Msg } from '../messages';
 import { putOperation } from '../operation';
-import { Op, OpFlag, Outcome } from '../../format';
+import { Effect, Op, OpFlag, Outcome } from '../../format';
 import { replyWith, replyDone, deletionsOnly, joinRequest, readCause, refuseOldVersion, writeCause } from '../place';
 import { publishedLength } from '../reads/published';
 import { discardSpilled, hostTakesLarge, mustSpill, spillQueue } from '../resp/large';
 import { RespMsg } from '../resp/messages';
 import { reserveCarried, stepsInForce } from '../steps';
 import { putWord, word, wordCount } from '../input/words';
-import { execHosted, keepWords } from './hosted';
+import { execHosted, hostTakesSplices, keepWords } from './hosted';
 import { EXEC, assignTransform, reserveTransform } from './transforms';
 import { carries, storesData, writesReserved } from './step';
 import { Err } from '../../apply/errors';
@@ -171,6 +171,7 @@ function execute(c: Connection): u32 {
   // Nothing depends on the state: the replies are known.
   if (steps + checks == 0) return answerKnown(c);
   if (!stepsInForce()) return refuseOldVersion(c);
+  if (hasSplice(c, steps) && hostTakesSplices()) return execHosted(c);
   const bytes = 12 + checks + steps;
   if (!entryCanHold(bytes)) return hostTakesLarge() ? execHosted(c) : replyWith(c, Msg.TRANSACTION_TOO_LARGE);
   const carried = measure(c, steps);
@@ -184,6 +185,15 @@ function execute(c: Connection): u32 {
   at = copyList(at, c.watchedHolder, checks);
   commandDone(c, copyList(at, c.queuedHolder, steps));
   return Cause.NONE;
+}
+
+/** A node that starts queues a splice as a step, because it does not know the version yet. */
+function hasSplice(c: Connection, steps: u32): bool {
+  const from: usize = c.queued + LIST_HEADER;
+  for (let at = from; at < from + steps; at += operationBytes(<u32>at)) {
+    if ((asOperation(at).effects & 15) == Effect.SPLICE) return true;
+  }
+  return false;
 }
 
 /** Whether one of the queued steps, of `steps` bytes, has to wait for a reservation. */

@@ -24,14 +24,12 @@ import { noteCommand, tallied } from '../tally';
 import { refuseLate } from '../input/admission';
 import { word, wordCount } from '../input/words';
 import * as keys from './keys';
-import { queueHosted } from './hosted';
+import { hostTakesSplices, queueHosted } from './hosted';
 import * as multi from './multi';
 import { arityFits, indexOf, redisCommand, shortWord } from './names';
 import { clearTransform } from './transforms';
 import * as strings from './strings';
-import { versionInForce } from '../../apply/apply';
 import { Err } from '../../apply/errors';
-import { LARGE_VERSION } from '../../apply/validate';
 import { failWatch } from './watch';
 import { Word } from '../input/word';
 import { RedisCommand } from './command';
@@ -64,15 +62,12 @@ export function runRequest(c: Connection): u32 {
   return multi.endQueueing(c, dispatch(c, code), steps, transforms);
 }
 
-/**
- * 0: the host answers the command. Only the executor writes large strings, and a front cannot know whether a splice
- * will meet or make one. Apply could not pass the splice on either: later commands of its connection would overtake it.
- */
+/** 0: the host answers the command. */
 // @ts-ignore: decorator
 @inline
 function codeOf(command: RedisCommand): u32 {
   const code: u32 = command.code;
-  return (code == RespCmd.APPEND || code == RespCmd.SETRANGE) && versionInForce() >= LARGE_VERSION ? 0 : code;
+  return (code == RespCmd.APPEND || code == RespCmd.SETRANGE) && hostTakesSplices() ? 0 : code;
 }
 
 /** Refuses the current command, because it has waited for too long. */
