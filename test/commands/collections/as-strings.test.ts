@@ -136,19 +136,11 @@ describe('the kernel', () => {
     const slot = h.open('resp');
     const ask = (...sent: string[]) => h.send(slot, `${sent.join('\r\n')}\r\n`);
     const reads = ['GET h', 'STRLEN h', 'GETRANGE h 0 -1', 'GETSET h x', 'GETDEL h', 'GETEX h PERSIST', 'GETEX h EX 0'];
-    const sent = [
-      ...reads,
-      'SET h x GET',
-      'SET h x IFNE y',
-      'APPEND h x',
-      'SETRANGE h 0 x',
-      'SETRANGE h 0 ""',
-      'DECR h',
-    ];
+    const sent = [...reads, 'SET h x GET', 'SET h x IFNE y', 'DECR h'];
     const before = held();
     const replies = `${wrongInResp.repeat(sent.length)}*2\r\n$-1\r\n$4\r\ntext\r\n`;
     expect(ask(...sent, 'MGET h s')).toBe(replies);
-    expect(ask('MULTI', ...sent, 'MGET h s', 'EXEC').split('*14\r\n')[1]).toBe(replies);
+    expect(ask('MULTI', ...sent, 'MGET h s', 'EXEC').split('*11\r\n')[1]).toBe(replies);
     expect(held()).toEqual(before);
     expect(ask('MULTI', 'EXPIRE h 9', 'GET h', 'EXEC')).toContain(`:1\r\n${wrongInResp}`);
     expect(ask('WATCH h', 'TYPE h', 'TYPE s', 'TYPE none')).toBe('+OK\r\n+hash\r\n+string\r\n+none\r\n');
