@@ -152,6 +152,14 @@ it('a script keeps its thread until its messages are sent, which bounds their me
   expect(await Promise.all(replies)).toEqual(replies.map(() => '(integer) 1'));
 });
 
+it.each([
+  ['an EXEC', ['MULTI', incr(4_500), 'EXEC']],
+  ['a large request', [`${incr(4_500)} ${'v'.repeat(2 * 1024 ** 2)}`]],
+])('a command does not time out while it waits behind %s of its connection', async (_, lines) => {
+  const { ask } = await started('behind');
+  expect(await ask(...lines, 'GET k')).toBe('"1"');
+});
+
 it('a script on a thread has the rights of its client, answers of the node, and cursors', async () => {
   const { ask } = await started('tools');
   const late = (source: string) => script(`${busy(50)} return ${source}`);

@@ -94,7 +94,8 @@ export function execHosted(c: Connection): u32 {
   to += 12;
   if (checks != 0) memory.copy(to, c.watched + LIST_HEADER, checks);
   memory.copy(to + checks, kept, words);
-  c.flags |= Flag.CONTROL;
+  // As after a run, the time-out of the next command begins with the reply, however long the request takes.
+  c.flags |= Flag.CONTROL | Flag.IN_RUN;
   return Cause.NONE;
 }
 

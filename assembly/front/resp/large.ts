@@ -72,7 +72,7 @@ export function endDiverted(c: Connection): u32 {
   const isQueued = (c.flags & Flag.MULTI) != 0;
   if (isQueued) spillQueue(c);
   emitLarge(connSlot(c), isQueued ? Large.END_QUEUED : Large.END, 0, 0);
-  c.flags |= Flag.CONTROL;
+  c.flags |= Flag.CONTROL | Flag.IN_RUN;
   c.request.skipped = 0;
   return Cause.NONE;
 }
