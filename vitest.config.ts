@@ -17,6 +17,8 @@ const node = '{commands,executor,server,replica}';
 /** A name is looked up in the folder and below it. */
 const first = [
   'test/{docs,docs-events,package,tidy}.test.ts',
+  // The planted bugs still apply to the sources.
+  'test/tools/{faults,mutants}.test.ts',
   // Consensus and storage.
   ...named('raft', 'core', 'golden', 'paper*', 'repair'),
   ...named('log', 'free-space', 'log', 'real', 'record', 'snapshot'),

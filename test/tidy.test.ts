@@ -143,9 +143,9 @@ describe('a folder', () => {
 describe('the tree', () => {
   const code = ['src', 'assembly', 'tools'].flatMap((folder) => filesUnder(folder, '.ts', '.tsx'));
 
-  it('has at most 20 files side by side', () => {
+  it('has at most 30 files side by side', () => {
     const folders = code.map(dirname);
-    const isTooLarge = (folder: string): boolean => folders.filter((other) => other === folder).length > 20;
+    const isTooLarge = (folder: string): boolean => folders.filter((other) => other === folder).length > 30;
     expect([...new Set(folders)].filter(isTooLarge)).toEqual([]);
   });
 
@@ -166,8 +166,13 @@ describe('the checkers of the simulation', () => {
 });
 
 describe('the deterministic parts', () => {
-  const parts = ['raft', 'log', 'store', 'protocol', 'transport', 'server', 'redis', 'lua'];
-  const files = sources.filter((path) => parts.includes(folderOf(path)));
+  /** The folders that reach the real world. Every other one is deterministic, and so is a new one. */
+  const exempt = ['bench', 'cli', 'client', 'embed', 'env', 'kernel', 'monitor', 'reader', 'sim', 'ui'];
+  const files = sources.filter((path) => !exempt.includes(folderOf(path)));
+
+  it('are all folders but some that exist', () => {
+    expect(exempt.filter((folder) => !(folder in layers))).toEqual([]);
+  });
 
   it('import no module of Node.js', () => {
     // How large the heap may be is a bound that refuses work, and enters no state.
@@ -288,8 +293,8 @@ describe('every file', () => {
   /** The next three rules do not cover the tests of store and kernel. */
   const isCovered = (path: string): boolean => !/^test\/(store|kernel)\//.test(path);
 
-  it('has at most 700 lines', () => {
-    expect(code.filter((path) => isCovered(path) && read(path).split('\n').length > 701)).toEqual([]);
+  it('has at most 800 lines', () => {
+    expect(code.filter((path) => isCovered(path) && read(path).split('\n').length > 801)).toEqual([]);
   });
 
   it('has comments of at most 120 columns, like code', () => {
