@@ -19,6 +19,8 @@ export interface Clock {
   monotonic(): number;
   /** The wall clock in milliseconds since the Unix epoch. It may jump. Only deadlines that are dates depend on it. */
   wall(): number;
+  /** Milliseconds of CPU time that all threads of the process have used. The reading may be a millisecond old. */
+  cpu(): number;
 }
 
 export interface Timers {

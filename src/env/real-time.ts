@@ -2,9 +2,23 @@
 import { randomFillSync } from 'node:crypto';
 import type { Clock, Random, Timers } from './env.js';
 
+let cpuMs = 0;
+let cpuReadAt = Number.NEGATIVE_INFINITY;
+
+/** The system call takes about as long as a short command, so the commands of one millisecond share it. */
+function cpu(): number {
+  const now = performance.now();
+  if (now - cpuReadAt < 1) return cpuMs;
+  const { user, system } = process.cpuUsage();
+  cpuReadAt = now;
+  cpuMs = (user + system) / 1_000;
+  return cpuMs;
+}
+
 export const realClock: Clock = {
   monotonic: () => performance.now(),
   wall: () => Date.now(),
+  cpu,
 };
 
 /** A timer keeps the process alive until it fires or is cancelled, because the node itself decides when to stop. */

@@ -13,6 +13,7 @@ import { execTooLong, limitReply, replyFits, replyTooLong } from '../commands/re
 import { Failure, FailureAfterEffects, type Reply, sizeOf } from '../commands/replies/reply.js';
 import { isOverrun, runLua, type Script } from '../commands/scripts/run.js';
 import { keysOf } from '../commands/table/lookup.js';
+import type { Clock } from '../env/env.js';
 import { Budget, Overrun } from '../lua/budget.js';
 import { forgetCost, paidBy, takeDeferredCost } from '../lua/deferred-cost.js';
 import { ScriptEnd } from '../lua/values.js';
@@ -63,11 +64,19 @@ export class Refused extends ScriptEnd {
 const shortSteps = 250_000;
 /** Some work takes longer than its steps say. Then the clock sends the script to a thread, long before an election. */
 const shortMs = 150;
+/**
+ * A run is late only if it has also had this much CPU time. A CPU quota or a busy machine stops the process in the
+ * middle of small scripts too, and on a thread those would reserve their keys and hold up other writers.
+ */
+const shortCpuMs = 40;
 
-/** The budget of a run on the node's thread that begins now. `time`: the monotonic clock, ms. */
-export function shortBudget(time: () => number): Budget {
-  const until = time() + shortMs;
-  return new Budget(shortSteps, undefined, () => time() > until);
+export type RunClock = Pick<Clock, 'monotonic' | 'cpu'>;
+
+/** The budget of a run on the node's thread that begins now. */
+export function shortBudget(clock: RunClock): Budget {
+  const until = clock.monotonic() + shortMs;
+  const cpuUntil = clock.cpu() + shortCpuMs;
+  return new Budget(shortSteps, undefined, () => clock.monotonic() > until && clock.cpu() > cpuUntil);
 }
 
 /** What a request may hold on the node's thread. Commands such as SETRANGE make much of few bytes. */

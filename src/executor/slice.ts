@@ -3,10 +3,9 @@
 import { refusalInScript } from '../commands/commands.js';
 import type { Allowed, Changes, Keyspace } from '../commands/keyspace.js';
 import { Failure, type Reply } from '../commands/replies/reply.js';
-import type { Clock } from '../env/env.js';
 import { maxWords } from '../store/packed-words.js';
 import { blockedAsTexts, type Call, noReplies, partsOf, type Stop } from './request.js';
-import { noChanges, type Program, runRequest, shortBudget } from './run-request.js';
+import { noChanges, type Program, type RunClock, runRequest, shortBudget } from './run-request.js';
 
 /** A few milliseconds. Steps decide, so that a busy machine makes the same rounds as an idle one. */
 const maxSteps = 450_000;
@@ -18,18 +17,18 @@ const maxMs = 25;
 export const revoked = new Failure('NOPERM this user no longer has the permissions for this command; nothing was done');
 
 export class Slice {
-  readonly time: () => number;
+  readonly clock: RunClock;
   readonly #until: number;
   #steps = 0;
 
-  constructor(clock: Pick<Clock, 'monotonic'>) {
-    this.time = () => clock.monotonic();
-    this.#until = this.time() + maxMs;
+  constructor(clock: RunClock) {
+    this.clock = clock;
+    this.#until = clock.monotonic() + maxMs;
   }
 
   /** Never before the first call, so each slice makes progress. */
   get isOver(): boolean {
-    return this.#steps >= maxSteps || (this.#steps > 0 && this.time() > this.#until);
+    return this.#steps >= maxSteps || (this.#steps > 0 && this.clock.monotonic() > this.#until);
   }
 
   /** Counts a call that has taken so many steps. */
@@ -56,7 +55,7 @@ export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, sl
     keyspace.begin(permissions);
     return { reply: revoked, changes: noChanges };
   }
-  const budget = shortBudget(slice.time);
+  const budget = shortBudget(slice.clock);
   const outcome = runRequest({ program, permissions, watched, answers }, keyspace, budget);
   slice.count(budget.steps);
   if (outcome.kind === 'done') return outcome;

@@ -96,7 +96,7 @@ function settings(options: LogOptions): Settings {
     batchBytes: DEFAULT_BATCH_BYTES,
     tailBytes: DEFAULT_TAIL_BYTES,
     defer: (callback) => void Promise.resolve().then(callback),
-    clock: { monotonic: () => 0, wall: () => 0 },
+    clock: { monotonic: () => 0 },
     repair: false,
     onWarning: () => {},
     ...options,

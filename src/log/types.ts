@@ -163,7 +163,7 @@ export interface LogOptions {
   /** Lets other work run between the steps of a long operation. By default, only promise callbacks run there. */
   readonly defer?: Timers['defer'];
   /** Measures the time of writes. Without a clock, `writeLatency` reports 0. */
-  readonly clock?: Clock;
+  readonly clock?: Pick<Clock, 'monotonic'>;
   /**
    * Receives warnings for the operator about problems that the log survives: a torn write that it cut off, a damaged
    * copy of the vote, a full disk.

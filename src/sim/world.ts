@@ -256,6 +256,7 @@ export class SimHost {
   #since = 0;
   readonly clock: Clock = {
     monotonic: () => this.#hostTime(),
+    cpu: () => this.#hostTime(),
     wall: () => Math.floor(EPOCH_MS + this.#hostTime() + this.#wallOffset),
   };
   /** Timers that work in every life of the host, for parts that outlive a crash, such as its disk. */

@@ -6,6 +6,7 @@ import { encode } from '../../src/commands/replies/reply.js';
 import { type Program, runRequest, shortBudget } from '../../src/executor/run-request.js';
 import { Budget } from '../../src/lua/budget.js';
 import { keyspaceOver, MapSource, scriptOf, smallLimits } from '../support/keyspace.js';
+import { stillClock } from '../support/still-clock.js';
 
 const keys = Array.from({ length: 1_000 }, (_, i) => `key:${i}`);
 const longKeys = keys.slice(0, 50).map((key) => key + 'k'.repeat(60_000));
@@ -68,13 +69,19 @@ it.each([
   "for i = 1, 100 do redis.call('incr', 'k') end",
   "redis.call('incr', 'k') for i = 1, 2e5 do end",
 ])("%s leaves the node's thread if its few steps take long, and has changed nothing", (source) => {
-  const replyAt = (msALook: number, keyspace = holding()) => {
+  const replyAt = (msALook: number, cpuShare = 1, keyspace = holding()) => {
     let now = 0;
     const time = () => (now += msALook);
-    return [reply(source, keyspace, shortBudget(time)), keyspace.get('k') !== undefined];
+    return [
+      reply(source, keyspace, shortBudget({ monotonic: time, cpu: () => cpuShare * now })),
+      keyspace.get('k') !== undefined,
+    ];
   };
   expect(replyAt(1)).toEqual(['$-1\r\n', true]);
   expect(replyAt(40)).toEqual(['overrun', false]);
+  // Under a CPU quota slow work still leaves, but time in which the process was stopped is not the script's.
+  expect(replyAt(200, 1 / 4)).toEqual(['overrun', false]);
+  expect(replyAt(200, 1 / 1_000)).toEqual(['$-1\r\n', true]);
 });
 
 it.each([
@@ -173,7 +180,7 @@ it.each([
 it('the scripts of an EXEC share their steps, and take back that EXEC alone', () => {
   const keyspace = holding();
   const long = scriptOf("redis.call('incr', 'k') for i = 1, 15e4 do end");
-  const short = () => shortBudget(() => 0);
+  const short = () => shortBudget(stillClock);
   expect(reply({ parts: [long] }, keyspace, short())).toBe('*1\r\n$-1\r\n');
   expect(reply({ parts: [['incr', 'k'], long, long, ['incr', 'k']] }, keyspace, short())).toBe('overrun');
   expect(keyspace.get('k')?.value).toBe('1');
@@ -182,7 +189,7 @@ it('the scripts of an EXEC share their steps, and take back that EXEC alone', ()
 it("an EXEC that lists keys again and again leaves the node's thread, and has changed nothing", () => {
   const keyspace = holding();
   let now = 0;
-  const budget = shortBudget(() => (now += 40));
+  const budget = shortBudget({ monotonic: () => (now += 40), cpu: () => now });
   const parts = [['incr', 'k'], ...Array.from({ length: 100 }, () => ['keys', '*'])];
   expect([reply({ parts }, keyspace, budget), keyspace.get('k')]).toEqual(['overrun', undefined]);
 });

@@ -5,6 +5,7 @@ import { noWrites } from '../../src/executor/request.js';
 import { Slice } from '../../src/executor/slice.js';
 import { stranger } from '../../src/replica/users/users.js';
 import { keyspaceOver, MapSource } from '../support/keyspace.js';
+import { stillClock } from '../support/still-clock.js';
 
 /** Checks that the key `a` is absent, and then that `b` has revision 7. */
 const absent = '\x01a\0'.repeat(minPrecheckBytes / 2);
@@ -16,7 +17,7 @@ function prechecked(deadlineOfB: number, deadlineOfA = 0) {
   const store = { stats: () => stats, logTime: 1_000, revisionOf };
   const run = { identity: stranger, encoding: undefined, tasks: [{ ...noWrites, checks, line: '' }] };
   const precheck = new Precheck(store, new Uint8Array(0), [run]);
-  while (precheck.advance(new Slice({ monotonic: () => 0 })));
+  while (precheck.advance(new Slice(stillClock)));
   return { stats, precheck };
 }
 

@@ -22,6 +22,7 @@ import { Harness } from '../store/harness.js';
 import { withRounds } from '../store/rounds.js';
 import { fake } from '../support/fake.js';
 import { keyspaceOver } from '../support/keyspace.js';
+import { stillClock } from '../support/still-clock.js';
 
 const origin = new Uint8Array(24).fill(1);
 const command = (line: string): Task => ({ program: line.split(' ') });
@@ -63,7 +64,7 @@ function roundWith({
   const stats = { ...store.stats(), limitBytes };
   store.stats = () => stats;
   const replica = {
-    env: { clock: { monotonic: () => 0, wall: () => 0 } },
+    env: { clock: stillClock },
     store,
     users: { permissionsOf: ({ user }: Identity) => (user === 'gone' ? 'none' : 'all') },
     versions: { active: 7 },

@@ -17,6 +17,7 @@ import { joinAll, set } from '../store/payloads.js';
 import { play, put, withRounds } from '../store/rounds.js';
 import { keyspaceOver, scriptOf } from '../support/keyspace.js';
 import { all } from '../support/snapshots.js';
+import { stillClock } from '../support/still-clock.js';
 
 const keys = Array.from({ length: 100 }, (_, i) => `app:${100 + i}`);
 
@@ -202,7 +203,7 @@ describe('a listing past very many keys that are deleted but not freed', () => {
   it('sends a script to a thread', () => {
     const request = { program: scriptOf("return redis.call('keys', '*')"), permissions: 'all' } as const;
     const run = (budget: Budget) => runRequest(request, keyspaceOver(store), budget);
-    expect(run(shortBudget(() => 0))).toEqual({ kind: 'overrun' });
+    expect(run(shortBudget(stillClock))).toEqual({ kind: 'overrun' });
     expect(run(new Budget(1e9))).toMatchObject({ kind: 'done', reply: live });
   });
 });

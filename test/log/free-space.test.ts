@@ -516,7 +516,7 @@ describe('the latency of writes', () => {
     const pending: { at: number; callback: () => void }[] = [];
     const after = (ms: number, callback: () => void): void => void pending.push({ at: now + ms, callback });
     const disk = new SimDisk({ schedule: queueMicrotask, random: seeded(1), after });
-    const log = await open(disk, { clock: { monotonic: () => now, wall: () => 0 } });
+    const log = await open(disk, { clock: { monotonic: () => now } });
     const none = { writes: 0, medianMs: 0, slowestMs: 0, inFlightMs: 0 };
     expect(log.writeLatency()).toEqual(none);
     await persist(log, [entry(1)]);

@@ -7,6 +7,7 @@ import { encode } from '../../src/commands/replies/reply.js';
 import { runRequest, shortBudget } from '../../src/executor/run-request.js';
 import { Budget } from '../../src/lua/budget.js';
 import { keyspaceOver, limitToShortReplies, MapSource } from '../support/keyspace.js';
+import { stillClock } from '../support/still-clock.js';
 
 /** On a cluster with little memory, where a value has 1 MiB. */
 function caller(values: Readonly<Record<string, string>> = {}) {
@@ -49,7 +50,7 @@ it('sorts by patterns that find much on a thread, and stores nothing above the l
   const push = ['RPUSH', 'l', ...Array<string>(65).fill('1')];
   const sort = ['SORT', 'l', 'BY', 'w*', 'ALPHA'];
   const request = { program: { parts: [push, sort] }, permissions: 'all' } as const;
-  const budget = shortBudget(() => 0);
+  const budget = shortBudget(stillClock);
   expect(runRequest(request, keyspaceOver(new MapSource(values)), budget).kind).toBe('overrun');
   const call = caller(values);
   call(...push);

@@ -142,7 +142,7 @@ describe('the certificate of a node', () => {
     const network = { tls: { expires: 100 * dayMs } } as unknown as Network;
     let now = 0;
     const lines: string[] = [];
-    const clock = { monotonic: () => now, wall: () => now };
+    const clock = { monotonic: () => now, wall: () => now, cpu: () => 0 };
     const expiry = new CertificateExpiry({ clock, network }, (_, text) => lines.push(text));
     for (; now < 102 * dayMs; now += dayMs / 4) expiry.look();
     expect(lines).toHaveLength(30);
@@ -155,7 +155,7 @@ describe('the certificate of a node', () => {
   it('makes the node name the authority that expires before it', () => {
     const network = { tls: { expires: 1_000, expiringAuthority: 'company' } } as unknown as Network;
     const lines: string[] = [];
-    const clock = { monotonic: () => 0, wall: () => 0 };
+    const clock = { monotonic: () => 0, wall: () => 0, cpu: () => 0 };
     new CertificateExpiry({ clock, network }, (_, text) => lines.push(text)).look();
     expect(lines).toEqual([expect.stringMatching(/^the certificate of company, an authority of this node, expires/)]);
   });

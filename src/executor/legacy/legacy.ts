@@ -60,10 +60,9 @@ export class LegacyWrites implements WritePath {
     if (job.sequenced) throw failure('oldVersion');
     if (job.request.bulk !== undefined) return 'overrun';
     const { replica, cursors } = this.#executor;
-    const now = () => replica.now();
     // The data version may have risen meanwhile, and only a thread can run under a reservation.
     const runner = (one: Attempt): Attempted =>
-      one.reserving ? { kind: 'overrun' } : attempt(one, replica.store, cursors, shortBudget(now));
+      one.reserving ? { kind: 'overrun' } : attempt(one, replica.store, cursors, shortBudget(replica.env.clock));
     const once = () => tryOnce(runner);
     return this.#admission.run(keys, async () => {
       let result = await once();

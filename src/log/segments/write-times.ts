@@ -7,7 +7,7 @@ const WRITES = 32;
 const WINDOW_MS = 10_000;
 
 export class WriteTimes {
-  readonly #clock: Clock;
+  readonly #clock: Pick<Clock, 'monotonic'>;
   readonly #onWritten: (ms: number) => void;
   /** Ring buffers: the end time and the duration of the last writes, in milliseconds. */
   readonly #ended = new Float64Array(WRITES).fill(Number.NEGATIVE_INFINITY);
@@ -16,7 +16,7 @@ export class WriteTimes {
   /** Start time of the current write. */
   #began: number | undefined;
 
-  constructor(clock: Clock, onWritten: (ms: number) => void) {
+  constructor(clock: Pick<Clock, 'monotonic'>, onWritten: (ms: number) => void) {
     this.#onWritten = onWritten;
     this.#clock = clock;
   }

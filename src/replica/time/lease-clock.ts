@@ -16,7 +16,7 @@ import type { Clock } from '../../env/env.js';
 /** Gains up to this are noise: the wall clock has whole milliseconds, and is read a moment after the monotonic one. */
 const unevenMs = 5;
 
-export function leaseClock(clock: Clock): () => number {
+export function leaseClock(clock: Pick<Clock, 'monotonic' | 'wall'>): () => number {
   let slept = 0;
   /** Wall clock minus monotonic clock, ms. */
   let ahead = clock.wall() - clock.monotonic();

@@ -20,7 +20,7 @@ const wallJitterMs = 10;
 type TimedLog = Pick<Log, 'firstIndex' | 'lastIndex' | 'term' | 'entries' | 'snapshot'>;
 
 export class LogTime {
-  readonly #clock: Clock;
+  readonly #clock: Pick<Clock, 'monotonic' | 'wall'>;
   readonly #log: TimedLog;
   #term = 0;
   /** Log time minus monotonic time, for this term, ms. */
@@ -41,7 +41,7 @@ export class LogTime {
   /** The last result of `wallAt`. */
   readonly #known = { index: 0, wall: 0 };
 
-  constructor(clock: Clock, log: TimedLog) {
+  constructor(clock: Pick<Clock, 'monotonic' | 'wall'>, log: TimedLog) {
     this.#clock = clock;
     this.#log = log;
   }

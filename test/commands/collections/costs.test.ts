@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { runRequest, shortBudget } from '../../../src/executor/run-request.js';
 import { Budget } from '../../../src/lua/budget.js';
 import { keyspaceOver } from '../../support/keyspace.js';
+import { stillClock } from '../../support/still-clock.js';
 import { countCosts } from './costs.js';
 import { check } from './tree-checker.js';
 
@@ -44,7 +45,6 @@ describe('the cost of collections', () => {
   });
 
   it('sends a large command to a thread by its steps, before the clock does', () => {
-    const stillClock = () => 0;
     expect([add(3_000, shortBudget(stillClock)), add(50_000, shortBudget(stillClock))]).toEqual(['done', 'overrun']);
   });
 });

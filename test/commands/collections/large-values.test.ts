@@ -9,6 +9,7 @@ import { WasmStore } from '../../../src/store/wasm-store.js';
 import { Dice } from '../../store/dice.js';
 import { testOptions } from '../../store/harness.js';
 import { scriptOf } from '../../support/keyspace.js';
+import { stillClock } from '../../support/still-clock.js';
 import { RoundsOnStore } from './rounds-on-store.js';
 import { check } from './tree-checker.js';
 
@@ -90,12 +91,7 @@ it('leaves the thread of the node for more than about 12 MiB, in a command and i
   rounds.call('SETRANGE', 'many', 15 * MIB, 'x');
   const kinds = (key: string) =>
     [['GET', key], scriptOf("return #redis.call('get', KEYS[1])", key)].map(
-      (program) =>
-        runRequest(
-          { program, permissions: 'all' },
-          rounds.keyspace(),
-          shortBudget(() => 0),
-        ).kind,
+      (program) => runRequest({ program, permissions: 'all' }, rounds.keyspace(), shortBudget(stillClock)).kind,
     );
   expect([kinds('few'), kinds('many')]).toEqual([
     ['done', 'done'],

@@ -17,6 +17,7 @@ import { WasmStore } from '../../../src/store/wasm-store.js';
 import { Dice } from '../../store/dice.js';
 import { testOptions } from '../../store/harness.js';
 import { scriptOf } from '../../support/keyspace.js';
+import { stillClock } from '../../support/still-clock.js';
 import { RoundsOnStore } from './rounds-on-store.js';
 import { check } from './tree-checker.js';
 
@@ -169,7 +170,7 @@ describe('a large trim', () => {
   ] as const)('of a %s stays in its round: %s', (type, line, question, answer) => {
     const host = loaded(type);
     const program = line.split(' ');
-    const budget = shortBudget(() => 0);
+    const budget = shortBudget(stillClock);
     expect(runRequest({ program, permissions: 'all' }, host.keyspace(), budget).kind).toBe('done');
     const { reads, logged, changes } = host.run(program);
     expect([reads < 30, logged < 12_000, changes.onlyDeletes]).toEqual([true, true, true]);
