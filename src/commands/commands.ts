@@ -107,7 +107,7 @@ export function callCommand(keyspace: Keyspace, args: readonly string[], isReadO
   if (!entry.run || (keyspace.isInScript && !(hasSubcommand ? isForScripts(row) : entry.isForScripts)))
     return notAllowed;
   if (isReadOnly && entry.writes) return readOnly;
-  if (entry.quarters > keyspace.quarters) keyspace.quarters = entry.quarters;
+  keyspace.grant(entry.quarters);
   // A message is no value: only the limits of its script bound it.
   const problem = entry.row.needs === 'publish' ? undefined : lengthProblem(args, keyspace.limits);
   try {

@@ -14,7 +14,7 @@ import type { Random } from '../env/env.js';
 import { addCost } from '../lua/deferred-cost.js';
 import { ScriptEnd } from '../lua/values.js';
 import type { Permissions } from '../protocol/permissions.js';
-import { ID_BYTES, isString, noPages, PAGE_KEY_BYTES, pageKey, ValueType } from '../store/collections.js';
+import { ID_BYTES, isString, noPages, PAGE_KEY_BYTES, pageBytesOf, pageKey, ValueType } from '../store/collections.js';
 import { Quarters } from '../store/reserve.js';
 import { logicalSize, type OnSkip, SKIPPED_KEYS } from '../store/store.js';
 import type { Limits } from './limits.js';
@@ -120,7 +120,7 @@ export interface Changes {
   readonly growth: number;
   /** It only deletes keys and shrinks collections, so a full disk admits the request. */
   readonly onlyDeletes: boolean;
-  /** Of the reserve above the memory limit. It has some if it takes work from a queue or completes it. */
+  /** Of the reserve above the memory limit. It has some if it consumes a queue, adds no data, or has `allow-oom`. */
   readonly quarters: Quarters;
 }
 
@@ -222,6 +222,22 @@ class Totals {
   exactGrowth = 0;
   /** Of the records that did not exist, which the log takes whole. */
   newBytes = 0;
+  /** Logical bytes that the request leaves to the trash; infinite if unknown. */
+  trashBytes = 0;
+  #recordGrowth = 0;
+  #valueGrowth = 0;
+
+  /** Whether the request frees memory once its trash is gone, or only moves data, perhaps under longer names. */
+  get addsNoData(): boolean {
+    return this.growth <= this.trashBytes || (this.#recordGrowth <= 0 && this.#valueGrowth <= 0);
+  }
+
+  /** A head that becomes trash frees nothing yet. */
+  drop(key: string, head: string): void {
+    const bytes = logicalSize(key.length, head.length);
+    this.growth += bytes;
+    this.trashBytes += bytes + pageBytesOf(head);
+  }
 
   add(key: string, value: string | undefined, old: string | undefined): void {
     this.bytes += bytesOf(key, value);
@@ -233,6 +249,8 @@ class Totals {
   #count(sign: number, key: string, value: string): void {
     this.growth += sign * logicalSize(key.length, value.length);
     this.exactGrowth += sign * (key.length + value.length);
+    this.#recordGrowth += sign;
+    this.#valueGrowth += sign * value.length;
   }
 }
 
@@ -251,7 +269,7 @@ export class Keyspace {
 
   // Of the running request.
   /** As `Changes` has it. */
-  quarters: Quarters = Quarters.none;
+  #quarters: Quarters = Quarters.none;
   #permissions: Allowed = 'none';
   #answers: Answers | undefined;
   #serverCalls: Set<string> | undefined;
@@ -372,6 +390,11 @@ export class Keyspace {
     return this.deadlineIn(date - this.wallTime);
   }
 
+  /** Lets the request use at least this share of the reserve above the memory limit. */
+  grant(quarters: Quarters): void {
+    if (quarters > this.#quarters) this.#quarters = quarters;
+  }
+
   /** The message leaves when the request has taken effect. */
   publish(message: Message): void {
     this.#top.publish(message);
@@ -402,7 +425,7 @@ export class Keyspace {
     this.#forgetReads();
     this.#longKeys = 0;
     this.#blocked = undefined;
-    this.quarters = Quarters.none;
+    this.#quarters = Quarters.none;
   }
 
   /** Takes back all that the last request has done. */
@@ -480,9 +503,7 @@ export class Keyspace {
       const old = item && before?.type === type ? before.value : undefined;
       effects.push({ key, value: item ? item.value : null, type, deadline: item?.deadline ?? 0, old, keepsPages });
       totals.add(key, item?.value, before?.value);
-      // A head that becomes trash frees nothing yet.
-      if (id !== undefined && id !== idOf(item) && !keepsPages)
-        totals.growth += logicalSize(key.length, before!.value.length);
+      if (id !== undefined && id !== idOf(item) && !keepsPages) totals.drop(key, before!.value);
       if (item) hasPuts = true;
       if (item && (type === ValueType.string || old === undefined)) mayShrink = false;
     }
@@ -490,7 +511,8 @@ export class Keyspace {
     const trash = this.#finishTrash(kept, totals);
     const onlyDeletes = !hasPuts || (mayShrink && totals.exactGrowth < 0 && totals.newBytes <= maxRebalancedBytes);
     const { bytes, growth } = totals;
-    return { wipes, effects, pages, trash, messages, bytes, growth, onlyDeletes, quarters: this.quarters };
+    if (growth > 0 && totals.addsNoData) this.grant(Quarters.consumers);
+    return { wipes, effects, pages, trash, messages, bytes, growth, onlyDeletes, quarters: this.#quarters };
   }
 
   /** The ids in the heads that the request leaves. */
@@ -536,6 +558,7 @@ export class Keyspace {
     for (const { length } of records) {
       totals.bytes += length;
       totals.growth += logicalSize(PAGE_KEY_BYTES, length);
+      totals.trashBytes = Number.POSITIVE_INFINITY;
     }
     // Their pages count until they are freed, but a full store has to admit the request that gives them up.
     if (records.length > 0) totals.exactGrowth -= maxRebalancedBytes;

@@ -215,7 +215,7 @@ function evaluate(script: Script, keyspace: Keyspace, budget: Budget, code: stri
     return reply;
   };
   keyspace.isInScript = true;
-  return runLua(script, { permissions, random, call }, budget);
+  return runLua(script, { permissions, random, call, grant: (quarters) => keyspace.grant(quarters) }, budget);
 }
 
 /** Ends a request before it takes the memory for more than it could commit. It may still delete some of that. */

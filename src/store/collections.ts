@@ -35,3 +35,10 @@ export const trashId = '\xff'.repeat(ID_BYTES);
 /** The number of the first trash record, and the one after the last: each a u32, or absent for 0. */
 export const trashStartKey = pageKey(noPages, 0);
 export const trashEndKey = pageKey(noPages, 1);
+
+/** The logical bytes of the pages of a head that has some: a u48 after the id and a u32. Infinite if unknown. */
+export function pageBytesOf(head: string): number {
+  let bytes = 0;
+  for (let at = ID_BYTES + 9; at >= ID_BYTES + 4; at--) bytes = 256 * bytes + head.charCodeAt(at);
+  return bytes === 2 ** 48 - 1 ? Number.POSITIVE_INFINITY : bytes;
+}

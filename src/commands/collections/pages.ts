@@ -9,7 +9,7 @@
  */
 import { assert, InvariantError } from '../../assert/assert.js';
 import { addCost, read } from '../../lua/deferred-cost.js';
-import { ID_BYTES, noPages, PAGE_KEY_BYTES, pageKey, trashId } from '../../store/collections.js';
+import { ID_BYTES, noPages, PAGE_KEY_BYTES, pageBytesOf, pageKey, trashId } from '../../store/collections.js';
 import { logicalSize } from '../../store/store.js';
 import type { Keyspace } from '../keyspace.js';
 import {
@@ -59,8 +59,7 @@ export class Pages {
     if (head.startsWith(noPages)) return;
     this.#id = head.slice(0, ID_BYTES);
     this.#next = u32At(head, ID_BYTES);
-    this.bytes = u24At(head, ID_BYTES + 4) + u24At(head, ID_BYTES + 7) * 2 ** 24;
-    if (this.bytes === 2 ** 48 - 1) this.bytes = Number.POSITIVE_INFINITY;
+    this.bytes = pageBytesOf(head);
   }
 
   get isCounted(): boolean {

@@ -6,13 +6,14 @@ export interface Head {
   readonly code: string;
   /** Undefined: the script has no such line. */
   readonly isReadOnly: boolean | undefined;
+  readonly allowsOom: boolean;
 }
 
-/** Those besides `no-writes` change nothing here. */
+/** Those besides `no-writes` and `allow-oom` change nothing here. */
 const flags = /^(no-writes|allow-oom|allow-stale|no-cluster|allow-cross-slot-keys)?$/;
 
 export function headOf(source: string): Head | Failure {
-  if (!source.startsWith('#!')) return { code: source, isReadOnly: undefined };
+  if (!source.startsWith('#!')) return { code: source, isReadOnly: undefined, allowsOom: false };
   const end = source.indexOf('\n');
   if (end < 0) return new Failure('ERR Invalid script shebang');
   const [engine, ...options] = source.slice(0, end).split(' ').filter(Boolean);
@@ -22,5 +23,5 @@ export function headOf(source: string): Head | Failure {
   const given = options.flatMap((option) => option.slice('flags='.length).split(','));
   const unknown = given.find((flag) => !flags.test(flag));
   if (unknown !== undefined) return new Failure(`ERR Unexpected flag in script shebang: ${unknown}`);
-  return { code: source.slice(end), isReadOnly: given.includes('no-writes') };
+  return { code: source.slice(end), isReadOnly: given.includes('no-writes'), allowsOom: given.includes('allow-oom') };
 }

@@ -9,6 +9,7 @@ import { addLibraries, addLibrary } from '../../lua/library.js';
 import { Machine } from '../../lua/machine.js';
 import { isText, LuaError, type LuaFunction, LuaTable, toText } from '../../lua/values.js';
 import type { Permissions } from '../../protocol/permissions.js';
+import { Quarters } from '../../store/reserve.js';
 import { Failure, type Reply } from '../replies/reply.js';
 import { headOf } from './head.js';
 import { type Caller, redisLibrary } from './library.js';
@@ -39,6 +40,8 @@ export interface ScriptHost {
   readonly random: Pick<Random, 'float'>;
   /** `isHeard`: the script uses the reply. */
   call(args: readonly string[], isHeard: boolean, isReadOnly: boolean): Reply;
+  /** Lets the request use a share of the reserve above the memory limit. */
+  grant(quarters: Quarters): void;
 }
 
 /** All scripts of a thread run on one machine, because compiled code is bound to it. Runs do not nest. */
@@ -139,5 +142,6 @@ export function runLua(script: Script, host: ScriptHost, budget: Budget): Reply 
   const head = headOf(script.source);
   if (head instanceof Failure) return head;
   if (script.isReadOnly && head.isReadOnly === false) return mayWrite;
+  if (head.allowsOom) host.grant(Quarters.consumers);
   return interpreter.run(script, head.code, script.isReadOnly || head.isReadOnly === true, host, budget);
 }

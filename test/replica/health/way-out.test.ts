@@ -37,6 +37,17 @@ async function fill(cluster: Simulated, bytes: number): Promise<SimClient> {
   return client;
 }
 
+/** A key of each shape, above the limit. */
+async function overfilled(cluster: Simulated): Promise<SimClient> {
+  const client = cluster.client(cluster.node(2), 'resp');
+  await client.ask(`SETRANGE large ${2 * MiB} x`);
+  await client.ask(`HSET hash field ${value.repeat(20)}`);
+  await client.ask(`RPUSH list ${value}`);
+  await client.ask('SET small 1');
+  await setLimit(cluster, MiB);
+  return client;
+}
+
 async function expectWayOut(cluster: Simulated, client: SimClient): Promise<void> {
   const { db } = tapped(cluster);
   expect(await db.withLock('clean-up', () => 'held')).toBe('held');
@@ -79,12 +90,44 @@ describe('at the memory limit', () => {
       expect(await db.withLock('clean-up', () => db.delete('jobs'))).toBe(true);
     }));
 
-  it('a script gets no credit for a collection that it turns into trash', () =>
+  it('a script gets no credit for trash beyond the share of consumers', () =>
     inCluster(async (cluster) => {
       const client = cluster.client(cluster.node(1), 'resp');
-      await client.ask(`HSET h a ${value} b ${value} c ${value} d ${value} e ${value}${value}`);
+      await client.ask(`HSET h a ${'v'.repeat(500_000)}`);
       await fill(cluster, MiB);
-      expect(await client.ask(`EVAL return(redis.call('set','h','${value}')) 0`)).toMatch(/^ERR OOM /);
+      expect(await client.ask(`EVAL return(redis.call('set','h',('v'):rep(2e5))) 0`)).toMatch(/^ERR OOM /);
+    }));
+
+  it.each([
+    ['replaces a large string', `EVAL return(redis.call('set','large','${value}')) 0`, 'OK'],
+    ['replaces a hash', `EVAL return(redis.call('set','hash','${value}')) 0`, 'OK'],
+    ['stores a result over a large string', 'SORT list ALPHA STORE large', '(integer) 1'],
+    ['deletes more than it adds', `EVAL redis.call('del','hash')return(redis.call('set','new','${value}')) 0`, 'OK'],
+    ['renames a string', `RENAME small ${value}`, 'OK'],
+    ['renames a hash', `RENAMENX hash ${value}`, '(integer) 1'],
+    ['adds more than it deletes', `EVAL redis.call('del','hash')redis.call('set','new',('v'):rep(9e3)) 0`, 'ERR OOM '],
+    ['adds an empty string', `EVAL redis.call('set','${value}','') 0`, 'ERR OOM '],
+    ['copies', 'COPY list other', 'ERR OOM '],
+  ])('a request that %s', (_, line, reply) =>
+    inCluster(async (cluster) => {
+      const client = await overfilled(cluster);
+      expect((await client.ask(line))!.slice(0, reply.length)).toBe(reply);
+    }));
+
+  it.each([
+    ['in a round', ''],
+    ['on a thread', 'for i = 1, 3e5 do end'],
+    ['as a chain', "for i = 1, 3e3 do redis.call('set', i, 1) redis.call('del', i) end"],
+  ])('a script with allow-oom uses the share of consumers and no more, %s', (_, work) =>
+    inCluster(async (cluster) => {
+      await overfilled(cluster);
+      const store = (flags: string, key: string) => {
+        const source = `#!lua flags=${flags}\n${work} return redis.call('set', KEYS[1], ('v'):rep(3e4))`;
+        return cluster.ask(cluster.node(2), `EVAL ${JSON.stringify(source)} 1 ${key}`);
+      };
+      expect(await store('allow-stale', 'a')).toMatch(/^ERR out-of-memory /);
+      for (const key of 'abcd') expect(await store('allow-oom', key)).toBe('OK');
+      expect(await store('allow-oom', 'e')).toMatch(/^ERR out-of-memory /);
     }));
 });
 
