@@ -19,6 +19,7 @@ import { Quarters } from '../store/reserve.js';
 import { logicalSize, type OnSkip, SKIPPED_KEYS } from '../store/store.js';
 import type { Limits } from './limits.js';
 import type { Cursors } from './listing/cursors.js';
+import { SortedKeys } from './listing/sorted-keys.js';
 import { isLong } from './long-names.js';
 import { Failure, type Reply } from './replies/reply.js';
 import { Reader } from './replies/wire.js';
@@ -154,6 +155,13 @@ class Layer {
   /** Of the keys, values, pages and messages here, without deletions. */
   bytes = 0;
   readonly below: Layer | undefined;
+  /** The last listing has found that this layer has written all keys below it from `from` on and before `to`. */
+  hides: { readonly from: string; to: string } | undefined;
+  /** The keys that have an item, from the first listing on. */
+  #sorted: SortedKeys | undefined;
+  #itemCount = 0;
+  /** From the first count on: how many written keys exist below, and those that are yet to be looked up. */
+  #replaced: { count: number; readonly unknown: string[] } | undefined;
 
   constructor(below?: Layer) {
     this.below = below;
@@ -163,6 +171,30 @@ class Layer {
     const old = this.items.get(key);
     this.bytes += bytesOf(key, item?.value) - bytesOf(key, old?.value);
     this.items.set(key, item);
+    if (old === undefined) this.#replaced?.unknown.push(key);
+    if (!item === !old) return;
+    this.#itemCount += item ? 1 : -1;
+    if (item) this.#sorted?.add(key);
+    else this.#sorted?.delete(key);
+  }
+
+  get sorted(): SortedKeys {
+    if (this.#sorted) return this.#sorted;
+    addCost(4 * this.items.size + 8 * this.#itemCount);
+    this.#sorted = new SortedKeys([...this.items.keys()].filter((key) => this.items.get(key)));
+    return this.#sorted;
+  }
+
+  /** By how many keys the layer raises their number. Nothing below a layer changes while it lasts. */
+  addedKeys(existsBelow: (key: string) => boolean): number {
+    if (this.wipes) return this.#itemCount;
+    this.#replaced ??= { count: 0, unknown: [...this.items.keys()] };
+    // A look-up may end the request, so a key leaves the list only after it.
+    for (const { unknown } = this.#replaced; unknown.length > 0; unknown.pop()) {
+      addCost(4);
+      if (existsBelow(unknown.at(-1)!)) this.#replaced.count++;
+    }
+    return this.#itemCount - this.#replaced.count;
   }
 
   setPage(key: string, value: string | null): void {
@@ -185,6 +217,8 @@ class Layer {
     this.pages = undefined;
     for (const [key, item] of this.items) this.bytes -= bytesOf(key, item?.value);
     this.items.clear();
+    this.#sorted = this.#replaced = undefined;
+    this.#itemCount = 0;
     this.wipes = true;
   }
 
@@ -354,30 +388,19 @@ export class Keyspace {
    * The keys from `from` on and before `to` (empty: no end), sorted. The caller expects to use `expected` of them, and
    * writes nothing until it has stopped.
    */
-  *range(from: string, to: string, expected = maxPageKeys): Generator<string> {
-    const { items, wipes } = this.#buffered((key) => key >= from && (to === '' || key < to));
-    const added = [...items.keys()].filter((key) => items.get(key)).sort();
-    addCost(8 * added.length);
-    let next = 0;
-    for (let start = from, limit = Math.min(expected, maxPageKeys); !wipes; limit = Math.min(2 * limit, maxPageKeys)) {
-      const page = this.#source.keys(start, to, limit, this.logTime, chargeSkipped);
-      addCost(20 + page.reduce((sum, key) => sum + 4 + (key.length >> 6), 0));
-      for (const key of page) {
-        while (next < added.length && added[next]! < key) yield added[next++]!;
-        if (!items.has(key)) yield key;
-      }
-      if (page.length < limit) break;
-      start = `${page.at(-1)}\0`;
-    }
-    yield* added.slice(next);
+  range(from: string, to: string, expected = maxPageKeys): Iterable<string> {
+    return this.#keysAt(this.#top, from, to, expected);
   }
 
   /** The number of all keys. */
   count(): number {
-    const { items, wipes } = this.#buffered(() => true);
-    let count = wipes ? 0 : this.#source.count(this.logTime);
-    for (const [key, item] of items) count += (item ? 1 : 0) - (!wipes && this.#stored(key) ? 1 : 0);
-    return count;
+    let count = 0;
+    for (let layer: Layer | undefined = this.#top; layer; layer = layer.below) {
+      const { below } = layer;
+      count += layer.addedKeys((key) => this.#find(key, below) !== null);
+      if (layer.wipes) return count;
+    }
+    return count + this.#source.count(this.logTime);
   }
 
   /** The deadline that is so many ms away. A past one is never 0, which would mean none. */
@@ -591,7 +614,7 @@ export class Keyspace {
     this.#readBytes = 0;
   }
 
-  #find(key: string, top: Layer): Item | null {
+  #find(key: string, top: Layer | undefined): Item | null {
     for (let layer: Layer | undefined = top; layer; layer = layer.below) {
       const item = layer.items.get(key);
       if (item !== undefined) return item;
@@ -612,14 +635,41 @@ export class Keyspace {
     return stored;
   }
 
-  /** The newest write of each key that passes a test, and whether the source is hidden. */
-  #buffered(test: (key: string) => boolean): Pick<Layer, 'items' | 'wipes'> {
-    const items = new Map<string, Item | null>();
-    for (let layer: Layer | undefined = this.#top; layer; layer = layer.below) {
-      addCost(4 * layer.items.size);
-      for (const [key, item] of layer.items) if (test(key) && !items.has(key)) items.set(key, item);
-      if (layer.wipes) return { items, wipes: true };
+  /** As `range`, without the layers above this one. */
+  #keysAt(layer: Layer | undefined, from: string, to: string, expected: number): Iterable<string> {
+    if (!layer) return this.#storedKeys(from, to, expected);
+    if (layer.items.size === 0 && !layer.wipes) return this.#keysAt(layer.below, from, to, expected);
+    return this.#merged(layer, from, to, expected);
+  }
+
+  /** Reads no further below the layer than its caller does. A loop that deletes the first keys passes each once. */
+  *#merged(layer: Layer, from: string, to: string, expected: number): Generator<string> {
+    if (layer.hides?.from !== from) layer.hides = { from, to: from };
+    const { hides } = layer;
+    const isAllHidden = layer.wipes || (to !== '' && hides.to >= to);
+    const own = layer.sorted.range(from, to);
+    const nextOwn = () => {
+      addCost(8);
+      return own.next().value;
+    };
+    let [next, isHidden] = [nextOwn(), true];
+    for (const key of isAllHidden ? [] : this.#keysAt(layer.below, hides.to, to, expected)) {
+      for (; next !== undefined && next <= key; next = nextOwn()) yield next;
+      if (!layer.items.has(key)) {
+        isHidden = false;
+        yield key;
+      } else if (isHidden) hides.to = `${key}\0`;
     }
-    return { items, wipes: false };
+    for (; next !== undefined; next = nextOwn()) yield next;
+  }
+
+  *#storedKeys(from: string, to: string, expected: number): Generator<string> {
+    for (let start = from, limit = Math.min(expected, maxPageKeys); ; limit = Math.min(2 * limit, maxPageKeys)) {
+      const page = this.#source.keys(start, to, limit, this.logTime, chargeSkipped);
+      addCost(20 + page.reduce((sum, key) => sum + 4 + (key.length >> 6), 0));
+      yield* page;
+      if (page.length < limit) return;
+      start = `${page.at(-1)}\0`;
+    }
   }
 }

@@ -104,6 +104,64 @@ it('reads, listings and counts agree with a model, through writes, wipes and und
   }
 });
 
+it('listings and counts between thousands of writes agree with a model, in each layer', () => {
+  const dice = new Dice(2);
+  const name = () => `k${dice.below(3_000)}`;
+  let model = new Set(Array.from({ length: 500 }, name));
+  const keyspace = keyspaceOver(new MapSource(Object.fromEntries([...model].map((key) => [key, '1']))));
+  const work = () => {
+    for (let step = 0; step < 8; step++) {
+      const doomed = dice.once(3) ? [...model].sort().slice(0, 700) : dice.many(0, 50, name);
+      for (const key of doomed) expect(keyspace.delete(key)).toBe(model.delete(key));
+      for (const key of dice.many(0, 700, name)) if (model.add(key)) keyspace.put(key, '1', 0);
+      const [from, to] = [dice.of('', '', name()), dice.of('', name())];
+      const expected = [...model].filter((key) => key >= from && (to === '' || key < to)).sort();
+      expect([[...keyspace.range(from, to)].join(), keyspace.count()]).toEqual([expected.join(), model.size]);
+    }
+  };
+  for (let request = 0; request < 8; request++) {
+    const before = new Set(model);
+    keyspace.begin('all');
+    work();
+    if (request === 5) for (const keys of [keyspace, model]) keys.clear();
+    keyspace.atomically(work);
+    work();
+    keyspace.finish();
+    if (request % 3 !== 0) continue;
+    keyspace.undo();
+    model = before;
+  }
+});
+
+it.each([
+  ['deletes', '', 'cursor', "redis.call('del', key)"],
+  ['deletes, always from the start', '', '0', "redis.call('del', key)"],
+  ['rewrites', '', 'cursor', "redis.call('expire', key, 100)"],
+  ['renames', '', 'cursor', "redis.call('rename', key, 'z' .. key)"],
+  ['deletes and counts', '', 'cursor', "redis.call('del', key) redis.call('dbsize')"],
+  [
+    'reads its own writes',
+    "for _, key in ipairs(redis.call('keys', '*')) do redis.call('incr', key) end",
+    'cursor',
+    '',
+  ],
+])('a script that scans and %s takes steps in proportion to the keys', (_, before, cursor, each) => {
+  const program = scriptOf(`${before} local cursor, seen = '0', 0
+    repeat
+      local page = redis.call('scan', ${cursor}, 'match', 'k*')
+      for _, key in ipairs(page[2]) do ${each} seen = seen + 1 end
+      cursor = page[1]
+    until cursor == '0'
+    return seen`);
+  const stepsPerKey = (length: number) => {
+    const source = new MapSource(Object.fromEntries(Array.from({ length }, (_, i) => [`k${i}`, '1'])));
+    const budget = longBudget();
+    expect(runRequest({ program, permissions: 'all' }, keyspaceOver(source), budget)).toMatchObject({ reply: length });
+    return budget.steps / length;
+  };
+  expect(stepsPerKey(1_000)).toBeLessThan(1.1 * stepsPerKey(250));
+});
+
 function scanned(keyspace: Keyspace, cursor = '0'): readonly string[] {
   const [next, keys] = done(keyspace, ['SCAN', cursor, 'COUNT', '2']).reply as [string, string[]];
   return next === '0' ? keys : [...keys, ...scanned(keyspace, next)];

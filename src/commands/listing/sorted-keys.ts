@@ -1,0 +1,54 @@
+/** A set of keys in their order. It consists of sorted blocks, none of them empty, so a change moves few keys. */
+
+const blockKeys = 256;
+
+/** The first index below `count` that is not `isBefore`; else `count`. */
+function bisect(count: number, isBefore: (index: number) => boolean): number {
+  let low = 0;
+  for (let high = count; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (isBefore(middle)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+export class SortedKeys {
+  readonly #blocks: string[][] = [];
+
+  /** `keys` are distinct. */
+  constructor(keys: readonly string[]) {
+    const sorted = keys.toSorted();
+    for (let at = 0; at < sorted.length; at += blockKeys) this.#blocks.push(sorted.slice(at, at + blockKeys));
+  }
+
+  /** Adds a key that the set lacks. */
+  add(key: string): void {
+    const { number, block, at } = this.#placeOf(key);
+    block.splice(at, 0, key);
+    this.#blocks[number] = block;
+    if (block.length === 2 * blockKeys) this.#blocks.splice(number + 1, 0, block.splice(blockKeys));
+  }
+
+  /** Deletes a key that the set has. */
+  delete(key: string): void {
+    const { number, block, at } = this.#placeOf(key);
+    block.splice(at, 1);
+    if (block.length === 0) this.#blocks.splice(number, 1);
+  }
+
+  /** The keys from `from` on and before `to` (empty: no end). The set must not change meanwhile. */
+  *range(from: string, to: string): Generator<string, undefined> {
+    for (let { number, at } = this.#placeOf(from); number < this.#blocks.length; number++, at = 0)
+      for (const block = this.#blocks[number]!; at < block.length; at++) {
+        if (to !== '' && block[at]! >= to) return;
+        yield block[at]!;
+      }
+  }
+
+  #placeOf(key: string) {
+    const number = bisect(this.#blocks.length - 1, (index) => this.#blocks[index]!.at(-1)! < key);
+    const block = this.#blocks[number] ?? [];
+    return { number, block, at: bisect(block.length, (index) => block[index]! < key) };
+  }
+}
