@@ -36,9 +36,11 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   embed: ['monitor', 'reader', 'client', 'server', 'replica', 'protocol', 'store', 'kernel', 'env'],
   sim: ['client', 'server', 'replica', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
   bench: ['format', 'server', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env', 'client'],
+  'test-server': ['sim', 'server', 'executor', 'replica', 'protocol', 'env'],
   ui: ['client', 'protocol'],
   cli: [
     'ui',
+    'test-server',
     'monitor',
     'bench',
     'sim',
@@ -167,7 +169,7 @@ describe('the checkers of the simulation', () => {
 
 describe('the deterministic parts', () => {
   /** The folders that reach the real world. Every other one is deterministic, and so is a new one. */
-  const exempt = ['bench', 'cli', 'client', 'embed', 'env', 'kernel', 'monitor', 'reader', 'sim', 'ui'];
+  const exempt = ['bench', 'cli', 'client', 'embed', 'env', 'kernel', 'monitor', 'reader', 'sim', 'test-server', 'ui'];
   const files = sources.filter((path) => !exempt.includes(folderOf(path)));
 
   it('are all folders but some that exist', () => {

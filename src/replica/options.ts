@@ -29,6 +29,8 @@ export interface NodeOptions extends OptionValues<typeof nodeOptionTable> {
   /** The system's limit of open files, if that is the reason for a low `maxConnections`. */
   readonly maxFiles?: number;
   readonly log: NodeLog;
+  /** The node founds a cluster of one at once, and refuses other nodes: it would forget what it promises them. */
+  readonly staysAlone?: boolean;
   /** Bytes of a log segment; smaller in tests. */
   readonly segmentBytes?: number;
   /** Maximum bytes of entries in one append; a single larger entry is sent alone. Smaller in tests. */
@@ -40,6 +42,9 @@ export interface NodeOptions extends OptionValues<typeof nodeOptionTable> {
   /** Lets a checker watch the node. */
   readonly observer?: NodeObserver;
 }
+
+/** Why a node with `staysAlone` refuses another. */
+export const aloneReason = 'this is a server for tests, which keeps nothing and forms no cluster with other nodes';
 
 /** How long a stopping node may take to finish what is under way, ms. */
 export const graceMs = 2_000;

@@ -55,7 +55,10 @@ export type RunningNode = Pick<
  * Starts a node, which accepts clients when this resolves, with a quorum or without. Rejects with a NodeError: one line
  * for the user.
  */
-export async function startNode(env: Env, options: NodeOptions): Promise<RunningNode> {
+export const startNode: (env: Env, options: NodeOptions) => Promise<RunningNode> = startRuntime;
+
+/** Like `startNode`, for a caller that reaches into the parts of the node. */
+export async function startRuntime(env: Env, options: NodeOptions): Promise<NodeRuntime> {
   checkPeers(options);
   const waiting: Socket[] = [];
   let accept = (socket: Socket): void => {

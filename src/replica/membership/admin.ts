@@ -19,6 +19,7 @@ import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 import { USERS_VERSION } from '../../store/config.js';
 import { handOver } from '../health/handover.js';
+import { aloneReason } from '../options.js';
 import type { Replica } from '../replica.js';
 import { hasParameters, PARAMETERS_VERSION } from '../users/secrets.js';
 import { askStatus } from './ask.js';
@@ -50,6 +51,7 @@ export function answerRequest(replica: Replica, line: string, answer: (line: str
   if (request.request === 'status') reply(status(replica));
   else if (request.request === 'report') void replica.application.reportOf(request.id).then(answer);
   else if (request.request === 'backup') reply(failure('a backup needs a connection of its own', null, false));
+  else if (/^(join|add)$/.test(request.request) && replica.options.staysAlone) reply(failure(aloneReason, null, false));
   else if (raft?.role !== 'leader') reply(elsewhere(replica));
   else if (request.request === 'join') join(replica, raft, request, reply);
   else if (/^(user|script|limit)$/.test(request.request) && replica.rejoining.withholds) reply(notServing);

@@ -2,6 +2,7 @@
  * Which cluster the node belongs to. A folder that has a founding record belongs to that cluster. Without one, the node
  * takes the first of these ways that applies:
  *
+ *     a server for tests                it founds a cluster of one without waiting, and stays alone
  *     a cluster has claimed it before   it asks that cluster to admit it (the note `claim`)
  *     --join                            it asks the nodes at these addresses
  *     --peers with other nodes          it waits for all of them, and they found a cluster together
@@ -19,11 +20,11 @@ import { equalBytes, toHex } from '../../log/bytes.js';
 import { abandon } from '../../log/recovery/abandon.js';
 import type { Founding } from '../../log/types.js';
 import { isAddress } from '../../protocol/address.js';
-import type { Refusal } from '../../transport/refusal.js';
+import { type Refusal, refuse } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
 import { addressesToAsk } from '../folder.js';
 import type { ReplicaHost } from '../host.js';
-import { NodeError, type NodeErrorCode, outError, type PeerAddress, StrayError } from '../options.js';
+import { aloneReason, NodeError, type NodeErrorCode, outError, type PeerAddress, StrayError } from '../options.js';
 import { ClusterDiscovery } from './cluster-discovery.js';
 import { describe, FirstStart } from './founding.js';
 import { Incarnations, originIn } from './incarnations.js';
@@ -85,6 +86,10 @@ export class ClusterChoice {
       this.#settle();
       this.#host.replica.begin();
       this.rejoining.begin();
+      return;
+    }
+    if (this.#host.options.staysAlone) {
+      this.firstStart.foundAlone();
       return;
     }
     const { dataDir, join, log, peers } = this.#host.options;
@@ -196,6 +201,7 @@ export class ClusterChoice {
 
   /** Judges a peer's hello. Returns undefined to accept the peer, or the refusal to send it. */
   judge(hello: Hello): Refusal | undefined {
+    if (this.#host.options.staysAlone) return refuse(aloneReason);
     const refusal = this.firstStart.judge(hello);
     this.clusterDiscovery.greeted(hello);
     const own = this.#host.log.founding;

@@ -1,0 +1,147 @@
+/**
+ * The nodes of one test server, and what a test does to them.
+ *
+ * Invariant: a node's port stays bound until the server stops, also while the node is dead. Otherwise the system could
+ * give it to another test's server, and the clients of this test would write there.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Env, Listener } from '../env/env.js';
+import { memoryOfProcess } from '../env/memory.js';
+import { realEnv } from '../env/real.js';
+import { newClient } from '../executor/client.js';
+import { LOCAL_USER } from '../protocol/local-admin.js';
+import { defaultNodeOptions, type NodeRuntime, startRuntime } from '../server/main.js';
+import type { SimDisk } from '../sim/disk.js';
+import { inMemoryOptions, memoryBesideDisk, memoryDisk } from './in-memory.js';
+import { NodeProcess } from './process.js';
+
+const host = '127.0.0.1';
+/** A call that waits for the nodes fails after this time. */
+const maxWaitMs = 60_000;
+
+/** What outlives the processes of a node, and the last of them. */
+interface Machine {
+  readonly id: number;
+  readonly listener: Listener;
+  readonly disk: SimDisk;
+  process?: NodeProcess;
+  runtime?: NodeRuntime;
+}
+
+export class TestCluster {
+  isStopped = false;
+  readonly #machines: Machine[] = [];
+  readonly #env: Env = realEnv();
+  #wallShiftMs = 0;
+
+  get addresses(): string[] {
+    return this.#machines.map(({ listener }) => `${host}:${listener.port}`);
+  }
+
+  async start(nodes: number): Promise<void> {
+    try {
+      for (let id = 1; id <= nodes; id++) await this.#addMachine(id);
+      for (const machine of this.#machines) await this.#boot(machine);
+      await this.#until(() =>
+        this.#running.every(({ replica, links }) => replica.raft && links.up.length === nodes - 1),
+      );
+      // Saves the first election time-out.
+      const { replica } = this.#running[0]!;
+      if (replica.raft!.term === 0) replica.consensus.raftForInput()!.campaign();
+      replica.wake();
+      await this.#commit();
+    } catch (error) {
+      this.stop();
+      throw error;
+    }
+  }
+
+  async #addMachine(id: number): Promise<void> {
+    const machine: Machine = {
+      id,
+      disk: memoryDisk((callback) => machine.process!.env.timers.defer(callback)),
+      listener: await this.#env.network.listen(host, 0, (socket) =>
+        machine.process ? machine.process.accept(socket) : socket.destroy(),
+      ),
+    };
+    this.#machines.push(machine);
+  }
+
+  async #boot(machine: Machine): Promise<void> {
+    const { id, disk, listener } = machine;
+    const clock = { ...this.#env.clock, wall: () => this.#env.clock.wall() + this.#wallShiftMs };
+    const peers = this.addresses.map((address, at) => ({ id: at + 1, address }));
+    const process = new NodeProcess({ ...this.#env, clock, disk });
+    machine.process = process;
+    machine.runtime = await startRuntime(process.env, {
+      ...defaultNodeOptions,
+      ...inMemoryOptions,
+      ...(peers.length > 1 ? { peers } : { staysAlone: true }),
+      id,
+      host,
+      port: listener.port,
+      memoryBytes: memoryBesideDisk(memoryOfProcess()),
+      log: () => {},
+    });
+  }
+
+  async reset(): Promise<void> {
+    const administrator = newClient(0, `${host}:0`, 0, 'resp', { user: LOCAL_USER, isProved: true });
+    const { node } = await this.#leader();
+    this.#wallShiftMs = 0;
+    const reply = await node.execute(administrator, [{ args: ['flushall'] }]);
+    if (reply !== '+OK\r\n') throw new Error(`the test server could not delete its keys: ${reply.slice(1).trim()}`);
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    for (const { process, listener } of this.#machines.splice(0)) {
+      process?.kill();
+      listener.close();
+    }
+  }
+
+  get #running(): NodeRuntime[] {
+    return this.#machines.flatMap(({ process, runtime }) => (process?.state === 'running' ? runtime! : []));
+  }
+
+  /** The leader, if all running nodes follow it. */
+  get #leading(): NodeRuntime | undefined {
+    const running = this.#running;
+    return running.find(({ options }) => running.every(({ replica }) => replica.raft?.leader === options.id));
+  }
+
+  #leader(): Promise<NodeRuntime> {
+    return this.#until(() => this.#leading);
+  }
+
+  /** Resolves when all running nodes have applied a new entry, which a leader appends once `prepare` returns true. */
+  async #commit(prepare = (_leader: NodeRuntime) => true): Promise<void> {
+    let [term, index] = [0, 0];
+    await this.#until(() => {
+      const leader = this.#leading;
+      if (!leader) return false;
+      const { consensus, raft } = leader.replica;
+      if (raft!.term === term) return this.#running.every(({ store }) => store.applied >= index);
+      const proposed = prepare(leader) ? consensus.proposeEmpty() : undefined;
+      if (proposed !== undefined) [term, index] = [raft!.term, proposed];
+      return false;
+    });
+  }
+
+  /** Waits for something that needs a majority. */
+  async #until<T>(find: () => T | false | undefined): Promise<T> {
+    const [running, all] = [this.#running, this.#machines.length];
+    if (2 * running.length <= all)
+      throw new Error(
+        `the test server has no leader with ${running.length} of ${all} nodes running; call restart() first`,
+      );
+    for (const deadline = performance.now() + maxWaitMs; performance.now() < deadline; await sleep(1)) {
+      const failed = running.find(({ stopping }) => stopping);
+      if (failed) throw new Error(`a node of the test server has stopped: ${(await failed.failed).message}`);
+      const found = find();
+      if (found) return found;
+    }
+    throw new Error(`the nodes of the test server have committed nothing for ${maxWaitMs / 1000} s`);
+  }
+}

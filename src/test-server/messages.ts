@@ -1,0 +1,15 @@
+/** What a test and the thread of its servers tell each other. */
+
+export type Action = { readonly type: 'start'; readonly nodes: number } | { readonly type: 'reset' | 'stop' };
+
+export interface ToThread {
+  readonly call: number;
+  readonly server: number;
+  readonly action: Action;
+}
+
+export type FromThread =
+  | { readonly type: 'done'; readonly call: number; readonly addresses: readonly string[] }
+  | { readonly type: 'failed'; readonly call: number; readonly reason: string }
+  /** The thread has had no server for a while. */
+  | { readonly type: 'idle' };

@@ -1,0 +1,192 @@
+/**
+ * Stands in for the process of one node, which can be frozen or killed while other nodes on the thread go on.
+ *
+ * A node runs only when its `Env` calls it back, so this one passes every callback through `deliver`.
+ *
+ * Invariants: a frozen node gets its callbacks later, in their order. A killed node gets none, and leaves no timer,
+ * socket or thread behind.
+ */
+import type { Env, Network, Socket, SocketHandlers, Threads, Timer } from '../env/env.js';
+
+export class NodeProcess {
+  readonly env: Env;
+  readonly sockets = new Set<ProcessSocket>();
+  /** The timers and threads to cancel at the end. */
+  readonly #owned = new Set<Timer>();
+  /** A set, so that an interval fires once after a freeze. */
+  readonly #held = new Set<() => void>();
+  #state: 'running' | 'frozen' | 'killed' = 'running';
+  #accept: ((socket: Socket) => void) | undefined;
+
+  /** The caller listens on the node's port, and passes connections to `accept`. */
+  constructor(outer: Env) {
+    const { timers, secrets } = outer;
+    this.env = {
+      ...outer,
+      timers: {
+        after: (ms, callback) => this.#timer((fire) => timers.after(ms, fire), callback, true),
+        every: (ms, callback) => this.#timer((fire) => timers.every(ms, fire), callback, false),
+        defer: (callback) => timers.defer(this.gated(callback)),
+      },
+      secrets: {
+        ...secrets,
+        stretch: (password, salt, cost, done) => secrets.stretch(password, salt, cost, this.gated(done)),
+      },
+      network: this.#network(outer.network),
+      threads: this.#threads(outer.threads),
+    };
+  }
+
+  get state(): 'running' | 'frozen' | 'killed' {
+    return this.#state;
+  }
+
+  accept(socket: Socket): void {
+    if (this.#accept) this.gated(this.#accept)(new ProcessSocket(this, socket));
+    else socket.destroy();
+  }
+
+  freeze(): void {
+    this.#state = 'frozen';
+    for (const socket of this.sockets) socket.regulate();
+  }
+
+  resume(): void {
+    this.#state = 'running';
+    for (const callback of this.#held) callback();
+    this.#held.clear();
+    for (const socket of this.sockets) socket.regulate();
+  }
+
+  kill(): void {
+    this.#state = 'killed';
+    this.#accept = undefined;
+    this.#held.clear();
+    for (const owned of this.#owned) owned.cancel();
+    for (const socket of this.sockets) socket.destroy();
+  }
+
+  /** Wraps a callback of the node. */
+  gated<Args extends unknown[]>(callback: (...args: Args) => void): (...args: Args) => void {
+    return (...args) => this.#deliver(() => callback(...args));
+  }
+
+  #deliver(callback: () => void): void {
+    if (this.#state === 'running') callback();
+    else if (this.#state === 'frozen') this.#held.add(callback);
+  }
+
+  #timer(start: (fire: () => void) => Timer, callback: () => void, isOnce: boolean): Timer {
+    const fire = (): void => {
+      if (isOnce) this.#owned.delete(timer);
+      callback();
+    };
+    const timer = start(() => this.#deliver(fire));
+    this.#owned.add(timer);
+    return {
+      cancel: () => {
+        timer.cancel();
+        this.#owned.delete(timer);
+        this.#held.delete(fire);
+      },
+    };
+  }
+
+  #network(network: Network): Network {
+    const close = (): void => {
+      this.#accept = undefined;
+    };
+    return {
+      ...network,
+      listen: async (_, port, accept) => {
+        this.#accept = accept;
+        return { port, close };
+      },
+      dial: (host, port, connected) => {
+        const onConnect = this.gated(() => socket.isDestroyed || connected());
+        const socket: ProcessSocket = new ProcessSocket(this, network.dial(host, port, onConnect));
+        return socket;
+      },
+    };
+  }
+
+  #threads(threads: Threads): Threads {
+    return {
+      open: (task) => {
+        const thread = threads.open(task);
+        let stops = 0;
+        const stop = (): void => {
+          stops++;
+          thread.stop();
+        };
+        this.#owned.add({ cancel: stop });
+        return {
+          stop,
+          call: (input, maxMs, done) => {
+            const before = stops;
+            // After a freeze the node may stop the thread before the held result arrives.
+            const unlessStopped: typeof done = (result) => stops === before && done(result);
+            thread.call(input, maxMs, this.gated(unlessStopped));
+          },
+        };
+      },
+    };
+  }
+}
+
+/** A socket that reads nothing while its process is frozen, so that the sender feels back-pressure. */
+class ProcessSocket implements Socket {
+  readonly remote: string;
+  isDestroyed = false;
+  readonly #process: NodeProcess;
+  readonly #socket: Socket;
+  #handlers: SocketHandlers | undefined;
+  #isPaused = false;
+
+  constructor(process: NodeProcess, socket: Socket) {
+    this.remote = socket.remote;
+    this.#process = process;
+    this.#socket = socket;
+    process.sockets.add(this);
+    socket.on({
+      data: process.gated((bytes) => this.isDestroyed || this.#handlers?.data(bytes)),
+      end: process.gated(() => this.isDestroyed || this.#handlers?.end()),
+      drain: process.gated(() => this.isDestroyed || this.#handlers?.drain()),
+      close: process.gated((error) => {
+        process.sockets.delete(this);
+        this.#handlers?.close(error);
+      }),
+    });
+    this.regulate();
+  }
+
+  regulate(isPaused = this.#isPaused): void {
+    this.#isPaused = isPaused;
+    if (isPaused || this.#process.state !== 'running') this.#socket.pause();
+    else this.#socket.resume();
+  }
+
+  get queued(): number {
+    return this.#socket.queued;
+  }
+
+  get inFlight(): number | undefined {
+    return this.#socket.inFlight;
+  }
+
+  readonly write: Socket['write'] = (bytes) => this.#socket.write(bytes);
+  readonly writeCopy: Socket['writeCopy'] = (bytes, start, end) => this.#socket.writeCopy(bytes, start, end);
+  readonly writeLatin1: Socket['writeLatin1'] = (text) => this.#socket.writeLatin1(text);
+  readonly pause = (): void => this.regulate(true);
+  readonly resume = (): void => this.regulate(false);
+  readonly end = (): void => this.#socket.end();
+
+  destroy(): void {
+    this.isDestroyed = true;
+    this.#socket.destroy();
+  }
+
+  on(handlers: SocketHandlers): void {
+    this.#handlers = handlers;
+  }
+}

@@ -1,0 +1,95 @@
+/**
+ * A real server for the tests of an application: `import { startTestServer } from 'distributed/test'`.
+ *
+ * Concept: the nodes are those of production, with real sockets on loopback, and with their disks in memory. All
+ * servers share one thread (thread.ts), where a runner's fake timers do not reach them, and which loads the node's code
+ * once. cluster.ts is one server, and process.ts lets a node freeze or die while the thread goes on.
+ *
+ * Invariants: this file uses no timer and no clock. Only messages to the thread control a server, so no client on the
+ * network can. The thread keeps the process alive only while a call waits for it.
+ */
+import { Worker } from 'node:worker_threads';
+import { packageFile } from '../env/package-files.js';
+import type { Action, FromThread, ToThread } from './messages.js';
+
+/** Calls take effect in their order. The functions need no `this`. */
+export interface TestServer {
+  /** `redis://127.0.0.1:PORT` of the first node. */
+  readonly url: string;
+  /** `127.0.0.1:PORT` of the first node. */
+  readonly address: string;
+  /** Deletes all keys, and sets `TIME` back to the real time. Scripts, users and connections stay. */
+  reset(): Promise<void>;
+  /** Closes all connections and ports, and drops the data. */
+  stop(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+class ServerThread {
+  /** Why the thread takes no more calls. */
+  ended: string | undefined;
+  // The flags of the test runner, such as --import and --input-type, are not meant for this thread.
+  readonly #worker = new Worker(packageFile('dist/test-server/thread.js'), { execArgv: [] });
+  readonly #calls = new Map<number, { resolve(addresses: readonly string[]): void; reject(error: Error): void }>();
+  #lastCall = 0;
+
+  constructor() {
+    this.#worker.on('error', (error) => this.#end(`the test server has failed: ${error.message}`));
+    this.#worker.on('message', (message: FromThread) => this.#receive(message));
+  }
+
+  call(server: number, action: Action): Promise<readonly string[]> {
+    return new Promise((resolve, reject) => {
+      if (this.ended !== undefined) throw new Error(this.ended);
+      this.#calls.set(++this.#lastCall, { resolve, reject });
+      this.#worker.ref();
+      this.#worker.postMessage({ call: this.#lastCall, server, action } satisfies ToThread);
+    });
+  }
+
+  #receive(message: FromThread): void {
+    if (message.type === 'idle') {
+      // A call may have crossed this message.
+      if (this.#calls.size === 0) this.#end('the test server has stopped');
+      return;
+    }
+    const call = this.#calls.get(message.call);
+    this.#calls.delete(message.call);
+    if (this.#calls.size === 0) this.#worker.unref();
+    if (message.type === 'done') call?.resolve(message.addresses);
+    else call?.reject(new Error(message.reason));
+  }
+
+  #end(reason: string): void {
+    this.ended = reason;
+    for (const { reject } of this.#calls.values()) reject(new Error(reason));
+    this.#calls.clear();
+    void this.#worker.terminate();
+  }
+}
+
+let shared: ServerThread | undefined;
+let lastServer = 0;
+
+/** Starts a server in memory, on a free port of 127.0.0.1. Resolves when it serves reads and writes. */
+export async function startTestServer(): Promise<TestServer> {
+  if (shared === undefined || shared.ended !== undefined) shared = new ServerThread();
+  const [thread, id] = [shared, ++lastServer];
+  const addresses = await thread.call(id, { type: 'start', nodes: 1 });
+  let stopping: Promise<unknown> | undefined;
+  const call = async (action: Action): Promise<readonly string[]> => {
+    if (stopping) throw new Error('the test server has stopped; start another with startTestServer()');
+    return thread.call(id, action);
+  };
+  const stop = async (): Promise<void> => {
+    stopping ??= call({ type: 'stop' });
+    await stopping;
+  };
+  return {
+    url: `redis://${addresses[0]}`,
+    address: addresses[0]!,
+    reset: async () => void (await call({ type: 'reset' })),
+    stop,
+    [Symbol.asyncDispose]: stop,
+  };
+}

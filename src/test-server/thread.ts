@@ -1,0 +1,32 @@
+/** The thread of all test servers (test-server.ts). It runs the calls for each server one after the other. */
+import { parentPort } from 'node:worker_threads';
+import { TestCluster } from './cluster.js';
+import type { Action, FromThread, ToThread } from './messages.js';
+
+/** How long the thread waits for another server. It has to end, because Jest starts one for each file of tests. */
+const idleMs = 3_000;
+
+const servers = new Map<number, { readonly cluster: TestCluster; lastCall: Promise<void> }>();
+const tell = (message: FromThread): void => parentPort!.postMessage(message);
+const idle = setTimeout(() => servers.size === 0 && tell({ type: 'idle' }), idleMs);
+
+async function act(cluster: TestCluster, action: Action): Promise<readonly string[]> {
+  if (action.type === 'start') await cluster.start(action.nodes);
+  else await cluster[action.type]();
+  return cluster.addresses;
+}
+
+parentPort!.on('message', ({ call, server: id, action }: ToThread) => {
+  if (action.type === 'start') servers.set(id, { cluster: new TestCluster(), lastCall: Promise.resolve() });
+  const server = servers.get(id)!;
+  server.lastCall = server.lastCall.then(async () => {
+    try {
+      tell({ type: 'done', call, addresses: await act(server.cluster, action) });
+    } catch (error) {
+      tell({ type: 'failed', call, reason: (error as Error).message });
+    }
+    if (!server.cluster.isStopped) return;
+    servers.delete(id);
+    idle.refresh();
+  });
+});

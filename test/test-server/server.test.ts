@@ -1,0 +1,89 @@
+/** `startTestServer`: start, reset and stop. */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { startTestServer } from '../../src/test-server/test-server.js';
+import { removeFolder, temporaryFolder } from '../support/cluster.js';
+import { root } from '../support/sources.js';
+import { expectSpeed } from '../support/speed.js';
+import { clientOf, redis, run, started } from './support.js';
+
+const imported = `import { startTestServer } from ${JSON.stringify(join(root, 'dist/test-server/test-server.js'))};`;
+
+/** Runs a program in an empty folder, which has to stay empty. Resolves with all that it has printed. */
+async function outputOf(code: string): Promise<string> {
+  const cwd = temporaryFolder();
+  onTestFinished(() => removeFolder(cwd));
+  const options = { cwd, env: { ...process.env, TMPDIR: cwd, HOME: cwd } };
+  const { stdout, stderr } = await run(process.execPath, ['--input-type=module', '-e', imported + code], options);
+  expect(readdirSync(cwd)).toEqual([]);
+  return stdout + stderr;
+}
+
+it('runs many servers side by side, each with its own data', async () => {
+  const servers = await Promise.all(Array.from({ length: 20 }, () => started()));
+  for (const server of servers) expect(await redis(server, 'RPUSH', 'list', 'x')).toBe('1');
+  await servers[0]!.stop();
+  await servers[1]!.reset();
+  expect(await redis(servers[2]!, 'LLEN', 'list')).toBe('1');
+});
+
+it('writes no file, prints nothing, and lets the process end, even without stop()', async () => {
+  expect(await outputOf('await (await startTestServer()).stop(); await (await startTestServer()).reset();')).toBe('');
+});
+
+it('ends its thread after the last server, and starts another for the next', async () => {
+  const code = `const ended = new Promise((end) => process.once('worker', (worker) => worker.once('exit', end)));
+    const alive = setInterval(() => {}, 1000);
+    const first = await startTestServer();
+    await first.stop();
+    await ended;
+    clearInterval(alive);
+    await first.stop();
+    console.log((await startTestServer()).url);`;
+  expect(await outputOf(code)).toMatch(/^redis:\/\/127\.0\.0\.1:\d+\n$/);
+});
+
+it('deletes the keys in reset(), whatever clients may do, and keeps scripts, users and connections', async () => {
+  const server = await started();
+  const client = await clientOf(server.address);
+  await client.set('a', '1');
+  await redis(server, 'HSET', 'h', 'f', '1');
+  const sha = await redis(server, 'SCRIPT', 'LOAD', 'return 7');
+  expect(await redis(server, 'ACL', 'SETUSER', 'ada', 'on', '>secret-of-ada', '~*', '&*', '+@all')).toBe('OK');
+  expect(await redis(server, 'ACL', 'SETUSER', 'default', '-@all', '+@read')).toBe('OK');
+  await server.reset();
+  expect(await client.get('a')).toBeUndefined();
+  const ada = { url: `redis://ada:secret-of-ada@${server.address}` };
+  expect([await redis(ada, 'DBSIZE'), await redis(ada, 'EVALSHA', sha, '0')]).toEqual(['0', '7']);
+});
+
+it('runs long scripts, and takes more data than its log holds', async () => {
+  const server = await started();
+  const script = "for i = 1, 20000 do redis.call('SET', i, string.rep('x', 500)) end return redis.call('DBSIZE')";
+  expect(await redis(server, 'EVAL', script, '0')).toBe('20000');
+  await server.reset();
+  expect(await redis(server, 'DBSIZE')).toBe('0');
+});
+
+it('finishes earlier calls in stop(), closes connections, and refuses later calls', async () => {
+  const server = await started();
+  const client = await clientOf(server.address);
+  await Promise.all([server.reset(), server.stop(), server[Symbol.asyncDispose]()]);
+  await expect(client.get('a')).rejects.toMatchObject({ name: 'ConnectionLost' });
+  await expect(server.reset()).rejects.toThrow('the test server has stopped; start another');
+});
+
+it('starts and resets quickly', async () => {
+  const code = `const times = [performance.now()];
+    const server = await startTestServer();
+    times.push(performance.now());
+    await startTestServer();
+    times.push(performance.now());
+    for (let i = 0; i < 10; i++) await server.reset();
+    console.log(JSON.stringify([times[1] - times[0], times[2] - times[1], (performance.now() - times[2]) / 10]));`;
+  const [first, second, reset] = JSON.parse(await outputOf(code));
+  expectSpeed('the first test server, ms', first, 600);
+  expectSpeed('the second test server, ms', second, 150);
+  expectSpeed('reset(), ms', reset, 10);
+});
