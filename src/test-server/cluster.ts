@@ -93,6 +93,20 @@ export class TestCluster {
     if (reply !== '+OK\r\n') throw new Error(`the test server could not delete its keys: ${reply.slice(1).trim()}`);
   }
 
+  /** Raft's ticks and all time-outs follow the monotonic clock, so only log time and the wall clock move. */
+  async advanceTime(ms: number): Promise<void> {
+    // A new leader repeats the jump to the same time, whether or not it has the entry of the old one.
+    let target: number | undefined;
+    const wallShiftMs = this.#wallShiftMs + ms;
+    await this.#commit(({ replica: { consensus, raft } }) => {
+      target ??= consensus.logTime.now(raft!.term) + ms;
+      // A long request may hold log time. Both clocks move at once, or a date would become a wrong lifetime.
+      if (!consensus.logTime.skipTo(raft!.term, target)) return false;
+      this.#wallShiftMs = wallShiftMs;
+      return true;
+    });
+  }
+
   stop(): void {
     this.isStopped = true;
     for (const { process, listener } of this.#machines.splice(0)) {

@@ -1,6 +1,9 @@
 /** What a test and the thread of its servers tell each other. */
 
-export type Action = { readonly type: 'start'; readonly nodes: number } | { readonly type: 'reset' | 'stop' };
+export type Action =
+  | { readonly type: 'start'; readonly nodes: number }
+  | { readonly type: 'advance'; readonly ms: number }
+  | { readonly type: 'reset' | 'stop' };
 
 export interface ToThread {
   readonly call: number;

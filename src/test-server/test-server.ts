@@ -8,6 +8,7 @@
  * Invariants: this file uses no timer and no clock. Only messages to the thread control a server, so no client on the
  * network can. The thread keeps the process alive only while a call waits for it.
  */
+import { inspect } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { packageFile } from '../env/package-files.js';
 import type { Action, FromThread, ToThread } from './messages.js';
@@ -20,10 +21,15 @@ export interface TestServer {
   readonly address: string;
   /** Deletes all keys, and sets `TIME` back to the real time. Scripts, users and connections stay. */
   reset(): Promise<void>;
+  /** Lets `ms` milliseconds pass for lifetimes and `TIME`. Time-outs, such as that of BLPOP, keep the real time. */
+  advanceTime(ms: number): Promise<void>;
   /** Closes all connections and ports, and drops the data. */
   stop(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
+
+/** A century. */
+const maxAdvanceMs = 36_525 * 86_400_000;
 
 class ServerThread {
   /** Why the thread takes no more calls. */
@@ -89,7 +95,13 @@ export async function startTestServer(): Promise<TestServer> {
     url: `redis://${addresses[0]}`,
     address: addresses[0]!,
     reset: async () => void (await call({ type: 'reset' })),
+    advanceTime: async (ms) => void (await call({ type: 'advance', ms: checkedMs(ms) })),
     stop,
     [Symbol.asyncDispose]: stop,
   };
+}
+
+function checkedMs(ms: number): number {
+  if (typeof ms === 'number' && ms >= 0 && ms <= maxAdvanceMs) return Math.ceil(ms);
+  throw new TypeError(`advanceTime takes milliseconds from 0 to ${maxAdvanceMs} (100 years), not ${inspect(ms)}`);
 }

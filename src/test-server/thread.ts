@@ -12,6 +12,7 @@ const idle = setTimeout(() => servers.size === 0 && tell({ type: 'idle' }), idle
 
 async function act(cluster: TestCluster, action: Action): Promise<readonly string[]> {
   if (action.type === 'start') await cluster.start(action.nodes);
+  else if (action.type === 'advance') await cluster.advanceTime(action.ms);
   else await cluster[action.type]();
   return cluster.addresses;
 }

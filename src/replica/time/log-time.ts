@@ -61,6 +61,14 @@ export class LogTime {
     this.#heldAt = logTime;
   }
 
+  /** Only for a test server, since it breaks the invariant: jumps to `logTime`. False if time is held before that. */
+  skipTo(term: number, logTime: number): boolean {
+    const now = this.now(term);
+    if (logTime > this.#heldAt) return false;
+    this.#offset += Math.max(0, logTime - now);
+    return true;
+  }
+
   /** The stamp for a new entry of `term`, ms. */
   stamp(term: number): number {
     // The wall clock is read first, so a pause between the two readings cannot make it seem ahead.

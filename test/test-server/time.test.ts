@@ -1,0 +1,78 @@
+/** `advanceTime`, and a test server under fake timers. */
+import { once } from 'node:events';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { connect } from '../../src/client/client.js';
+import { clientOf, redis, started } from './support.js';
+
+const hourMs = 3_600_000;
+const hoursAhead = (seconds: string): number =>
+  Math.round(Math.abs(Number.parseInt(seconds, 10) * 1000 - Date.now()) / hourMs);
+
+it('has expired a key when it resolves', async () => {
+  const server = await started();
+  const client = await clientOf(server.address);
+  for (let i = 0; i < 50; i++) {
+    await client.set('a', '1', { ttlMs: hourMs });
+    await server.advanceTime(hourMs);
+    expect(await client.get('a')).toBeUndefined();
+  }
+});
+
+it('moves lifetimes, dates and TIME of one server, until reset()', async () => {
+  const [server, other] = [await started(), await started()];
+  const date = String(Math.floor((Date.now() + 5 * hourMs) / 1000));
+  const hoursLeft = async () => Math.round(Number(await redis(server, 'PTTL', 'dated')) / hourMs);
+  const times = async () =>
+    [await redis(server, 'TIME'), await redis(server, 'EVAL', "return redis.call('TIME')", '0')].map(hoursAhead);
+  await redis(server, 'SET', 'dated', '1', 'EXAT', date);
+  await redis(server, 'HSET', 'hash', 'f', '1');
+  await redis(server, 'EXPIRE', 'hash', '7000');
+  await Promise.all([server.advanceTime(hourMs), server.advanceTime(hourMs)]);
+  expect([await redis(server, 'KEYS', '*'), await hoursLeft(), await times()]).toEqual(['dated', 3, [2, 2]]);
+  expect(hoursAhead(await redis(other, 'TIME'))).toBe(0);
+  await server.reset();
+  expect(await times()).toEqual([0, 0]);
+  await redis(server, 'SET', 'dated', '1', 'EXAT', date);
+  expect(await hoursLeft()).toBe(5);
+});
+
+it('leaves a blocked client waiting', async () => {
+  const server = await started();
+  const popped = redis(server, 'BLPOP', 'list', '600');
+  await expect.poll(() => redis(server, 'INFO', 'clients'), { timeout: 60_000 }).toContain('blocked_clients:1');
+  await server.advanceTime(hourMs);
+  await redis(server, 'RPUSH', 'list', 'x');
+  expect(await popped).toBe('list\nx');
+});
+
+it('lets `connect` write after its session has expired or the keys were deleted, and ends its lock', async () => {
+  const server = await started();
+  const db = connect(server.address);
+  onTestFinished(() => db.close());
+  expect(await db.increment('n')).toBe(1);
+  await server.advanceTime(3 * hourMs);
+  expect(await Promise.all([db.increment('n'), db.increment('n')])).toEqual([2, 3]);
+  await server.reset();
+  expect(await db.increment('n')).toBe(1);
+  const lost = once((await db.lock('job', { ttlMs: 3_000 })).signal, 'abort');
+  await server.advanceTime(36_525 * 24 * hourMs);
+  await lost;
+  expect(await db.increment('n')).toBe(2);
+});
+
+it("works under the runner's fake timers", async () => {
+  vi.useFakeTimers({ now: 0 });
+  onTestFinished(() => void vi.useRealTimers());
+  const server = await started();
+  await redis(server, 'SET', 'a', '1', 'EX', '3000');
+  vi.advanceTimersByTime(hourMs);
+  expect(await redis(server, 'GET', 'a')).toBe('1');
+  await server.advanceTime(hourMs);
+  expect(await redis(server, 'GET', 'a')).toBe('');
+  await server.reset();
+  await server.stop();
+});
+
+it.each([-1, Number.NaN, 1e16, '5', undefined])('refuses to advance by %s', async (ms) => {
+  await expect((await started()).advanceTime(ms as number)).rejects.toThrow('advanceTime takes milliseconds from 0');
+});
