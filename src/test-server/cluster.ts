@@ -107,6 +107,23 @@ export class TestCluster {
     });
   }
 
+  /** Resolves with the leader's address. */
+  async haltLeader(how: 'kill' | 'freeze'): Promise<string> {
+    const { options, address } = await this.#leader();
+    const { process, disk } = this.#machines[options.id - 1]!;
+    process![how]();
+    if (how === 'kill') disk.crash('kill');
+    return address;
+  }
+
+  async restart(): Promise<void> {
+    for (const machine of this.#machines) {
+      if (machine.process!.state === 'killed') await this.#boot(machine);
+      else machine.process!.resume();
+    }
+    await this.#commit();
+  }
+
   stop(): void {
     this.isStopped = true;
     for (const { process, listener } of this.#machines.splice(0)) {

@@ -3,7 +3,7 @@
 export type Action =
   | { readonly type: 'start'; readonly nodes: number }
   | { readonly type: 'advance'; readonly ms: number }
-  | { readonly type: 'reset' | 'stop' };
+  | { readonly type: 'reset' | 'kill' | 'freeze' | 'restart' | 'stop' };
 
 export interface ToThread {
   readonly call: number;
@@ -12,6 +12,7 @@ export interface ToThread {
 }
 
 export type FromThread =
+  /** `addresses`: of the node that was killed or frozen, and otherwise of all. */
   | { readonly type: 'done'; readonly call: number; readonly addresses: readonly string[] }
   | { readonly type: 'failed'; readonly call: number; readonly reason: string }
   /** The thread has had no server for a while. */

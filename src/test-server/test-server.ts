@@ -13,16 +13,29 @@ import { Worker } from 'node:worker_threads';
 import { packageFile } from '../env/package-files.js';
 import type { Action, FromThread, ToThread } from './messages.js';
 
+export interface TestServerOptions {
+  /** The size of the cluster: 1, the default, or 3 or 5 for tests of failover. */
+  readonly nodes?: number;
+}
+
 /** Calls take effect in their order. The functions need no `this`. */
 export interface TestServer {
   /** `redis://127.0.0.1:PORT` of the first node. */
   readonly url: string;
   /** `127.0.0.1:PORT` of the first node. */
   readonly address: string;
+  /** The addresses of all nodes. They never change. */
+  readonly addresses: readonly string[];
   /** Deletes all keys, and sets `TIME` back to the real time. Scripts, users and connections stay. */
   reset(): Promise<void>;
   /** Lets `ms` milliseconds pass for lifetimes and `TIME`. Time-outs, such as that of BLPOP, keep the real time. */
   advanceTime(ms: number): Promise<void>;
+  /** Ends the leader as `kill -9` would. Resolves with its address, before another node is elected. */
+  killLeader(): Promise<string>;
+  /** Halts the leader as `kill -STOP` would: its connections stay open and silent. Resolves with its address. */
+  freezeLeader(): Promise<string>;
+  /** Starts killed nodes with their data, and resumes frozen ones. Resolves when all nodes have caught up. */
+  restart(): Promise<void>;
   /** Closes all connections and ports, and drops the data. */
   stop(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
@@ -78,10 +91,11 @@ let shared: ServerThread | undefined;
 let lastServer = 0;
 
 /** Starts a server in memory, on a free port of 127.0.0.1. Resolves when it serves reads and writes. */
-export async function startTestServer(): Promise<TestServer> {
+export async function startTestServer(options: TestServerOptions = {}): Promise<TestServer> {
+  const nodes = checkedNodes(options);
   if (shared === undefined || shared.ended !== undefined) shared = new ServerThread();
   const [thread, id] = [shared, ++lastServer];
-  const addresses = await thread.call(id, { type: 'start', nodes: 1 });
+  const addresses = await thread.call(id, { type: 'start', nodes });
   let stopping: Promise<unknown> | undefined;
   const call = async (action: Action): Promise<readonly string[]> => {
     if (stopping) throw new Error('the test server has stopped; start another with startTestServer()');
@@ -94,11 +108,25 @@ export async function startTestServer(): Promise<TestServer> {
   return {
     url: `redis://${addresses[0]}`,
     address: addresses[0]!,
+    addresses,
     reset: async () => void (await call({ type: 'reset' })),
     advanceTime: async (ms) => void (await call({ type: 'advance', ms: checkedMs(ms) })),
+    killLeader: async () => (await call({ type: 'kill' }))[0]!,
+    freezeLeader: async () => (await call({ type: 'freeze' }))[0]!,
+    restart: async () => void (await call({ type: 'restart' })),
     stop,
     [Symbol.asyncDispose]: stop,
   };
+}
+
+function checkedNodes(options: TestServerOptions): number {
+  if (typeof options !== 'object' || options === null)
+    throw new TypeError(`startTestServer takes options such as { nodes: 3 }, not ${inspect(options)}`);
+  const { nodes = 1, ...others } = options;
+  const [unknown] = Object.keys(others);
+  if (unknown !== undefined) throw new TypeError(`startTestServer has no option '${unknown}'; it has nodes`);
+  if ([1, 3, 5].includes(nodes)) return nodes;
+  throw new TypeError(`the option 'nodes' of startTestServer is 1, 3 or 5, not ${inspect(nodes)}`);
 }
 
 function checkedMs(ms: number): number {

@@ -11,6 +11,7 @@ const tell = (message: FromThread): void => parentPort!.postMessage(message);
 const idle = setTimeout(() => servers.size === 0 && tell({ type: 'idle' }), idleMs);
 
 async function act(cluster: TestCluster, action: Action): Promise<readonly string[]> {
+  if (action.type === 'kill' || action.type === 'freeze') return [await cluster.haltLeader(action.type)];
   if (action.type === 'start') await cluster.start(action.nodes);
   else if (action.type === 'advance') await cluster.advanceTime(action.ms);
   else await cluster[action.type]();

@@ -87,3 +87,11 @@ it('starts and resets quickly', async () => {
   expectSpeed('the second test server, ms', second, 150);
   expectSpeed('reset(), ms', reset, 10);
 });
+
+it.each([
+  [3, 'takes options such as'],
+  [{ port: 1 }, "has no option 'port'"],
+  [{ nodes: 2 }, 'is 1, 3 or 5, not 2'],
+])('refuses the options %j', async (options, message) => {
+  await expect(startTestServer(options as object)).rejects.toThrow(message);
+});
