@@ -29,7 +29,7 @@ export interface WritePath {
   retry<T>(job: Job, conflicts: number, once: () => Promise<T>): Promise<T>;
 }
 
-/** How soon a chain that has read at a later log time than the leader's is sent again. */
+/** How soon a chain that the leader cannot append yet is sent again. */
 const earlyMs = 5;
 
 /** What all data versions with rounds share. They differ in what follows a conflict. */

@@ -141,6 +141,29 @@ it.each([
   cluster.assertHealthy();
 });
 
+it.each([200, 2_000])('equal lifetimes of %i keys begin together, after the last piece has arrived', async (count) => {
+  const { cluster, holder, ask } = await started('lifetimes');
+  const { upload } = Holder.prototype;
+  let uploadedAt = 0;
+  const slow = vi.spyOn(Holder.prototype, 'upload').mockImplementation(async function (this: Holder, ...args) {
+    const isAccepted = await upload.apply(this, args);
+    await cluster.sleep(1_000);
+    uploadedAt = cluster.now;
+    return isAccepted;
+  });
+  onTestFinished(() => slow.mockRestore());
+  const date = "redis.call('set', 'date', 1, 'pxat', '4000000000000')";
+  expect(await ask(holder, script(`${fill(count, "'v', 'px', 1e5")} return ${date}`))).toBe('OK');
+  const leftMs = Number((await ask(holder, 'PTTL k1'))!.split(' ')[1]);
+  expect(leftMs).toBeGreaterThanOrEqual(1e5 - (cluster.now - uploadedAt) - 1);
+  expect(leftMs).toBeLessThanOrEqual(1e5);
+  const differs = "redis.call('pttl', 'k' .. i) ~= redis.call('pttl', 'k1')";
+  const compare = `for i = 2, ${count} do if ${differs} then return i end end`;
+  expect(await ask(holder, script(compare))).toBe('(nil)');
+  expect(await ask(holder, 'EXPIRETIME date')).toBe('(integer) 4000000000');
+  cluster.assertHealthy();
+});
+
 it('a listing conflicts with the expiry of its key in an entry that is half applied during the check', async () => {
   // No empty entry removes the key, so the MSET does. Its entry stands still after that, as if for a snapshot.
   const expiry = vi.spyOn(ExpiryClock.prototype, 'look').mockReturnValue();

@@ -21,14 +21,13 @@
  */
 
 import type { Timer } from '../../env/env.js';
-import { HEADER_BYTES } from '../../format/format.js';
 import type { Proposal } from '../../raft/types.js';
 import type { Replica } from '../../replica/replica.js';
-import { indexOf, isWellFormed, readRound } from '../../store/rounds.js';
+import { indexOf, isWellFormed } from '../../store/rounds.js';
 import { refusedFor } from '../errors.js';
-import { delayLifetimes } from '../optimistic/commit.js';
 import type { ChainReference } from '../request.js';
 import { KeySet, type Range } from './footprint.js';
+import { Upload } from './upload.js';
 
 /** The answer to a holder whose reservation this member does not have. */
 export const refused = -1;
@@ -58,7 +57,7 @@ interface Reservation extends Claim {
   arriving?: Float64Array | undefined;
   /** On the leader: the last entry that may have written one of the keys, and the effects of the holder. */
   touchedAt: number;
-  pieces: Proposal[];
+  upload?: Upload | undefined;
 }
 
 export class Reservations {
@@ -96,20 +95,21 @@ export class Reservations {
     else await sleep(this.#replica, retryMs);
   }
 
-  /** The pieces of a valid commit in a round at `logTime`. `early`: it has read at a later time. */
+  /** The pieces of a valid commit at `logTime`. `early`: it has read at a later time, or they are not ready. */
   piecesOf(chain: ChainReference, logTime: number): readonly Proposal[] | 'early' | undefined {
     const current = this.#current;
     if (current?.id !== chain.reservation || current.term !== this.#replica.raft!.term) return undefined;
     // A run that has only read sends no pieces, so those of an earlier run may be left.
-    const pieces = chain.pieces === 0 ? [] : current.pieces;
-    if (current.keys.footprints.length !== chain.footprints || pieces.length !== chain.pieces) return undefined;
+    const upload = chain.pieces === 0 ? undefined : current.upload;
+    if (current.keys.footprints.length !== chain.footprints || (upload?.count ?? 0) !== chain.pieces) return undefined;
     if (current.touchedAt > chain.index || logTime >= chain.untilTime) return undefined;
-    return logTime < chain.fromTime ? 'early' : pieces;
+    if (logTime < chain.fromTime) return 'early';
+    return upload ? (upload.entriesAt(logTime) ?? 'early') : [];
   }
 
   /** The log has the pieces now. */
   forgetPieces(): void {
-    this.#current!.pieces = [];
+    this.#current!.upload = undefined;
   }
 
   /** The store has applied this entry. */
@@ -179,7 +179,7 @@ export class Reservations {
   #begin(id: number): void {
     this.end();
     const [now, { term }] = [this.#replica.now(), this.#replica.raft!];
-    this.#current = { id, term, since: now, heardAt: now, keys: new KeySet(), touchedAt: 0, pieces: [] };
+    this.#current = { id, term, since: now, heardAt: now, keys: new KeySet(), touchedAt: 0 };
   }
 
   /** 1: granted. 0: not yet; the holder asks again, and keeps its place. */
@@ -242,15 +242,13 @@ export class Reservations {
     return leading.logTime + leadMs;
   }
 
-  /** The times to live in a piece begin now. Piece 0 begins a new chain. */
+  /** Piece 0 begins a new chain. */
   #addPiece(current: Reservation, [number, runTime, lifetimes, text]: readonly string[]): number {
     const { store, consensus } = this.#replica;
-    const leading = consensus.leading();
-    if (number === '0') current.pieces = [];
+    if (number === '0') current.upload = new Upload(store.crc32c, Number(runTime));
     const record = Buffer.from(text!, 'latin1');
-    if (!leading || Number(number) !== current.pieces.length || !isWellFormed(record)) return refused;
-    delayLifetimes(readRound(record)!.effects, lifetimes!, leading.logTime - Number(runTime));
-    current.pieces.push({ record, payloadCrc: store.crc32c(record.subarray(HEADER_BYTES)) });
+    if (!consensus.leading() || current.upload?.count !== Number(number) || !isWellFormed(record)) return refused;
+    current.upload.add({ record, lifetimes: lifetimes! });
     return 0;
   }
 }

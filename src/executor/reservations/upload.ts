@@ -1,0 +1,54 @@
+/**
+ * The pieces of a chain, which the leader keeps until the commit.
+ *
+ * Invariant: all times to live in them begin at one log time, that of the first round that finds the commit valid.
+ */
+
+import { HEADER_BYTES } from '../../format/format.js';
+import type { Proposal } from '../../raft/types.js';
+import { readRound } from '../../store/rounds.js';
+import type { Store } from '../../store/store.js';
+import { delayLifetimes, type Piece } from '../optimistic/commit.js';
+
+/** A round sets the deadlines and checksums of so many pieces: tens of milliseconds. */
+const piecesInRound = 32;
+
+export class Upload {
+  readonly #crc32c: Store['crc32c'];
+  /** The log time from which the deadlines in the pieces were computed. */
+  readonly #runTime: number;
+  readonly #entries: { readonly record: Uint8Array; payloadCrc: number }[] = [];
+  /** The entries whose times to live have yet to begin. They have no checksum. */
+  readonly #pending: { readonly number: number; readonly lifetimes: string }[] = [];
+  #startTime: number | undefined;
+
+  constructor(crc32c: Store['crc32c'], runTime: number) {
+    this.#crc32c = crc32c;
+    this.#runTime = runTime;
+  }
+
+  get count(): number {
+    return this.#entries.length;
+  }
+
+  add({ record, lifetimes }: Piece): void {
+    const number = this.#entries.push({ record, payloadCrc: 0 }) - 1;
+    if (lifetimes.includes('1')) this.#pending.push({ number, lifetimes });
+    else this.#seal(number);
+  }
+
+  /** The entries for a round at `logTime`. Undefined: a later round has to finish them. */
+  entriesAt(logTime: number): readonly Proposal[] | undefined {
+    this.#startTime ??= logTime;
+    for (const { number, lifetimes } of this.#pending.splice(0, piecesInRound)) {
+      delayLifetimes(readRound(this.#entries[number]!.record)!.effects, lifetimes, this.#startTime - this.#runTime);
+      this.#seal(number);
+    }
+    return this.#pending.length === 0 ? this.#entries : undefined;
+  }
+
+  #seal(number: number): void {
+    const entry = this.#entries[number]!;
+    entry.payloadCrc = this.#crc32c(entry.record.subarray(HEADER_BYTES));
+  }
+}
