@@ -2,9 +2,12 @@
 import { addCost, read } from '../lua/deferred-cost.js';
 import { type Command, type Family, integerOf, notInteger, syntaxError } from './arguments.js';
 import { lengthOf, putString, sliceOf, spliceString, stringAt } from './collections/large-strings.js';
-import type { Keyspace } from './keyspace.js';
+import type { Item, Keyspace } from './keyspace.js';
 import { type Limits, valueRemedy } from './limits.js';
 import { Failure, type Reply } from './replies/reply.js';
+
+/** BITPOS reads so much of a string at a time, and BITFIELD skips longer gaps between its fields. */
+const chunkBytes = 16 * 1024;
 
 const badOffset = new Failure('ERR bit offset is not an integer or out of range');
 
@@ -35,28 +38,48 @@ function offsetOf(text: string, unit = 1): number {
 /** Beyond its end a value has zeros. */
 const bitAt = (value: string, offset: number): number => (value.charCodeAt(offset >>> 3) >> (7 - (offset & 7))) & 1;
 
-/**
- * Performs operations on the bytes from the first one that they touch to the last. The value first grows to hold what
- * they write, and is written only if it has changed.
- */
-function performAll(keyspace: Keyspace, key: string, operations: readonly Operation[]): Reply[] {
-  const item = keyspace.string(key);
-  const length = lengthOf(keyspace, item);
-  let [from, to, newLength] = [Number.POSITIVE_INFINITY, 0, length];
-  for (const { name, offset, bits } of operations) {
-    const end = Math.ceil((offset + bits) / 8);
-    [from, to] = [Math.min(from, offset >>> 3), Math.max(to, end)];
-    if (name !== 'GET') newLength = Math.max(newLength, end);
+/** Bytes from `from` on and before `to`, and the indexes of the operations on them. */
+interface Span {
+  readonly from: number;
+  to: number;
+  readonly indexes: number[];
+}
+
+const endOf = ({ offset, bits }: Field): number => Math.ceil((offset + bits) / 8);
+
+/** Disjoint spans that cover the fields, in ascending order. Fields up to `gapBytes` apart share one. */
+function spansOf(fields: readonly Field[], gapBytes: number): Span[] {
+  const spans: Span[] = [];
+  for (const index of fields.map((_, at) => at).sort((a, b) => fields[a]!.offset - fields[b]!.offset)) {
+    const [from, to, last] = [fields[index]!.offset >>> 3, endOf(fields[index]!), spans.at(-1)];
+    if (last && from <= last.to + gapBytes) {
+      last.to = Math.max(last.to, to);
+      last.indexes.push(index);
+    } else spans.push({ from, to, indexes: [index] });
   }
-  if (newLength > Math.max(length, keyspace.limits.valueBytes)) throw tooLong(keyspace.limits);
-  [from, to] = [Math.min(from, newLength), Math.min(to, newLength)];
-  const old = sliceOf(keyspace, item, from, to);
-  addCost(Math.max(to - from, 0) >> 4);
-  const bytes = Buffer.alloc(Math.max(to - from, 0));
-  bytes.write(old, 'latin1');
-  const replies = operations.map((one) => perform(bytes, { ...one, offset: one.offset - 8 * from }));
-  const part = bytes.toString('latin1');
-  if (part !== old) spliceString(keyspace, key, from, part);
+  return spans;
+}
+
+/** The value grows to hold what the operations write. A span of it is written only if it has changed. */
+function performAll(keyspace: Keyspace, key: string, operations: readonly Operation[]): Reply[] {
+  const { valueBytes, inlineBytes } = keyspace.limits;
+  const length = lengthOf(keyspace, keyspace.string(key));
+  const newLength = operations.reduce((max, one) => (one.name === 'GET' ? max : Math.max(max, endOf(one))), length);
+  if (newLength > Math.max(length, valueBytes)) throw tooLong(keyspace.limits);
+  // Each write copies its page, or all of a string that has no pages.
+  const gapBytes = length > inlineBytes ? Math.min(inlineBytes, chunkBytes) : inlineBytes;
+  const replies = new Array<Reply>(operations.length);
+  for (const span of spansOf(operations, gapBytes)) {
+    const [from, to] = [Math.min(span.from, newLength), Math.min(span.to, newLength)];
+    const old = sliceOf(keyspace, keyspace.string(key), from, to);
+    addCost((to - from) >> 4);
+    const bytes = Buffer.alloc(to - from);
+    bytes.write(old, 'latin1');
+    for (const index of span.indexes.sort((a, b) => a - b))
+      replies[index] = perform(bytes, { ...operations[index]!, offset: operations[index]!.offset - 8 * from });
+    const part = bytes.toString('latin1');
+    if (part !== old) spliceString(keyspace, key, from, part);
+  }
   return replies;
 }
 
@@ -81,25 +104,31 @@ function unitOf(word = 'BYTE'): number {
 }
 
 /** The bits from the first on and before the second. Negative indexes count from the end. */
-function rangeOf(value: string, start: number, end: number, unit: number): readonly [from: number, to: number] {
-  const length = (8 * value.length) / unit;
+function rangeOf(bytes: number, start: number, end: number, unit: number): readonly [from: number, to: number] {
+  const length = (8 * bytes) / unit;
   const at = (index: number) => Math.max(index < 0 ? index + length : index, 0);
-  addCost(value.length >> 3);
   return [at(start) * unit, Math.min(at(end) + 1, length) * unit];
+}
+
+/** The bytes that hold the bits from `from` on and before `to`, and the offset of their first bit. */
+function bytesWith(keyspace: Keyspace, item: Item, from: number, to: number): readonly [value: string, base: number] {
+  addCost(Math.max(to - from, 0) >> 6);
+  return [from < to ? sliceOf(keyspace, item, from >>> 3, Math.ceil(to / 8)) : '', from - (from % 8)];
 }
 
 const onesIn = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll('0', '').length);
 
 function bitcount(keyspace: Keyspace, args: readonly string[]): Reply {
-  const value = valueAt(keyspace, args[1]!);
-  if (value === undefined) return 0;
+  const item = keyspace.string(args[1]!);
+  if (!item) return 0;
   if (args.length === 3 || args.length > 5) return syntaxError;
   const [start, end] = [integer(args[2] ?? '0'), integer(args[3] ?? '-1')];
   if (start < 0 && start > end) return 0;
-  const [from, to] = rangeOf(value, Number(start), Number(end), unitOf(args[4]));
+  const [from, to] = rangeOf(lengthOf(keyspace, item), Number(start), Number(end), unitOf(args[4]));
+  const [value, base] = bytesWith(keyspace, item, from, to);
   let count = 0;
-  for (let at = from; at < to; ) {
-    const isWholeByte = (at & 7) === 0 && at + 8 <= to;
+  for (let at = from - base, stop = to - base; at < stop; ) {
+    const isWholeByte = (at & 7) === 0 && at + 8 <= stop;
     count += isWholeByte ? onesIn[value.charCodeAt(at >>> 3)]! : bitAt(value, at);
     at += isWholeByte ? 8 : 1;
   }
@@ -109,15 +138,19 @@ function bitcount(keyspace: Keyspace, args: readonly string[]): Reply {
 function bitpos(keyspace: Keyspace, args: readonly string[]): Reply {
   const bit = integer(args[2]!);
   if (bit !== 0 && bit !== 1) return new Failure('ERR The bit argument must be 1 or 0.');
-  const value = valueAt(keyspace, args[1]!);
-  if (value === undefined) return bit === 1 ? -1 : 0;
+  const item = keyspace.string(args[1]!);
+  if (!item) return bit === 1 ? -1 : 0;
   if (args.length > 6) return syntaxError;
   const [start, unit, end] = [integer(args[3] ?? '0'), unitOf(args[5]), integer(args[4] ?? '-1')];
-  const [from, to] = rangeOf(value, Number(start), Number(end), unit);
+  const [from, to] = rangeOf(lengthOf(keyspace, item), Number(start), Number(end), unit);
   const without = bit === 1 ? 0 : 0xff;
-  for (let at = from; at < to; at++) {
-    if (value.charCodeAt(at >>> 3) === without) at |= 7;
-    else if (bitAt(value, at) === bit) return at;
+  for (let first = from; first < to; first += 8 * chunkBytes) {
+    const stop = Math.min(first + 8 * chunkBytes, to);
+    const [value, base] = bytesWith(keyspace, item, first, stop);
+    for (let at = first - base; at < stop - base; at++) {
+      if (value.charCodeAt(at >>> 3) === without) at |= 7;
+      else if (bitAt(value, at) === bit) return base + at;
+    }
   }
   // A range without an end goes on into the zeros after the value.
   return bit === 0 && args.length < 5 && from < to ? to : -1;

@@ -21,6 +21,8 @@ const maxOrdered = 128;
 const openHash = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.hash);
 const fieldAt = (keyspace: Keyspace, args: readonly string[]): string | undefined =>
   openHash(keyspace, args[1]!).main.get(args[2]!);
+const lengthAt = (keyspace: Keyspace, args: readonly string[]): number | undefined =>
+  openHash(keyspace, args[1]!).main.lengthOf(args[2]!);
 
 // Writing
 
@@ -65,7 +67,7 @@ function hmset(keyspace: Keyspace, args: readonly string[]): Reply {
 
 function hsetnx(keyspace: Keyspace, [, key, field, value]: readonly string[]): Reply {
   const hash = openHash(keyspace, key!);
-  if (hash.main.get(field!) !== undefined) return 0;
+  if (hash.main.lengthOf(field!) !== undefined) return 0;
   put(hash, field!, value!);
   hash.save();
   return 1;
@@ -161,8 +163,8 @@ export const hashCommands: Family = {
   hincrby,
   hincrbyfloat,
   hget: (keyspace, args) => fieldAt(keyspace, args) ?? null,
-  hexists: (keyspace, args) => (fieldAt(keyspace, args) === undefined ? 0 : 1),
-  hstrlen: (keyspace, args) => fieldAt(keyspace, args)?.length ?? 0,
+  hexists: (keyspace, args) => (lengthAt(keyspace, args) === undefined ? 0 : 1),
+  hstrlen: (keyspace, args) => lengthAt(keyspace, args) ?? 0,
   hlen: (keyspace, args) => openHash(keyspace, args[1]!).main.size,
   hmget,
   hgetall: (keyspace, args) => new Fields(all(keyspace, args[1]!, showPair)),

@@ -7,10 +7,10 @@
  *
  * PFCOUNT only reads: it uses a cached count, but stores none.
  */
-import { addCost, read } from '../lua/deferred-cost.js';
+import { addCost } from '../lua/deferred-cost.js';
 import type { Family } from './arguments.js';
 import { u24, u24At } from './collections/entries.js';
-import { putString, sliceOf, stringAt } from './collections/large-strings.js';
+import { putString, sliceOf } from './collections/large-strings.js';
 import type { Keyspace } from './keyspace.js';
 import { Failure, ok, type Reply } from './replies/reply.js';
 
@@ -28,9 +28,11 @@ const empty = `HYLL\x01${'\0'.repeat(11)}\x7f\xff`;
 const isDense = (value: string): boolean => value[4] === '\0';
 
 function valueAt(keyspace: Keyspace, key: string): string | undefined {
-  const value = stringAt(keyspace, key);
-  if (value === undefined) return undefined;
-  const fits = isDense(read(value)) ? value.length === denseBytes : value[4] === '\x01' && value.length >= headerBytes;
+  const item = keyspace.string(key);
+  if (!item) return undefined;
+  // No run has more than two bytes, so a longer value shows within these that it is invalid.
+  const value = sliceOf(keyspace, item, 0, headerBytes + 2 * (size + 1));
+  const fits = isDense(value) ? value.length === denseBytes : value[4] === '\x01' && value.length >= headerBytes;
   if (!fits || !value.startsWith('HYLL')) throw new Failure('WRONGTYPE Key is not a valid HyperLogLog string value.');
   return value;
 }

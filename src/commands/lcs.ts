@@ -2,7 +2,7 @@
 import { addCost, read } from '../lua/deferred-cost.js';
 import { isString } from '../store/collections.js';
 import { type Family, integerOf, notInteger, syntaxError } from './arguments.js';
-import { textOf } from './collections/large-strings.js';
+import { lengthOf, stringAt } from './collections/large-strings.js';
 import type { Keyspace } from './keyspace.js';
 import { Failure, Fields, type Reply } from './replies/reply.js';
 
@@ -69,16 +69,18 @@ function optionsOf(args: readonly string[]) {
   return { flags, minLength };
 }
 
-function stringAt(keyspace: Keyspace, key: string): string {
+function lengthAt(keyspace: Keyspace, key: string): number {
   const item = keyspace.get(key);
   if (item && !isString(item.type)) throw new Failure('ERR The specified keys must contain string values');
-  return read(item ? textOf(keyspace, item) : '');
+  return lengthOf(keyspace, item);
 }
 
 function lcs(keyspace: Keyspace, args: readonly string[]): Reply {
-  const [first, second] = [stringAt(keyspace, args[1]!), stringAt(keyspace, args[2]!)];
+  const cells = lengthAt(keyspace, args[1]!) * lengthAt(keyspace, args[2]!);
   const { flags, minLength } = optionsOf(args);
-  if (first.length * second.length > maxCells) return tooLarge;
+  if (cells > maxCells) return tooLarge;
+  const textAt = (key: string): string => (cells === 0 ? '' : read(stringAt(keyspace, key)!));
+  const [first, second] = [textAt(args[1]!), textAt(args[2]!)];
   const matches = matchesOf(first, second);
   const common = matches.reduce((text, { a, length }) => first.slice(a, a + length) + text, '');
   if (!flags.has('IDX')) return flags.has('LEN') ? common.length : common;

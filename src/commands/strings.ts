@@ -1,5 +1,5 @@
 /** The commands on strings. */
-import { addCost, read } from '../lua/deferred-cost.js';
+import { addCost } from '../lua/deferred-cost.js';
 import { respMessages } from '../protocol/resp.js';
 import { isString, ValueType } from '../store/collections.js';
 import {
@@ -16,7 +16,7 @@ import {
 import { lengthOf, putString, sliceOf, spliceString, stringAt, textOf } from './collections/large-strings.js';
 import type { Keyspace } from './keyspace.js';
 import { maxLimits, valueRemedy } from './limits.js';
-import { add, format, isFiniteNumber, parse } from './numbers/long-double.js';
+import { add, format, isFiniteNumber, longestText, parse } from './numbers/long-double.js';
 import { replyFits, replyTooLong } from './replies/limit.js';
 import { Failure, ok, type Reply } from './replies/reply.js';
 import { wrongNumber } from './table/lookup.js';
@@ -179,7 +179,8 @@ function increment(sign: 1 | -1): Command {
 
 function incrByFloat(keyspace: Keyspace, [, key, by]: readonly string[]): Reply {
   addCost(400);
-  const [old, number] = [parse(read(valueAt(keyspace, key!) ?? '0')), parse(by!)];
+  const item = keyspace.string(key!);
+  const [old, number] = [parse(item ? sliceOf(keyspace, item, 0, longestText + 1) : '0'), parse(by!)];
   if (!old || !number) return new Failure('ERR value is not a valid float');
   const sum = isFiniteNumber(old) && isFiniteNumber(number) ? add(old, number) : undefined;
   if (!sum || !isFiniteNumber(sum)) return new Failure('ERR increment would produce NaN or Infinity');

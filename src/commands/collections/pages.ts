@@ -191,6 +191,12 @@ export class Pages {
     return hasLargeValue(page, at) ? this.#large(page, start) : page.slice(start, start + page.charCodeAt(at + 1));
   }
 
+  valueLength(page: string, at: number): number {
+    if (!hasLargeValue(page, at)) return page.charCodeAt(at + 1);
+    const start = keyEnd(page, at);
+    return u24At(page, start + 4) || new Sequence(this, u32At(page, start)).length;
+  }
+
   #large(page: string, referenceAt: number): string {
     const number = u32At(page, referenceAt);
     return u24At(page, referenceAt + 4) > 0 ? this.read(number) : new Sequence(this, number).slice();
@@ -202,10 +208,9 @@ export class Pages {
     return length > 0 ? [[number, length]] : new Sequence(this, number).pages();
   }
 
-  /** It does not read a large value whose reference states another length. */
+  /** It does not read a large value of another length. */
   hasValue(page: string, at: number, value: string): boolean {
-    const stated = hasLargeValue(page, at) ? u24At(page, keyEnd(page, at) + 4) : 0;
-    return (stated === 0 || stated === value.length) && this.value(page, at) === value;
+    return this.valueLength(page, at) === value.length && this.value(page, at) === value;
   }
 
   /** Negative, zero or positive as the entry's key is smaller than `key`, equal to it or greater. */

@@ -127,6 +127,12 @@ export class Tree {
     return this.#isFound ? this.#pages.value(page, at) : undefined;
   }
 
+  /** The length of a key's value, which it does not read. */
+  lengthOf(key: string): number | undefined {
+    const { page, at } = this.#byKey(key);
+    return this.#isFound ? this.#pages.valueLength(page, at) : undefined;
+  }
+
   /** Returns the old value. */
   set(key: string, value: string): string | undefined {
     const leaf = this.#byKey(key);

@@ -18,7 +18,7 @@ const beyond = 16_384;
 const smallest = -16_445;
 const decimals = 17;
 /** Longer texts are no numbers. */
-const longestText = 5_119;
+export const longestText = 5_119;
 /** Powers of ten beyond this make every number infinite or 0, and are not computed. */
 const maxTens = 10_000;
 

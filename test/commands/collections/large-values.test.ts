@@ -1,5 +1,5 @@
 /** Strings and elements in sequences of pages: commands cannot tell, and no page is lost or left behind. */
-import { expect, it } from 'vitest';
+import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { limitsOf } from '../../../src/commands/limits.js';
 import { encode } from '../../../src/commands/replies/reply.js';
 import { runRequest, shortBudget } from '../../../src/executor/run-request.js';
@@ -29,6 +29,8 @@ function randomCommand(dice: Dice): (string | number)[] {
     () => ['SETRANGE', key, n(), text()],
     () => ['GETRANGE', key, signed(), signed()],
     () => dice.of(['SETBIT', key, 9 * n(), dice.below(2)], ['GETBIT', key, 9 * n()], ['BITPOS', key, 1, signed()]),
+    () => [...dice.of(['BITCOUNT', key], ['BITPOS', key, dice.below(2)]), signed(), signed(), dice.of('BIT', 'BYTE')],
+    () => ['BITFIELD', key, ...[1, 2, 3].flatMap(() => ['SET', 'u9', 9 * n(), dice.of(0, 511)]), ...field()],
     () => ['BITFIELD', key, ...field()],
     () => dice.of(['BITOP', 'XOR', key, 'a', 'b'], ['MGET', ...keys], ['MSET', key, text(), 'a', text()]),
     () => dice.of(['GETEX', key, 'EX', 500], ['DELEX', key, 'IFEQ', text()], ['LCS', key, 'none', 'LEN']),
@@ -115,4 +117,37 @@ it('refuses to grow a string past the limit, and names the remedy', () => {
     ['SETBIT', 'a', 16 * MIB, 1],
   ])
     expect(encode(rounds.call(...command).reply, false)).toMatch(/^-ERR string exceeds .*cluster memory-limit/);
+});
+
+describe('a command that needs a few bytes of a large value reads a few pages', () => {
+  const rounds = new RoundsOnStore(new JsStore(testOptions()));
+  const spread = (operation: (offset: number) => string) =>
+    [6, 1, 4, 2, 7, 3, 5].map((n) => operation(n * 4e6)).join(' ');
+  beforeAll(() => {
+    const value = `${'\0'.repeat(16_384)}\x40`.padEnd(4 * MIB, '\x01');
+    rounds.call('SET', 'b', value);
+    rounds.call('HSET', 'h', 'f', value);
+  });
+
+  it.each([
+    [`BITFIELD b ${spread((at) => `GET u1 ${at + 7}`)}`, `*7${' :1'.repeat(7)}`],
+    [`BITFIELD b ${spread((at) => `SET u1 ${at} 1`)} GET u9 3999999`, `*8${' :0'.repeat(7)} :385`],
+    ['BITCOUNT b 20100 20200', ':101'],
+    ['BITCOUNT b -9 -2 BIT', ':1'],
+    ['BITCOUNT b 4294967296 -1', ':0'],
+    ['BITPOS b 1', ':131073'],
+    ['BITPOS b 1 1 -1 BIT', ':131073'],
+    ['BITPOS b 1 -1', `:${32 * MIB - 1}`],
+    ['INCRBYFLOAT b 1', '-ERR value is not a valid float'],
+    ['PFCOUNT b', '-WRONGTYPE'],
+    ['LCS b b', '-ERR too-large'],
+    ['HSTRLEN h f', `:${4 * MIB}`],
+    ['HEXISTS h f', ':1'],
+    ['HSETNX h f 1', ':0'],
+  ])('%s', (line, expected) => {
+    const page = vi.spyOn(rounds.store, 'page').mockClear();
+    const { reply } = rounds.call(...line.split(' '));
+    expect(encode(reply, false).replaceAll('\r\n', ' ')).toContain(`${expected} `);
+    expect(page.mock.calls.length).toBeLessThanOrEqual(8);
+  });
 });
