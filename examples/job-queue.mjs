@@ -1,17 +1,9 @@
 // BullMQ: `job-queue.mjs ann bob` adds jobs, and `job-queue.mjs` works on them. First: npm install bullmq ioredis
 import { Queue, Worker } from 'bullmq';
+import { ioredisOptions } from 'distributed/client';
 
-// Each node is a sentinel too, so the client finds the next leader by itself.
-const sentinels = (process.env.DISTRIBUTED_ADDRESSES ?? '127.0.0.1:8080').split(',').map((address) => {
-  const { hostname, port } = new URL(`redis://${address}`);
-  return { host: hostname, port: Number(port) };
-});
-// A frozen leader closes no connection, and does not answer as a sentinel either.
-const failover = { sentinels, name: 'mymaster', failoverDetector: true, sentinelCommandTimeout: 1_000 };
-const pause = () => 100;
-// Commands wait for the next connection. With a limit, a long outage would fail jobs that have run.
-const retries = { retryStrategy: pause, sentinelRetryStrategy: pause, maxRetriesPerRequest: null };
-const connection = { ...failover, ...retries };
+// With these options the client finds the next leader by itself, and commands wait for it.
+const connection = ioredisOptions(process.env.DISTRIBUTED_ADDRESSES ?? '127.0.0.1:8080', { queue: true });
 const names = process.argv.slice(2);
 
 if (names.length > 0) {

@@ -40,6 +40,12 @@ export type { Db, DbOptions } from './db/db.js';
 export type { IncrementOptions, Keys, ListOptions } from './db/keys.js';
 export type { DeleteOptions, Entry, PutOptions, Space } from './db/space.js';
 export type { Transaction, TransactionOptions } from './db/transaction.js';
+export {
+  type IoredisClientOptions,
+  ioredisOptions,
+  nodeRedisOptions,
+  type RedisClientOptions,
+} from './redis-options.js';
 export type { Page } from './strings.js';
 export { type Reply, ServerError, type Word } from './words.js';
 

@@ -73,6 +73,13 @@ function settings(host: string, tls: TlsOptions): ConnectionOptions {
   return {
     secureContext: contextOf(tls),
     ...(fingerprint === undefined ? {} : { rejectUnauthorized: false }),
+    ...identityCheck(serverName),
+  };
+}
+
+/** The options of node:tls that accept only a certificate for this name. */
+export function identityCheck(serverName: string): Pick<ConnectionOptions, 'servername' | 'checkServerIdentity'> {
+  return {
     // An address must not be sent as the name of a server (RFC 6066 §3).
     ...(isIP(serverName) ? {} : { servername: serverName }),
     checkServerIdentity: (_, certificate) => checkServerIdentity(serverName, certificate),
@@ -93,14 +100,18 @@ export function contextOf(tls: TlsOptions): SecureContext {
   const { ca, cert, key } = tls;
   const before = made.get(tls);
   if (before && before.ca === ca && before.cert === cert && before.key === key) return before.context;
+  const context = createSecureContext(pemTexts(tls));
+  made.set(tls, { ca, cert, key, context });
+  return context;
+}
+
+export function pemTexts({ ca, cert, key }: TlsOptions): { ca?: string; cert?: string; key?: string } {
   // Where files without a last newline were put together, OpenSSL would overlook the second certificate.
   const pem = (content: string | Uint8Array): string =>
     Buffer.from(content).toString('latin1').replaceAll('----------', '-----\n-----');
-  const context = createSecureContext({
+  return {
     ...(ca === undefined ? {} : { ca: pem(ca) }),
     ...(cert === undefined ? {} : { cert: pem(cert) }),
     ...(key === undefined ? {} : { key: pem(key) }),
-  });
-  made.set(tls, { ca, cert, key, context });
-  return context;
+  };
 }

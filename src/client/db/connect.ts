@@ -7,6 +7,8 @@ import { contextOf, type TlsOptions } from '../tls.js';
 import { checkNames, wrong } from './arguments.js';
 import { Db, type DbOptions, dbOptionNames, startEngine } from './db.js';
 
+export type Addresses = string | Address | readonly (string | Address)[];
+
 export interface ConnectOptions extends DbOptions {
   /** Encrypts the connections. `{}` trusts the authorities that Node.js knows. */
   readonly tls?: TlsOptions | undefined;
@@ -16,17 +18,19 @@ export interface ConnectOptions extends DbOptions {
  * Returns a client at once, which connects in the background. `addresses` are one or more members: `host:port`, several
  * with commas between them, or a list. Without them, the addresses, TLS and the user come from `DISTRIBUTED_*`.
  */
-export function connect(
-  addresses?: string | Address | readonly (string | Address)[],
-  options: ConnectOptions = {},
-): Db {
+export function connect(addresses?: Addresses, options: ConnectOptions = {}): Db {
   checkNames('connect', options, ['tls', ...dbOptionNames]);
+  const { nodes, tls, others } = resolveCluster(addresses, options);
+  const platform = realPlatform((address, timeoutMs) => Connection.dial(address, timeoutMs, { tls }));
+  return new Db(startEngine('connect', { platform, addresses: nodes }, others));
+}
+
+/** Checks addresses and TLS, and completes the options from the addresses or the environment. */
+export function resolveCluster(addresses: Addresses | undefined, options: ConnectOptions) {
   const given = addresses === undefined ? addressesOfEnvironment() : listOf(addresses, 'addresses');
   const { tls, ...others } = merged(options, addresses === undefined ? optionsOfEnvironment() : optionsOf(given));
   if (tls !== undefined) checkTls(tls);
-  const platform = realPlatform((address, timeoutMs) => Connection.dial(address, timeoutMs, { tls }));
-  const place = { platform, addresses: given.map(({ host, port }) => ({ host, port: Number(port) })) };
-  return new Db(startEngine('connect', place, others));
+  return { nodes: given.map(({ host, port }) => ({ host, port: Number(port) })), tls, others };
 }
 
 function listOf(addresses: unknown, name: string): Address[] {

@@ -1,6 +1,6 @@
 /** The programs of examples/ as a user runs them, against three nodes. */
 import { execFile } from 'node:child_process';
-import { copyFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
@@ -90,7 +90,9 @@ it('job queue: a worker does the jobs that were added before and after its start
   onTestFinished(() => removeFolder(folder));
   const program = join(folder, 'job-queue.mjs');
   copyFileSync(join(root, 'examples/job-queue.mjs'), program);
-  symlinkSync(join(root, 'test/redis/node_modules'), join(folder, 'node_modules'));
+  mkdirSync(join(folder, 'node_modules'));
+  symlinkSync(join(root, 'test/redis/node_modules/bullmq'), join(folder, 'node_modules/bullmq'));
+  symlinkSync(root, join(folder, 'node_modules/distributed'));
   const run = (...args: readonly string[]): Program => {
     const started = new Program(args, { program, env: { DISTRIBUTED_ADDRESSES: addresses() } });
     onTestFinished(() => started.signal('SIGKILL'));

@@ -45,7 +45,9 @@ async function library(name) {
   const loaded = await import(name === 'distributed/client' ? new URL('dist/client/client.js', root) : name);
   // GLIDE would log to standard output, which is for the answers of the programs.
   if (name === '@valkey/valkey-glide') loaded.Logger.init('off');
-  return loaded;
+  if (name !== 'distributed/client') return loaded;
+  const shortened = (options) => ({ ...options, ...(options.commandTimeout && { commandTimeout: 10_000 }) });
+  return { ...loaded, ioredisOptions: (...args) => shortened(loaded.ioredisOptions(...args)) };
 }
 
 const AsyncFunction = (async () => {}).constructor;

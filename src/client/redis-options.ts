@@ -1,0 +1,77 @@
+/**
+ * The settings with which ioredis and node-redis leave a killed or frozen leader. Both ask the nodes as sentinels.
+ * docs/redis.md gives the reason for each setting. This file imports neither package.
+ */
+import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
+import { checkNames, wrong } from './db/arguments.js';
+import { type Addresses, type ConnectOptions, resolveCluster } from './db/connect.js';
+import { loginOf } from './login.js';
+import { identityCheck, pemTexts, type TlsOptions } from './tls.js';
+
+export interface RedisClientOptions extends Pick<ConnectOptions, 'user' | 'password' | 'token'> {
+  /** Encrypts the connections. `{}` trusts the authorities that Node.js knows. */
+  readonly tls?: Omit<TlsOptions, 'fingerprint'> | undefined;
+  /** The nodes' `--master-name`; `mymaster` by default. */
+  readonly masterName?: string | undefined;
+}
+
+export interface IoredisClientOptions extends RedisClientOptions {
+  /** For BullMQ and Bull: commands wait for the next connection without a limit, and are sent again. */
+  readonly queue?: boolean | undefined;
+}
+
+const optionNames = ['tls', 'user', 'password', 'token', 'masterName'];
+/** Allows for two runs of the longest script, with the default `--script-timeout`. */
+const commandTimeoutMs = 130_000;
+const reconnectMs = (): number => 100;
+
+/** The options for `new Redis(…)` of ioredis, or for the `connection` of BullMQ. `addresses`: as for `connect`. */
+export function ioredisOptions(addresses?: Addresses, options: IoredisClientOptions = {}) {
+  checkNames('ioredisOptions', options, [...optionNames, 'queue']);
+  const { queue = false } = options;
+  if (typeof queue !== 'boolean') throw wrong('queue', 'true or false', queue);
+  const { nodes, name, tls, login } = settingsOf(addresses, options);
+  return {
+    sentinels: nodes,
+    name,
+    failoverDetector: true,
+    sentinelCommandTimeout: 1_000,
+    ...(queue && { retryStrategy: reconnectMs, sentinelRetryStrategy: reconnectMs, maxRetriesPerRequest: null }),
+    ...(!queue && { autoResendUnfulfilledCommands: false, commandTimeout: commandTimeoutMs }),
+    ...(tls && { tls, sentinelTLS: tls, enableTLSForSentinelMode: true }),
+    ...(login && { ...login, sentinelUsername: login.username, sentinelPassword: login.password }),
+  };
+}
+
+/** The options for `createSentinel(…)` of node-redis 5 or newer. `addresses`: as for `connect`. */
+export function nodeRedisOptions(addresses?: Addresses, options: RedisClientOptions = {}) {
+  if ((options as IoredisClientOptions | null)?.queue)
+    throw new TypeError(
+      "BullMQ cannot use node-redis' client for sentinels; use ioredisOptions(addresses, { queue: true })",
+    );
+  checkNames('nodeRedisOptions', options, optionNames);
+  const { nodes, name, tls, login } = settingsOf(addresses, options);
+  const socket = tls ? { ...tls, tls: true as const } : { tls: false as const };
+  return {
+    name,
+    sentinelRootNodes: nodes,
+    maxCommandRediscovers: 0,
+    scanInterval: 30_000,
+    nodeClientOptions: { ...login, socket },
+    sentinelClientOptions: { ...login, pingInterval: 500, socket: { ...socket, socketTimeout: 2_000 } },
+  };
+}
+
+function settingsOf(addresses: Addresses | undefined, options: RedisClientOptions) {
+  const { masterName: name = 'mymaster' } = options;
+  if (!isMasterName(name)) throw new TypeError(`masterName must be ${masterNameForm}`);
+  const { nodes, tls, others } = resolveCluster(addresses, options);
+  if (tls?.fingerprint !== undefined) throw new TypeError('clients of Redis cannot check tls.fingerprint; pass tls.ca');
+  const login = loginOf(others, 'the log-in');
+  return {
+    nodes,
+    name,
+    tls: tls && { ...pemTexts(tls), ...(tls.serverName !== undefined && identityCheck(tls.serverName)) },
+    login: login && { username: login.user, password: login.password },
+  };
+}

@@ -1,0 +1,56 @@
+/** `ioredisOptions` and `nodeRedisOptions`. test/redis/failover runs them against failing leaders. */
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { ioredisOptions, nodeRedisOptions } from '../../src/client/client.js';
+
+it('gives addresses, name, TLS and log-in to the connections with sentinels and with the leader', () => {
+  const given = ['a:1, [::1]:2', { token: 'app:x:y', tls: { serverName: 'db' }, masterName: 'shop' }] as const;
+  const nodes = [
+    { host: 'a', port: 1 },
+    { host: '::1', port: 2 },
+  ];
+  const [login, tls] = [{ username: 'app', password: 'x:y' }, { servername: 'db' }];
+  expect(ioredisOptions(...given)).toMatchObject({
+    sentinels: nodes,
+    name: 'shop',
+    ...login,
+    tls,
+    sentinelTLS: tls,
+    sentinelPassword: 'x:y',
+  });
+  const client = { ...login, socket: { ...tls, tls: true } };
+  expect(nodeRedisOptions(...given)).toMatchObject({
+    sentinelRootNodes: nodes,
+    name: 'shop',
+    nodeClientOptions: client,
+    sentinelClientOptions: client,
+  });
+});
+
+it("gives a queue's commands no time-out, and lets ioredis send them again", () => {
+  const { commandTimeout, autoResendUnfulfilledCommands, maxRetriesPerRequest } = ioredisOptions('a:1', {
+    queue: true,
+  });
+  expect([commandTimeout, autoResendUnfulfilledCommands, maxRetriesPerRequest]).toEqual([undefined, undefined, null]);
+  expect(ioredisOptions('a:1')).toMatchObject({ commandTimeout: 130_000, autoResendUnfulfilledCommands: false });
+});
+
+it('reads the environment only without addresses', () => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  vi.stubEnv('DISTRIBUTED_ADDRESSES', 'b:2').stubEnv('DISTRIBUTED_TOKEN', 'app:x');
+  expect(ioredisOptions()).toMatchObject({ sentinels: [{ host: 'b', port: 2 }], password: 'x' });
+  expect(ioredisOptions('a:1').password).toBeUndefined();
+});
+
+it.each([
+  ['redis://app:secret@a:1', {}, '"redis://***@a:1" is not an address'],
+  [[], {}, 'at least one host:port'],
+  ['a:1', { username: 'app' }, "has no option 'username'; it has tls, user"],
+  ['a:1', { user: 'app' }, 'has no password'],
+  ['a:1', { tls: true }, 'must be an object'],
+  ['a:1', { tls: { fingerprint: 'AB' } }, 'pass tls.ca'],
+  ['a:1', { masterName: 'my shop' }, 'masterName must be'],
+  ['a:1', { queue: 1 }, /must be true or false|use ioredisOptions/],
+])('refuses %j with %j', (addresses, options, message) => {
+  for (const make of [ioredisOptions, nodeRedisOptions])
+    expect(() => make(addresses, options as object)).toThrow(message);
+});
