@@ -465,7 +465,7 @@ export function keyRead(c: Connection, kind: u32): u32 {
   const cause = readCause(c);
   if (cause != Cause.NONE) return cause;
   const expected = kind == GET ? expectedBytes(c, key.start, key.length) : 0;
-  if (expected != 0 && isLong(c, expected)) return Cause.IDLE;
+  if (expected != 0 && (expected > front.maxReply || isLong(c, expected))) return Cause.IDLE;
   const request = joinRequest(c, kind, 8 + pad4(key.length));
   if (request == 0) return Cause.AGAIN;
   store<u32>(request, key.length, 4);
@@ -503,7 +503,7 @@ export function keysRead(c: Connection, code: u32, kind: u32): u32 {
   if (cause != Cause.NONE) return cause;
   const expected = kind == EXISTS ? 0 : expectedOfKeys(c);
   // An entry has no space for a long reply, so the read waits for the writes before it.
-  if (expected != 0 && isLong(c, expected + FRAME * wordCount())) return Cause.IDLE;
+  if (expected != 0 && (expected > front.maxReply || isLong(c, expected + FRAME * wordCount()))) return Cause.IDLE;
   const bytes = <u32>keysBytes(4);
   const request = joinRequest(c, kind, 8 + bytes);
   if (request == 0) return Cause.AGAIN;

@@ -14,6 +14,8 @@ import { firstHeapPage, heap, leavesOwed, pageBudget, SPARE_PAGES } from '../mem
 const LIMIT: u64 = 1 << 30;
 /** Enough for the largest transaction and the buffer that it grows from. */
 const MIN_LIMIT: u64 = 48 << 20;
+/** The largest buffer of one client. */
+const MAX_BLOCK: u32 = 64 << 20;
 
 /**
  * An entry that finds the heap full raises its soft limit (pages.ts). Clients would fill that too, again and again. So
@@ -30,7 +32,8 @@ function limitBytes(): u64 {
  * in use or reserved for the entry that is being applied.
  */
 export function heapAllocate(bytes: u32): u32 {
-  if (fronts.clients + bytes > limitBytes() || !leavesOwed((bytes >> 16) + 2, SPARE_PAGES / 2)) return 0;
+  if (bytes > MAX_BLOCK || fronts.clients + bytes > limitBytes()) return 0;
+  if (!leavesOwed((bytes >> 16) + 2, SPARE_PAGES / 2)) return 0;
   const block = alloc(bytes);
   if (block != 0) count(usable(block));
   return block;

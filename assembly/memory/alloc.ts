@@ -55,7 +55,8 @@ export const AS_PAGES = <u32>offsetof<Allocator>();
 export const CLASSES: u32 = 80;
 export const LISTS: u32 = 2 * CLASSES;
 export const LARGEST_BLOCK: u32 = 32768;
-const LARGEST_RUN: u32 = 64 << 20;
+/** Only keeps sizes from wrapping round. Callers bound what clients may ask for. */
+const LARGEST_RUN: u32 = 1 << 30;
 
 export const GUARD_BEFORE: u32 = 16;
 export const GUARD_AFTER: u32 = 4;

@@ -5,7 +5,7 @@
  * The connection notes the reason, so that the command is not parsed again too early.
  */
 
-import { HEAD_BYTES, MAX_PERSISTS, MAX_SESSIONS, OpFlag, pad4 } from '../../../format/format.js';
+import { HEAD_BYTES, MAX_PERSISTS, MAX_SESSIONS, OpFlag, PAYLOAD_HEADER_BYTES, pad4 } from '../../../format/format.js';
 import { latin1View } from '../../../format/latin1.js';
 import { type Command, usageError } from '../../../protocol/commands.js';
 import { isNumber } from '../../session-record.js';
@@ -439,20 +439,20 @@ export class Front {
       connection.mode = Mode.reading;
     } else {
       if (open.commands === 0 || open.replies >= MAX_REPLIES) return this.waitUntilIdle(connection);
+      let expected = kind === ItemKind.get ? this.expectedBytes(connection, args as string) : 0;
+      if (kind === ItemKind.mget)
+        for (const key of args as readonly string[]) expected += this.expectedBytes(connection, key);
+      if (expected > this.parts.limits.maxReply) return this.waitUntilIdle(connection);
       open.items.push(connection, kind, args, since);
-      if (kind === ItemKind.get) this.expectValue(connection, args as string);
-      else if (kind === ItemKind.mget) for (const key of args as readonly string[]) this.expectValue(connection, key);
+      open.replies += expected;
     }
     connection.unanswered++;
     return true;
   }
 
-  /**
-   * Adds the expected length of this value to the estimate for the open entry. The connection itself may just have
-   * written the value.
-   */
-  private expectValue(connection: Connection, key: string): void {
-    this.parts.entries.open.replies += Math.max(connection.longestWriteBytes, this.parts.reads.lengthOf(key));
+  /** The expected length of a value, which the connection itself may just have written. */
+  private expectedBytes(connection: Connection, key: string): number {
+    return Math.max(connection.longestWriteBytes, this.parts.reads.lengthOf(key));
   }
 
   private waitUntilIdle(connection: Connection): boolean {
@@ -488,7 +488,7 @@ export class Front {
    */
   private encode(): OpenEntry {
     const { open } = this.parts.entries;
-    this.bytesBefore = open.bytes;
+    this.bytesBefore = Math.max(open.bytes, PAYLOAD_HEADER_BYTES);
     if (this.sequence !== undefined) open.sequence(this.sequence);
     return open;
   }
