@@ -34,6 +34,7 @@
  *     0x00900000  0x00400000  F_STAGING   bytes fed by clients
  *     0x00d00000  0x00800000  F_BLOCKS    pages for the front's first blocks (alloc.ts)
  *     0x01500000  0x02100000  F_ENTRY     the open entry: space for a header, then the payload
+ *     0x03600000  0x02800000  F_SPARE     a block for output when the heap has none (output.ts)
  */
 
 /**
@@ -109,8 +110,10 @@ export const F_BLOCKS: usize = 0x00d00000;
 export const F_BLOCKS_SIZE: u32 = 0x00800000;
 export const F_ENTRY: usize = 0x01500000;
 export const F_ENTRY_SIZE: u32 = 0x02100000;
+export const F_SPARE: usize = 0x03600000;
+export const F_SPARE_SIZE: u32 = 0x02800000;
 /** Size of a front's region, and of its fixed state, in bytes. */
-export const FRONT_SIZE: u32 = 0x03600000;
+export const FRONT_SIZE: u32 = 0x05e00000;
 export const FRONT_FIXED: u32 = 0x00010000;
 
 /**

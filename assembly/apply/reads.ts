@@ -8,7 +8,7 @@ import { COUNT, ENTRY, EXISTS, EXPIRES, GET, MGET, PTTL, requestKind, TYPE } fro
 import { READS_STATE } from '../layout';
 import { chainReserve } from '../memory/chain';
 import { none, pad4 } from '../memory/memory';
-import { leavesOwed, owedPages, reserve } from '../memory/pages';
+import { owedPages, pageBudget, reserve } from '../memory/pages';
 import { copyLarge, CURRENT, isLarge, stringLength } from '../table/large';
 import { RecordHeader } from '../table/record';
 import { findAt, findCurrent, newest, published, publishedTime, userKeys, visible } from '../table/version';
@@ -128,7 +128,21 @@ export function putString(o: usize, to: u32, record: RecordHeader): void {
   copyLarge(outcomes.putBlank(o, to, outcomes.BYTES, length), record, length, CURRENT);
 }
 
-const MAX_LONG_BYTES: u64 = 256 << 20;
+/**
+ * Limit for the bytes of outcomes that wait for the end of an entry, before which no client can take them. An
+ * incremental entry has not reserved the memory for its later writes (space.ts).
+ */
+export function maxWaiting(): u32 {
+  return pageBudget.isPerUnit != 0 ? outcomes.MAX_OUTCOME_BYTES : 256 << 20;
+}
+
+/** An outcome up to this size fits into the entry's spare pages, whatever clients have taken of them. */
+const MAX_SPARE_BYTES: u32 = 2 << 20;
+
+/** Whether there is memory for an outcome of `bytes` bytes, beside all that the entry has reserved. */
+function hasMemoryFor(bytes: u64): bool {
+  return bytes + outcomes.outcomesWaiting() <= maxWaiting() && reserve(owedPages() + <u32>(bytes >> 16) + 2);
+}
 
 /**
  * Prepares for an outcome of up to `bytes` bytes that has large strings, for which the entry has reserved no memory.
@@ -136,7 +150,7 @@ const MAX_LONG_BYTES: u64 = 256 << 20;
  * LONG only if its key has become large since.
  */
 export function admitLarge(o: usize, to: u32, bytes: u64): bool {
-  if (bytes > MAX_LONG_BYTES || !reserve(owedPages() + <u32>(bytes >> 16) + 2)) return false;
+  if (!hasMemoryFor(bytes)) return false;
   if (bytes <= state.maxBytes || (to & 0xffff) == outcomes.NO_SLOT) return true;
   chainReserve(o, 12 + <u32>bytes);
   outcomes.putNote(o, to, outcomes.LONG, bytes);
@@ -173,8 +187,7 @@ function readMany(o: usize, to: u32, request: usize, asEntries: bool): void {
     return outcomes.putError(o, to, large > state.maxBytes ? Err.REPLY_TOO_LONG : Err.REQUESTS_FULL);
   }
   // Many short values make an outcome that is much larger than its reply, and than the spare pages.
-  if (large == 0 && bytes > outcomes.MAX_OUTCOME_BYTES && !leavesOwed((bytes >> 16) + 2, 0))
-    return outcomes.putError(o, to, Err.REQUESTS_FULL);
+  if (large == 0 && bytes > MAX_SPARE_BYTES && !hasMemoryFor(bytes)) return outcomes.putError(o, to, Err.REQUESTS_FULL);
   bytes += <u32>large;
   if (asEntries) outcomes.putRevision(o, to, newest.revision, 8 + bytes);
   outcomes.putElements(o, to, outcomes.VALUES, elements, bytes);

@@ -12,12 +12,12 @@
  */
 import { Err } from './errors';
 import * as outcomes from './outcomes';
-import { readCurrent } from './reads';
+import { maxWaiting, readCurrent } from './reads';
 import * as requests from './requests';
 import { F_CHANNEL, UNDECIDED_STATE } from '../layout';
 import { Channel, endFront } from '../memory/fronts';
 import { addressOf, check, FAIL_REQUESTS, none } from '../memory/memory';
-import { leavesOwed, pageBudget, SPARE_PAGES } from '../memory/pages';
+import { leavesOwed, SPARE_PAGES } from '../memory/pages';
 import { serveHolders } from '../table/holders';
 
 @unmanaged
@@ -38,13 +38,6 @@ const SETTLED: u32 = 2;
 
 /** `nextCommandSlot` returns this when one slice has produced enough outcomes. End the slice and call again. */
 export const YIELD: u32 = 0xfffffffb;
-
-/**
- * When outcomes of this many bytes wait for the end of an entry, the reads in the entry are refused, because no client
- * can take them before. They are also refused when outcomes, and the first replies that fronts will make of them, would
- * use more than half of the spare pages.
- */
-const MAX_WAITING: u32 = 256 << 20;
 
 /** The sequence of the last sealed entry. */
 export function lastSequence(): u64 {
@@ -223,12 +216,13 @@ function answerBetween(): bool {
   return true;
 }
 
-/** Answers a request between two commands. The blocks of the replies may be half empty. */
+/**
+ * Answers a request between two commands. A read is refused when outcomes, and the first replies that fronts will make
+ * of them, would use more than half of the spare pages. The blocks of the replies may be half empty.
+ */
 function answerHere(o: usize, request: usize): void {
   const waiting = outcomes.outcomesWaiting();
-  // An incremental entry has not reserved the memory for its later writes (space.ts).
-  const maximum = pageBudget.isPerUnit != 0 ? outcomes.MAX_OUTCOME_BYTES : MAX_WAITING;
-  const full = waiting > maximum || !leavesOwed(min(waiting, outcomes.MAX_OUTCOME_BYTES) >> 15, SPARE_PAGES / 2);
+  const full = waiting > maxWaiting() || !leavesOwed(min(waiting, outcomes.MAX_OUTCOME_BYTES) >> 15, SPARE_PAGES / 2);
   if (requests.requestKind(request) == requests.ANSWERED) refuse(o, request, 0, 0, 0);
   else if (full) refuse(o, request, Err.REQUESTS_FULL, 0, outcomes.IS_READ);
   else readCurrent(o, requests.requestSlot(request) | outcomes.IS_READ, request);

@@ -12,7 +12,9 @@ import { entriesEnd, lineReply, listBegin, listElement, listEnd, pageBegin, page
 import { reserveLong } from './redis/long-values';
 import { redisReply } from './redis/transforms';
 import { respElement, respListEnd } from './resp/reply';
-import { draftBegin, draftReply, replyBegin, replyBytes, replyDrop, replyEnd, sliceBegin, sliceFull } from './output';
+import {
+  draftBegin, draftReply, OVERRUN, replyBegin, replyBytes, replyDrop, replyEnd, sliceBegin, sliceFull,
+} from './output';
 import { localOutcome } from './local-reply';
 import { Err } from '../apply/errors';
 import {
@@ -146,7 +148,7 @@ function deliverOutcome(at: usize): usize {
 /** Delivers an outcome of `bytes` bytes with large strings. They do not count for the limit of a reply in RESP. */
 function deliverLong(c: Connection, at: usize, bytes: u32): usize {
   if ((c.flags & (Flag.RESP | Flag.CLOSED)) != Flag.RESP) return deliverOutcome(at);
-  if (!reserveLong(bytes)) {
+  if (!reserveLong(bytes + front.maxReply + OVERRUN)) {
     putError(localOutcome(), 0, (load<u32>(at) & IS_READ) != 0 ? Err.REQUESTS_FULL : Err.VALUE_LOST);
     sendLocalReply(connSlot(c), true);
     return afterOutcome(at);

@@ -14,15 +14,20 @@
  * A reply is written piece by piece, in its connection's protocol. Consecutive replies to one connection
  * share a record. A *draft* is not for a connection: its bytes are copied elsewhere, or handed to the caller of `run`.
  *
- * Invariant: a reply never extends over two blocks. When a block is full, the current reply moves to the next one.
+ * Invariants:
+ *
+ * - A reply never extends over two blocks. When a block is full, the current reply moves to the next one.
+ * - Encoders stop within OVERRUN bytes after the limit of a reply, and an error replaces it.
+ * - Output needs no free heap, which data, old versions and clients may fill: the last resort is the front's spare
+ *   block. That holds the largest request for the host, or three slices that each end with the longest reply.
  */
 import { copyLoose, front } from './front';
 import { formatInteger } from '../apply/operations/integer';
 import {
-  BLOCK_HEADER, chainAdd, chainAt, chainBytes, chainFirst, chainHasSpace, chainWrote, detachBlocks, dropFirst,
-  freeBlock,
+  BLOCK_HEADER, chainAddFixed, chainAt, chainBytes, chainFirst, chainHasSpace, chainTryAdd, chainWrote, detachBlocks,
+  dropFirst, freeBlock,
 } from '../memory/chain';
-import { F_OUTPUT, F_OUTPUT_CHAIN, OWN } from '../layout';
+import { F_OUTPUT, F_OUTPUT_CHAIN, F_SPARE, F_SPARE_SIZE, OWN } from '../layout';
 import { allWordsBytes, putAllWords, wordCount } from './input/words';
 
 export const EVENT_CONTROL: u32 = 1;
@@ -42,6 +47,7 @@ export const NO_SLOT: u32 = 0xffff;
 const RECORD_HEADER: u32 = 8;
 /** Space for the header of a record and the shortest replies. */
 const MIN_SPACE: u32 = 64;
+export const OVERRUN: u32 = 65_536;
 /**
  * A call that has produced this many bytes ends its slice, so that the host can send them. `ingest` also ends after
  * lines of this many bytes. So even when many clients send long lines, one call takes no longer than for one of them.
@@ -62,15 +68,22 @@ export class Output {
   mark: u32;
   /** The slot of the connection that will get the bytes of the current draft, or NO_SLOT. */
   draftFor: u32;
+  /** 1: the spare block has output that the host has not taken. */
+  usesSpare: u32;
 }
 
 const output = changetype<Output>(OWN);
+
+function addBlock(n: u32): void {
+  if (chainTryAdd(OWN + F_OUTPUT_CHAIN, n)) return;
+  chainAddFixed(OWN + F_OUTPUT_CHAIN, n, OWN + F_SPARE, F_SPARE_SIZE, OWN + offsetof<Output>('usesSpare'));
+}
 
 /** Adds a block with space for `n` more bytes, and moves the bytes there that must stay in one block. */
 function grow(n: u32): void {
   const keep = output.keep;
   if (keep == 0) {
-    chainAdd(OWN + F_OUTPUT_CHAIN, n + RECORD_HEADER);
+    addBlock(n + RECORD_HEADER);
     output.record = 0;
     return;
   }
@@ -79,7 +92,7 @@ function grow(n: u32): void {
   const before = output.reply - keep;
   const tag = load<u32>(output.record);
   chainWrote(OWN + F_OUTPUT_CHAIN, keep);
-  chainAdd(OWN + F_OUTPUT_CHAIN, RECORD_HEADER + (kept + n) * 2);
+  addBlock(RECORD_HEADER + max(kept + n, min((kept + n) * 2, 2 * before + front.maxReply + OVERRUN)));
   beginRecord(tag);
   const start = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
   memory.copy(start, keep, kept);
@@ -157,6 +170,11 @@ export function replyBytes(): u32 {
 /** Whether the current reply is longer than a reply may be. */
 export function replyOver(): bool {
   return replyBytes() > front.maxReply;
+}
+
+/** The bytes that the current reply may still take. Requires that it is not over its limit. */
+export function replySpace(): u32 {
+  return front.maxReply - replyBytes();
 }
 
 /** Discards the bytes of the current reply, so that it can be written again. */

@@ -29,7 +29,7 @@ export class Block {
   next: u32; // 0: none
   end: u32; // end address of its contents
   size: u32; // in bytes
-  zero: u32;
+  inUse: u32; // of a block outside the heap, the address of a u32 that is 1 while it is in a chain; otherwise 0
 }
 
 // @ts-ignore: decorator
@@ -87,18 +87,35 @@ export function chainReserve(c: usize, n: u32): usize {
   return chainAt(c);
 }
 
-/** Adds a block with space for `n` bytes. */
-export function chainAdd(c: usize, n: u32): void {
+/** Adds a block with space for `n` bytes, for which the caller has reserved pages. */
+function chainAdd(c: usize, n: u32): void {
+  check(chainTryAdd(c, n), FAIL_CHAIN);
+}
+
+/** Adds a block with space for `n` bytes. False if the heap has none, even at its hard limit. */
+export function chainTryAdd(c: usize, n: u32): bool {
   const last: usize = asChain(c).last;
   const usual = last == 0 ? FIRST_BLOCK : min(asBlock(last).size * 2, LARGEST_BLOCK);
   const size = max(usual, BLOCK_HEADER + n + SLACK);
   let block: usize = alloc(size);
   // A reply cannot be refused half way, so like an entry it may pass the soft limit.
   while (block == 0 && raiseLimit((size >> 16) + 2)) block = alloc(size);
-  check(block != 0, FAIL_CHAIN);
+  if (block != 0) append(c, block, size, 0);
+  return block != 0;
+}
+
+/** Adds an area of `size` bytes outside the heap as a block with space for `n` bytes. For `inUse`, see `Block`. */
+export function chainAddFixed(c: usize, n: u32, area: usize, size: u32, inUse: usize): void {
+  check(load<u32>(inUse) == 0 && BLOCK_HEADER + n + SLACK <= size, FAIL_CHAIN);
+  store<u32>(inUse, 1);
+  append(c, area, size, inUse);
+}
+
+function append(c: usize, block: usize, size: u32, inUse: usize): void {
+  const last: usize = asChain(c).last;
   asBlock(block).next = 0;
   asBlock(block).size = size;
-  asBlock(block).zero = 0;
+  asBlock(block).inUse = <u32>inUse;
   if (last == 0) asChain(c).first = <u32>block;
   else {
     endBlock(c);
@@ -138,7 +155,7 @@ export function dropFirst(c: usize): void {
     asChain(c).first = asBlock(first).next;
     asChain(c).filled -= asBlock(first).end - <u32>first;
   }
-  free(<u32>first);
+  freeBlock(first);
 }
 
 /** Empties a chain whose contents have been read. It keeps the block if that is a small one, for the next contents. */
@@ -156,10 +173,11 @@ export function detachBlocks(c: usize): usize {
   return first;
 }
 
-/** Frees a block of a detached chain and returns the next one, or 0. */
+/** Frees a block that has left its chain, and returns the next one, or 0. */
 export function freeBlock(block: usize): usize {
   const next: usize = asBlock(block).next;
-  free(<u32>block);
+  if (asBlock(block).inUse == 0) free(<u32>block);
+  else store<u32>(asBlock(block).inUse, 0);
   return next;
 }
 

@@ -126,6 +126,7 @@ describe('the address map', () => {
       'F_STAGING',
       'F_BLOCKS',
       'F_ENTRY',
+      'F_SPARE',
     ]);
     let end = 0;
     for (const [, offset, bytes, name] of drawn) {

@@ -112,7 +112,10 @@ function putValues(at: usize): usize {
   const elements = load<u32>(at, 4);
   let next = at + 8;
   listBegin();
-  for (let i: u32 = 0; i < elements; i++) next = listElement(i, next);
+  for (let i: u32 = 0; i < elements; i++) {
+    if (replyOver()) return outcomes.afterOutcome(at);
+    next = listElement(i, next);
+  }
   putByte(CLOSE_LIST);
   return next;
 }
@@ -123,6 +126,7 @@ function putList(at: usize): usize {
   let next = at + 8;
   listBegin();
   for (let i: u32 = 0; i < elements; i++) {
+    if (replyOver()) return outcomes.afterOutcome(at);
     if (i > 0) putByte(COMMA);
     next = lineText(next);
   }

@@ -12,6 +12,7 @@ import { Connection, Flag } from '../conn';
 import { FAIL_TEXTS } from '../front';
 import { heapFree } from '../heap';
 import { listReserve, listAdvance } from '../lists';
+import { replyOver } from '../output';
 import { RespMsg } from '../resp/messages';
 import * as resp from '../resp/reply';
 import { Err } from '../../apply/errors';
@@ -284,10 +285,10 @@ function putNumber(kind: u32, n: i64): void {
 
 function putArray(elements: u32, at: usize, isResp3: bool): usize {
   resp.putHead(resp.STAR, elements);
-  for (let left = elements; left > 0; left--) {
+  for (let left = elements; left > 0; left--, at = outcomes.afterOutcome(at)) {
+    if (replyOver()) continue;
     if (isError(at)) resp.putNull(isResp3);
     else resp.respElement(at, isResp3);
-    at = outcomes.afterOutcome(at);
   }
   return at;
 }
@@ -312,6 +313,7 @@ function putExec(transform: Transform, at: usize, isResp3: bool): usize {
   resp.putHead(resp.STAR, transform.elements);
   let next = outcomes.outcomeKind(at) == outcomes.DONE ? at : at + 8;
   for (let one = transform.data, end = transform.end; one < end; one = changetype<Transform>(one).end) {
+    if (replyOver()) return outcomes.afterOutcome(at);
     next = putTransformed(changetype<Transform>(one), next, isResp3);
   }
   return next;

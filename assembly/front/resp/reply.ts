@@ -15,7 +15,7 @@
  * bytes move to make space.
  */
 import { respText, respTextLength } from './texts';
-import { putInteger, putText, replyBytes, replyOver, replyRestart, reserve, wrote } from '../output';
+import { putInteger, putText, replyBytes, replyOver, replyRestart, replySpace, reserve, wrote } from '../output';
 import { Msg } from '../messages';
 import { Err } from '../../apply/errors';
 import * as outcomes from '../../apply/outcomes';
@@ -80,7 +80,10 @@ function putElements(at: usize, isResp3: bool): usize {
   const elements = load<u32>(at, 4);
   putHead(STAR, elements);
   let next = at + 8;
-  for (let i: u32 = 0; i < elements; i++) next = respElement(next, isResp3);
+  for (let i: u32 = 0; i < elements; i++) {
+    if (replyOver()) return outcomes.afterOutcome(at);
+    next = respElement(next, isResp3);
+  }
   return next;
 }
 
@@ -149,9 +152,10 @@ function putSmall(at: usize, n: u32): usize {
   return tens + 2;
 }
 
-/** Writes a string, unless the reply is too long already. */
-export function putBulk(p: usize, length: u32): void {
+/** Writes a string. Of one that does not fit, it writes just enough to put the reply over its limit. */
+export function putBulk(p: usize, bytes: u32): void {
   if (replyOver()) return;
+  const length = min(bytes, replySpace());
   inline.always(putHead(DOLLAR, length));
   const at = inline.always(reserve(length + 2));
   inline.always(copy(<u32>at, <u32>p, length));

@@ -25,7 +25,7 @@ export const MIB = 1024 ** 2;
 const ownBytes = 192 * MIB;
 const ownShare = 1 / 16;
 const minHeapBytes = 64 * MIB;
-/** The largest store, and a memory limit that fits into it whatever the data is. */
+/** About the largest store, and a memory limit that fits into it whatever the data is. */
 const largestHeapBytes = 3_998 * MIB;
 const safeLimitBytes = 2_048 * MIB;
 

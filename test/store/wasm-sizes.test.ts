@@ -1,0 +1,108 @@
+/** No size that a client chooses ends a node: replies far beyond their limit, and long replies on a full heap. */
+import { describe, expect, test } from 'vitest';
+import { maxLimits } from '../../src/commands/limits.js';
+import { effectsOf } from '../../src/executor/effects.js';
+import { runRequest } from '../../src/executor/run-request.js';
+import { Budget } from '../../src/lua/budget.js';
+import { respRequest } from '../../src/protocol/resp-client.js';
+import { LARGE_VERSION } from '../../src/store/rounds.js';
+import { WasmStore } from '../../src/store/wasm-store.js';
+import { keyspaceOver } from '../support/keyspace.js';
+import { Harness, testOptions } from './harness.js';
+import { play, withRounds } from './rounds.js';
+
+const MIB = 1024 ** 2;
+/** The pages before the kernel's heap. */
+const HEAP_BEGINS = 609;
+
+/** `heapMiB` is a hard limit, as the end of the address space is. */
+function start(heapMiB = 2_048) {
+  const store = new WasmStore(testOptions(), 'release', HEAP_BEGINS + heapMiB * 16);
+  const h = withRounds(new Harness(store), LARGE_VERSION);
+  const execute = (...program: string[]): void => {
+    const keyspace = keyspaceOver(store, { logTime: store.logTime, limits: maxLimits });
+    const outcome = runRequest({ program, permissions: 'all' }, keyspace, new Budget(Number.POSITIVE_INFINITY));
+    const effects = outcome.kind === 'done' ? effectsOf(outcome.changes) : expect.fail();
+    for (let at = 0; at < effects.length; at += 16) play(h, [], effects.slice(at, at + 16));
+  };
+  const zeros = (bytes: number): void => execute('SETRANGE', 'k', String(bytes - 1), 'x');
+  /** The replies to commands that the front has parsed before `k` gets its size. */
+  const raced = (protocol: 'line' | 'resp', commands: readonly string[], bytes: number): string => {
+    const client = protocol === 'resp' ? h.open('resp') : h.open();
+    h.feed(client, commands.map((one) => (protocol === 'resp' ? respRequest(one.split(' ')) : `${one}\n`)).join(''));
+    h.ingest();
+    zeros(bytes);
+    h.run();
+    return h.take(client);
+  };
+  return { h, store, execute, zeros, raced };
+}
+
+const tooLarge = /^OK\nERR too-large [^\n]*\n$/;
+
+describe('a read behind a write', () => {
+  test.each(['MGET', 'ENTRY'])('%s of 66 MiB is refused, and copies no value', (name) => {
+    const { h, store, zeros } = start();
+    zeros(2 * MIB);
+    expect(h.send(h.open(), `SET x 1\n${name}${' k'.repeat(33)}\n`)).toMatch(tooLarge);
+    expect(store.stats().reservedBytes).toBeLessThan(60 * MIB);
+  });
+
+  test.each([33, 200])('MGET of %i values that have become large since is refused', (count) => {
+    expect(start().raced('line', ['SET x 1', `MGET${' k'.repeat(count)}`], 2 * MIB)).toMatch(tooLarge);
+  });
+
+  test('gets the largest value, and its length', () => {
+    const replies = start().raced('resp', ['INCR n', 'STRLEN k', 'GET k'], 64 * MIB);
+    const head = `:1\r\n:${64 * MIB}\r\n$${64 * MIB}\r\n`;
+    expect([replies.slice(0, head.length), replies.length]).toEqual([head, head.length + 64 * MIB + 2]);
+  });
+
+  test.each(['MGET', 'ENTRY'])('%s of short values whose escapes take 48 MB is refused', (name) => {
+    const { h, store, zeros } = start();
+    zeros(4_000);
+    expect(h.send(h.open(), `SET x 1\n${name}${' k'.repeat(2_000)}\n`)).toMatch(tooLarge);
+    expect(store.stats().reservedBytes).toBeLessThan(60 * MIB);
+  });
+});
+
+test('the values that writes return take bounded memory, and every write takes effect', () => {
+  const { h, store, zeros } = start();
+  const client = h.open('resp');
+  h.discard(client);
+  h.feed(client, (respRequest(['GETEX', 'k', 'EX', '100']) + respRequest(['INCR', 'n'])).repeat(60));
+  h.ingest();
+  zeros(16 * MIB);
+  h.run();
+  expect(store.read('n', 0)?.value).toBe('60');
+  expect(store.stats().reservedBytes).toBeLessThan(512 * MIB);
+});
+
+describe('on a heap that clients have filled to its hard limit', () => {
+  const unfinished = Buffer.from(`SET key ${'v'.repeat(300_000)}`);
+
+  test.each([
+    ['line', 'GET k', 6 * MIB - 2],
+    ['line', `MGET${' plain'.repeat(8)}`, 8_000_026],
+    ['resp', `MGET${' plain'.repeat(8)}`, 8_000_100],
+    ['line', 'RANGE k l VALUES', 6 * MIB],
+  ] as const)('%s: %s gets its reply, again and again', (protocol, command, minBytes) => {
+    const { h, execute, zeros } = start(40);
+    zeros(MIB);
+    execute('SET', 'plain', 'v'.repeat(1_000_000));
+    const client = protocol === 'resp' ? h.open('resp') : h.open();
+    for (let i = 0; i < 150; i++) h.send(h.open(), unfinished);
+    const request = protocol === 'resp' ? respRequest(command.split(' ')) : `${command}\n`;
+    for (let i = 0; i < 8; i++) expect(h.send(client, request).length).toBeGreaterThanOrEqual(minBytes);
+  });
+});
+
+test.each([24, 28, 32, 36, 48])('long outcomes leave an entry its memory in a heap of %i MiB', (heapMiB) => {
+  for (const bytes of [MIB, 3 * MIB]) {
+    const { store, raced } = start(heapMiB);
+    const reads = ['MGET k k k', 'GET k', 'MGET k k k k k k k', 'GETEX k PERSIST'];
+    const commands = [...reads, ...reads, ...reads].flatMap((read) => ['INCR n', read]);
+    raced('resp', [...commands, `SET last ${'v'.repeat(900_000)}`], bytes);
+    expect([store.read('n', 0)?.value, store.read('last', 0)?.value.length]).toEqual(['12', 900_000]);
+  }
+});
