@@ -83,7 +83,7 @@ export class Reading {
         const ran = runCall(call, permissions, keyspace, slice);
         if ('stop' in ran) return { ...progress, ...ran };
         if (ran.changes.wipes || ran.changes.effects.length > 0) return { ...progress, stop: 'writes' };
-        const reply = encoding ? encodeFor(encoding, ran.reply) : ran.reply;
+        const reply = encoding ? encodeFor(encoding, ran.reply, ran.changes.messages.length === 0) : ran.reply;
         progress.replies.push(reply);
         for (const message of ran.changes.messages) progress.messages.push(message);
         // Long replies wait in memory until the end of the slice.

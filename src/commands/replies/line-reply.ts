@@ -31,16 +31,18 @@ export interface Encoding {
 }
 
 /** The bytes of a reply in the protocol of a client. */
-export function encodeFor({ protocol, version, isRaw }: Encoding, reply: Reply): string {
-  return protocol === 'line' ? `${lineReply(reply, isRaw)}\n` : encode(reply, version === 3);
+export function encodeFor({ protocol, version, isRaw }: Encoding, reply: Reply, hasOnlyRead = false): string {
+  return protocol === 'line' ? `${lineReply(reply, isRaw, hasOnlyRead)}\n` : encode(reply, version === 3);
 }
 
 /** Not ERR, which would say that nothing has happened. */
-const tooLong = `UNKNOWN too-large the command has run, but its reply has more than ${shortReplyBytes} bytes`;
+const writeTooLong = `UNKNOWN too-large the command has run, but its reply has more than ${shortReplyBytes} bytes`;
+const readTooLong = messages.replyTooLong.replace('{maxReply}', String(shortReplyBytes));
 
 /** The line without its newline. `isRaw`: the connection has sent REPLIES RAW. */
-export function lineReply(reply: Reply, isRaw: boolean): string {
+export function lineReply(reply: Reply, isRaw: boolean, hasOnlyRead = false): string {
   if (reply instanceof ReadyLine) return reply.text;
+  const tooLong = hasOnlyRead ? readTooLong : writeTooLong;
   const line = sizeOf(reply) > 2 * shortReplyBytes ? tooLong : topLevel(reply, isRaw ? quoteRaw : quote);
   return line.length > shortReplyBytes ? tooLong : line;
 }

@@ -51,9 +51,9 @@ const stepsPerMs = 20_000;
 const maxDepth = 20_000;
 const depthPerMb = 1_000;
 
-function encoded(reply: Reply, { protocol, version, isRaw }: Encoding): Reply {
+function encoded(reply: Reply, { protocol, version, isRaw }: Encoding, hasOnlyRead: boolean): Reply {
   if (reply instanceof Failure) return reply;
-  if (protocol === 'line') return new ReadyLine(lineReply(reply, isRaw));
+  if (protocol === 'line') return new ReadyLine(lineReply(reply, isRaw, hasOnlyRead));
   const bytes = encodeInChunks(reply, version === 3);
   if (bytes instanceof LongReply) return bytes;
   return version === 3 ? new Ready('', bytes) : new Ready(bytes);
@@ -91,7 +91,8 @@ function runOrder(order: Order, budget: Budget, context: ThreadContext): Output 
   const { reply } = result;
   // The node puts its own replies between those of an EXEC.
   const isExec = 'parts' in program && Array.isArray(reply);
-  const ready = isExec ? joinReplies(reply, encoding.version === 3) : encoded(reply, encoding);
+  const hasOnlyRead = !result.commit && !result.chain && !result.writes && result.messages.length === 0;
+  const ready = isExec ? joinReplies(reply, encoding.version === 3) : encoded(reply, encoding, hasOnlyRead);
   const published: Uint8Array[] = [];
   for (const block of packMessages(result.messages)) {
     published.push(context.transfer(block));
