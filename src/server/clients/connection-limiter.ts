@@ -6,6 +6,7 @@
 import { clientBytes } from '../../replica/health/memory.js';
 import type { NodeOptions } from '../../replica/options.js';
 import { maxStallSeconds } from './backlog.js';
+import { maxDelayMs } from './delay-limit.js';
 
 const againMs = 600_000;
 
@@ -69,6 +70,16 @@ export class ConnectionLimiter {
         `${inMiB(backlogBytes)} of waiting requests fill its share of the ${inMiB(budgetBytes)} for all clients; ` +
         'send shorter pipelines, or read while sending',
       { event: 'client.stalled', remote, backlogBytes },
+    );
+  }
+
+  /** Logs the end of a subscriber that has kept others waiting. */
+  logSlowSubscriber(remote: string, unreadBytes: number): void {
+    this.#options.log(
+      'warn',
+      `closed the subscriber ${remote}: other clients have waited ${maxDelayMs / 1_000} s for the memory of its ` +
+        `${inMiB(unreadBytes)} of unread messages; let it read faster, or publish less`,
+      { event: 'client.slow-subscriber', remote, unreadBytes },
     );
   }
 

@@ -35,6 +35,7 @@ import { faultOfClient, faultOfHello } from './encryption.js';
 import { Input } from './input.js';
 import { Intake, type Taken } from './intake.js';
 import { LongOutput } from './long-output.js';
+import type { LongKind } from './paced-socket.js';
 import { answerRun, dropRun, type SubmittedRun } from './submitted.js';
 import { Unsent } from './unsent.js';
 
@@ -86,10 +87,14 @@ export class Connections implements StoreSink {
       this.limiter.cutOff();
       this.#closeUnread(connection);
     };
+    const slowSubscriber = (connection: Connection): void => {
+      const { socket, paced } = connection;
+      this.limiter.logSlowSubscriber(socket.remote, socket.queued + (paced?.pendingBytes.message ?? 0));
+      this.#closeUnread(connection);
+    };
     const drained = (connection: Connection): void => node.replica.guardWith((of) => this.#drained(of), connection);
-    this.#unsent = new Unsent(node.replica, tooSlow);
-    this.#longOutput = new LongOutput(node.executor, { drained, tooSlow });
-    this.#intake = new Intake(node.executor, (connection) => this.#input.read(connection));
+    this.#unsent = new Unsent(node.replica, tooSlow, slowSubscriber);
+    this.#longOutput = new LongOutput(node.executor, { drained, tooSlow, slowSubscriber });
     this.#input = new Input(node.replica, this.#unsent, {
       finished: (connection) => this.#finish(connection),
       stalled: (connection, budgetBytes) => {
@@ -97,6 +102,7 @@ export class Connections implements StoreSink {
         this.#closeUnread(connection);
       },
     });
+    this.#intake = new Intake(node.executor, this.#input);
   }
 
   get size(): number {
@@ -359,7 +365,6 @@ export class Connections implements StoreSink {
   /** To be called every second. */
   look(now: number): void {
     this.#input.look();
-    this.#intake.look();
     this.#longOutput.look();
     this.limiter.look(now);
   }
@@ -584,7 +589,7 @@ export class Connections implements StoreSink {
   push(client: Client, bytes: string | LongReply): void {
     const connection = this.#byClient.get(client);
     if (!connection || connection.ended) return;
-    this.#write(connection, bytes);
+    this.#write(connection, bytes, 'message');
     if (connection.waiting <= maxPushedBytes) return;
     this.limiter.cutOffSubscriber();
     this.#closeUnread(connection);
@@ -594,12 +599,12 @@ export class Connections implements StoreSink {
   writeAhead(client: Client, bytes: string | LongReply): boolean {
     const connection = this.#byClient.get(client);
     if (!connection || connection.ended) return true;
-    this.#write(connection, bytes);
+    this.#write(connection, bytes, 'reply');
     return !connection.clogged || this.#input.isStopped;
   }
 
-  #write(connection: Connection, bytes: string | LongReply): void {
-    if (typeof bytes !== 'string') this.#longOutput.write(connection, bytes.chunks);
+  #write(connection: Connection, bytes: string | LongReply, kind: LongKind): void {
+    if (typeof bytes !== 'string') this.#longOutput.write(connection, bytes.chunks, kind);
     else if (bytes !== '') connection.socket.writeLatin1(bytes);
     this.#limitUnread(connection);
   }

@@ -14,6 +14,4 @@ export class Gathered {
   /** Bytes that are left of the current word, with its line end. */
   left = 0;
   isComplete = false;
-  slowSeconds = 0;
-  lastBytes = 0;
 }

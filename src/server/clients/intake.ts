@@ -3,8 +3,8 @@
  * They are gathered outside the store, whose memory belongs to the data, and count until they are answered.
  *
  * All connections share one budget. When it is used up, the node reads on only for the oldest input. So one request
- * always completes, and half-received ones never wait for each other. While clients wait, input that hardly grows is
- * dropped, and its request gets an error.
+ * always completes, and half-received ones never wait for each other. Input that keeps others waiting by arriving
+ * slowly is dropped (delay-limit.ts), and its request gets an error.
  *
  * Invariant: refused input holds no memory, and its connection stays usable.
  */
@@ -23,14 +23,15 @@ import { isExecutable, type RedisCommand } from '../../protocol/redis-row.js';
 import { maxWords, PackedWords, WordBlocks } from '../../store/packed-words.js';
 import { defaultLimits, LargeInput } from '../../store/store.js';
 import type { Connection } from './connection.js';
+import { DelayLimit } from './delay-limit.js';
 import { Gathered } from './gathered.js';
+import type { Input } from './input.js';
 
 const { maxKey, maxValue, maxLine, maxTransaction } = defaultLimits;
 /** What a word takes on the thread that runs it, beside its bytes. */
 const wordBytes = 64;
-/** While clients wait, input is dropped that has grown by less than this in each of so many seconds. */
-const slowBytes = 256 * 1024;
-const maxSlowSeconds = 3;
+/** The time that input takes at this rate is no delay, so large requests that arrive together all complete. */
+const fairBytesPerMs = 10_000;
 
 const tooSlow = new Failure('TRYAGAIN this large request came too slowly while others waited; nothing was done');
 const queued = new Status('QUEUED');
@@ -40,16 +41,21 @@ export type Taken = Failure | Status | { readonly request: Submitted; readonly r
 
 export class Intake {
   readonly #executor: Executor;
-  readonly #read: (connection: Connection) => void;
+  readonly #input: Input;
+  readonly #delayLimit: DelayLimit;
   /** Oldest first. */
   readonly #all = new Map<Gathered, Connection>();
   readonly #waiting = new Set<Connection>();
   #bytes = 0;
 
-  /** `read`: the connection's `awaitsMemory` has changed. */
-  constructor(executor: Executor, read: (connection: Connection) => void) {
+  constructor(executor: Executor, input: Input) {
     this.#executor = executor;
-    this.#read = read;
+    this.#input = input;
+    this.#delayLimit = new DelayLimit(executor.replica, {
+      isAwaited: () => this.#waiting.size > 0,
+      holders: () => this.#awaitedSenders(),
+      evict: (connection) => this.#refuse(growingOf(connection)!, tooSlow),
+    });
   }
 
   get #budgetBytes(): number {
@@ -57,6 +63,7 @@ export class Intake {
   }
 
   #begin(connection: Connection): Gathered {
+    if (!growingOf(connection)) this.#delayLimit.credit(connection);
     const gathered = new Gathered();
     this.#all.set(gathered, connection);
     // The node cannot hold back a first piece, which may be long.
@@ -199,11 +206,14 @@ export class Intake {
     gathered.bytes += bytes;
     this.#bytes += bytes;
     const connection = this.#all.get(gathered)!;
-    if (this.#mustWait(connection)) this.#setWaiting(connection, true);
+    this.#delayLimit.credit(connection, bytes / fairBytesPerMs);
+    if (!this.#mustWait(connection)) return;
+    this.#setWaiting(connection, true);
+    this.#delayLimit.watch();
   }
 
   #mustWait(connection: Connection): boolean {
-    const isGrowing = [connection.largeRequest, connection.largeQueue].some((one) => one && !one.refusal);
+    const isGrowing = growingOf(connection) !== undefined;
     return isGrowing && this.#bytes >= this.#budgetBytes && this.#all.values().next().value !== connection;
   }
 
@@ -211,25 +221,29 @@ export class Intake {
     connection.awaitsMemory = waits;
     if (waits) this.#waiting.add(connection);
     else this.#waiting.delete(connection);
-    this.#read(connection);
+    this.#input.read(connection);
   }
 
   #readOn(): void {
     for (const connection of this.#waiting) if (!this.#mustWait(connection)) this.#setWaiting(connection, false);
   }
 
-  /** To be called every second. */
-  look(): void {
-    for (const [gathered, connection] of this.#all) {
-      const { bytes, lastBytes, isComplete } = gathered;
-      // A queue does not grow while its next command arrives.
-      const isPending = isComplete || connection.awaitsMemory || (connection.largeRequest ?? gathered) !== gathered;
-      gathered.slowSeconds = isPending || bytes - lastBytes >= slowBytes ? 0 : gathered.slowSeconds + 1;
-      gathered.lastBytes = bytes;
-      if (gathered.slowSeconds >= maxSlowSeconds && this.#waiting.size > 0) this.#refuse(gathered, tooSlow);
+  /** The connections whose input the node would read, oldest first. None behind requests that fill the budget. */
+  #awaitedSenders(): readonly Connection[] {
+    if (this.#input.isHolding) return [];
+    const senders = new Set<Connection>();
+    let completeBytes = 0;
+    for (const [{ isComplete, bytes }, connection] of this.#all) {
+      if (isComplete) completeBytes += bytes;
+      else if (!connection.awaitsMemory && completeBytes < this.#budgetBytes) senders.add(connection);
     }
+    return [...senders];
   }
 }
+
+/** The input of a connection that is still arriving, and holds memory. */
+const growingOf = ({ largeRequest, largeQueue }: Connection): Gathered | undefined =>
+  [largeRequest, largeQueue].find((one) => one && !one.refusal);
 
 /** Whether a command stores, computes on or sends its arguments. The others keep the limits of the kernel. */
 function takesLarge(row: RedisCommand): boolean {

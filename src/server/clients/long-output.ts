@@ -3,14 +3,15 @@
  * nothing is copied or encrypted ahead, and subscribers share the chunks of a message.
  *
  * The unsent chunks of all connections have one budget, apart from short replies (unsent.ts). While it is used up, no
- * thread begins a request, and publishers of long messages wait. Then the node closes the connections that do not read,
- * and in the end those that read too slowly.
+ * thread begins a request, and publishers of long messages wait. Then the node soon closes slow subscribers
+ * (delay-limit.ts). A reply may be the only copy of what a write has removed, so its client gets more time.
  */
 
 import type { Timers } from '../../env/env.js';
 import type { Executor } from '../../executor/executor.js';
 import type { Connection } from './connection.js';
-import { PacedSocket } from './paced-socket.js';
+import { DelayLimit } from './delay-limit.js';
+import { type LongKind, PacedSocket } from './paced-socket.js';
 
 /** While requests wait, a client may take nothing for so long; and they wait for so long for clients that do read. */
 const maxIdleSeconds = 5;
@@ -19,8 +20,9 @@ const maxWaitSeconds = 15;
 interface LongOutputEvents {
   /** The socket of a connection takes more. */
   drained(connection: Connection): void;
-  /** Has to destroy the socket. */
+  /** Both have to destroy the socket. */
   tooSlow(connection: Connection): void;
+  slowSubscriber(connection: Connection): void;
 }
 
 export class LongOutput {
@@ -35,11 +37,26 @@ export class LongOutput {
   readonly #deferred = new Set<Connection>();
   readonly #waiting: (() => void)[] = [];
   #waitSeconds = 0;
+  readonly #delayLimit: DelayLimit;
 
   constructor(executor: Executor, events: LongOutputEvents) {
     this.#executor = executor;
     this.#timers = executor.replica.env.timers;
     this.#events = events;
+    this.#delayLimit = new DelayLimit(executor.replica, {
+      isAwaited: () => this.#waiting.length > 0,
+      holders: () => this.#laggingSubscribers(),
+      evict: events.slowSubscriber,
+    });
+  }
+
+  /** Furthest behind first. None if replies alone fill the budget. */
+  #laggingSubscribers(): readonly Connection[] {
+    const busy = [...this.#busy];
+    const replyBytes = busy.reduce((sum, { paced }) => sum + paced!.pendingBytes.reply, 0);
+    if (replyBytes >= this.#executor.limits.replyBytes) return [];
+    const lag = ({ paced }: Connection): number => paced!.pendingBytes.message;
+    return busy.filter((one) => lag(one) > 0 && one.paced!.isBlocked).sort((a, b) => lag(b) - lag(a));
   }
 
   get #isFull(): boolean {
@@ -49,17 +66,19 @@ export class LongOutput {
   /** Resolves when the budget has space. A reply that a thread has just made counts already. */
   async space(): Promise<void> {
     await new Promise<void>((resolve) => this.#timers.defer(resolve));
-    if (this.#isFull) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    if (!this.#isFull) return;
+    this.#delayLimit.watch();
+    await new Promise<void>((resolve) => this.#waiting.push(resolve));
   }
 
-  write(connection: Connection, chunks: readonly Uint8Array[]): void {
+  write(connection: Connection, chunks: readonly Uint8Array[], kind: LongKind): void {
     connection.paced ??= new PacedSocket(connection.socket, this.#sent);
     connection.socket = connection.paced;
     for (const chunk of chunks) {
       const readers = this.#readers.get(chunk) ?? 0;
       if (readers === 0) this.#bytes += chunk.length;
       this.#readers.set(chunk, readers + 1);
-      connection.paced.add(chunk, true);
+      connection.paced.add(chunk, kind);
     }
     this.#busy.add(connection);
     this.#goOnSoon(connection);
@@ -82,6 +101,7 @@ export class LongOutput {
   pump(connection: Connection): boolean {
     const paced = connection.paced!;
     if (!paced.pump()) this.#goOnSoon(connection);
+    if (paced.pendingBytes.message === 0) this.#delayLimit.credit(connection);
     if (!paced.isBusy) this.#busy.delete(connection);
     return !paced.isBusy && paced.queued === 0;
   }

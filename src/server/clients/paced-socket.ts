@@ -6,20 +6,23 @@ const pieceBytes = 128 * 1024;
 /** After so many bytes to one client, the node serves the others. */
 const bytesInRow = 4 * 1024 ** 2;
 
+export type LongKind = 'reply' | 'message';
+
 interface Pending {
   readonly bytes: Uint8Array;
-  readonly isLong: boolean;
+  readonly kind: LongKind | 'short';
 }
 
 export class PacedSocket implements Socket {
   idleSeconds = 0;
+  /** Of the output that waits here, by its kind. */
+  readonly pendingBytes = { short: 0, reply: 0, message: 0 };
   readonly #socket: Socket;
   readonly #sent: (chunk: Uint8Array) => void;
   /** By their number, from `#first` on. `#at` bytes of the first one are written. */
   readonly #pending = new Map<number, Pending>();
   #first = 0;
   #at = 0;
-  #shortBytes = 0;
   #isEnded = false;
 
   constructor(socket: Socket, sent: (chunk: Uint8Array) => void) {
@@ -37,7 +40,7 @@ export class PacedSocket implements Socket {
 
   /** Without the long chunks that wait here. */
   get queued(): number {
-    return this.#socket.queued + this.#shortBytes;
+    return this.#socket.queued + this.pendingBytes.short;
   }
 
   get inFlight(): number | undefined {
@@ -48,29 +51,34 @@ export class PacedSocket implements Socket {
     return this.#pending.size > 0;
   }
 
-  add(bytes: Uint8Array, isLong: boolean): void {
-    this.#pending.set(this.#first + this.#pending.size, { bytes, isLong });
-    if (!isLong) this.#shortBytes += bytes.length;
+  /** Whether output waits for the client, and not for the node. */
+  get isBlocked(): boolean {
+    return this.#socket.queued > 0;
+  }
+
+  add(bytes: Uint8Array, kind: Pending['kind']): void {
+    this.#pending.set(this.#first + this.#pending.size, { bytes, kind });
+    this.pendingBytes[kind] += bytes.length;
   }
 
   write(bytes: Uint8Array): void {
-    if (this.isBusy) this.add(bytes, false);
+    if (this.isBusy) this.add(bytes, 'short');
     else this.#socket.write(bytes);
   }
 
   writeCopy(bytes: Uint8Array, start: number, end: number): void {
-    if (this.isBusy) this.add(Buffer.from(bytes.subarray(start, end)), false);
+    if (this.isBusy) this.add(Buffer.from(bytes.subarray(start, end)), 'short');
     else this.#socket.writeCopy(bytes, start, end);
   }
 
   writeLatin1(text: string): void {
-    if (this.isBusy) this.add(Buffer.from(text, 'latin1'), false);
+    if (this.isBusy) this.add(Buffer.from(text, 'latin1'), 'short');
     else this.#socket.writeLatin1(text);
   }
 
   /** Writes what the socket takes at once. False: it would take more, and no `drain` will say so. */
   pump(): boolean {
-    for (let written = 0; this.isBusy && this.#socket.queued === 0; ) {
+    for (let written = 0; this.isBusy && !this.isBlocked; ) {
       if (written >= bytesInRow) return false;
       const { bytes } = this.#pending.get(this.#first)!;
       const piece = bytes.subarray(this.#at, this.#at + pieceBytes);
@@ -85,11 +93,11 @@ export class PacedSocket implements Socket {
   }
 
   #shift(): void {
-    const { bytes, isLong } = this.#pending.get(this.#first)!;
+    const { bytes, kind } = this.#pending.get(this.#first)!;
     this.#pending.delete(this.#first++);
     this.#at = 0;
-    if (isLong) this.#sent(bytes);
-    else this.#shortBytes -= bytes.length;
+    this.pendingBytes[kind] -= bytes.length;
+    if (kind !== 'short') this.#sent(bytes);
   }
 
   clear(): void {

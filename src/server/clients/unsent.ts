@@ -1,13 +1,16 @@
 /**
  * The replies that clients have not read, and the one bound on them. The store produces no more replies for a paused
  * connection, so each has little in its socket. If the total is still too much, the node closes the connections that
- * have not read everything for the longest time.
+ * have not read everything for the longest time. Subscribers get messages without asking, so deferred reads wait only
+ * briefly for them (delay-limit.ts).
  */
 
 import type { Timer } from '../../env/env.js';
+import { typeOf } from '../../executor/client.js';
 import { clientBytes } from '../../replica/health/memory.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Connection } from './connection.js';
+import { DelayLimit } from './delay-limit.js';
 
 /** With more unsent output than this, the node parses no more input of a connection, until the output has drained. */
 const cloggedBytes = 1_048_576;
@@ -33,14 +36,29 @@ export class Unsent {
   readonly #replica: Replica;
   readonly #close: (connection: Connection) => void;
   #lookAgain: Timer | undefined;
+  readonly #delayLimit: DelayLimit;
+  /** The last answer of `hasSpace` was no. */
+  #holdsBack = false;
 
-  /** `close` has to destroy the connection, and to count 0 bytes for it. */
-  constructor(replica: Replica, close: (connection: Connection) => void) {
+  /** Both callbacks have to destroy the connection, and to count 0 bytes for it. */
+  constructor(replica: Replica, close: (connection: Connection) => void, slowSubscriber: typeof close) {
     this.#replica = replica;
     this.maxBytes = clientBytes(replica.options);
     this.#busyBytes = Math.min((this.maxBytes * 3) / 4, this.maxBytes - sliceBytes);
     this.#pauseBytes = (this.#busyBytes * 2) / 3;
     this.#close = close;
+    this.#delayLimit = new DelayLimit(replica, {
+      isAwaited: () => this.#holdsBack && replica.store.aside > 0 && this.bytes > this.#pauseBytes,
+      holders: () => this.#laggingSubscribers(),
+      evict: slowSubscriber,
+    });
+  }
+
+  /** Furthest behind first. None if the other clients alone hold deferred reads back. */
+  #laggingSubscribers(): readonly Connection[] {
+    const subscribers = [...this.#withUnsent].filter(({ client }) => client && typeOf(client) === 'pubsub');
+    const otherBytes = subscribers.reduce((rest, { waiting }) => rest - waiting, this.bytes);
+    return otherBytes > this.#pauseBytes ? [] : subscribers.sort((a, b) => b.waiting - a.waiting);
   }
 
   /** Counts a connection's output after a write, and enforces the bound. Returns whether to pause the connection. */
@@ -61,6 +79,7 @@ export class Unsent {
     }
     this.#withUnsent.delete(connection);
     connection.takenMs = undefined;
+    if (!connection.paced?.isBusy) this.#delayLimit.credit(connection);
   }
 
   /**
@@ -68,6 +87,7 @@ export class Unsent {
    * time. The next replies wait while clients take what is there, so no client that reads loses its connection.
    */
   hasSpace(now: number): boolean {
+    this.#holdsBack = false;
     if (this.bytes <= this.#pauseBytes) return true;
     if (this.#countTaken(now) <= this.#pauseBytes) {
       for (const connection of this.#withUnsent) {
@@ -76,6 +96,8 @@ export class Unsent {
       }
       if (this.bytes <= this.#busyBytes) return true;
     }
+    this.#holdsBack = true;
+    this.#delayLimit.watch();
     this.#lookAgain ??= this.#replica.env.timers.after(lookAgainMs, () => {
       this.#lookAgain = undefined;
       this.#replica.wake();

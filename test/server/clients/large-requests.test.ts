@@ -117,6 +117,28 @@ describe('clients that send more than the budget', () => {
     expect(await cluster.run('EXISTS stalled')).toBe('(integer) 0');
   });
 
+  it.each([
+    { kBPerSecond: 500, reply: /TRYAGAIN this large request came too slowly/ },
+    { kBPerSecond: 6_000, reply: /^\(integer\)/ },
+  ])('wait little for one that sends $kBPerSecond kB/s, whose connection stays', async ({ kBPerSecond, reply }) => {
+    const cluster = await Queues.start('trickle', small);
+    const slow = cluster.client(cluster.node(2), 'resp');
+    const request = Buffer.from(respRequest(measure(Array(5).fill(text(3)).join(' '), 'slow').split(' ')));
+    let sent = 5 * MIB;
+    slow.sendRaw(request.subarray(0, sent));
+    await cluster.sleep(500);
+    const answers: unknown[] = [];
+    cluster.client(cluster.node(2), 'resp').send(measure(text(3)), (answer) => answers.push(answer));
+    for (let ms = 0; ms < 1_500; ms += 50, sent += 50 * kBPerSecond) {
+      slow.sendRaw(request.subarray(sent, sent + 50 * kBPerSecond));
+      await cluster.sleep(50);
+    }
+    slow.sendRaw(request.subarray(sent));
+    expect(await slow.ask('PING')).toMatch(reply);
+    await cluster.until(() => answers.length > 0);
+    expect(answers).toEqual([`(integer) ${3 * MIB}`]);
+  });
+
   it('do not wait for the queue of one that has stalled in a refused command', async () => {
     const cluster = await Queues.start('refused', small);
     const stalled = cluster.client(cluster.node(2), 'resp');

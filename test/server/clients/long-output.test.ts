@@ -147,3 +147,65 @@ it('long messages reach the subscribers of every node in order, from PUBLISH and
   const expected = texts.map((text) => `*3\r\n${bulk('message')}${bulk('c')}${bulk(text)}`).join('');
   for (const subscriber of subscribers) await subscriber.gets(expected);
 });
+
+describe('a slow subscriber', () => {
+  const message = (text: string): string => `*3\r\n${bulk('message')}${bulk('c')}${bulk(text)}`;
+  const closings = (cluster: Queues) => cluster.node(2).lines.filter((line) => line.includes('closed the subscriber'));
+
+  async function subscribe(cluster: Queues, channel = 'c') {
+    const subscriber = connect(cluster);
+    subscriber.send(`SUBSCRIBE ${channel}`);
+    await subscriber.gets(`*3\r\n${bulk('subscribe')}${bulk(channel)}:1\r\n`);
+    return subscriber;
+  }
+
+  it.each([1, 2])('is closed when the waits of a publisher on node %i add up to a second', async (id) => {
+    const cluster = await Queues.start('slow', small);
+    const [aside, slow, fast] = [await subscribe(cluster, 'd'), await subscribe(cluster), await subscribe(cluster)];
+    const text = 'v'.repeat(2 * MIB);
+    for (const { socket } of [aside, slow]) socket.pause();
+    await cluster.run(`PUBLISH d ${text}`, id);
+    const publisher = connect(cluster, id);
+    publisher.send(...Array(20).fill(`PUBLISH c ${text}`));
+    // Each message that it reads ends a wait of less than a second.
+    for (let read = 1; publisher.state.bytes < 20 * ':1\r\n'.length; read++) {
+      expect(read).toBeLessThan(8);
+      await cluster.sleep(500);
+      slow.socket.resume();
+      await cluster.until(() => slow.state.bytes >= read * text.length || slow.state.isClosed);
+      slow.socket.pause();
+    }
+    expect(closings(cluster)).toEqual([expect.stringMatching(/waited 1 s for the memory of its \d\d MiB/)]);
+    await fast.gets(message(text).repeat(20));
+    aside.socket.resume();
+    await aside.gets(message(text).replace('c', 'd'));
+  });
+
+  it('keeps its connection while no request waits for its bytes', async () => {
+    const cluster = await Queues.start('harmless', small);
+    const slow = await subscribe(cluster);
+    const readers = [connect(cluster), connect(cluster), connect(cluster)];
+    for (const { socket } of [slow, ...readers]) socket.pause();
+    await cluster.run(`PUBLISH c ${'v'.repeat(3 * MIB)}`);
+    for (const reader of readers) reader.send(repeated(12));
+    await cluster.sleep(3_000);
+    for (const { socket } of readers) socket.resume();
+    await cluster.sleep(20_000);
+    slow.socket.resume();
+    await slow.gets(message('v'.repeat(3 * MIB)));
+  });
+
+  it('of short messages holds up deferred reads for a second', async () => {
+    const cluster = await Queues.start('short', small);
+    await cluster.run(`SET k ${element}`);
+    (await subscribe(cluster)).socket.pause();
+    await fill(cluster, 'PUBLISH c', 62);
+    await cluster.sleep(3_000);
+    expect(closings(cluster)).toEqual([]);
+    const [reader, since] = [connect(cluster), cluster.now];
+    reader.send(...Array(40).fill('GET k'));
+    await reader.gets(bulk(element).repeat(40));
+    expect(cluster.now - since).toBeLessThan(2_000);
+    expect(closings(cluster)).toHaveLength(1);
+  });
+});
