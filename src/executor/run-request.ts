@@ -72,12 +72,34 @@ const shortCpuMs = 40;
 
 export type RunClock = Pick<Clock, 'monotonic' | 'cpu'>;
 
-/** The budget of a run on the node's thread that begins now. */
-export function shortBudget(clock: RunClock): Budget {
-  const until = clock.monotonic() + shortMs;
-  const cpuUntil = clock.cpu() + shortCpuMs;
-  return new Budget(shortSteps, undefined, () => clock.monotonic() > until && clock.cpu() > cpuUntil);
+class ShortBudget extends Budget {
+  readonly #clock: RunClock;
+  #cpuUntil: number;
+  #hasCompiled = false;
+
+  constructor(clock: RunClock) {
+    const until = clock.monotonic() + shortMs;
+    super(shortSteps, undefined, () => clock.monotonic() > until && clock.cpu() > this.#cpuUntil);
+    this.#clock = clock;
+    this.#cpuUntil = clock.cpu() + shortCpuMs;
+  }
+
+  /** A new process takes up to 90 ms of CPU time to compile a script of BullMQ. So one compilation counts apart. */
+  override compiling<T>(work: () => T): T {
+    if (this.#hasCompiled) return work();
+    this.#hasCompiled = true;
+    const leftMs = this.#cpuUntil - this.#clock.cpu();
+    this.#cpuUntil += shortMs - shortCpuMs;
+    try {
+      return work();
+    } finally {
+      this.#cpuUntil = Math.min(this.#cpuUntil, this.#clock.cpu() + leftMs);
+    }
+  }
 }
+
+/** The budget of a run on the node's thread that begins now. */
+export const shortBudget = (clock: RunClock): Budget => new ShortBudget(clock);
 
 /** What a request may hold on the node's thread. Commands such as SETRANGE make much of few bytes. */
 const maxShortBytes = 32 * 1024 ** 2;

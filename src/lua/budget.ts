@@ -45,6 +45,11 @@ export class Budget {
     this.#check();
   }
 
+  /** Compiles a script for the cache. A budget with a clock may leave that time out. */
+  compiling<T>(work: () => T): T {
+    return work();
+  }
+
   /** Call after work whose time depends on the data more than its steps do. */
   checkClock(): void {
     if (this.isLate()) throw new Overrun();

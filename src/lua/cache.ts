@@ -37,7 +37,7 @@ export class ScriptCache {
 
   /** Resets the machine for a run of this script, and returns its function. Throws a LuaError for a syntax error. */
   load(source: string, budget: Budget): LuaFunction {
-    const entry = this.#entries.get(source) ?? this.#add(source, budget);
+    const entry = this.#entries.get(source) ?? budget.compiling(() => this.#add(source, budget));
     // This string becomes the key, so that the next lookup compares addresses and not all characters of two copies.
     this.#entries.delete(source);
     this.#entries.set(source, entry);

@@ -1,10 +1,11 @@
 /** All work of a script counts as steps, so that it leaves the node's thread in time. */
 
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import type { Keyspace } from '../../src/commands/keyspace.js';
 import { encode } from '../../src/commands/replies/reply.js';
 import { type Program, runRequest, shortBudget } from '../../src/executor/run-request.js';
 import { Budget } from '../../src/lua/budget.js';
+import * as compiler from '../../src/lua/compiler.js';
 import { keyspaceOver, MapSource, scriptOf, smallLimits } from '../support/keyspace.js';
 import { stillClock } from '../support/still-clock.js';
 
@@ -211,4 +212,20 @@ it('an EXEC makes no reply that is longer than a string can be', () => {
   expect(reply({ parts: [['set', 'k', 'x'.repeat(1e6)], ['dbsize'], ...gets] }, holding(), threadBudget())).toMatch(
     /^-UNKNOWN/,
   );
+});
+
+it('the CPU time of one compilation does not make a run late, up to a limit', () => {
+  let [now, count] = [0, 0];
+  const { compile } = compiler;
+  const spy = vi.spyOn(compiler, 'compile');
+  onTestFinished(() => spy.mockRestore());
+  const replyAfter = (compileMs: number, scripts: number) => {
+    spy.mockImplementation((...args) => {
+      now += compileMs;
+      return compile(...args);
+    });
+    const parts = Array.from({ length: scripts }, () => scriptOf(`return redis.call('incr', 'new${count++}')`));
+    return reply({ parts }, holding(), shortBudget({ monotonic: () => 4 * now, cpu: () => now }));
+  };
+  expect([replyAfter(90, 1), replyAfter(160, 1), replyAfter(50, 2)]).toEqual(['*1\r\n:1\r\n', 'overrun', 'overrun']);
 });
