@@ -91,7 +91,8 @@ function runOrder(order: Order, budget: Budget, context: ThreadContext): Output 
   const { reply } = result;
   // The node puts its own replies between those of an EXEC.
   const isExec = 'parts' in program && Array.isArray(reply);
-  const hasOnlyRead = !result.commit && !result.chain && !result.writes && result.messages.length === 0;
+  const [firstMessage] = result.messages;
+  const hasOnlyRead = !result.commit && !result.chain && !result.writes && !firstMessage;
   const ready = isExec ? joinReplies(reply, encoding.version === 3) : encoded(reply, encoding, hasOnlyRead);
   const published: Uint8Array[] = [];
   for (const block of packMessages(result.messages)) {
