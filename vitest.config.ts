@@ -37,6 +37,7 @@ const first = [
   ...named('client', 'db', 'locks', 'once', 'watch'),
   ...named('cli', 'display', 'import-files', 'program', 'status', 'typed'),
   ...named('monitor', 'metrics'),
+  ...named('test-server', 'time'),
   ...named('ui', 'page'),
   // Real processes.
   'test/features.test.ts',

@@ -122,12 +122,13 @@ describe('the tools in test/embed/tools', () => {
     const program = `import { Client as Same, startNode } from 'distributed';
       import { Client } from 'distributed/client';
       import { simulate } from 'distributed/sim';
+      import { startTestServer } from 'distributed/test';
       const same: typeof Client = Same;
-      console.log(typeof startNode, typeof simulate, same === Client);`;
+      console.log(typeof startNode, typeof simulate, typeof startTestServer, same === Client);`;
     writeFileSync(join(folder, `${module}.ts`), program);
     const flags = ['--strict', '--module', module, '--target', 'es2016'];
     expect(await node(tool('tsc'), ...flags, `${module}.ts`).catch(({ stdout }) => stdout)).toBe('');
-    expect(await node(`${module}.js`)).toBe('function function true\n');
+    expect(await node(`${module}.js`)).toBe('function function function true\n');
   });
 
   it("Yarn 4 runs the program and embedded nodes from its archive, with Plug'n'Play", async () => {

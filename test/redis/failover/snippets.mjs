@@ -8,7 +8,11 @@
 import { readdirSync, readFileSync } from 'node:fs';
 
 const root = new URL('../../../', import.meta.url);
-export const read = (file) => readFileSync(new URL(file, root), 'utf8');
+/** Without the blocks that start a server of their own, which test/test-server/guide.long.test.ts runs. */
+export const read = (file) =>
+  readFileSync(new URL(file, root), 'utf8').replace(/^```[jt]s\n.*?^```/gms, (block) =>
+    file === 'docs/test-server.md' || (file === 'README.md' && block.includes('startTestServer')) ? '' : block,
+  );
 const filesIn = (folder, ending) =>
   readdirSync(new URL(folder, root)).flatMap((name) => (name.endsWith(ending) ? [folder + name] : []));
 export const files = ['README.md', ...filesIn('docs/', '.md'), ...filesIn('examples/', '.mjs')];

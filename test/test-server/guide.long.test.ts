@@ -1,0 +1,90 @@
+/** docs/test-server.md and the README's lines, in a new project that has installed the package's tarball. */
+import { cpSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { removeFolder, runProgram, temporaryFolder } from '../support/cluster.js';
+import { read, root } from '../support/sources.js';
+import { run } from './support.js';
+
+const cwd = temporaryFolder();
+afterAll(() => removeFolder(cwd));
+
+beforeAll(async () => {
+  cpSync(join(root, 'test/test-server/project'), cwd, { recursive: true });
+  const npm = async (...args: readonly string[]) => (await run('npm', [...args, '--ignore-scripts'], { cwd })).stdout;
+  const tarball = (await npm('pack', root, '--silent')).trim();
+  await npm('install', '--prefer-offline', '--no-audit', '--no-fund', `./${tarball}`);
+}, 600_000);
+
+const blocksOf = (page: string): string[] =>
+  [...read(page).matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, code]) => code!);
+const guide = blocksOf('docs/test-server.md').join('\n');
+const guideFor = (runner: string): string =>
+  guide.replace('node:test', runner).replace(/\b(before|after)(?=[(,])/g, '$1All');
+
+/** Saves a file, and runs it or a tool. Returns the output. The process has to end by itself, with success. */
+async function outputOf(file: string, code: string, program = file, ...args: readonly string[]): Promise<string> {
+  writeFileSync(join(cwd, file), code);
+  const ended = await runProgram(args, { program, cwd, env: { NO_COLOR: '1', FORCE_COLOR: '0' }, deadlineMs: 300_000 });
+  expect(ended.code, ended.stdout + ended.stderr).toBe(0);
+  return ended.stdout + ended.stderr;
+}
+
+const underFakeTimers = (runner: string, options: string): string => `
+  test('fake timers', async () => {
+    ${runner}.useFakeTimers(${options});
+    await (await startTestServer()).stop();
+    await redis.set('a', '1', 'EX', 3000);
+    await server.advanceTime(3_000_000);
+    assert.equal(await redis.get('a'), null);
+    ${runner}.useRealTimers();
+  });`;
+
+it('passes under node:test', async () => {
+  expect(await outputOf('app.test.mjs', guide, '--test', 'app.test.mjs')).toMatch(/ pass 3\n/);
+});
+
+it('passes under Vitest, as an ES module', async () => {
+  const code = `import { vi } from 'vitest';\n${guideFor('vitest')}${underFakeTimers('vi', '')}`;
+  const args = ['run', 'vitest.test.mjs', '--testTimeout=120000', '--hookTimeout=120000'];
+  const output = await outputOf('vitest.test.mjs', code, 'node_modules/vitest/vitest.mjs', ...args);
+  expect(output).toContain('4 passed (4)');
+  expect(output).not.toMatch(/close timed out|Timeout terminating/);
+});
+
+it('passes under Jest, as CommonJS', async () => {
+  const required = guideFor('@jest/globals').replace(/^import (.*) from (.*);/gm, 'const $1 = require($2);');
+  const code = required + underFakeTimers('jest', "{ doNotFake: ['nextTick'] }");
+  const args = ['jest.test.js', '--testTimeout=120000', '--detectOpenHandles', '--cacheDirectory=.cache'];
+  const output = await outputOf('jest.test.js', code, 'node_modules/jest/bin/jest.js', ...args);
+  expect(output).toContain('4 passed, 4 total');
+  expect(output).not.toContain('open handle');
+});
+
+it("runs the README's lines", async () => {
+  const shown = blocksOf('README.md').find((code) => code.includes('startTestServer'));
+  const code = `import { Redis } from 'ioredis';\n${shown}console.log(await redis.get('session')); await redis.quit();`;
+  expect(await outputOf('readme.mjs', code)).toBe('null\n');
+});
+
+it('has types that the Redis clients accept, and both leave a killed and a frozen leader', async () => {
+  const code = `import { ioredisOptions, nodeRedisOptions } from 'distributed/client';
+    import { startTestServer } from 'distributed/test';
+    import { Redis } from 'ioredis';
+    import { createSentinel } from 'redis';
+    const server = await startTestServer({ nodes: 3 });
+    const io = new Redis(ioredisOptions(server.addresses)).on('error', () => {});
+    const sentinel = createSentinel(nodeRedisOptions(server.addresses)).on('error', () => {});
+    const pause = () => new Promise<void>((wake) => setTimeout(wake, 50));
+    while (!(await sentinel.connect().catch(pause)));
+    for (const fail of [server.killLeader, server.freezeLeader]) {
+      await fail();
+      for (const write of [() => io.incr('n'), () => sentinel.incr('n')]) while (!(await write().catch(pause)));
+      await server.restart();
+    }
+    console.log('done');
+    process.exit(0);`;
+  const flags = ['--strict', '--skipLibCheck', '--module', 'nodenext', '--target', 'es2023', 'typed.mts'];
+  expect(await outputOf('typed.mts', code, join(root, 'node_modules/typescript/bin/tsc'), ...flags)).toBe('');
+  expect(await outputOf('typed-main.mjs', "import './typed.mjs';")).toContain('done\n');
+});
