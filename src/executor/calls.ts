@@ -135,6 +135,8 @@ export async function execOf({ args, packed }: Submitted, scripts: Scripts, paus
       noteSource(bulk.sources, command, part);
     }
     if (part && (!bulk || parts.length < firstParts)) parts.push(part);
+    // SCRIPT KILL has to see that the queue has a script, however late that comes.
+    else if (part && 'source' in part && parts.length === firstParts) parts.push(part);
     places.push(place);
     // Finding the source of a script may take a compilation.
     inRow += length + (part && 'source' in part ? 20 + (part.source.length >> 2) : 0);

@@ -351,7 +351,7 @@ const ofNode = [
         .docs('2.6.0', names, '[async(ASYNC|SYNC)@6.2.0]', 'Makes all nodes forget their scripts'),
       sub('kill', 2, 'noscript allow_busy')
         .tips('request_policy:all_shards response_policy:one_succeeded')
-        .docs('2.6.0', fixed, '', 'Ends the long scripts that run on this node'),
+        .docs('2.6.0', fixed, '', 'Ends the long scripts of all nodes'),
       help('5.0.0'),
     )
     .docs('2.6.0', varies, '', 'Tells all nodes of a script, or to forget all'),

@@ -8,8 +8,8 @@ import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { versions } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 
-async function started(seed: string, version = versions.newest) {
-  const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm'], { scriptTimeoutMs: 5_000 });
+async function started(seed: string, version = versions.newest, scriptTimeoutMs = 5_000) {
+  const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm'], { scriptTimeoutMs });
   class OlderStore extends WasmStore {
     override readonly versions = { oldest: 1, newest: version };
   }
@@ -208,6 +208,63 @@ it('SCRIPT KILL ends a long script, also one that has written', async () => {
   expect(await reply).toBe('ERR the script was ended by SCRIPT KILL; nothing was done');
   expect(await ask('SCRIPT KILL')).toMatch(/NOTBUSY/);
   expect(await ask(incr(300))).toBe('(integer) 1');
+});
+
+it.each([
+  versions.newest,
+  7,
+  5,
+])('SCRIPT KILL ends running and waiting scripts of other members at version %i', async (version) => {
+  const { cluster, leader, follower, ask } = await started('kill all', version);
+  const replies = Array.from({ length: 8 }, () => ask(incr(1e9)));
+  await cluster.sleep(500);
+  const control = cluster.client(leader, 'resp');
+  expect(await control.ask('SCRIPT KILL')).toBe('OK');
+  for (const reply of replies) expect(await reply).toBe('ERR the script was ended by SCRIPT KILL; nothing was done');
+  expect(await control.ask('SCRIPT KILL')).toMatch(/NOTBUSY/);
+  expect(follower.lines.filter((line) => /ended script \w{40} of .*SCRIPT KILL/.test(line))).toHaveLength(8);
+  expect(await ask(incr(300))).toBe('(integer) 1');
+});
+
+it('SCRIPT KILL ends scripts that hold or await a reservation, and one at the end of a large EXEC', async () => {
+  const { cluster, ask } = await started('kill reserved');
+  const writing = script(`for i = 1, 2100 do redis.call('set', 'k' .. i, 1) end ${endless}`);
+  const queue = ['MULTI', ...Array(400).fill(`EXISTS${' k'.repeat(350)}`), script(endless), 'EXEC'];
+  const replies = [ask(writing), ask(writing), ask(...queue)];
+  await cluster.sleep(2_000);
+  expect(await ask('SCRIPT KILL')).toBe('OK');
+  for (const reply of replies) expect(await reply).toMatch(/ended by SCRIPT KILL/);
+  expect(await ask('INCR k1')).toBe('(integer) 1');
+});
+
+it('SCRIPT KILL spares long commands, also in an EXEC', async () => {
+  const { cluster, follower, ask } = await started('spared');
+  const control = cluster.client(follower, 'resp');
+  const add = (key: string) => `SADD ${key} ${Array.from({ length: 50_000 }, (_, i) => i).join(' ')}`;
+  let replies: unknown;
+  void Promise.all([ask(add('a')), ask('MULTI', add('b'), 'EXEC')]).then((all) => (replies = all));
+  while (!replies) expect(await control.ask('SCRIPT KILL')).toMatch(/NOTBUSY/);
+  expect(replies).toEqual(['(integer) 50000', '["(integer) 50000"]']);
+});
+
+it('slow scripts are logged once, and those whose clients have left give way to other requests', async () => {
+  const { cluster, follower, ask } = await started('abandoned', versions.newest, 9_000);
+  const logged = (text: string) => follower.lines.filter((line) => line.includes(text)).length;
+  const patient = cluster.client(follower, 'resp');
+  patient.patienceMs = 20_000;
+  const attended = patient.ask(script(endless));
+  await cluster.sleep(100);
+  const clients = Array.from({ length: 8 }, () => cluster.client(follower, 'resp'));
+  for (const client of clients) client.send(script(endless), () => {});
+  await cluster.sleep(100);
+  for (const client of clients) client.close();
+  await cluster.sleep(4_000);
+  expect([logged('has run for 5 s'), logged('ended script')]).toEqual([0, 0]);
+  await cluster.sleep(3_000);
+  expect([logged('has run for 5 s'), logged('its client had left')]).toEqual([4, 5]);
+  expect(await ask(incr(300))).toBe('(integer) 1');
+  expect(await attended).toMatch(/took more than 9000 ms/);
+  expect([logged('has run for 5 s'), logged('its client had left'), logged('took more than')]).toEqual([4, 8, 1]);
 });
 
 it('a node that stops answers the scripts on its threads', async () => {

@@ -36,8 +36,8 @@ it('lets a script pass one that waits for a key', async () => {
 });
 
 it('refuses scripts that run, wait or arrive when the node stops', async () => {
-  const { timers } = new World('pool').addHost('a');
-  const pool = new WorkerPool({ timers, threads: simThreads(timers) }, 4, 60_000);
+  const { clock, timers } = new World('pool').addHost('a');
+  const pool = new WorkerPool({ clock, timers, threads: simThreads(timers) }, 4, 60_000);
   const use = () => pool.use(['a'], (worker) => worker.call({ source: '' })).catch(({ text }: Failure) => text);
   const ends = [use(), use()];
   pool.stop();

@@ -28,22 +28,35 @@ export class Admission {
     this.#maxWaitMs = maxWaitMs;
   }
 
-  /** Does work once it is admitted. Rejects with a Failure if it is not. */
-  async run<T>(named: readonly string[], work: () => Promise<T>): Promise<T> {
+  get isAwaited(): boolean {
+    return this.#waiting.size > 0;
+  }
+
+  /** Does work once it is admitted. Rejects with a Failure if it is not, such as the reason of `signal`. */
+  async run<T>(named: readonly string[], work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     if (this.#isStopped) throw stopping;
     const keys = named.map(nameOf);
     const isInOrder = this.#maxWaitMs === undefined;
-    const refusal = !(isInOrder && this.#waiting.size > 0) && this.#admit(keys) ? undefined : await this.#wait(keys);
-    if (refusal) throw refusal;
+    const refusal =
+      !(isInOrder && this.#waiting.size > 0) && this.#admit(keys) ? undefined : await this.#wait(keys, signal);
+    if (refusal) {
+      // It may have been all that held back the work behind it.
+      if (isInOrder) this.#admitWaiting();
+      throw refusal;
+    }
     try {
       return await work();
     } finally {
       this.#free++;
       for (const key of keys) this.#keysInUse.delete(key);
-      for (const waiter of this.#waiting) {
-        if (this.#admit(waiter.keys)) waiter.leave(undefined);
-        else if (isInOrder) break;
-      }
+      this.#admitWaiting();
+    }
+  }
+
+  #admitWaiting(): void {
+    for (const waiter of this.#waiting) {
+      if (this.#admit(waiter.keys)) waiter.leave(undefined);
+      else if (this.#maxWaitMs === undefined) break;
     }
   }
 
@@ -54,7 +67,7 @@ export class Admission {
     return true;
   }
 
-  #wait(keys: readonly string[]): Promise<Failure | undefined> {
+  #wait(keys: readonly string[], signal: AbortSignal | undefined): Promise<Failure | undefined> {
     return new Promise((resolve) => {
       const leave: Waiter['leave'] = (refusal) => {
         timer?.cancel();
@@ -65,6 +78,7 @@ export class Admission {
       const maxMs = this.#maxWaitMs;
       const timer = maxMs === undefined ? undefined : this.#timers.after(maxMs, () => leave(contended));
       this.#waiting.add(waiter);
+      signal?.addEventListener('abort', () => leave(signal.reason));
     });
   }
 

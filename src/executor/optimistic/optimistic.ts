@@ -20,7 +20,8 @@ import { declaredKeys, type LongRequest, noReplies, type Rechecked, Repeated, ty
 import type { Holder } from '../reservations/holder.js';
 import { sleep } from '../reservations/reservations.js';
 import type { Attempt, Attempted, Exposure } from './attempt.js';
-import { ended, RunFailure } from './run-failure.js';
+import { LongScripts } from './long-scripts.js';
+import { RunFailure } from './run-failure.js';
 import type { Order, Output, Pinned } from './task.js';
 import { outOfMemory, type Worker, WorkerPool } from './worker-pool.js';
 
@@ -56,6 +57,7 @@ export type TryOnce = (runner: Runner) => Promise<Result | 'overrun' | undefined
 export class Optimistic {
   /** The requests that run, or wait for a thread or a reservation. */
   count = 0;
+  readonly scripts: LongScripts;
   readonly #executor: Executor;
   readonly #pool: WorkerPool;
 
@@ -63,6 +65,7 @@ export class Optimistic {
     this.#executor = executor;
     const { env, options } = executor.replica;
     this.#pool = new WorkerPool(env, threadCount(options), options.scriptTimeoutMs);
+    this.scripts = new LongScripts(executor.replica, this.#pool);
   }
 
   /** A request with a sequence commits even if it only reads. May reject with a Failure. */
@@ -87,7 +90,9 @@ export class Optimistic {
       const result = inline === 'overrun' ? inline : await inline;
       if (result !== 'overrun') return await this.#finish(job, result);
       // It keeps its thread while it publishes, so the messages that wait in a node are those of few requests.
-      return await this.#pool.use(keys, async (worker) => this.#finish(job, await this.#long(job, worker)));
+      return await this.scripts.use(request.program, client, keys, async (worker) =>
+        this.#finish(job, await this.#long(job, worker)),
+      );
     } catch (error) {
       throw error instanceof RunFailure ? error.of(request.program) : error;
     } finally {
@@ -108,11 +113,6 @@ export class Optimistic {
     const output = await this.#pool.use([], (worker) => worker.call({ source }));
     const reply = output.kind === 'done' ? arrived(output.reply) : null;
     return reply instanceof Failure ? reply : undefined;
-  }
-
-  /** Ends the long scripts that run now. False: there is none. */
-  kill(): boolean {
-    return this.#pool.end(ended('was ended by SCRIPT KILL'));
   }
 
   stop(): void {

@@ -19,6 +19,8 @@ function failureOf(result: ThreadEnd, maxMs: number): Failure {
 export interface Worker {
   /** The reader slot of its thread, once a script has needed one; else 0. */
   slot: number;
+  /** When the call under way began, ms of the monotonic clock. */
+  busySince?: number | undefined;
   /** One run on the thread. Rejects with a Failure. */
   call(input: Input): Promise<Output>;
 }
@@ -27,10 +29,13 @@ interface Member extends Worker {
   readonly thread: Thread<Input, Output>;
   /** Rejects the call that is under way. */
   fail?: ((failure: Failure) => void) | undefined;
+  /** That of the work which has the thread. */
+  signal?: AbortSignal | undefined;
   idle?: Timer;
 }
 
 export class WorkerPool {
+  readonly #clock: Env['clock'];
   readonly #timers: Env['timers'];
   readonly #admission: Admission;
   readonly #members: readonly Member[];
@@ -38,7 +43,12 @@ export class WorkerPool {
   readonly #free: Member[];
   #isStopped = false;
 
-  constructor({ timers, threads }: Pick<Env, 'timers' | 'threads'>, threadCount: number, maxMs: number) {
+  constructor(
+    { clock, timers, threads }: Pick<Env, 'clock' | 'timers' | 'threads'>,
+    threadCount: number,
+    maxMs: number,
+  ) {
+    this.#clock = clock;
     this.#timers = timers;
     this.#admission = new Admission(timers, threadCount);
     this.#members = Array.from({ length: threadCount }, () => {
@@ -52,53 +62,62 @@ export class WorkerPool {
     this.#free = [...this.#members];
   }
 
+  /** Whether work waits for a thread. */
+  get isAwaited(): boolean {
+    return this.#admission.isAwaited;
+  }
+
   /**
    * Gives work a thread until it is over. It waits for its turn, however long others occupy the threads, and for work
-   * that has one of the same `keys`.
+   * that has one of the same `keys`. The reason of `signal`, a Failure, ends that wait and fails the work's calls.
    */
-  use<T>(keys: readonly string[], work: (worker: Worker) => Promise<T>): Promise<T> {
-    return this.#admission.run(keys, async () => {
-      const member = this.#free.pop()!;
-      member.idle?.cancel();
-      try {
-        return await work(member);
-      } finally {
-        this.#free.push(member);
-        if (!this.#isStopped) member.idle = this.#timers.after(idleMs, () => member.thread.stop());
-      }
-    });
+  use<T>(keys: readonly string[], work: (worker: Worker) => Promise<T>, signal?: AbortSignal): Promise<T> {
+    return this.#admission.run(keys, () => this.#lend(work, signal), signal);
+  }
+
+  async #lend<T>(work: (worker: Worker) => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+    const member = this.#free.pop()!;
+    const abort = () => this.#endCall(member, signal!.reason);
+    member.idle?.cancel();
+    member.signal = signal;
+    signal?.addEventListener('abort', abort);
+    try {
+      return await work(member);
+    } finally {
+      signal?.removeEventListener('abort', abort);
+      this.#free.push(member);
+      if (!this.#isStopped) member.idle = this.#timers.after(idleMs, () => member.thread.stop());
+    }
   }
 
   async #call(member: Member, input: Input, maxMs: number): Promise<Output> {
     if (this.#isStopped) throw stopping;
+    member.signal?.throwIfAborted();
+    member.busySince = this.#clock.monotonic();
     return new Promise((resolve, reject) => {
       member.fail = reject;
       member.thread.call(input, maxMs, (result) => {
-        member.fail = undefined;
+        member.fail = member.busySince = undefined;
         if ('end' in result) reject(failureOf(result, maxMs));
         else resolve(result.output);
       });
     });
   }
 
-  /** Ends the runs that are under way. False: there is none. */
-  end(failure: Failure): boolean {
-    const busy = this.#members.filter(({ fail }) => fail);
-    for (const member of busy) {
-      member.thread.stop();
-      member.fail!(failure);
-      member.fail = undefined;
-    }
-    return busy.length > 0;
+  #endCall(member: Member, failure: Failure): void {
+    if (!member.fail) return;
+    member.thread.stop();
+    member.fail(failure);
+    member.fail = member.busySince = undefined;
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#admission.stop();
-    this.end(stopping);
-    for (const { thread, idle } of this.#members) {
-      idle?.cancel();
-      thread.stop();
+    for (const member of this.#members) {
+      this.#endCall(member, stopping);
+      member.idle?.cancel();
+      member.thread.stop();
     }
   }
 }

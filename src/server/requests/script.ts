@@ -29,7 +29,7 @@ async function answer({ node, args }: Request): Promise<Reply> {
     return inSlices(node, rest, (some) => some.map((one) => (scripts.source(one.toLowerCase()) === undefined ? 0 : 1)));
   }
   if (found === scriptSubcommands.kill)
-    return optimistic.kill() ? ok : new Failure('NOTBUSY No scripts in execution right now.');
+    return (await optimistic.scripts.kill()) ? ok : new Failure('NOTBUSY No scripts in execution right now.');
   if (found === scriptSubcommands.load) {
     const source = rest[0]!;
     const early = problemOf(source, shortBudget(node.env.clock));

@@ -31,12 +31,11 @@ it('combines and trims large collections on a thread, and refuses a reply that w
   for (const members of batches) expect(await client.ask(`SADD s ${members.join(' ')}`)).toBe('(integer) 500');
 
   const union = 'ZUNIONSTORE z 2 s s WEIGHTS 1 2';
-  const killed = client.ask(union);
+  const stored = client.ask(union);
   await simulated.sleep(30);
-  expect(await other.ask('SCRIPT KILL')).toBe('OK');
-  expect(await killed).toBe('ERR the command was ended by SCRIPT KILL; nothing was done');
-
-  expect(await client.ask(union)).toBe(`(integer) ${size}`);
+  expect(await simulated.ask(follower, 'STATUS')).toContain('"longRequests":1');
+  expect(await other.ask('SCRIPT KILL')).toMatch(/NOTBUSY/);
+  expect(await stored).toBe(`(integer) ${size}`);
   expect(await client.ask('ZREMRANGEBYRANK z 1 -2')).toBe(`(integer) ${size - 2}`);
   expect((await client.ask('ZRANGE z 0 -1 WITHSCORES'))!.match(/\d+/g)).toEqual(['0', '3', '9999', '3']);
   expect(await client.ask('SINTERCARD 2 s s')).toBe(`(integer) ${size}`);

@@ -1,0 +1,116 @@
+/**
+ * The long requests of this node that have scripts, from when they wait for a thread until they have a result. A script
+ * may never end by itself, so these are logged, and can be ended. Other commands always end, and are not listed here.
+ *
+ * A client's FIN alone ends nothing: it may still read the reply, or not want one. But once a script has run for 5 s,
+ * when Redis would refuse all that waits with BUSY, scripts without a client give way to other requests.
+ *
+ * Caveat: a script whose commit is under way when it is ended may still take effect, and then gets its usual reply.
+ */
+
+import type { Script } from '../../commands/scripts/run.js';
+import { sha1 } from '../../env/sha1.js';
+import type { Replica } from '../../replica/replica.js';
+import type { Client } from '../client.js';
+import { partsOf } from '../request.js';
+import type { Program } from '../run-request.js';
+import { ended, RunFailure } from './run-failure.js';
+import type { Worker, WorkerPool } from './worker-pool.js';
+
+const slowMs = 5_000;
+
+const killed = ended('was ended by SCRIPT KILL');
+const abandoned = ended('was ended because its client had left, and slow scripts held the threads');
+
+interface LongScript {
+  /** Of an EXEC, its first. */
+  readonly script: Script;
+  readonly client: Client;
+  readonly controller: AbortController;
+  /** Undefined: it waits for a thread. */
+  worker?: Worker;
+  isSlow: boolean;
+}
+
+const fieldsOf = ({ script, client }: LongScript) => ({ digest: sha1(script.source), remote: client.remote });
+
+export class LongScripts {
+  readonly #replica: Replica;
+  readonly #pool: WorkerPool;
+  readonly #all = new Set<LongScript>();
+
+  constructor(replica: Replica, pool: WorkerPool) {
+    this.#replica = replica;
+    this.#pool = pool;
+    replica.peers.on('kill', () => this.#killOwn());
+  }
+
+  /** As `WorkerPool.use`, for a request that may have scripts. */
+  async use<T>(
+    program: Program,
+    client: Client,
+    keys: readonly string[],
+    work: (worker: Worker) => Promise<T>,
+  ): Promise<T> {
+    const script = partsOf(program).find((part) => 'source' in part);
+    if (!script) return this.#pool.use(keys, work);
+    const one: LongScript = { script, client, controller: new AbortController(), isSlow: false };
+    const begin = (worker: Worker): Promise<T> => {
+      one.worker = worker;
+      return work(worker);
+    };
+    this.#all.add(one);
+    try {
+      return await this.#pool.use(keys, begin, one.controller.signal);
+    } catch (error) {
+      if (error instanceof RunFailure) this.#logEnded(one, error);
+      throw error;
+    } finally {
+      this.#all.delete(one);
+    }
+  }
+
+  /** Ends the long scripts of all members that can be reached. False: there is none. */
+  async kill(): Promise<boolean> {
+    // An older member answers an unknown request of two words with an empty list.
+    const counts = [this.#killOwn(), ...(await this.#replica.peers.ask(['kill', 'scripts']))];
+    return counts.some((count) => typeof count === 'number' && count > 0);
+  }
+
+  #killOwn(): number {
+    const { size } = this.#all;
+    for (const one of this.#all) this.#end(one, killed);
+    return size;
+  }
+
+  #end(one: LongScript, failure: RunFailure): void {
+    this.#all.delete(one);
+    one.controller.abort(failure);
+  }
+
+  /** To be called every second. */
+  look(now: number): void {
+    const all = [...this.#all];
+    for (const one of all) {
+      if (one.isSlow || now - (one.worker?.busySince ?? now) < slowMs) continue;
+      one.isSlow = true;
+      this.#logSlow(one);
+    }
+    if (!all.some(({ isSlow }) => isSlow)) return;
+    const orphans = all.filter(({ client }) => client.hasLeft);
+    for (const one of orphans) if (!one.worker) this.#end(one, abandoned);
+    if (this.#pool.isAwaited) for (const one of orphans) if (one.isSlow) this.#end(one, abandoned);
+  }
+
+  #logSlow(one: LongScript): void {
+    const fields = fieldsOf(one);
+    const text = `script ${fields.digest} of ${fields.remote} has run for ${slowMs / 1_000} s; SCRIPT KILL ends it`;
+    this.#replica.options.log('warn', text, { event: 'script.slow', ...fields });
+  }
+
+  #logEnded(one: LongScript, failure: RunFailure): void {
+    const fields = fieldsOf(one);
+    const text = `ended script ${fields.digest} of ${fields.remote}: ${failure.text}`;
+    this.#replica.options.log('warn', text, { event: 'script.ended', ...fields });
+  }
+}
