@@ -111,6 +111,8 @@ const VERSION_KEY: u64 = ascii('version');
 const VERSION_KEY_BYTES: u32 = 7;
 const USERS_KEY: u64 = ascii('users');
 const USERS_KEY_BYTES: u32 = 5;
+const SETTINGS_KEY: u64 = ascii('cluster');
+const SETTINGS_KEY_BYTES: u32 = 7;
 const SCRIPT_PREFIX: u64 = ascii('script');
 const SCRIPT_KEY_BYTES: u32 = 7;
 /** The version until an entry sets one. */
@@ -479,6 +481,7 @@ function holdsNumber(key: u32, keyLen: u32): bool {
 /** Whether only the node interprets the value of this key. At least 7 bytes must be readable at `key`. */
 function isOfNode(key: u32, keyLen: u32): bool {
   if (isKey(key, keyLen, MEMBERS_KEY, MEMBERS_KEY_BYTES) || isKey(key, keyLen, USERS_KEY, USERS_KEY_BYTES)) return true;
+  if (isKey(key, keyLen, SETTINGS_KEY, SETTINGS_KEY_BYTES)) return true;
   return keyLen == SCRIPT_KEY_BYTES && isKey(key, keyLen - 1, SCRIPT_PREFIX, SCRIPT_KEY_BYTES - 1);
 }
 

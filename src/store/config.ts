@@ -14,6 +14,7 @@
  * | `members` | at most 65,536 bytes, which only the node interprets (src/replica/membership/members.ts) |
  * | `version` | u64: the version by which nodes apply the entries after this one (src/replica/membership/versions.ts) |
  * | `users` | at most 65,536 bytes, which only the node interprets (src/replica/users/users.ts) |
+ * | `cluster` | at most 65,536 bytes, which only the node interprets (src/replica/settings.ts); from CACHE_VERSION on |
  * | `script` and one more byte | at most 65,536 bytes, which only the node interprets (src/commands/scripts/) |
  *
  * Both stores decide in their apply code whether an entry is well-formed. Programs that do not know USERS_VERSION take
@@ -26,9 +27,12 @@ export const EXCESS_KEY = 'excess';
 export const MEMBERS_KEY = 'members';
 export const VERSION_KEY = 'version';
 export const USERS_KEY = 'users';
+export const SETTINGS_KEY = 'cluster';
 const SCRIPT_PREFIX = 'script';
 /** The first version with users and scripts. */
 export const USERS_VERSION = 4;
+/** The first version with settings and evictions, and in which a full store lets a SET replace a large value. */
+export const CACHE_VERSION = 9;
 /** Largest value of a record that only the node interprets, in bytes. */
 export const MAX_MEMBERS_BYTES = 65_536;
 /** Largest number of records in a config entry. */
@@ -48,6 +52,8 @@ export interface Config {
   readonly version?: number;
   /** At most 65,536 bytes. */
   readonly users?: Uint8Array;
+  /** At most 65,536 bytes. */
+  readonly settings?: Uint8Array;
   readonly scripts?: ScriptRecord;
 }
 
@@ -65,13 +71,22 @@ export const scriptKey = (place: number): string => SCRIPT_PREFIX + place.toStri
  * Encodes the record of a config entry: HEADER_BYTES of headroom, then the payload. Throws RangeError for settings that
  * no store would accept.
  */
-export function encodeConfig({ limitBytes, excessBytes, members, version, users, scripts }: Config): Uint8Array {
+export function encodeConfig({
+  limitBytes,
+  excessBytes,
+  members,
+  version,
+  users,
+  settings,
+  scripts,
+}: Config): Uint8Array {
   const parts: Uint8Array[] = [];
   if (limitBytes !== undefined) parts.push(encodeRecord(LIMIT_KEY, numberValue('the memory limit', limitBytes, 0)));
   if (excessBytes !== undefined) parts.push(encodeRecord(EXCESS_KEY, numberValue('the excess', excessBytes, 0)));
   if (members !== undefined) parts.push(encodeRecord(MEMBERS_KEY, fitting('the members', members)));
   if (version !== undefined) parts.push(encodeRecord(VERSION_KEY, numberValue('the version', version, 1)));
   if (users !== undefined) parts.push(encodeRecord(USERS_KEY, fitting('the users', users)));
+  if (settings !== undefined) parts.push(encodeRecord(SETTINGS_KEY, fitting('the settings', settings)));
   if (scripts) parts.push(encodeRecord(scriptKey(scripts.place), fitting('the scripts', scripts.value)));
   const length = parts.reduce((sum, part) => sum + part.length, HEADER_BYTES + 4);
   const record = new Uint8Array(length);
@@ -174,6 +189,7 @@ export function isOfNode(key: string): boolean {
   return (
     key === MEMBERS_KEY ||
     key === USERS_KEY ||
+    key === SETTINGS_KEY ||
     (key.startsWith(SCRIPT_PREFIX) && key.length === SCRIPT_PREFIX.length + 1)
   );
 }
