@@ -15,8 +15,8 @@ import { follows, isOwn, ORIGIN_BYTES, ORIGIN_RECORD_BYTES, putOrigin, sequenceO
 import { FOR_HOST, NO_SLOT, putNote, ROUND } from './outcomes';
 import { decideUpTo, noteGap } from './undecided';
 import {
-  addHeadTrash, addRecord, addTrash, HEAD, HEAD_RESERVED, inRange, LARGE_VERSION, MALFORMED, operationBytes, padded,
-  TTL_BYTES, UNFINISHED, VALID, validateStart, validation,
+  addHeadTrash, addRecord, addTrash, CACHE_VERSION, HEAD, HEAD_RESERVED, inRange, LARGE_VERSION, MALFORMED,
+  operationBytes, padded, TTL_BYTES, UNFINISHED, VALID, validateStart, validation,
 } from './validate';
 import { OpFlag } from '../format';
 import { ROUND_STATE, STAGE_SIZE } from '../layout';
@@ -81,6 +81,8 @@ const EFFECT_TRASH: u32 = 8;
 const FIRST: u32 = 1;
 const SPLICED: u32 = 2;
 const NO_TRASH: u32 = 4;
+/** Flag of a deletion: it is an eviction. */
+const EVICTS: u32 = 16;
 /** Work units for an effect, and for a change to the index of deadlines. */
 const EFFECT_UNITS: i32 = 2;
 const DEADLINE_UNITS: i32 = 4;
@@ -139,7 +141,8 @@ function goodEffect(at: u32): bool {
   if (namespaceOf(at) == KIND_PAGE && (key != PAGE_KEY_BYTES || isTrashEnd(at + HEAD))) return false;
   const rest = flags & ~FIRST;
   if (code == EFFECT_PUT) return (rest & ~(SPLICED | NO_TRASH | OpFlag.TTL)) == 0;
-  if (code == EFFECT_DELETE) return (rest & ~NO_TRASH) == 0 && value == 0;
+  const isEviction = rest == EVICTS && <u64>validation.version >= CACHE_VERSION;
+  if (code == EFFECT_DELETE) return ((rest & ~NO_TRASH) == 0 || isEviction) && value == 0;
   if (code == EFFECT_DEADLINE) return (rest & ~OpFlag.TTL) == 0 && value == 4;
   if (code == EFFECT_PAGE) return (rest & ~SPLICED) == 0;
   return code == EFFECT_DELETE_PAGE && rest == 0 && value == 0;
@@ -254,7 +257,8 @@ function applyEffect(at: u32): u32 {
   const live = liveIn(slot);
   const options = live && (<u32>asOperation(at).flags & NO_TRASH) != 0 ? versions.KEEPS_PAGES : 0;
   if (code == EFFECT_DELETE || code == EFFECT_DELETE_PAGE) {
-    if (live) versions.removeRecord(hash, slot, revision, options);
+    const evicts = (<u32>asOperation(at).flags & EVICTS) != 0;
+    if (live) versions.removeRecord(hash, slot, revision, evicts ? versions.IS_EVICTION : options);
     return keyLen;
   }
   const keepsAll = code == EFFECT_DEADLINE;

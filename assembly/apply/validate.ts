@@ -67,6 +67,8 @@ export const ROUND_VERSION: u64 = 6;
 export const RESERVE_VERSION: u64 = 7;
 /** The first version with large values, rounds of several entries, and subtrees in the trash. */
 export const LARGE_VERSION: u64 = 8;
+/** The first version with evictions, and in which the limit gives credit for the pages of a head (records.ts). */
+export const CACHE_VERSION: u64 = 9;
 export const OWNER_BYTES: u32 = 8;
 /** The value of a RANGE: u64 seed, u64 sum of hashes, u32 number of keys, u32 1: with revisions, and the key `to`. */
 export const RANGE_NUMBER: u32 = 16;

@@ -22,6 +22,7 @@ export const CHANGE_DELETE: u32 = 1;
 export const CHANGE_EXPIRE: u32 = 2;
 export const CHANGE_TOUCH: u32 = 3;
 export const CHANGE_FLUSH: u32 = 4;
+export const CHANGE_EVICT: u32 = 5;
 /** Plus the type that clients see: the head of a collection or of a large string was written. */
 export const CHANGE_HEAD_BASE: u32 = 8;
 const TYPE_SHIFT: u32 = 26;

@@ -170,6 +170,8 @@ export function visibleAt(record: RecordHeader, revision: u64, time: u64): Recor
 /** Options of a write. A head that it replaces leaves no trash; it is no touch, even if it keeps a head's bytes. */
 export const KEEPS_PAGES: u32 = 1;
 export const CHANGES_PAGES: u32 = 2;
+/** Option of a deletion, which only the ring shows. */
+export const IS_EVICTION: u32 = 4;
 
 /**
  * Makes `record` the newest version of its key. The caller has filled in its key, value, lengths, revision, deadline
@@ -260,7 +262,8 @@ export function removeRecord(hash: u64, slot: u32, revision: u64, options: u32 =
   if (old.isSystem) countSystem(-logical, -old.stateHash);
   else if (!old.isPage) {
     newest.keys--;
-    noteKey(expired(old, newest.time) ? ring.CHANGE_EXPIRE : ring.CHANGE_DELETE, revision, old);
+    const type = options == IS_EVICTION ? ring.CHANGE_EVICT : ring.CHANGE_DELETE;
+    noteKey(expired(old, newest.time) ? ring.CHANGE_EXPIRE : type, revision, old);
   }
   if (old.deadline != 0) expiryRemove(old);
   if (old.revision > published() && !old.prev) return removeUnseen(slot, old);

@@ -14,6 +14,7 @@ import type { Latin1Buffer } from '../format/latin1.js';
 import type { Crc32c } from '../log/types.js';
 import type { Entry } from '../raft/types.js';
 import { PAGE_KEY_BYTES, trashEndKey, typeNames, ValueType } from './collections.js';
+import { CACHE_VERSION } from './config.js';
 import { crc32c as crc32cInScript } from './crc32c.js';
 import { isGoodSession, sessionKey } from './session-record.js';
 import { type Batch, EntryType, type KeyTest, MAX_RECORD_BYTES, type Store } from './store.js';
@@ -39,6 +40,8 @@ export type Effect =
       readonly old?: string | undefined;
     }
   | { readonly kind: 'delete'; readonly key: string; readonly keepsPages?: boolean | undefined }
+  /** A deletion that makes space in a cache. */
+  | { readonly kind: 'evict'; readonly key: string }
   /** Writes a page, or deletes it if `value` is null. */
   | { readonly kind: 'page'; readonly key: string; readonly value: string | null; readonly old?: string | undefined }
   /** Appends a record to the queue of trash (collections.ts). */
@@ -61,7 +64,7 @@ export const EffectCode = {
   trash: 8,
 } as const;
 /** `first`: the effect begins a request, and so takes the next revision. `timed`: a deadline follows it. */
-export const EffectFlag = { first: 1, splice: 2, keepsPages: 4, timed: 8 } as const;
+export const EffectFlag = { first: 1, splice: 2, keepsPages: 4, timed: 8, evicts: 16 } as const;
 
 /** Offsets in the header of any record. */
 const INDEX_AT = 8;
@@ -158,7 +161,8 @@ class Logged {
 
   constructor(effect: Effect) {
     const isPageDeleted = effect.kind === 'page' && effect.value === null;
-    this.code = isPageDeleted ? EffectCode.deletePage : EffectCode[effect.kind];
+    this.code = isPageDeleted ? EffectCode.deletePage : EffectCode[effect.kind === 'evict' ? 'delete' : effect.kind];
+    if (effect.kind === 'evict') this.flags = EffectFlag.evicts;
     this.type = effect.kind === 'put' ? (effect.type ?? 0) : 0;
     this.key = 'key' in effect ? effect.key : effect.kind === 'session' ? sessionKey(effect.number) : '';
     this.text = newValue(effect);
@@ -448,7 +452,7 @@ export class EffectReader {
 }
 
 /** Whether a round's record follows the rules of docs/formats.md, "Payload of a round". */
-export function isWellFormed(record: Uint8Array, version = LARGE_VERSION): boolean {
+export function isWellFormed(record: Uint8Array, version = CACHE_VERSION): boolean {
   const round = readRound(record);
   if (round === undefined || (round.pieces > 0 && version < LARGE_VERSION)) return false;
   const kept = keptBytesOf(round.effects, version);
@@ -485,7 +489,8 @@ function isGoodEffect(effect: EffectReader, version: number): boolean {
   if (code >= EffectCode.page && (effect.keyLength !== PAGE_KEY_BYTES || effect.key === trashEndKey)) return false;
   const rest = flags & ~first;
   if (code === EffectCode.put) return (rest & ~(splice | keepsPages | timed)) === 0;
-  if (code === EffectCode.delete) return (rest & ~keepsPages) === 0 && valueLength === 0;
+  const isEviction = rest === EffectFlag.evicts && version >= CACHE_VERSION;
+  if (code === EffectCode.delete) return ((rest & ~keepsPages) === 0 || isEviction) && valueLength === 0;
   if (code === EffectCode.deadline) return (rest & ~timed) === 0 && valueLength === LENGTH_BYTES;
   if (code === EffectCode.page) return (rest & ~splice) === 0;
   return code === EffectCode.deletePage && rest === 0 && valueLength === 0;

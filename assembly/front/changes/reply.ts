@@ -45,7 +45,8 @@ function typeMessage(change: ring.Change): u32 {
 function nameOf(type: u32): u64 {
   if (type >= ring.CHANGE_HEAD_BASE) return ascii('modify');
   if (type == ring.CHANGE_SET) return ascii('set');
-  if (type == ring.CHANGE_DELETE) return ascii('delete');
+  // Released watchers would pass an unknown kind on to their programs.
+  if (type == ring.CHANGE_DELETE || type == ring.CHANGE_EVICT) return ascii('delete');
   if (type == ring.CHANGE_EXPIRE) return ascii('expire');
   return type == ring.CHANGE_TOUCH ? ascii('touch') : ascii('flush');
 }
