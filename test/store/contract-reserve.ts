@@ -92,6 +92,39 @@ function reserveTests(make: MakeHarness): void {
 }
 
 function trashTests(make: MakeHarness): void {
+  /** A full store with heads whose pages have 65,536 bytes each. */
+  function withLargeValues(version: number): Harness {
+    const { h } = full(make, version);
+    play(
+      h,
+      [],
+      [0, 1, 2, 3, 4].map((n) => head(`large${n}`, `id.....${n}next\0\0\x01\0\0\0`)),
+    );
+    configure(h, 'limit', apply(h));
+    return h;
+  }
+
+  test.each([
+    ['SET', set],
+    ['COMMIT', (key: string, value: string) => commit([], set(key, value))],
+    ['STEP', (key: string, put: string) => step(key, { does: { put } })],
+    ['EXEC', (key: string, put: string) => list([], step(key, { does: { put } }))],
+  ])('%s replaces a large value by a smaller one from version 9 on, within half of the reserve', (_, write) => {
+    const replaced = (h: Harness, bytes: number): number => {
+      apply(h, ...many((n) => write(`large${n}`, 'v'.repeat(bytes)), 5));
+      return [0, 1, 2, 3, 4].filter((n) => h.store.read(`large${n}`, 0)!.value.length === bytes).length;
+    };
+    expect(replaced(withLargeValues(8), 1)).toBe(0);
+    expect(replaced(withLargeValues(9), 70_000)).toBe(0);
+    expect(replaced(withLargeValues(9), 30_000)).toBe(4);
+  });
+
+  test.each([8, 9])('an eviction needs version 9: %i', (version) => {
+    const { h } = full(make, version);
+    play(h, [], [{ kind: 'evict', key: 'h' }]);
+    expect(h.store.count(0)).toBe(version === 9 ? 0 : 1);
+  });
+
   const value = 'v'.repeat(5_000);
   test.each([
     ['SET', set('h', value)],

@@ -2,14 +2,14 @@
  * What operations have in common when they judge and write records: live records, the memory limit, and the header of a
  * new record.
  */
-import { deadlineOf, HEAD, mayExpire, RESERVE_VERSION, validation } from '../validate';
+import { CACHE_VERSION, deadlineOf, HEAD, mayExpire, RESERVE_VERSION, validation } from '../validate';
 import { OpFlag } from '../../format';
 import { RECORDS_STATE } from '../../layout';
 import { check, copy, FAIL_MEMORY, none } from '../../memory/memory';
 import { expired, flagsOf, freeBlank, kindOf, logicalSize, newRecord, RecordHeader } from '../../table/record';
 import { stateHash } from '../../table/statehash';
 import { slotRecord } from '../../table/table';
-import { pagesId } from '../../table/trash';
+import { pageBytes, pagesId } from '../../table/trash';
 import { newest, putRecord } from '../../table/version';
 import { isWiped } from '../../table/wipe';
 import { asOperation } from './step-format';
@@ -22,6 +22,7 @@ export class Limits {
 export const limits = changetype<Limits>(RECORDS_STATE);
 
 /** The quarters of the reserve that a write may use (src/store/reserve.ts). */
+const FOR_CONSUMERS: u32 = 2;
 export const FOR_LOCKS: u32 = 3;
 export const FOR_SESSIONS: u32 = 4;
 const MIN_QUARTER_BYTES: u64 = 64 << 10;
@@ -56,10 +57,19 @@ export function sizeOf(record: RecordHeader): u64 {
 
 /**
  * The logical bytes that the memory limit counts as freed when a record that may be 0 is deleted or replaced. A head
- * with pages frees none, because it lives on as trash. Otherwise each entry could exceed the limit a little more.
+ * with pages lives on as trash. So its pages count only as far as the consumers' share of the reserve is free, or each
+ * entry could exceed the limit a little more.
  */
 export function freedBy(record: RecordHeader): u64 {
-  return record && pagesId(record) != 0 && validation.version >= <u32>RESERVE_VERSION ? 0 : sizeOf(record);
+  if (!record || pagesId(record) == 0 || validation.version < <u32>RESERVE_VERSION) return sizeOf(record);
+  if (validation.version < <u32>CACHE_VERSION) return 0;
+  const beyond = newest.logical - min(newest.logical, newest.limit);
+  const used = beyond - min(beyond, limits.excess);
+  return min(pageBytes(record), reserveBytes(FOR_CONSUMERS) - min(reserveBytes(FOR_CONSUMERS), used));
+}
+
+function reserveBytes(quarters: u32): u64 {
+  return <u64>quarters * min(max(newest.limit >> 6, MIN_QUARTER_BYTES), MAX_QUARTER_BYTES);
 }
 
 /** Reserves logical bytes, which `fits` counts as used. */
@@ -85,7 +95,7 @@ export function fits(before: u64, after: u64): bool {
 export function fitsReserve(before: u64, after: u64, quarters: u32): bool {
   if (fits(before, after)) return true;
   if (quarters == 0 || validation.version < <u32>RESERVE_VERSION) return false;
-  const reserve = <u64>quarters * min(max(newest.limit >> 6, MIN_QUARTER_BYTES), MAX_QUARTER_BYTES);
+  const reserve = reserveBytes(quarters);
   const beyond = newest.logical + limits.answer - before + after - newest.limit;
   return beyond <= reserve || beyond - reserve <= limits.excess;
 }

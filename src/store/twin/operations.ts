@@ -10,6 +10,7 @@
 import { Effect, HEAD_BYTES, Op, OpFlag, pad4, TTL_BYTES } from '../../format/format.js';
 import { quote } from '../../format/quote.js';
 import { StateHasher } from '../../format/state-hash.js';
+import { CACHE_VERSION } from '../config.js';
 import { ceilingOf, Quarters, RESERVE_VERSION } from '../reserve.js';
 import { INTEGER_DATA, MAX_COMMIT_DATA } from '../session-record.js';
 import { type Found, logicalSize } from '../store.js';
@@ -62,8 +63,8 @@ export class Operations {
   private readonly ranges: RangeCheck;
   private readonly hasher = new StateHasher();
   private sink: CommandSink = ignoreReplies;
-  /** Whether the entry is applied by the rules of RESERVE_VERSION. */
-  private hasReserve = false;
+  /** The version by which the entry is applied. */
+  private version = 0;
   private at = 0;
   private end = 0;
   /** For the current DEL: the number of keys deleted so far (-1: no DEL is under way), and their revision. */
@@ -93,7 +94,7 @@ export class Operations {
    * header.
    */
   start(from: number, end: number, wallMs: number, version: number, sink: CommandSink): void {
-    this.hasReserve = version >= RESERVE_VERSION;
+    this.version = version;
     this.steps.beginEntry(wallMs);
     this.at = from;
     this.end = end;
@@ -250,13 +251,25 @@ export class Operations {
    */
   private fits(growth: number, quarters: Quarters = Quarters.none): boolean {
     if (growth <= 0) return true;
-    const ceiling = ceilingOf(this.limitBytes, this.excessBytes, this.hasReserve ? quarters : Quarters.none);
+    const ceiling = ceilingOf(
+      this.limitBytes,
+      this.excessBytes,
+      this.version >= RESERVE_VERSION ? quarters : Quarters.none,
+    );
     return this.table.logicalBytes + this.reservedNoteBytes + growth <= ceiling;
+  }
+
+  /** For `Table.freedBy`: what is free of the consumers' share of the reserve. */
+  private get trashCredit(): number | undefined {
+    if (this.version < CACHE_VERSION) return this.version < RESERVE_VERSION ? undefined : 0;
+    const { limitBytes, excessBytes, table } = this;
+    const ceiling = ceilingOf(limitBytes, excessBytes, Quarters.consumers);
+    return Math.max(0, ceiling - Math.max(table.logicalBytes, limitBytes + excessBytes));
   }
 
   /** The change of the logical bytes when the key gets a value of that length (-1: is deleted). */
   private change(key: string, record: TableRecord | undefined, valueLength: number, keepsHead = false): number {
-    const freed = this.table.freedBy(key, record, this.hasReserve && !keepsHead);
+    const freed = this.table.freedBy(key, record, keepsHead ? undefined : this.trashCredit);
     return (valueLength < 0 ? 0 : logicalSize(key.length, valueLength)) - freed;
   }
 
@@ -363,7 +376,7 @@ export class Operations {
     const { steps, table, texts } = this;
     if (steps.tooManyBytes) return texts.fixed.valuesCarried;
     const quarters = steps.writesOnlyLocks ? Quarters.locks : Quarters.none;
-    if (!this.fits(steps.growth(this.hasReserve), quarters)) return texts.fixed.outOfMemory;
+    if (!this.fits(steps.growth(this.trashCredit), quarters)) return texts.fixed.outOfMemory;
     steps.accept();
     if (steps.states.size > 0 || steps.wipes) this.commitRevision = ++table.revision;
     if (steps.wipes) table.wipe(table.revision);

@@ -124,12 +124,12 @@ export class Steps {
     this.carriedBefore += this.carried;
   }
 
-  /** The change of the logical bytes if the new states are written. `countsTrash`: as for `Table.freedBy`. */
-  growth(countsTrash: boolean): number {
+  /** The change of the logical bytes if the new states are written. `trashCredit`: as for `Table.freedBy`. */
+  growth(trashCredit: number | undefined): number {
     const { table } = this;
     let growth = this.wipes ? -table.wipeableBytes : 0;
     for (const [key, state] of this.states) {
-      if (!this.wipes) growth -= table.freedBy(key, table.record(key), countsTrash && !isHead(state));
+      if (!this.wipes) growth -= table.freedBy(key, table.record(key), isHead(state) ? undefined : trashCredit);
       if (state !== undefined) growth += logicalSize(key.length, state.value.length);
     }
     return growth;

@@ -31,7 +31,7 @@
  */
 
 import { HashSum, StateHasher } from '../../format/state-hash.js';
-import { ID_BYTES, Kind, noPages, pageKey, trashEndKey, trashId, type ValueType } from '../collections.js';
+import { ID_BYTES, Kind, noPages, pageBytesOf, pageKey, trashEndKey, trashId, type ValueType } from '../collections.js';
 import { type Found, logicalSize } from '../store.js';
 import { type Due, ExpiryIndex } from './expiry.js';
 
@@ -240,11 +240,13 @@ export class Table {
   }
 
   /**
-   * The logical bytes that the memory limit counts as freed when the key's record is deleted or replaced. With
-   * `countsTrash` these are none for a head with pages, because it lives on as trash.
+   * The logical bytes that the memory limit counts as freed when the key's record is deleted or replaced. A head with
+   * pages lives on as trash, so with `trashCredit` only its pages count, and at most so many bytes of them.
    */
-  freedBy(key: string, record: TableRecord | undefined, countsTrash: boolean): number {
-    if (record?.value === undefined || (countsTrash && idOf(record.type, record.value) !== noPages)) return 0;
+  freedBy(key: string, record: TableRecord | undefined, trashCredit: number | undefined): number {
+    if (record?.value === undefined) return 0;
+    if (trashCredit !== undefined && idOf(record.type, record.value) !== noPages)
+      return Math.min(pageBytesOf(record.value) || 0, trashCredit);
     return logicalSize(key.length, record.value.length);
   }
 
