@@ -4,7 +4,11 @@
 export { ARGS_BASE, HEAP_BASE, STAGE_BASE, STAGE_SIZE, STATE_BASE, TEXT_BASE, TEXT_SIZE } from './layout';
 export { init } from './init';
 export { apply, nothingStaged, run, stageRecord, stageSpace } from './apply/apply';
-export { applied, countKeys, earliestDeadline, findKeys, findValue, logTime, randomKey, stats } from './apply/inspect';
+export {
+  applied, countKeys, earliestDeadline, findKeys, findValue, keyPosition, logTime, randomKey, sampleKeys, stats,
+} from './apply/inspect';
+export { HITS_BASE, HITS_SIZE } from './layout';
+export { takeHits } from './table/hits';
 export { loadBegin, loadChunk, loadEnd } from './apply/load';
 export { setOrigin } from './apply/origins';
 export { nextNote } from './apply/outcomes';

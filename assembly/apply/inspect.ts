@@ -5,6 +5,7 @@
  *                                                          8  f64  revision               16  f64  deadline
  *     ARGS for `findKeys`       0  the key      after it, u32 address and u32 length of each key: first of the one
  *                                               after which to go on (address 0: no more), then of those found
+ *     ARGS after `sampleKeys`   for each key: u32 address, u32 length, f64 revision
  *     ARGS after `randomKey`    0  u32  address of the key
  */
 import { applyState } from './apply';
@@ -13,6 +14,7 @@ import { ARGS_BASE, SCAN_BASE, STATS_STATE } from '../layout';
 import { allocator } from '../memory/alloc';
 import { frontBytes } from '../memory/fronts';
 import { firstHeapPage, heap, pageBudget } from '../memory/pages';
+import { positionOf, recordAt } from '../order/position';
 import { AFTER, FROM, lastExamined, listKeys } from '../order/walk';
 import { expiredUsers, expiryFirst } from '../table/expiry';
 import { RecordHeader } from '../table/record';
@@ -96,6 +98,23 @@ export function findKeys(keyLen: u32, isAfter: bool, maximum: u32, time: f64): u
   const found = listKeys(ARGS_BASE, keyLen, isAfter ? AFTER : FROM, maximum, published(), <u64>time);
   describeKey(0, lastExamined());
   for (let i: u32 = 0; i < found; i++) describeKey(i + 1, load<RecordHeader>(SCAN_BASE + (i << 2)));
+  return found;
+}
+
+/** The position of the key at ARGS (order/position.ts). */
+export function keyPosition(keyLen: u32): f64 {
+  return positionOf(ARGS_BASE, keyLen);
+}
+
+/** As `findKeys`, from a position on. */
+export function sampleKeys(position: f64, maximum: u32, time: f64): u32 {
+  const first = recordAt(position);
+  const found = listKeys(first ? first.key : 0, first ? first.keyLength : 0, FROM, maximum, published(), <u64>time);
+  for (let i: u32 = 0; i < found; i++) {
+    const record = load<RecordHeader>(SCAN_BASE + (i << 2));
+    describeKey(2 * i, record);
+    store<f64>(ARGS_BASE + (i << 4), <f64>record.revision, 8);
+  }
   return found;
 }
 

@@ -9,6 +9,7 @@ import { READS_STATE } from '../layout';
 import { chainReserve } from '../memory/chain';
 import { none, pad4 } from '../memory/memory';
 import { owedPages, pageBudget, reserve } from '../memory/pages';
+import { noteHit } from '../table/hits';
 import { copyLarge, CURRENT, isLarge, stringLength } from '../table/large';
 import { RecordHeader } from '../table/record';
 import { findAt, findCurrent, newest, published, publishedTime, userKeys, visible } from '../table/version';
@@ -52,7 +53,9 @@ export function dateOf(live: bool, deadline: u64, gap: i64): i64 {
 
 /** The live record of a key; 0: absent. */
 export function lookUp(key: usize, length: u32, current: bool): RecordHeader {
-  return current ? findCurrent(<u32>key, length, 0) : findAt(<u32>key, length, 0, published(), publishedTime());
+  const record = current ? findCurrent(<u32>key, length, 0) : findAt(<u32>key, length, 0, published(), publishedTime());
+  noteHit(record);
+  return record;
 }
 
 /** Whether a record that may be 0 is the head of a collection. No client may see the value of one. */

@@ -438,6 +438,11 @@ export class Keyspace {
 
   // For the executor
 
+  /** Hides a key that the round has evicted before its first request. */
+  evict(key: string): void {
+    this.#round.set(key, null);
+  }
+
   /** Begins the next request. The one before it can no longer be undone. */
   begin(permissions: Allowed, answers?: Answers): void {
     if (this.#top !== this.#round) this.#round.absorb(this.#top);

@@ -7,6 +7,7 @@
  *     forwarder.ts    writes, in batches to the leader, which runs them in rounds (leader.ts, round.ts)
  *     optimistic/     long requests, on threads
  *     reservations/   how long requests commit, whatever others write
+ *     caches/         which keys the leader evicts, and when
  *     waiters.ts      blocked clients
  *     scripts/        the sources of scripts
  *     legacy/         writes while the cluster has a data version without rounds, or without reservations
@@ -21,6 +22,9 @@ import type { ClusterRequest } from '../protocol/cluster.js';
 import type { Thresholds } from '../replica/options.js';
 import type { Replica } from '../replica/replica.js';
 import { isConfig } from '../store/rounds.js';
+import { Caches } from './caches/caches.js';
+import { Evictor } from './caches/evictor.js';
+import { Hits } from './caches/hits.js';
 import type { Client } from './client.js';
 import { Dispatcher } from './dispatcher.js';
 import { Forwarder } from './forwarder.js';
@@ -74,6 +78,9 @@ export class Executor {
   readonly forwarder = new Forwarder(this);
   readonly rounds = new Leader(this);
   readonly dispatcher = new Dispatcher(this);
+  readonly evictor = new Evictor(this);
+  readonly caches: Caches;
+  readonly hits: Hits;
   readonly matcher: Matcher;
   readonly cursors: ClusterCursors;
   readonly lease: WriteLease;
@@ -89,6 +96,8 @@ export class Executor {
   constructor(replica: Replica, server: Server) {
     this.replica = replica;
     this.server = server;
+    this.caches = new Caches(replica.store);
+    this.hits = new Hits(replica, this.caches);
     this.matcher = new Matcher(replica.env.timers);
     this.cursors = new ClusterCursors(replica);
     this.lease = new WriteLease(replica);
@@ -118,6 +127,7 @@ export class Executor {
   applied(records: readonly Uint8Array[]): void {
     for (const record of records) {
       if (isConfig(record)) this.#limits = undefined;
+      this.caches.applied(record);
       this.reservations.applied(record);
       if (this.waiters.size > 0) this.waiters.applied(record);
     }
@@ -126,6 +136,7 @@ export class Executor {
   /** The store has loaded a snapshot. */
   loaded(): void {
     this.#limits = undefined;
+    this.caches.refresh();
     this.reservations.end();
     this.waiters.loaded();
   }

@@ -4,7 +4,8 @@
  *
  *     … applied │ round, plain entries … applied │ round, plain entries …
  *
- * So neither kind starves, and without batches no entry waits. Trash asks for a round as a batch does.
+ * So neither kind starves, and without batches no entry waits. Freeing deleted collections also triggers a round, and
+ * so does eviction, which may hold a plain entry back for several rounds (caches/evictor.ts).
  *
  * Invariants: the batches and entries of an origin keep their order. They are appended only in the term in which they
  * arrived; their origins send them again in the next one (outbox.ts).
@@ -42,7 +43,11 @@ export class Leader {
 
   /** Whether `proceed` has something to do. */
   get canProceed(): boolean {
-    return this.isWaiting ? this.#hasLostTerm || this.#isApplied : this.#hasTrash && this.#isApplied;
+    return this.isWaiting ? this.#hasLostTerm || this.#isApplied : this.#freesMemory && this.#isApplied;
+  }
+
+  get #freesMemory(): boolean {
+    return this.#hasTrash || this.#executor.evictor.isDue;
   }
 
   /** Each state gets one round at most, so a round that cannot be appended is not tried again and again. */
@@ -73,7 +78,7 @@ export class Leader {
 
   /** Whether an entry has to go through `add`. The caller proposes any other one. */
   wants(record: Uint8Array): boolean {
-    return this.#expectsBatch || this.isWaiting || isBatch(record) || this.#hasTrash;
+    return this.#expectsBatch || this.isWaiting || isBatch(record) || this.#hasTrash || this.#executor.evictor.isActive;
   }
 
   /** Takes a batch or a plain entry of the present term. It may fill in the header of the record. */
@@ -86,14 +91,20 @@ export class Leader {
   /** Appends a round, and the plain entries that have waited, if it is time for that. */
   proceed(): void {
     this.#expectsBatch = false;
-    if (!this.isWaiting && !this.#hasTrash) return;
+    const { evictor } = this.#executor;
+    if (!this.isWaiting && !this.#freesMemory) return;
     if (this.#hasLostTerm) [this.#waiting, this.#precheck] = [[], undefined];
-    if (this.#hasTrash || this.#waiting.some(({ record }) => isBatch(record))) {
+    if (evictor.isActive)
+      evictor.expect(
+        this.#waiting.filter(({ record }) => !isBatch(record)),
+        this.#isApplied,
+      );
+    if (this.#freesMemory || this.#waiting.some(({ record }) => isBatch(record))) {
       if (!this.#isApplied || this.#advancePrecheck()) return;
       this.#runRound();
     }
     this.#takeInOrder((entry) => {
-      if (isBatch(entry.record)) return false;
+      if (isBatch(entry.record) || !evictor.admits(entry)) return false;
       assert(!this.#hasLostTerm, 'round: an entry has waited beyond its term');
       this.#executor.replica.consensus.propose(entry);
       return true;
@@ -128,6 +139,7 @@ export class Leader {
       const round = new Round(this.#executor, { logTime, wallTime, random: env.random, cursors, limits });
       if (this.#hasTrash) round.freeTrash(this.#reportDamage);
       this.#isTrashDue = false;
+      if (this.#executor.evictor.isActive) round.evict();
       this.#takeInOrder(({ record }) => {
         if (!isBatch(record) || !round.takesBatch) return false;
         round.add(record, record === precheck?.record ? precheck : undefined);

@@ -76,7 +76,7 @@ export class Reading {
   /** Runs the first calls of a run, up to one that writes. */
   run({ encoding, tasks }: Run, permissions: Allowed): Promise<Progress> {
     return this.behindBarrier((surroundings, slice) => {
-      const keyspace = new Keyspace(this.#executor.replica.store, surroundings);
+      const keyspace = new Keyspace(this.#executor.hits.source, surroundings);
       const progress = noProgress();
       for (const call of tasks as readonly Call[]) {
         if (call.sequenced) return { ...progress, stop: 'writes' };

@@ -9,7 +9,7 @@
  * - Each task is judged on its own. One that is refused or returned leaves no trace.
  * - No task follows a commit that writes, because the write buffer does not have its effects.
  * - No entry of a round is larger than a store can stage.
- * - No task but its holder's commit writes a key that is reserved (reservations/).
+ * - No task but its holder's commit writes a key that is reserved (reservations/). No task follows the eviction of one.
  */
 
 import { assert } from '../assert/assert.js';
@@ -85,7 +85,7 @@ export class Round {
     const { store } = executor.replica;
     const { logicalBytes, limitBytes } = store.stats();
     this.#executor = executor;
-    this.#keyspace = new Keyspace(store, surroundings);
+    this.#keyspace = new Keyspace(executor.hits.source, surroundings);
     this.#slice = new Slice(executor.replica.env.clock);
     this.#writer = new RoundWriter(store.applied, store.crc32c);
     this.#base = store.applied;
@@ -115,6 +115,25 @@ export class Round {
     if (this.#hasFreed) this.#writer.request(effects, true);
   }
 
+  /** Evicts keys of caches, if memory is short. Only before the first batch, whose requests must not see them. */
+  evict(): void {
+    assert(this.#sequences.size === 0, 'round: keys are evicted after a batch');
+    const { evictor, replica, reservations } = this.#executor;
+    const maxBytes = Math.min(enoughBytes / 2, replica.freeSpace.accepted.deletionBytes - this.#bytes);
+    const { keys, freedBytes } = evictor.beginRound(this.#keyspace.logTime, maxBytes);
+    for (const key of keys) this.#keyspace.evict(key);
+    if (
+      this.#writer.request(
+        keys.map((key) => ({ kind: 'evict', key })),
+        true,
+      )
+    )
+      this.#hasFreed = true;
+    this.#usedBytes -= freedBytes;
+    // The holder's commit is checked against applied entries only.
+    this.#isClosed = keys.some((key) => reservations.keys?.hasKey(key));
+  }
+
   /** Runs a batch. Ignores a duplicate, and one after a gap, which its origin will send again. */
   add(record: Uint8Array, precheck?: Precheck): void {
     const { scripts } = this.#executor;
@@ -138,6 +157,7 @@ export class Round {
     const results = this.#results.finish();
     const hasWorked = this.#sequences.size > 0 || this.#hasFreed;
     if (!hasWorked || !this.#writer.fits([], results.length)) return [];
+    this.#executor.evictor.endRound(this.#usedBytes);
     return [this.#writer.finish(results, this.#pieces.length), ...this.#pieces];
   }
 
@@ -221,7 +241,10 @@ export class Round {
     if (noted) effects.push(noted.effect);
     const growth = changes.growth + (noted?.growth ?? 0);
     const usedBytes = (changes.wipes ? 0 : this.#usedBytes) + growth;
-    if (!changes.onlyDeletes && growth > 0 && !this.#fits(usedBytes, changes)) return failure('outOfMemory');
+    if (!changes.onlyDeletes && growth > 0) {
+      if (this.#executor.evictor.defers(usedBytes, growth)) return 'later';
+      if (!this.#fits(usedBytes, changes)) return failure('outOfMemory');
+    }
     let messageBytes = 0;
     for (const { channel, text } of changes.messages) messageBytes += framingBytes + channel.length + text.length;
     let bytes = effectBytes(effects) + (encoded?.bytes ?? 0) + encodedBytes(reply) + messageBytes;

@@ -14,6 +14,7 @@
  * {"request":"report","id":2}   the reply to STATUS of a member that the caller cannot ask itself
  * {"request":"user","name":"app","rules":["on","~app:*"]}   changes a user; without rules, removes it
  * {"request":"script","source":"cmV0dXJuIDE="}   keeps a script of Redis, its bytes in base64; without one, forgets all
+ * {"request":"cache","prefix":"cGFnZXMv","evicts":true}   adds or removes a cache; base64; without a prefix, all keys
  * {"request":"backup"}   the node's state follows the answer (src/replica/backup/transfer.ts)
  *
  * A request may have the field "login":{"user":"root","password":"…"}.
@@ -39,6 +40,9 @@ const MAX_NAME_CHARS = 128;
 const MAX_PASSWORD_CHARS = 1_024;
 /** Above the capacity of a script's replicated record. */
 const MAX_SCRIPT_CHARS = 90_000;
+/** So many caches with prefixes of this length fit the record of settings, whatever their bytes. */
+export const MAX_CACHES = 32;
+export const MAX_CACHE_PREFIX_BYTES = 255;
 /** The highest memory limit. A node's store has 4 GiB, and needs the rest for tables, old versions and clients. */
 export const MAX_LIMIT_BYTES = 3 * 1024 ** 3;
 
@@ -57,6 +61,7 @@ export type ClusterRequest =
   | { readonly request: 'limit'; readonly bytes: number }
   | { readonly request: 'user'; readonly name: string; readonly rules?: readonly string[] }
   | { readonly request: 'script'; readonly source?: string }
+  | { readonly request: 'cache'; readonly prefix?: string; readonly evicts: boolean }
   | { readonly request: 'report'; readonly id: number }
   | { readonly request: 'backup' }
   | { readonly request: 'status' };
@@ -121,6 +126,12 @@ function readRequest(fields: Fields): ClusterRequest {
     }
     case 'script':
       return fields.has('source') ? { request, source: fields.text('source', MAX_SCRIPT_CHARS) } : { request };
+    case 'cache': {
+      const evicts = fields.boolean('evicts');
+      return fields.has('prefix')
+        ? { request, evicts, prefix: fields.base64('prefix', MAX_CACHE_PREFIX_BYTES) }
+        : { request, evicts };
+    }
     case 'report':
       return { request, id: fields.id('id') };
     case 'backup':
@@ -278,6 +289,14 @@ export class Fields {
     if (typeof value === 'string' && value.length > 0 && value.length <= maxLength && !/[\x00-\x1f\x7f]/.test(value))
       return value;
     throw new ClusterFormatError(`${name} is not printable text of 1 to ${maxLength} characters`);
+  }
+
+  /** 1 to `maxBytes` bytes in base64. */
+  base64(name: string, maxBytes: number): string {
+    const value = this.text(name, CLUSTER_LINE_BYTES);
+    const bytes = Buffer.from(value, 'base64');
+    if (bytes.length <= maxBytes && bytes.toString('base64') === value) return value;
+    throw new ClusterFormatError(`${name} is not 1 to ${maxBytes} bytes in base64`);
   }
 
   /** An address `host:port`. */

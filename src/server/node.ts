@@ -163,6 +163,7 @@ export class Node implements Application, Server {
 
   endIteration(): void {
     this.#waits.look();
+    this.executor.hits.report();
   }
 
   everySecond(now: number): void {

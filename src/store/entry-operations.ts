@@ -1,6 +1,6 @@
 /**
  * What the encoded operations of an entry would do (docs/formats.md, "Operation"). The node asks only while disks are
- * full, or keys are reserved.
+ * full, keys are reserved, or the cluster has caches.
  */
 import {
   Effect,
@@ -13,7 +13,7 @@ import {
   TTL_BYTES,
 } from '../format/format.js';
 import { isRound, readRound } from './rounds.js';
-import type { KeyTest } from './store.js';
+import { type KeyTest, logicalSize } from './store.js';
 
 /** The effects of a STEP that only checks, and of one that deletes. Neither has a time. */
 const freeingEffects: ReadonlySet<number> = new Set([Effect.keep, Effect.delete]);
@@ -58,9 +58,7 @@ export function mayWrite(record: Uint8Array, isKey: KeyTest): boolean {
     const [code, flags, effects] = [record[at]!, record[at + 1]!, record[at + 3]!];
     const [keyAt, keyBytes] = [at + HEAD_BYTES, view.getUint32(at + 4, true)];
     if (code === Op.commit) {
-      // The operations of its body follow as if they were the entry's.
-      const isGuarded = flags === OpFlag.guard && keyAt + HEAD_BYTES <= record.length;
-      at = skipChecks(view, isGuarded ? afterOperation(view, keyAt) : keyAt, keyBytes, record.length);
+      at = firstOfBody(view, at);
       continue;
     }
     if (code === Op.step && effects === Effect.wipe) return true;
@@ -69,6 +67,45 @@ export function mayWrite(record: Uint8Array, isKey: KeyTest): boolean {
     at = afterOperation(view, at) + (flags & OpFlag.ttl ? TTL_BYTES : 0);
   }
   return false;
+}
+
+/** The operations that can add to the logical size, besides the steps that store a value. */
+const growing: ReadonlySet<number> = new Set([Op.set, Op.incr, Op.cas, Op.session, Op.seq]);
+/** What a sum or a stamp may have beyond the bytes in its operation. */
+const DIGITS_BYTES = 16;
+
+/**
+ * The logical bytes that a data entry adds if all its keys are new, and the most that one of its commands adds. Only
+ * the records of sessions may grow by more, when they reach the next size class.
+ */
+export function growthOf(record: Uint8Array): { readonly total: number; readonly largest: number } {
+  const view = new DataView(record.buffer, record.byteOffset, record.length);
+  let [total, largest, ofCommand, bodyEnd] = [0, 0, 0, 0];
+  for (let at = HEADER_BYTES + PAYLOAD_HEADER_BYTES; at + HEAD_BYTES <= record.length; ) {
+    const code = record[at]!;
+    const valueBytes = view.getUint32(at + 8, true);
+    if (at >= bodyEnd) ofCommand = 0;
+    if (code === Op.commit) {
+      bodyEnd = at + HEAD_BYTES + valueBytes;
+      at = firstOfBody(view, at);
+      continue;
+    }
+    if (code === Op.step ? !freeingEffects.has(record[at + 3]! & 15) : growing.has(code)) {
+      const bytes = logicalSize(view.getUint32(at + 4, true), valueBytes + (code === Op.set ? 0 : DIGITS_BYTES));
+      total += bytes;
+      ofCommand += bytes;
+      largest = Math.max(largest, ofCommand);
+    }
+    at = afterOperation(view, at) + (record[at + 1]! & OpFlag.ttl ? TTL_BYTES : 0);
+  }
+  return { total, largest };
+}
+
+/** The offset of the first operation in the body of a COMMIT. These follow as if they were the entry's. */
+function firstOfBody(view: DataView, at: number): number {
+  const body = at + HEAD_BYTES;
+  const isGuarded = view.getUint8(at + 1) === OpFlag.guard && body + HEAD_BYTES <= view.byteLength;
+  return skipChecks(view, isGuarded ? afterOperation(view, body) : body, view.getUint32(at + 4, true), view.byteLength);
 }
 
 function afterOperation(view: DataView, at: number): number {

@@ -248,6 +248,14 @@ export const SKIPPED_KEYS = 8_192;
 /** A test of the key in `bytes` from `start` to `end`. */
 export type KeyTest = (bytes: Uint8Array, start: number, end: number) => boolean;
 
+/** The keys from the first bound on and before the second one ('': no end). */
+export type KeyRange = readonly [from: string, to: string];
+
+export interface SampledKey {
+  readonly key: string;
+  readonly revision: number;
+}
+
 /** A number of an origin's sequence that a round decides. `origin` has 24 bytes: identity, start counter and nonce. */
 export interface Batch {
   readonly origin: Uint8Array;
@@ -500,6 +508,13 @@ export interface Store extends Snapshots {
    * or if `onSkip` has ended the call.
    */
   keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip): string[];
+  /**
+   * Draws about `count` such keys from disjoint ranges, roughly uniformly and with repetitions. It may find none among
+   * many deleted ones. `random` gives numbers from 0 up to 1.
+   */
+  sampleKeys(ranges: readonly KeyRange[], count: number, timeMs: number, random: () => number): SampledKey[];
+  /** Shows keys that the front's reads have found since the last call, if there was one. Only the kernel notes them. */
+  takeHits?(visit: (bytes: Uint8Array, start: number, end: number) => void): void;
   /** The revision of such a key, without a copy of its value; 0: there is none. */
   revisionOf(key: string, timeMs: number): number;
   /** Likewise its type. */

@@ -3,10 +3,11 @@
  * the kernel once, and makes one string.
  */
 
+import { pad4 } from '../format/format.js';
 import { type Latin1Buffer, latin1View } from '../format/latin1.js';
 import type { Kernel } from '../kernel/kernel.js';
 import type { ValueType } from './collections.js';
-import { type Found, type OnSkip, SKIPPED_KEYS } from './store.js';
+import { type Found, type KeyRange, type OnSkip, type SampledKey, SKIPPED_KEYS } from './store.js';
 
 /** The size of the region ARGS, and so of the longest key. */
 const MAX_KEY_BYTES = 65_536;
@@ -15,6 +16,8 @@ const SHORT_KEY_BYTES = 32;
 /** Keys that one call examines at most, and at least. */
 const MAX_EXAMINED = 1_024;
 const MIN_EXAMINED = 16;
+/** A sample consists of runs of so many neighbours, which share one search. */
+const SAMPLED_RUN = 8;
 
 export class WasmKeys {
   private readonly kernel: Kernel;
@@ -68,6 +71,42 @@ export class WasmKeys {
       skipped = 0;
     }
     return keys;
+  }
+
+  /** See `Store.sampleKeys`. */
+  sampleKeys(ranges: readonly KeyRange[], count: number, timeMs: number, random: () => number): SampledKey[] {
+    const { u32, f64, argsAt, kernel } = this;
+    const positionOf = (key: string): number => kernel.exports.keyPosition!(this.putKey(key));
+    const spans = ranges.map(([from, to]) => ({
+      from,
+      to,
+      start: positionOf(from),
+      end: to === '' ? 1 : positionOf(to),
+    }));
+    const step = (spans.reduce((sum, { start, end }) => sum + end - start, 0) * SAMPLED_RUN) / count;
+    const sample: SampledKey[] = [];
+    // Evenly spaced runs, from a random offset. Below this step, the width of the ranges is only a rounding error.
+    if (step < 4 * Number.EPSILON) return sample;
+    let offset = random() * step;
+    for (const { from, to, start, end } of spans) {
+      for (; offset < end - start; offset += step) {
+        const found = kernel.exports.sampleKeys!(start + offset, SAMPLED_RUN, timeMs);
+        for (let at = argsAt; at < argsAt + 16 * found; at += 16) {
+          const key = this.text(u32[at / 4]!, u32[at / 4 + 1]!);
+          if (key >= from && (to === '' || key < to)) sample.push({ key, revision: f64[at / 8 + 1]! });
+        }
+      }
+      offset -= end - start;
+    }
+    return sample;
+  }
+
+  /** See `Store.takeHits`. */
+  takeHits(visit: (bytes: Uint8Array, start: number, end: number) => void): void {
+    const { bytes, u32, kernel } = this;
+    const end = kernel.constant('HITS_BASE') + kernel.constant('HITS_SIZE');
+    for (let at = kernel.exports.takeHits!(); at < end; at += 4 + pad4(u32[at / 4]!))
+      visit(bytes, at + 4, at + 4 + u32[at / 4]!);
   }
 
   /** See `Store.typeOf`. */

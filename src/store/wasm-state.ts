@@ -28,7 +28,9 @@ import {
   type Batch,
   type Found,
   type GiveUp,
+  type KeyRange,
   type OnSkip,
+  type SampledKey,
   type SealedEntry,
   StoreEvent,
   type StoreLimits,
@@ -319,6 +321,15 @@ export class WasmState {
   typeOf(key: string, timeMs: number): Found['type'] | undefined {
     this.guard.requireNoLoad('typeOf');
     return this.published.typeOf(key, timeMs);
+  }
+
+  sampleKeys(ranges: readonly KeyRange[], count: number, timeMs: number, random: () => number): SampledKey[] {
+    this.guard.requireNoLoad('sampleKeys');
+    return this.published.sampleKeys(ranges, count, timeMs, random);
+  }
+
+  takeHits(visit: (bytes: Uint8Array, start: number, end: number) => void): void {
+    this.published.takeHits(visit);
   }
 
   revisionOf(key: string, timeMs: number): number {

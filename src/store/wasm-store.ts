@@ -19,8 +19,10 @@ import {
   defaultLimits,
   type Found,
   type GiveUp,
+  type KeyRange,
   type OnSkip,
   originKey,
+  type SampledKey,
   type SealedEntry,
   type Store,
   type StoreLimits,
@@ -185,6 +187,14 @@ export class WasmStore extends WasmFront implements Store {
 
   typeOf(key: string, timeMs: number): Found['type'] | undefined {
     return this.state.typeOf(key, timeMs);
+  }
+
+  sampleKeys(ranges: readonly KeyRange[], count: number, timeMs: number, random: () => number): SampledKey[] {
+    return this.state.sampleKeys(ranges, count, timeMs, random);
+  }
+
+  takeHits(visit: (bytes: Uint8Array, start: number, end: number) => void): void {
+    this.state.takeHits(visit);
   }
 
   revisionOf(key: string, timeMs: number): number {

@@ -90,6 +90,7 @@ describe('the address map', () => {
         'CRC',
         'SCRATCH',
         'SCAN',
+        'HITS',
         'OWNERS',
         'TEXT',
         'SNAPSHOT',

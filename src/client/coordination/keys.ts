@@ -10,10 +10,9 @@ import type { Core } from '../core/core.js';
 import { checkString } from '../db/arguments.js';
 
 const stampDigits = 16;
-const lockKey = /\0lock:[0-9a-f]{24}$/;
 
 /** Listings, watches and mirrors leave these keys out: they are no values of their space. */
-export const isLockKey = (key: string): boolean => lockKey.test(key);
+export { isLockKey } from '../../protocol/lock-keys.js';
 
 /** The prefix of the keys of a lock. Throws TypeError for a name that is not allowed. */
 export function queueOf(space: string, name: string): string {

@@ -22,6 +22,13 @@ function numberIn(store: Pages, key: string): number {
 
 export const hasTrash = (store: Pages): boolean => numberIn(store, trashStartKey) !== numberIn(store, trashEndKey);
 
+/** The heads in the queue, from the first. */
+export function* trashHeads(store: Pages): Generator<string> {
+  const end = numberIn(store, trashEndKey);
+  for (let at = numberIn(store, trashStartKey); at !== end; at = (at + 1) % 2 ** 32)
+    yield store.page(pageKey(trashId, at))!;
+}
+
 /** Deletes leaves until so many pages have changed. Returns the head of the rest; null: nothing is left. */
 function shrink(space: PageSpace, head: string, maxPages: number): string | null {
   const contents = new Contents(space, head);

@@ -94,8 +94,12 @@ export class KeySet {
     return this.#hasHash(bytes, start, end);
   };
 
+  hasKey(key: string): boolean {
+    return passes(this.has, key);
+  }
+
   isTouchedByChanges({ wipes, effects, pages }: Changes): boolean {
-    if (wipes || effects.some(({ key }) => passes(this.has, key))) return true;
+    if (wipes || effects.some(({ key }) => this.hasKey(key))) return true;
     return pages.some(({ key, value }) => value !== null && passes(this.#hasPage, key));
   }
 

@@ -17,13 +17,13 @@ import {
 } from '../../protocol/cluster.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
-import { USERS_VERSION } from '../../store/config.js';
+import { CACHE_VERSION, USERS_VERSION } from '../../store/config.js';
 import { handOver } from '../health/handover.js';
 import { aloneReason } from '../options.js';
 import type { Replica } from '../replica.js';
 import { hasParameters, PARAMETERS_VERSION } from '../users/secrets.js';
 import { askStatus } from './ask.js';
-import { addGoal, type Goal, joinGoal, limitGoal, removeGoal, scriptGoal, userGoal } from './changes.js';
+import { addGoal, cacheGoal, type Goal, joinGoal, limitGoal, removeGoal, scriptGoal, userGoal } from './changes.js';
 import { originIn } from './incarnations.js';
 import { findMember, Kind, type Member, pendingAddress, takesPart } from './members.js';
 
@@ -54,9 +54,11 @@ export function answerRequest(replica: Replica, line: string, answer: (line: str
   else if (/^(join|add)$/.test(request.request) && replica.options.staysAlone) reply(failure(aloneReason, null, false));
   else if (raft?.role !== 'leader') reply(elsewhere(replica));
   else if (request.request === 'join') join(replica, raft, request, reply);
-  else if (/^(user|script|limit)$/.test(request.request) && replica.rejoining.withholds) reply(notServing);
+  else if (/^(user|script|limit|cache)$/.test(request.request) && replica.rejoining.withholds) reply(notServing);
   else if (/^(user|script)$/.test(request.request) && replica.versions.active < USERS_VERSION)
-    reply(withoutUsers(replica));
+    reply(lacking(replica, 'users', USERS_VERSION));
+  else if (request.request === 'cache' && replica.versions.active < CACHE_VERSION)
+    reply(lacking(replica, 'caches', CACHE_VERSION));
   else if (hasNewHash(request) && replica.versions.active < PARAMETERS_VERSION) reply(withoutParameters);
   else if (request.request === 'transfer') void transfer(replica, request.to ?? 0, reply);
   else change(replica, raft, request, reply);
@@ -74,11 +76,11 @@ const withoutParameters = failure(
 );
 
 /** A new cluster has its version within a second after all nodes are linked, so the request is worth repeating. */
-function withoutUsers({ versions }: Replica): ClusterError {
-  const isOld = !versions.mayReach(USERS_VERSION);
+function lacking({ versions }: Replica, feature: string, version: number): ClusterError {
+  const isOld = !versions.mayReach(version);
   const why = isOld
-    ? 'a member of the cluster runs an older program, which knows no users; upgrade all members first'
-    : 'a cluster has users once its leader is linked to all members; start those that do not run';
+    ? `a member of the cluster runs an older program, which knows no ${feature}; upgrade all members first`
+    : `a cluster has ${feature} once its leader is linked to all members; start those that do not run`;
   return failure(why, null, !isOld);
 }
 
@@ -156,6 +158,8 @@ function answerTo(replica: Replica, request: Change): object {
 
 function goalOf({ id: own, env, store, users, application }: Replica, raft: Raft, request: Change): Goal {
   if (request.request === 'limit') return limitGoal(store, request.bytes);
+  if (request.request === 'cache')
+    return cacheGoal(store, Buffer.from(request.prefix ?? '', 'base64').toString('latin1'), request.evicts);
   if (request.request === 'user') {
     const listNow = () => {
       users.refresh();

@@ -14,6 +14,7 @@
 import { sha1 } from '../../env/sha1.js';
 import { equalBytes } from '../../log/bytes.js';
 import { isLoopback, parseAddress } from '../../protocol/address.js';
+import { MAX_CACHES } from '../../protocol/cluster.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 import { type Config, EXCESS_KEY } from '../../store/config.js';
@@ -21,6 +22,7 @@ import { ceilingOf, excessIn, excessOver, Quarters, RESERVE_VERSION } from '../.
 import type { Store } from '../../store/store.js';
 import { flagsToListenAt, type PeerAddress } from '../options.js';
 import type { Replica } from '../replica.js';
+import { formatSettings, settingsIn } from '../settings.js';
 import { findUser, formatUsers, newUser, type UserList, withUser } from '../users/record.js';
 import { applyRules } from '../users/rules.js';
 import {
@@ -55,7 +57,7 @@ type Verdict =
   | { readonly kind: 'step'; readonly next: Members; readonly log: string; readonly settings?: Settings };
 
 /** What a step sets beside the members. */
-type Settings = Pick<Config, 'limitBytes' | 'excessBytes' | 'users' | 'scripts'>;
+type Settings = Pick<Config, 'limitBytes' | 'excessBytes' | 'users' | 'settings' | 'scripts'>;
 
 export type Goal = (members: Members) => Verdict;
 
@@ -308,6 +310,18 @@ export function excessGoal(store: Store): Goal {
     if (excessBytes === undefined) return reached;
     const log = `the data is ${excessBytes === 0 ? 'within' : `${excessBytes} bytes above`} the memory limit`;
     return { kind: 'step', next: members, log, settings: { excessBytes } };
+  };
+}
+
+/** Declares the keys with a prefix, bytes as Latin-1 text, a cache, or takes that back. */
+export function cacheGoal(store: Store, prefix: string, evicts: boolean): Goal {
+  return (members) => {
+    const before = settingsIn(store);
+    if (before.caches.includes(prefix) === evicts) return reached;
+    const caches = evicts ? [...before.caches, prefix].sort() : before.caches.filter((other) => other !== prefix);
+    if (caches.length > MAX_CACHES) return refused(`a cluster has at most ${MAX_CACHES} caches; use a common prefix`);
+    const settings = { settings: formatSettings({ ...before, caches }) };
+    return { kind: 'step', next: members, log: `a cache is ${evicts ? 'added' : 'removed'}`, settings };
   };
 }
 

@@ -45,8 +45,10 @@ import {
   defaultLimits,
   type Found,
   type GiveUp,
+  type KeyRange,
   originKey,
   type Protocol,
+  type SampledKey,
   type SealedEntry,
   type Store,
   type StoreOptions,
@@ -269,6 +271,12 @@ export class JsStore extends Front implements Store {
       if (key >= from && (to === '' || key < to) && table.at(key, table.published, timeMs)) keys.push(key);
     }
     return keys.sort().slice(0, limit);
+  }
+
+  sampleKeys(ranges: readonly KeyRange[], count: number, timeMs: number, random: () => number): SampledKey[] {
+    const keys = ranges.flatMap(([from, to]) => this.keys(from, to, Number.POSITIVE_INFINITY, timeMs));
+    const drawn = keys.length <= count ? keys : keys.filter(() => random() * keys.length < count);
+    return drawn.map((key) => ({ key, revision: this.revisionOf(key, timeMs) }));
   }
 
   typeOf(key: string, timeMs: number): Found['type'] | undefined {

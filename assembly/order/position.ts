@@ -1,0 +1,32 @@
+/**
+ * Positions in the index of keys, from 0 to 1, by which a range is sampled in logarithmic time. Nodes do not count the
+ * keys below them, so each child gets an equal share, and keys in emptier nodes are drawn more often.
+ */
+import { childAt, nameAt, order, pathAt, pathNode } from './node';
+import { findKey } from './search';
+import { EQUAL } from './word';
+import { none } from '../memory/memory';
+import { RecordHeader } from '../table/record';
+import { namedRecord } from '../table/table';
+
+/** The position of the first entry that is not less than the key. */
+export function positionOf(key: u32, length: u32): f64 {
+  findKey(key, length);
+  let position: f64 = order.differs == EQUAL ? 0 : 1;
+  for (let level: u32 = 0; level <= <u32>order.root.level; level++)
+    position = (position + <f64>pathAt(level)) / <f64>pathNode(level).count;
+  return position;
+}
+
+/** The newest record, which may be a deletion, of the entry at a position; 0: the entry before all keys. */
+export function recordAt(position: f64): RecordHeader {
+  let node = order.root;
+  let rest = position * <f64>node.count;
+  for (let level = <u32>node.level; level != 0; level--) {
+    const at = min(<u32>rest, <u32>node.count - 1);
+    node = childAt(node, at);
+    rest = (rest - <f64>at) * <f64>node.count;
+  }
+  const name = nameAt(node, min(<u32>rest, <u32>node.count - 1));
+  return name == 0 ? none<RecordHeader>() : namedRecord(name);
+}

@@ -1,0 +1,74 @@
+/**
+ * A *cache* is a range of keys that an administrator has declared by its prefix. It uses the memory that other data
+ * does not need: the leader evicts its keys in rounds, so an eviction is an ordinary committed deletion.
+ *
+ *     caches.ts    on every node: the declarations, and the evictions that the node has applied
+ *     hits.ts      on every node: reports reads to the leader, which keeps them in usage.ts
+ *     evictor.ts   on the leader: when to evict, how much, and which writes wait for it
+ *     victims.ts   which keys go; survey.ts: whether evicting can free enough
+ *
+ * Invariant: only the declarations are replicated. Losing anything else here costs hit rate, and never data.
+ */
+
+import { endOf } from '../../commands/listing/scan.js';
+import { settingsIn } from '../../replica/settings.js';
+import { EffectCode, EffectFlag, EffectReader, isConfig, isRound, readRound } from '../../store/rounds.js';
+import type { KeyRange, KeyTest, Store } from '../../store/store.js';
+
+export interface Cache {
+  /** Bytes as Latin-1 text; empty: all keys. */
+  readonly prefix: string;
+  /** Those that this node has applied since it started. In nested caches, the innermost one counts. */
+  evictions: number;
+}
+
+export class Caches {
+  /** Sorted by prefix, as of the last applied entry. */
+  list: readonly Cache[] = [];
+  /** Their keys, as disjoint ranges in order. */
+  ranges: readonly KeyRange[] = [];
+  /** Of all caches, also of removed ones. */
+  evictions = 0;
+  readonly #store: Store;
+
+  constructor(store: Store) {
+    this.#store = store;
+    this.refresh();
+  }
+
+  /** The settings may have changed. */
+  refresh(): void {
+    const prefixes = settingsIn(this.#store).caches;
+    this.list = prefixes.map((prefix) => this.list.find((old) => old.prefix === prefix) ?? { prefix, evictions: 0 });
+    const outermost = prefixes.filter((prefix) => prefixes.find((other) => prefix.startsWith(other)) === prefix);
+    this.ranges = outermost.map((prefix) => [prefix, endOf(prefix)]);
+  }
+
+  /** The innermost cache that has the key in `bytes`. */
+  find(bytes: Uint8Array, start: number, end: number): Cache | undefined {
+    for (let i = this.list.length - 1; i >= 0; i--) {
+      const { prefix } = this.list[i]!;
+      let same = 0;
+      while (same < prefix.length && start + same < end && bytes[start + same] === prefix.charCodeAt(same)) same++;
+      if (same === prefix.length) return this.list[i];
+    }
+    return undefined;
+  }
+
+  /** The store has applied this entry. */
+  applied(record: Uint8Array): void {
+    if (isConfig(record)) this.refresh();
+    const round = this.list.length > 0 && isRound(record) && readRound(record);
+    if (!round) return;
+    // Evictions come before the requests of their round.
+    for (const effect = new EffectReader(round.effects); effect.next() && effect.code !== EffectCode.put; )
+      if (effect.flags & EffectFlag.evicts) effect.keyPasses(this.#count);
+  }
+
+  readonly #count: KeyTest = (bytes, start, end) => {
+    const cache = this.find(bytes, start, end);
+    if (cache) cache.evictions++;
+    this.evictions++;
+    return true;
+  };
+}

@@ -1,0 +1,233 @@
+/**
+ * When the leader evicts, how much, and which writes wait for it.
+ *
+ *     0                                    target       mark            ceiling   limit
+ *     |                    data               |  batch   |    headroom     | margin |
+ *
+ * Above the mark, a round evicts down to the target, so most writes never wait. A plain write is judged when it is
+ * applied, so the leader keeps an upper bound for the data after its last entry, and holds an entry back that could
+ * pass the ceiling. A round returns a task that would pass the limit.
+ *
+ * The largest write that waits has the *claim*: the target is lower by its size, and half of all that is evicted is
+ * *set aside* for it. So small writes neither starve a large one, nor wait for all of its evictions.
+ *
+ * Invariants:
+ *
+ * - A write waits only while evicting or the trash can make space for it. Otherwise it is judged as without caches,
+ *   and nothing is evicted for it.
+ * - Victims are chosen on the state of their round, with its declarations.
+ *
+ * Caveat: no write waits for the evictions that follow a much lower limit, because renewals of locks would wait too.
+ */
+
+import { HEAD_BYTES, pad4 } from '../../format/format.js';
+import type { Proposal } from '../../raft/types.js';
+import { growthOf } from '../../store/entry-operations.js';
+import { logicalSize } from '../../store/store.js';
+import type { Executor } from '../executor.js';
+import { hasPages, Survey, trashBytesIn, trashBytesOf } from './survey.js';
+import { victims } from './victims.js';
+
+const MIB = 1024 ** 2;
+/** About ten milliseconds. */
+const maxRoundKeys = 4_096;
+const maxRoundBytes = 32 * MIB;
+/** Writes do not wait while the data is further above the limit. It is the size of the largest reserve. */
+const maxExcessBytes = 32 * MIB;
+/** A claim ends if its write has not come again for so long. */
+const claimMs = 1_000;
+/** After the caches were empty, only a write that waits triggers a round for so long. */
+const pauseMs = 100;
+
+/** The levels of the drawing. The margin is for the records of sessions, origins and settings. */
+function levelsOf(limit: number) {
+  const headroom = Math.min(limit / 32, 16 * MIB);
+  const mark = limit - headroom;
+  return { limit, ceiling: limit - headroom / 4, mark, target: mark - Math.min(headroom / 2, MIB / 4) };
+}
+
+interface Claim {
+  readonly bytes: number;
+  setAside: number;
+  askedAt: number;
+}
+
+/** What is known of the applied state while its round, and the plain entries after it, are decided. */
+interface RoundState {
+  /** Logical bytes that the round has evicted, and that the trash will free. */
+  evictedBytes: number;
+  trashBytes: number;
+  /** Logical bytes of the writes that were admitted so far. They may be evictable in the next round. */
+  addedBytes: number;
+  /** The round has run out of victims. */
+  isExhausted: boolean;
+}
+
+export class Evictor {
+  readonly #executor: Executor;
+  readonly #growths = new WeakMap<Proposal, ReturnType<typeof growthOf>>();
+  /** The applied index of the next two fields. */
+  #measuredAt = -1;
+  #usedBytes = 0;
+  #levels = levelsOf(0);
+  /** Upper bound for the logical bytes after the last entry of the log, which holds in `#term`. */
+  #bound = 0;
+  #term = 0;
+  /** The growth of the plain entries that wait. */
+  #expectedBytes = 0;
+  #claim: Claim | undefined;
+  #round: RoundState | undefined;
+  #survey: Survey | undefined;
+  #pausedUntil = Number.NEGATIVE_INFINITY;
+
+  constructor(executor: Executor) {
+    this.#executor = executor;
+  }
+
+  /** Whether this node leads a cluster that can evict. Then every plain entry has to pass `expect` and `admits`. */
+  get isActive(): boolean {
+    const { caches, replica } = this.#executor;
+    const canEvict = caches.list.length > 0 && replica.raft?.role === 'leader' && !replica.snapshots.loading;
+    if (canEvict && this.#measure() && !replica.freeSpace.refuses) return true;
+    // Entries pass uncounted meanwhile.
+    this.#term = 0;
+    return false;
+  }
+
+  /** False: there is no memory limit. */
+  #measure(): boolean {
+    const { store } = this.#executor.replica;
+    if (this.#measuredAt !== store.applied) {
+      const { applied, logicalBytes, limitBytes } = store.stats();
+      [this.#measuredAt, this.#usedBytes, this.#levels] = [applied, logicalBytes, levelsOf(limitBytes)];
+    }
+    return this.#levels.limit > 0;
+  }
+
+  /** Whether a round has to come before further plain entries. */
+  get isDue(): boolean {
+    if (!this.isActive) return false;
+    const { mark, ceiling } = this.#levels;
+    if (this.#expectedBytes > 0 && this.#bound + this.#expectedBytes + this.#setAsideFor(0) > ceiling) return true;
+    return this.#usedBytes > mark && this.#executor.replica.now() >= this.#pausedUntil;
+  }
+
+  /** These plain entries wait. `isApplied`: the store has applied the whole log. */
+  expect(entries: readonly Proposal[], isApplied: boolean): void {
+    const { replica } = this.#executor;
+    if (this.#term !== replica.raft!.term) [this.#bound, this.#survey] = [Number.POSITIVE_INFINITY, undefined];
+    this.#term = replica.raft!.term;
+    if (isApplied) this.#bound = this.#usedBytes;
+    if (this.#claim && replica.now() - this.#claim.askedAt > claimMs) this.#claim = undefined;
+    this.#round = undefined;
+    this.#expectedBytes = 0;
+    for (const entry of entries) {
+      if (!this.#growths.has(entry)) this.#growths.set(entry, growthOf(entry.record));
+      this.#expectedBytes += this.#growths.get(entry)!.total;
+    }
+  }
+
+  /** Chooses the victims of a round, whose effects may take `maxBytes`. `freedBytes`: without their trash. */
+  beginRound(logTime: number, maxBytes: number): { readonly keys: readonly string[]; readonly freedBytes: number } {
+    const { replica } = this.#executor;
+    if (!this.#survey?.resume()) this.#survey = undefined;
+    const round = { evictedBytes: 0, trashBytes: trashBytesIn(replica.store), addedBytes: 0, isExhausted: false };
+    this.#round = round;
+    const neededBytes = this.#usedBytes - round.trashBytes + (this.#claim?.bytes ?? 0);
+    const wantedBytes = neededBytes > this.#levels.mark ? neededBytes - this.#levels.target : 0;
+    const chosen = this.#choose(round, Math.min(wantedBytes, maxRoundBytes), logTime, maxBytes);
+    if (chosen.keys.length === 0 && this.#usedBytes > this.#levels.mark && round.trashBytes === 0)
+      this.#pausedUntil = replica.now() + pauseMs;
+    if (this.#claim) this.#claim.setAside = Math.min(this.#claim.setAside + round.evictedBytes / 2, this.#claim.bytes);
+    return chosen;
+  }
+
+  #choose(round: RoundState, wantedBytes: number, logTime: number, maxBytes: number) {
+    const source = victims(this.#executor, logTime, this.#claim !== undefined);
+    const keys: string[] = [];
+    let [freedBytes, effectBytes] = [0, 0];
+    while (round.evictedBytes < wantedBytes && keys.length < maxRoundKeys) {
+      const { done, value: key } = source.next();
+      effectBytes += done ? 0 : HEAD_BYTES + pad4(key.length);
+      if (done || effectBytes > maxBytes) {
+        round.isExhausted = done || keys.length === 0;
+        break;
+      }
+      const found = this.#executor.replica.store.read(key, logTime)!;
+      const bytes = hasPages(found) ? trashBytesOf(found.value) : logicalSize(key.length, found.value.length);
+      if (hasPages(found)) round.trashBytes += bytes;
+      else freedBytes += bytes;
+      round.evictedBytes += bytes;
+      keys.push(key);
+    }
+    return { keys, freedBytes };
+  }
+
+  /** The round is appended, and leaves at most so many logical bytes. */
+  endRound(usedBytes: number): void {
+    this.#bound = usedBytes;
+  }
+
+  /** Whether a task that would leave `usedBytes`, by adding `growth`, has to come again in a later round. */
+  defers(usedBytes: number, growth: number): boolean {
+    if (!this.isActive) return false;
+    const lack = usedBytes + this.#setAsideFor(growth) - this.#levels.limit;
+    const waits = this.#decide(growth, lack > 0 && this.#canFree(lack));
+    if (lack <= 0) this.#round!.addedBytes += growth;
+    return waits;
+  }
+
+  /** Whether a plain entry may be appended now. */
+  admits(entry: Proposal): boolean {
+    if (!this.isActive) return true;
+    const { total, largest } = this.#growths.get(entry)!;
+    const space = this.#levels.ceiling - this.#bound - this.#setAsideFor(total);
+    if (total > 0 && (total <= space ? this.#decide(total, false) : this.#holds(total, largest, space))) return false;
+    if (this.#round && total <= space) this.#round.addedBytes += total;
+    this.#bound += total;
+    this.#expectedBytes -= total;
+    return true;
+  }
+
+  /** Whether an entry waits that may need more than `space`. Its commands are judged one by one. */
+  #holds(total: number, largest: number, space: number): boolean {
+    // Only a round knows the caches and the trash.
+    if (!this.#round) return true;
+    const { limit, ceiling } = this.#levels;
+    const canFit = this.#canFree(largest - space - (limit - ceiling));
+    if (canFit === undefined) return true;
+    const growth = canFit ? total : total - largest;
+    // If not all commands can fit, the entry still waits until the caches are empty.
+    const lack = Math.min(growth - space, this.#round.trashBytes + this.#round.addedBytes + 1);
+    const helps = growth > 0 && lack > 0 && this.#canFree(lack);
+    return this.#decide(growth, helps);
+  }
+
+  /** Whether evicting and the trash can free so many bytes after this round. Undefined: that is not known yet. */
+  #canFree(bytes: number): boolean | undefined {
+    const { replica, caches } = this.#executor;
+    const { trashBytes, evictedBytes, addedBytes, isExhausted } = this.#round!;
+    if (this.#usedBytes > this.#levels.limit + maxExcessBytes) return false;
+    // A claim that has found nothing to evict does not wait for the additions of one round after the other.
+    const rest = bytes - trashBytes - (this.#claim && isExhausted && evictedBytes === 0 ? 0 : addedBytes);
+    if (rest <= 0) return true;
+    // A claim has had its survey. Without one, reserved keys may be left.
+    if (this.#claim && (isExhausted || bytes <= this.#claim.bytes)) return !isExhausted;
+    this.#survey ??= new Survey(replica.store, caches.ranges);
+    return this.#survey.finds(rest + evictedBytes);
+  }
+
+  /** Makes or ends the claim of a write. `needsEviction` undefined: it waits for a survey. Returns whether it waits. */
+  #decide(growth: number, needsEviction: boolean | undefined): boolean {
+    if (needsEviction === undefined) return true;
+    if (growth < (this.#claim?.bytes ?? 0)) return needsEviction;
+    const setAside = this.#claim?.setAside ?? 0;
+    this.#claim = needsEviction ? { bytes: growth, setAside, askedAt: this.#executor.replica.now() } : undefined;
+    return needsEviction;
+  }
+
+  /** The bytes that a write of this size must leave to a larger one. */
+  #setAsideFor(growth: number): number {
+    return this.#claim && growth < this.#claim.bytes ? this.#claim.setAside : 0;
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * What the leader knows of the reads of cache keys: for each hash, when the key was read last, and how often. Time is
+ * counted in revisions, so a write is a use without an entry here.
+ *
+ * A key's *idleness* is the time since its last use, divided by a weight that grows with its reads. So keys that a scan
+ * has only written go before those that are read again, a new key has time to be read, and a key that was once hot ages
+ * out. A hash outlives the eviction of its key, until a full bucket drops its idlest slot.
+ *
+ *     slot   0  u32  the high 29 bits of the hash, and 3 bits for the reads; 0: free     4  u32  revision, modulo 2^32
+ */
+
+const bucketWords = 8;
+const maxReads = 7;
+const weightPerRead = 3;
+/** A slot for so many bytes of the memory limit, and at most 16 MiB of slots. */
+const dataBytesPerSlot = 256;
+const maxBuckets = 2 ** 19;
+
+/** FNV-1a, over the bytes of a key in an array or in Latin-1 text. */
+const hashBasis = 0x811c9dc5;
+const hashStep = (hash: number, byte: number): number => Math.imul(hash ^ byte, 0x01000193);
+const mixed = (hash: number): number => Math.imul(hash ^ (hash >>> 15), 0x85ebca6b) >> 3;
+
+export function hashOfBytes(bytes: Uint8Array, start: number, end: number): number {
+  let hash = hashBasis;
+  for (let at = start; at < end; at++) hash = hashStep(hash, bytes[at]!);
+  return mixed(hash);
+}
+
+export function hashOfText(key: string): number {
+  let hash = hashBasis;
+  for (let at = 0; at < key.length; at++) hash = hashStep(hash, key.charCodeAt(at));
+  return mixed(hash);
+}
+
+export class Usage {
+  #slots = new Int32Array(0);
+
+  /** Notes one read of each hash at revision `now`. Another memory limit starts the table anew. */
+  add(hashes: Iterable<number>, now: number, limitBytes: number): void {
+    const words = bucketWords * Math.min(Math.ceil(limitBytes / dataBytesPerSlot / 4), maxBuckets);
+    if (this.#slots.length !== words) this.#slots = new Int32Array(words);
+    if (words === 0) return;
+    for (const hash of hashes) {
+      const known = this.#find(hash);
+      const at = known < 0 ? this.#idlestBeside(hash, now) : known;
+      this.#slots[at] = (hash << 3) | (known < 0 ? 1 : Math.min(this.#readsAt(at) + 1, maxReads));
+      this.#slots[at + 1] = now;
+    }
+  }
+
+  /** Of a key that was written at `revision`. */
+  idleness(key: string, revision: number, now: number): number {
+    const at = this.#slots.length === 0 ? -1 : this.#find(hashOfText(key));
+    return at < 0 ? now - revision : this.#idlenessAt(at, now, now - revision);
+  }
+
+  #readsAt(at: number): number {
+    return this.#slots[at]! & maxReads;
+  }
+
+  #idlenessAt(at: number, now: number, maxAge: number): number {
+    return Math.min((now - this.#slots[at + 1]!) >>> 0, maxAge) / (1 + weightPerRead * this.#readsAt(at));
+  }
+
+  #bucketOf(hash: number): number {
+    return ((hash >>> 1) % (this.#slots.length / bucketWords)) * bucketWords;
+  }
+
+  #find(hash: number): number {
+    const first = this.#bucketOf(hash);
+    for (let at = first; at < first + bucketWords && this.#slots[at] !== 0; at += 2)
+      if (this.#slots[at]! >> 3 === hash) return at;
+    return -1;
+  }
+
+  /** A free slot of the hash's bucket, or else the idlest one. */
+  #idlestBeside(hash: number, now: number): number {
+    const first = this.#bucketOf(hash);
+    let idlest = first;
+    for (let at = first; at < first + bucketWords; at += 2) {
+      if (this.#slots[at] === 0) return at;
+      if (this.#idlenessAt(at, now, now) > this.#idlenessAt(idlest, now, now)) idlest = at;
+    }
+    return idlest;
+  }
+}

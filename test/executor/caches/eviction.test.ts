@@ -1,0 +1,204 @@
+/** Eviction on simulated clusters: what goes, what stays, and which writes fail. */
+import { describe, expect, it, vi } from 'vitest';
+import type { SimClient } from '../../../src/sim/client.js';
+import { type SimCluster, simulate } from '../../../src/sim/sim.js';
+import type { StoreOptions } from '../../../src/store/store.js';
+import { WasmStore } from '../../../src/store/wasm-store.js';
+import { inCluster, tapped } from '../../client/coordination/support.js';
+
+const MIB = 1024 ** 2;
+const value = 'v'.repeat(950);
+const numbered = (n: number): string => String(n).padStart(7, '0');
+
+async function request(cluster: SimCluster, fields: object): Promise<string | undefined> {
+  return cluster.ask(await cluster.leader(), `@cluster ${JSON.stringify(fields)}`);
+}
+
+const declare = (cluster: SimCluster, prefix: string, evicts = true) =>
+  request(cluster, { request: 'cache', evicts, ...(prefix && { prefix: btoa(prefix) }) });
+
+interface Scene {
+  readonly cluster: SimCluster;
+  /** RESP, on a follower if there is one. */
+  readonly client: SimClient;
+  readonly stores: readonly WasmStore[];
+  count(prefix: string): Promise<number>;
+}
+
+/** Runs a program on a cluster with the cache `c/`, whose replicas have to be equal afterwards. */
+function withCache(limitMiB: number, program: (scene: Scene) => Promise<void>, nodes = 3): Promise<void> {
+  const stores: WasmStore[] = [];
+  const makeStore = (options: StoreOptions) => stores[stores.push(new WasmStore(options)) - 1]!;
+  return inCluster(
+    async (cluster) => {
+      expect(await declare(cluster, 'c/')).toBe('{"done":true}');
+      const follower = cluster.node(((await cluster.leader()).id % nodes) + 1);
+      const count = async (prefix: string) => Number((await cluster.ask(follower, `COUNT ${prefix}`))!.slice(10));
+      await program({ cluster, client: cluster.client(follower, 'resp'), stores, count });
+      await cluster.sleep(500);
+      expect(new Set(stores.map((store) => store.stats().stateHash)).size).toBe(1);
+    },
+    { nodes, options: { memoryLimitBytes: limitMiB * MIB, makeStore } },
+  );
+}
+
+/** Sends commands, so many at a time. Returns the errors. */
+async function send(client: SimClient, count: number, line: (n: number) => string, together = 50): Promise<string[]> {
+  const replies: (string | undefined)[] = [];
+  for (let n = 0; n < count; n++) {
+    if ((n + 1) % together === 0 || n + 1 === count) replies.push(await client.ask(line(n)));
+    else client.send(line(n), (reply) => void replies.push(reply));
+  }
+  return replies.map((reply) => reply ?? 'UNKNOWN').filter((reply) => /^(ERR|UNKNOWN)/.test(reply));
+}
+
+const sets = (prefix: string) => (n: number) => `SET ${prefix}${numbered(n)} ${value}`;
+
+describe('a full cache', () => {
+  it.each([
+    ['strings', 12_000, 50, sets('c/')],
+    ['strings, an entry of which exceeds the headroom', 12_000, 2_000, sets('c/')],
+    ['MSET', 6_000, 50, (n: number) => `MSET c/a${n} ${value} c/b${n} ${value}`],
+    ['small hashes', 12_000, 500, (n: number) => `HSET c/${n} f ${value}`],
+    ['lists with pages', 600, 20, (n: number) => `RPUSH c/${n}${` ${value}`.repeat(20)}`],
+    ['lists that grow while they are evicted', 12_000, 200, (n: number) => `RPUSH c/${n % 50} ${value}`],
+  ])('takes %s without an error, and uses the memory', (_, writes, together, line) =>
+    withCache(4, async ({ client, count, stores }) => {
+      expect(await send(client, 1_000, sets('durable/'))).toEqual([]);
+      expect(await send(client, writes, line, together)).toEqual([]);
+      expect(await count('durable/')).toBe(1_000);
+      expect(stores[0]!.stats().logicalBytes / MIB).toSatisfy((used: number) => used > 3.5 && used <= 4);
+    }));
+
+  it('takes large values beside a flood of small ones', () =>
+    withCache(32, async ({ cluster, client }) => {
+      await send(client, 32_000, sets('c/old'), 1_000);
+      const flood = send(cluster.client(await cluster.leader(), 'resp'), 30_000, sets('c/new'), 1_000);
+      expect(await send(client, 12, (n) => `SETRANGE c/large${n} ${3 * MIB} x`, 1)).toEqual([]);
+      expect(await flood).toEqual([]);
+    }));
+
+  it('makes space for a long script that has reserved all of it', () =>
+    withCache(8, async ({ client, count }) => {
+      await send(client, 9_000, sets('c/'));
+      const script = `redis.call('keys','*')for\ti=1,3000\tdo\tredis.call('set','d/'..i,ARGV[1])end`;
+      expect(await client.ask(`EVAL ${script} 0 ${value}`)).toBe('(nil)');
+      expect(await count('d/')).toBe(3_000);
+    }));
+
+  it.each([
+    ['SET', sets('d/')],
+    ['HSET', (n: number) => `HSET d/${n} f ${value}`],
+  ])('gives way to other data, whose %s fails only when the cache is empty', (_, line) =>
+    withCache(2, async ({ client, count }) => {
+      await send(client, 3_000, sets('c/'));
+      let written = 0;
+      for (; (await send(client, 10, (n) => line(written + n))).length === 0; written += 10);
+      expect(await count('c/')).toBe(0);
+      expect(await count('d/')).toBeGreaterThanOrEqual(Math.max(written, 1_500));
+      expect(await client.ask(line(1e6))).toMatch(/^ERR OOM /);
+    }));
+
+  it.each(['SET c/page', 'HSET c/page f'])('evicts nothing for a %s that cannot fit', (command) =>
+    withCache(4, async ({ client, count }) => {
+      await send(client, 3_200, sets('d/'));
+      await send(client, 10_000, (n) => `SET c/${n} 1`);
+      const before = await count('c/');
+      expect(await client.ask(`${command} ${'v'.repeat(1e6)}`)).toMatch(/^ERR OOM /);
+      expect([await count('c/'), before > 9_000]).toEqual([before, true]);
+      expect(await client.ask(`${command} ${'v'.repeat(7e5)}`)).not.toMatch(/^ERR/);
+    }));
+
+  it('keeps the locks of connect, even if all keys are a cache', () =>
+    withCache(1, async ({ cluster, client, count }) => {
+      await declare(cluster, '');
+      const { db } = tapped(cluster);
+      await db.election('scheduler').campaign('me');
+      await client.ask('SET schedule 1');
+      expect(await send(client, 5_000, sets('any/'))).toEqual([]);
+      expect([await count('schedule'), await count('scheduler')]).toEqual([1, 1]);
+      await db.close();
+    }));
+
+  it('shrinks to a lower limit by itself, which watchers see as deletions', () =>
+    withCache(4, async ({ cluster, client, count, stores }) => {
+      await send(client, 3_000, sets('c/'));
+      await cluster.sleep(100);
+      const { revision } = stores[0]!.stats();
+      await request(cluster, { request: 'limit', bytes: MIB });
+      await cluster.sleep(500);
+      expect(await count('c/')).toBeLessThan(1_000);
+      expect(await cluster.ask(cluster.node(1), `CHANGES AFTER ${revision} c/`)).toContain('[["delete","c/');
+    }));
+
+  it('is ordinary data once it is removed', () =>
+    withCache(1, async ({ cluster, client, count }) => {
+      await send(client, 2_000, sets('c/'));
+      await declare(cluster, 'c/', false);
+      const before = await count('c/');
+      expect((await send(client, 200, sets('d/'))).at(-1)).toMatch(/^ERR OOM /);
+      expect(await count('c/')).toBe(before);
+    }));
+});
+
+describe('the victims', () => {
+  it('are the oldest writes of all caches', () =>
+    withCache(4, async ({ cluster, client, count }) => {
+      await declare(cluster, 'old/');
+      await send(client, 1_000, sets('old/'));
+      await send(client, 6_000, sets('c/'));
+      expect(await count('old/')).toBeLessThan(50);
+      expect(await count('c/0005')).toBe(1_000);
+    }));
+
+  it.each([
+    ['SET c/hot# 1', 'GET c/hot#'],
+    ['SET c/hot# 1', 'MGET absent c/hot#'],
+    ['SET c/hot# 1', "EVAL return(redis.call('get','c/hot#')) 0"],
+    ['HSET c/hot# f 1', 'HGET c/hot# f'],
+  ])('are not the keys that a follower reads: %s, %s', (write, read) =>
+    withCache(2, async ({ cluster, client, count }) => {
+      await send(client, 100, (n) => write.replace('#', String(n)));
+      for (let lap = 0; lap < 6; lap++) {
+        await send(client, 50, (n) => read.replace('#', String(n)));
+        await cluster.sleep(20);
+        await send(client, 1_500, sets(`c/scan${lap}/`));
+      }
+      expect(await count('c/hot')).toBe(50);
+    }));
+
+  it('cost the same among a million other keys as among none', async () => {
+    const keysExamined: number[] = [];
+    for (const others of [0, 1_000_000]) {
+      const program = async ({ cluster, client, stores }: Scene) => {
+        const pairs = (n: number) => Array.from({ length: 5_000 }, (_, i) => ` ${n % 2 ? 'a' : 'z'}${n}.${i} 1`);
+        await send(client, others / 5_000, (n) => `MSET${pairs(n).join('')}`, 4);
+        await send(client, 20_000, sets('c/a'), 500);
+        await request(cluster, { request: 'limit', bytes: stores[0]!.stats().logicalBytes });
+        await cluster.sleep(500);
+        const spies = (['sampleKeys', 'keys', 'read'] as const).map((name) => vi.spyOn(stores[0]!, name));
+        expect(await send(client, 20_000, sets('c/b'))).toEqual([]);
+        const results = spies.flatMap(({ mock }) => mock.results as { value?: { length?: number } }[]);
+        keysExamined.push(results.reduce((sum, { value }) => sum + (value?.length ?? 1), 0));
+      };
+      await withCache(256, program, 1);
+    }
+    expect(keysExamined[0]).toSatisfy((keys: number) => keys > 20_000 && keys < 8 * 20_000);
+    expect(keysExamined[1]).toBeLessThan(1.2 * keysExamined[0]!);
+  });
+});
+
+it('the twin evicts too', async () => {
+  await simulate({ store: 'js', options: { memoryLimitBytes: MIB } }, async (cluster) => {
+    while ((await declare(cluster, 'c/')) !== '{"done":true}') await cluster.sleep(100);
+    expect(await send(cluster.client(cluster.node(1)), 3_000, sets('c/'))).toEqual([]);
+  });
+});
+
+it('a cluster with an older member refuses a cache, and says why', () => {
+  const makeStore = (options: StoreOptions) =>
+    Object.assign(new WasmStore(options), { versions: { oldest: 1, newest: 8 } });
+  const program = async (cluster: SimCluster) =>
+    expect(await declare(cluster, 'c/')).toMatch(/knows no caches; upgrade/);
+  return inCluster(program, { options: { makeStore } });
+});
