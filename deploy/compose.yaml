@@ -1,4 +1,5 @@
-# Three nodes with TLS on one machine. docs/deploying.md says how to make the certificates and the first user.
+# Three nodes with TLS on one machine, and a proxy that gives them one address.
+# docs/deploying.md says how to make the certificates and the first user.
 name: distributed
 
 x-node: &node
@@ -60,6 +61,17 @@ services:
     ports: ['127.0.0.1:8082:8080']
     secrets: [ca.pem, node-3.pem, node-3.key]
     volumes: ['node-3:/var/lib/distributed']
+  proxy:
+    image: haproxy:3.2
+    restart: unless-stopped
+    # The image's own signal would wait for all clients to leave.
+    stop_signal: SIGTERM
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ['no-new-privileges:true']
+    depends_on: [node-1, node-2, node-3]
+    ports: ['127.0.0.1:6379:6379']
+    volumes: ['./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro']
 
 volumes:
   node-1:

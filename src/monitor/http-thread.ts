@@ -1,4 +1,4 @@
-/** The thread of the HTTP listener (monitor.ts). It serves three paths, and nothing that changes the node. */
+/** The thread of the HTTP listener (monitor.ts). It serves four paths, and nothing that changes the node. */
 import { createServer, type IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { parentPort, workerData } from 'node:worker_threads';
@@ -30,6 +30,7 @@ async function metrics(): Promise<Reply> {
 const paths = new Map<string, () => Promise<Reply>>([
   ['/livez', async () => verdict(node.alive())],
   ['/readyz', async () => verdict(await node.ask('ready'))],
+  ['/leaderz', async () => verdict(await node.ask('leader'))],
   ['/metrics', metrics],
 ]);
 

@@ -6,7 +6,7 @@ export interface ListenerData {
   readonly port: number;
 }
 
-export type Question = 'alive' | 'ready' | 'metrics';
+export type Question = 'alive' | 'ready' | 'leader' | 'metrics';
 
 export interface Answer {
   /** Why the answer is no. */

@@ -14,7 +14,7 @@ import { NodeError, type NodeOptions } from '../replica/options.js';
 import type { RunningNode } from '../server/main.js';
 import type { Answer, FromListener, ListenerData, Question, ToListener } from './messages.js';
 
-type Watched = Pick<RunningNode, 'obstacle' | 'metrics'>;
+type Watched = Pick<RunningNode, 'obstacle' | 'leads' | 'metrics'>;
 
 export class Monitor {
   readonly #thread: Worker;
@@ -71,7 +71,9 @@ export class Monitor {
   #answer(question: Question): Answer {
     if (!this.#node) return { obstacle: 'this node is starting' };
     if (question === 'metrics') return { metrics: this.#node.metrics() };
-    return question === 'ready' ? { obstacle: this.#node.obstacle } : {};
+    if (question === 'alive') return {};
+    const { obstacle, leads } = this.#node;
+    return { obstacle: obstacle ?? (question === 'leader' && !leads ? 'this node does not lead' : undefined) };
   }
 
   #tell(message: ToListener): void {

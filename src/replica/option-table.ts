@@ -125,12 +125,12 @@ export const nodeOptionTable = {
     default: 8080,
     help: 'port for clients and peers; 0 takes any free one',
   },
-  /** Opens a plain HTTP listener with `/livez`, `/readyz` and `/metrics` on this port. */
+  /** Opens a plain HTTP listener with `/livez`, `/readyz`, `/leaderz` and `/metrics` on this port. */
   httpPort: {
     flag: '--http-port <n>',
     type: 'integer',
     bounds: [1, 65_535],
-    help: 'port for /livez, /readyz and /metrics, in plain HTTP; closed by default',
+    help: 'port for /livez, /readyz, /leaderz and /metrics, in plain HTTP; closed by default',
   },
   /** The address or name on which `httpPort` is open. */
   httpHost: {

@@ -47,6 +47,7 @@ export type RunningNode = Pick<
   | 'stop'
   | 'failed'
   | 'obstacle'
+  | 'leads'
   | 'withholds'
   | 'metrics'
 >;
@@ -221,6 +222,10 @@ export class NodeRuntime implements ReplicaHost {
     if (this.arrival?.isCleared === false && !this.stopping)
       return 'this node has moved, and waits for the other members';
     return this.replica.readiness.obstacle;
+  }
+
+  get leads(): boolean {
+    return this.replica.raft?.role === 'leader';
   }
 
   /** The node was restored, and serves no client yet. Once this is false, it stays so. */

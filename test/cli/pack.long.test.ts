@@ -105,7 +105,7 @@ async function makeTarball(): Promise<string> {
   expect(
     paths.filter(
       (path) =>
-        !/^(dist\/|docs\/|deploy\/(helm|monitoring)\/|(ARCHITECTURE|CONTRIBUTING)\.md$|build\/release\.wasm$|scripts\/(distributed|node-version)\.mjs$|README\.md$|LICENSE$|package\.json$)/.test(
+        !/^(dist\/|docs\/|deploy\/(helm|monitoring)\/|deploy\/haproxy\.cfg$|(ARCHITECTURE|CONTRIBUTING)\.md$|build\/release\.wasm$|scripts\/(distributed|node-version)\.mjs$|README\.md$|LICENSE$|package\.json$)/.test(
           path,
         ),
     ),

@@ -5,6 +5,7 @@ import { basename, join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { freePort, temporaryFolder, until } from '../support/cluster.js';
 import { read, root } from '../support/sources.js';
+import { startProxy } from './haproxy.js';
 import { documented, find, installProgram, networkOf, Process, pathWith, shell } from './programs.js';
 
 interface Stage {
@@ -122,14 +123,14 @@ describe('deploy/', () => {
     expect(await (await fetch(/http:\S+/.exec(ui.stdout)![0])).text()).toContain('./page.js');
   });
 
-  it('has a compose file whose three nodes become healthy, and take their first user', async () => {
+  it('has a compose file whose three nodes become healthy, and serve their first user through the proxy', async () => {
     const place = { cwd: join(folder, 'clone'), env: { PATH: pathWith(join(folder, 'bin')), HOME: folder } };
     installProgram(join(folder, 'bin'));
     cpSync(join(root, 'deploy'), join(place.cwd, 'deploy'), { recursive: true });
     await shell(documented('Docker Compose')[0]!, place);
     const config = `'${find('docker-compose')}' -f deploy/compose.yaml config --format json`;
     const compose: Compose = JSON.parse(await shell(config, place));
-    const names = Object.keys(compose.services);
+    const names = Object.keys(compose.services).filter((name) => name !== 'proxy');
     expect(names).toHaveLength(3);
     const addressOf = (at: number) => `127.0.9.${201 + at}`;
     const hosts = Object.fromEntries(names.map((name, at) => [name, [addressOf(at)]]));
@@ -147,5 +148,14 @@ describe('deploy/', () => {
     const login = { ...networkOf(addressOf(0), join(folder, 'hosts')), DISTRIBUTED_PASSWORD: 'a password' };
     const cli = documented('Docker Compose')[1]!.split('\n')[2]!.replace('8080', String(ports[0]));
     expect(await shell(cli, { ...place, env: { ...place.env, ...login } }, 'SET app:a b\n')).toBe('OK\n');
+
+    expect(compose.services.proxy!.volumes[0]!.source).toBe(join(place.cwd, 'deploy/haproxy.cfg'));
+    const port = await freePort();
+    const backends = names.map((_, at) => ({ address: `${addressOf(at)}:${ports[0]}`, httpPort: ports[1]! }));
+    containers.push(await startProxy(folder, port, backends));
+    const token = execs[0]!('distributed user token app'.split(' '));
+    expect(await token.exited, token.log).toBe(0);
+    const get = `redis-cli -u 'rediss://${token.stdout.trim()}@127.0.0.1:${port}' --cacert certs/ca.pem GET app:a`;
+    expect(await until('the proxy serves', 60_000, () => shell(get, place))).toBe('b\n');
   });
 });

@@ -39,6 +39,7 @@ describe('the HTTP listener', () => {
     await node.start();
     await until('it is ready', 20_000, async () => (await get(http, '/readyz'))[0] === 200 || undefined);
     expect(await get(http, '/livez?verbose')).toEqual([200, 'ok\n']);
+    expect(await get(http, '/leaderz')).toEqual([200, 'ok\n']);
     expect(await get(http, '/readyz', 'HEAD')).toEqual([200, '']);
     expect((await get(http, '/readyz', 'POST'))[0]).toBe(405);
     expect((await get(http, '/'))[0]).toBe(404);
@@ -61,14 +62,21 @@ describe('the HTTP listener', () => {
     const answers = once(prober, 'message');
     await monitor.watch(async () => {
       expect(Atomics.wait(done, 0, 0, 20_000)).toBe('ok');
-      return { obstacle: 'some reason', metrics: () => ({}) };
+      return { obstacle: 'some reason', leads: true, metrics: () => ({}) };
     });
     expect((await answers)[0]).toEqual([
       [200, 'ok\n'],
       [503, 'this node is starting\n'],
     ]);
     await prober.terminate();
-    expect(await get(port, '/readyz')).toEqual([503, 'some reason\n']);
+    for (const path of ['/readyz', '/leaderz']) expect(await get(port, path)).toEqual([503, 'some reason\n']);
+  });
+
+  it('says that a ready follower does not lead', async () => {
+    const { monitor, port } = await open();
+    await monitor.watch(async () => ({ obstacle: undefined, leads: false, metrics: () => ({}) }));
+    await until('it is ready', 20_000, async () => (await get(port, '/readyz'))[0] === 200);
+    expect(await get(port, '/leaderz')).toEqual([503, 'this node does not lead\n']);
   });
 
   it('closes the oldest of too many connections, and goes on answering', async () => {

@@ -1,0 +1,25 @@
+/** Runs HAProxy with deploy/haproxy.cfg, whose addresses become those of a test. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { freePort } from '../support/cluster.js';
+import { read } from '../support/sources.js';
+import { Process, pathWith } from './programs.js';
+
+export interface Backend {
+  readonly address: string;
+  readonly httpPort: number;
+}
+
+export async function startProxy(folder: string, port: number, nodes: readonly Backend[]): Promise<Process> {
+  const config = read('deploy/haproxy.cfg')
+    .replace('bind :6379', `bind 127.0.0.1:${port}`)
+    // No name is left to look up, and the test holds this UDP port.
+    .replace('parse-resolv-conf', `nameserver unused 127.0.0.1:${await freePort()}`)
+    .replace(/node-(\d):8080 port 9091/g, (_, id) => `${nodes[id - 1]!.address} port ${nodes[id - 1]!.httpPort}`);
+  writeFileSync(join(folder, 'haproxy.cfg'), config);
+  // With -dW a warning about the configuration is an error.
+  return new Process(['haproxy', '-db', '-dW', '-f', 'haproxy.cfg'], {
+    cwd: folder,
+    env: { PATH: pathWith('/usr/sbin') },
+  });
+}
