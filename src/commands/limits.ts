@@ -5,6 +5,7 @@
  * Invariant: no limit is lower than that of data version 7.
  */
 
+import { upgradeRemedy } from '../protocol/resp.js';
 import { LARGE_VERSION } from '../store/rounds.js';
 import { Failure, shortReplyBytes } from './replies/reply.js';
 
@@ -47,12 +48,16 @@ export const maxLimits = limitsOf(LARGE_VERSION);
 /** Of a request or a queue of MULTI, which the node that was asked holds in its memory. */
 export const requestBytesOf = ({ commitBytes, replyBytes }: Limits): number => Math.min(commitBytes, 2 * replyBytes);
 
-export const higherLimit = '; a higher memory limit (distributed cluster memory-limit) raises that';
+const higherLimit = '; a higher memory limit (distributed cluster memory-limit) raises that';
 const moreMemory = '; more memory for the node raises the limit';
 
 /** The end of an error at the limit of values. */
 export const valueRemedy = ({ valueBytes, hasLargeVersion }: Limits): string =>
-  hasLargeVersion && valueBytes < maxLimits.valueBytes ? higherLimit : '';
+  !hasLargeVersion ? upgradeRemedy : valueBytes < maxLimits.valueBytes ? higherLimit : '';
+
+/** The end of an error at the limit of a request's writes. */
+export const commitRemedy = ({ commitBytes, hasLargeVersion }: Limits): string =>
+  !hasLargeVersion ? upgradeRemedy : commitBytes < maxLimits.commitBytes ? higherLimit : '';
 
 export const valueTooLarge = (bytes: number, limits: Limits): Failure =>
   new Failure(`ERR value of ${bytes} bytes; the limit is ${limits.valueBytes}${valueRemedy(limits)}`);
@@ -66,6 +71,6 @@ export const stringBytesOf = ({ valueBytes, replyBytes }: Limits): number => Mat
 
 export function requestTooLarge(limits: Limits): Failure {
   const bytes = requestBytesOf(limits);
-  const remedy = bytes < limits.commitBytes ? moreMemory : bytes < maxLimits.commitBytes ? higherLimit : '';
+  const remedy = bytes < limits.commitBytes ? moreMemory : commitRemedy(limits);
   return new Failure(`ERR too-large request of more than ${bytes} bytes in memory${remedy}; nothing was done`);
 }

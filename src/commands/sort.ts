@@ -7,6 +7,7 @@ import { open, replace } from './collections/collection.js';
 import { textOf } from './collections/large-strings.js';
 import { integer, ReplyLimit } from './elements.js';
 import { type Keyspace, wrongType } from './keyspace.js';
+import { commitRemedy } from './limits.js';
 import { scopeOf } from './listing/scan.js';
 import { SCORE_BYTES, scoreOf } from './numbers/scores.js';
 import { Failure, type Reply } from './replies/reply.js';
@@ -120,27 +121,44 @@ function selected(keyspace: Keyspace, key: string, options: Options): Iterable<s
   return sorted(elements(0, size, false), options).slice(from, to);
 }
 
+/** What GET finds for each selected element. */
+function* valuesOf(keyspace: Keyspace, key: string, options: Options): Generator<string | null> {
+  const gets = options.gets.length > 0 ? options.gets : [itself];
+  for (const element of selected(keyspace, key, options)) {
+    addCost(2 * gets.length);
+    for (const get of gets) yield get(element);
+  }
+}
+
+/** GET can repeat a long value without end, so this stops at the most that a request may hold before its commit. */
+function store(keyspace: Keyspace, key: string, values: Iterable<string | null>): Reply {
+  const { limits } = keyspace;
+  const list = replace(keyspace, key, ValueType.list);
+  let bytes = 0;
+  for (const value of values) {
+    const text = value ?? '';
+    bytes += 1 + text.length;
+    if (bytes > 2 * limits.commitBytes)
+      throw new Failure(
+        `ERR too-large list of more than ${limits.commitBytes} bytes${commitRemedy(limits)}; use LIMIT`,
+      );
+    addCost(text.length >> 4);
+    list.main.insertAt(list.main.size, text);
+  }
+  list.save();
+  return list.main.size;
+}
+
 function sort(mayStore: boolean): Command {
   return (keyspace, args): Reply => {
     const options = optionsOf(keyspace, args, mayStore);
-    const gets = options.gets.length > 0 ? options.gets : [itself];
-    const limit = new ReplyLimit(
-      options.destination === undefined ? 'use LIMIT' : 'STORE has that limit too; use LIMIT',
-    );
-    const values: (string | null)[] = [];
-    for (const element of selected(keyspace, args[1]!, options)) {
-      addCost(2 * gets.length);
-      for (const get of gets) {
-        const value = get(element);
-        limit.add(value ?? '');
-        values.push(value);
-      }
-    }
-    if (options.destination === undefined) return values;
-    const list = replace(keyspace, options.destination, ValueType.list);
-    for (const value of values) list.main.insertAt(list.main.size, value ?? '');
-    list.save();
-    return values.length;
+    const values = valuesOf(keyspace, args[1]!, options);
+    if (options.destination !== undefined) return store(keyspace, options.destination, values);
+    const limit = new ReplyLimit('use LIMIT');
+    return Array.from(values, (value) => {
+      limit.add(value ?? '');
+      return value;
+    });
   };
 }
 

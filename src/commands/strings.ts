@@ -206,7 +206,8 @@ function splice(keyspace: Keyspace, key: string, length: number, at: number, byt
   const { limits } = keyspace;
   const newLength = Math.max(length, at + bytes.length);
   if (newLength > Math.max(length, limits.valueBytes)) {
-    const remedy = newLength <= maxLimits.valueBytes ? valueRemedy(limits) : '';
+    // In older data versions the kernel has these commands too, and replies as Redis does.
+    const remedy = limits.hasLargeVersion && newLength <= maxLimits.valueBytes ? valueRemedy(limits) : '';
     return new Failure(`ERR string exceeds maximum allowed size (proto-max-bulk-len)${remedy}`);
   }
   spliceString(keyspace, key, at, bytes);

@@ -7,7 +7,7 @@
 
 import { callCommand, KeyTooLong, keyRefusal, refusalInScript } from '../commands/commands.js';
 import type { Allowed, Answers, Blocked, Changes, Keyspace } from '../commands/keyspace.js';
-import { higherLimit, type Limits, maxLimits } from '../commands/limits.js';
+import { commitRemedy, type Limits } from '../commands/limits.js';
 import { tooManyLong } from '../commands/long-names.js';
 import { execTooLong, limitReply, replyFits, replyTooLong } from '../commands/replies/limit.js';
 import { Failure, FailureAfterEffects, type Reply, sizeOf } from '../commands/replies/reply.js';
@@ -104,10 +104,9 @@ export const shortBudget = (clock: RunClock): Budget => new ShortBudget(clock);
 /** What a request may hold on the node's thread. Commands such as SETRANGE make much of few bytes. */
 const maxShortBytes = 32 * 1024 ** 2;
 
-function tooLarge({ commitBytes, hasLargeVersion }: Limits, code = 'ERR'): Refused {
-  const remedy = hasLargeVersion ? higherLimit : '; an upgrade of all members raises that';
-  const text = `${code} too-large transaction of more than ${commitBytes} bytes; nothing was done`;
-  return new Refused(new Failure(commitBytes < maxLimits.commitBytes ? text + remedy : text));
+function tooLarge(limits: Limits, code = 'ERR'): Refused {
+  const text = `${code} too-large transaction of more than ${limits.commitBytes} bytes; nothing was done`;
+  return new Refused(new Failure(text + commitRemedy(limits)));
 }
 
 export const noChanges: Changes = {

@@ -57,8 +57,16 @@ function numberText(letter: string, n: number, flags: string, width: number, pre
   return small === letter ? text : text.toUpperCase();
 }
 
+/** What `%q` adds for each byte. */
+const escapeBytes = Uint8Array.from({ length: 256 }, (_, code) =>
+  code === 0 ? 3 : Number('"\\\n\r'.includes(String.fromCharCode(code))),
+);
+
 function quoted(text: string, machine: Machine): string {
   machine.step(2 * text.length);
+  let bytes = text.length + 2;
+  for (let at = 0; at < text.length; at++) bytes += escapeBytes[text.charCodeAt(at)] ?? 0;
+  machine.checkStringLength(bytes);
   return `"${text
     .replace(/["\\\n]/g, '\\$&')
     .replace(/\r/g, '\\r')
@@ -86,13 +94,13 @@ function converted(spec: string, args: readonly Value[], at: number, machine: Ma
 }
 
 export function format(args: readonly Value[], machine: Machine): string {
-  let at = 1;
+  let [at, bytes] = [1, textAt(args, 1).length];
   machine.step(textAt(args, 1).length);
-  const text = textAt(args, 1).replace(/%[-+ #0]*\d{0,2}(?:\.\d{0,2})?.?/gs, (spec) => {
+  return textAt(args, 1).replace(/%[-+ #0]*\d{0,2}(?:\.\d{0,2})?.?/gs, (spec) => {
     const part = spec === '%%' ? '%' : converted(spec, args, ++at, machine);
     machine.step(30 + (part.length >> 3));
+    bytes += part.length - spec.length;
+    machine.checkStringLength(bytes);
     return part;
   });
-  machine.checkStringLength(text.length);
-  return text;
 }

@@ -36,11 +36,11 @@ function quoted(text: string, machine: Machine): string {
   while (special.test(text)) {
     machine.step(8);
     const char = text[special.lastIndex - 1]!;
-    inner += text.slice(at, special.lastIndex - 1);
+    inner = machine.joined(inner, text.slice(at, special.lastIndex - 1));
     inner += escapes[char] ?? `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
     at = special.lastIndex;
   }
-  return `"${inner}${text.slice(at)}"`;
+  return `"${machine.joined(inner, text.slice(at))}"`;
 }
 
 function numberText(n: number, settings: Settings): string {
@@ -76,9 +76,8 @@ function encode(value: Value, machine: Machine, settings: Settings, depth: numbe
   let text = '';
   for (let i = 0; i < (length || keys.length); i++) {
     if (i > 0) text += ',';
-    if (length === 0) text += `${encode(nameOf(keys[i], settings), machine, settings, depth)}:`;
-    text += encode(value.get(length > 0 ? i + 1 : keys[i]), machine, settings, depth + 1);
-    machine.checkStringLength(text.length);
+    if (length === 0) text = machine.joined(text, `${encode(nameOf(keys[i], settings), machine, settings, depth)}:`);
+    text = machine.joined(text, encode(value.get(length > 0 ? i + 1 : keys[i]), machine, settings, depth + 1));
   }
   return length > 0 ? `[${text}]` : `{${text}}`;
 }

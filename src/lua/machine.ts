@@ -161,6 +161,12 @@ export class Machine {
     if (bytes > (thread.stringBytes ?? 0)) throw new LuaError('not enough memory');
   }
 
+  /** Joins two strings. The check comes first, because their sum may exceed even the limit of JavaScript. */
+  joined(a: string, b: string): string {
+    this.checkStringLength(a.length + b.length);
+    return a + b;
+  }
+
   call(callee: Value, args: Value[], line: number, name: Name = '', use: Use = 'used'): Value[] {
     if (use === 'returned') {
       this.#tail = { callee, args, line, name };

@@ -38,7 +38,7 @@ function packedTable(table: LuaTable, machine: Machine, depth: number): string {
   const values = keys.flatMap((key, i) => (isArray ? [table.get(i + 1)] : [key, table.get(key)]));
   const [short, long] = isArray ? [0x90, 0xdc] : [0x80, 0xde];
   const head = keys.length < 16 ? byte(short + keys.length) : longHead(long, keys.length);
-  return values.reduce<string>((bytes, one) => bytes + packed(one, machine, depth), head);
+  return values.reduce<string>((bytes, one) => machine.joined(bytes, packed(one, machine, depth)), head);
 }
 
 class Unpacker {
@@ -112,12 +112,7 @@ export function messagePackFunctions(machine: Machine): Functions {
   return {
     pack: (args) => {
       if (args.length === 0) throw new BadArgument(0, 'MessagePack pack needs input.');
-      let bytes = '';
-      for (const value of args) {
-        bytes += packed(value, machine, 0);
-        machine.checkStringLength(bytes.length);
-      }
-      return [bytes];
+      return [args.reduce<string>((bytes, value) => machine.joined(bytes, packed(value, machine, 0)), '')];
     },
     unpack: (args) => unpacked(textAt(args, 1), 0, 0, machine),
     unpack_one: (args) => unpacked(textAt(args, 1), 1, longAt(args, 2, 0), machine),

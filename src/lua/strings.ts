@@ -55,13 +55,15 @@ function replacement(by: Value, { captures }: Match, whole: string, machine: Mac
   else if (typeof by === 'function') value = machine.call(by, [...captures], 0)[0];
   else {
     machine.step(8 + (toText(by).length >> 4));
-    return toText(by).replace(/%(.?)/gs, (_, char: string) => {
+    let bytes = toText(by).length;
+    return toText(by).replace(/%(.?)/gs, (spec, char: string) => {
       machine.step(8 + (whole.length >> 4));
-      if (char === '0') return whole;
-      if (!/\d/.test(char)) return char || '\0';
-      const capture = captures[Number(char) - 1];
+      const capture = char === '0' ? whole : /\d/.test(char) ? captures[Number(char) - 1] : char || '\0';
       if (capture === undefined) throw new LuaError('invalid capture index');
-      return toText(capture);
+      const part = toText(capture);
+      bytes += part.length - spec.length;
+      machine.checkStringLength(bytes);
+      return part;
     });
   }
   if (!isTrue(value)) return whole;
@@ -143,13 +145,13 @@ export function stringLibrary(machine: Machine): LuaTable {
         const found = findMatch(text, pattern, at, machine);
         if (!found) break;
         count++;
-        result += text.slice(at, found.from) + replacement(by, found, text.slice(found.from, found.to), machine);
-        machine.checkStringLength(result.length);
+        result = machine.joined(result, text.slice(at, found.from));
+        result = machine.joined(result, replacement(by, found, text.slice(found.from, found.to), machine));
         at = found.to;
         if (found.to === found.from) result += text[at++] ?? '';
         if (pattern.startsWith('^')) break;
       }
-      result += text.slice(at);
+      result = machine.joined(result, text.slice(at));
       noteJoined(result.length);
       return [result, count];
     },

@@ -99,8 +99,9 @@ function pack(args: readonly Value[], machine: Machine): string {
   const given = [...args, undefined];
   let [bytes, at] = ['', 2];
   for (const field of fieldsOf(textAt(args, 1), machine)) {
-    bytes += '\0'.repeat(gapBefore(field, bytes.length)) + (field.letter === 'x' ? '\0' : packed(field, given, at++));
-    machine.checkStringLength(bytes.length);
+    const part =
+      '\0'.repeat(gapBefore(field, bytes.length)) + (field.letter === 'x' ? '\0' : packed(field, given, at++));
+    bytes = machine.joined(bytes, part);
   }
   noteJoined(bytes.length);
   return bytes;

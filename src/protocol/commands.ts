@@ -365,9 +365,11 @@ export const messages = {
   badEscape: 'ERR syntax bad escape in a quoted word; use \\" \\\\ \\/ \\b \\f \\n \\r \\t \\uXXXX',
   cutLine: 'ERR syntax the last line has no newline at its end, so it was not run',
   keyTooLong: 'ERR too-large key of \x02 bytes; the limit is {maxKey}',
-  valueTooLong: 'ERR too-large value of \x02 bytes; the limit is {maxValue}',
+  valueTooLong:
+    'ERR too-large value of \x02 bytes; the limit is {maxValue}; a plain SET takes more once all members are upgraded',
   lineTooLong: 'ERR too-large line of more than {maxLine} bytes; closing the connection',
-  replyTooLong: 'ERR too-large reply of more than {maxReply} bytes; ask for less at a time',
+  replyTooLong:
+    'ERR too-large reply of more than {maxReply} bytes; read fewer keys at a time, or a long value in parts with GETRANGE',
   transactionTooLarge:
     'ERR too-large transaction of more than {maxTransaction} bytes; this command was not added to it',
   setOption:

@@ -14,12 +14,15 @@
  */
 import { type MessageName, messageNames, messages } from './commands.js';
 
+/** Ends an error at a limit of old data versions. In later ones the kernel leaves large requests to its host. */
+export const upgradeRemedy = '; an upgrade of all members raises that';
+
 /** The RESP texts of `messages`. Texts that are not here are the same as on the line protocol. */
 const shared: Partial<Record<MessageName, string>> = {
   ok: '+OK',
   pong: '+PONG',
   keyTooLong: '-ERR key of \x02 bytes; the limit is {maxKey}',
-  valueTooLong: '-ERR value of \x02 bytes; the limit is {maxValue}',
+  valueTooLong: `-ERR value of \x02 bytes; the limit is {maxValue}${upgradeRemedy}`,
   replyTooLong: '-ERR reply of more than {maxReply} bytes; ask for less at a time',
   notInteger: '-ERR value is not an integer or out of range',
   overflow: '-ERR increment or decrement would overflow',
@@ -44,7 +47,7 @@ const shared: Partial<Record<MessageName, string>> = {
 };
 
 export const respMessages = {
-  requestTooLong: '-ERR request of more than {maxLine} bytes; it was skipped',
+  requestTooLong: `-ERR request of more than {maxLine} bytes; it was skipped${upgradeRemedy}`,
   badInlineLength: '-ERR Protocol error: too big inline request',
   badQuotes: '-ERR Protocol error: unbalanced quotes in request',
   badCountLength: '-ERR Protocol error: too big mbulk count string',

@@ -229,3 +229,18 @@ it('the CPU time of one compilation does not make a run late, up to a limit', ()
   };
   expect([replyAfter(90, 1), replyAfter(160, 1), replyAfter(50, 2)]).toEqual(['*1\r\n:1\r\n', 'overrun', 'overrun']);
 });
+
+it.each([
+  "string.format, ('%s'):rep(#t), unpack(t)",
+  'cmsgpack.pack, t',
+  'cmsgpack.pack, unpack(t)',
+  'cjson.encode, t',
+  "string.gsub, s, '^.*', ('%0'):rep(#t)",
+  "string.gsub, s, '^x', s:rep(16)",
+  "struct.pack, ('c0'):rep(#t), unpack(t)",
+  'table.concat, t',
+])('pcall(%s) catches a string above the limit, however far', (call) => {
+  const source = `local s, t = ('x'):rep(2^20), {} for i = 1, 600 do t[i] = s end return select(2, pcall(${call}))`;
+  const budget = new Budget(1e9, { depth: 200, mayGoOn: () => true });
+  expect(reply(source, holding(), budget)).toMatch(/^\$\d+\r\n.*not enough memory/);
+});

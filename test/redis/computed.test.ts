@@ -45,7 +45,7 @@ it('refuses LCS above its limit, and lets the clock end a long one below it', ()
   expect(runRequest(request, keyspaceOver(new MapSource(values)), budget).kind).toBe('overrun');
 });
 
-it('sorts by patterns that find much on a thread, and stores nothing above the limit of a reply', () => {
+it('sorts by patterns that find much on a thread, and stores up to the limit of writes', () => {
   const values = { w1: 'v'.repeat(1024 ** 2) };
   const push = ['RPUSH', 'l', ...Array<string>(65).fill('1')];
   const sort = ['SORT', 'l', 'BY', 'w*', 'ALPHA'];
@@ -57,4 +57,7 @@ it('sorts by patterns that find much on a thread, and stores nothing above the l
   expect(call(...sort)).toMatch(/^\*65\r\n/);
   expect(call('SORT', 'l', 'GET', 'w*', 'STORE', 'd')).toContain('use LIMIT');
   expect(call('EXISTS', 'd')).toBe(':0\r\n');
+  const twelve = ['SORT', 'l', 'GET', 'w*', 'LIMIT', '0', '12'];
+  expect(call(...twelve)).toMatch(/^-ERR reply of more than/);
+  expect(call(...twelve, 'STORE', 'l')).toBe(':12\r\n');
 });

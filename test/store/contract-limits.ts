@@ -22,7 +22,8 @@ function lengthTests(make: MakeHarness): void {
     const c = h.open();
     const [key, longKey, value, longValue] = ['k'.repeat(10), 'k'.repeat(11), 'v'.repeat(20), 'v'.repeat(21)];
     const keyError = 'ERR too-large key of 11 bytes; the limit is 10\n';
-    const valueError = 'ERR too-large value of 21 bytes; the limit is 20\n';
+    const valueError =
+      'ERR too-large value of 21 bytes; the limit is 20; a plain SET takes more once all members are upgraded\n';
     expect(h.send(c, `SET ${key} ${value}\nGET ${key}\n`)).toBe(`OK\n"${value}"\n`);
     for (const command of ['GET', 'DEL', 'EXISTS', 'MGET', 'INCR'])
       expect(h.send(c, `${command} ${longKey}\n`)).toBe(keyError);
@@ -52,7 +53,8 @@ function lengthTests(make: MakeHarness): void {
     const c = h.open();
     expect(h.send(c, `SET ${'k'.repeat(65_536)} ${'v'.repeat(1_048_576)}\n`)).toBe('OK\n');
     expect(h.send(c, `SET ${'k'.repeat(65_537)} v\nSET k ${'v'.repeat(1_048_577)}\n`)).toBe(
-      'ERR too-large key of 65537 bytes; the limit is 65536\nERR too-large value of 1048577 bytes; the limit is 1048576\n',
+      'ERR too-large key of 65537 bytes; the limit is 65536\n' +
+        'ERR too-large value of 1048577 bytes; the limit is 1048576; a plain SET takes more once all members are upgraded\n',
     );
     expect(h.send(c, `GET ${'k'.repeat(65_536)}\n`)).toBe(`"${'v'.repeat(1_048_576)}"\n`);
   });
@@ -125,7 +127,8 @@ function lineTests(make: MakeHarness): void {
     h.discard(c);
     h.send(c, 'MGET a a a a a a a a b\n');
     expect(h.discarded(c)).toBe(limit + 1);
-    const tooLong = 'ERR too-large reply of more than 8388608 bytes; ask for less at a time\n';
+    const tooLong =
+      'ERR too-large reply of more than 8388608 bytes; read fewer keys at a time, or a long value in parts with GETRANGE\n';
     h.send(c, 'MGET a a a a a a a a c\n');
     expect(h.discarded(c)).toBe(limit + 1 + tooLong.length);
     const line = (bytes: number) => `SET k "${' '.repeat(bytes - 8)}"\n`;
@@ -148,7 +151,8 @@ function lineTests(make: MakeHarness): void {
   test('a reply longer than the limit becomes an error, one of just the limit does not', () => {
     const h = make({ limits: { maxReply: 200 } });
     const c = h.open();
-    const tooLongReply = 'ERR too-large reply of more than 200 bytes; ask for less at a time\n';
+    const tooLongReply =
+      'ERR too-large reply of more than 200 bytes; read fewer keys at a time, or a long value in parts with GETRANGE\n';
     h.send(
       c,
       `SET fits ${'v'.repeat(198)}\nSET long ${'v'.repeat(199)}\nSET escaped ${'\xff'.repeat(34)}\nSET b ${'v'.repeat(90)}\n`,
@@ -172,7 +176,9 @@ function lineTests(make: MakeHarness): void {
     expect(h.send(c, `MGET${keys}\nBEGIN\nMGET${keys}\nROLLBACK\nSET a 1\nMGET${keys}\n`)).toBe(
       ['X', 'OK', 'X', 'OK', 'OK', 'X', '']
         .map((reply) =>
-          reply === 'X' ? 'ERR too-large reply of more than 8388608 bytes; ask for less at a time' : reply,
+          reply === 'X'
+            ? 'ERR too-large reply of more than 8388608 bytes; read fewer keys at a time, or a long value in parts with GETRANGE'
+            : reply,
         )
         .join('\n'),
     );

@@ -361,7 +361,9 @@ describe('listings', () => {
     expect(page.entries.length).toBe(4);
     expect(page.next?.toString()).toBe('k000004');
     fill(h, c, numbered('k'.repeat(60_000), 150));
-    expect(send('KEYS kk')).toEqual(['ERR too-large reply of more than 8388608 bytes; ask for less at a time']);
+    expect(send('KEYS kk')).toEqual([
+      'ERR too-large reply of more than 8388608 bytes; read fewer keys at a time, or a long value in parts with GETRANGE',
+    ]);
     expect(pageOf(send('RANGE kk ""')[0]!).entries.length).toBeLessThan(30);
   });
 

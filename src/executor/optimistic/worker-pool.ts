@@ -9,7 +9,7 @@ import { type Input, type Output, scriptTask } from './task.js';
 /** An unused thread ends, and frees its memory. */
 const idleMs = 10_000;
 
-export const outOfMemory = ended('took too much memory');
+export const outOfMemory = ended('took too much memory; work on less data at a time, or give the node more memory');
 
 function failureOf(result: ThreadEnd, maxMs: number): Failure {
   if (result.end === 'error') return ended(`failed on its thread (${result.message})`);

@@ -50,7 +50,9 @@ it('stays within its memory during an EXEC of 14,000 HINCRBYs', async () => {
 
 it('ends scripts that would take the memory of the process', async () => {
   const hoard = ['EVAL', "local t = {} for i = 1, 1e9 do t[i] = {i, ('x'):rep(200) .. i} end", '0'];
-  const ended = new Failure('ERR the script took too much memory; nothing was done');
+  const ended = new Failure(
+    'ERR the script took too much memory; work on less data at a time, or give the node more memory; nothing was done',
+  );
   expect(await Promise.all(times(2, () => send([hoard])))).toEqual([ended, ended]);
   expect(peakMiB()).toBeLessThan(256);
 });

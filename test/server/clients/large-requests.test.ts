@@ -2,6 +2,8 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { scriptTask } from '../../../src/executor/optimistic/task.js';
 import { respRequest } from '../../../src/protocol/resp-client.js';
+import { SimCluster } from '../../../src/sim/cluster.js';
+import { WasmStore } from '../../../src/store/wasm-store.js';
 import { Queues } from '../../commands/collections/queues.js';
 
 const MIB = 1024 ** 2;
@@ -149,4 +151,23 @@ describe('clients that send more than the budget', () => {
     await cluster.sleep(500);
     expect(await replies(cluster, [measure(text(3))])).toEqual([`(integer) ${3 * MIB}`]);
   });
+});
+
+it('the refusal of a large value during an upgrade names the upgrade', async () => {
+  const cluster = new SimCluster('upgrade', ['wasm'], {
+    makeStore: (options) => Object.assign(new WasmStore(options), { versions: { oldest: 1, newest: 7 } }),
+  });
+  cluster.startAll();
+  const node = await cluster.leader();
+  const lines = [`SET k ${text(3)}`, `HSET h f ${text(3)}`, `SETBIT k ${24 * MIB} 1`];
+  for (const protocol of ['line', 'resp'] as const)
+    for (const line of [...lines, "EVAL redis.call('set','k',('v'):rep(3e6)) 0"])
+      expect(await cluster.client(node, protocol).ask(line)).toMatch(/^ERR .*(1048576|1 MiB).*upgrade/);
+});
+
+it('GET of a value that no line holds advises GETRANGE, which works', async () => {
+  const cluster = await Queues.start('line');
+  await cluster.run(`SETRANGE k ${9 * MIB} x`);
+  expect(await cluster.ask(cluster.node(1), 'GET k')).toMatch(/^ERR too-large reply .* GETRANGE/);
+  expect(await cluster.ask(cluster.node(1), 'GETRANGE k -1 -1')).toBe('"x"');
 });
