@@ -146,6 +146,7 @@ Examples:
                                                joins that cluster, and soon becomes a voter
   distributed --id 2 --port 8081 --peers 1=127.0.0.1:8080,2=127.0.0.1:8081,3=127.0.0.1:8082
                                                one of three nodes; pass the same --peers to each
+  distributed --ephemeral --port 6379          a server for tests, which keeps nothing
   distributed up                               three nodes on this machine and the CLI
   printf 'SET a b\\nGET a\\n' | distributed cli  sends commands from a script
   distributed status                           shows the state of the members
@@ -170,7 +171,7 @@ cluster, the folder determines which one, not the flags. With an empty folder an
 the folder of a member was lost, start the node as before, and it takes its old place. A node that
 was removed from its cluster reports that and stops.
 
-Each flag can also be set by its environment variable. The flag takes precedence.
+Each flag but --ephemeral can also be set by its environment variable. The flag takes precedence.
 Exit codes: 0 stopped on request, or removed from the cluster; 1 error, reported in one line; 2
 wrong usage.
 'distributed help COMMAND' explains a command.`;
@@ -200,11 +201,29 @@ function peersOrJoin(command: Command) {
   return isFlag('peers') ? { peers, join: undefined } : { peers: undefined, join };
 }
 
+/** For --ephemeral: refuses the flags about a cluster or a folder, and overrides their variables, which images set. */
+function noCluster(command: Command) {
+  for (const name of ['peers', 'join', 'dataDir', 'moved'] as const)
+    if (command.getOptionValueSource(name) === 'cli')
+      throw new CliError(
+        `--ephemeral keeps nothing and runs alone; leave out ${flagOf(nodeOptionTable[name]).long}`,
+        2,
+      );
+  return { peers: undefined, join: undefined, moved: false };
+}
+
 /** Checks flags that depend on each other, and converts them into the options of a node. */
 function nodeOptions(command: Command) {
   const flags = readFlags(command, launchOptionTable);
-  const options = { ...defaultNodeOptions, ...readFlags(command, nodeOptionTable), ...peersOrJoin(command) };
+  const cluster = flags.ephemeral ? noCluster(command) : peersOrJoin(command);
+  const options = { ...defaultNodeOptions, ...readFlags(command, nodeOptionTable), ...cluster };
   const { id, host, peers, heartbeatMs, electionMs } = options;
+  // With TLS alone the node would serve only users, and adding the first one takes a file in a data folder.
+  if (flags.ephemeral && !isLoopback(host) && !flags.insecure)
+    throw new CliError(
+      `--host ${host} can be reached from other machines; with --ephemeral, pass --insecure to serve every client`,
+      2,
+    );
   const tls = tlsOfNode(flags, host, flags.insecure === true);
   if (!isLoopback(host) && !flags.insecure && !tls?.policy.isRequired)
     throw new CliError(
@@ -226,6 +245,7 @@ function nodeOptions(command: Command) {
     memoryBytes: Math.floor(memoryOfProcess() / flags.memoryShares),
     logLevel: flags.logLevel,
     logFormat: flags.logFormat,
+    ephemeral: flags.ephemeral === true,
     stayRemoved: flags.stayRemoved === true,
     tls,
   };

@@ -316,6 +316,15 @@ export const launchOptionTable = {
     env: false,
     api: false,
   },
+  /** Has no variable, so that no inherited environment can make a node forget its writes. */
+  ephemeral: {
+    flag: '--ephemeral',
+    type: 'switch',
+    help: 'run a server for tests: alone, in memory, and nothing is kept',
+    docs: 'run [a server for tests](test-server.md#in-a-shell-or-a-ci-job): alone, in memory, and nothing is kept',
+    env: false,
+    api: false,
+  },
   logLevel: {
     flag: '--log-level <level>',
     type: 'choice',

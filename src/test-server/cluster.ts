@@ -6,13 +6,12 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Env, Listener } from '../env/env.js';
-import { memoryOfProcess } from '../env/memory.js';
 import { realEnv } from '../env/real.js';
 import { newClient } from '../executor/client.js';
 import { LOCAL_USER } from '../protocol/local-admin.js';
 import { defaultNodeOptions, type NodeRuntime, startRuntime } from '../server/main.js';
 import type { SimDisk } from '../sim/disk.js';
-import { inMemoryOptions, memoryBesideDisk, memoryDisk } from './in-memory.js';
+import { inMemory, memoryDisk } from './in-memory.js';
 import { NodeProcess } from './process.js';
 
 const host = '127.0.0.1';
@@ -73,16 +72,15 @@ export class TestCluster {
     const peers = this.addresses.map((address, at) => ({ id: at + 1, address }));
     const process = new NodeProcess({ ...this.#env, clock, disk });
     machine.process = process;
-    machine.runtime = await startRuntime(process.env, {
+    const options = inMemory({
       ...defaultNodeOptions,
-      ...inMemoryOptions,
       ...(peers.length > 1 ? { peers } : { staysAlone: true }),
       id,
       host,
       port: listener.port,
-      memoryBytes: memoryBesideDisk(memoryOfProcess()),
       log: () => {},
     });
+    machine.runtime = await startRuntime(process.env, options);
   }
 
   async reset(): Promise<void> {

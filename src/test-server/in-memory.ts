@@ -1,13 +1,23 @@
 /** The disk and the options of a node that keeps nothing: one of a test server, or `distributed --ephemeral`. */
 import type { Env } from '../env/env.js';
-import { MIB } from '../replica/health/memory.js';
+import { memoryOfProcess } from '../env/memory.js';
+import { fittingLimit, MIB } from '../replica/health/memory.js';
+import type { NodeOptions } from '../replica/options.js';
 import { SimDisk } from '../sim/disk.js';
 
 export const memoryDisk = (defer: Env['timers']['defer']): SimDisk =>
   new SimDisk({ schedule: defer, random: Math.random });
 
-/** The log takes memory here, so it is short. Small segments also shorten the start, which fills two with zeros. */
-export const inMemoryOptions = { dataDir: '(memory)', segmentBytes: MIB / 4, snapshotLogBytes: 4 * MIB };
-
-/** The part of a process's memory that is left for a node whose disk holds a log and two snapshots beside its data. */
-export const memoryBesideDisk = (memoryBytes: number): number => Math.floor(memoryBytes / 3);
+export function inMemory(options: Omit<NodeOptions, 'dataDir'>): NodeOptions {
+  // The disk holds a log and up to two snapshots beside the data.
+  const memoryBytes = Math.floor((options.memoryBytes ?? memoryOfProcess()) / 3);
+  return {
+    ...options,
+    dataDir: '(memory)',
+    memoryBytes,
+    memoryLimitBytes: Math.min(options.memoryLimitBytes, fittingLimit(memoryBytes) ?? Number.POSITIVE_INFINITY),
+    snapshotLogBytes: Math.min(options.snapshotLogBytes, 4 * MIB),
+    // A start fills two segments with zeros.
+    segmentBytes: MIB / 4,
+  };
+}

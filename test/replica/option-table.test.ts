@@ -33,6 +33,7 @@ describe('the docs', () => {
     };
     const valuesOf = (row: OptionRow): string => {
       if ('bounds' in row) return row.bounds.map((bound) => shown(row, bound)).join(' to ');
+      if (row.type === 'switch' && row.env === false) return '';
       return row.type === 'choice' ? row.choices.join(', ') : (examples[row.type] ?? '');
     };
     const rows = flagRows(optionTable)

@@ -3,11 +3,12 @@ import dns from 'node:dns';
 import { isIP } from 'node:net';
 import { resolve } from 'node:path';
 import { isLoopback, isWildcard, parseAddress } from '../../client/address.js';
+import type { Env } from '../../env/env.js';
 import { realEnv } from '../../env/real.js';
 import { Monitor } from '../../monitor/monitor.js';
-import { garbageBytes } from '../../replica/health/memory.js';
+import { garbageBytes, inMiB } from '../../replica/health/memory.js';
 import { hostFlags, type LogLevel, type NodeLog, type NodeOptions } from '../../replica/options.js';
-import { NodeError, RemovedError, StrayError, startNode } from '../../server/main.js';
+import { NodeError, RemovedError, type RunningNode, StrayError, startNode } from '../../server/main.js';
 import type { NodeTls } from '../../server/tls.js';
 import { noteCluster } from '../call.js';
 import { announce, logLine, logToStderr, printJson, tell } from '../report.js';
@@ -19,6 +20,7 @@ import { endReport, lastLine, report } from './node-report.js';
 
 interface NodeCommandOptions extends Omit<NodeOptions, 'log'> {
   readonly logLevel: LogLevel;
+  readonly ephemeral: boolean;
   readonly stayRemoved: boolean;
   readonly tls: NodeTls | undefined;
 }
@@ -49,7 +51,7 @@ export async function runNode({
 
 /** Resolves when the node has stopped on request; rejects with the error that ended it. */
 async function serve(options: NodeCommandOptions, monitor: Monitor | undefined): Promise<void> {
-  const { logLevel, tls, stayRemoved, ...nodeOptions } = options;
+  const { logLevel, tls, stayRemoved, ephemeral, ...nodeOptions } = options;
   const print = logToStderr(logLevel);
   const log: NodeLog = (level, text, event) => {
     print(level, text, event);
@@ -61,7 +63,7 @@ async function serve(options: NodeCommandOptions, monitor: Monitor | undefined):
   warn(hiddenFromPeers(options, tls?.policy.isRequired));
   // Not awaited, because a slow name server must not delay the start.
   void hiddenByName(options.host).then(warn);
-  const found = foundCluster(options);
+  const found = !ephemeral && foundCluster(options);
   if (found) log('info', found, { event: 'folder.has-cluster' });
   exitOnBugs(logLevel === 'debug');
   if (options.store !== 'js') {
@@ -70,7 +72,7 @@ async function serve(options: NodeCommandOptions, monitor: Monitor | undefined):
   }
   const stopRequested = untilStopRequested();
   const env = realEnv(tls && makeTls(tls, nodeOptions.id, log), options.memoryBytes);
-  const startUnwatched = () => startNode(env, { ...nodeOptions, log });
+  const startUnwatched = () => (ephemeral ? startEphemeral : startNode)(env, { ...nodeOptions, log });
   const start = () => monitor?.watch(startUnwatched) ?? startUnwatched();
   let node = await start();
   let reason = await Promise.race([stopRequested, node.failed, node.settled]);
@@ -102,6 +104,14 @@ async function serve(options: NodeCommandOptions, monitor: Monitor | undefined):
   }, maxStopMs);
   await node.stop();
   clearTimeout(timer);
+}
+
+async function startEphemeral(env: Env, given: NodeOptions): Promise<RunningNode> {
+  const { inMemory, memoryDisk } = await import('../../test-server/in-memory.js');
+  const options = inMemory({ ...given, staysAlone: true });
+  const text = `nothing is kept: the data (up to ${inMiB(options.memoryLimitBytes)}) is lost when this process ends`;
+  options.log('warn', text, { event: 'node.ephemeral' });
+  return startNode({ ...env, disk: memoryDisk(env.timers.defer) }, options);
 }
 
 /** The other members in --peers. A node that was told of none asks the first node to let it in. */
