@@ -47,8 +47,9 @@ const maxAdvanceMs = 36_525 * 86_400_000;
 class ServerThread {
   /** Why the thread takes no more calls. */
   ended: string | undefined;
+  // Node.js loads the CommonJS build in little more than half the time of the ES modules.
   // The flags of the test runner, such as --import and --input-type, are not meant for this thread.
-  readonly #worker = new Worker(packageFile('dist/test-server/thread.js'), { execArgv: [] });
+  readonly #worker = new Worker(packageFile('dist/cjs/test-server/thread.js'), { execArgv: [] });
   readonly #calls = new Map<number, { resolve(addresses: readonly string[]): void; reject(error: Error): void }>();
   #lastCall = 0;
 
