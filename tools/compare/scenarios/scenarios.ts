@@ -3,13 +3,14 @@ import { progress } from '../../../src/bench/statistics.js';
 import type { Fleet } from '../fleet.js';
 import type { ScenarioResult } from '../results.js';
 import { backups } from './backups.js';
+import { caches } from './caches.js';
 import { client } from './client.js';
 import { locks } from './locks.js';
 import { readers } from './readers.js';
 import { redisBenchmark } from './redis-benchmark.js';
 import type { Scenario, Settings } from './scenario.js';
 
-export const scenarios: readonly Scenario[] = [redisBenchmark, client, locks, backups, readers];
+export const scenarios: readonly Scenario[] = [redisBenchmark, client, locks, backups, readers, caches];
 
 /** A scenario that fails has the reason in place of its tables, and the others go on. */
 export async function measureScenarios(
