@@ -24,6 +24,7 @@ import type { Plan, PlannedFault } from './plan.js';
 import { folderNumbers, Stage } from './stage.js';
 import { Backups } from './workloads/backups.js';
 import { Bulk } from './workloads/bulk.js';
+import { Caches, cacheLimitBytes } from './workloads/caches.js';
 import { Calls } from './workloads/calls.js';
 import { Coordination } from './workloads/coordination.js';
 import { Deadlines } from './workloads/deadlines.js';
@@ -104,6 +105,7 @@ class SeedRun {
   readonly #backups: Backups;
   readonly #bulk: Bulk;
   readonly #large: Large;
+  readonly #caches: Caches;
   readonly #census: Census;
   readonly #tell: (subject: string, what: string) => void;
   readonly #onFault: (fault: PlannedFault) => void;
@@ -157,6 +159,7 @@ class SeedRun {
     this.#backups = new Backups(this.#works, plan.seed);
     this.#bulk = new Bulk(this.#works);
     this.#large = new Large(this.#works);
+    this.#caches = new Caches(this.#works);
   }
 
   async run(): Promise<RunReport> {
@@ -168,6 +171,7 @@ class SeedRun {
     if (this.#plan.hasQueues) this.#queues.start();
     if (this.#plan.isNearlyFull) this.#bulk.start();
     if (options.thresholds) this.#large.start();
+    if (this.#plan.hasCache) this.#caches.start();
     this.#singles.start(clients);
     // The store in JavaScript has no changes to watch.
     if (!this.#plan.stores.includes('js')) this.#coordination.start();
@@ -218,6 +222,7 @@ class SeedRun {
     return {
       // This applies to node 1, too, if it starts again without its folder.
       ...(founding === 'one by one' ? { peers: undefined, join: others } : {}),
+      ...(this.#plan.hasCache && { memoryLimitBytes: cacheLimitBytes }),
       makeStore: (options) => this.#makeStore(store, options),
     };
   }
@@ -337,7 +342,7 @@ class SeedRun {
     await this.#everyNodeAnswers('SET settled 1', 'after the faults');
     await this.#agree(deadline);
     await this.#judge();
-    const strings = [...this.#lists.keys, ...this.#large.keys];
+    const strings = [...this.#lists.keys, ...this.#large.keys, ...this.#caches.cacheKeys];
     await this.#queues.finish(strings, (condition, what) => this.#goUntil(condition, world.now + calmMs, what));
   }
 
@@ -407,7 +412,7 @@ class SeedRun {
   }
 
   async #judge(): Promise<void> {
-    for (const workload of [this.#registers, this.#singles, this.#retries, this.#calls])
+    for (const workload of [this.#registers, this.#singles, this.#retries, this.#calls, this.#caches])
       for (const [key, value] of await this.#read(workload.keys)) workload.final(key, value);
     this.#registers.judge();
     this.#scripts.endSequenced();
@@ -453,6 +458,7 @@ class SeedRun {
         ...this.#raft.counts,
         ...this.#backups.counts,
         ...this.#bulk.counts,
+        ...this.#caches.counts,
         ...this.#census.counts,
         'fresh reads': this.#freshness.reads,
       },
