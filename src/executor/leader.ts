@@ -114,7 +114,7 @@ export class Leader {
   /** Works on the first large batch, unless that is a duplicate. False: the round can begin. */
   #advancePrecheck(): boolean {
     const { scripts } = this.#executor;
-    const { store, env } = this.#executor.replica;
+    const { store, workClock } = this.#executor.replica;
     const large = this.#waiting.find(({ record }) => record.length >= minPrecheckBytes && isBatch(record));
     if (!large) return false;
     const { origin, sequence } = headOf(large.record);
@@ -123,7 +123,7 @@ export class Leader {
       const runs = readBatch(large.record, (digest) => scripts.kept.source(digest));
       this.#precheck = new Precheck(store, large.record, runs);
     }
-    return this.#precheck.advance(new Slice(env.clock));
+    return this.#precheck.advance(new Slice(workClock));
   }
 
   #runRound(): void {

@@ -54,11 +54,11 @@ export class Reading {
   proceed(): boolean {
     if (this.#ready.length === 0) return false;
     const { cursors, limits } = this.#executor;
-    const { env, store, consensus } = this.#executor.replica;
+    const { env, store, consensus, workClock } = this.#executor.replica;
     const { applied, logTime } = store;
     const wallTime = consensus.logTime.wallAt(applied);
     const surroundings = { logTime, wallTime, random: env.random, cursors, limits };
-    const slice = new Slice(env.clock);
+    const slice = new Slice(workClock);
     let done = 0;
     for (; done < this.#ready.length && !slice.isOver; done++) {
       const { read, reject } = this.#ready[done]!;

@@ -180,6 +180,15 @@ export class Raft {
   }
 
   /**
+   * Heartbeats that a leader's host may send at any time, outside `ready`. They only postpone elections: they carry no
+   * commit index and get no answer, so no state changes here.
+   */
+  keepAlive(): Message[] {
+    const heartbeat = { type: 'heartbeat', from: this.#config.id, term: this.term, commit: 0, round: 0 } as const;
+    return this.#leadership?.status().map(({ id }) => ({ ...heartbeat, to: id, isNotice: true })) ?? [];
+  }
+
+  /**
    * Abandons the leader and asks for votes now, without waiting for the election time-out. A pre-vote comes first,
    * which does not raise the term (dissertation §9.6). Does nothing on a leader; a node that may not lead asks for no
    * votes.

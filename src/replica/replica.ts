@@ -72,6 +72,7 @@ import { Peers } from './peers/peer-requests.js';
 import { ReadBarrier } from './read-barrier.js';
 import { Snapshots } from './snapshots/snapshots.js';
 import { ExpiryClock } from './time/expiry.js';
+import { KeepAlive } from './time/keep-alive.js';
 import { PassingTime } from './time/passing-time.js';
 import { Ticker } from './time/ticker.js';
 import { Users } from './users/users.js';
@@ -115,6 +116,8 @@ export class Replica {
   readonly #certificateExpiry: CertificateExpiry;
   readonly #leaderless: Leaderless;
   readonly #slowDisk = new SlowDisk();
+  /** The clock of all work that may keep the loop from its next tick. */
+  readonly workClock = new KeepAlive(this);
   readonly #ticker: Ticker;
   readonly #everySecond: Timer;
 
@@ -232,7 +235,7 @@ export class Replica {
     // once tells the followers the commit index as well.
     if (!this.#writes.hasForwarded) this.settle();
     // Then what clients sent: parses it, seals it into an entry, and asks for the index of the reads.
-    const now = this.now();
+    const now = this.workClock.monotonic();
     if (!snapshots.loading) store.ingest(now);
     if (freeSpace.refuses === 'all') outbox.refuseOpen();
     this.#writes.send(now);
@@ -460,7 +463,10 @@ export class Replica {
     this.meters.loopDelays.add(this.#ticker.pass(raft, now));
     if (raft?.role === 'leader') this.consensus.logTime.heard();
     this.snapshots.tick(now);
+    this.workClock.sent(now);
     if (this.#settleInline()) return;
+    // The heartbeats must not wait for a round.
+    if (this.settle()) this.links.flush();
     this.#giveUpLate(now);
     this.#iterate();
   };

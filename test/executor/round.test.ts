@@ -65,6 +65,7 @@ function roundWith({
   store.stats = () => stats;
   const replica = {
     env: { clock: stillClock },
+    workClock: stillClock,
     store,
     users: { permissionsOf: ({ user }: Identity) => (user === 'gone' ? 'none' : 'all') },
     versions: { active: 7 },
@@ -76,6 +77,8 @@ function roundWith({
       limits: maxLimits,
       thresholds: { roundBytes: 2 ** 24 },
       reservations: {},
+      hits: { source: store },
+      evictor: { defers: () => false, endRound: () => {} },
       scripts: { kept: { source: () => undefined } },
     }),
     {

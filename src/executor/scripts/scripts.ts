@@ -64,7 +64,7 @@ export class Scripts {
     const kept = this.kept.source(digest);
     const sent = kept === undefined ? this.#sent.get(digest) : undefined;
     if (sent === undefined || this.#shared.has(digest)) return kept ?? sent;
-    const problem = problemOf(sent, shortBudget(this.#executor.replica.env.clock));
+    const problem = problemOf(sent, shortBudget(this.#executor.replica.workClock));
     return problem === undefined || problem === overrun ? sent : undefined;
   }
 

@@ -32,7 +32,7 @@ async function answer({ node, args }: Request): Promise<Reply> {
     return (await optimistic.scripts.kill()) ? ok : new Failure('NOTBUSY No scripts in execution right now.');
   if (found === scriptSubcommands.load) {
     const source = rest[0]!;
-    const early = problemOf(source, shortBudget(node.env.clock));
+    const early = problemOf(source, shortBudget(node.replica.workClock));
     const problem = early === overrun ? await optimistic.problemOf(source) : early;
     if (problem) return problem;
     await scripts.keep(source);

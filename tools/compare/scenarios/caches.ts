@@ -124,14 +124,14 @@ export const caches: Scenario = {
       redisCli(leader, 'FLUSHALL');
       await limit(bytes);
       setRate(leader, 32, 200_000);
-      return { 1: setRate(leader, 1, seconds * 20_000), 32: setRate(leader, 32, seconds * 150_000) };
+      return { '-P 1': setRate(leader, 1, seconds * 20_000), '-P 32': setRate(leader, 32, seconds * 150_000) };
     });
-    const row = (of: '1' | '32') => [
-      `-P ${of}`,
+    const row = (of: '-P 1' | '-P 32') => [
+      of,
       rateText(empty![of]),
       rateText(full![of]),
       (full![of] / empty![of]).toFixed(2),
     ];
-    return [hitRates, [['SET of new keys, 50 clients', 'below the limit', 'full', 'ratio'], row('1'), row('32')]];
+    return [hitRates, [['SET of new keys, 50 clients', 'below the limit', 'full', 'ratio'], row('-P 1'), row('-P 32')]];
   },
 };

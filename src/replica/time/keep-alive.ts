@@ -1,0 +1,40 @@
+/**
+ * Heartbeats from inside long work. No timer fires while the leader runs a script, and under a CPU quota some tens of
+ * milliseconds of work last through several stops of the process. Followers would start an election meanwhile.
+ *
+ * Invariant: only work with a bounded budget looks here, so a leader that hangs is still replaced.
+ */
+import type { Clock } from '../../env/env.js';
+import type { Replica } from '../replica.js';
+
+/** A tick is overdue after so many heartbeat intervals. */
+const overdueIntervals = 1.25;
+
+export class KeepAlive implements Pick<Clock, 'monotonic' | 'cpu'> {
+  readonly #replica: Replica;
+  #dueAt = Number.POSITIVE_INFINITY;
+
+  constructor(replica: Replica) {
+    this.#replica = replica;
+  }
+
+  /** Heartbeats have left at this time. */
+  sent(now: number): void {
+    this.#dueAt = now + overdueIntervals * this.#replica.options.heartbeatMs;
+  }
+
+  /** Reads the clock, and sends heartbeats if they are overdue. */
+  monotonic(): number {
+    const now = this.#replica.env.clock.monotonic();
+    if (now < this.#dueAt) return now;
+    const { raft, links } = this.#replica;
+    this.sent(now);
+    for (const message of raft?.keepAlive() ?? []) links.send(message);
+    links.flush();
+    return now;
+  }
+
+  cpu(): number {
+    return this.#replica.env.clock.cpu();
+  }
+}
