@@ -1,5 +1,5 @@
 /**
- * Writes to the keys that a long request has reserved (src/executor/reservations/). An entry holds the writes of many
+ * Writes to the keys that a long request has reserved (src/executor/long/). An entry holds the writes of many
  * clients, so the front holds such a write back before it encodes it, with the later input of its connection.
  *
  * Invariant: a connection with Cause.RESERVED is in the waiting list, and its time does not run out.

@@ -4,7 +4,7 @@
  *
  *     reading.ts     it cannot write: here, behind the read barrier
  *     forwarder.ts   in a batch to the leader (leader.ts), whose round (round.ts) this node then applies
- *     optimistic/    it is too long for either or has too many words (bulk.ts)
+ *     long/          it is too long for either, or has too many arguments
  *
  * Requests that follow each other go together. When one comes back unexecuted, the rest of its run does too. A
  * blocking command that has found nothing waits here (waiters.ts), and then goes alone.
@@ -22,13 +22,13 @@ import { commandNamed } from '../commands/table/lookup.js';
 import { PackedWords, takeInSlices } from '../store/packed-words.js';
 import { repliedTo } from '../store/session-record.js';
 import type { Sequenced } from '../store/store.js';
-import { type Replies, splitReplies } from './bulk.js';
 import { type Args, blockingKeysOf, callOf, execOf, noScript, onlyReads, type Place } from './calls.js';
 import type { Client, Submitted } from './client.js';
 import { failure, Undecided } from './errors.js';
 import type { Executor } from './executor.js';
 import { failed } from './forwarder.js';
 import { listings } from './listing/listing.js';
+import { type Replies, splitReplies } from './long/bulk.js';
 import { pause } from './pause.js';
 import {
   blockedIn,
@@ -39,6 +39,7 @@ import {
   Repeated,
   type Result,
   type Run,
+  type Stop,
 } from './request.js';
 import { maxWeight, waitOf } from './wait.js';
 import { clientLeft } from './waiters.js';
@@ -50,6 +51,13 @@ const bytesInRow = 256 * 1024;
 const commandBytes = 64;
 /** A run pauses while its client does not read, and checks again at this interval. */
 const cloggedMs = 5;
+
+/** Resolves with the call's reply, or with what changes for its next run. */
+type StopHandler = (
+  call: Call,
+  details: readonly string[],
+  client: Client,
+) => Promise<{ reply: Reply } | Partial<Call>>;
 
 /** The bytes of a reply. */
 type Bytes = string | LongReply;
@@ -219,42 +227,35 @@ export class Dispatcher {
     const { replies, messages, stop, details } = await sent.catch((error) => failed(run, asReply(error)));
     if (messages.length > 0) await this.publish(messages);
     calls.splice(0, replies.length);
-    if (stop === 'later' || stop === 'writes') return replies;
-    const call = calls[0]!;
-    if (stop === 'blocks') {
-      calls[0] = { ...call, blocked: waitOf(call.program as Args, blockedIn(details)) };
+    // Replies that are known do not wait for a reservation.
+    if (stop === 'later' || stop === 'writes' || (stop === 'reserved' && replies.length > 0)) return replies;
+    const next = await this.#afterStop[stop](calls[0]!, details, client).catch((error) => ({ reply: asReply(error) }));
+    if (!('reply' in next)) {
+      calls[0] = { ...calls[0]!, ...next };
       return replies;
     }
-    if (stop === 'reserved' && replies.length > 0) return replies;
-    let reply: Reply;
-    try {
-      if (stop === 'reserved') {
-        await this.#executor.reservations.ended();
-        // As for any blocked client that has left: it takes nothing.
-        const keys = client.hasLeft && blockingKeysOf(call);
-        if (keys) calls[0] = { ...call, blocked: waitOf(call.program as Args, { keys, timeoutMs: 0 }) };
-        return replies;
-      }
-      if (stop !== 'overrun') {
-        const more =
-          stop === 'asks'
-            ? { answers: await this.#executor.server.resolveServerCalls(details, call.answers) }
-            : { needsSources: true };
-        calls[0] = { ...call, ...more };
-        return replies;
-      }
-      const result = await this.#runOptimistically(client, call);
-      if (result.blocked) {
-        calls[0] = { ...call, blocked: result.blocked };
-        return replies;
-      }
-      reply = result.reply;
-    } catch (error) {
-      reply = asReply(error);
-    }
     calls.shift();
-    return [...replies, encoding ? encodeReply(encoding, reply) : reply];
+    return [...replies, encoding ? encodeReply(encoding, next.reply) : next.reply];
   }
+
+  /** What follows each stop of a call. After `later` and `writes` it is just sent again. */
+  readonly #afterStop: Record<Exclude<Stop, 'later' | 'writes'>, StopHandler> = {
+    'needs-sources': async () => ({ needsSources: true }),
+    asks: async ({ answers }, details) => ({
+      answers: await this.#executor.server.resolveServerCalls(details, answers),
+    }),
+    blocks: async ({ program }, details) => ({ blocked: waitOf(program as Args, blockedIn(details)) }),
+    reserved: async (call, _, client) => {
+      await this.#executor.reservations.ended();
+      // As for any blocked client that has left: it takes nothing.
+      const keys = client.hasLeft && blockingKeysOf(call);
+      return keys ? { blocked: waitOf(call.program as Args, { keys, timeoutMs: 0 }) } : {};
+    },
+    overrun: async (call, _, client) => {
+      const { blocked, reply } = await this.#runLong(client, call);
+      return blocked ? { blocked } : { reply };
+    },
+  };
 
   /** Does for a bulk call what a round does first: a session may have its reply already, and then it must not block. */
   async #beginBulk({ sequenced }: Call): Promise<Progress> {
@@ -292,11 +293,11 @@ export class Dispatcher {
     return executor.writePath.submit(run);
   }
 
-  #runOptimistically(client: Client, { program, watched, answers, sequenced, bulk }: Call): Promise<Result> {
-    const { optimistic } = this.#executor;
+  #runLong(client: Client, { program, watched, answers, sequenced, bulk }: Call): Promise<Result> {
+    const { longRequests } = this.#executor;
     const { users } = this.#executor.replica;
     const permissions = users.permissionsOf(client.identity);
-    return optimistic.run({ program, watched, answers, permissions, bulk }, client, sequenced);
+    return longRequests.run({ program, watched, answers, permissions, bulk }, client, sequenced);
   }
 
   /** Sends messages in their order. */

@@ -5,8 +5,7 @@
  *     dispatcher.ts   on the node that was asked: chooses the way of each request
  *     reading.ts      reads, behind the read barrier; listing/ has KEYS and SCAN
  *     forwarder.ts    writes, in batches to the leader, which runs them in rounds (leader.ts, round.ts)
- *     optimistic/     long requests, on threads
- *     reservations/   how long requests commit, whatever others write
+ *     long/           long requests: they run on threads, and commit whatever others write
  *     caches/         which keys the leader evicts, and when
  *     waiters.ts      blocked clients
  *     scripts/        the sources of scripts
@@ -34,10 +33,10 @@ import { LegacyWrites } from './legacy/legacy.js';
 import { WriteLease } from './legacy/write-lease.js';
 import { ClusterCursors } from './listing/cluster-cursors.js';
 import { Matcher } from './listing/matcher.js';
-import { Optimistic } from './optimistic/optimistic.js';
+import { LongRequests } from './long/long-requests.js';
+import { Reservations } from './long/reservations.js';
+import { ReservingWrites } from './long/reserving.js';
 import { Reading } from './reading.js';
-import { Reservations } from './reservations/reservations.js';
-import { ReservingWrites } from './reservations/reserving.js';
 import { Scripts } from './scripts/scripts.js';
 import { Waiters } from './waiters.js';
 import type { WritePath } from './write-path.js';
@@ -84,7 +83,7 @@ export class Executor {
   readonly matcher: Matcher;
   readonly cursors: ClusterCursors;
   readonly lease: WriteLease;
-  readonly optimistic: Optimistic;
+  readonly longRequests: LongRequests;
   readonly reservations: Reservations;
   readonly thresholds: Omit<Thresholds, keyof Limits>;
   readonly #reservingWrites = new ReservingWrites(this);
@@ -103,7 +102,7 @@ export class Executor {
     this.lease = new WriteLease(replica);
     this.reservations = new Reservations(replica);
     this.thresholds = { ...defaultThresholds, ...replica.options.thresholds };
-    this.optimistic = new Optimistic(this);
+    this.longRequests = new LongRequests(this);
     this.#legacyWrites = new LegacyWrites(this);
   }
 
@@ -149,7 +148,7 @@ export class Executor {
   /** Ends the requests that could wait or run for long. */
   interrupt(): void {
     this.#legacyWrites.stop();
-    this.optimistic.stop();
+    this.longRequests.stop();
     this.reservations.stop();
     this.waiters.stop();
   }

@@ -7,7 +7,7 @@ import type { Script } from '../commands/scripts/run.js';
 import { keysOf } from '../commands/table/lookup.js';
 import type { Identity } from '../replica/users/users.js';
 import type { Sequenced } from '../store/store.js';
-import type { Bulk } from './bulk.js';
+import type { Bulk } from './long/bulk.js';
 import type { Program, Request } from './run-request.js';
 import type { Wait } from './wait.js';
 
@@ -45,7 +45,7 @@ export interface Listed {
   readonly high: number;
 }
 
-/** What an optimistic run has read and written (optimistic/commit.ts). It takes effect if its reads still hold. */
+/** What an optimistic run has read and written (long/commit.ts). It takes effect if its reads still hold. */
 export interface Encoded extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes' | 'quarters'> {
   /** A key and its revision for each check, as in a batch. */
   readonly checks: string;
@@ -70,7 +70,7 @@ export interface Rechecked {
   readonly untilTime: number;
 }
 
-/** A commit whose footprints and pieces the leader has already (reservations/). */
+/** A commit whose footprints and pieces the leader has already (long/reservations.ts). */
 export interface ChainReference extends Rechecked {
   readonly reservation: number;
   /** How many of each. */
@@ -113,7 +113,7 @@ export interface Run {
 /**
  * Why the first task without a reply was not run. `later`: there is none, or no time or space was left for it.
  * `writes`: it was tried outside a round. `overrun`: it is too long for the node's thread. `blocks`: it has
- * found nothing, and waits (waiters.ts). `reserved`: it writes a key of a long request (reservations/).
+ * found nothing, and waits (waiters.ts). `reserved`: it writes a key of a long request (long/reservations.ts).
  */
 export const stops = ['later', 'writes', 'overrun', 'asks', 'needs-sources', 'blocks', 'reserved'] as const;
 export type Stop = (typeof stops)[number];

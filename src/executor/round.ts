@@ -9,7 +9,8 @@
  * - Each task is judged on its own. One that is refused or returned leaves no trace.
  * - No task follows a commit that writes, because the write buffer does not have its effects.
  * - No entry of a round is larger than a store can stage.
- * - No task but its holder's commit writes a key that is reserved (reservations/). No task follows the eviction of one.
+ * - No task but its holder's commit writes a key that is reserved (long/reservations.ts).
+ * - No task follows the eviction of a reserved key.
  */
 
 import { assert } from '../assert/assert.js';
@@ -27,11 +28,11 @@ import { encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch
 import { effectsOf, RoundPages } from './effects.js';
 import { failure, malformed, tooLarge } from './errors.js';
 import type { Executor } from './executor.js';
-import { type EncodedEffects, effectsAt, readsHold } from './optimistic/commit.js';
+import { type EncodedEffects, effectsAt, readsHold } from './long/commit.js';
 import type { Precheck } from './precheck.js';
 import { type Commit, noProgress, type Progress, type Run, type Stop, type Task } from './request.js';
 import { noChanges } from './run-request.js';
-import { type Ran, runCall, Slice } from './slice.js';
+import { type CallResult, runCall, Slice } from './slice.js';
 
 /** A round takes no further task once it has so many bytes. */
 const enoughBytes = 1024 ** 2;
@@ -45,7 +46,7 @@ const maxReplyValues = 50_000;
 const maxFreedPages = 512;
 
 /** A task that has run, and may still be taken back. */
-interface Done {
+interface TaskResult {
   /** As `Progress` has it. */
   readonly reply: Reply;
   readonly changes: Changes;
@@ -215,7 +216,7 @@ export class Round {
   }
 
   /** Undefined: a check has failed. */
-  #commit(commit: Commit): Done | Exclude<Ran, Done> | undefined {
+  #commit(commit: Commit): TaskResult | Exclude<CallResult, TaskResult> | undefined {
     const { checks, ranges, chain, wipes, growth, onlyDeletes, quarters } = commit;
     const changes = { ...noChanges, wipes, growth, onlyDeletes, quarters };
     if (chain) {
@@ -228,14 +229,14 @@ export class Round {
     return { reply: ok, changes, encoded: effectsAt(commit, this.#keyspace.logTime) };
   }
 
-  #isReserved({ changes, encoded, pieces }: Done): boolean {
+  #isReserved({ changes, encoded, pieces }: TaskResult): boolean {
     const { keys } = this.#executor.reservations;
     if (!keys || pieces) return false;
     return encoded ? keys.isTouchedByEffects(encoded.effects) : keys.isTouchedByChanges(changes);
   }
 
   /** Makes a task part of the round if memory, entry and disks have space for it. Else returns an error, or a stop. */
-  #keep({ reply, changes, encoded, pieces }: Done, noted: Noted | undefined, progress: Progress) {
+  #keep({ reply, changes, encoded, pieces }: TaskResult, noted: Noted | undefined, progress: Progress) {
     const isCommit = encoded !== undefined || pieces !== undefined;
     const effects = isCommit ? [] : effectsOf(changes);
     if (noted) effects.push(noted.effect);

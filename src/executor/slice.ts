@@ -41,12 +41,12 @@ export class Slice {
   }
 }
 
-export type Ran =
+export type CallResult =
   | { readonly reply: Reply; readonly changes: Changes }
   | { readonly stop: Stop; readonly details: readonly string[] };
 
 /** Runs a call. Until the next one begins, `keyspace.undo()` takes its changes back. */
-export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, slice: Slice): Ran {
+export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, slice: Slice): CallResult {
   const { program, watched, answers } = call;
   // Only a member with an older program sends so many.
   if (wordsIn(program) > maxWords) return { stop: 'overrun', details: [] };

@@ -5,10 +5,11 @@ import { type Reply, Status } from '../commands/replies/reply.js';
 import type { Client } from './client.js';
 import { failure } from './errors.js';
 import type { Executor } from './executor.js';
-import type { Attempt, Done } from './optimistic/attempt.js';
-import type { Job, TryOnce } from './optimistic/optimistic.js';
+import type { Attempt, Completion } from './long/attempt.js';
+import type { Job } from './long/job.js';
+import type { TryOnce } from './long/long-requests.js';
+import { sleep } from './long/reservations.js';
 import { type Commit, noWrites, type Progress, Repeated, type Result, type Run } from './request.js';
-import { sleep } from './reservations/reservations.js';
 
 export interface WritePath {
   /** Whether a run that may write is first tried on this node, which answers it if it only reads. */
@@ -24,7 +25,7 @@ export interface WritePath {
   readonly format: Attempt['format'];
   /** Runs a job without a thread, if this path does that. */
   runInline(job: Job, keys: readonly string[], tryOnce: TryOnce): Promise<Result | 'overrun'> | 'overrun';
-  commit(job: Job, done: Done): Promise<Result | undefined>;
+  commit(job: Job, done: Completion): Promise<Result | undefined>;
   /** Runs a job again after its latest conflict, or with 0 because it is large. Throws when it has had its tries. */
   retry<T>(job: Job, conflicts: number, once: () => Promise<T>): Promise<T>;
 }
@@ -64,8 +65,10 @@ export abstract class RoundWrites implements WritePath {
     return 'overrun';
   }
 
-  async commit({ client, sequenced }: Job, { reply, messages, commit }: Done): Promise<Result | undefined> {
+  async commit(job: Job, { reply, messages, commit }: Completion): Promise<Result | undefined> {
+    const { client, sequenced } = job;
     if (!commit && !sequenced) return { reply, messages };
+    job.enter('committing');
     const answer = await this.submitCommit({ ...(commit ?? noWrites), sequenced, messages }, reply, client);
     return answer === undefined ? undefined : { reply: answer, messages: answer === reply ? messages : [] };
   }

@@ -47,6 +47,7 @@ import type { Forward, PeerMessage } from '../transport/types.js';
 import type { Application } from './application.js';
 import { Applier } from './applier.js';
 import { Backups } from './backup/backups.js';
+import { Conditions } from './conditions.js';
 import { Consensus } from './consensus.js';
 import { GroupCommit } from './group-commit.js';
 import { Capacity } from './health/capacity.js';
@@ -118,6 +119,7 @@ export class Replica {
   readonly #slowDisk = new SlowDisk();
   /** The clock of all work that may keep the loop from its next tick. */
   readonly workClock = new KeepAlive(this);
+  readonly conditions: Conditions;
   readonly #ticker: Ticker;
   readonly #everySecond: Timer;
 
@@ -159,6 +161,7 @@ export class Replica {
     log.onPersisted = (index, term) => this.#persisted(index, term);
     log.onWritten = (ms) => this.meters.diskWrites.add(ms);
     log.onFailed = (error) => this.fail(error);
+    this.conditions = new Conditions(this.env.timers);
     this.#ticker = new Ticker(env.timers, options.heartbeatMs, () => this.guard(this.#tick));
     this.#everySecond = env.timers.every(1_000, () => this.guard(this.#lookAround));
   }
@@ -223,6 +226,7 @@ export class Replica {
       this.application.endIteration();
     }
     this.links.flush();
+    this.conditions.check();
     const isSweeping = !this.applier.isBusy && this.store.sweep();
     if (more || isSweeping) this.wake();
     this.#isIterating = false;

@@ -171,7 +171,7 @@ export class Node implements Application, Server {
     this.localAdmin.look();
     this.#announcer.look();
     this.pubsub.relay.look();
-    this.executor.optimistic.scripts.look(now);
+    this.executor.longRequests.scripts.look(now);
     this.executor.reservations.look();
   }
 

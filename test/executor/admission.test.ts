@@ -1,7 +1,7 @@
 /** The queue in front of the threads, for work that waits without a time limit. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { Admission } from '../../src/executor/optimistic/admission.js';
+import { Admission } from '../../src/executor/long/admission.js';
 
 const admissionOf = (capacity: number) => new Admission({ after: () => ({ cancel() {} }) }, capacity);
 

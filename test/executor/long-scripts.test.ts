@@ -3,7 +3,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sha1 } from '../../src/env/sha1.js';
 import { Dispatcher } from '../../src/executor/dispatcher.js';
-import { scriptTask } from '../../src/executor/optimistic/task.js';
+import { scriptTask } from '../../src/executor/long/task.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { versions } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';

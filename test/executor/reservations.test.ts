@@ -1,8 +1,8 @@
 /** Long requests beside other clients' writes: reservations, and commits of several entries. */
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { runTask, scriptTask } from '../../src/executor/optimistic/task.js';
-import { Holder } from '../../src/executor/reservations/holder.js';
+import { Holder } from '../../src/executor/long/holder.js';
+import { runTask, scriptTask } from '../../src/executor/long/task.js';
 import type { NodeOptions } from '../../src/replica/options.js';
 import { ExpiryClock } from '../../src/replica/time/expiry.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';

@@ -9,7 +9,7 @@ import { Cursors } from '../../src/commands/listing/cursors.js';
 import { Fields } from '../../src/commands/replies/reply.js';
 import { seeded } from '../../src/commands/scripts/seeded.js';
 import { BatchWriter, readBatch, readResults, splitResults } from '../../src/executor/batch.js';
-import { attempt, type Done } from '../../src/executor/optimistic/attempt.js';
+import { attempt, type Completion } from '../../src/executor/long/attempt.js';
 import type { Commit, Run, Task } from '../../src/executor/request.js';
 import { Round } from '../../src/executor/round.js';
 import { HEADER_BYTES } from '../../src/format/format.js';
@@ -49,7 +49,7 @@ function commitOf(source: string): Commit {
     emptyStore(),
     new Cursors(),
     new Budget(1e9),
-  ) as Done;
+  ) as Completion;
   return { ...done.commit!, line: '' };
 }
 

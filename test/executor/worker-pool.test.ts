@@ -1,8 +1,8 @@
 /** The threads for long scripts, and the queue in front of them. */
 import { expect, it } from 'vitest';
 import type { Failure } from '../../src/commands/replies/reply.js';
-import { Admission } from '../../src/executor/optimistic/admission.js';
-import { WorkerPool } from '../../src/executor/optimistic/worker-pool.js';
+import { Admission } from '../../src/executor/long/admission.js';
+import { WorkerPool } from '../../src/executor/long/worker-pool.js';
 import { simThreads } from '../../src/sim/threads.js';
 import { World } from '../../src/sim/world.js';
 

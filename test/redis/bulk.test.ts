@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { sha1 } from '../../src/env/sha1.js';
 import { Forwarder } from '../../src/executor/forwarder.js';
 import { Leader } from '../../src/executor/leader.js';
-import { runTask, scriptTask } from '../../src/executor/optimistic/task.js';
+import { runTask, scriptTask } from '../../src/executor/long/task.js';
 import { itemsInRow } from '../../src/executor/pause.js';
 import { Connections } from '../../src/server/clients/connections.js';
 import { PubSub } from '../../src/server/pubsub/pubsub.js';

@@ -1,7 +1,7 @@
 /** Long requests at data versions 6 and 7, whose leader may know only the write lease (write-lease.ts). */
 
-import type { Job } from '../optimistic/optimistic.js';
-import { contended } from '../optimistic/run-failure.js';
+import type { Job } from '../long/job.js';
+import { contended } from '../long/run-failure.js';
 import { RoundWrites } from '../write-path.js';
 import { leaseMs } from './write-lease.js';
 

@@ -12,10 +12,11 @@ import { CommandOutcome, defaultLimits, MAX_RECORD_BYTES } from '../../store/sto
 import { failure, refusedFor, tooLarge, unknownFor, writeLost } from '../errors.js';
 import type { Executor } from '../executor.js';
 import { failed } from '../forwarder.js';
-import { Admission, stopping } from '../optimistic/admission.js';
-import { type Attempt, type Attempted, attempt, type Done } from '../optimistic/attempt.js';
-import type { Job, TryOnce } from '../optimistic/optimistic.js';
-import { contended } from '../optimistic/run-failure.js';
+import { Admission, stopping } from '../long/admission.js';
+import { type Attempt, attempt, type Completion, type RunResult } from '../long/attempt.js';
+import type { Job } from '../long/job.js';
+import type { TryOnce } from '../long/long-requests.js';
+import { contended } from '../long/run-failure.js';
 import { noProgress, type Progress, type Result, type Run } from '../request.js';
 import { shortBudget } from '../run-request.js';
 import type { WritePath } from '../write-path.js';
@@ -61,7 +62,7 @@ export class LegacyWrites implements WritePath {
     if (job.request.bulk !== undefined) return 'overrun';
     const { replica, cursors } = this.#executor;
     // The data version may have risen meanwhile, and only a thread can run under a reservation.
-    const runner = (one: Attempt): Attempted =>
+    const runner = (one: Attempt): RunResult =>
       one.reserving ? { kind: 'overrun' } : attempt(one, replica.store, cursors, shortBudget(replica.workClock));
     const once = () => tryOnce(runner);
     return this.#admission.run(keys, async () => {
@@ -81,7 +82,7 @@ export class LegacyWrites implements WritePath {
     return once();
   }
 
-  async commit(job: Job, { reply, messages, writes }: Done): Promise<Result | undefined> {
+  async commit(job: Job, { reply, messages, writes }: Completion): Promise<Result | undefined> {
     if (!writes) return { reply, messages };
     const { replica } = this.#executor;
     if (replica.versions.active < minVersion) throw failure('oldVersion');

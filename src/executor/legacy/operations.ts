@@ -4,7 +4,7 @@
  */
 
 import { DeadlineEffect, Effect, HEAD_BYTES, MAX_TTL_MS, Op, OpFlag, pad4, TTL_BYTES } from '../../format/format.js';
-import type { Reads } from '../optimistic/read-set.js';
+import type { Reads } from '../long/read-set.js';
 import type { Check, Listed } from '../request.js';
 
 export interface Write {

@@ -4,15 +4,15 @@ import type { Effect } from '../../commands/keyspace.js';
 import { Failure } from '../../commands/replies/reply.js';
 import { ValueType } from '../../store/collections.js';
 import { failure } from '../errors.js';
-import type { Ended } from '../optimistic/commit.js';
-import { listedTooMany, maxListedKeys } from '../optimistic/read-set.js';
+import type { WritingRun } from '../long/commit.js';
+import { listedTooMany, maxListedKeys } from '../long/read-set.js';
 import type { Write, Writes } from './operations.js';
 
 /** `overrun`: this needs a thread. */
-export function entryWrites(ended: Ended): { readonly writes: Writes } | Failure | 'overrun' {
-  const { reads, keyspace, source, budget } = ended;
+export function entryWrites(run: WritingRun): { readonly writes: Writes } | Failure | 'overrun' {
+  const { reads, keyspace, source, budget } = run;
   const { logTime } = keyspace;
-  let { wipes, effects } = ended.changes;
+  let { wipes, effects } = run.changes;
   if (effects.some(({ type }) => type !== ValueType.string)) return failure('oldVersion');
   // That version cannot check a count, nor wipe beside a range. A listing of all keys does for both.
   if (reads.counted !== undefined || (wipes && reads.hasListed)) {
@@ -24,10 +24,10 @@ export function entryWrites(ended: Ended): { readonly writes: Writes } | Failure
   }
   const read = reads.finish();
   if (read instanceof Failure) return read;
-  return { writes: { ...read, wipes, effects: effects.map((effect) => writeOf(ended, effect)) } };
+  return { writes: { ...read, wipes, effects: effects.map((effect) => writeOf(run, effect)) } };
 }
 
-function writeOf({ reads, keyspace }: Ended, { key, value, deadline }: Effect): Write {
+function writeOf({ reads, keyspace }: WritingRun, { key, value, deadline }: Effect): Write {
   if (deadline === 0) return { key, value, expiry: 'never', ms: 0 };
   const before = reads.deadlineOf(key, keyspace.logTime);
   if (deadline === before) return { key, value, expiry: 'kept', ms: deadline };

@@ -3,7 +3,7 @@
  * it: a new leader continues from the time of the last entry in its log, by its own monotonic clock. To that time it
  * adds how long it heard the old leader after it had received the entry. Otherwise the time to live of all keys would
  * be extended when a leader crashes after a while without writes. Time without a leader does not count, nor
- * does the time for which a long request holds it (src/executor/reservations/reservations.ts).
+ * does the time for which a long request holds it (src/executor/long/reservations.ts).
  *
  * Invariant: between two stamps, no more log time passes than real time, whichever nodes stamp them, as long as their
  * clocks run equally fast. This holds because a node never receives an entry before it was stamped. So no key expires

@@ -91,7 +91,7 @@ function status(node: Node) {
     lastIndex: log.lastIndex(),
     dataVersion: node.replica.versions.active,
     /** By these two, a client tells a late reply from a lost one. */
-    longRequests: node.executor.optimistic.count,
+    longRequests: node.executor.longRequests.count,
     reservedMs: node.executor.reservations.ageMs ?? null,
   };
 }

@@ -20,7 +20,7 @@ export function script(request: Request): Promise<Reply> {
 }
 
 async function answer({ node, args }: Request): Promise<Reply> {
-  const { scripts, optimistic } = node.executor;
+  const { scripts, longRequests } = node.executor;
   const found = subcommandOf(scriptSubcommands, args);
   if (found instanceof Failure) return found;
   const rest = args.slice(2);
@@ -29,11 +29,11 @@ async function answer({ node, args }: Request): Promise<Reply> {
     return inSlices(node, rest, (some) => some.map((one) => (scripts.source(one.toLowerCase()) === undefined ? 0 : 1)));
   }
   if (found === scriptSubcommands.kill)
-    return (await optimistic.scripts.kill()) ? ok : new Failure('NOTBUSY No scripts in execution right now.');
+    return (await longRequests.scripts.kill()) ? ok : new Failure('NOTBUSY No scripts in execution right now.');
   if (found === scriptSubcommands.load) {
     const source = rest[0]!;
     const early = problemOf(source, shortBudget(node.replica.workClock));
-    const problem = early === overrun ? await optimistic.problemOf(source) : early;
+    const problem = early === overrun ? await longRequests.problemOf(source) : early;
     if (problem) return problem;
     await scripts.keep(source);
     return sha1(source);

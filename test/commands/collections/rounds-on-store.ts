@@ -16,7 +16,7 @@ import { roundOf, withRounds } from '../../store/rounds.js';
 import { surroundings } from '../../support/keyspace.js';
 import { type Loaded, load } from './loader.js';
 
-export interface Ran {
+export interface CallResult {
   readonly reply: Reply;
   readonly changes: Changes;
   /** Pages that it has read. */
@@ -54,11 +54,11 @@ export class RoundsOnStore {
     );
   }
 
-  call(...words: readonly (string | number)[]): Ran {
+  call(...words: readonly (string | number)[]): CallResult {
     return this.run(words.map(String));
   }
 
-  run(program: Program): Ran {
+  run(program: Program): CallResult {
     const { store } = this;
     let reads = 0;
     const source: Source = {

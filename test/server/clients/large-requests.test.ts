@@ -1,6 +1,6 @@
 /** Requests and queues of MULTI that are too large for the kernel. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { scriptTask } from '../../../src/executor/optimistic/task.js';
+import { scriptTask } from '../../../src/executor/long/task.js';
 import { respRequest } from '../../../src/protocol/resp-client.js';
 import { SimCluster } from '../../../src/sim/cluster.js';
 import { WasmStore } from '../../../src/store/wasm-store.js';

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { ChunkWriter, encodeInChunks } from '../../../src/commands/replies/chunks.js';
 import * as replies from '../../../src/commands/replies/reply.js';
-import { scriptTask } from '../../../src/executor/optimistic/task.js';
+import { scriptTask } from '../../../src/executor/long/task.js';
 import { respRequest, respValue } from '../../../src/protocol/resp-client.js';
 import { Queues } from '../../commands/collections/queues.js';
 

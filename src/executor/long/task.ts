@@ -15,9 +15,9 @@ import type { ThreadContext, ThreadTask } from '../../env/env.js';
 import { Budget } from '../../lua/budget.js';
 import { PinnedReader, type PinnedState } from '../../store/pinned.js';
 import { packMessages } from '../batch.js';
-import { joinReplies, programOf } from '../bulk.js';
 import { isRefused, revoked } from '../slice.js';
-import { type Attempt, type Attempted, attempt } from './attempt.js';
+import { type Attempt, attempt, type RunResult } from './attempt.js';
+import { joinReplies, programOf } from './bulk.js';
 import { ReadSet } from './read-set.js';
 
 export interface Pinned {
@@ -43,7 +43,7 @@ export interface Order extends Pinned {
 export type Input = Order | Pinned | { readonly source: string };
 
 /** `cursors`: those that SCAN has added. `published`: its messages, packed. */
-export type Output = Attempted<Crossing> & { readonly cursors: CursorList; readonly published?: readonly Uint8Array[] };
+export type Output = RunResult<Crossing> & { readonly cursors: CursorList; readonly published?: readonly Uint8Array[] };
 
 /** The speed of the simulation's threads, which is that of a slow machine. */
 const stepsPerMs = 20_000;
@@ -87,7 +87,7 @@ function runOrder(order: Order, budget: Budget, context: ThreadContext): Output 
   });
   if (result.kind !== 'done') return { ...result, cursors: [] };
   for (const { record } of result.chain?.pieces ?? []) context.transfer(record);
-  if (result.exposure) context.transfer(result.exposure.footprint.hashes);
+  if (result.readScope) context.transfer(result.readScope.footprint.hashes);
   const { reply } = result;
   // The node puts its own replies between those of an EXEC.
   const isExec = 'parts' in program && Array.isArray(reply);

@@ -27,7 +27,7 @@ export class DelayedKeyspace extends Keyspace {
   readonly #fromLifetimes = new Set<number>();
   /** A run that writes more keys ends with `wroteManyKeys`. */
   maxKeys = Number.POSITIVE_INFINITY;
-  /** Up to then. */
+  /** The keys that the run has written, while `maxKeys` is finite. */
   readonly written = new Set<string>();
 
   override deadlineIn(ms: number): number {
@@ -63,7 +63,7 @@ export class DelayedKeyspace extends Keyspace {
 }
 
 /** A run that has ended, and has written. */
-export interface Ended {
+export interface WritingRun {
   readonly changes: Changes;
   readonly reads: ReadSet;
   readonly keyspace: DelayedKeyspace;
@@ -103,7 +103,7 @@ function writersOf(changes: Changes, maxBytes: number): RoundWriter[] {
   return writers;
 }
 
-function pieceOf(writer: RoundWriter, { reads, keyspace }: Ended): Piece {
+function pieceOf(writer: RoundWriter, { reads, keyspace }: WritingRun): Piece {
   const { record } = writer.finish(new Uint8Array(0));
   const isLifetime = ({ key, deadline }: EffectReader): boolean =>
     keyspace.isFromLifetime(deadline) && reads.deadlineOf(key, keyspace.logTime) !== deadline;
@@ -113,20 +113,20 @@ function pieceOf(writer: RoundWriter, { reads, keyspace }: Ended): Piece {
   return { record, lifetimes };
 }
 
-export function chainOf(ended: Ended, pieceBytes: number): Chain {
-  const { wipes, growth, onlyDeletes, quarters } = ended.changes;
-  const pieces = writersOf(ended.changes, pieceBytes).map((writer) => pieceOf(writer, ended));
+export function chainOf(run: WritingRun, pieceBytes: number): Chain {
+  const { wipes, growth, onlyDeletes, quarters } = run.changes;
+  const pieces = writersOf(run.changes, pieceBytes).map((writer) => pieceOf(writer, run));
   return { pieces, wipes, growth, onlyDeletes, quarters };
 }
 
 /** The commit of a run in one task, with all of its checks. */
-export function roundWrites(ended: Ended): { readonly commit: Encoded } | Failure {
-  const { changes, reads, keyspace } = ended;
+export function roundWrites(run: WritingRun): { readonly commit: Encoded } | Failure {
+  const { changes, reads, keyspace } = run;
   const read = reads.finish();
   if (read instanceof Failure) return read;
   const [writer] = writersOf(changes, Number.POSITIVE_INFINITY);
   if (!writer!.fits([], 0)) return tooLarge;
-  const { record, lifetimes } = pieceOf(writer!, ended);
+  const { record, lifetimes } = pieceOf(writer!, run);
   const { effects } = readRound(record)!;
   const { wipes, growth, onlyDeletes, quarters } = changes;
   const commit: Encoded = {

@@ -2,11 +2,11 @@
  * The keys that a run has read, each once and with its revision. There may be millions, so they are bytes, and no
  * objects:
  *
- *     entry   0  f64  hash (../reservations/footprint.ts)   8  f64  revision   16  u32  key length   20  key
+ *     entry   0  f64  hash (footprint.ts)   8  f64  revision   16  u32  key length   20  key
  */
 
 import { type Latin1Buffer, latin1View } from '../../format/latin1.js';
-import { hashOfKey } from '../reservations/footprint.js';
+import { hashOfKey } from './footprint.js';
 
 const HEAD_BYTES = 20;
 

@@ -4,13 +4,13 @@
  * an object for each word or reply would cost the node's thread as much as the run.
  */
 
-import { ChunkWriter } from '../commands/replies/chunks.js';
-import { encode, LongReply, Ready, type Reply, shortReplyBytes, sizeOf } from '../commands/replies/reply.js';
-import { Reader, Writer } from '../commands/replies/wire.js';
-import type { Script } from '../commands/scripts/run.js';
-import { commandNamed } from '../commands/table/lookup.js';
-import { PackedWords, type WordStream } from '../store/packed-words.js';
-import type { Part, Program } from './run-request.js';
+import { ChunkWriter } from '../../commands/replies/chunks.js';
+import { encode, LongReply, Ready, type Reply, shortReplyBytes, sizeOf } from '../../commands/replies/reply.js';
+import { Reader, Writer } from '../../commands/replies/wire.js';
+import type { Script } from '../../commands/scripts/run.js';
+import { commandNamed } from '../../commands/table/lookup.js';
+import { PackedWords, type WordStream } from '../../store/packed-words.js';
+import type { Part, Program } from '../run-request.js';
 
 export interface Bulk {
   readonly packed: readonly Uint8Array[];

@@ -20,6 +20,7 @@
  * the log time until the commit.
  */
 
+import { assert } from '../../assert/assert.js';
 import type { Timer } from '../../env/env.js';
 import type { Proposal } from '../../raft/types.js';
 import type { Replica } from '../../replica/replica.js';
@@ -37,8 +38,8 @@ const maxSilenceMs = 6 * renewMs;
 /** The pause after a reservation is half as long as that has lasted, within these bounds. */
 const minPauseMs = 5;
 const maxPauseMs = 250;
-/** So many times, 1 ms apart, a member looks whether its earlier writes are decided. */
-const maxLooks = 250;
+/** How long a member waits until its earlier writes are decided. */
+const maxSettleMs = 250;
 /** How soon a returned request is sent again by a node that knows of no reservation. */
 const retryMs = 20;
 
@@ -97,6 +98,7 @@ export class Reservations {
 
   /** The pieces of a valid commit at `logTime`. `early`: it has read at a later time, or they are not ready. */
   piecesOf(chain: ChainReference, logTime: number): readonly Proposal[] | 'early' | undefined {
+    assert(!this.#replica.applier.isBusy, 'reservation: a commit is judged before the watch has seen every entry');
     const current = this.#current;
     if (current?.id !== chain.reservation || current.term !== this.#replica.raft!.term) return undefined;
     // A run that has only read sends no pieces, so those of an earlier run may be left.
@@ -177,6 +179,7 @@ export class Reservations {
   }
 
   #begin(id: number): void {
+    assert(!this.#leads || !this.#current, 'reservation: the leader grants two at once');
     this.end();
     const [now, { term }] = [this.#replica.now(), this.#replica.raft!];
     this.#current = { id, term, since: now, heardAt: now, keys: new KeySet(), touchedAt: 0 };
@@ -229,7 +232,7 @@ export class Reservations {
   async #settled(): Promise<number> {
     const replica = this.#replica;
     const since = replica.now();
-    for (let looks = 0; looks < maxLooks && replica.outbox.hasWritesSince(since); looks++) await sleep(replica, 1);
+    await replica.conditions.until(() => !replica.outbox.hasWritesSince(since), maxSettleMs);
     return replica.store.applied;
   }
 

@@ -8,7 +8,7 @@ import { HEADER_BYTES } from '../../format/format.js';
 import type { Proposal } from '../../raft/types.js';
 import { readRound } from '../../store/rounds.js';
 import type { Store } from '../../store/store.js';
-import { delayLifetimes, type Piece } from '../optimistic/commit.js';
+import { delayLifetimes, type Piece } from './commit.js';
 
 /** A round sets the deadlines and checksums of so many pieces: tens of milliseconds. */
 const piecesInRound = 32;

@@ -11,7 +11,7 @@ import type { Budget } from '../../lua/budget.js';
 import { pageKey } from '../../store/collections.js';
 import type { OnSkip } from '../../store/store.js';
 import type { Check, Encoded, Listed } from '../request.js';
-import { allKeys, type Footprint, mergedRanges, type Range } from '../reservations/footprint.js';
+import { allKeys, type Footprint, mergedRanges, type Range } from './footprint.js';
 import { KeyLog } from './key-log.js';
 
 /** Keys that are listed at once. */

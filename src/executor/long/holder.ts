@@ -3,13 +3,14 @@
  * that it has not, the reservation is lost, and the request has to take another.
  */
 
+import { assert } from '../../assert/assert.js';
 import type { Timer } from '../../env/env.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Replica } from '../../replica/replica.js';
 import { refusedFor } from '../errors.js';
 import type { Executor } from '../executor.js';
-import type { Piece } from '../optimistic/commit.js';
 import { pause } from '../pause.js';
+import type { Piece } from './commit.js';
 import type { Footprint } from './footprint.js';
 import { type Reservations, refused, renewMs, sleep } from './reservations.js';
 
@@ -51,6 +52,7 @@ export class Holder {
   /** Waits for its turn, for as long as there is a leader. Rejects with a Failure. */
   async take(): Promise<void> {
     const replica = this.#replica;
+    assert(this.#term === 0, 'reservation: a holder takes a second one');
     for (let answeredAt = replica.now(), answer = 0; answer !== 1; ) {
       if (this.#reservations.isStopped) throw refusedFor('stopping');
       if (replica.now() - answeredAt > replica.options.requestTimeoutMs) throw refusedFor('no-leader');
@@ -70,18 +72,18 @@ export class Holder {
     let index = await this.#send(this.#leader, footprint);
     if (!this.#accepts(index)) return false;
     this.footprints.add(footprint);
-    const until = replica.now() + 2 * (replica.now() - began) + followerPatienceMs;
+    const patienceMs = 2 * (replica.now() - began) + followerPatienceMs;
     let pending = 0;
     for (const member of this.#members.filter((id) => id !== this.#leader)) {
       pending++;
       void this.#send(member, footprint).then((applied) => {
         index = Math.max(index, applied);
-        pending--;
+        if (--pending === 0) replica.wake();
       });
     }
-    while (pending > 0 && replica.now() < until) await sleep(replica, 1);
-    const behindUntil = replica.now() + replica.options.requestTimeoutMs;
-    while (replica.store.applied < index && replica.now() < behindUntil && !this.isLost) await sleep(replica, 1);
+    await replica.conditions.until(() => pending === 0, patienceMs);
+    const isApplied = () => replica.store.applied >= index || this.isLost;
+    await replica.conditions.until(isApplied, replica.options.requestTimeoutMs);
     return true;
   }
 

@@ -1,5 +1,6 @@
 /** One optimistic run of a request, on any thread. It changes nothing: its result says what to commit, and when. */
 
+import { assert } from '../../assert/assert.js';
 import type { Message, Source, Surroundings } from '../../commands/keyspace.js';
 import { Failure, type Reply } from '../../commands/replies/reply.js';
 import { seeded } from '../../commands/scripts/seeded.js';
@@ -10,10 +11,10 @@ import { failure } from '../errors.js';
 import type { Writes } from '../legacy/operations.js';
 import { entryWrites } from '../legacy/writes.js';
 import { declaredKeys, type Encoded, type LongRequest, partsOf } from '../request.js';
-import type { Footprint } from '../reservations/footprint.js';
 import { type Outcome, runRequest } from '../run-request.js';
 import { type Wait, waitOf } from '../wait.js';
-import { type Chain, chainOf, DelayedKeyspace, type Ended, roundWrites, wroteManyKeys } from './commit.js';
+import { type Chain, chainOf, DelayedKeyspace, roundWrites, type WritingRun, wroteManyKeys } from './commit.js';
+import type { Footprint } from './footprint.js';
 import { ReadSet } from './read-set.js';
 
 export interface Attempt extends Pick<Surroundings, 'logTime' | 'wallTime' | 'limits'> {
@@ -33,27 +34,27 @@ interface Reserving extends Pick<Thresholds, 'roundBytes' | 'pieceBytes' | 'opti
 }
 
 /** What may make a run conflict: a write to its keys, or the end of a lifetime. */
-export interface Exposure {
+export interface ReadScope {
   readonly footprint: Footprint;
   readonly earliestDeadline: number;
 }
 
-export interface Done<Answer = Reply> {
+export interface Completion<Answer = Reply> {
   readonly kind: 'done';
   readonly reply: Answer;
   readonly messages: Iterable<Message>;
   /** Without `commit`, `chain` and `writes` it has only read, and one state. */
   readonly commit?: Encoded;
   readonly chain?: Chain;
-  readonly exposure?: Exposure;
+  readonly readScope?: ReadScope;
   /** In place of `commit`, for data version 5. */
   readonly writes?: Writes;
 }
 
 /** `large`: it has written so many keys that it runs again under a reservation. */
-export type Attempted<Answer = Reply> =
-  | Done<Answer>
-  | { readonly kind: 'large'; readonly exposure: Exposure }
+export type RunResult<Answer = Reply> =
+  | Completion<Answer>
+  | { readonly kind: 'large'; readonly readScope: ReadScope }
   | { readonly kind: 'blocks'; readonly blocked: Wait }
   | Exclude<Outcome, { kind: 'done' | 'blocks' }>;
 
@@ -67,7 +68,7 @@ export function attempt(
   cursors: Surroundings['cursors'],
   budget: Budget,
   keep?: (reads: ReadSet) => void,
-): Attempted {
+): RunResult {
   const { request, logTime, wallTime, limits, seed, reserving } = one;
   const reads = new ReadSet(source, Math.floor(seed * 2 ** 52));
   const keyspace = new DelayedKeyspace(reads, { logTime, wallTime, random: seeded(seed), cursors, limits });
@@ -76,35 +77,36 @@ export function attempt(
   if (outcome.kind === 'blocks') return { ...outcome, blocked: waitOf(request.program as Args, outcome.blocked) };
   if (outcome.kind !== 'done') return outcome;
   const { changes, reply } = outcome;
-  if (reply === wroteManyKeys) return { kind: 'large', exposure: exposureOf(request, reads, keyspace.written) };
-  const done: Done = { kind: 'done', reply, messages: changes.messages };
+  if (reply === wroteManyKeys) return { kind: 'large', readScope: readScopeOf(request, reads, keyspace.written) };
+  const done: Completion = { kind: 'done', reply, messages: changes.messages };
   if (!changes.wipes && changes.effects.length === 0 && !reserving?.isAhead) return done;
-  const ended = { changes, reads, keyspace, source, budget };
-  if (reserving && needsChain(ended, reserving)) {
+  assert(changes.wipes || reads.readKeys >= changes.effects.length, 'long request: a written key is not checked');
+  const run = { changes, reads, keyspace, source, budget };
+  if (reserving && needsChain(run, reserving)) {
     keep?.(reads);
-    return { ...done, exposure: exposureOf(request, reads), chain: chainOf(ended, reserving.pieceBytes) };
+    return { ...done, readScope: readScopeOf(request, reads), chain: chainOf(run, reserving.pieceBytes) };
   }
-  const encoded = encode(one, ended);
+  const encoded = encode(one, run);
   if (encoded === 'overrun') return { kind: 'overrun' };
   if (encoded instanceof Failure) return { kind: 'done', reply: encoded, messages: [] };
-  return { ...done, ...encoded, ...(reserving && { exposure: exposureOf(request, reads) }) };
+  return { ...done, ...encoded, ...(reserving && { readScope: readScopeOf(request, reads) }) };
 }
 
-function encode({ request, format }: Attempt, ended: Ended) {
-  if (ended.reads.readKeys > maxLegacyReads && partsOf(request.program).some((part) => 'source' in part))
+function encode({ request, format }: Attempt, run: WritingRun) {
+  if (run.reads.readKeys > maxLegacyReads && partsOf(request.program).some((part) => 'source' in part))
     return failure('oldVersion');
-  return format === 'round' ? roundWrites(ended) : entryWrites(ended);
+  return format === 'round' ? roundWrites(run) : entryWrites(run);
 }
 
 function needsChain(
-  { changes, reads }: Ended,
+  { changes, reads }: WritingRun,
   { isReserved, isAhead, optimisticChecks, roundBytes }: Reserving,
 ): boolean {
   if (isReserved || isAhead || changes.bytes + reads.bytes > roundBytes) return true;
   return Math.max(reads.readKeys + reads.listedKeys, changes.effects.length + changes.pages.length) > optimisticChecks;
 }
 
-function exposureOf({ program }: LongRequest, reads: ReadSet, written: Iterable<string> = []): Exposure {
+function readScopeOf({ program }: LongRequest, reads: ReadSet, written: Iterable<string> = []): ReadScope {
   return {
     footprint: reads.footprint([...declaredKeys(program), ...written]),
     earliestDeadline: reads.earliestDeadline,

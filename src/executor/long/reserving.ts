@@ -11,13 +11,15 @@
  *    reserves all.
  */
 
-import type { Done } from '../optimistic/attempt.js';
-import { earliestDeadline, type Job } from '../optimistic/optimistic.js';
-import { contended } from '../optimistic/run-failure.js';
+import { assert } from '../../assert/assert.js';
 import { noWrites, type Result } from '../request.js';
 import { RoundWrites } from '../write-path.js';
+import type { Completion } from './attempt.js';
 import { allKeys, type Footprint } from './footprint.js';
 import { Holder } from './holder.js';
+import type { Job } from './job.js';
+import { earliestDeadline } from './long-requests.js';
+import { contended } from './run-failure.js';
 
 const conflictsBeforeAllKeys = 5;
 /** Only lost leaders, lost snapshots and nodes whose front holds nothing back cause so many. */
@@ -28,14 +30,20 @@ const leadShare = 1.3;
 const everything: Footprint = { seed: 0, hashes: new Float64Array(0), ranges: [allKeys] };
 
 export class ReservingWrites extends RoundWrites {
-  override async commit(job: Job, done: Done): Promise<Result | undefined> {
+  override async commit(job: Job, done: Completion): Promise<Result | undefined> {
     const { chain } = done;
     if (!chain) return super.commit(job, done);
     const { pieces, ...sums } = chain;
     const count = pieces.length;
-    const holder = await this.#reserve(job, job.exposure!.footprint);
-    const checked = holder && (await job.recheck!());
-    if (!holder || !checked || !(await holder.upload(pieces, job.runTime))) return undefined;
+    const holder = await this.#reserve(job, job.readScope!.footprint);
+    if (!holder) return undefined;
+    assert(holder.footprints.has(job.readScope!.footprint), 'reservation: reads are checked before they are watched');
+    job.enter('checking');
+    const checked = await job.recheck!();
+    if (!checked) return undefined;
+    assert(checked.fromTime >= job.runTime, 'reservation: a run would commit before the time at which it has read');
+    job.enter('uploading');
+    if (!(await holder.upload(pieces, job.runTime))) return undefined;
     await holder.reachTime();
     const reference = { ...checked, reservation: holder.id, footprints: holder.footprints.size, pieces: count };
     return super.commit(job, { ...done, commit: { ...noWrites, ...sums, chain: reference } });
@@ -44,19 +52,21 @@ export class ReservingWrites extends RoundWrites {
   async retry<T>(job: Job, conflicts: number, once: () => Promise<T>): Promise<T> {
     if (conflicts >= maxConflicts) throw contended;
     const { replica } = this.executor;
-    const { exposure } = job;
-    const footprint = conflicts >= conflictsBeforeAllKeys ? everything : exposure?.footprint;
+    const { readScope } = job;
+    const footprint = conflicts >= conflictsBeforeAllKeys ? everything : readScope?.footprint;
     const holder = footprint && (await this.#reserve(job, footprint));
     // A run that was cut short tells nothing of the time that the next one takes.
-    if (!holder || !exposure || conflicts === 0) return once();
+    if (!holder || !readScope || conflicts === 0) return once();
     const leadMs = Math.ceil(leadShare * job.runMs) + 20;
     const commitTime = job.runTime + (replica.now() - job.runSince) + leadMs;
-    if (holder.heldTime !== 0 || earliestDeadline(exposure, replica.store) <= commitTime) await holder.holdTime(leadMs);
+    if (holder.heldTime !== 0 || earliestDeadline(readScope, replica.store) <= commitTime)
+      await holder.holdTime(leadMs);
     return once();
   }
 
   /** Undefined: the leader has not accepted the footprint. */
   async #reserve(job: Job, footprint: Footprint): Promise<Holder | undefined> {
+    job.enter('reserving');
     if (!job.holder || job.holder.isLost) {
       job.holder?.end();
       job.holder = new Holder(this.executor);

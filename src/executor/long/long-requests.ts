@@ -1,7 +1,8 @@
 /**
  * Requests that are too long for a round. Such a request runs on a thread of the node that was asked (worker-pool.ts),
  * on one state behind the read barrier, and changes nothing there. If it has only read, that is all. Otherwise it
- * commits if all that it has read is unchanged, or else runs again. The write path (write-path.ts) decides how.
+ * commits if all that it has read is unchanged, or else runs again. The write path (write-path.ts) decides how,
+ * and job.ts has the states.
  *
  * Invariant: only a conflict leads to another commit, so a request takes effect at most once. Only the run that
  * took effect publishes its messages.
@@ -17,9 +18,8 @@ import { unpackMessages } from '../batch.js';
 import type { Client } from '../client.js';
 import type { Executor } from '../executor.js';
 import { declaredKeys, type LongRequest, noReplies, type Rechecked, Repeated, type Result } from '../request.js';
-import type { Holder } from '../reservations/holder.js';
-import { sleep } from '../reservations/reservations.js';
-import type { Attempt, Attempted, Exposure } from './attempt.js';
+import type { Attempt, ReadScope, RunResult } from './attempt.js';
+import { Job } from './job.js';
 import { LongScripts } from './long-scripts.js';
 import { RunFailure } from './run-failure.js';
 import type { Order, Output, Pinned } from './task.js';
@@ -27,34 +27,13 @@ import { outOfMemory, type Worker, WorkerPool } from './worker-pool.js';
 
 const revoked = new Failure('NOPERM the permissions of this user changed while the request ran; nothing was done');
 
-export interface Job {
-  /** With the answers that its runs have asked for. */
-  request: LongRequest;
-  readonly client: Client;
-  readonly sequenced: Sequenced | undefined;
-  /** The same for each run, so that each run makes the same server calls. */
-  readonly seed: number;
-  /** When it came here (a bulk request: got its thread), and when its last run began: ms of the monotonic clock. */
-  since: number;
-  runSince: number;
-  /** The log time of that run, and how long it took, ms. */
-  runTime: number;
-  runMs: number;
-  /** Of the last run that has written. */
-  exposure?: Exposure | undefined;
-  /** Its reservation, which ends with it. */
-  holder?: Holder | undefined;
-  /** Checks the reads of a run whose result is a chain, on the present state. Undefined: a conflict. */
-  recheck?: () => Promise<Rechecked | undefined>;
-}
-
 /** One run on the state that the store has now. Undefined: that state was lost meanwhile. */
-type Runner = (one: Attempt) => Attempted | Promise<Attempted | undefined>;
+type Runner = (one: Attempt) => RunResult | Promise<RunResult | undefined>;
 
 /** Runs a job once, and commits. Undefined: a conflict. */
 export type TryOnce = (runner: Runner) => Promise<Result | 'overrun' | undefined>;
 
-export class Optimistic {
+export class LongRequests {
   /** The requests that run, or wait for a thread or a reservation. */
   count = 0;
   readonly scripts: LongScripts;
@@ -71,17 +50,7 @@ export class Optimistic {
   /** A request with a sequence commits even if it only reads. May reject with a Failure. */
   async run(request: LongRequest, client: Client, sequenced?: Sequenced): Promise<Result> {
     const { env } = this.#executor.replica;
-    const since = this.#now();
-    const job: Job = {
-      request,
-      client,
-      sequenced,
-      seed: env.random.float(),
-      since,
-      runSince: since,
-      runTime: 0,
-      runMs: 0,
-    };
+    const job = new Job(request, client, sequenced, env.random.float(), this.#now());
     // Without reservations, two requests that name the same key take turns.
     const keys = this.#executor.limits.hasLargeVersion ? [] : declaredKeys(request.program);
     this.count++;
@@ -102,6 +71,7 @@ export class Optimistic {
   }
 
   async #finish(job: Job, result: Result): Promise<Result> {
+    job.enter('publishing');
     job.holder?.end();
     job.holder = undefined;
     if (!(result.reply instanceof Repeated)) await this.#executor.dispatcher.publish(result.messages);
@@ -152,7 +122,7 @@ export class Optimistic {
       if (ran.kind === 'blocks' || ran.kind === 'conflict') await job.holder?.reachTime();
       if (ran.kind === 'blocks') return { reply: null, messages: [], blocked: ran.blocked };
       if (ran.kind === 'conflict') return { reply: noReplies, messages: [] };
-      if (ran.kind !== 'asks') job.exposure = ran.exposure;
+      if (ran.kind !== 'asks') job.readScope = ran.readScope;
       if (ran.kind === 'large') return this.#executor.writePath.retry(job, 0, () => this.#try(job, runner));
       if (ran.kind === 'done') return writePath.commit(job, ran);
       const answers = await this.#executor.server.resolveServerCalls(ran.serverCalls, job.request.answers);
@@ -163,6 +133,7 @@ export class Optimistic {
   #beginRun(job: Job, now: Surroundings): Attempt {
     const { writePath, limits, thresholds } = this.#executor;
     const { request, seed, holder } = job;
+    job.enter('running');
     const isReserved = holder !== undefined;
     const logTime = Math.max(now.logTime, isReserved && !holder.isLost ? holder.heldTime : 0);
     const aheadMs = logTime - now.logTime;
@@ -171,7 +142,7 @@ export class Optimistic {
     return { request, seed, logTime, wallTime: now.wallTime + aheadMs, limits, format: writePath.format, reserving };
   }
 
-  async #runOnThread({ client }: Job, one: Attempt, worker: Worker): Promise<Attempted | undefined> {
+  async #runOnThread({ client }: Job, one: Attempt, worker: Worker): Promise<RunResult | undefined> {
     const { answers = new Map<string, Reply>(), ...request } = one.request;
     const output = await this.#callPinned(worker, one.logTime, {
       attempt: { ...one, request },
@@ -186,17 +157,17 @@ export class Optimistic {
 
   async #recheck(job: Job, worker: Worker): Promise<Rechecked | undefined> {
     const { store, applier } = this.#executor.replica;
-    const exposure = job.exposure!;
+    const readScope = job.readScope!;
     const begun = await this.#executor.reading.again(({ logTime }) => {
       // Inside an entry, the store's earliest deadline lacks the keys that this entry has removed as expired.
-      if (applier.isBusy && exposure.footprint.ranges.length > 0) return undefined;
+      if (applier.isBusy && readScope.footprint.ranges.length > 0) return undefined;
       const fromTime = Math.max(logTime, job.runTime);
-      const untilTime = Math.max(earliestDeadline(exposure, store), fromTime + 1);
+      const untilTime = Math.max(earliestDeadline(readScope, store), fromTime + 1);
       return { rechecked: { index: store.applied, fromTime, untilTime }, running: this.#callPinned(worker, fromTime) };
     });
     if (begun) return (await begun.running)?.kind === 'done' ? begun.rechecked : undefined;
     // The entry may wait for a snapshot, and the node's loop must not spin meanwhile.
-    await sleep(this.#executor.replica, 1);
+    await this.#executor.replica.conditions.until(() => !applier.isBusy, 1_000);
     return this.#recheck(job, worker);
   }
 
@@ -218,7 +189,7 @@ export class Optimistic {
 }
 
 /** A log time before which no key that a run has read or listed expires. */
-export function earliestDeadline({ footprint, earliestDeadline }: Exposure, store: Store): number {
+export function earliestDeadline({ footprint, earliestDeadline }: ReadScope, store: Store): number {
   const ofListed = footprint.ranges.length > 0 ? store.earliestDeadline : undefined;
   return Math.min(earliestDeadline, ofListed ?? Number.MAX_SAFE_INTEGER);
 }

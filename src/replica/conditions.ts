@@ -1,0 +1,29 @@
+/** Waits for conditions that only the node's loop makes true, so they are checked once an iteration, not polled. */
+import type { Timers } from '../env/env.js';
+
+export class Conditions {
+  readonly #timers: Timers;
+  readonly #waiting = new Map<() => void, () => boolean>();
+
+  constructor(timers: Timers) {
+    this.#timers = timers;
+  }
+
+  /** Resolves when the condition holds, or after `maxMs`. */
+  async until(holds: () => boolean, maxMs: number): Promise<void> {
+    if (holds()) return;
+    await new Promise<void>((resolve) => {
+      const end = (): void => {
+        timer.cancel();
+        this.#waiting.delete(end);
+        resolve();
+      };
+      const timer = this.#timers.after(maxMs, end);
+      this.#waiting.set(end, holds);
+    });
+  }
+
+  check(): void {
+    if (this.#waiting.size > 0) for (const [end, holds] of this.#waiting) if (holds()) end();
+  }
+}
