@@ -8,7 +8,7 @@ import { addCost } from '../lua/deferred-cost.js';
 import { typeName } from '../store/collections.js';
 import { databaseProblem, type Family } from './arguments.js';
 import type { Keyspace } from './keyspace.js';
-import { globOf, type Meter } from './listing/glob.js';
+import { type Glob, globOf, type Meter } from './listing/glob.js';
 import { endOf, flushProblem, scanOf, scopeOf, visible } from './listing/scan.js';
 import { replyFits, replyTooLong } from './replies/limit.js';
 import { Failure, ok, type Reply } from './replies/reply.js';
@@ -17,13 +17,13 @@ const meter: Meter = { spend: (work) => addCost(work / 4) };
 /** A page of SCAN ends when its keys have more bytes. */
 const maxPageBytes = 4 * 1024 ** 2;
 
-/** The keys with a prefix that the client may read, from `from` on, sorted. */
-function* visibleKeys(keyspace: Keyspace, prefix: string, from = '', expected?: number): Generator<string> {
+/** The keys that the client may read, from `from` on, sorted. With a pattern, only those that have its prefix. */
+function* visibleKeys(keyspace: Keyspace, glob?: Glob, from = '', expected?: number): Generator<string> {
   const scope = scopeOf(keyspace.permissions);
   addCost(scope.prefixes.length);
-  for (const part of visible(scope, prefix)) {
+  for (const part of visible(scope, glob?.prefix ?? '')) {
     const end = endOf(part);
-    if (end === '' || from < end) yield* keyspace.range(from > part ? from : part, end, expected);
+    if (end === '' || from < end) yield* keyspace.range(from > part ? from : part, end, expected, glob);
   }
 }
 
@@ -32,7 +32,7 @@ function keys(keyspace: Keyspace, [, pattern]: readonly string[]): Reply {
   if (glob instanceof Failure) return glob;
   const found: string[] = [];
   let bytes = 0;
-  for (const key of visibleKeys(keyspace, glob.prefix)) {
+  for (const key of visibleKeys(keyspace, glob)) {
     if (!glob.matches(key, meter)) continue;
     bytes += key.length;
     if (!replyFits(bytes, true)) return replyTooLong('use SCAN');
@@ -55,7 +55,7 @@ function scan(keyspace: Keyspace, args: readonly string[]): Reply {
   const scope = scopeOf(keyspace.permissions).name;
   const page: string[] = [];
   let [next, bytes] = ['0', 0];
-  for (const key of visibleKeys(keyspace, glob.prefix, startOf(keyspace, scope, cursor), count + 1)) {
+  for (const key of visibleKeys(keyspace, glob, startOf(keyspace, scope, cursor), count + 1)) {
     if (page.length === count || bytes > maxPageBytes) {
       next = keyspace.cursors.add(scope, page.at(-1)!, keyspace.random);
       break;
@@ -70,13 +70,13 @@ function scan(keyspace: Keyspace, args: readonly string[]): Reply {
 function dbsize(keyspace: Keyspace): number {
   if (scopeOf(keyspace.permissions).prefixes[0] === '') return keyspace.count();
   let count = 0;
-  for (const _ of visibleKeys(keyspace, '')) count++;
+  for (const _ of visibleKeys(keyspace)) count++;
   return count;
 }
 
 function randomKey(keyspace: Keyspace): Reply {
   let left = Math.floor(keyspace.random.float() * dbsize(keyspace));
-  for (const key of visibleKeys(keyspace, '', '', left + 1)) if (left-- === 0) return key;
+  for (const key of visibleKeys(keyspace, undefined, '', left + 1)) if (left-- === 0) return key;
   return null;
 }
 

@@ -19,6 +19,7 @@ import { Quarters } from '../store/reserve.js';
 import { logicalSize, type OnSkip, SKIPPED_KEYS } from '../store/store.js';
 import type { Limits } from './limits.js';
 import type { Cursors } from './listing/cursors.js';
+import type { Glob } from './listing/glob.js';
 import { SortedKeys } from './listing/sorted-keys.js';
 import { isLong } from './long-names.js';
 import { Failure, type Reply } from './replies/reply.js';
@@ -44,7 +45,7 @@ export interface Source {
   revisionOf?(key: string, timeMs: number): number;
   page(key: string): string | undefined;
   /** Sorted, from `from` on and before `to` (empty: no end). Fewer than `limit` only if there are no more. */
-  keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip): readonly string[];
+  keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip, glob?: Glob): readonly string[];
   count(timeMs: number): number;
 }
 
@@ -156,7 +157,7 @@ class Layer {
   bytes = 0;
   readonly below: Layer | undefined;
   /** The last listing has found that this layer has written all keys below it from `from` on and before `to`. */
-  hides: { readonly from: string; to: string } | undefined;
+  hides: { readonly from: string; to: string; readonly pattern: string | undefined } | undefined;
   /** The keys that have an item, from the first listing on. */
   #sorted: SortedKeys | undefined;
   #itemCount = 0;
@@ -386,10 +387,10 @@ export class Keyspace {
 
   /**
    * The keys from `from` on and before `to` (empty: no end), sorted. The caller expects to use `expected` of them, and
-   * writes nothing until it has stopped.
+   * writes nothing until it has stopped. With `glob` it ignores the keys that do not match, so those cause no conflict.
    */
-  range(from: string, to: string, expected = maxPageKeys): Iterable<string> {
-    return this.#keysAt(this.#top, from, to, expected);
+  range(from: string, to: string, expected = maxPageKeys, glob?: Glob): Iterable<string> {
+    return this.#keysAt(this.#top, from, to, expected, glob);
   }
 
   /** The number of all keys. */
@@ -641,15 +642,17 @@ export class Keyspace {
   }
 
   /** As `range`, without the layers above this one. */
-  #keysAt(layer: Layer | undefined, from: string, to: string, expected: number): Iterable<string> {
-    if (!layer) return this.#storedKeys(from, to, expected);
-    if (layer.items.size === 0 && !layer.wipes) return this.#keysAt(layer.below, from, to, expected);
-    return this.#merged(layer, from, to, expected);
+  #keysAt(layer: Layer | undefined, from: string, to: string, expected: number, glob?: Glob): Iterable<string> {
+    if (!layer) return this.#storedKeys(from, to, expected, glob);
+    if (layer.items.size === 0 && !layer.wipes) return this.#keysAt(layer.below, from, to, expected, glob);
+    return this.#merged(layer, from, to, expected, glob);
   }
 
   /** Reads no further below the layer than its caller does. A loop that deletes the first keys passes each once. */
-  *#merged(layer: Layer, from: string, to: string, expected: number): Generator<string> {
-    if (layer.hides?.from !== from) layer.hides = { from, to: from };
+  *#merged(layer: Layer, from: string, to: string, expected: number, glob?: Glob): Generator<string> {
+    // A read set knows of a hidden range only the keys that match the pattern with which it was listed.
+    const pattern = glob?.pattern;
+    if (layer.hides?.from !== from || layer.hides.pattern !== pattern) layer.hides = { from, to: from, pattern };
     const { hides } = layer;
     const isAllHidden = layer.wipes || (to !== '' && hides.to >= to);
     const own = layer.sorted.range(from, to);
@@ -658,7 +661,7 @@ export class Keyspace {
       return own.next().value;
     };
     let [next, isHidden] = [nextOwn(), true];
-    for (const key of isAllHidden ? [] : this.#keysAt(layer.below, hides.to, to, expected)) {
+    for (const key of isAllHidden ? [] : this.#keysAt(layer.below, hides.to, to, expected, glob)) {
       for (; next !== undefined && next <= key; next = nextOwn()) yield next;
       if (!layer.items.has(key)) {
         isHidden = false;
@@ -668,9 +671,9 @@ export class Keyspace {
     for (; next !== undefined; next = nextOwn()) yield next;
   }
 
-  *#storedKeys(from: string, to: string, expected: number): Generator<string> {
+  *#storedKeys(from: string, to: string, expected: number, glob?: Glob): Generator<string> {
     for (let start = from, limit = Math.min(expected, maxPageKeys); ; limit = Math.min(2 * limit, maxPageKeys)) {
-      const page = this.#source.keys(start, to, limit, this.logTime, chargeSkipped);
+      const page = this.#source.keys(start, to, limit, this.logTime, chargeSkipped, glob);
       addCost(20 + page.reduce((sum, key) => sum + 4 + (key.length >> 6), 0));
       yield* page;
       if (page.length < limit) return;

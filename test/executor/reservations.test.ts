@@ -1,6 +1,7 @@
 /** Long requests beside other clients' writes: reservations, and commits of several entries. */
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { anyButLocks, KeySet } from '../../src/executor/long/footprint.js';
 import { Holder } from '../../src/executor/long/holder.js';
 import { runTask, scriptTask } from '../../src/executor/long/task.js';
 import type { NodeOptions } from '../../src/replica/options.js';
@@ -275,4 +276,40 @@ it('a chain takes effect once and whole, whenever its leader dies', async () => 
     cluster.assertHealthy();
   }
   expect([...outcomes].toSorted()).toEqual(['["(nil)","(nil)","(nil)"]', '["v","v","1"]']);
+});
+
+describe('a long script that lists by a pattern', () => {
+  const byScan = `local c, keys = '0', {} repeat local page = redis.call('scan', c, 'match', '*:a:*') c = page[1]
+    for _, key in ipairs(page[2]) do keys[#keys + 1] = key end until c == '0'`;
+  const purge = (list: string) =>
+    script(`${list} ${spin(500)} for _, key in ipairs(keys) do redis.call('unlink', key) end return #keys`);
+  const seed = script("for i = 1, 100 do redis.call('mset', i .. ':a:', 1, i .. ':b:', 1) end");
+
+  it.each(["local keys = redis.call('keys', '*:a:*')", byScan])('holds back only matching keys: %s', async (list) => {
+    const { cluster, leader, holder, other, ask } = await started('pattern');
+    await ask(leader, seed);
+    const stopPlain = repeat(cluster, other, 'line', 'SET 5:b:new 1', 'DEL 5:b:new', 'SET 6:b: 2');
+    const stopRounds = repeat(cluster, leader, 'resp', 'RPUSH 7:c: 1');
+    const stopMatching = repeat(cluster, other, 'resp', 'INCR 5:a:');
+    expect(await ask(holder, purge(list))).toBe('(integer) 100');
+    expect((await stopPlain()).longestMs).toBeLessThan(50);
+    expect((await stopRounds()).longestMs).toBeLessThan(50);
+    expect((await stopMatching()).longestMs).toBeGreaterThan(200);
+  });
+
+  it('notices a new match among keys that it has deleted and listed by another pattern', async () => {
+    const { cluster, holder, other, ask } = await started('two patterns');
+    await ask(other, 'MSET 1:a: 1 3:a: 1');
+    const list = "redis.call('del', '1:a:', '3:a:') redis.call('keys', '*:a:*') local n = #redis.call('keys', '*:b:*')";
+    const counted = ask(holder, script(`${list} ${spin(500)} return n`));
+    await cluster.sleep(100);
+    await ask(other, 'SET 2:b: 1');
+    expect(await counted).toBe('(integer) 1');
+  });
+});
+
+it('the reservation of all keys leaves out those of locks', () => {
+  const keys = new KeySet();
+  keys.add({ seed: 0, hashes: new Float64Array(0), ranges: [['', '', anyButLocks]] });
+  expect(['cron', `cron\0lock:${'a'.repeat(24)}`].map((key) => keys.hasKey(key))).toEqual([true, false]);
 });

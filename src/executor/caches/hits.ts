@@ -32,7 +32,7 @@ export class Hits {
       },
       revisionOf: (key, timeMs) => store.revisionOf(key, timeMs),
       page: (key) => store.page(key),
-      keys: (...args) => store.keys(...args),
+      keys: (from, to, limit, timeMs, onSkip) => store.keys(from, to, limit, timeMs, onSkip),
       count: (timeMs) => store.count(timeMs),
     };
     peers.on('hits', ([, text = '']) => {

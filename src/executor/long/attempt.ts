@@ -70,7 +70,7 @@ export function attempt(
   keep?: (reads: ReadSet) => void,
 ): RunResult {
   const { request, logTime, wallTime, limits, seed, reserving } = one;
-  const reads = new ReadSet(source, Math.floor(seed * 2 ** 52));
+  const reads = new ReadSet(source, Math.floor(seed * 2 ** 52), reserving !== undefined);
   const keyspace = new DelayedKeyspace(reads, { logTime, wallTime, random: seeded(seed), cursors, limits });
   if (reserving && !reserving.isReserved) keyspace.maxKeys = reserving.optimisticKeys;
   const outcome = runRequest(request, keyspace, budget);
@@ -102,7 +102,7 @@ function needsChain(
   { changes, reads }: WritingRun,
   { isReserved, isAhead, optimisticChecks, roundBytes }: Reserving,
 ): boolean {
-  if (isReserved || isAhead || changes.bytes + reads.bytes > roundBytes) return true;
+  if (isReserved || isAhead || reads.hasPatterns || changes.bytes + reads.bytes > roundBytes) return true;
   return Math.max(reads.readKeys + reads.listedKeys, changes.effects.length + changes.pages.length) > optimisticChecks;
 }
 

@@ -6,27 +6,32 @@
  */
 
 import type { Changes } from '../../commands/keyspace.js';
+import { Glob, globOf } from '../../commands/listing/glob.js';
 import { latin1View } from '../../format/latin1.js';
+import { isLockKey } from '../../protocol/lock-keys.js';
 import { ID_BYTES } from '../../store/collections.js';
 import { mayWrite } from '../../store/entry-operations.js';
 import { EffectCode, EffectReader, isConfig, isRound, readRound } from '../../store/rounds.js';
 import type { KeyTest } from '../../store/store.js';
 
-/** The keys from `from` on and before `to` (empty: no end). */
-export type Range = readonly [from: string, to: string];
+/** The keys from `from` on and before `to` (empty: no end) that match a glob pattern, or `anyButLocks`. */
+export type Range = readonly [from: string, to: string, pattern: string];
+export const anyKey = '*';
+export const anyButLocks = '';
 
 export interface Footprint {
   /** Of the hashes, so that no client can prepare keys with the same one. A u32. */
   readonly seed: number;
   /** Ascending. Of keys, and of page 0 of each id that a new collection has taken. */
   readonly hashes: Float64Array;
-  /** Ascending and disjoint. */
+  /** Those of one pattern are ascending and disjoint. */
   readonly ranges: readonly Range[];
 }
 
-export const allKeys: Range = ['', ''];
+export const allKeys: Range = ['', '', anyKey];
 
-/** More ranges, or longer bounds, give way to one range around all. */
+/** Beyond these limits the patterns are dropped, and then the ranges give way to one around all. */
+const maxPatterns = 64;
 const maxRanges = 256;
 const maxBoundBytes = 256 * 1024;
 
@@ -42,15 +47,37 @@ export function hashOfKey(bytes: Uint8Array, start: number, end: number, seed: n
   return (Math.imul(high ^ (low >>> 16), 0xc2b2ae35) >>> 0) * 2 ** 20 + ((low ^ (high >>> 7)) & 0xfffff);
 }
 
-export function mergedRanges(ranges: readonly Range[]): readonly Range[] {
-  const merged: [string, string][] = [];
+/** Joins the ranges of one pattern that overlap or touch. */
+function joined(ranges: readonly Range[], pattern: string): Range[] {
+  const merged: [string, string, string][] = [];
   for (const [from, to] of ranges.toSorted(([a], [b]) => (a < b ? -1 : Number(a > b)))) {
     const last = merged.at(-1);
-    if (!last || (last[1] !== '' && last[1] < from)) merged.push([from, to]);
+    if (!last || (last[1] !== '' && last[1] < from)) merged.push([from, to, pattern]);
     else if (last[1] !== '' && (to === '' || to > last[1])) last[1] = to;
   }
-  const bytes = merged.reduce((sum, [from, to]) => sum + from.length + to.length, 0);
-  return merged.length <= maxRanges && bytes <= maxBoundBytes ? merged : [[merged[0]![0], merged.at(-1)![1]]];
+  return merged;
+}
+
+const areFew = (ranges: readonly Range[]): boolean =>
+  ranges.length <= maxRanges && ranges.reduce((sum, [from, to]) => sum + from.length + to.length, 0) <= maxBoundBytes;
+
+export function mergedRanges(ranges: readonly Range[]): readonly Range[] {
+  const patterns = [...new Set(ranges.map(([, , pattern]) => pattern))];
+  const rangesOf = (pattern: string) =>
+    joined(
+      ranges.filter(([, , other]) => other === pattern),
+      pattern,
+    );
+  const exact = patterns.length <= maxPatterns ? patterns.flatMap(rangesOf) : undefined;
+  if (exact && areFew(exact)) return exact;
+  const wide = joined(ranges, anyKey);
+  return areFew(wide) ? wide : [[wide[0]![0], wide.at(-1)![1], anyKey]];
+}
+
+function testOf(pattern: string): (key: string) => boolean {
+  if (pattern === anyButLocks) return (key) => !isLockKey(key);
+  const glob = pattern === anyKey ? undefined : globOf(pattern);
+  return glob instanceof Glob ? (key) => glob.matches(key) : () => true;
 }
 
 function includes(sorted: Float64Array, hash: number): boolean {
@@ -70,6 +97,14 @@ const passes = (test: KeyTest, key: string): boolean => test(scratch, 0, scratch
 /** The keys of some footprints, and whether writes touch them. A wipe touches any. */
 export class KeySet {
   readonly footprints: Footprint[] = [];
+  /** Each once, since the runs of a request mostly list the same. */
+  readonly #ranges = new Map<string, readonly [from: string, to: string, matches: (key: string) => boolean]>();
+
+  add(footprint: Footprint): void {
+    this.footprints.push(footprint);
+    for (const range of footprint.ranges)
+      this.#ranges.set(JSON.stringify(range), [range[0], range[1], testOf(range[2])]);
+  }
 
   readonly #hasHash: KeyTest = (bytes, start, end) => {
     for (const { seed, hashes } of this.footprints)
@@ -78,12 +113,10 @@ export class KeySet {
   };
 
   readonly has: KeyTest = (bytes, start, end) => {
-    let key: string | undefined;
-    for (const { ranges } of this.footprints) {
-      for (const [from, to] of ranges) {
-        key ??= Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString('latin1');
-        if (key >= from && (to === '' || key < to)) return true;
-      }
+    if (this.#ranges.size > 0) {
+      const key = Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString('latin1');
+      for (const [from, to, matches] of this.#ranges.values())
+        if (key >= from && (to === '' || key < to) && matches(key)) return true;
     }
     return this.#hasHash(bytes, start, end);
   };

@@ -88,18 +88,12 @@ export class Holder {
   }
 
   async #send(member: NodeId, { seed, hashes, ranges }: Footprint): Promise<number> {
+    // An older member ignores the odd word after the pairs of bounds, and so reserves the whole ranges.
+    const words = [...ranges.flatMap(([from, to]) => [from, to]), JSON.stringify(ranges.map((range) => range[2]))];
     for (let first = 0; ; first += hashesInPart) {
       const isLast = first + hashesInPart >= hashes.length;
       const part = textOf(hashes.subarray(first, first + hashesInPart));
-      const answer = await this.#ask(
-        member,
-        'keys',
-        seed,
-        hashes.length,
-        first,
-        part,
-        ...(isLast ? ranges.flat() : []),
-      );
+      const answer = await this.#ask(member, 'keys', seed, hashes.length, first, part, ...(isLast ? words : []));
       if (isLast || answer === refused) return answer;
     }
   }

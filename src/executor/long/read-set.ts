@@ -1,21 +1,32 @@
 /**
  * What an optimistic run has read, and whether that is still true. A key's revision stands for its value and its
  * deadline. A page of a listing stands for all keys between its bounds, by their number and the sum of their hashes, as
- * in a RANGE of a COMMIT (docs/formats.md, "Ranges").
+ * in a RANGE of a COMMIT (docs/formats.md, "Ranges"). If it was listed for a pattern, only matching keys count.
  */
 
 import type { Keyspace, Source, Stored } from '../../commands/keyspace.js';
+import type { Glob } from '../../commands/listing/glob.js';
 import { Failure } from '../../commands/replies/reply.js';
 import { HashSum, StateHasher } from '../../format/state-hash.js';
 import type { Budget } from '../../lua/budget.js';
 import { pageKey } from '../../store/collections.js';
 import type { OnSkip } from '../../store/store.js';
 import type { Check, Encoded, Listed } from '../request.js';
-import { allKeys, type Footprint, mergedRanges, type Range } from './footprint.js';
+import { allKeys, anyKey, type Footprint, mergedRanges, type Range } from './footprint.js';
 import { KeyLog } from './key-log.js';
 
 /** Keys that are listed at once. */
 const pageKeys = 1_000;
+
+/** Every member matches each write against a reserved pattern, so a longer one stands for all keys. */
+const maxPatternBytes = 256;
+
+/** Whether a pattern is worth checking: it is cheap, and says more than its prefix. */
+const isFilter = ({ pattern, prefix }: Glob): boolean =>
+  pattern !== '' && pattern.length <= maxPatternBytes && pattern !== `${prefix}*`;
+
+const matching = (keys: readonly string[], glob: Glob | undefined): readonly string[] =>
+  glob ? keys.filter((key) => glob.matches(key)) : keys;
 
 /** The end of the key of page 0. */
 const firstPage = pageKey('', 0);
@@ -52,16 +63,20 @@ export class ReadSet implements Source {
   readonly #keys: KeyLog;
   /** Page 0 of the ids that new collections have taken. The revision of a head covers all other pages. */
   readonly #absentPages: KeyLog;
-  /** The pages of listings, by their bounds. */
-  readonly #ranges = new Map<string, Listed>();
+  /** The pages of listings, by their bounds and their pattern. */
+  readonly #ranges = new Map<string, Listed & { readonly glob?: Glob }>();
+  readonly #keepsPatterns: boolean;
+  /** Some page has a pattern. The leader cannot check that, so the commit needs a reservation. */
+  hasPatterns = false;
   #rangeBytes = 0;
   /** The number of all keys, if it was read. */
   counted: number | undefined;
   /** Of the keys that were read. Those of listed keys are not known. */
   earliestDeadline = Number.POSITIVE_INFINITY;
 
-  constructor(source: Source, seed: number) {
+  constructor(source: Source, seed: number, keepsPatterns = false) {
     this.#source = source;
+    this.#keepsPatterns = keepsPatterns;
     this.#seed = seed;
     this.#keys = new KeyLog(seed >>> 0);
     this.#absentPages = new KeyLog(seed >>> 0);
@@ -80,10 +95,16 @@ export class ReadSet implements Source {
     return page;
   }
 
-  keys(from: string, end: string, limit: number, timeMs: number, onSkip?: OnSkip): readonly string[] {
+  keys(from: string, end: string, limit: number, timeMs: number, onSkip?: OnSkip, wanted?: Glob): readonly string[] {
     const keys = this.#source.keys(from, end, limit, timeMs, onSkip);
     const to = keys.length < limit ? end : `${keys.at(-1)}\0`;
-    this.#ranges.set(`${from.length} ${from}${to}`, listed(from, to, keys, this.#seed));
+    const glob = this.#keepsPatterns && wanted && isFilter(wanted) ? wanted : undefined;
+    const page = listed(from, to, matching(keys, glob), this.#seed);
+    this.#ranges.set(`${from.length} ${to.length} ${from}${to}${glob?.pattern ?? ''}`, {
+      ...page,
+      ...(glob && { glob }),
+    });
+    this.hasPatterns ||= glob !== undefined;
     this.#rangeBytes += 1_024 + from.length + to.length;
     return keys;
   }
@@ -147,7 +168,10 @@ export class ReadSet implements Source {
       log.copyHashes(hashes, first);
       first += log.size;
     }
-    const ranges = Array.from(this.#ranges.values(), ({ from, to }): Range => [from, to]);
+    const ranges = Array.from(
+      this.#ranges.values(),
+      ({ from, to, glob }): Range => [from, to, glob?.pattern ?? anyKey],
+    );
     return { seed, hashes: hashes.sort(), ranges: this.counted === undefined ? mergedRanges(ranges) : [allKeys] };
   }
 
@@ -157,13 +181,18 @@ export class ReadSet implements Source {
       budget.spend(20);
       return (later.revisionOf?.(key, timeMs) ?? later.read(key, timeMs)?.revision ?? 0) === revision;
     };
-    const isListed = (range: Listed): boolean => {
-      budget.spend(10 * range.count);
-      return isUnchanged(range, later.keys(range.from, range.to, range.count + 1, timeMs));
-    };
+    function* keysNow({ from, to }: Listed, glob: Glob | undefined): Generator<string> {
+      for (let start = from; ; ) {
+        const page = later.keys(start, to, 2 * pageKeys, timeMs);
+        budget.spend(10 * page.length);
+        yield* matching(page, glob);
+        if (page.length < 2 * pageKeys) return;
+        start = `${page.at(-1)}\0`;
+      }
+    }
     if (this.counted !== undefined && this.counted !== later.count(timeMs)) return false;
     if (!this.#keys.every(isSame) || !this.#absentPages.every((key) => later.page(key) === undefined)) return false;
-    return [...this.#ranges.values()].every(isListed);
+    return [...this.#ranges.values()].every((range) => isUnchanged(range, keysNow(range, range.glob)));
   }
 }
 

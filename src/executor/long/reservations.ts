@@ -27,7 +27,7 @@ import type { Replica } from '../../replica/replica.js';
 import { indexOf, isWellFormed } from '../../store/rounds.js';
 import { refusedFor } from '../errors.js';
 import type { ChainReference } from '../request.js';
-import { KeySet, type Range } from './footprint.js';
+import { anyKey, KeySet, type Range } from './footprint.js';
 import { Upload } from './upload.js';
 
 /** The answer to a holder whose reservation this member does not have. */
@@ -220,8 +220,12 @@ export class Reservations {
     if (hashes?.length !== Number(count) || !(end <= hashes.byteLength)) return refused;
     part.copy(new Uint8Array(hashes.buffer), end - part.length);
     if (end < hashes.byteLength) return 0;
-    const ranges = Array.from({ length: bounds.length >> 1 }, (_, at): Range => [bounds[2 * at]!, bounds[2 * at + 1]!]);
-    current.keys.footprints.push({ seed: Number(seed), hashes, ranges });
+    const patterns = bounds.length % 2 === 1 ? (JSON.parse(bounds.at(-1)!) as string[]) : [];
+    const ranges = Array.from(
+      { length: bounds.length >> 1 },
+      (_, at): Range => [bounds[2 * at]!, bounds[2 * at + 1]!, patterns[at] ?? anyKey],
+    );
+    current.keys.add({ seed: Number(seed), hashes, ranges });
     current.arriving = undefined;
     current.touchedAt = store.applied;
     store.holdWrites?.(current.keys.has);

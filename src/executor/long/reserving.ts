@@ -15,7 +15,7 @@ import { assert } from '../../assert/assert.js';
 import { noWrites, type Result } from '../request.js';
 import { RoundWrites } from '../write-path.js';
 import type { Completion } from './attempt.js';
-import { allKeys, type Footprint } from './footprint.js';
+import { anyButLocks, type Footprint } from './footprint.js';
 import { Holder } from './holder.js';
 import type { Job } from './job.js';
 import { earliestDeadline } from './long-requests.js';
@@ -27,7 +27,8 @@ const maxConflicts = 20;
 /** A run, its check and its upload take about this many times as long as the run alone. */
 const leadShare = 1.3;
 
-const everything: Footprint = { seed: 0, hashes: new Float64Array(0), ranges: [allKeys] };
+/** Locks can still be renewed. A request that has read one reserves it with its own footprint. */
+const everything: Footprint = { seed: 0, hashes: new Float64Array(0), ranges: [['', '', anyButLocks]] };
 
 export class ReservingWrites extends RoundWrites {
   override async commit(job: Job, done: Completion): Promise<Result | undefined> {

@@ -4,7 +4,8 @@
  * A script renames a large string back and forth, and each reader must find all of it under one of its two names.
  *
  * Another script counts keys while they expire, and stores the number. That number must be true at the commit: no
- * reader finds fewer keys before it, or more after it.
+ * reader finds fewer keys before it, or more after it. A third one does the same for the keys that match a pattern,
+ * while they are created.
  */
 import type { SimClient } from '../../../src/sim/client.js';
 import { Violation } from '../check/violation.js';
@@ -25,7 +26,9 @@ const create = `for i = 2, #KEYS do redis.call('set', KEYS[i], 1, 'px', ${stepMs
 const count = `local n = redis.call('exists', unpack(KEYS, 2))
 for _ = 1, 8 do string.rep('x', 5e6) end
 redis.call('set', KEYS[1], n, 'px', 60000)`;
+const countMatches = count.replace(/=.*/, "= #redis.call('keys', ARGV[1])");
 const readings = 40;
+const maxCreated = 12;
 
 const call = (script: string, keys: readonly string[]): string =>
   `EVAL ${script.replaceAll(' ', '\t')} ${keys.length} ${keys.join(' ')}`;
@@ -45,6 +48,7 @@ export class Large {
   start(): void {
     work(this.#works, (client, done) => this.#rename(client, done), 'resp', 2 * this.#works.restMs);
     work(this.#works, (client, done) => this.#expire(client, done), 'resp', 5_000);
+    work(this.#works, (client, done) => this.#list(client, done), 'resp', 5_000);
   }
 
   /** Calls `use` with a reply that acknowledges the command, and `done` in place of that for any other. */
@@ -83,6 +87,32 @@ export class Large {
         done();
       });
     });
+  }
+
+  #list(client: SimClient, done: () => void): void {
+    const { stage, random } = this.#works;
+    const name = `listed-${++this.#generation}`;
+    const creator = stage.cluster.client(random.pick(stage.nodes.filter(({ store }) => store !== 'js')), 'resp');
+    const ignore = (): void => {};
+    this.#send(client, `${call(countMatches, [name])} ${name}-*-match`, ignore, ignore);
+    this.#create(creator, name, 0, () => {
+      creator.close();
+      done();
+    });
+  }
+
+  /** `created`: the number of matching keys at the last reading without the count. */
+  #create(creator: SimClient, name: string, created: number, done: () => void): void {
+    const next = (): void => this.#create(creator, name, created + 1, done);
+    this.#send(creator, `MSET ${name}-${created}-match 1 ${name}-other ${created}`, done, () =>
+      this.#send(creator, `GET ${name}`, done, (reply) => {
+        const counted = textOf(reply);
+        if (counted !== null && Number(counted) !== created && Number(counted) !== created + 1)
+          throw new Violation('listings', `${name} is ${counted}, with ${created} matching keys before it`);
+        if (counted !== null || created === maxCreated) done();
+        else this.#works.stage.cluster.clients.timers.after(stepMs, next);
+      }),
+    );
   }
 
   /** `fewest`: the number of keys at the last reading without the count. */
