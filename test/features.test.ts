@@ -57,8 +57,8 @@ it('a script wakes a blocked client of another node', async () => {
 });
 
 it('a long script runs on a thread', async () => {
-  const source = "local n = 0 for i = 1, 1e6 do n = n + 1 end return redis.call('INCRBY', KEYS[1], n)";
-  expect(await redis(2)('EVAL', source, '1', 'sum')).toBe(':1000000\r\n');
+  const source = "local n = 0 for i = 1, 3e6 do n = n + 1 end return redis.call('INCRBY', KEYS[1], n)";
+  expect(await redis(2)('EVAL', source, '1', 'sum')).toBe(':3000000\r\n');
 });
 
 it('a message reaches a subscriber of another node', async () => {

@@ -61,7 +61,8 @@ export interface Server {
   askLeader(request: ClusterRequest, patienceMs: number): Promise<string>;
 }
 
-const defaultThresholds: Executor['thresholds'] = {
+const defaultThresholds = {
+  scriptSteps: 2_500_000,
   roundBytes: 17 * 1024 ** 2,
   pieceBytes: 1024 ** 2,
   optimisticKeys: 2_000,
@@ -101,7 +102,11 @@ export class Executor {
     this.cursors = new ClusterCursors(replica);
     this.lease = new WriteLease(replica);
     this.reservations = new Reservations(replica);
-    this.thresholds = { ...defaultThresholds, ...replica.options.thresholds };
+    this.thresholds = {
+      ...defaultThresholds,
+      scriptMs: replica.options.electionMs[0] / 4,
+      ...replica.options.thresholds,
+    };
     this.longRequests = new LongRequests(this);
     this.#legacyWrites = new LegacyWrites(this);
   }

@@ -58,7 +58,7 @@ export class Reading {
     const { applied, logTime } = store;
     const wallTime = consensus.logTime.wallAt(applied);
     const surroundings = { logTime, wallTime, random: env.random, cursors, limits };
-    const slice = new Slice(workClock);
+    const slice = new Slice(workClock, this.#executor.thresholds);
     let done = 0;
     for (; done < this.#ready.length && !slice.isOver; done++) {
       const { read, reject } = this.#ready[done]!;

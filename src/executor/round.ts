@@ -87,7 +87,7 @@ export class Round {
     const { logicalBytes, limitBytes } = store.stats();
     this.#executor = executor;
     this.#keyspace = new Keyspace(executor.hits.source, surroundings);
-    this.#slice = new Slice(executor.replica.workClock);
+    this.#slice = new Slice(executor.replica.workClock, executor.thresholds);
     this.#writer = new RoundWriter(store.applied, store.crc32c);
     this.#base = store.applied;
     this.#usedBytes = logicalBytes;

@@ -72,16 +72,47 @@ const shortCpuMs = 40;
 
 export type RunClock = Pick<Clock, 'monotonic' | 'cpu'>;
 
+/**
+ * What scripts may take beyond `shortSteps`, in all. A thread, a conflict, a reservation and a second run would cost
+ * them many times as much.
+ */
+export interface ScriptAllowance {
+  readonly scriptSteps: number;
+  readonly scriptMs: number;
+}
+const noAllowance: ScriptAllowance = { scriptSteps: shortSteps, scriptMs: shortMs };
+
 class ShortBudget extends Budget {
   readonly #clock: RunClock;
   #cpuUntil: number;
   #hasCompiled = false;
+  readonly #allowance: ScriptAllowance;
+  readonly #began: number;
+  #stepsOfScripts = 0;
 
-  constructor(clock: RunClock) {
-    const until = clock.monotonic() + shortMs;
-    super(shortSteps, undefined, () => clock.monotonic() > until && clock.cpu() > this.#cpuUntil);
+  constructor(clock: RunClock, allowance: ScriptAllowance) {
+    super(shortSteps, undefined, () => this.#isLate());
     this.#clock = clock;
+    this.#allowance = allowance;
+    this.#began = clock.monotonic();
     this.#cpuUntil = clock.cpu() + shortCpuMs;
+  }
+
+  #isLate(): boolean {
+    const maxMs = this.steps > shortSteps ? Math.min(this.#allowance.scriptMs, shortMs) : shortMs;
+    return this.#clock.monotonic() - this.#began > maxMs && this.#clock.cpu() > this.#cpuUntil;
+  }
+
+  override scripting<T>(work: () => T): T {
+    const { scriptSteps } = this.#allowance;
+    const before = this.steps;
+    this.limitTo(scriptSteps);
+    try {
+      return work();
+    } finally {
+      this.#stepsOfScripts += this.steps - before;
+      this.limitTo(Math.min(shortSteps + this.#stepsOfScripts, scriptSteps));
+    }
   }
 
   /** A new process takes up to 90 ms of CPU time to compile a script of BullMQ. So one compilation counts apart. */
@@ -99,7 +130,7 @@ class ShortBudget extends Budget {
 }
 
 /** The budget of a run on the node's thread that begins now. */
-export const shortBudget = (clock: RunClock): Budget => new ShortBudget(clock);
+export const shortBudget = (clock: RunClock, allowance = noAllowance): Budget => new ShortBudget(clock, allowance);
 
 /** What a request may hold on the node's thread. Commands such as SETRANGE make much of few bytes. */
 const maxShortBytes = 32 * 1024 ** 2;
@@ -236,7 +267,9 @@ function evaluate(script: Script, keyspace: Keyspace, budget: Budget, code: stri
     return reply;
   };
   keyspace.isInScript = true;
-  return runLua(script, { permissions, random, call, grant: (quarters) => keyspace.grant(quarters) }, budget);
+  return budget.scripting(() =>
+    runLua(script, { permissions, random, call, grant: (quarters) => keyspace.grant(quarters) }, budget),
+  );
 }
 
 /** Ends a request before it takes the memory for more than it could commit. It may still delete some of that. */

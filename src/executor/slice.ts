@@ -5,7 +5,14 @@ import type { Allowed, Changes, Keyspace } from '../commands/keyspace.js';
 import { Failure, type Reply } from '../commands/replies/reply.js';
 import { maxWords } from '../store/packed-words.js';
 import { blockedAsTexts, type Call, noReplies, partsOf, type Stop } from './request.js';
-import { noChanges, type Program, type RunClock, runRequest, shortBudget } from './run-request.js';
+import {
+  noChanges,
+  type Program,
+  type RunClock,
+  runRequest,
+  type ScriptAllowance,
+  shortBudget,
+} from './run-request.js';
 
 /** A few milliseconds. Steps decide, so that a busy machine makes the same rounds as an idle one. */
 const maxSteps = 450_000;
@@ -18,10 +25,12 @@ export const revoked = new Failure('NOPERM this user no longer has the permissio
 
 export class Slice {
   readonly clock: RunClock;
+  readonly allowance: ScriptAllowance | undefined;
   readonly #until: number;
   #steps = 0;
 
-  constructor(clock: RunClock) {
+  constructor(clock: RunClock, allowance?: ScriptAllowance) {
+    this.allowance = allowance;
     this.clock = clock;
     this.#until = clock.monotonic() + maxMs;
   }
@@ -55,7 +64,7 @@ export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, sl
     keyspace.begin(permissions);
     return { reply: revoked, changes: noChanges };
   }
-  const budget = shortBudget(slice.clock);
+  const budget = shortBudget(slice.clock, slice.allowance);
   const outcome = runRequest({ program, permissions, watched, answers }, keyspace, budget);
   slice.count(budget.steps);
   if (outcome.kind === 'done') return outcome;

@@ -24,7 +24,7 @@ export class Budget {
   readonly thread: OwnThread | undefined;
   /** Ends a run whose steps take too long. */
   readonly isLate: () => boolean;
-  readonly #maxSteps: number;
+  #maxSteps: number;
   #nextCheck = 0;
 
   constructor(maxSteps: number, thread?: OwnThread, isLate = () => false) {
@@ -43,6 +43,16 @@ export class Budget {
   settle(steps: number): void {
     this.steps += steps;
     this.#check();
+  }
+
+  /** Runs a script. A budget may give it more steps than other work. */
+  scripting<T>(work: () => T): T {
+    return work();
+  }
+
+  protected limitTo(maxSteps: number): void {
+    this.#maxSteps = maxSteps;
+    this.#nextCheck = Math.min(this.#nextCheck, maxSteps);
   }
 
   /** Compiles a script for the cache. A budget with a clock may leave that time out. */

@@ -21,6 +21,9 @@ export interface Thresholds {
   /** Keys that a long request writes, and that it reads or lists, without a reservation. */
   readonly optimisticKeys: number;
   readonly optimisticChecks: number;
+  /** Of the scripts of a request on the node's own thread. */
+  readonly scriptSteps: number;
+  readonly scriptMs: number;
   /** Of the entries that a trim removes without the trash. */
   readonly trimEntries: number;
 }

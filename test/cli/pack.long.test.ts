@@ -203,7 +203,7 @@ describe('the package', () => {
       require('distributed').startNode({ dataDir: 'embedded', port: 0, log() {} }).then((node) => node.stop());`;
     execFileSync(process.execPath, ['--no-experimental-require-module', '-e', common], { cwd: there });
     const redis = new RespConnection(port);
-    redis.send(request('EVAL', "for i = 1, 3e5 do end return 'on a thread'", '0'));
+    redis.send(request('EVAL', "for i = 1, 3e6 do end return 'on a thread'", '0'));
     expect(await redis.reply()).toContain('on a thread');
     redis.close();
     await expectPage(run(join(there, 'node_modules/.bin/distributed'), ['ui', '--at', `127.0.0.1:${port}`], there));

@@ -125,7 +125,7 @@ it.each(
 });
 
 /** Cleaning so many jobs takes more steps than a round allows, and fewer keys than data version 6 can commit. */
-const oldJobs = 800;
+const oldJobs = 6_000;
 
 /** Runs `clean` through one node after the other, without a pause, so that every step of an upgrade meets one. */
 function startCleaning({ nodes }: Cluster) {

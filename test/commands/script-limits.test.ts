@@ -244,3 +244,17 @@ it.each([
   const budget = new Budget(1e9, { depth: 200, mayGoOn: () => true });
   expect(reply(source, holding(), budget)).toMatch(/^\$\d+\r\n.*not enough memory/);
 });
+
+it('a script gets its allowance of steps in a round, within its time, and commands do not', () => {
+  const medium = (msALook = 0) => {
+    let now = 0;
+    const clock = { monotonic: () => (now += msALook), cpu: () => now };
+    return shortBudget(clock, { scriptSteps: 2_500_000, scriptMs: 100 });
+  };
+  expect(reply('for i = 1, 2e6 do end', holding(), medium())).toBe('$-1\r\n');
+  expect(reply('for i = 1, 3e6 do end', holding(), medium())).toBe('overrun');
+  expect(reply('for i = 1, 2e6 do end', holding(), medium(3))).toBe('overrun');
+  const budget = medium();
+  expect(reply('return 1', holding(), budget)).toBe(':1\r\n');
+  expect(() => budget.spend(300_000)).toThrow();
+});

@@ -96,7 +96,7 @@ describe('an embedded node', () => {
     const port = Number(node.address.split(':')[1]);
     const [endless, other] = [new RespConnection(port), new RespConnection(port)];
     endless.send(request('EVAL', 'while true do end', '0'));
-    other.send(request('EVAL', 'for i = 1, 3e5 do end return 7', '0'));
+    other.send(request('EVAL', 'for i = 1, 3e6 do end return 7', '0'));
     expect(await other.reply()).toBe(':7\r\n');
     await node.stop();
     expect(await endless.reply()).toMatch(/^-.*; nothing was done/);

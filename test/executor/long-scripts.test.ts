@@ -9,7 +9,10 @@ import { versions } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 
 async function started(seed: string, version = versions.newest, scriptTimeoutMs = 5_000) {
-  const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm'], { scriptTimeoutMs });
+  const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm'], {
+    scriptTimeoutMs,
+    thresholds: { scriptSteps: 250_000 },
+  });
   class OlderStore extends WasmStore {
     override readonly versions = { oldest: 1, newest: version };
   }

@@ -10,7 +10,13 @@ import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { versions } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 
-const thresholds = { optimisticKeys: 20, optimisticChecks: 50, roundBytes: 2_000, pieceBytes: 500 };
+const thresholds = {
+  optimisticKeys: 20,
+  optimisticChecks: 50,
+  roundBytes: 2_000,
+  pieceBytes: 500,
+  scriptSteps: 250_000,
+};
 const script = (source: string, ...keys: readonly string[]) =>
   ['EVAL', source.replaceAll(' ', '\t'), keys.length, ...keys].join(' ');
 /** A simulated thread takes about so many ms for this. */

@@ -75,7 +75,7 @@ function roundWith({
     fake({
       replica,
       limits: maxLimits,
-      thresholds: { roundBytes: 2 ** 24 },
+      thresholds: { roundBytes: 2 ** 24, scriptSteps: 250_000, scriptMs: 100 },
       reservations: {},
       hits: { source: store },
       evictor: { defers: () => false, endRound: () => {} },

@@ -22,7 +22,7 @@ import { stillClock } from '../support/still-clock.js';
 const keys = Array.from({ length: 100 }, (_, i) => `app:${100 + i}`);
 
 async function started(seed: string): Promise<SimCluster> {
-  const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm']);
+  const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm'], { thresholds: { scriptSteps: 250_000 } });
   cluster.startAll();
   await cluster.until(() => cluster.nodes.every(({ running }) => running !== undefined));
   await cluster.sleep(3_000);

@@ -16,7 +16,7 @@ const scripts = {
   plain: `redis.call('set', ARGV[1] .. redis.call('incr', ARGV[1]) % 5, 1, 'px', 1e6) ${count}`,
   shared: `redis.call('incr', 'shared') redis.call('incr', KEYS[2]) ${count}`,
   listing: `redis.call('set', KEYS[1] .. ':listed', #redis.call('keys', ARGV[1] .. '*'), 'px', 1e6) ${count}`,
-  long: `for i = 1, 3e5 do end ${count}`,
+  long: `for i = 1, 3e6 do end ${count}`,
 };
 const kinds = Object.keys(scripts) as (keyof typeof scripts)[];
 

@@ -32,6 +32,8 @@ export interface Plan {
   readonly hasQueues: boolean;
   /** Whether the kernels have so little memory that large requests do not fit beside the data. */
   readonly isNearlyFull: boolean;
+  /** Whether scripts get the usual steps in a round. */
+  readonly hasMediumScripts: boolean;
   /** Whether a cache keeps the data at the memory limit. */
   readonly hasCache: boolean;
   /** The newest data version that the nodes know at first, and when, in ms of faults, their rolling upgrade begins. */
@@ -111,6 +113,7 @@ export function planOf(seed: number | string, options: PlanOptions): Plan {
     isSecure,
     hasQueues,
     isNearlyFull,
+    hasMediumScripts: new SeededRandom(`${seed}/scripts`).chance(0.15),
     hasCache: !hasSmallDisks && !isNearlyFull && new SeededRandom(`${seed}/cache`).chance(0.25),
     upgrade: older.chance(0.2) ? { from: older.pick([6, 7]), at: older.between(0.1, 0.6) * ms } : undefined,
     ms,

@@ -223,6 +223,8 @@ class SeedRun {
       // This applies to node 1, too, if it starts again without its folder.
       ...(founding === 'one by one' ? { peers: undefined, join: others } : {}),
       ...(this.#plan.hasCache && { memoryLimitBytes: cacheLimitBytes }),
+      // The scripts of the workloads need threads at a tenth of the usual steps.
+      ...(!this.#plan.hasMediumScripts && { thresholds: { ...this.#plan.options.thresholds, scriptSteps: 250_000 } }),
       makeStore: (options) => this.#makeStore(store, options),
     };
   }

@@ -89,7 +89,7 @@ export class Holder {
 
   async #send(member: NodeId, { seed, hashes, ranges }: Footprint): Promise<number> {
     // An older member ignores the odd word after the pairs of bounds, and so reserves the whole ranges.
-    const words = [...ranges.flatMap(([from, to]) => [from, to]), JSON.stringify(ranges.map((range) => range[2]))];
+    const words = [...ranges.flatMap((range) => range.slice(0, 2)), JSON.stringify(ranges.map((range) => range[2]))];
     for (let first = 0; ; first += hashesInPart) {
       const isLast = first + hashesInPart >= hashes.length;
       const part = textOf(hashes.subarray(first, first + hashesInPart));

@@ -10,7 +10,7 @@ import { inCluster, isolate, tapped, track } from './support.js';
 
 /** Starts a script on node 1 that increments `hot`, and keeps it reserved for more than so many seconds. */
 async function reserve(cluster: SimCluster, seconds: number) {
-  const fill = "for i = 1, 6000 do redis.call('set', 'k' .. i, 1) end";
+  const fill = "for i = 1, 6000 do redis.call('set', 'k' .. i, 1) end for i = 1, 3e6 do end";
   // The second run has the reservation. It takes the time without the steps.
   const run = vi.spyOn(scriptTask as { run: typeof runTask }, 'run');
   run.mockImplementationOnce(runTask).mockImplementationOnce((input, context) => {

@@ -63,7 +63,7 @@ export class RoundsOnStore {
     let reads = 0;
     const source: Source = {
       read: (key, timeMs) => store.read(key, timeMs),
-      keys: (...range) => store.keys(...range),
+      keys: (from, to, limit, timeMs, onSkip) => store.keys(from, to, limit, timeMs, onSkip),
       count: (timeMs) => store.count(timeMs),
       page: (key) => {
         reads++;

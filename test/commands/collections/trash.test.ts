@@ -96,7 +96,7 @@ describe('trash', () => {
   it('is made by a trim in a script on a thread', async () => {
     const { cluster, leader } = await start('trim on a thread');
     const client = cluster.client(leader, 'resp');
-    const script = "for/i=1,1e6/do/end/return/redis.call('ltrim','list',-2,-1)".replaceAll('/', '--[[]]');
+    const script = "for/i=1,3e6/do/end/return/redis.call('ltrim','list',-2,-1)".replaceAll('/', '--[[]]');
     expect(await client.ask(`EVAL ${script} 0`)).toBe('OK');
     await cluster.until(() => cluster.nodes.every(isFreed));
     expect(await client.ask('LLEN list')).toBe('(integer) 2');

@@ -81,7 +81,7 @@ describe('a full cache', () => {
   it('makes space for a long script that has reserved all of it', () =>
     withCache(8, async ({ client, count }) => {
       await send(client, 9_000, sets('c/'));
-      const script = `redis.call('keys','*')for\ti=1,3000\tdo\tredis.call('set','d/'..i,ARGV[1])end`;
+      const script = `redis.call('keys','*')for\ti=1,3000\tdo\tredis.call('set','d/'..i,ARGV[1])end\tfor\ti=1,3e6\tdo\tend`;
       expect(await client.ask(`EVAL ${script} 0 ${value}`)).toBe('(nil)');
       expect(await count('d/')).toBe(3_000);
     }));

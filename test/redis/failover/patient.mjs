@@ -8,7 +8,7 @@ const redis = await run('docs/redis.md', 'redis', { ports: process.argv.slice(2)
 const subscriber = redis.duplicate();
 await subscriber.subscribe('news');
 // This script starts the thread, which takes seconds on a busy machine.
-await redis.eval('for i = 1, 3e5 do end', 0);
+await redis.eval('for i = 1, 3e6 do end', 0);
 let closes = 0;
 for (const client of [redis, subscriber]) client.on('error', () => {}).on('close', () => closes++);
 const error = await redis.eval('while true do end', 0).catch(({ message }) => message);

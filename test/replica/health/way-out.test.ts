@@ -116,8 +116,8 @@ describe('at the memory limit', () => {
 
   it.each([
     ['in a round', ''],
-    ['on a thread', 'for i = 1, 3e5 do end'],
-    ['as a chain', "for i = 1, 3e3 do redis.call('set', i, 1) redis.call('del', i) end"],
+    ['on a thread', 'for i = 1, 3e6 do end'],
+    ['as a chain', "for i = 1, 3e3 do redis.call('set', i, 1) redis.call('del', i) end for i = 1, 3e6 do end"],
   ])('a script with allow-oom uses the share of consumers and no more, %s', (_, work) =>
     inCluster(async (cluster) => {
       await overfilled(cluster);

@@ -58,7 +58,7 @@ it('has a reply of one line to every one, and none with --store js', async () =>
 
 it.each([
   ['in a round', ''],
-  ['on a thread', 'for i = 1, 400000 do end'],
+  ['on a thread', 'for i = 1, 3e6 do end'],
 ])('answers ERR to a script that fails %s only if it has had no effect', async (_, delay) => {
   const failing = (call: string) => `EVAL "${delay} redis.call(${call}) return redis.error_reply('TRYAGAIN no')" 0`;
   const thrown = `EVAL "${delay} redis.call('DEL', 'f') error('no')" 0`;
