@@ -76,6 +76,7 @@ export {
   refuseHeld,
   refuseStaleReads,
   acceptOnlyDeletions,
+  limitEntries,
   setProtocol,
 } from './front/host';
 export { waitsDue, watchWork } from './front/changes/waits';

@@ -172,6 +172,12 @@ export function acceptOnlyDeletions(on: u32): void {
   front.deletionsOnly = on;
 }
 
+/** The open entry is full at so many bytes from now on. */
+export function limitEntries(bytes: u32): void {
+  front.maxEntry = bytes;
+  front.full = bytes;
+}
+
 /** With 1, the front refuses GET key STALE. */
 export function refuseStaleReads(on: u32): void {
   front.refusesStale = on;

@@ -22,6 +22,7 @@ import type { Thresholds } from '../replica/options.js';
 import type { Replica } from '../replica/replica.js';
 import { isConfig } from '../store/rounds.js';
 import { Caches } from './caches/caches.js';
+import { EntryLimit } from './caches/entry-limit.js';
 import { Evictor } from './caches/evictor.js';
 import { Hits } from './caches/hits.js';
 import type { Client } from './client.js';
@@ -79,6 +80,7 @@ export class Executor {
   readonly rounds = new Leader(this);
   readonly dispatcher = new Dispatcher(this);
   readonly evictor = new Evictor(this);
+  readonly entryLimit = new EntryLimit(this);
   readonly caches: Caches;
   readonly hits: Hits;
   readonly matcher: Matcher;

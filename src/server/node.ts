@@ -164,6 +164,7 @@ export class Node implements Application, Server {
   endIteration(): void {
     this.#waits.look();
     this.executor.hits.report();
+    this.executor.entryLimit.look();
   }
 
   everySecond(now: number): void {
@@ -171,6 +172,7 @@ export class Node implements Application, Server {
     this.localAdmin.look();
     this.#announcer.look();
     this.pubsub.relay.look();
+    this.executor.entryLimit.look();
     this.executor.longRequests.scripts.look(now);
     this.executor.reservations.look();
   }

@@ -398,6 +398,8 @@ export interface Store extends Snapshots {
    * When the first command of the open entry arrived, by the clock of `ingest`. Meaningless while the entry is empty.
    */
   readonly openSince: number;
+  /** Lowers `StoreLimits.maxEntry` to this, until the next call. Only the kernel can do this. */
+  limitEntries?(bytes: number): void;
   /** Closes the open entry; undefined when it holds no command. Any number of sealed entries may be undecided. */
   seal(): SealedEntry | undefined;
   /**

@@ -63,6 +63,7 @@ export class WasmFront {
   private readonly alive: number;
   private readonly aliveMask: number;
   private readonly all: number;
+  private readonly maxEntry: number;
   private readonly ask: number;
   private readonly maxStaging: number;
   private readonly now: () => number;
@@ -93,6 +94,7 @@ export class WasmFront {
     this.ask = kernel.constant('ASK');
     const { maxKey, maxValue, maxLine, maxReply, maxTransaction, maxEntry } = limits;
     this.u32.set([maxKey, maxValue, maxLine, maxReply, maxTransaction, maxEntry], this.argsAt / 4);
+    this.maxEntry = maxEntry;
     kernel.judge = (slot, command, words, count) => this.judge(slot, command, words, count);
     kernel.owner = (slot) => this.owners[slot]?.() ?? 0;
     this.exports.frontInit!();
@@ -205,6 +207,10 @@ export class WasmFront {
     if (isReserved) kernel.reserves = (at, length) => isReserved(kernel.bytesTo(at + length), at, at + length);
     else kernel.reserves = () => false;
     this.exports.setReserved!(isReserved ? 1 : 0);
+  }
+
+  limitEntries(bytes: number): void {
+    this.exports.limitEntries!(Math.min(bytes, this.maxEntry));
   }
 
   acceptOnlyDeletions(on: boolean): void {

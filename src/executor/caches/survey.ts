@@ -46,7 +46,8 @@ export function* evictableKeys(store: Store, ranges: readonly KeyRange[]): Gener
 export class Survey {
   readonly #store: Store;
   readonly #keys: Iterator<string, undefined>;
-  #bytes = 0;
+  /** Found so far. */
+  bytes = 0;
   #keysLeft = maxKeysPerRound;
 
   constructor(store: Store, ranges: readonly KeyRange[]) {
@@ -63,13 +64,13 @@ export class Survey {
 
   /** Whether the caches hold so many logical bytes. Undefined: ask again in the next round. */
   finds(bytes: number): boolean | undefined {
-    for (; this.#bytes < bytes; this.#keysLeft--) {
+    for (; this.bytes < bytes; this.#keysLeft--) {
       if (this.#keysLeft === 0) return undefined;
       const key = this.#keys.next().value;
       if (key === undefined) return false;
       const found = this.#store.read(key, this.#store.logTime);
       if (found)
-        this.#bytes += logicalSize(key.length, found.value.length) + (hasPages(found) ? pageBytesOf(found.value) : 0);
+        this.bytes += logicalSize(key.length, found.value.length) + (hasPages(found) ? pageBytesOf(found.value) : 0);
     }
     return true;
   }

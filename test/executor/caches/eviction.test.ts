@@ -70,6 +70,13 @@ describe('a full cache', () => {
       expect(stores[0]!.stats().logicalBytes / MIB).toSatisfy((used: number) => used > 3.5 && used <= 4);
     }));
 
+  it('takes a pipeline that is larger than the space which other data leaves', () =>
+    withCache(4, async ({ cluster, client }) => {
+      await send(client, 3_650, sets('d/'));
+      await cluster.sleep(1_100);
+      expect(await send(client, 200, (n) => `SET c/${n} ${'v'.repeat(16_000)}`, 200)).toEqual([]);
+    }));
+
   it('takes large values beside a flood of small ones', () =>
     withCache(32, async ({ cluster, client }) => {
       await send(client, 32_000, sets('c/old'), 1_000);

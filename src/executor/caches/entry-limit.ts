@@ -1,0 +1,46 @@
+/**
+ * The leader evicts between entries, not between the commands of one. So where other data leaves the caches little
+ * space, each node seals entries that are small enough to fit into it.
+ */
+
+import type { Executor } from '../executor.js';
+import { Survey } from './survey.js';
+
+const MIB = 1024 ** 2;
+/** A command takes up to this multiple of its bytes of the memory limit. */
+const maxExpansion = 4;
+/** With so much space, entries of the usual size fit. */
+const ampleBytes = maxExpansion * MIB;
+const minEntryBytes = 8 * 1024;
+const lookMs = 250;
+
+export class EntryLimit {
+  readonly #executor: Executor;
+  #lookedAt = Number.NEGATIVE_INFINITY;
+  #applied = 0;
+
+  constructor(executor: Executor) {
+    this.#executor = executor;
+  }
+
+  /** To be called at the end of each loop iteration, and every second. */
+  look(): void {
+    const { caches, replica } = this.#executor;
+    const { store } = replica;
+    if ((caches.list.length === 0 && this.#applied === 0) || store.loading) return;
+    if (this.#applied === store.applied || replica.now() - this.#lookedAt < lookMs) return;
+    [this.#lookedAt, this.#applied] = [replica.now(), caches.list.length === 0 ? 0 : store.applied];
+    store.limitEntries?.(Math.max(this.#space() / maxExpansion, minEntryBytes));
+  }
+
+  /** A lower bound for the logical bytes that are free or evictable, unless they are ample. */
+  #space(): number {
+    const { caches, replica } = this.#executor;
+    const { limitBytes, logicalBytes } = replica.store.stats();
+    if (caches.list.length === 0 || limitBytes === 0) return ampleBytes;
+    const freeBytes = Math.max(limitBytes - logicalBytes, 0);
+    const survey = new Survey(replica.store, caches.ranges);
+    survey.finds(ampleBytes - freeBytes);
+    return freeBytes + survey.bytes;
+  }
+}
