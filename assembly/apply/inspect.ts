@@ -77,11 +77,11 @@ export function earliestDeadline(): f64 {
 }
 
 /**
- * Finds the published record whose key is at ARGS, if it is live at log time `time`. Returns the value's length, or -1
- * when there is no such record.
+ * Finds the published record whose key is at ARGS, if it is live at log time `time`; or that at revision `pinned`,
+ * unless this is 0. Returns the value's length, or -1 when there is no such record.
  */
-export function findValue(keyLen: u32, kind: u32, time: f64): i32 {
-  const record = findAt(ARGS_BASE, keyLen, kind, published(), <u64>time);
+export function findValue(keyLen: u32, kind: u32, time: f64, pinned: f64): i32 {
+  const record = findAt(ARGS_BASE, keyLen, kind, pinned > 0 ? <u64>pinned : published(), <u64>time);
   if (!record) return -1;
   store<u32>(ARGS_BASE, record.value);
   store<u32>(ARGS_BASE, record.type, 4);

@@ -280,7 +280,8 @@ export interface ThreadTask<Input, Output> {
   /** The URL of a module that exports `run` under the function's own name. */
   readonly module: string;
   readonly run: (input: Input, context: ThreadContext) => Output;
-  readonly heapMb: number;
+  /** Limit for its live data. Default: a quarter of the process's memory. Beside other tasks it may get less. */
+  readonly heapMb?: number;
   readonly stackMb: number;
 }
 

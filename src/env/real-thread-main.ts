@@ -5,7 +5,7 @@ import type { ThreadContext, ThreadResult, ThreadTask } from './env.js';
 import { collectGarbage } from './memory.js';
 import type { ThreadData } from './real-threads.js';
 
-const { module, name, heapMb, stackMb, memoryBytes } = workerData as ThreadData;
+const { module, name, heapMb, stackMb, memoryBytes, id, largeOwner } = workerData as ThreadData;
 const run = ((await import(module)) as Record<string, ThreadTask<unknown, unknown>['run']>)[name]!;
 
 const MIB = 1024 ** 2;
@@ -15,6 +15,8 @@ const maxBytes = Math.min(heapMb * MIB, Math.max(memoryBytes / 4, 64 * MIB), get
 const maxResidentBytes = memoryBytes - Math.max(memoryBytes / 16, 32 * MIB);
 /** A task may always have this much, live and as garbage: it is not the one that has filled the process. */
 const minBytes = 8 * MIB;
+/** Only one task at a time may take more than this. Another one ends, so that its caller can run it alone. */
+const shareBytes = memoryBytes / 16;
 /** More than the young generation holds, so short tasks do not leave so much. */
 const largeBytes = 64 * MIB;
 
@@ -34,6 +36,11 @@ let liveBytes = idleBytes;
 function isHeapFull(): boolean {
   const bytes = usedBytes();
   liveBytes = Math.min(liveBytes, bytes);
+  if (bytes - idleBytes > shareBytes && ![0, id].includes(Atomics.compareExchange(largeOwner, 0, 0, id))) {
+    collectGarbage();
+    liveBytes = usedBytes();
+    return liveBytes - idleBytes > shareBytes / 2;
+  }
   const garbage = bytes - liveBytes;
   if (garbage < minBytes || (garbage < maxBytes / 2 && !isProcessFull())) return false;
   collectGarbage();

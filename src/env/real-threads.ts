@@ -10,7 +10,13 @@ export interface ThreadData {
   readonly stackMb: number;
   /** What the whole process may use. */
   readonly memoryBytes: number;
+  /** From 1. */
+  readonly id: number;
+  /** Shared by all threads: the id of the one whose call may outgrow its share of the memory, or 0. */
+  readonly largeOwner: Int32Array;
 }
+
+const MIB = 1024 ** 2;
 
 /**
  * When a large allocation passes V8's limit for a thread's heap, the whole process aborts. So that limit is this many
@@ -31,8 +37,12 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
   #done: ((result: ThreadResult<Output>) => void) | undefined;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor({ module, run, heapMb, stackMb }: ThreadTask<Input, Output>, memoryBytes: number) {
-    this.#data = { module, name: run.name, heapMb, stackMb, memoryBytes };
+  constructor(
+    { module, run, heapMb, stackMb }: ThreadTask<Input, Output>,
+    shared: Pick<ThreadData, 'memoryBytes' | 'id' | 'largeOwner'>,
+  ) {
+    const ofProcess = Math.max(Math.floor(shared.memoryBytes / 4 / MIB), 64);
+    this.#data = { module, name: run.name, heapMb: heapMb ?? ofProcess, stackMb, ...shared };
   }
 
   call(input: Input, maxMs: number, done: (result: ThreadResult<Output>) => void): void {
@@ -81,12 +91,19 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
     this.#done = undefined;
     clearTimeout(this.#timer);
     if ('end' in result) this.stop();
+    else this.#releaseMemory();
     done?.(result);
+  }
+
+  #releaseMemory(): void {
+    Atomics.compareExchange(this.#data.largeOwner, 0, this.#data.id, 0);
   }
 
   stop(): void {
     clearTimeout(this.#timer);
-    if (this.#worker) this.#ended = Promise.all([this.#ended, this.#worker.terminate()]).then(() => {});
+    if (this.#worker)
+      this.#ended = Promise.all([this.#ended, this.#worker.terminate()]).then(() => this.#releaseMemory());
+    this.#releaseMemory();
     this.#worker = this.#done = undefined;
   }
 }
@@ -97,5 +114,9 @@ function endOf(error: unknown): ThreadEnd {
 }
 
 export function realThreads(memoryBytes?: number): Threads {
-  return { open: (task) => new RealThread(task, memoryBytes ?? memoryOfProcess()) };
+  const largeOwner = new Int32Array(new SharedArrayBuffer(4));
+  let id = 0;
+  return {
+    open: (task) => new RealThread(task, { memoryBytes: memoryBytes ?? memoryOfProcess(), id: ++id, largeOwner }),
+  };
 }

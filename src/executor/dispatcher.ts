@@ -29,6 +29,7 @@ import type { Executor } from './executor.js';
 import { failed } from './forwarder.js';
 import { listings } from './listing/listing.js';
 import { type Replies, splitReplies } from './long/bulk.js';
+import { isStreamable, streamRead } from './long/streamed-read.js';
 import { pause } from './pause.js';
 import {
   blockedIn,
@@ -98,6 +99,7 @@ export class Dispatcher {
         let replies: readonly Reply[] | undefined;
         if (calls.length === 0) replies = [await this.#alone(client, requests[at]!)];
         else if (calls[0]!.blocked) replies = await this.#wait(client, calls.shift()!);
+        else if (calls[0]!.isStreamed) replies = await this.#stream(client, calls.shift()!);
         else replies = await this.#advance(client, client, calls);
         if (replies === undefined) break;
         at += replies.length;
@@ -125,6 +127,15 @@ export class Dispatcher {
     const { connections } = this.#executor.server;
     for (let bytes = text; !connections.writeAhead(client, bytes); bytes = '')
       await new Promise<void>((resolve) => env.timers.after(cloggedMs, resolve));
+  }
+
+  /** Undefined: the connection is closed, and its later requests are dropped. */
+  async #stream(client: Client, { program }: Call): Promise<readonly Reply[] | undefined> {
+    try {
+      return (await streamRead(this.#executor, client, program as Args)) ? [''] : undefined;
+    } catch (error) {
+      return [encodeReply(client, asReply(error))];
+    }
   }
 
   /** The reply to a call that has found nothing. Undefined: its client has left, and its later requests are dropped. */
@@ -252,6 +263,7 @@ export class Dispatcher {
       return keys ? { blocked: waitOf(call.program as Args, { keys, timeoutMs: 0 }) } : {};
     },
     overrun: async (call, _, client) => {
+      if (isStreamable(call, client)) return { isStreamed: true };
       const { blocked, reply } = await this.#runLong(client, call);
       return blocked ? { blocked } : { reply };
     },

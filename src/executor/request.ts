@@ -24,6 +24,8 @@ export interface KeptScript extends Script {
 
 /** A request without its permissions, which the node that runs it looks up. */
 export interface Call extends Omit<Request, 'permissions'> {
+  /** Its reply is long, and is written as the client reads (long/streamed-read.ts). */
+  readonly isStreamed?: boolean;
   readonly sequenced?: Sequenced | undefined;
   /** All of its words. Then `program` has only the first ones, and must not run. */
   readonly bulk?: Bulk | undefined;

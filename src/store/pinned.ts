@@ -21,6 +21,10 @@ export interface PinnedState {
 
 export interface Pin {
   readonly state: PinnedState;
+  isHeld(): boolean;
+  /** For the node's own thread, while the pin is held. */
+  read(key: string): PinnedRecord | undefined;
+  page(key: string): string | undefined;
   /** False: the pin was released before. */
   release(): boolean;
 }

@@ -12,6 +12,7 @@
 import { HEADER_BYTES } from '../format/format.js';
 import { address, copyBytes, type Kernel, type KernelExports, loadKernel, Outcome } from '../kernel/kernel.js';
 import type { Crc32c } from '../log/types.js';
+import { Kind } from './collections.js';
 import { type Config, encodeConfig } from './config.js';
 import { crc32c as crc32cInScript } from './crc32c.js';
 import { originBytes } from './origins.js';
@@ -221,6 +222,9 @@ export class WasmState {
     const revision = this.exports.pinForReader!();
     const pin: Pin = {
       state: { kernel: this.kernel.shared, revision, timeMs, mark: this.exports.publishedMark!() },
+      isHeld: () => this.pins.has(pin),
+      read: (key) => this.published.read(key, 0, timeMs, revision),
+      page: (key) => this.published.read(key, Kind.page, 0, revision)?.value,
       release: () => {
         const wasHeld = this.pins.delete(pin);
         if (wasHeld) this.exports.unpinForReader!(revision);
@@ -302,7 +306,7 @@ export class WasmState {
 
   system(key: string): Uint8Array | undefined {
     this.u8.set(Buffer.from(key, 'latin1'), this.argsAt);
-    const length = this.exports.findValue!(key.length, 1, 0);
+    const length = this.exports.findValue!(key.length, 1, 0, 0);
     if (length < 0) return undefined;
     const from = this.u32[this.argsAt / 4]!;
     return this.kernel.u8.slice(from, from + length);

@@ -1,6 +1,7 @@
 /** The executor across nodes: batches, the leader's rounds, and what the node that was asked makes of them. */
 import { describe, expect, it, vi } from 'vitest';
 import { Keyspace } from '../../src/commands/keyspace.js';
+import { scriptTask } from '../../src/executor/long/task.js';
 import { SimCluster, type SimNode, type StoreKind } from '../../src/sim/cluster.js';
 import { versions } from '../../src/store/store.js';
 
@@ -142,4 +143,19 @@ describe('rounds', () => {
     expect(new Set(replies.slice(0, -1)).size).toBe(1);
     expect(replies.at(-1)).toBe('(integer) 1');
   });
+});
+
+it('a rate limiter that sums 5,000 entries for ten clients needs no thread', async () => {
+  const cluster = new SimCluster('limiter', ['wasm']);
+  cluster.startAll();
+  const entries = Array.from({ length: 5_000 }, (_, n) => `${n} ${n}:1`).join(' ');
+  while ((await cluster.ask(cluster.node(1), `ZADD window ${entries}`)) !== '(integer) 5000') await cluster.sleep(50);
+  const onThread = vi.spyOn(scriptTask as { run: typeof scriptTask.run }, 'run');
+  const sum = `local used = 0
+    for _, entry in ipairs(redis.call('zrange', KEYS[1], 0, -1)) do used = used + tonumber(entry:match(':(%d+)')) end
+    redis.call('zadd', KEYS[1], used, used .. ':1') return used`;
+  const replies = Array.from({ length: 10 }, () => cluster.client(cluster.node(1), 'resp').ask(script(sum, 'window')));
+  expect((await Promise.all(replies)).sort().at(-1)).toBe('(integer) 5009');
+  expect(onThread).not.toHaveBeenCalled();
+  onThread.mockRestore();
 });

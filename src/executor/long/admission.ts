@@ -9,6 +9,7 @@ export const stopping = new Failure('TRYAGAIN this node is stopping; nothing was
 
 interface Waiter {
   readonly keys: readonly string[];
+  readonly weight: number;
   /** Undefined: it is admitted. */
   leave(refusal: Failure | undefined): void;
 }
@@ -32,13 +33,15 @@ export class Admission {
     return this.#waiting.size > 0;
   }
 
-  /** Does work once it is admitted. Rejects with a Failure if it is not, such as the reason of `signal`. */
-  async run<T>(named: readonly string[], work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+  /** Does work once `weight` of the capacity is free. Else rejects with a Failure, such as the reason of `signal`. */
+  async run<T>(named: readonly string[], work: () => Promise<T>, signal?: AbortSignal, weight = 1): Promise<T> {
     if (this.#isStopped) throw stopping;
     const keys = named.map(nameOf);
     const isInOrder = this.#maxWaitMs === undefined;
     const refusal =
-      !(isInOrder && this.#waiting.size > 0) && this.#admit(keys) ? undefined : await this.#wait(keys, signal);
+      !(isInOrder && this.#waiting.size > 0) && this.#admit(keys, weight)
+        ? undefined
+        : await this.#wait(keys, weight, signal);
     if (refusal) {
       // It may have been all that held back the work behind it.
       if (isInOrder) this.#admitWaiting();
@@ -47,7 +50,7 @@ export class Admission {
     try {
       return await work();
     } finally {
-      this.#free++;
+      this.#free += weight;
       for (const key of keys) this.#keysInUse.delete(key);
       this.#admitWaiting();
     }
@@ -55,26 +58,26 @@ export class Admission {
 
   #admitWaiting(): void {
     for (const waiter of this.#waiting) {
-      if (this.#admit(waiter.keys)) waiter.leave(undefined);
+      if (this.#admit(waiter.keys, waiter.weight)) waiter.leave(undefined);
       else if (this.#maxWaitMs === undefined) break;
     }
   }
 
-  #admit(keys: readonly string[]): boolean {
-    if (this.#free === 0 || keys.some((key) => this.#keysInUse.has(key))) return false;
-    this.#free--;
+  #admit(keys: readonly string[], weight: number): boolean {
+    if (this.#free < weight || keys.some((key) => this.#keysInUse.has(key))) return false;
+    this.#free -= weight;
     for (const key of keys) this.#keysInUse.add(key);
     return true;
   }
 
-  #wait(keys: readonly string[], signal: AbortSignal | undefined): Promise<Failure | undefined> {
+  #wait(keys: readonly string[], weight: number, signal: AbortSignal | undefined): Promise<Failure | undefined> {
     return new Promise((resolve) => {
       const leave: Waiter['leave'] = (refusal) => {
         timer?.cancel();
         this.#waiting.delete(waiter);
         resolve(refusal);
       };
-      const waiter = { keys, leave };
+      const waiter = { keys, weight, leave };
       const maxMs = this.#maxWaitMs;
       const timer = maxMs === undefined ? undefined : this.#timers.after(maxMs, () => leave(contended));
       this.#waiting.add(waiter);

@@ -14,7 +14,7 @@ const successors = {
   running: ['running', 'reserving', 'committing', 'publishing'],
   reserving: ['reserving', 'running', 'checking'],
   /** Its thread repeats its reads, on a state that the leader watches. */
-  checking: ['reserving', 'uploading'],
+  checking: ['reserving', 'running', 'uploading'],
   uploading: ['reserving', 'committing'],
   committing: ['reserving', 'running', 'publishing'],
   /** It has its result, and sends its messages. */
@@ -49,6 +49,12 @@ export class Job {
     this.sequenced = sequenced;
     this.seed = seed;
     this.since = this.runSince = now;
+  }
+
+  /** Ends its reservation. One that waits for a thread must have none, or the two would wait for each other. */
+  release(): void {
+    this.holder?.end();
+    this.holder = undefined;
   }
 
   enter(state: JobState): void {

@@ -60,20 +60,18 @@ export class LongRequests {
       if (result !== 'overrun') return await this.#finish(job, result);
       // It keeps its thread while it publishes, so the messages that wait in a node are those of few requests.
       return await this.scripts.use(request.program, client, keys, async (worker) =>
-        this.#finish(job, await this.#long(job, worker)),
+        this.#finish(job, await this.#long(job, worker).finally(() => job.release())),
       );
     } catch (error) {
       throw error instanceof RunFailure ? error.of(request.program) : error;
     } finally {
       this.count--;
-      job.holder?.end();
+      job.release();
     }
   }
 
   async #finish(job: Job, result: Result): Promise<Result> {
     job.enter('publishing');
-    job.holder?.end();
-    job.holder = undefined;
     if (!(result.reply instanceof Repeated)) await this.#executor.dispatcher.publish(result.messages);
     return result;
   }

@@ -57,7 +57,7 @@ export class LongScripts {
     const one: LongScript = { script, client, controller: new AbortController(), isSlow: false };
     const begin = (worker: Worker): Promise<T> => {
       one.worker = worker;
-      return work(worker);
+      return work(worker).finally(() => delete one.worker);
     };
     this.#all.add(one);
     try {

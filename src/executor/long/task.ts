@@ -121,6 +121,5 @@ export function runTask(input: Input, context: ThreadContext): Output {
 export const scriptTask: ThreadTask<Input, Output> = {
   module: import.meta.url,
   run: runTask,
-  heapMb: 1_024,
   stackMb: 64,
 };

@@ -41,6 +41,8 @@ export class WorkerPool {
   readonly #members: readonly Member[];
   /** The last one was used last, so its thread is the most likely to be running. */
   readonly #free: Member[];
+  /** How often work has got a thread while other work had one. */
+  #overlaps = 0;
   #isStopped = false;
 
   constructor(
@@ -70,12 +72,25 @@ export class WorkerPool {
   /**
    * Gives work a thread until it is over. It waits for its turn, however long others occupy the threads, and for work
    * that has one of the same `keys`. The reason of `signal`, a Failure, ends that wait and fails the work's calls.
+   *
+   * Work that runs out of memory beside other work begins again, once it can have the memory of all threads.
    */
-  use<T>(keys: readonly string[], work: (worker: Worker) => Promise<T>, signal?: AbortSignal): Promise<T> {
-    return this.#admission.run(keys, () => this.#lend(work, signal), signal);
+  async use<T>(keys: readonly string[], work: (worker: Worker) => Promise<T>, signal?: AbortSignal): Promise<T> {
+    const overlaps = this.#overlaps;
+    try {
+      return await this.#admission.run(keys, () => this.#lend(work, signal), signal);
+    } catch (error) {
+      if (error !== outOfMemory || this.#overlaps === overlaps) throw error;
+    }
+    const alone = (): Promise<T> => {
+      for (const { thread } of this.#free.slice(0, -1)) thread.stop();
+      return this.#lend(work, signal);
+    };
+    return this.#admission.run(keys, alone, signal, this.#members.length);
   }
 
   async #lend<T>(work: (worker: Worker) => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+    if (this.#free.length < this.#members.length) this.#overlaps++;
     const member = this.#free.pop()!;
     const abort = () => this.#endCall(member, signal!.reason);
     member.idle?.cancel();
