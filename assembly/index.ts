@@ -7,7 +7,7 @@ export { apply, nothingStaged, run, stageRecord, stageSpace } from './apply/appl
 export {
   applied, countKeys, earliestDeadline, findKeys, findValue, keyPosition, logTime, randomKey, sampleKeys, stats,
 } from './apply/inspect';
-export { HITS_BASE, HITS_SIZE } from './layout';
+export { HITS_BASE, HITS_SIZE, KEY_COUNTS_STATE } from './layout';
 export { takeHits } from './table/hits';
 export { loadBegin, loadChunk, loadEnd } from './apply/load';
 export { setOrigin } from './apply/origins';
@@ -86,5 +86,6 @@ export { gatesHold } from './front/txn/gates';
 export { markExecAborted } from './front/redis/hosted';
 export { ingest, addInput, stagedFin, maxStaging, reserveInput } from './front/input/ingest';
 export { evalReads, readsShowTime, sealReads } from './front/reads/reads';
-export { TALLY_COMMANDS, TALLY_ERRORS } from './front/tally';
+export { setMonitoring } from './front/monitor';
+export { lastCommand, TALLY_COMMANDS, TALLY_ERRORS, tallyRequest } from './front/tally';
 export { rollBackIdle } from './front/txn/txn';

@@ -32,7 +32,8 @@
  *     0x00040000  0x00040000  F_WATCHERS  the watcher of each connection, or 0
  *     0x00080000  0x00080000  F_RELEASED  revisions that the front no longer holds
  *     0x00100000  0x00800000  F_CONN      connection records
- *     0x00900000  0x00400000  F_STAGING   bytes fed by clients
+ *     0x00900000  0x003e0000  F_STAGING   bytes fed by clients
+ *     0x00ce0000  0x00020000  F_LAST      the last command of each RESP connection (tally.ts)
  *     0x00d00000  0x00800000  F_BLOCKS    pages for the front's first blocks (alloc.ts)
  *     0x01500000  0x02100000  F_ENTRY     the open entry: space for a header, then the payload
  *     0x03600000  0x02800000  F_SPARE     a block for output when the heap has none (output.ts)
@@ -108,7 +109,8 @@ export const F_RELEASED: usize = 0x00080000;
 export const F_CONN: usize = 0x00100000;
 export const F_CONN_SIZE: u32 = 0x00800000;
 export const F_STAGING: usize = 0x00900000;
-export const F_STAGING_SIZE: u32 = 0x00400000;
+export const F_STAGING_SIZE: u32 = 0x003e0000;
+export const F_LAST: usize = 0x00ce0000;
 export const F_BLOCKS: usize = 0x00d00000;
 export const F_BLOCKS_SIZE: u32 = 0x00800000;
 export const F_ENTRY: usize = 0x01500000;
@@ -156,5 +158,6 @@ export const RING_STATE: u32 = 0x00017fc0;
 export const TRASH_STATE: u32 = 0x00018400;
 export const SPACE_STATE: u32 = 0x00018840;
 export const PENDING_STATE: u32 = 0x00018c80;
+export const KEY_COUNTS_STATE: u32 = 0x000190c0;
 /** The last 3.4 KiB. */
 export const ORDER_STATE: u32 = 0x0001f240;

@@ -10,6 +10,7 @@ import { chainReserve } from '../memory/chain';
 import { none, pad4 } from '../memory/memory';
 import { owedPages, pageBudget, reserve } from '../memory/pages';
 import { noteHit } from '../table/hits';
+import { countLookups } from '../table/key-counts';
 import { copyLarge, CURRENT, isLarge, stringLength } from '../table/large';
 import { RecordHeader } from '../table/record';
 import { findAt, findCurrent, newest, published, publishedTime, userKeys, visible } from '../table/version';
@@ -58,6 +59,13 @@ export function lookUp(key: usize, length: u32, current: bool): RecordHeader {
   return record;
 }
 
+/** As `lookUp`, for a read that is answered now. */
+function lookUpCounted(key: usize, length: u32, current: bool): RecordHeader {
+  const record = inline.always(lookUp(key, length, current));
+  countLookups(1, u32(!!record));
+  return record;
+}
+
 /** Whether a record that may be 0 is the head of a collection. No client may see the value of one. */
 // @ts-ignore: decorator
 @inline
@@ -76,7 +84,7 @@ export function readInteger(request: usize, current: bool): i64 {
   const kind = requestKind(request);
   if (kind == EXISTS) return countLive(request, current);
   if (kind == COUNT) return current ? userKeys() : visible.keys;
-  const record = lookUp(request + 8, load<u32>(request, 4), current);
+  const record = lookUpCounted(request + 8, load<u32>(request, 4), current);
   if (kind == TYPE) return !record ? -1 : <i64>record.shownType;
   const deadline = !record ? 0 : record.deadline;
   if (kind == EXPIRES) return dateOf(!!record, deadline, state.wallGap);
@@ -95,7 +103,7 @@ function countLive(request: usize, current: bool): i64 {
   const end = request + 8 + load<u32>(request, 4);
   let found = 0;
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
-    if (lookUp(key + 4, load<u32>(key), current)) found++;
+    if (lookUpCounted(key + 4, load<u32>(key), current)) found++;
   }
   return found;
 }
@@ -106,7 +114,7 @@ function countLive(request: usize, current: bool): i64 {
  */
 export function readCurrent(o: usize, to: u32, request: usize): void {
   const kind = requestKind(request);
-  if (kind == GET) putValue(o, to, lookUp(request + 8, load<u32>(request, 4), true));
+  if (kind == GET) putValue(o, to, lookUpCounted(request + 8, load<u32>(request, 4), true));
   else if (kind == MGET || kind == ENTRY) readMany(o, to, request, kind == ENTRY);
   else outcomes.putInteger(o, to, readInteger(request, true));
 }
@@ -177,7 +185,7 @@ function readMany(o: usize, to: u32, request: usize, asEntries: bool): void {
   let bytes: u32 = 0;
   let large: u64 = 0;
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
-    const record = lookUp(key + 4, load<u32>(key), true);
+    const record = lookUpCounted(key + 4, load<u32>(key), true);
     if (asEntries && isCollection(record)) return outcomes.putError(o, to, Err.WRONG_TYPE);
     elements++;
     bytes += !record || record.type != 0 ? 1 : record.valueLength + 1;

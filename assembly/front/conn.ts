@@ -24,6 +24,7 @@ import { FAIL_CONNECTION, front } from './front';
 import { F_CONN, F_WATCHERS, OWN } from '../layout';
 import { check } from '../memory/memory';
 import { EVENT_CLOSE, EVENT_HOLD, EVENT_UNHOLD, emit, outputIdle } from './output';
+import { setLastCommand } from './tally';
 import { Transaction } from './txn/structures';
 import { PartialRequest } from './resp/request';
 
@@ -319,6 +320,7 @@ export function connOpen(isResp: u32): i32 {
   c.flags = Flag.OPEN | (isResp != 0 ? Flag.RESP : 0);
   c.window = FIRST_WINDOW;
   store<u32>(OWN + F_WATCHERS + (slot << 2), 0);
+  setLastCommand(slot, 0);
   return slot;
 }
 

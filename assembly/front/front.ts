@@ -107,6 +107,8 @@ export class Front {
 
   /** 1: some keys are reserved (reserved.ts). */
   hasReservation: u32;
+  /** The buffer for MONITOR (monitor.ts); 0: no monitor is attached. */
+  monitored: u32;
 
   /** The address of `gathering`, for lists.ts. */
   get gatheringHolder(): usize { return OWN + offsetof<Front>('gathering'); }

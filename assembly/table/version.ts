@@ -24,6 +24,7 @@
  * (order/keys.ts), with which it is freed, and leaves a tombstone in the slot.
  */
 import { expiredUsers, expiringUsers, expiryAdd, expiryRemove, expiryReset, expiryWipe, markNode } from './expiry';
+import { keyCounts } from './key-counts';
 import { hashKey } from './hash';
 import * as keyIndex from '../order/keys';
 import { freeUnlinkedNodes } from '../order/node';
@@ -198,7 +199,10 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader, options: u
       logical -= logicalSize(old.keyLength + old.valueLength);
       sum -= old.stateHash;
       if (old.deadline != 0) expiryRemove(old);
-      if ((old.deadline | record.deadline) != 0 && user != 0) isTouch = keepsValue(old, record);
+      if ((old.deadline | record.deadline) != 0 && user != 0) {
+        isTouch = keepsValue(old, record);
+        if (expired(old, newest.time)) keyCounts.expired++;
+      }
       if (old.type != 0) dropHead(old, record, record.revision, options);
     }
     supersede(old, record);
@@ -262,6 +266,7 @@ export function removeRecord(hash: u64, slot: u32, revision: u64, options: u32 =
   if (old.isSystem) countSystem(-logical, -old.stateHash);
   else if (!old.isPage) {
     newest.keys--;
+    if (expired(old, newest.time)) keyCounts.expired++;
     const type = options == IS_EVICTION ? ring.CHANGE_EVICT : ring.CHANGE_DELETE;
     noteKey(expired(old, newest.time) ? ring.CHANGE_EXPIRE : type, revision, old);
   }

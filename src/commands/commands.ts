@@ -69,7 +69,16 @@ const byName = new Map(
       : consumers.has(row.name)
         ? Quarters.consumers
         : Quarters.none;
-    const entry = { row, place, writes, quarters, run: functions[row.name], isForScripts: isForScripts(row) };
+    const countsLookups = row.flags.includes('readonly') && row.name !== 'memory';
+    const entry = {
+      row,
+      place,
+      writes,
+      countsLookups,
+      quarters,
+      run: functions[row.name],
+      isForScripts: isForScripts(row),
+    };
     return [row.name, row.name.toUpperCase()].map((name) => [name, entry] as const);
   }),
 );
@@ -110,11 +119,14 @@ export function callCommand(keyspace: Keyspace, args: readonly string[], isReadO
   keyspace.grant(entry.quarters);
   // A message is no value: only the limits of its script bound it.
   const problem = entry.row.needs === 'publish' ? undefined : lengthProblem(args, keyspace.limits);
+  if (entry.countsLookups) keyspace.countLookups(keysOf(args));
   try {
     return problem ?? entry.run(keyspace, args, isHeard);
   } catch (error) {
     if (error instanceof Failure) return error;
     throw error;
+  } finally {
+    keyspace.countLookups(undefined);
   }
 }
 

@@ -298,6 +298,9 @@ export class Keyspace {
   /** Whether a script has called the running command. */
   isInScript = false;
   verified: Verified | undefined;
+  /** Of the running request (`countLookups`). */
+  hits = 0;
+  misses = 0;
   readonly #source: Source;
   readonly #round = new Layer();
   #top = this.#round;
@@ -313,6 +316,8 @@ export class Keyspace {
   #readPages = new Map<string, string | null>();
   #readBytes = 0;
   #longKeys = 0;
+  #keysToCount: readonly string[] | undefined;
+  #counted = 0;
   #blocked: Blocked | undefined;
 
   constructor(source: Source, { logTime, wallTime, random, cursors, limits }: Surroundings) {
@@ -331,7 +336,19 @@ export class Keyspace {
   }
 
   get(key: string): Item | undefined {
-    return this.#find(key, this.#top) ?? undefined;
+    const item = this.#find(key, this.#top) ?? undefined;
+    if (key === this.#keysToCount?.[this.#counted]) {
+      this.#counted++;
+      if (item) this.hits++;
+      else this.misses++;
+    }
+    return item;
+  }
+
+  /** The next lookups of these keys, in this order, count as hits or misses. A command may look a key up twice. */
+  countLookups(keys: readonly string[] | undefined): void {
+    this.#keysToCount = keys;
+    this.#counted = 0;
   }
 
   /** The item of a string, which may be large (collections/large-strings.ts). Throws `wrongType` for a collection. */
@@ -452,6 +469,7 @@ export class Keyspace {
     this.#answers = answers;
     this.#serverCalls = undefined;
     this.#forgetReads();
+    this.hits = this.misses = 0;
     this.#longKeys = 0;
     this.#blocked = undefined;
     this.#quarters = Quarters.none;

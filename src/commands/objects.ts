@@ -71,5 +71,5 @@ export const objectCommands: Family = {
     freq: describing(() => notCounted),
     help: () => helpOf('object'),
   }),
-  memory: withSubcommands({ usage, help: () => helpOf('memory') }),
+  memory: withSubcommands({ usage, stats: (keyspace, args) => keyspace.answer(args), help: () => helpOf('memory') }),
 };

@@ -300,6 +300,17 @@ export interface Threads {
   open<Input, Output>(task: ThreadTask<Input, Output>): Thread<Input, Output>;
 }
 
+/** The process that runs a node, with all of its threads. */
+export interface ProcessUsage {
+  readonly pid: number;
+  readonly os: string;
+  readonly userSeconds: number;
+  readonly systemSeconds: number;
+  /** Undefined: the system does not tell now. */
+  readonly residentBytes: number | undefined;
+  readonly machineBytes: number;
+}
+
 export interface Env {
   readonly clock: Clock;
   readonly timers: Timers;
@@ -308,4 +319,6 @@ export interface Env {
   readonly network: Network;
   readonly disk: Disk;
   readonly threads: Threads;
+  /** Only for reports. A simulated node has no process. */
+  readonly usage?: () => ProcessUsage;
 }

@@ -1,5 +1,6 @@
 /** The real environment, on which every node runs outside the simulation. */
-import type { Env } from './env.js';
+import { machine, release, totalmem, type } from 'node:os';
+import type { Env, ProcessUsage } from './env.js';
 import { systemNames } from './names.js';
 import { realDisk } from './real-disk.js';
 import { realNetwork } from './real-network.js';
@@ -7,6 +8,27 @@ import { realSecrets } from './real-secrets.js';
 import { realThreads } from './real-threads.js';
 import { realClock, realRandom, realTimers } from './real-time.js';
 import type { RealTls } from './tls/real-tls.js';
+
+/** On Linux this opens a file, which fails if the process has no descriptor left. */
+function residentBytes(): number | undefined {
+  try {
+    return process.memoryUsage.rss();
+  } catch {
+    return undefined;
+  }
+}
+
+function usage(): ProcessUsage {
+  const { user, system } = process.cpuUsage();
+  return {
+    pid: process.pid,
+    os: `${type()} ${release()} ${machine()}`,
+    userSeconds: user / 1e6,
+    systemSeconds: system / 1e6,
+    residentBytes: residentBytes(),
+    machineBytes: totalmem(),
+  };
+}
 
 /**
  * The clock, timers, randomness, sockets and files of this process. It has no state, so several instances may exist.
@@ -22,5 +44,6 @@ export function realEnv(tls?: RealTls, memoryBytes?: number): Env {
     network,
     disk: realDisk(),
     threads: realThreads(memoryBytes),
+    usage,
   };
 }

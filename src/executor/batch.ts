@@ -12,6 +12,8 @@
  *               a chain: a commit; reservation, footprints, pieces, index, from time, until time
  *     part      0 and the list of words; or for a script its flags, its source or digest, keys, arguments
  *     results   a text for each batch of the round. In it, for each run: replies, messages, stop, details
+ *               from data version 9 on, the stop may be 64 higher: then a cost follows for each reply
+ *     cost      0 for none; or microseconds + 1, hits, misses
  *
  * Numbers, texts and lists are those of wire.ts. A batch holds each source once: later scripts give its position among
  * the sources, from 1.
@@ -32,6 +34,7 @@ import {
   type Call,
   type ChainReference,
   type Commit,
+  type Cost,
   type KeptScript,
   type Progress,
   type Run,
@@ -314,12 +317,13 @@ export function encodedBytes(reply: Reply): number {
 export class ResultWriter extends Writer {
   batch(runs: readonly Progress[]): void {
     const writer = new Writer();
-    for (const { replies, messages, stop, details } of runs) {
+    for (const { replies, messages, stop, details, costs } of runs) {
       writer.value(pack(replies));
       writer.number(messages.length);
       for (const message of messages) writeMessage(writer, message);
-      writer.number(stops.indexOf(stop));
+      writer.number(stops.indexOf(stop) + (costs ? hasCosts : 0));
       writer.texts(details);
+      if (costs) for (let at = 0; at < replies.length; at++) writeCost(writer, costs[at]);
     }
     this.text(writer.content);
   }
@@ -343,9 +347,30 @@ export function readResults(batch: string): readonly Progress[] {
   const runs: Progress[] = [];
   while (!reader.isDone) {
     const [replies, messages] = [readReply(reader) as Reply[], reader.list(readMessage)];
-    runs.push({ replies, messages, stop: stops[reader.number()]!, details: reader.list(readText) });
+    const stop = reader.number();
+    const progress: Progress = { replies, messages, stop: stops[stop % hasCosts]!, details: reader.list(readText) };
+    if (stop >= hasCosts) progress.costs = replies.map(() => readCost(reader));
+    runs.push(progress);
   }
   return runs;
+}
+
+/** Results may have costs from this data version on. */
+export const COST_VERSION = 9;
+/** Enough for any run on the node's thread. */
+export const costBytes = 10;
+const hasCosts = 64;
+
+function writeCost(writer: Writer, cost: Cost | undefined): void {
+  writer.number(cost ? cost.micros + 1 : 0);
+  if (!cost) return;
+  writer.number(cost.hits);
+  writer.number(cost.misses);
+}
+
+function readCost(reader: Reader): Cost | undefined {
+  const micros = reader.number() - 1;
+  return micros < 0 ? undefined : { micros, hits: reader.number(), misses: reader.number() };
 }
 
 const writeMessage = (writer: Writer, { kind, channel, text }: Message): void => writer.texts([kind, channel, text]);

@@ -64,10 +64,11 @@ function beginningOf(name: string, stream: WordStream, length: number): Args {
 }
 
 /** The call for a request other than EXEC, or why there is none. */
-export function callOf({ args, packed, sequenced }: Submitted, scripts: Scripts): Call | Failure {
+export function callOf(sent: Submitted, scripts: Scripts): Call | Failure {
+  const { args, packed, sequenced } = sent;
   if (!packed) {
     const program = partOf(args, scripts);
-    return program instanceof Failure ? program : { program, sequenced };
+    return program instanceof Failure ? program : { program, sequenced, sent };
   }
   const stream = new PackedWords(packed.blocks);
   const first = beginningOf(stream.take(1)[0]!, stream, packed.count);
@@ -75,7 +76,7 @@ export function callOf({ args, packed, sequenced }: Submitted, scripts: Scripts)
   if (program instanceof Failure) return program;
   const sources = new Map<string, string>();
   noteSource(sources, first, program);
-  return { program, sequenced, bulk: { packed: packed.blocks, count: packed.count, sources } };
+  return { program, sequenced, sent, bulk: { packed: packed.blocks, count: packed.count, sources } };
 }
 
 /** Whether a call cannot write, so that it needs no round. */

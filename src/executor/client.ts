@@ -30,6 +30,10 @@ export interface Client {
   isReadOnly: boolean;
   /** It waits for an element (src/executor/waiters.ts). */
   isBlocked: boolean;
+  /** It has sent MONITOR. */
+  isMonitor: boolean;
+  /** The last subcommand that the node has answered for it, like `client|list`. */
+  subcommand: string;
   /** It has sent FIN, or its connection has ended. */
   hasLeft: boolean;
   /** Its pattern `*` stands only for the channels that its user may hear. */
@@ -78,6 +82,8 @@ export function newClient(id: number, remote: string, since: number, protocol: P
     abortsExec: false,
     isReadOnly: false,
     isBlocked: false,
+    isMonitor: false,
+    subcommand: '',
     hasLeft: false,
     hasFilteredWildcard: false,
     masterName: undefined,
@@ -85,9 +91,10 @@ export function newClient(id: number, remote: string, since: number, protocol: P
   };
 }
 
-/** Whether a client may still hear what it has subscribed to. */
+/** Whether a client may still hear what it has subscribed to, or monitors. */
 export function keepsSubscriptions(client: Client, permissions: Permissions | 'all' | 'none'): boolean {
   if (permissions === 'all') return true;
+  if (client.isMonitor && (permissions === 'none' || (permissions.categories & categories.admin) === 0)) return false;
   const { channel, pattern, shard } = client.subscriptions;
   if (permissions === 'none' || (permissions.categories & categories.pubsub) === 0) return typeOf(client) === 'normal';
   const patterns = [...pattern].filter((name) => name !== '*' || !client.hasFilteredWildcard);

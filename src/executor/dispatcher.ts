@@ -139,7 +139,7 @@ export class Dispatcher {
   }
 
   /** The reply to a call that has found nothing. Undefined: its client has left, and its later requests are dropped. */
-  async #wait(client: Client, { sequenced, blocked }: Call): Promise<readonly Reply[] | undefined> {
+  async #wait(client: Client, { sequenced, blocked, sent }: Call): Promise<readonly Reply[] | undefined> {
     const { waiters } = this.#executor;
     const { connections } = this.#executor.server;
     const waiter = waiters.add(client, blocked!);
@@ -150,7 +150,7 @@ export class Dispatcher {
         last = await waiters.sleep(waiter);
         this.#runs++;
         if (last !== undefined) break;
-        for (const calls: Call[] = [{ program: waiter.args, sequenced }]; !calls[0]!.blocked; ) {
+        for (const calls: Call[] = [{ program: waiter.args, sequenced, sent }]; !calls[0]!.blocked; ) {
           const replies = await this.#advance(client, client, calls);
           if (replies.length > 0) return replies;
         }
@@ -207,7 +207,10 @@ export class Dispatcher {
       if (name === 'exec') return await this.#exec(client, request);
       if (Object.hasOwn(listings, name)) {
         const all = packed ? await takeInSlices(new PackedWords(packed.blocks), this.#pause) : args;
-        const reply = await listings[name]!(all, executor, executor.replica.users.permissionsOf(client.identity));
+        const timed = (micros: number) =>
+          executor.activity.ran(client, { program: all }, { micros, hits: 0, misses: 0 });
+        const permissions = executor.replica.users.permissionsOf(client.identity);
+        const reply = await listings[name]!(all, executor, permissions, timed);
         if (reply !== undefined) return encodeReply(client, reply);
       }
       if (callOf(request, executor.scripts) === noScript) await executor.scripts.catchUp();
@@ -235,7 +238,8 @@ export class Dispatcher {
     const sent = calls[0]!.bulk
       ? this.#beginBulk(calls[0]!)
       : this.#send(run, !client.isBlocked && this.#willWait(calls[0]!));
-    const { replies, messages, stop, details } = await sent.catch((error) => failed(run, asReply(error)));
+    const { replies, messages, stop, details, costs } = await sent.catch((error) => failed(run, asReply(error)));
+    if (costs) for (let at = 0; at < replies.length; at++) this.#executor.activity.ran(client, calls[at]!, costs[at]);
     if (messages.length > 0) await this.publish(messages);
     calls.splice(0, replies.length);
     // Replies that are known do not wait for a reservation.
@@ -305,11 +309,12 @@ export class Dispatcher {
     return executor.writePath.submit(run);
   }
 
-  #runLong(client: Client, { program, watched, answers, sequenced, bulk }: Call): Promise<Result> {
+  #runLong(client: Client, call: Call): Promise<Result> {
+    const { program, watched, answers, bulk } = call;
     const { longRequests } = this.#executor;
     const { users } = this.#executor.replica;
     const permissions = users.permissionsOf(client.identity);
-    return longRequests.run({ program, watched, answers, permissions, bulk }, client, sequenced);
+    return longRequests.run({ program, watched, answers, permissions, bulk }, client, call);
   }
 
   /** Sends messages in their order. */

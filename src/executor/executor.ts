@@ -7,6 +7,7 @@
  *     forwarder.ts    writes, in batches to the leader, which runs them in rounds (leader.ts, round.ts)
  *     long/           long requests: they run on threads, and commit whatever others write
  *     caches/         which keys the leader evicts, and when
+ *     activity/       what requests have cost: the slow log, and the long requests under way
  *     waiters.ts      blocked clients
  *     scripts/        the sources of scripts
  *     legacy/         writes while the cluster has a data version without rounds, or without reservations
@@ -21,6 +22,7 @@ import type { ClusterRequest } from '../protocol/cluster.js';
 import type { Thresholds } from '../replica/options.js';
 import type { Replica } from '../replica/replica.js';
 import { isConfig } from '../store/rounds.js';
+import { Activity } from './activity/activity.js';
 import { Caches } from './caches/caches.js';
 import { EntryLimit } from './caches/entry-limit.js';
 import { Evictor } from './caches/evictor.js';
@@ -83,6 +85,7 @@ export class Executor {
   readonly entryLimit = new EntryLimit(this);
   readonly caches: Caches;
   readonly hits: Hits;
+  readonly activity: Activity;
   readonly matcher: Matcher;
   readonly cursors: ClusterCursors;
   readonly lease: WriteLease;
@@ -100,6 +103,7 @@ export class Executor {
     this.server = server;
     this.caches = new Caches(replica.store);
     this.hits = new Hits(replica, this.caches);
+    this.activity = new Activity(replica);
     this.matcher = new Matcher(replica.env.timers);
     this.cursors = new ClusterCursors(replica);
     this.lease = new WriteLease(replica);

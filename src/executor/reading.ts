@@ -8,7 +8,7 @@ import { type Allowed, Keyspace, type Surroundings } from '../commands/keyspace.
 import { encodeFor } from '../commands/replies/line-reply.js';
 import { refusedFor } from './errors.js';
 import type { Executor } from './executor.js';
-import { type Call, noProgress, type Progress, type Run } from './request.js';
+import { type Call, noProgress, noteCost, type Progress, type Run } from './request.js';
 import { runCall, Slice } from './slice.js';
 
 type Read<T> = (surroundings: Surroundings, slice: Slice) => T;
@@ -84,6 +84,7 @@ export class Reading {
         if ('stop' in ran) return { ...progress, ...ran };
         if (ran.changes.wipes || ran.changes.effects.length > 0) return { ...progress, stop: 'writes' };
         const reply = encoding ? encodeFor(encoding, ran.reply, ran.changes.messages.length === 0) : ran.reply;
+        noteCost(progress, ran.cost);
         progress.replies.push(reply);
         for (const message of ran.changes.messages) progress.messages.push(message);
         // Long replies wait in memory until the end of the slice.

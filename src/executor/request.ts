@@ -7,6 +7,7 @@ import type { Script } from '../commands/scripts/run.js';
 import { keysOf } from '../commands/table/lookup.js';
 import type { Identity } from '../replica/users/users.js';
 import type { Sequenced } from '../store/store.js';
+import type { Submitted } from './client.js';
 import type { Bulk } from './long/bulk.js';
 import type { Program, Request } from './run-request.js';
 import type { Wait } from './wait.js';
@@ -33,6 +34,8 @@ export interface Call extends Omit<Request, 'permissions'> {
   readonly needsSources?: boolean;
   /** It has found nothing, and has to wait before it runs again. */
   readonly blocked?: Wait;
+  /** As the client has sent it. Only on the node that was asked. */
+  readonly sent?: Submitted | undefined;
 }
 
 /** The keys that were listed from `from` on and before `to` (empty: no end), as in a RANGE of a COMMIT. */
@@ -120,6 +123,13 @@ export interface Run {
 export const stops = ['later', 'writes', 'overrun', 'asks', 'needs-sources', 'blocks', 'reserved'] as const;
 export type Stop = (typeof stops)[number];
 
+/** What the run of a call has taken, and how many keys its reads have found and missed. */
+export interface Cost {
+  readonly micros: number;
+  readonly hits: number;
+  readonly misses: number;
+}
+
 /** How far a run has got. */
 export interface Progress {
   /**
@@ -132,9 +142,17 @@ export interface Progress {
   stop: Stop;
   /** With `asks`: the JSON of each command that the node must answer first. With `blocks`: `blockedAsTexts`. */
   details: readonly string[];
+  /** At the positions of the replies. A task that was answered without a run has none. */
+  costs?: (Cost | undefined)[];
 }
 
 export const noProgress = (stop: Stop = 'later'): Progress => ({ replies: [], messages: [], stop, details: [] });
+
+/** Notes the cost of the task whose reply comes next. */
+export function noteCost(progress: Progress, cost: Cost | undefined): void {
+  progress.costs ??= [];
+  progress.costs[progress.replies.length] = cost;
+}
 
 export function blockedAsTexts({ timeoutMs, keys, args = [] }: Blocked): readonly string[] {
   return [String(timeoutMs), String(keys.length), ...keys, ...args];

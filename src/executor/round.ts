@@ -24,13 +24,22 @@ import { ceilingOf, excessIn, Quarters, RESERVE_VERSION } from '../store/reserve
 import { type Effect, effectBytes, RoundWriter } from '../store/rounds.js';
 import { repliedTo, sessionSize, withReply } from '../store/session-record.js';
 import { MAX_RECORD_BYTES, type Sequenced } from '../store/store.js';
-import { encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
+import { COST_VERSION, costBytes, encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
 import { effectsOf, RoundPages } from './effects.js';
 import { failure, malformed, tooLarge } from './errors.js';
 import type { Executor } from './executor.js';
 import { type EncodedEffects, effectsAt, readsHold } from './long/commit.js';
 import type { Precheck } from './precheck.js';
-import { type Commit, noProgress, type Progress, type Run, type Stop, type Task } from './request.js';
+import {
+  type Commit,
+  type Cost,
+  noProgress,
+  noteCost,
+  type Progress,
+  type Run,
+  type Stop,
+  type Task,
+} from './request.js';
 import { noChanges } from './run-request.js';
 import { type CallResult, runCall, Slice } from './slice.js';
 
@@ -50,6 +59,7 @@ interface TaskResult {
   /** As `Progress` has it. */
   readonly reply: Reply;
   readonly changes: Changes;
+  readonly cost?: Cost;
   /** The effects of a commit. Then `changes` has only their sums. */
   readonly encoded?: EncodedEffects | undefined;
   /** In their place: the entries that follow the round. */
@@ -204,6 +214,7 @@ export class Round {
       this.#keyspace.undo();
       return stop;
     }
+    if (outcome.cost && this.#executor.replica.versions.active >= COST_VERSION) noteCost(progress, outcome.cost);
     const line = sequenced && ('checks' in task ? task.line : String(reply).slice(0, -1));
     const refusal = this.#keep({ ...outcome, reply }, sequenced && this.#noted(sequenced, line!), progress);
     if (refusal === undefined) return undefined;
@@ -285,7 +296,7 @@ export class Round {
 
   #reply(progress: Progress, reply: Reply): undefined {
     progress.replies.push(reply);
-    this.#resultBytes += encodedBytes(reply);
+    this.#resultBytes += encodedBytes(reply) + (progress.costs ? costBytes : 0);
     return undefined;
   }
 

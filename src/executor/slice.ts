@@ -4,7 +4,7 @@ import { refusalInScript } from '../commands/commands.js';
 import type { Allowed, Changes, Keyspace } from '../commands/keyspace.js';
 import { Failure, type Reply } from '../commands/replies/reply.js';
 import { maxWords } from '../store/packed-words.js';
-import { blockedAsTexts, type Call, noReplies, partsOf, type Stop } from './request.js';
+import { blockedAsTexts, type Call, type Cost, noReplies, partsOf, type Stop } from './request.js';
 import {
   noChanges,
   type Program,
@@ -51,7 +51,7 @@ export class Slice {
 }
 
 export type CallResult =
-  | { readonly reply: Reply; readonly changes: Changes }
+  | { readonly reply: Reply; readonly changes: Changes; readonly cost?: Cost }
   | { readonly stop: Stop; readonly details: readonly string[] };
 
 /** Runs a call. Until the next one begins, `keyspace.undo()` takes its changes back. */
@@ -65,9 +65,17 @@ export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, sl
     return { reply: revoked, changes: noChanges };
   }
   const budget = shortBudget(slice.clock, slice.allowance);
+  const began = slice.clock.monotonic();
   const outcome = runRequest({ program, permissions, watched, answers }, keyspace, budget);
   slice.count(budget.steps);
-  if (outcome.kind === 'done') return outcome;
+  if (outcome.kind === 'done') {
+    const micros = Math.round(1_000 * (slice.clock.monotonic() - began));
+    return {
+      reply: outcome.reply,
+      changes: outcome.changes,
+      cost: { micros, hits: keyspace.hits, misses: keyspace.misses },
+    };
+  }
   if (outcome.kind === 'conflict') return { reply: noReplies, changes: noChanges };
   if (outcome.kind === 'blocks') return { stop: 'blocks', details: blockedAsTexts(outcome.blocked) };
   return { stop: outcome.kind, details: outcome.kind === 'asks' ? outcome.serverCalls : [] };

@@ -9,9 +9,9 @@ import { argumentsIn, argumentText } from './redis-usage.js';
 
 const ownNames = new Set(commands.map(({ name }) => name.toLowerCase()));
 
-/** Subscriptions, MULTI and HELLO change how later commands are answered, so only RESP has them. */
+/** Subscriptions, MULTI, HELLO and MONITOR change how later commands are answered, so only RESP has them. */
 function isOnLine({ name, forSubscribers, group }: RedisCommand): boolean {
-  return !ownNames.has(name) && !forSubscribers && group !== 'transactions' && name !== 'hello';
+  return !ownNames.has(name) && !forSubscribers && group !== 'transactions' && name !== 'hello' && name !== 'monitor';
 }
 
 /** A command that may change something is a write, so that no client sends it twice without a sequence. */

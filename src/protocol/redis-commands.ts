@@ -35,8 +35,10 @@ const ofMulti = 'noscript loading stale fast allow_busy';
 const ofSubscribers = 'pubsub noscript loading stale';
 const ofPubsub = 'pubsub loading stale';
 const ofSentinel = 'admin loading stale';
+const ofSlowLog = 'admin loading stale';
 const ofScripts = 'noscript stale skip_monitor no_mandatory_keys movablekeys';
 
+const onAllNodes = 'request_policy:all_nodes response_policy:all_succeeded';
 const pairs = keyRange(1, -1, 2);
 
 const { fixed, keys, bytes, varies } = cost;
@@ -456,9 +458,40 @@ const ofNode = [
       sub('get', -3, admin)
         .history(['7.0.0', 'Takes several patterns'])
         .docs('2.0.0', names, 'parameter(parameter)...', 'Answers the settings that match'),
+      sub('set', -4, admin)
+        .tips(onAllNodes)
+        .history(['7.0.0', 'Takes several settings'])
+        .docs('2.0.0', names, 'parameter_value(parameter value)...', "Changes the settings of this node's slow log"),
+      sub('resetstat', 2, admin).docs('2.0.0', fixed, '', 'Resets the counters of INFO on this node'),
       help('5.0.0'),
     )
-    .docs('2.0.0', varies, '', 'Answers settings'),
+    .docs('2.0.0', varies, '', 'Answers and changes settings'),
+  server('slowlog', -2, ofSlowLog, 'admin')
+    .subcommands(
+      sub('get', -2, ofSlowLog)
+        .tips('request_policy:all_nodes nondeterministic_output')
+        .history(['4.0.0', 'Shows the address and name of the client'])
+        .docs('2.2.12', cost.elements, '[count]', 'Answers the latest slow requests of this node'),
+      sub('len', 2, ofSlowLog)
+        .tips('request_policy:all_nodes response_policy:agg_sum nondeterministic_output')
+        .docs('2.2.12', fixed, '', 'Counts the entries of the slow log'),
+      sub('reset', 2, ofSlowLog).tips(onAllNodes).docs('2.2.12', fixed, '', 'Empties the slow log'),
+      sub('running', 2, ofSlowLog)
+        .tips('nondeterministic_output')
+        .docs('7.0.0', clients, '', 'Answers the long requests under way on all nodes; Redis has no such command'),
+      help('6.2.0'),
+    )
+    .docs('2.2.12', varies, '', 'Reports slow requests'),
+  server('latency', -2, admin, 'admin')
+    .subcommands(
+      sub('latest', 2, admin)
+        .tips('nondeterministic_output request_policy:all_nodes response_policy:special')
+        .docs('2.8.13', fixed, '', 'Answers the latest and the longest delay of each kind'),
+      sub('reset', -2, admin).tips(onAllNodes).docs('2.8.13', fixed, '[event...]', 'Forgets delays'),
+      help('2.8.13'),
+    )
+    .docs('2.8.13', varies, '', 'Reports latency spikes of this node'),
+  server('monitor', 1, admin, 'admin').docs('1.0.0', fixed, '', 'Streams the commands that this node receives'),
   server('time', 1, 'loading stale fast', 'connection')
     .tips('nondeterministic_output')
     .docs('2.6.0', fixed, '', 'Answers the time of day'),

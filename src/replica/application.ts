@@ -55,6 +55,9 @@ export interface Application {
   readonly lease: WriteGate;
   /** No request is under way above the replica. */
   readonly isIdle: boolean;
+  /** For the metrics: the long requests under way, and the age of the present reservation. */
+  readonly longRequests: number;
+  readonly reservedMs: number | undefined;
   /** The scripts in the replicated records, which the leader changes on request. */
   readonly keptScripts: KeptScripts;
   isBatch(record: Uint8Array): boolean;

@@ -33,6 +33,7 @@ import { PubSub } from './pubsub/pubsub.js';
 import { LeaderAnnouncer } from './requests/discovery.js';
 import { answerMembers, carryOut, redisReply } from './requests/requests.js';
 import { lookUp } from './requests/server-calls.js';
+import { Statistics } from './requests/statistics.js';
 import { stopGracefully } from './stopping.js';
 import { answerAdministration, askLeader, reportOf } from './users/administer.js';
 import { answerClient } from './users/gate.js';
@@ -52,6 +53,7 @@ export class Node implements Application, Server {
   readonly journal: Journal;
   readonly connections: Connections;
   readonly pubsub: PubSub;
+  readonly statistics: Statistics;
   readonly forwarder: Batches;
   readonly rounds: Rounds;
   readonly lease: WriteGate;
@@ -75,6 +77,7 @@ export class Node implements Application, Server {
     this.journal = new Journal(this.replica);
     this.connections = new Connections(this);
     this.pubsub = new PubSub(this);
+    this.statistics = new Statistics(this);
     this.#waits = new WaitTimer(this.replica);
     answerAdministration(this);
     answerMembers(this);
@@ -148,6 +151,14 @@ export class Node implements Application, Server {
     return this.executor.isIdle;
   }
 
+  get longRequests(): number {
+    return this.executor.activity.long.size;
+  }
+
+  get reservedMs(): number | undefined {
+    return this.executor.reservations.ageMs;
+  }
+
   applied(records: readonly Uint8Array[]): void {
     this.executor.applied(records);
   }
@@ -169,6 +180,7 @@ export class Node implements Application, Server {
 
   everySecond(now: number): void {
     this.connections.look(now);
+    this.statistics.look(now);
     this.localAdmin.look();
     this.#announcer.look();
     this.pubsub.relay.look();

@@ -58,6 +58,11 @@ export class PackedWords implements WordStream {
     return passed;
   }
 
+  /** The length of the word that was taken last, however little of it was needed. */
+  get lastLength(): number {
+    return this.#bytes.readUInt32LE(this.#start - 4);
+  }
+
   /** Passes the next word, and returns its length. */
   #pass(): number {
     if (this.#at >= this.#bytes.length) {

@@ -91,11 +91,13 @@
  *
  * docs/formats.md defines the layouts of entries, logical sizes and the state hash.
  */
+
 import { HEADER_BYTES } from '../format/format.js';
 import type { Crc32c } from '../log/types.js';
 import type { Permissions } from '../protocol/permissions.js';
 import type { ValueType } from './collections.js';
 import type { Config } from './config.js';
+import type { MonitorVisitor } from './excerpts.js';
 import type { Packed } from './packed-words.js';
 import type { SnapshotState, Snapshots } from './snapshot.js';
 import type { Tally } from './tally.js';
@@ -551,6 +553,14 @@ export interface Store extends Snapshots {
   stats(): StoreStats;
   /** Commands and errors since the start. Only the kernel counts them. */
   tally?(): Tally;
+  /** Counts a command that was too large for the store, by its name in lower case. */
+  tallyLarge?(slot: number, name: string): void;
+  /** The name of the last command of a RESP connection, if that was a known one. */
+  lastCommand?(slot: number): string | undefined;
+  /** Starts or stops copying commands for MONITOR. Returns whether it is on, which needs memory. */
+  setMonitoring?(on: boolean): boolean;
+  /** Visits the commands since the last call. Returns how many more there were, for which the buffer had no space. */
+  takeMonitored?(visit: MonitorVisitor): number;
   /**
    * Estimates how many logical bytes fit in the store's memory if future data resembles the present data. 0: unknown.
    */

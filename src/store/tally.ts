@@ -1,7 +1,7 @@
 /** Names the counts of assembly/front/tally.ts, by the tables of commands and messages. */
 import { commands, messageNames, messages } from '../protocol/commands.js';
 import { redisCommands } from '../protocol/redis-commands.js';
-import { FIRST_RESP_MESSAGE, respMessageNames, respMessages } from '../protocol/resp.js';
+import { FIRST_RESP_MESSAGE, respMessageNames, respMessages, respTexts } from '../protocol/resp.js';
 
 /** As in assembly/front/permissions.ts. */
 export const RESP_BASE = 256;
@@ -11,6 +11,13 @@ export interface Tally {
   readonly commands: Readonly<Record<string, number>>;
   /** By kind; every kind is there. */
   readonly errors: Readonly<Record<string, number>>;
+  /** The same errors, by their first word in RESP. */
+  readonly errorCodes: Readonly<Record<string, number>>;
+  /** Keys that the kernel's reads have found, and have not. */
+  readonly hits: number;
+  readonly misses: number;
+  /** Keys that this store has removed or overwritten after their deadline. */
+  readonly expired: number;
 }
 
 /** The kinds of the errors of RESP, by their first word. A script may choose any word, so the rest is `other`. */
@@ -32,6 +39,15 @@ export function errorKind(reply: string): string | undefined {
   return reply.startsWith('UNKNOWN ') ? 'unknown-outcome' : /^ERR (\S+)/.exec(reply)?.[1];
 }
 
+const codesByKind = new Map([...respKinds].map(([code, kind]) => [kind, code]))
+  .set('denied', 'NOPERM')
+  .set('wrong-type', 'WRONGTYPE');
+
+/** The first word that an error of either protocol has in RESP. Free text, as from a script, counts as ERR. */
+export function errorCode(error: string): string {
+  return (error.startsWith('-') ? /^-([A-Z]{1,32})\s/.exec(error)?.[1] : codesByKind.get(errorKind(error)!)) ?? 'ERR';
+}
+
 /** The errors that only RESP has concern the form of a request, unless their first word says more. */
 const kindInTable = (text: string): string | undefined => errorKind(text)?.replace(/^other$/, 'syntax');
 
@@ -46,6 +62,8 @@ const errorNames: Names = [
   ...messageNames.map((name, at) => [at, kindInTable(messages[name])] as const),
   ...respMessageNames.map((name, at) => [FIRST_RESP_MESSAGE + at, kindInTable(respMessages[name])] as const),
 ];
+const texts = respTexts();
+const errorCodes: Names = errorNames.map(([at, kind]) => [at, kind && errorCode(texts[at]!)]);
 if (FIRST_RESP_MESSAGE + respMessageNames.length > 256) throw new Error('the kernel counts at most 256 messages');
 
 function sumByName(names: Names, counts: Float64Array): Record<string, number> {
@@ -54,7 +72,16 @@ function sumByName(names: Names, counts: Float64Array): Record<string, number> {
   return sums;
 }
 
-export function readTally(commandCounts: Float64Array, errorCounts: Float64Array): Tally {
+export function readTally(commandCounts: Float64Array, errorCounts: Float64Array, keyCounts: Uint32Array): Tally {
   const sent = Object.entries(sumByName(commandNames, commandCounts)).filter(([, count]) => count > 0);
-  return { commands: Object.fromEntries(sent), errors: { ...sumByName(errorNames, errorCounts), other: 0 } };
+  // assembly/table/key-counts.ts
+  const u64 = (at: number): number => keyCounts[2 * at]! + keyCounts[2 * at + 1]! * 2 ** 32;
+  return {
+    commands: Object.fromEntries(sent),
+    errors: { ...sumByName(errorNames, errorCounts), other: 0 },
+    errorCodes: sumByName(errorCodes, errorCounts),
+    hits: u64(1),
+    misses: u64(0) - u64(1),
+    expired: u64(2),
+  };
 }

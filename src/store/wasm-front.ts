@@ -17,6 +17,8 @@ import { pad4 } from '../format/format.js';
 import { type Latin1Buffer, latin1View } from '../format/latin1.js';
 import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
 import { type Permissions, Refusal, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
+import { redisCommands } from '../protocol/redis-commands.js';
+import { type MonitorVisitor, readMonitored } from './excerpts.js';
 import { maxWords } from './packed-words.js';
 import {
   type GiveUp,
@@ -68,6 +70,8 @@ export class WasmFront {
   private readonly maxStaging: number;
   private readonly now: () => number;
   private nowMs = 0;
+  /** Address of the buffer for MONITOR, or 0. */
+  private monitoredAt = 0;
   /** Slots of which a command was refused since the last `drain`. */
   private readonly refused = new Set<number>();
   /** The words that `judge` is asked about. The object is used again, so that no command makes one. */
@@ -358,7 +362,32 @@ export class WasmFront {
 
   tally(): Tally {
     const counts = (name: string) => this.f64.subarray((this.region + this.kernel.constant(name)) / 8);
-    return readTally(counts('TALLY_COMMANDS'), counts('TALLY_ERRORS'));
+    const keyCounts = this.u32.subarray(this.kernel.constant('KEY_COUNTS_STATE') / 4);
+    return readTally(counts('TALLY_COMMANDS'), counts('TALLY_ERRORS'), keyCounts);
+  }
+
+  tallyLarge(slot: number, name: string): void {
+    const place = redisCommands.findIndex((row) => row.name === name);
+    this.exports.tallyRequest!(slot, place < 0 ? 0 : RESP_BASE + place);
+  }
+
+  lastCommand(slot: number): string | undefined {
+    return redisCommands[this.exports.lastCommand!(slot) - RESP_BASE]?.name;
+  }
+
+  setMonitoring(on: boolean): boolean {
+    this.monitoredAt = address(this.exports.setMonitoring!(on ? 1 : 0));
+    return this.monitoredAt !== 0;
+  }
+
+  takeMonitored(visit: MonitorVisitor): number {
+    const at = this.monitoredAt;
+    if (at === 0) return 0;
+    const head = this.kernel.wordsTo(at + 8).subarray(at / 4, at / 4 + 2);
+    const [bytes, dropped] = head;
+    readMonitored(Buffer.from(this.kernel.view(at + 8, at + 8 + bytes!)), visit);
+    head.fill(0);
+    return dropped!;
   }
 
   counters(): FrontCounters {

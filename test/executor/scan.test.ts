@@ -192,7 +192,7 @@ describe('a listing past very many keys that are deleted but not freed', () => {
     };
     const matcher = { spend() {}, names: async (_: unknown, names: readonly string[]) => names };
     const executor = {
-      replica: { store },
+      replica: { store, now: () => 0 },
       matcher,
       reading: { behindBarrier: async () => {}, again },
     } as unknown as Executor;

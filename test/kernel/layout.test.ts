@@ -125,6 +125,7 @@ describe('the address map', () => {
       'F_RELEASED',
       'F_CONN',
       'F_STAGING',
+      'F_LAST',
       'F_BLOCKS',
       'F_ENTRY',
       'F_SPARE',

@@ -20,8 +20,8 @@ const aboutNodes =
 
 /** Users of released programs rely on these, and clients for Sentinel on ROLE. */
 const documented = {
-  '+@read also allows': 'watch',
-  '+@all -@read does not allow': 'watch',
+  '+@read also allows': 'watch memory|stats',
+  '+@all -@read does not allow': 'watch memory|stats',
   '+@transaction does not allow': 'watch',
   '+@all -@transaction also allows': 'watch',
   '+@write does not allow': 'flushdb flushall',

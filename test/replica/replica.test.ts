@@ -80,6 +80,8 @@ class Member {
       rounds: { isWaiting: false, canProceed: false, expectBatch: nothing, wants: no, add: nothing, proceed: nothing },
       lease: { pausesWrites: false, admit: (_, accept) => accept() },
       isIdle: true,
+      longRequests: 0,
+      reservedMs: undefined,
       keptScripts: fake({}),
       isBatch: no,
       reportOf: async () => '',

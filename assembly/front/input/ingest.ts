@@ -29,6 +29,7 @@ import { checkGates } from '../txn/gates';
 import { pad4 } from '../../memory/memory';
 import { F_STAGING, F_STAGING_SIZE, OWN } from '../../layout';
 import { Msg } from '../messages';
+import { monitorCommand } from '../monitor';
 import { outputBytes } from '../output';
 import { runCommand } from '../commands';
 import { noteCommand, tallyNoted } from '../tally';
@@ -240,6 +241,7 @@ function parseLine(c: Connection, p: usize, end: usize): u32 {
   let bad = inline.always(splitLine(p, end));
   if (bad == 0 && wordCount() == 0) bad = Msg.EMPTY_LINE;
   const cause = bad == 0 ? inline.always(runCommand(c)) : replyWith(c, bad);
+  if (cause == Cause.NONE) monitorCommand(c);
   endWords();
   return cause;
 }

@@ -1,7 +1,7 @@
 /** Answers reads from the published state. */
 import * as answer from '../answer';
 import { abandonPoll } from '../changes/watcher';
-import { conn, Connection, Flag } from '../conn';
+import { Cause, conn, Connection, Flag } from '../conn';
 import { front } from '../front';
 import { replyBytes, replyOver } from '../output';
 import { txnBegin } from '../txn/txn';
@@ -13,6 +13,7 @@ import { isCollection, lookUp, putRevisionAndTtl, readInteger, wallKnown } from 
 import * as requests from '../../apply/requests';
 import { LARGE_VERSION } from '../../apply/validate';
 import { none, pad4 } from '../../memory/memory';
+import { countLookups } from '../../table/key-counts';
 import { isLarge, stringLength } from '../../table/large';
 import { RecordHeader } from '../../table/record';
 import { published, publishedTime } from '../../table/version';
@@ -57,6 +58,7 @@ export function answerRead(request: usize, maxBytes: u32): bool {
     if (record && record.valueLength > maxBytes) return false;
     if (!record || record.type == 0) putValueOutcome(localOutcome(), record);
     else if (!putHeadOutcome(conn(slot), record, maxBytes)) return false;
+    countLookups(1, u32(!!record));
   } else if (kind == requests.KEYS || kind == requests.CHANGES) return false;
   else if (kind == requests.MGET || kind == requests.ENTRY)
     return answerMany(slot, request, maxBytes, kind == requests.ENTRY);
@@ -91,10 +93,12 @@ function answerMany(slot: u32, request: usize, maxBytes: u32, asEntries: bool): 
   const end = request + 8 + load<u32>(request, 4);
   const c = conn(slot);
   let i: u32 = 0;
+  let found: u32 = 0;
   if (asEntries) answer.beginPage(c, true, published());
   else answer.beginList(c);
   for (let key = request + 8; key < end && !replyOver(); key += 4 + pad4(load<u32>(key))) {
     let record = lookUp(key + 4, load<u32>(key), false);
+    if (record) found++;
     // To ENTRY, nil would mean that the key is absent, and that a write with IFREV 0 can succeed.
     if (isCollection(record) && !asEntries) record = none<RecordHeader>();
     const isPassedOn = isLarge(record) && (maxBytes != ANY_LENGTH || (c.flags & Flag.RESP) != 0);
@@ -124,6 +128,7 @@ function answerMany(slot: u32, request: usize, maxBytes: u32, asEntries: bool): 
     else answer.endList(c, i);
     answer.countReply(c, true);
   }
+  countLookups(i, found);
   front.reads++;
   return true;
 }
@@ -148,7 +153,9 @@ export function answerStale(c: Connection, key: usize, length: u32): u32 {
   const problem = putValueOutcome(reply, record);
   if (problem != 0) outcomes.putError(localOutcome(), 0, problem);
   front.reads++;
-  return answer.replyNow(c);
+  const cause = answer.replyNow(c);
+  if (cause == Cause.NONE) countLookups(1, u32(!!record));
+  return cause;
 }
 
 /** The expected bytes of a value, if its read will join the open entry because the connection is writing; else 0. */

@@ -11,9 +11,10 @@
  */
 import { Connection, connSlot, Flag } from '../conn';
 import { front } from '../front';
+import { monitorCommand } from '../monitor';
 import { emitWords } from '../output';
 import { RESP_BASE, refusalOf } from '../permissions';
-import { notedCommand, tallyCommand } from '../tally';
+import { notedCommand, tallyRequest } from '../tally';
 import { endWords, word, wordCount } from '../input/words';
 import { lineInRun } from '../line/redis';
 import { findNewline, splitLine } from '../line/split';
@@ -38,6 +39,7 @@ export function extendRun(c: Connection, first: usize, end: usize): usize {
   let p = first;
   for (let n: u32 = 1; n < MAX_COMMANDS && p < stop; n++) {
     const after = (c.flags & Flag.RESP) != 0 ? joinRequest(c, run, p, stop) : joinLine(c, run, p, stop);
+    if (after != 0) monitorCommand(c);
     endWords();
     if (after == 0) break;
     front.parsed++;
@@ -59,7 +61,7 @@ function joinRequest(c: Connection, run: u32, p: usize, end: usize): usize {
   if (command.code != 0 && (c.flags & Flag.WATCHING) != 0) return 0;
   if (refusalOf(c, RESP_BASE + indexOf(command)) != 0) return 0;
   emitWords(connSlot(c));
-  tallyCommand(RESP_BASE + indexOf(command));
+  tallyRequest(connSlot(c), RESP_BASE + indexOf(command));
   return after;
 }
 

@@ -3,13 +3,14 @@
  * lines (ingest.ts), a chunk is parsed in place, and only the rest is copied into the connection's own buffer. Of a
  * request that is skipped nothing is kept: it gets an error, or goes to the host (large.ts).
  */
-import { Cause, Connection, connHold, Flag } from '../conn';
+import { Cause, Connection, connHold, connSlot, Flag } from '../conn';
 import { front } from '../front';
+import { monitorCommand } from '../monitor';
 import { outputBytes } from '../output';
 import { replyWith, replyWithNumber, replyWithWord } from '../place';
 import { refuseRequest, runRequest, markAborted } from '../redis/run';
 import { extendRun } from '../redis/runs';
-import { noteCommand, tallyNoted } from '../tally';
+import { noteCommand, notedCommand, setLastCommand, tallyNoted } from '../tally';
 import { blockedCause } from '../input/admission';
 import { endWords, wordCount } from '../input/words';
 import { DIVERTED, divertOrSkip, endDiverted, passOver } from './large';
@@ -46,7 +47,7 @@ export function parseRequests(c: Connection, p: usize, end: usize): usize {
         else {
           if (wordCount() > 0) cause = inline.always(runRequest(c));
           if (cause == Cause.LATE) cause = refuseRequest(c);
-          if (cause == Cause.NONE) p = (c.flags & Flag.CONTROL) == 0 ? after : extendRun(c, after, end);
+          if (cause == Cause.NONE) p = inline.always(endRequest(c, after, end));
         }
       }
       endWords();
@@ -61,6 +62,13 @@ export function parseRequests(c: Connection, p: usize, end: usize): usize {
     if ((c.flags & Flag.OVER) != 0) return end;
   }
   return p;
+}
+
+/** The request before `after` is finished. Returns the address of the next one that is not part of its run. */
+function endRequest(c: Connection, after: usize, end: usize): usize {
+  setLastCommand(connSlot(c), notedCommand());
+  monitorCommand(c);
+  return (c.flags & Flag.CONTROL) == 0 ? after : extendRun(c, after, end);
 }
 
 /** Whether a request was skipped up to its end, and its error is due. */

@@ -12,6 +12,7 @@ import { front } from '../front';
 import { listBytes } from '../lists';
 import { emitLarge } from '../output';
 import { versionCause } from '../place';
+import { LARGE_COMMAND, noteCommand } from '../tally';
 import { versionInForce } from '../../apply/apply';
 import { Err } from '../../apply/errors';
 import { asList, LIST_HEADER } from '../../apply/requests';
@@ -74,6 +75,7 @@ export function endDiverted(c: Connection): u32 {
   emitLarge(connSlot(c), isQueued ? Large.END_QUEUED : Large.END, 0, 0);
   c.flags |= Flag.CONTROL | Flag.IN_RUN;
   c.request.skipped = 0;
+  noteCommand(LARGE_COMMAND);
   return Cause.NONE;
 }
 

@@ -14,7 +14,8 @@ const watching =
 const replacements: readonly (readonly [RegExp, string])[] = [
   [/^(?:MULTI|EXEC|DISCARD)$/, transaction],
   [/^(?:UN)?WATCH$/, watching],
-  [/^[PS]?(?:UN)?SUBSCRIBE$|^MONITOR$/, messages],
+  [/^[PS]?(?:UN)?SUBSCRIBE$/, messages],
+  [/^MONITOR$/, 'MONITOR needs a client of Redis, such as redis-cli'],
 ];
 
 /** For the options of SET and DELEX that the line protocol lacks. */

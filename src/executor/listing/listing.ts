@@ -26,12 +26,20 @@ interface Tools {
 }
 
 /** Undefined: the reply is long, so a thread has to make it. Rejects with a Failure if the node cannot read. */
-type Listing = (args: readonly string[], executor: Executor, permissions: Allowed) => Promise<Reply | undefined>;
+type Listing = (
+  args: readonly string[],
+  executor: Executor,
+  permissions: Allowed,
+  timed?: (micros: number) => void,
+) => Promise<Reply | undefined>;
 
 function listing(list: (args: readonly string[], tools: Tools) => Promise<Reply | undefined>): Listing {
-  return async (args, executor, permissions) => {
+  return async (args, executor, permissions, timed) => {
     await executor.reading.behindBarrier(() => {}, false);
-    return list(args, { executor, permissions });
+    const began = executor.replica.now();
+    const reply = await list(args, { executor, permissions });
+    if (reply !== undefined) timed?.(Math.round(1_000 * (executor.replica.now() - began)));
+    return reply;
   };
 }
 

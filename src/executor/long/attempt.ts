@@ -6,6 +6,7 @@ import { Failure, type Reply } from '../../commands/replies/reply.js';
 import { seeded } from '../../commands/scripts/seeded.js';
 import type { Budget } from '../../lua/budget.js';
 import type { Thresholds } from '../../replica/options.js';
+import type { Touched } from '../activity/trace.js';
 import type { Args } from '../calls.js';
 import { failure } from '../errors.js';
 import type { Writes } from '../legacy/operations.js';
@@ -47,6 +48,7 @@ export interface Completion<Answer = Reply> {
   readonly commit?: Encoded;
   readonly chain?: Chain;
   readonly readScope?: ReadScope;
+  readonly touched?: Touched;
   /** In place of `commit`, for data version 5. */
   readonly writes?: Writes;
 }
@@ -78,7 +80,8 @@ export function attempt(
   if (outcome.kind !== 'done') return outcome;
   const { changes, reply } = outcome;
   if (reply === wroteManyKeys) return { kind: 'large', readScope: readScopeOf(request, reads, keyspace.written) };
-  const done: Completion = { kind: 'done', reply, messages: changes.messages };
+  const touched = { keys: Math.max(reads.readKeys, reads.listedKeys), hits: keyspace.hits, misses: keyspace.misses };
+  const done: Completion = { kind: 'done', reply, messages: changes.messages, touched };
   if (!changes.wipes && changes.effects.length === 0 && !reserving?.isAhead) return done;
   assert(changes.wipes || reads.readKeys >= changes.effects.length, 'long request: a written key is not checked');
   const run = { changes, reads, keyspace, source, budget };

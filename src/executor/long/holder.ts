@@ -7,6 +7,7 @@ import { assert } from '../../assert/assert.js';
 import type { Timer } from '../../env/env.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Replica } from '../../replica/replica.js';
+import type { Trace } from '../activity/trace.js';
 import { refusedFor } from '../errors.js';
 import type { Executor } from '../executor.js';
 import { pause } from '../pause.js';
@@ -34,12 +35,14 @@ export class Holder {
   #heldFrom = 0;
   readonly #replica: Replica;
   readonly #reservations: Reservations;
+  readonly #trace: Trace;
   #leader: NodeId = 0;
   #term = 0;
   #isRefused = false;
   #renewing: Timer | undefined;
 
-  constructor({ replica, reservations }: Executor) {
+  constructor({ replica, reservations }: Executor, trace: Trace) {
+    this.#trace = trace;
     this.#replica = replica;
     this.#reservations = reservations;
     this.id = Math.floor(replica.env.random.float() * 2 ** 52);
@@ -72,6 +75,7 @@ export class Holder {
     let index = await this.#send(this.#leader, footprint);
     if (!this.#accepts(index)) return false;
     this.footprints.add(footprint);
+    this.#trace.reserved(footprint.hashes.length);
     const patienceMs = 2 * (replica.now() - began) + followerPatienceMs;
     let pending = 0;
     for (const member of this.#members.filter((id) => id !== this.#leader)) {
@@ -124,6 +128,7 @@ export class Holder {
   }
 
   end(): void {
+    this.#trace.released();
     this.#renewing?.cancel();
     this.#isRefused = true;
     this.#tellAll('end');

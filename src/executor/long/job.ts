@@ -2,6 +2,7 @@
 
 import { assert } from '../../assert/assert.js';
 import type { Sequenced } from '../../store/store.js';
+import type { Trace } from '../activity/trace.js';
 import type { Client } from '../client.js';
 import type { LongRequest, Rechecked } from '../request.js';
 import type { ReadScope } from './attempt.js';
@@ -28,6 +29,7 @@ export class Job {
   request: LongRequest;
   readonly client: Client;
   readonly sequenced: Sequenced | undefined;
+  readonly trace: Trace;
   /** The same for each run, so that each run makes the same server calls. */
   readonly seed: number;
   /** When it came here (a bulk request: got its thread), and when its last run began: ms of the monotonic clock. */
@@ -43,10 +45,11 @@ export class Job {
   /** Checks the reads of a run whose result is a chain, on the present state. Undefined: a conflict. */
   recheck: (() => Promise<Rechecked | undefined>) | undefined;
 
-  constructor(request: LongRequest, client: Client, sequenced: Sequenced | undefined, seed: number, now: number) {
+  constructor(request: LongRequest, trace: Trace, seed: number, now: number) {
     this.request = request;
-    this.client = client;
-    this.sequenced = sequenced;
+    this.client = trace.client;
+    this.sequenced = trace.call.sequenced;
+    this.trace = trace;
     this.seed = seed;
     this.since = this.runSince = now;
   }

@@ -12,12 +12,21 @@ import type { Surroundings } from '../../commands/keyspace.js';
 import { arrived, pack } from '../../commands/replies/packed.js';
 import { Failure, type Reply } from '../../commands/replies/reply.js';
 import { threadCount } from '../../replica/health/memory.js';
-import type { Sequenced, Store } from '../../store/store.js';
+import type { Store } from '../../store/store.js';
 import type { WasmStore } from '../../store/wasm-store.js';
+import { Trace } from '../activity/trace.js';
 import { unpackMessages } from '../batch.js';
 import type { Client } from '../client.js';
 import type { Executor } from '../executor.js';
-import { declaredKeys, type LongRequest, noReplies, type Rechecked, Repeated, type Result } from '../request.js';
+import {
+  type Call,
+  declaredKeys,
+  type LongRequest,
+  noReplies,
+  type Rechecked,
+  Repeated,
+  type Result,
+} from '../request.js';
 import type { Attempt, ReadScope, RunResult } from './attempt.js';
 import { Job } from './job.js';
 import { LongScripts } from './long-scripts.js';
@@ -48,9 +57,9 @@ export class LongRequests {
   }
 
   /** A request with a sequence commits even if it only reads. May reject with a Failure. */
-  async run(request: LongRequest, client: Client, sequenced?: Sequenced): Promise<Result> {
+  async run(request: LongRequest, client: Client, call: Call): Promise<Result> {
     const { env } = this.#executor.replica;
-    const job = new Job(request, client, sequenced, env.random.float(), this.#now());
+    const job = new Job(request, new Trace(env.clock, client, call), env.random.float(), this.#now());
     // Without reservations, two requests that name the same key take turns.
     const keys = this.#executor.limits.hasLargeVersion ? [] : declaredKeys(request.program);
     this.count++;
@@ -58,6 +67,7 @@ export class LongRequests {
       const inline = this.#executor.writePath.runInline(job, keys, (runner) => this.#try(job, runner));
       const result = inline === 'overrun' ? inline : await inline;
       if (result !== 'overrun') return await this.#finish(job, result);
+      this.#executor.activity.beginLong(job.trace);
       // It keeps its thread while it publishes, so the messages that wait in a node are those of few requests.
       return await this.scripts.use(request.program, client, keys, async (worker) =>
         this.#finish(job, await this.#long(job, worker).finally(() => job.release())),
@@ -67,6 +77,7 @@ export class LongRequests {
     } finally {
       this.count--;
       job.release();
+      this.#executor.activity.endLong(job.trace);
     }
   }
 
@@ -95,7 +106,7 @@ export class LongRequests {
     await this.#executor.server.connections.spaceForLong();
     if (job.request.bulk) job.since = this.#now();
     job.recheck = () => this.#recheck(job, worker);
-    const once = () => this.#try(job, (one) => this.#runOnThread(job, one, worker));
+    const once = () => this.#try(job, (one) => job.trace.running(this.#runOnThread(job, one, worker)));
     for (let conflicts = 1, result = await once(); ; conflicts++) {
       if (result === 'overrun') throw outOfMemory;
       if (result !== undefined) return result;
@@ -121,6 +132,7 @@ export class LongRequests {
       if (ran.kind === 'blocks') return { reply: null, messages: [], blocked: ran.blocked };
       if (ran.kind === 'conflict') return { reply: noReplies, messages: [] };
       if (ran.kind !== 'asks') job.readScope = ran.readScope;
+      if (ran.kind === 'done') job.trace.touched = ran.touched;
       if (ran.kind === 'large') return this.#executor.writePath.retry(job, 0, () => this.#try(job, runner));
       if (ran.kind === 'done') return writePath.commit(job, ran);
       const answers = await this.#executor.server.resolveServerCalls(ran.serverCalls, job.request.answers);

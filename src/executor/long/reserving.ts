@@ -70,7 +70,7 @@ export class ReservingWrites extends RoundWrites {
     job.enter('reserving');
     if (!job.holder || job.holder.isLost) {
       job.holder?.end();
-      job.holder = new Holder(this.executor);
+      job.holder = new Holder(this.executor, job.trace);
       await job.holder.take();
     }
     return (await job.holder.add(footprint)) ? job.holder : undefined;

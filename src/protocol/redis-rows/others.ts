@@ -61,6 +61,9 @@ export const otherRows = [
       sub('usage', -3, 'readonly')
         .keys(secondKey, 'RO')
         .docs('4.0.0', cost.elements, 'key [SAMPLES count]', 'Estimates the bytes that a key takes'),
+      sub('stats', 2, '')
+        .tips('nondeterministic_output request_policy:all_shards response_policy:special')
+        .docs('4.0.0', cost.fixed, '', 'Reports the memory of this node'),
       help('4.0.0'),
     )
     .docs('4.0.0', cost.varies, '', 'Reports the use of memory'),

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../env/env.js';
 import type { NodeId } from '../../raft/types.js';
-import { errorKind } from '../../store/tally.js';
+import { errorCode, errorKind } from '../../store/tally.js';
 
 /** The durations of a histogram, in seconds. */
 export interface Distribution {
@@ -16,11 +16,28 @@ export interface Distribution {
 
 const boundsMs = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000];
 
+/** LATENCY LATEST reports durations from this one on. */
+export const spikeMs = 100;
+/** Scripts choose the codes of their errors. Further ones count as ERR. */
+const maxErrorCodes = 128;
+
+export interface Spike {
+  readonly wallMs: number;
+  readonly latestMs: number;
+  readonly maxMs: number;
+}
+
 export class Histogram {
   readonly #counts = new Float64Array(boundsMs.length + 1);
   #sumMs = 0;
+  readonly #onSpike: ((ms: number) => void) | undefined;
+
+  constructor(onSpike?: (ms: number) => void) {
+    this.#onSpike = onSpike;
+  }
 
   add(ms: number): void {
+    if (ms >= spikeMs) this.#onSpike?.(ms);
     let at = 0;
     while (at < boundsMs.length && ms > boundsMs[at]!) at++;
     this.#counts[at]!++;
@@ -38,12 +55,23 @@ export class Histogram {
 }
 
 export class Meters {
-  readonly commits = new Histogram();
-  readonly reads = new Histogram();
-  readonly diskWrites = new Histogram();
-  readonly loopDelays = new Histogram();
+  readonly commits = new Histogram((ms) => this.spike('commit', ms));
+  readonly reads = new Histogram((ms) => this.spike('read', ms));
+  readonly diskWrites = new Histogram((ms) => this.spike('disk-write', ms));
+  readonly loopDelays = new Histogram((ms) => this.spike('event-loop', ms));
+  readonly reservations = new Histogram((ms) => this.spike('reservation', ms));
+  readonly longRuns = new Histogram();
+  readonly longWaits = new Histogram();
+  /** By the name of the event. */
+  readonly spikes = new Map<string, Spike>();
   /** The errors that the node has answered itself, without the kernel, by kind. */
   readonly errors = new Map<string, number>();
+  /** The same by their first word in RESP. */
+  readonly errorCodes = new Map<string, number>();
+  /** Keys that the executor's reads have found, and have not. */
+  hits = 0;
+  misses = 0;
+  slowRequests = 0;
   leaderChanges = 0;
   snapshotsTaken = 0;
   snapshotsInstalled = 0;
@@ -66,6 +94,12 @@ export class Meters {
     this.reads.add(this.#clock.monotonic() - since);
   }
 
+  /** Something has taken at least `spikeMs`. */
+  spike(event: string, ms: number): void {
+    const maxMs = Math.max(ms, this.spikes.get(event)?.maxMs ?? 0);
+    this.spikes.set(event, { wallMs: this.#clock.wall(), latestMs: ms, maxMs });
+  }
+
   /** A term has one leader, so losing sight of it and finding it again is no change. */
   follows(leader: NodeId, term: number): void {
     if (leader === 0 || term === this.#ledTerm) return;
@@ -80,6 +114,10 @@ export class Meters {
       return;
     }
     const kind = errorKind(reply);
-    if (kind !== undefined) this.errors.set(kind, (this.errors.get(kind) ?? 0) + 1);
+    if (kind === undefined) return;
+    this.errors.set(kind, (this.errors.get(kind) ?? 0) + 1);
+    const given = errorCode(reply);
+    const code = this.errorCodes.has(given) || this.errorCodes.size < maxErrorCodes ? given : 'ERR';
+    this.errorCodes.set(code, (this.errorCodes.get(code) ?? 0) + 1);
   };
 }

@@ -115,6 +115,49 @@ export const metricTable: readonly MetricRow[] = [
   ),
   metric('transactions', 'Open transactions.', (_, { stats }) => stats.transactions),
 
+  metric(
+    'slow_requests_total',
+    "Requests that have reached the threshold of this node's SLOWLOG.",
+    ({ meters }) => meters.slowRequests,
+  ),
+  metric(
+    'long_requests',
+    'Long requests under way: on a thread, or waiting.',
+    ({ application }) => application.longRequests,
+  ),
+  histogram('long_request_run', 'The time that a long request has spent on its thread.', ({ meters }) =>
+    meters.longRuns.read(),
+  ),
+  histogram(
+    'long_request_wait',
+    'The time that a long request has waited for a thread, a reservation or its commit.',
+    ({ meters }) => meters.longWaits.read(),
+  ),
+  histogram('reservation', 'How long a request of this node has held a reservation.', ({ meters }) =>
+    meters.reservations.read(),
+  ),
+  metric(
+    'reservation_age_seconds',
+    'The age of the present reservation, of any node; 0 if there is none.',
+    ({ application }) => seconds(application.reservedMs ?? 0),
+  ),
+
+  metric(
+    'keyspace_hits_total',
+    "Keys that reads of this node's clients have found.",
+    ({ meters }, { tally }) => tally && tally.hits + meters.hits,
+  ),
+  metric(
+    'keyspace_misses_total',
+    "Keys that reads of this node's clients have not found.",
+    ({ meters }, { tally }) => tally && tally.misses + meters.misses,
+  ),
+  metric(
+    'expired_keys_total',
+    'Keys that have expired. Every node counts all of them.',
+    (_, { tally }) => tally?.expired,
+  ),
+
   metric('keys', 'Keys.', (_, { stats }) => stats.keys),
   metric('expiring_keys', 'Keys with a deadline.', (_, { stats }) => stats.expiringKeys),
   metric('memory_logical_bytes', 'The size of the data, as the limit counts it.', (_, { stats }) => stats.logicalBytes),

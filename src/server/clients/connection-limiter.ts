@@ -34,6 +34,8 @@ class Tally {
 export class ConnectionLimiter {
   /** Maximum number of clients connected at once. */
   readonly maxConnections: number;
+  /** Clients turned away since the start. */
+  rejected = 0;
   readonly #options: Pick<NodeOptions, 'maxFiles' | 'memoryBytes' | 'log'>;
   readonly #turnedAway = new Tally();
   readonly #cutOff = new Tally();
@@ -46,6 +48,7 @@ export class ConnectionLimiter {
 
   /** The node has turned a client away. */
   turnAway(): void {
+    this.rejected++;
     this.#turnedAway.add();
   }
 

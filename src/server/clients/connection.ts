@@ -46,6 +46,8 @@ export interface Connection {
   hasNewPermissions: boolean;
   /** Bytes from a client that has to log in first. */
   unknownBytes: number;
+  /** When its last input came, in the seconds that `Connections` counts. */
+  heardAt: number;
 }
 
 /** `excess`: the bound on connections was already reached. */
@@ -74,5 +76,6 @@ export function newConnection(socket: Socket, excess: boolean, isEmbedded = fals
     permissions: 'all',
     hasNewPermissions: false,
     unknownBytes: 0,
+    heardAt: 0,
   };
 }

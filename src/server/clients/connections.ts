@@ -16,10 +16,11 @@ import type { Client } from '../../executor/client.js';
 import { isSubscriber, keepsSubscriptions, newClient } from '../../executor/client.js';
 import { respOnlyKernel } from '../../protocol/resp.js';
 import { sniff } from '../../protocol/sniff.js';
+import { excerptOfPacked, monitoredSize } from '../../store/excerpts.js';
 import type { Packed } from '../../store/packed-words.js';
 import {
   type CommandOutcome,
-  type LargeInput,
+  LargeInput,
   type Protocol,
   type Sequenced,
   type Store,
@@ -35,6 +36,7 @@ import { faultOfClient, faultOfHello } from './encryption.js';
 import { Input } from './input.js';
 import { Intake, type Taken } from './intake.js';
 import { LongOutput } from './long-output.js';
+import { Monitors } from './monitors.js';
 import type { LongKind } from './paced-socket.js';
 import { answerRun, dropRun, type SubmittedRun } from './submitted.js';
 import { Unsent } from './unsent.js';
@@ -56,6 +58,9 @@ const lingerMs = 10_000;
 
 export class Connections implements StoreSink {
   readonly limiter: ConnectionLimiter;
+  readonly monitors: Monitors;
+  /** Clients since the start, and the bytes of their requests and replies. */
+  readonly totals = { clients: 0, inputBytes: 0, outputBytes: 0 };
   readonly #store: Store;
   readonly #node: Node;
   readonly #bySlot: (Connection | undefined)[] = [];
@@ -77,7 +82,8 @@ export class Connections implements StoreSink {
   /** Runs of requests among those events, by the argument of their event. */
   #runs: SubmittedRun[] = [];
   readonly #killed = new Set<Client>();
-  #lastClient = 0;
+  /** Calls of `look`: a clock that costs nothing to read. */
+  #seconds = 0;
 
   constructor(node: Node) {
     this.#store = node.replica.store;
@@ -103,6 +109,10 @@ export class Connections implements StoreSink {
       },
     });
     this.#intake = new Intake(node.executor, this.#input);
+    this.monitors = new Monitors(node.replica, {
+      inSlot: (slot) => this.#bySlot[slot]?.client,
+      push: (client, bytes) => this.push(client, bytes),
+    });
   }
 
   get size(): number {
@@ -240,7 +250,7 @@ export class Connections implements StoreSink {
     const { users } = this.#node.replica;
     const { socket } = connection;
     const identity = identityOf(socket, users);
-    const client = newClient(++this.#lastClient, socket.remote, env.clock.monotonic(), protocol, identity);
+    const client = newClient(++this.totals.clients, socket.remote, env.clock.monotonic(), protocol, identity);
     connection.client = client;
     // A node that is behind may not have known the user of a certificate when the client connected.
     const owner = () => users.sessionOwner(client.identity.isProved ? client.identity : identityOf(socket, users));
@@ -324,6 +334,15 @@ export class Connections implements StoreSink {
       if (connection.client?.protocol === 'resp' && this.#isServed(connection)) yield connection.client;
   }
 
+  /** For CLIENT LIST. */
+  activityOf(client: Client): { readonly idleSeconds: number; readonly command: string | undefined } {
+    const connection = this.#byClient.get(client);
+    if (!connection) return { idleSeconds: 0, command: undefined };
+    const name = this.#store.lastCommand?.(connection.slot);
+    const command = client.subcommand.startsWith(`${name}|`) ? client.subcommand : name;
+    return { idleSeconds: this.#seconds - connection.heardAt, command };
+  }
+
   /** Whether the connection of a client has ended. */
   isGone(client: Client): boolean {
     return !this.#byClient.has(client);
@@ -352,6 +371,8 @@ export class Connections implements StoreSink {
 
   #receive(connection: Connection, bytes: Uint8Array): void {
     if (connection.ended) return;
+    connection.heardAt = this.#seconds;
+    this.totals.inputBytes += bytes.length;
     if (connection.permissions === 'none') {
       connection.unknownBytes += bytes.length;
       if (connection.unknownBytes > maxUnknownBytes) {
@@ -364,6 +385,7 @@ export class Connections implements StoreSink {
 
   /** To be called every second. */
   look(now: number): void {
+    this.#seconds++;
     this.#input.look();
     this.#longOutput.look();
     this.limiter.look(now);
@@ -424,6 +446,7 @@ export class Connections implements StoreSink {
     const { client } = connection;
     this.#left(connection);
     this.#intake.discard(connection);
+    if (client) this.monitors.detach(client);
     if (client && this.#byClient.delete(client) && client.protocol === 'resp') this.#node.forget(client);
   }
 
@@ -441,6 +464,7 @@ export class Connections implements StoreSink {
   output(slot: number, bytes: Uint8Array, start: number, end: number): void {
     const connection = this.#bySlot[slot];
     if (!connection || connection.ended) return;
+    this.totals.outputBytes += end - start;
     connection.socket.writeCopy(bytes, start, end);
     this.#limitUnread(connection);
   }
@@ -489,8 +513,16 @@ export class Connections implements StoreSink {
 
   large(slot: number, what: LargeInput, bytes: Buffer): void {
     const connection = this.#bySlot[slot];
+    if (connection && (what === LargeInput.end || what === LargeInput.endQueued)) this.#countLarge(connection);
     const taken = connection && this.#intake.take(connection, what, bytes);
     if (taken) this.#submitLarge(connection, taken);
+  }
+
+  /** The store has not seen this command. One that was refused for its size counts as invalid. */
+  #countLarge({ slot, largeRequest }: Connection): void {
+    const args = largeRequest!.refusal ? [''] : excerptOfPacked(largeRequest!.words.packed, monitoredSize);
+    this.#store.tallyLarge?.(slot, args[0]!.toLowerCase());
+    this.monitors.addLarge(slot, args);
   }
 
   #submitLarge({ slot, client }: Connection, large: Taken): void {
@@ -504,7 +536,9 @@ export class Connections implements StoreSink {
 
   /** Writes the store's replies, then handles its events in order. */
   flush(): void {
+    this.monitors.collect();
     this.#store.drain(this);
+    this.monitors.send();
     const events = this.#events;
     for (let i = 0; i < this.#eventNumbers; i += 3) this.#act(events[i] as StoreEvent, events[i + 1]!, events[i + 2]!);
     this.#eventNumbers = 0;
@@ -550,6 +584,7 @@ export class Connections implements StoreSink {
 
   #control(connection: Connection, code: number): void {
     const { reply, quit } = this.#node.controlReply(code);
+    this.totals.outputBytes += Buffer.byteLength(reply) + 1;
     connection.socket.write(Buffer.from(`${reply}\n`, 'utf8'));
     if (quit) {
       this.#end(connection);
@@ -604,6 +639,8 @@ export class Connections implements StoreSink {
   }
 
   #write(connection: Connection, bytes: string | LongReply, kind: LongKind): void {
+    this.totals.outputBytes +=
+      typeof bytes === 'string' ? bytes.length : bytes.chunks.reduce((sum, { length }) => sum + length, 0);
     if (typeof bytes !== 'string') this.#longOutput.write(connection, bytes.chunks, kind);
     else if (bytes !== '') connection.socket.writeLatin1(bytes);
     this.#limitUnread(connection);
@@ -634,6 +671,7 @@ export class Connections implements StoreSink {
       return;
     }
     connection.hasNewPermissions = false;
+    this.totals.outputBytes += reply.length;
     connection.socket.writeLatin1(reply);
     this.#limitUnread(connection);
     this.#store.release(connection.slot);
@@ -648,6 +686,7 @@ export class Connections implements StoreSink {
 
   #freeSlot(connection: Connection): void {
     if (connection.slot < 0) return;
+    this.monitors.collect();
     this.#bySlot[connection.slot] = undefined;
     this.#store.close(connection.slot);
     connection.slot = -1;

@@ -61,22 +61,24 @@ export async function hello(request: Request): Promise<Reply> {
 
 // CLIENT
 
-/** A line of `CLIENT LIST`. What this node has no figure for is 0, and the last command of others is NULL. */
-function describe(client: Client, node: Node, id = client.id, command = 'NULL'): string {
+/** A line of `CLIENT LIST`. What this node has no figure for is 0. */
+function describe(client: Client, node: Node, id = client.id, running?: string): string {
+  const { idleSeconds, command = 'NULL' } = node.connections.activityOf(client);
   const seconds = Math.floor((node.replica.now() - client.since) / 1_000);
-  const flags = `${typeOf(client) === 'pubsub' ? 'P' : ''}${client.isBlocked ? 'b' : ''}` || 'N';
+  const flags =
+    `${client.isMonitor ? 'O' : ''}${typeOf(client) === 'pubsub' ? 'P' : ''}${client.isBlocked ? 'b' : ''}` || 'N';
   const { channel, pattern, shard } = client.subscriptions;
   return (
     `id=${id} addr=${client.remote} laddr=${node.replica.address} fd=0 name=${client.name} age=${seconds} ` +
-    `idle=0 flags=${flags} db=0 sub=${channel.size} psub=${pattern.size} ssub=${shard.size} multi=-1 ` +
+    `idle=${Math.min(idleSeconds, seconds)} flags=${flags} db=0 sub=${channel.size} psub=${pattern.size} ssub=${shard.size} multi=-1 ` +
     'qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 ' +
-    `tot-mem=0 events=r cmd=${command} user=${bytesOf(client.identity.user)} redir=-1 resp=${client.version} ` +
+    `tot-mem=0 events=r cmd=${running ?? command} user=${bytesOf(client.identity.user)} redir=-1 resp=${client.version} ` +
     `lib-name=${client.libraryName} lib-ver=${client.libraryVersion}\n`
   );
 }
 
 function describeOwn(client: Client, { node, args, client: asking }: Request): string {
-  return describe(client, node, client.id, client === asking ? `client|${args[1]!.toLowerCase()}` : 'NULL');
+  return describe(client, node, client.id, client === asking ? `client|${args[1]!.toLowerCase()}` : undefined);
 }
 
 /**
@@ -88,10 +90,11 @@ export function namedClients(node: Node, type: string): string {
   return named.map((client) => describe(client, node, 0)).join('');
 }
 
-/** `CLIENT LIST` leaves out a member that has not answered in this time. */
+/** A list of all nodes leaves out a member that has not answered in this time. */
 const listMs = 1_000;
 
-async function clientsOfOthers({ replica }: Node, type: string): Promise<string> {
+/** The texts with which the other members answer a request. */
+export async function askOthers({ replica }: Node, request: readonly [string, string]): Promise<readonly string[]> {
   const { id, env, roster, peers } = replica;
   let timer: Timer | undefined;
   const late = new Promise<void>((resolve) => {
@@ -99,11 +102,9 @@ async function clientsOfOthers({ replica }: Node, type: string): Promise<string>
   });
   const others = roster.peers.filter((peer) => peer.id !== id);
   // A member of data version 5 answers an unknown request of two words with an empty list. A third word stops it.
-  const answers = await Promise.all(
-    others.map((peer) => Promise.race([peers.askOne(peer.id, ['clients', type]), late])),
-  );
+  const answers = await Promise.all(others.map((peer) => Promise.race([peers.askOne(peer.id, request), late])));
   timer?.cancel();
-  return answers.filter((answer) => typeof answer === 'string').join('');
+  return answers.filter((answer) => typeof answer === 'string');
 }
 
 function unknownType(type: string): Failure {
@@ -127,7 +128,7 @@ async function list(request: Request): Promise<Reply> {
     type = undefined;
   } else if (option !== undefined) return syntaxError;
   const own = clients.map((client) => describeOwn(client, request)).join('');
-  return new Prose(type === undefined ? own : own + (await clientsOfOthers(request.node, type)));
+  return new Prose(type === undefined ? own : own + (await askOthers(request.node, ['clients', type])).join(''));
 }
 
 const unblocked = new Failure('UNBLOCKED client unblocked via CLIENT UNBLOCK');

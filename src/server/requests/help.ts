@@ -9,6 +9,7 @@ import { type KeyPlace, type KeySpec, keysIn } from '../../protocol/redis-keys.j
 import type { RedisCommand } from '../../protocol/redis-row.js';
 import { pubsubSubcommands } from '../pubsub/commands.js';
 import { aclCommands } from './acl.js';
+import { latencyCommands, slowLogCommands } from './activity.js';
 import { clientCommands } from './clients.js';
 import { clusterCommands, sentinelCommands } from './discovery.js';
 import { type Handler, type Request, type Subcommands, subcommand } from './handler.js';
@@ -136,6 +137,8 @@ export const subcommands: Readonly<Record<string, Subcommands>> = {
   acl: aclCommands,
   client: clientCommands,
   config: configCommands,
+  slowlog: slowLogCommands,
+  latency: latencyCommands,
   cluster: clusterCommands,
   sentinel: sentinelCommands,
 };

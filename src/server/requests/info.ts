@@ -1,38 +1,80 @@
-/** INFO and CONFIG GET: what clients and tools look at when they connect. */
+/** INFO, MEMORY STATS and CONFIG: what tools read about a node. A field with no meaning here is left out. */
 
 import { requestBytesOf } from '../../commands/limits.js';
 import { globOf } from '../../commands/listing/glob.js';
-import { Failure, Fields, Prose, type Reply } from '../../commands/replies/reply.js';
-import { redisVersion } from '../../commands/table/lookup.js';
+import { Failure, Fields, ok, Prose, type Reply } from '../../commands/replies/reply.js';
+import { integerIn, redisVersion } from '../../commands/table/lookup.js';
+import { spikeMs } from '../../replica/metrics/meters.js';
 import { roleOf } from './clients.js';
 import type { Request, Subcommands } from './handler.js';
 
-type Section = (request: Request) => readonly (readonly [name: string, value: string | number])[];
+/** An undefined value is not shown. */
+type Field = readonly [name: string, value: string | number | undefined];
+type Section = (request: Request) => readonly Field[];
+
+/** A size, and the same for people, as Redis writes it. */
+function sized(name: string, bytes: number | undefined): readonly Field[] {
+  if (bytes === undefined) return [];
+  const unit = Math.floor(Math.log2(Math.max(bytes, 1)) / 10);
+  return [
+    [name, bytes],
+    [`${name}_human`, `${(bytes / 1_024 ** unit).toFixed(unit === 0 ? 0 : 2)}${'BKMGTP'[unit]}`],
+  ];
+}
+
+function processFields({ env, statistics }: Request['node']): readonly Field[] {
+  const usage = env.usage?.();
+  const seconds = Math.floor((env.clock.monotonic() - statistics.startedAt) / 1_000);
+  return [
+    ['os', usage?.os],
+    ['process_id', usage?.pid],
+    ['server_time_usec', Math.floor(env.clock.wall() * 1_000)],
+    ['uptime_in_seconds', seconds],
+    ['uptime_in_days', Math.floor(seconds / 86_400)],
+  ];
+}
+
+function memoryFields({ env, replica, statistics }: Request['node']): readonly Field[] {
+  const { usedBytes, logicalBytes, limitBytes } = replica.store.stats();
+  const { residentBytes, machineBytes } = env.usage?.() ?? {};
+  return [
+    ...sized('used_memory', usedBytes),
+    ...sized('used_memory_rss', residentBytes),
+    ...sized('used_memory_peak', statistics.peakWith(usedBytes)),
+    ['used_memory_dataset', logicalBytes],
+    ...sized('total_system_memory', machineBytes),
+    ['mem_fragmentation_ratio', residentBytes && (residentBytes / Math.max(usedBytes, 1)).toFixed(2)],
+    ...sized('maxmemory', limitBytes),
+  ];
+}
+
+/** Prometheus' exporter drops a line without `usec`, so a command without timed calls has 0. */
+function commandStats({ node }: Request): readonly Field[] {
+  const sent = node.statistics.sinceReset('commands').filter(([, calls]) => calls > 0);
+  return sent.map(([name, calls]) => {
+    const { micros = 0, calls: timed = 1 } = node.executor.activity.times.get(name) ?? {};
+    return [`cmdstat_${name}`, `calls=${calls},usec=${micros},usec_per_call=${(micros / timed).toFixed(2)}`];
+  });
+}
 
 const sections: Readonly<Record<string, Section>> = {
   server: ({ node }) => [
     ['redis_version', redisVersion],
     ['redis_mode', 'standalone'],
     ['tcp_port', node.replica.address.slice(node.replica.address.lastIndexOf(':') + 1)],
+    ...processFields(node),
   ],
   clients: ({ node }) => [
     ['connected_clients', node.connections.connected],
     ['maxclients', node.connections.limiter.maxConnections],
     ['blocked_clients', node.executor.waiters.size],
   ],
-  memory: ({ node }) => {
-    const { usedBytes, limitBytes } = node.replica.store.stats();
-    return [
-      ['used_memory', usedBytes],
-      ['maxmemory', limitBytes],
-      ['maxmemory_policy', 'noeviction'],
-    ];
-  },
+  memory: ({ node }) => [...memoryFields(node), ['maxmemory_policy', 'noeviction']],
   persistence: () => [['loading', 0]],
-  stats: ({ node }) => {
-    const { reads, encoded } = node.replica.store.stats().counters;
-    return [['total_commands_processed', reads + encoded]];
-  },
+  stats: ({ node }) => [
+    ...node.statistics.sinceReset('stats'),
+    ['instantaneous_ops_per_sec', node.statistics.commandsPerSecond],
+  ],
   replication: (request) => [
     ['role', roleOf(request)],
     [
@@ -40,6 +82,18 @@ const sections: Readonly<Record<string, Section>> = {
       roleOf(request) === 'master' ? (request.node.replica.raft?.membership.membership.voters.length ?? 1) - 1 : 0,
     ],
   ],
+  cpu: ({ node }) => {
+    const usage = node.env.usage?.();
+    return [
+      ['used_cpu_sys', usage?.systemSeconds.toFixed(6)],
+      ['used_cpu_user', usage?.userSeconds.toFixed(6)],
+    ];
+  },
+  commandstats: commandStats,
+  errorstats: ({ node }) =>
+    node.statistics
+      .sinceReset('errors')
+      .map(([code, count]) => [`errorstat_${code}`, count > 0 ? `count=${count}` : undefined]),
   cluster: () => [['cluster_enabled', 0]],
   keyspace: ({ node }) => {
     const { keys, expiringKeys } = node.replica.store.stats();
@@ -49,16 +103,37 @@ const sections: Readonly<Record<string, Section>> = {
 
 export function info(request: Request): Reply {
   const asked = request.args.slice(1).map((word) => word.toLowerCase());
-  const isAll = asked.length === 0 || ['all', 'default', 'everything'].some((word) => asked.includes(word));
-  const shown = Object.entries(sections).filter(([name]) => isAll || asked.includes(name));
+  const isAll = asked.includes('all') || asked.includes('everything');
+  const isDefault = asked.length === 0 || asked.includes('default');
+  const shown = Object.entries(sections).filter(
+    ([name]) => isAll || asked.includes(name) || (isDefault && name !== 'commandstats'),
+  );
   const texts = shown.map(([name, section]) => {
-    const lines = section(request).map(([field, value]) => `${field}:${value}\r\n`);
-    return `# ${name[0]!.toUpperCase()}${name.slice(1)}\r\n${lines.join('')}`;
+    const lines = section(request).map(([field, value]) => (value === undefined ? '' : `${field}:${value}\r\n`));
+    return `# ${name === 'cpu' ? 'CPU' : name[0]!.toUpperCase() + name.slice(1)}\r\n${lines.join('')}`;
   });
   return new Prose(texts.join('\r\n'));
 }
 
+export function memoryStats({ node }: Request): Reply {
+  const { usedBytes, logicalBytes, keys } = node.replica.store.stats();
+  return new Fields([
+    ['peak.allocated', node.statistics.peakWith(usedBytes)],
+    ['total.allocated', usedBytes],
+    ['keys.count', keys],
+    ['keys.bytes-per-key', keys === 0 ? 0 : Math.floor(usedBytes / keys)],
+    ['dataset.bytes', logicalBytes],
+  ]);
+}
+
 // CONFIG
+
+/** The settings that CONFIG SET changes: properties of the slow log. */
+const changeable = [
+  { name: 'slowlog-log-slower-than', property: 'thresholdMicros', min: -1, max: Number.MAX_SAFE_INTEGER },
+  // An entry takes up to 6 KiB.
+  { name: 'slowlog-max-len', property: 'maxLength', min: 0, max: 10_000 },
+] as const;
 
 function settings({ node }: Request): Readonly<Record<string, string>> {
   const { limits } = node.executor;
@@ -68,14 +143,19 @@ function settings({ node }: Request): Readonly<Record<string, string>> {
     'busy-reply-threshold': scriptTimeout,
     'client-query-buffer-limit': String(requestBytesOf(limits)),
     databases: '1',
+    'latency-monitor-threshold': String(spikeMs),
     'lua-time-limit': scriptTimeout,
     'max-commit-bytes': String(limits.commitBytes),
     'max-reply-bytes': String(limits.replyBytes),
+    maxclients: String(node.connections.limiter.maxConnections),
     maxmemory: String(node.replica.store.stats().limitBytes),
     'maxmemory-policy': 'noeviction',
     'notify-keyspace-events': '',
     'proto-max-bulk-len': String(limits.valueBytes),
     save: '',
+    ...Object.fromEntries(
+      changeable.map(({ name, property }) => [name, String(node.executor.activity.slowLog[property])]),
+    ),
   };
 }
 
@@ -95,4 +175,33 @@ async function configGet(request: Request): Promise<Reply> {
   return refused ?? new Fields([...found]);
 }
 
-export const configCommands: Subcommands = { get: configGet };
+/** Changes all settings or none. */
+function configSet({ node, args }: Request): Reply {
+  if (args.length % 2 !== 0) return new Failure('ERR syntax error');
+  const changes = new Map<(typeof changeable)[number]['property'], number>();
+  for (let at = 2; at < args.length; at += 2) {
+    const given = args[at]!.slice(0, 128);
+    const refusal = (why: string) =>
+      new Failure(`ERR CONFIG SET failed (possibly related to argument '${given}') - ${why}`);
+    const setting = changeable.find(({ name }) => name === given.toLowerCase());
+    if (!setting)
+      return refusal(`only ${changeable.map(({ name }) => name).join(' and ')} can be set; see distributed --help`);
+    const { property, min, max } = setting;
+    const value = integerIn(args[at + 1]!);
+    if (changes.has(property)) return refusal('duplicate parameter');
+    if (value === undefined) return refusal("argument couldn't be parsed into an integer");
+    if (value < min || value > max) return refusal(`argument must be between ${min} and ${max} inclusive`);
+    changes.set(property, value);
+  }
+  for (const [property, value] of changes) node.executor.activity.slowLog[property] = value;
+  return ok;
+}
+
+export const configCommands: Subcommands = {
+  get: configGet,
+  set: configSet,
+  resetstat: ({ node }) => {
+    node.statistics.reset();
+    return ok;
+  },
+};

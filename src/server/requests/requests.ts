@@ -10,7 +10,13 @@
 import { encodeFor } from '../../commands/replies/line-reply.js';
 import { Failure, ok, type Reply, Several, Status } from '../../commands/replies/reply.js';
 import { helpOf } from '../../commands/table/docs.js';
-import { commandNamed, integerIn, subcommandProblem, wrongNumber } from '../../commands/table/lookup.js';
+import {
+  commandNamed,
+  integerIn,
+  subcommandNamed,
+  subcommandProblem,
+  wrongNumber,
+} from '../../commands/table/lookup.js';
 import type { Client } from '../../executor/client.js';
 import { isSubscriber } from '../../executor/client.js';
 import { inSlices, itemsInRow } from '../../executor/pause.js';
@@ -18,6 +24,7 @@ import { stranger } from '../../replica/users/users.js';
 import type { Node } from '../node.js';
 import { pubsubCommands } from '../pubsub/commands.js';
 import { auth, lineLogin } from './acl.js';
+import { monitor, runningHere } from './activity.js';
 import { hello, namedClients } from './clients.js';
 import { role } from './discovery.js';
 import { type Handler, type Request, subcommand } from './handler.js';
@@ -30,6 +37,7 @@ const handlers: Readonly<Record<string, Handler>> = {
   auth,
   ...pubsubCommands,
   reset: async ({ client, node }) => {
+    node.connections.monitors.detach(client);
     await node.pubsub.forget(client);
     client.name = '';
     client.identity = stranger;
@@ -39,6 +47,7 @@ const handlers: Readonly<Record<string, Handler>> = {
   },
   info,
   role,
+  monitor,
   time: ({ node }) => {
     const now = node.env.clock.wall();
     return [String(Math.floor(now / 1_000)), String((now % 1_000) * 1_000)];
@@ -79,11 +88,13 @@ function encoded({ node, client }: Request, reply: Reply): string | Promise<stri
 
 export function answerMembers(node: Node): void {
   node.replica.peers.on('clients', ([, type]) => namedClients(node, type!));
+  node.replica.peers.on('running', () => runningHere(node));
 }
 
 /** Answers a command that is not about keys. */
 export function carryOut(request: Request): Reply | Promise<Reply> {
   const name = request.args[0]!.toLowerCase();
+  if (Object.hasOwn(tables, name)) request.client.subcommand = subcommandNamed(request.args)?.name ?? '';
   if (asksForHelp(request.args)) return helpOf(name);
   const handler = handlers[name];
   if (!handler) throw new Error(`no answer to ${name}, which the command table leaves to the node`);

@@ -10,7 +10,7 @@ import { pubsubCommands } from '../pubsub/commands.js';
 import { clusterCommands } from './discovery.js';
 import { type Handler, subcommand } from './handler.js';
 import { command } from './help.js';
-import { info } from './info.js';
+import { info, memoryStats } from './info.js';
 
 /** A message leaves after the commit. Here it is only counted how many clients would get it. */
 const handlers: Readonly<Record<string, Handler>> = {
@@ -21,6 +21,7 @@ const handlers: Readonly<Record<string, Handler>> = {
   command,
   scan: async ({ node, args }) => (await node.executor.cursors.find(args[1]!, args[2]!)) ?? 0,
   info,
+  memory: memoryStats,
 };
 
 /** The node's own thread makes all answers, and copies them for each run. */

@@ -130,6 +130,9 @@ ASKING                        RWO
 SENTINEL MASTERS              RWO
 ROLE                          RWO
 CONFIG GET maxmemory          -
+SLOWLOG GET                   -
+LATENCY LATEST                -
+MONITOR                       -
 ACL WHOAMI                    RWO
 ACL CAT                       RWO
 ACL GENPASS                   RWO
@@ -249,7 +252,7 @@ const familyRows: readonly Row[] = Object.entries(families).flatMap(([may, list]
   list.split(/; |\n +/).map((command) => ({ command, may })),
 );
 
-const refused = /NOPERM|NOAUTH|^ERR denied (log in|this user)|The user executing the script/;
+const refused = /(?<!errorstat_)(NOPERM|NOAUTH)|^ERR denied (log in|this user)|The user executing the script/;
 const token = (letter: string): string => letter.charCodeAt(0).toString(16).repeat(32);
 
 const cluster = new SimCluster('rights', ['wasm']);

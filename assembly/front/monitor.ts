@@ -1,0 +1,61 @@
+/**
+ * Copies of commands for MONITOR. The buffer exists only while a monitor is attached, and the host empties it whenever
+ * it takes the output (src/store/excerpts.ts). A command that does not fit is only counted, so no client waits for a
+ * monitor.
+ *
+ * ```
+ *    0  u32  bytes of the commands      4  u32  commands that did not fit
+ *    8  commands, each: u32 slot, u32 number of words; then for each of its first MONITOR_WORDS words:
+ *       u32 length, its first MONITOR_WORD_BYTES bytes, pad4
+ * ```
+ */
+import { Connection, connSlot } from './conn';
+import { front } from './front';
+import { heapAllocate, heapFree } from './heap';
+import { word, wordCount } from './input/words';
+import { notedCommand } from './tally';
+import { pad4 } from '../memory/memory';
+
+/** As `monitoredSize` in src/store/excerpts.ts. */
+const MONITOR_WORDS: u32 = 64;
+const MONITOR_WORD_BYTES: u32 = 1024;
+/** The host takes some tens of milliseconds to format a full buffer. */
+const BUFFER_BYTES: u32 = 512 << 10;
+const MAX_COMMAND_BYTES: u32 = 8 + MONITOR_WORDS * (4 + MONITOR_WORD_BYTES);
+
+/** Returns the address of the buffer; 0 if it is off, or memory is exhausted. */
+export function setMonitoring(on: bool): u32 {
+  if (on == (front.monitored != 0)) return front.monitored;
+  if (!on) heapFree(front.monitored);
+  front.monitored = on ? heapAllocate(BUFFER_BYTES) : 0;
+  if (front.monitored != 0) store<u64>(front.monitored, 0);
+  return front.monitored;
+}
+
+/** Shows monitors the current command, which will not be parsed again. */
+// @ts-ignore: decorator
+@inline
+export function monitorCommand(c: Connection): void {
+  if (front.monitored != 0) copyCommand(c);
+}
+
+function copyCommand(c: Connection): void {
+  // An unknown command may be a mistyped AUTH.
+  if (notedCommand() == 0) return;
+  const buffer: usize = front.monitored;
+  if (load<u32>(buffer) + 8 + MAX_COMMAND_BYTES > BUFFER_BYTES) {
+    store<u32>(buffer, load<u32>(buffer, 4) + 1, 4);
+    return;
+  }
+  let at = buffer + 8 + load<u32>(buffer);
+  store<u32>(at, connSlot(c));
+  store<u32>(at, wordCount(), 4);
+  at += 8;
+  for (let i: u32 = 0, n = min(wordCount(), MONITOR_WORDS); i < n; i++) {
+    const kept = min(word(i).length, MONITOR_WORD_BYTES);
+    store<u32>(at, word(i).length);
+    memory.copy(at + 4, word(i).start, kept);
+    at += 4 + pad4(kept);
+  }
+  store<u32>(buffer, <u32>(at - buffer) - 8);
+}

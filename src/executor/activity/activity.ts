@@ -1,0 +1,77 @@
+/**
+ * What the requests of this node's clients have cost. A request is timed where it runs: in a read, on a thread, or in
+ * the leader's round, whose results bring the cost back. So the figures belong to the node that the client has asked,
+ * and include neither the commit nor the wait of a blocked client.
+ *
+ * Caveat: a run on the node's thread that was taken back, because it was too long or met a reservation, does not count.
+ */
+
+import { spikeMs } from '../../replica/metrics/meters.js';
+import type { Replica } from '../../replica/replica.js';
+import type { Client } from '../client.js';
+import type { Call, Cost } from '../request.js';
+import { SlowLog } from './slow-log.js';
+import { commandOf, type LongReport, type Trace } from './trace.js';
+
+/** A node may run hundreds of long requests a second. Shorter ones than this are logged only for debugging. */
+const notableMs = 1_000;
+
+export class Activity {
+  readonly slowLog = new SlowLog();
+  /** The timed calls of each command. */
+  readonly times = new Map<string, { calls: number; micros: number }>();
+  /** The long requests under way, the oldest first. */
+  readonly long = new Set<Trace>();
+  readonly #replica: Replica;
+
+  constructor(replica: Replica) {
+    this.#replica = replica;
+  }
+
+  /** A call has its reply. */
+  ran(client: Client, call: Call, cost: Cost | undefined): void {
+    if (!cost) return;
+    const { meters, env } = this.#replica;
+    const { micros } = cost;
+    meters.hits += cost.hits;
+    meters.misses += cost.misses;
+    this.#addTime(commandOf(call), micros);
+    if (micros >= 1_000 * spikeMs) meters.spike('command', micros / 1_000);
+    if (!this.slowLog.isSlow(micros)) return;
+    meters.slowRequests++;
+    this.slowLog.add(client, call, micros, env.clock.wall());
+  }
+
+  #addTime(command: string, micros: number): void {
+    const time = this.times.get(command);
+    if (time) {
+      time.calls++;
+      time.micros += micros;
+    } else this.times.set(command, { calls: 1, micros });
+  }
+
+  beginLong(trace: Trace): void {
+    this.long.add(trace);
+  }
+
+  /** Also for a request that has failed or was killed. */
+  endLong(trace: Trace): void {
+    if (!this.long.delete(trace)) return;
+    const { meters } = this.#replica;
+    const { client, call, run, wait, reservation, touched } = trace;
+    this.ran(client, call, { hits: 0, misses: 0, ...touched, micros: Math.round(1_000 * run.ms) });
+    meters.longRuns.add(run.ms);
+    meters.longWaits.add(wait.ms);
+    if (reservation.ms > 0) meters.reservations.add(reservation.ms);
+    this.#log(trace.report());
+  }
+
+  #log(report: LongReport): void {
+    const { user, remote, command, digest, keys, runningMs, waitingMs, reservedMs } = report;
+    const text =
+      `long request of user ${user} at ${remote}: ${command}${digest && ` ${digest}`}, keys: ${keys}; ` +
+      `ran ${runningMs} ms, waited ${waitingMs} ms, held a reservation for ${reservedMs} ms`;
+    const isNotable = runningMs + waitingMs >= notableMs || reservedMs >= spikeMs;
+    this.#replica.options.log(isNotable ? 'info' : 'debug', text, { event: 'request.long', ...report });
+  }
+}

@@ -1,0 +1,67 @@
+/**
+ * The entries of SLOWLOG.
+ *
+ * Invariant: no entry has a password. The executor runs only commands on keys, and an EXEC shows only those.
+ */
+
+import { keysOf } from '../../commands/table/lookup.js';
+import { sha1 } from '../../env/sha1.js';
+import { type ExcerptSize, excerptOf, excerptOfPacked } from '../../store/excerpts.js';
+import type { Client } from '../client.js';
+import type { Call } from '../request.js';
+import type { Part } from '../run-request.js';
+
+/** As in Redis. */
+const size: ExcerptSize = { args: 32, bytes: 128 };
+
+export type SlowEntry = readonly [
+  id: number,
+  unixSeconds: number,
+  micros: number,
+  args: readonly string[],
+  remote: string,
+  clientName: string,
+];
+
+/** A queued command, with its first key. */
+function summaryOf(part: Part): string {
+  const [name, [key]] = 'source' in part ? [`EVALSHA ${sha1(part.source)}`, part.keys] : [part[0]!, keysOf(part)];
+  return key === undefined ? name : `${name} ${key}`;
+}
+
+function argsOf({ program, sent, bulk }: Call): readonly string[] {
+  if ('parts' in program) {
+    const count = bulk?.isPart?.reduce((sum, isPart) => sum + isPart, 0) ?? program.parts.length;
+    return excerptOf(['EXEC', ...program.parts.slice(0, size.args).map(summaryOf)], size, 1 + count);
+  }
+  if (sent?.packed) return excerptOfPacked(sent.packed, size);
+  return excerptOf(sent?.args ?? ('source' in program ? [summaryOf(program)] : program), size);
+}
+
+export class SlowLog {
+  /** Negative: nothing is slow. */
+  thresholdMicros = 10_000;
+  #maxLength = 128;
+  #nextId = 0;
+  /** The oldest first. */
+  readonly entries: SlowEntry[] = [];
+
+  get maxLength(): number {
+    return this.#maxLength;
+  }
+
+  set maxLength(length: number) {
+    this.#maxLength = length;
+    this.entries.splice(0, this.entries.length - length);
+  }
+
+  isSlow(micros: number): boolean {
+    return this.thresholdMicros >= 0 && micros >= this.thresholdMicros;
+  }
+
+  add({ remote, name }: Client, call: Call, micros: number, wallMs: number): void {
+    const [shownName] = excerptOf([name], size);
+    this.entries.push([this.#nextId++, Math.floor(wallMs / 1_000), micros, argsOf(call), remote, shownName!]);
+    if (this.entries.length > this.#maxLength) this.entries.shift();
+  }
+}

@@ -1,0 +1,114 @@
+/** Where the time of one long request goes. A report of it names no key and no argument, so the node may log it. */
+
+import { commandNamed } from '../../commands/table/lookup.js';
+import type { Clock } from '../../env/env.js';
+import { sha1 } from '../../env/sha1.js';
+import type { Client } from '../client.js';
+import { type Call, type Cost, declaredKeys, partsOf } from '../request.js';
+
+/** The keys that a complete run has read or written, and its hits and misses. */
+export interface Touched extends Omit<Cost, 'micros'> {
+  readonly keys: number;
+}
+
+/** docs/troubleshooting.md explains the fields. */
+export interface LongReport {
+  readonly user: string;
+  readonly remote: string;
+  readonly command: string;
+  /** Of its first script; empty without one. */
+  readonly digest: string;
+  readonly keys: number;
+  readonly runningMs: number;
+  readonly waitingMs: number;
+  readonly reservedMs: number;
+}
+
+/** The name of the command that has made a call. */
+export function commandOf({ program, sent }: Call): string {
+  if ('parts' in program) return 'exec';
+  return commandNamed(sent?.args[0] ?? ('source' in program ? 'eval' : program[0]!))!.name;
+}
+
+class Stopwatch {
+  readonly #clock: Clock;
+  #sumMs = 0;
+  #since: number | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  get isOn(): boolean {
+    return this.#since !== undefined;
+  }
+
+  get ms(): number {
+    return this.#sumMs + (this.#since === undefined ? 0 : this.#clock.monotonic() - this.#since);
+  }
+
+  start(): void {
+    this.#since ??= this.#clock.monotonic();
+  }
+
+  stop(): void {
+    this.#sumMs = this.ms;
+    this.#since = undefined;
+  }
+}
+
+export class Trace {
+  readonly client: Client;
+  readonly call: Call;
+  readonly run: Stopwatch;
+  readonly wait: Stopwatch;
+  readonly reservation: Stopwatch;
+  touched: Touched | undefined;
+  #reservedKeys = 0;
+  #digest: string | undefined;
+
+  constructor(clock: Clock, client: Client, call: Call) {
+    this.client = client;
+    this.call = call;
+    this.run = new Stopwatch(clock);
+    this.wait = new Stopwatch(clock);
+    this.reservation = new Stopwatch(clock);
+    this.wait.start();
+  }
+
+  /** Times a run that has just begun on a thread. */
+  running<T>(run: Promise<T>): Promise<T> {
+    this.wait.stop();
+    this.run.start();
+    return run.finally(() => {
+      this.run.stop();
+      this.wait.start();
+    });
+  }
+
+  /** The leader has reserved a footprint of so many keys. */
+  reserved(keys: number): void {
+    this.#reservedKeys = Math.max(this.#reservedKeys, keys);
+    this.reservation.start();
+  }
+
+  released(): void {
+    this.reservation.stop();
+  }
+
+  report(): LongReport {
+    const { client, call } = this;
+    const script = partsOf(call.program).find((part) => 'source' in part);
+    this.#digest ??= script ? sha1(script.source) : '';
+    return {
+      user: client.identity.user,
+      remote: client.remote,
+      command: commandOf(call),
+      digest: this.#digest,
+      keys: this.touched?.keys ?? (this.#reservedKeys || new Set(declaredKeys(call.program)).size),
+      runningMs: Math.round(this.run.ms),
+      waitingMs: Math.round(this.wait.ms),
+      reservedMs: Math.round(this.reservation.ms),
+    };
+  }
+}

@@ -1,0 +1,107 @@
+/**
+ * MONITOR: the commands that this node receives, in both protocols, as lines for its monitors. The store copies
+ * commands only while a monitor is attached (assembly/front/monitor.ts).
+ *
+ * Invariants: no line has a password. No client waits for a monitor: commands that overflow the store's buffer are
+ * left out and counted, and a monitor that does not read is closed like a subscriber.
+ */
+
+import { commandNamed, subcommandNamed } from '../../commands/table/lookup.js';
+import type { Client } from '../../executor/client.js';
+import type { Replica } from '../../replica/replica.js';
+
+const escapes: Readonly<Record<string, string>> = {
+  '\\': '\\\\',
+  '"': '\\"',
+  '\n': '\\n',
+  '\r': '\\r',
+  '\t': '\\t',
+  '\x07': '\\a',
+  '\b': '\\b',
+};
+const escaped = Array.from(
+  { length: 256 },
+  (_, byte) => escapes[String.fromCharCode(byte)] ?? `\\x${byte.toString(16).padStart(2, '0')}`,
+);
+
+/** Printable ASCII, as in Redis, so no argument controls a terminal. */
+const quoted = (arg: string): string => `"${arg.replace(/[^ !#-[\]-~]/g, (byte) => escaped[byte.charCodeAt(0)]!)}"`;
+
+/** How many arguments cannot be secrets, even if the command is malformed. */
+function publicArgs(args: readonly string[]): number {
+  switch (args[0]!.toLowerCase()) {
+    case 'auth':
+    // Only a malformed SEQ is still before its command.
+    case 'seq':
+      return 1;
+    case 'hello':
+      return args[1] === '2' || args[1] === '3' ? 2 : 1;
+    case 'acl':
+    case 'config':
+      if (!subcommandNamed(args)) return 1;
+      return /^set/i.test(args[1]!) ? 2 : args.length;
+    default:
+      return args.length;
+  }
+}
+
+function textOf(args: readonly string[]): string {
+  const shown = publicArgs(args);
+  return args.map((arg, at) => (at < shown ? quoted(arg) : '"(redacted)"')).join(' ');
+}
+
+interface Clients {
+  inSlot(slot: number): Client | undefined;
+  push(client: Client, bytes: string): void;
+}
+
+export class Monitors {
+  readonly #replica: Replica;
+  readonly #clients: Clients;
+  readonly #all = new Set<Client>();
+  /** Without their time. */
+  #lines: string[] = [];
+
+  constructor(replica: Replica, clients: Clients) {
+    this.#replica = replica;
+    this.#clients = clients;
+  }
+
+  /** False: the store has no memory for its buffer. */
+  attach(client: Client): boolean {
+    if (!this.#replica.store.setMonitoring?.(true)) return false;
+    client.isMonitor = true;
+    this.#all.add(client);
+    return true;
+  }
+
+  detach(client: Client): void {
+    client.isMonitor = false;
+    if (this.#all.delete(client) && this.#all.size === 0) this.#replica.store.setMonitoring!(false);
+  }
+
+  /** Takes the commands from the store. They name slots, so this has to happen before a slot is freed. */
+  collect(): void {
+    if (this.#all.size === 0) return;
+    const dropped = this.#replica.store.takeMonitored!(this.#add);
+    if (dropped > 0) this.#lines.push(`[0 node] "(dropped)" "${dropped}"`);
+  }
+
+  /** Adds a command that was too large for the store. */
+  addLarge(slot: number, args: readonly string[]): void {
+    if (this.#all.size > 0 && commandNamed(args[0]!)) this.#add(slot, args);
+  }
+
+  readonly #add = (slot: number, args: readonly string[]): void => {
+    const client = this.#clients.inSlot(slot);
+    if (client && !client.isMonitor) this.#lines.push(`[0 ${client.remote}] ${textOf(args)}`);
+  };
+
+  send(): void {
+    if (this.#lines.length === 0) return;
+    const start = `+${(this.#replica.env.clock.wall() / 1_000).toFixed(3)}000 `;
+    const bytes = `${start}${this.#lines.join(`\r\n${start}`)}\r\n`;
+    this.#lines = [];
+    for (const client of this.#all) this.#clients.push(client, bytes);
+  }
+}

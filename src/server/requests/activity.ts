@@ -1,0 +1,76 @@
+/** SLOWLOG, LATENCY and MONITOR: what is slow, and what clients send. */
+
+import { Failure, Fields, ok, type Reply } from '../../commands/replies/reply.js';
+import { integerIn, subcommandSyntaxError } from '../../commands/table/lookup.js';
+import { failure } from '../../executor/errors.js';
+import type { Node } from '../node.js';
+import { bytesOf } from './acl.js';
+import { askOthers } from './clients.js';
+import type { Request, Subcommands } from './handler.js';
+
+/** Of one node. The oldest requests are those that have the threads. */
+const maxRunning = 100;
+
+type Running = Readonly<Record<string, string | number>>;
+
+/** The long requests of this node, as JSON of Latin-1 texts. */
+export function runningHere({ executor, replica }: Node): string {
+  const running = [...executor.activity.long].slice(0, maxRunning).map((trace): Running => {
+    const { user, remote, command, digest, keys, runningMs, waitingMs, reservedMs } = trace.report();
+    return {
+      node: replica.id,
+      user: bytesOf(user),
+      addr: remote,
+      command,
+      digest,
+      keys,
+      'running-ms': runningMs,
+      'waiting-ms': waitingMs,
+      'reserved-ms': reservedMs,
+      'holds-reservation': Number(trace.reservation.isOn),
+    };
+  });
+  return JSON.stringify(running);
+}
+
+async function running({ node }: Request): Promise<Reply> {
+  const lists = [runningHere(node), ...(await askOthers(node, ['running', 'requests']))];
+  return lists.flatMap((list) => JSON.parse(list) as Running[]).map((one) => new Fields(Object.entries(one)));
+}
+
+function slowEntries({ node, args }: Request): Reply {
+  if (args.length > 3) return subcommandSyntaxError(args);
+  const count = integerIn(args[2] ?? '10');
+  if (count === undefined || count < -1) return new Failure('ERR count should be greater than or equal to -1');
+  const newestFirst = [...node.executor.activity.slowLog.entries].reverse();
+  return count === -1 ? newestFirst : newestFirst.slice(0, count);
+}
+
+export const slowLogCommands: Subcommands = {
+  get: slowEntries,
+  len: ({ node }) => node.executor.activity.slowLog.entries.length,
+  reset: ({ node }) => {
+    node.executor.activity.slowLog.entries.length = 0;
+    return ok;
+  },
+  running,
+};
+
+export const latencyCommands: Subcommands = {
+  latest: ({ node }) =>
+    Array.from(node.replica.meters.spikes, ([event, { wallMs, latestMs, maxMs }]) => [
+      event,
+      Math.floor(wallMs / 1_000),
+      Math.round(latestMs),
+      Math.round(maxMs),
+    ]),
+  reset: ({ node, args }) => {
+    const { spikes } = node.replica.meters;
+    return (args.length > 2 ? args.slice(2) : [...spikes.keys()]).filter((event) => spikes.delete(event)).length;
+  },
+};
+
+export function monitor({ node, client, writeAhead }: Request): Reply {
+  if (!writeAhead) return new Failure('ERR MONITOR is not allowed between MULTI and EXEC');
+  return node.connections.monitors.attach(client) ? ok : failure('requestsFull');
+}

@@ -1,0 +1,80 @@
+/**
+ * The counters of INFO. The node's own counters only grow, as Prometheus needs them to. So CONFIG RESETSTAT remembers
+ * their values, and INFO shows the differences.
+ */
+
+import type { Node } from '../node.js';
+
+type Counts = Readonly<Record<string, number>>;
+
+interface Counters {
+  /** By the names of their fields. */
+  readonly stats: Counts;
+  readonly commands: Counts;
+  readonly errors: Counts;
+}
+
+const sumOf = (counts: Counts): number => Object.values(counts).reduce((sum, count) => sum + count, 0);
+
+function countersOf({ replica: { store, meters }, connections }: Node): Counters {
+  // Only the kernel hands INFO over.
+  const tally = store.tally!();
+  const { invalid: _, ...commands } = tally.commands;
+  const errors = { ...tally.errorCodes };
+  for (const [code, count] of meters.errorCodes) errors[code] = (errors[code] ?? 0) + count;
+  const stats = {
+    total_connections_received: connections.totals.clients,
+    total_commands_processed: sumOf(commands),
+    total_net_input_bytes: connections.totals.inputBytes,
+    total_net_output_bytes: connections.totals.outputBytes,
+    rejected_connections: connections.limiter.rejected,
+    expired_keys: tally.expired,
+    keyspace_hits: tally.hits + meters.hits,
+    keyspace_misses: tally.misses + meters.misses,
+    total_error_replies: sumOf(errors),
+  };
+  return { stats, commands, errors };
+}
+
+export class Statistics {
+  readonly startedAt: number;
+  commandsPerSecond = 0;
+  readonly #node: Node;
+  #atReset: Counters | undefined;
+  #peakBytes = 0;
+  #sample: { readonly at: number; readonly parsed: number };
+
+  constructor(node: Node) {
+    this.#node = node;
+    this.startedAt = node.env.clock.monotonic();
+    this.#sample = { at: this.startedAt, parsed: 0 };
+  }
+
+  /** To be called every second. */
+  look(now: number): void {
+    const {
+      usedBytes,
+      counters: { parsed },
+    } = this.#node.replica.store.stats();
+    this.peakWith(usedBytes);
+    this.commandsPerSecond = Math.round((1_000 * (parsed - this.#sample.parsed)) / Math.max(1, now - this.#sample.at));
+    this.#sample = { at: now, parsed };
+  }
+
+  /** Adds a sample of the used memory, and returns the highest one. */
+  peakWith(usedBytes: number): number {
+    this.#peakBytes = Math.max(this.#peakBytes, usedBytes);
+    return this.#peakBytes;
+  }
+
+  sinceReset(group: keyof Counters): (readonly [name: string, count: number])[] {
+    const before = this.#atReset?.[group];
+    return Object.entries(countersOf(this.#node)[group]).map(([name, count]) => [name, count - (before?.[name] ?? 0)]);
+  }
+
+  reset(): void {
+    this.#atReset = countersOf(this.#node);
+    this.#peakBytes = 0;
+    this.#node.executor.activity.times.clear();
+  }
+}

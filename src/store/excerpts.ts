@@ -1,0 +1,53 @@
+/** Commands as SLOWLOG and MONITOR show them: the beginnings of their first arguments, and how much is left out. */
+
+import { pad4 } from '../format/format.js';
+import { type Packed, PackedWords } from './packed-words.js';
+
+export interface ExcerptSize {
+  readonly args: number;
+  /** Of each argument. */
+  readonly bytes: number;
+}
+
+const withMoreBytes = (start: string, length: number): string =>
+  length > start.length ? `${start}... (${length - start.length} more bytes)` : start;
+
+/** `next` returns the arguments in turn. */
+function firstOf(count: number, size: ExcerptSize, next: (at: number) => string): string[] {
+  const args: string[] = [];
+  while (args.length < Math.min(count, size.args)) args.push(next(args.length));
+  if (count > size.args) args[size.args - 1] = `... (${count - size.args + 1} more arguments)`;
+  return args;
+}
+
+/** Copies the texts, because a slice would keep all of a long argument alive. */
+export function excerptOf(args: readonly string[], size: ExcerptSize, count = args.length): string[] {
+  const copy = (arg: string): string => Buffer.from(arg.slice(0, size.bytes), 'latin1').toString('latin1');
+  return firstOf(count, size, (at) => withMoreBytes(copy(args[at]!), args[at]!.length));
+}
+
+export function excerptOfPacked({ blocks, count }: Packed, size: ExcerptSize): string[] {
+  const words = new PackedWords(blocks);
+  return firstOf(count, size, () => withMoreBytes(words.take(1, size.bytes)[0]!, words.lastLength));
+}
+
+/** As in assembly/front/monitor.ts. */
+export const monitoredSize: ExcerptSize = { args: 64, bytes: 1_024 };
+
+export type MonitorVisitor = (slot: number, args: readonly string[]) => void;
+
+/** Decodes the commands in the buffer of assembly/front/monitor.ts. */
+export function readMonitored(commands: Buffer, visit: MonitorVisitor): void {
+  let at = 0;
+  const next = (): string => {
+    const length = commands.readUInt32LE(at);
+    const start = at + 4;
+    const kept = Math.min(length, monitoredSize.bytes);
+    at = start + pad4(kept);
+    return withMoreBytes(commands.toString('latin1', start, start + kept), length);
+  };
+  while (at < commands.length) {
+    at += 8;
+    visit(commands.readUInt32LE(at - 8), firstOf(commands.readUInt32LE(at - 4), monitoredSize, next));
+  }
+}
