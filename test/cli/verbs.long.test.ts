@@ -129,3 +129,16 @@ it.concurrent.each([
   await client.ask(`RPUSH ${name}-list end`);
   expect(await output).toMatch(/^(OK\n)?0\n/);
 });
+
+it('del --prefix deletes only after a confirmation', async () => {
+  await client.ask('MSET old/a 1 "old/\\udcff" 1 older 1');
+  await client.ask('HSET old/h a 1');
+  expect(await shell('d del --prefix old/; echo $?')).toMatch(/would delete 3 keys .* pass --yes\n2\n$/);
+  expect(await shell('d del --prefix "" --yes; echo $?')).toMatch(/must not be empty.*\n2\n$/);
+  expect(await shell('d del older --prefix old/ --yes; echo $?')).toMatch(/either keys or --prefix\n2\n$/);
+  const answer = (text: string) =>
+    shell(`echo ${text} | script -qec '"$NODE" "$MAIN" del --prefix old/a' /dev/null; echo $?`);
+  expect(await answer('n')).toMatch(/Delete 1 key with the prefix "old\/a"\?.*nothing was deleted\s+1\n$/s);
+  expect(await answer('y')).toMatch(/1\s+0\n$/);
+  expect(await shell('d del --prefix old/ --yes --json; d list old')).toBe('{"deleted":2}\nolder\n');
+});

@@ -217,3 +217,29 @@ describe('bad input', () => {
       }
     }));
 });
+
+describe('deletePrefix', () => {
+  const fill = (db: Db) => Promise.all(Array.from({ length: 2_100 }, (_, n) => db.set(`s/a/${n}`, '1')));
+
+  it('deletes all batches, and leaves neighbours and locks', () =>
+    withDb(async (db) => {
+      await Promise.all([fill(db), db.set('s/a', '1'), db.set('s/a0', '1')]);
+      const lock = await db.lock('s/a/lock');
+      expect(() => db.space('s/').deletePrefix('')).toThrow('must not be empty');
+      expect(await db.space('s/').deletePrefix('a/')).toBe(2_100);
+      expect(await db.deletePrefix('s/a/')).toBe(0);
+      expect((await all(db.list())).map(({ key }) => key)).toEqual(['s/a', 's/a0']);
+      expect(await lock.release()).toBe(true);
+    }));
+
+  it('tells how far it came', () =>
+    withDb(async (db) => {
+      await fill(db);
+      const stop = new AbortController();
+      const outcome = db.deletePrefix('s/', { signal: stop.signal }).catch((error: unknown) => error);
+      while (await db.get('s/a/0'));
+      stop.abort();
+      const message = expect.stringContaining('deleted 1000 of the keys');
+      expect(await outcome).toMatchObject({ code: 'cancelled', definite: false, message });
+    }));
+});

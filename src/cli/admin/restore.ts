@@ -1,7 +1,6 @@
 /** Runs `distributed backup restore` and `distributed recover`, which make a new cluster of one in a data folder. */
 import { accessSync, constants, statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { createInterface } from 'node:readline';
 import type { Command } from 'commander';
 import { dateText } from '../../env/date-text.js';
 import { memoryOfProcess } from '../../env/memory.js';
@@ -15,6 +14,7 @@ import { restoreBackup } from '../../replica/restore/from-backup.js';
 import { type Other, recoverFolder, type Survey } from '../../replica/restore/from-folder.js';
 import type { Successor } from '../../replica/restore/successor.js';
 import { crc32c } from '../../store/crc32c.js';
+import { isConfirmed } from '../confirm.js';
 import { whyNoFile } from '../data/streams.js';
 import { readFlags } from '../flag.js';
 import { CliError, tell } from '../report.js';
@@ -96,11 +96,5 @@ function describeSurvey(dataDir: string, { id, cluster, lastIndex, dateMs, keys,
 
 async function askToGoOn(): Promise<void> {
   if (!process.stdin.isTTY) throw new CliError('nothing has changed; to recover without a terminal, pass --yes');
-  const lines = createInterface({ input: process.stdin, output: process.stderr });
-  const answer = await new Promise<string>((answered) => {
-    lines.once('close', () => answered(''));
-    lines.question('Make a new cluster of this folder? [y/N] ', answered);
-  });
-  lines.close();
-  if (!/^y(es)?$/i.test(answer.trim())) throw new CliError('nothing has changed');
+  if (!(await isConfirmed('Make a new cluster of this folder?'))) throw new CliError('nothing has changed');
 }

@@ -5,7 +5,7 @@ import { addAt } from '../at.js';
 import { option } from '../flag.js';
 import { exitOnErrorWith } from '../report.js';
 import * as values from '../values.js';
-import type { ListFlags, LockFlags, SetFlags, VerbFlags, WatchFlags } from './flags.js';
+import type { DelFlags, ListFlags, LockFlags, SetFlags, VerbFlags, WatchFlags } from './flags.js';
 
 type Finish = (code: number) => void;
 
@@ -68,12 +68,15 @@ function addSet(command: Command, finish: Finish): void {
 }
 
 function addDel(command: Command, finish: Finish): void {
+  const examples = ['distributed del config/theme', 'distributed del --prefix tmp/'];
   command
     .description('Deletes keys of any type, all in one step, and prints how many there were.')
-    .argument('<keys...>')
+    .argument('[keys...]')
+    .option('--prefix <prefix>', 'instead, delete all keys with this prefix except those of locks, in batches')
+    .option('--yes', 'with --prefix, do not ask for confirmation')
     .option('--json', 'print {"deleted":…}')
-    .addHelpText('after', help(['distributed del config/theme'], exitCodes('1 one of the keys did not exist; ')))
-    .action(async (keys: string[], flags: VerbFlags) => finish(await (await import('./keys.js')).runDel(keys, flags)));
+    .addHelpText('after', help(examples, exitCodes('1 one of the keys did not exist, or you declined; ')))
+    .action(async (keys: string[], flags: DelFlags) => finish(await (await import('./keys.js')).runDel(keys, flags)));
 }
 
 function addList(command: Command, finish: Finish): void {

@@ -11,6 +11,11 @@ export interface SetFlags extends VerbFlags {
   readonly ifAbsent?: true;
 }
 
+export interface DelFlags extends VerbFlags {
+  readonly prefix?: string;
+  readonly yes?: true;
+}
+
 export interface ListFlags extends VerbFlags {
   readonly values?: true;
   readonly null?: true;

@@ -4,11 +4,13 @@ import { isLockKey } from '../../client/coordination/keys.js';
 import { hasCode, tooLargeToList } from '../../client/core/errors.js';
 import { longestLine } from '../../client/core/session.js';
 import { endOf } from '../../client/db/keys.js';
+import { countPrefix, deletePrefix } from '../../client/db/prefixes.js';
+import { isConfirmed } from '../confirm.js';
 import { indentJson } from '../display/json.js';
 import { bare, linesOf, quoted, textOf } from '../display/words.js';
 import { CliError, tell } from '../report.js';
 import { withCluster } from './cluster.js';
-import type { ListFlags, SetFlags, VerbFlags } from './flags.js';
+import type { DelFlags, ListFlags, SetFlags, VerbFlags } from './flags.js';
 import { isTerminal, jsonLine, paint, print, warnOfPattern } from './output.js';
 
 export async function runGet(key: string, flags: VerbFlags): Promise<number> {
@@ -52,10 +54,33 @@ async function readInput(): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-export async function runDel(keys: readonly string[], flags: VerbFlags): Promise<number> {
+export async function runDel(keys: readonly string[], flags: DelFlags): Promise<number> {
+  if (keys.length > 0 === (flags.prefix !== undefined)) throw new CliError('del takes either keys or --prefix', 2);
+  if (flags.prefix !== undefined) return runDelPrefix(flags.prefix, flags);
   const deleted = (await withCluster(flags, (core) => core.write(['DEL', ...keys]))) as number;
   await print(flags.json ? jsonLine({ deleted }) : `${deleted}\n`);
   return deleted === new Set(keys).size ? 0 : 1;
+}
+
+function runDelPrefix(prefix: string, flags: DelFlags): Promise<number> {
+  if (prefix === '') throw new CliError('--prefix must not be empty; FLUSHALL in distributed cli deletes all keys', 2);
+  return withCluster(flags, async (core) => {
+    const count = flags.yes ? undefined : await countPrefix(core, prefix);
+    if (count && !(await mayDelete(count, prefix))) {
+      tell('nothing was deleted');
+      return 1;
+    }
+    const deleted = count === 0 ? 0 : await deletePrefix(core, prefix);
+    if (deleted === 0) warnOfPattern(prefix);
+    await print(flags.json ? jsonLine({ deleted }) : `${deleted}\n`);
+    return 0;
+  });
+}
+
+function mayDelete(count: number, prefix: string): Promise<boolean> {
+  const keys = `${count.toLocaleString('en-US')} ${count === 1 ? 'key' : 'keys'} with the prefix ${quoted(prefix)}`;
+  if (!process.stdin.isTTY) throw new CliError(`this would delete ${keys}; without a terminal, pass --yes`, 2);
+  return isConfirmed(`Delete ${keys}?`);
 }
 
 type Row = readonly [key: Buffer, value?: Buffer | null];

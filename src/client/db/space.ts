@@ -18,6 +18,7 @@ import { checkInteger, checkOptions, checkString, fenceOf } from './arguments.js
 import { Atomic } from './atomic.js';
 import type { Scope } from './codecs.js';
 import { isSet, Keys, type SetOptions } from './keys.js';
+import { deletePrefix } from './prefixes.js';
 
 export interface Entry<T> {
   readonly value: T;
@@ -75,6 +76,14 @@ export class Space<T, In = T> extends Keys<T, In> {
     checkOptions('delete', options, 'ifRevision', 'fence');
     if (options === undefined || !needsAtomic(options)) return super.delete(key, options);
     return commit(this.atomic().delete(key), key, options).then((result) => result.ok && result.deleted > 0);
+  }
+
+  /** Deletes the keys that begin with `prefix`, except those of locks, in batches. Resolves with their number. */
+  deletePrefix(prefix: string, options?: CallOptions): Promise<number> {
+    if (checkString('prefix', prefix) === '')
+      throw new TypeError('prefix must not be empty: that would delete all keys');
+    checkOptions('deletePrefix', options);
+    return deletePrefix(this.scope.core, this.scope.prefix + prefix, options);
   }
 
   /** Begins a conditional write of several keys: `atomic().check(…).set(…).commit()`. */
