@@ -31,6 +31,9 @@ export function pagesId(record: RecordHeader): u64 {
   return record.type == 0 || record.valueLength < ID_BYTES ? 0 : load<u64>(record.value);
 }
 
+/** The result of `pageBytes` after a trim has cut subtrees off. */
+export const UNKNOWN_PAGE_BYTES: u64 = 0xffff_ffff_ffff;
+
 /** The logical bytes of the pages of a head that has some: a u48 after the id and a u32. */
 export function pageBytes(head: RecordHeader): u64 {
   return head.valueLength < ID_BYTES + 10 ? 0 : load<u64>(head.value + ID_BYTES + 2) >> 16;

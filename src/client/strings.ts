@@ -10,6 +10,8 @@ const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const NEWLINE = 0x0a;
 const LETTER_N = 0x6e;
+const MINUS = 0x2d;
+const ZERO = 0x30;
 
 /** Encodes a word for the server. It is quoted only where the server would misread it otherwise. */
 export function encodeBytes(bytes: Uint8Array): Buffer {
@@ -151,10 +153,17 @@ export class Reader {
 
   /** Like `number`, with a sign, and as a bigint if a number cannot hold it. */
   integer(): number | bigint | undefined {
-    const digits = /^-?\d+/.exec(this.#line.toString('latin1', this.at, this.at + 20))?.[0];
-    if (digits === undefined) return undefined;
-    this.at += digits.length;
-    return Number.isSafeInteger(Number(digits)) ? Number(digits) : BigInt(digits);
+    const line = this.#line;
+    const start = this.at;
+    const first = line[start] === MINUS ? start + 1 : start;
+    let end = first;
+    let value = 0;
+    for (; end < start + 20 && line[end]! >= ZERO && line[end]! <= ZERO + 9; end++)
+      value = 10 * value + (line[end]! - ZERO);
+    if (end === first) return undefined;
+    this.at = end;
+    if (!Number.isSafeInteger(value)) return BigInt(line.toString('latin1', start, end));
+    return first === start ? value : -value;
   }
 
   /** Reads the string at the current position into memory of its own. Returns undefined if there is none. */

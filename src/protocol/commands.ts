@@ -277,11 +277,11 @@ const rows: readonly Row[] = [
     needs: 'range',
     class: barrier,
     kernelOnly: true,
-    usage: 'from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS] [STALE]',
+    usage: 'from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS] [SIZES] [STALE]',
     summary:
       'Lists a page of the keys from one key on up to another, which is not part of it; "" as to: up to the last.',
     replies:
-      '{"revision":41,"keys":["key", ...],"next":"key"}; with VALUES "entries":[["key","value"], ...]; with REVISIONS ["key","value",40,-1], as for ENTRY; next: where the next page begins, or null',
+      '{"revision":41,"keys":["key", ...],"next":"key"}; with VALUES "entries":[["key","value"], ...]; with REVISIONS ["key","value",40,-1], as for ENTRY; with SIZES ["key",64]; next: where the next page begins, or null',
   },
   {
     name: 'AUTH',
@@ -427,7 +427,7 @@ export const messages = {
   incrOption: 'ERR syntax INCR takes PX and 1 to 10000000000000 milliseconds at the end, not \x01',
   delexOption: 'ERR syntax DELEX takes IFEQ and a value after the key, not \x01',
   rangeOption:
-    'ERR syntax RANGE takes LIMIT and a number from 1 to 1000000, REVERSE, VALUES, REVISIONS and STALE after the two keys, not \x01',
+    'ERR syntax RANGE takes LIMIT and a number from 1 to 1000000, REVERSE, VALUES, REVISIONS, SIZES and STALE after the two keys, not \x01',
   /** The list, `pageNext`, a key and a closing brace follow. */
   pageKeys: '{"revision":\x02,"keys":',
   pageEntries: '{"revision":\x02,"entries":',
@@ -466,6 +466,7 @@ export const messages = {
   mayNotUseChannel: 'ERR denied this user may not use this channel',
   wrongType: 'ERR wrong-type the key holds another type of value than this command works on; TYPE names it',
   valueLost: 'UNKNOWN lost the command was carried out; this node had no memory for the large value in its reply',
+  rangeSizes: 'ERR syntax RANGE takes SIZES only without VALUES and REVISIONS, and outside a transaction',
 } as const;
 export type MessageName = keyof typeof messages;
 export const messageNames = Object.keys(messages) as MessageName[];

@@ -1,4 +1,5 @@
 /** Reads pages of keys, and values. What a request transfers is bounded by its page, not by the data. */
+import { folderOf } from '../client/usage.js';
 import type { Bytes, Element, KeyRow, KeyType, Requests, Value } from './api.js';
 import { endOf, type KeyPage, type Link, type Words } from './link.js';
 import { isReply, UiError } from './problem.js';
@@ -28,7 +29,7 @@ export async function readFolders(link: Link, prefix: Bytes): Promise<Requests['
   let from: Bytes | null = prefix;
   for (let pages = 0; from !== null && pages < folderPages && folders.size <= maxFolders; pages++) {
     const { keys, next }: KeyPage = await link.read('RANGE', from, endOf(prefix), 'LIMIT', folderPageKeys);
-    const found = keys.map((key) => /^[^/:\0]*[/:]/.exec(key.slice(prefix.length))?.[0]);
+    const found = keys.map((key) => folderOf(key, prefix));
     for (const folder of found) if (folder !== undefined) folders.add(folder);
     const last = found.at(-1);
     from = last !== undefined && next?.startsWith(prefix + last) ? endOf(prefix + last) : next;

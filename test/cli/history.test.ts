@@ -116,7 +116,7 @@ describe('a hint', () => {
     ['SET a b EX 5 nx', ''],
     ['KEYS a LIMIT', ' [AFTER key]'],
     ['KEYS', ' [prefix] [AFTER key] [LIMIT n]'],
-    ['RANGE a b reverse', ' [LIMIT n] [VALUES] [REVISIONS] [STALE]'],
+    ['RANGE a b reverse', ' [LIMIT n] [VALUES] [REVISIONS] [SIZES] [STALE]'],
     ['SESSION 7', ''],
     ['COMMIT', ' [IFVALUE key value]'],
     ['DEL a', ' [key ...]'],

@@ -142,3 +142,39 @@ it('del --prefix deletes only after a confirmation', async () => {
   expect(await answer('y')).toMatch(/1\s+0\n$/);
   expect(await shell('d del --prefix old/ --yes --json; d list old')).toBe('{"deleted":2}\nolder\n');
 });
+
+it('du sums what MEMORY USAGE reports, over pages and for each kind of record', async () => {
+  const many = (count: number, word: (n: number) => string) =>
+    Array.from({ length: count }, (_, n) => word(n)).join(' ');
+  await client.ask(`MSET ${many(4_500, (n) => `dü/many:${n} 1`)} dü/plain 1 dü/tiny/a 1 "dü/z\\u001b\\udcff/a" 1`);
+  await client.ask('SETRANGE dü/big/string 3000000 x');
+  for (const key of ['list', 'trimmed']) await client.ask(`RPUSH dü/big/${key} ${many(9_000, () => 'x'.repeat(100))}`);
+  await client.ask('LTRIM dü/big/trimmed 0 999');
+  await client.ask('HSET dü/big/hash a 1');
+  expect(await client.ask('RANGE dü/big/t dü/big/u SIZES')).toContain('[["dü/big/trimmed",null]]');
+  const sizes: number[] = [];
+  for (const key of ['string', 'list', 'trimmed', 'hash'])
+    sizes.push(Number((await client.ask(`MEMORY USAGE dü/big/${key}`)).split(' ')[1]));
+  const big = sizes.reduce((sum, size) => sum + size);
+  expect(JSON.parse(await shell('d du dü/ --top 2 --json'))).toEqual({
+    keys: 4_507,
+    bytes: big + 4_503 * 80,
+    prefixes: [
+      { prefix: 'dü/big/', keys: 4, bytes: big },
+      { prefix: 'dü/many:', keys: 4_500, bytes: 4_500 * 80 },
+    ],
+    others: { keys: 3, bytes: 240 },
+    largest: [
+      { key: 'dü/big/string', bytes: sizes[0] },
+      { key: 'dü/big/list', bytes: sizes[1] },
+    ],
+  });
+  expect(await shell('d du dü/')).toMatch(/4,500 {2}dü\/many:\n.*z\\u001b\\udcff\/"\n.*4,507 {2}\(total\)/s);
+});
+
+it('RANGE refuses SIZES with values, and in a transaction', async () => {
+  expect(await client.ask('RANGE a b SIZES REVISIONS')).toMatch(/^ERR syntax RANGE takes SIZES only/);
+  await client.ask('BEGIN');
+  expect(await client.ask('RANGE a b SIZES')).toMatch(/^ERR syntax RANGE takes SIZES only/);
+  await client.ask('ROLLBACK');
+});

@@ -18,7 +18,7 @@ import { orderWrites } from '../txn/own';
 import { txnUsed } from '../txn/txn';
 import {
   boundDigest, COUNTS, findNext, IN_TRANSACTION, Listing, NO_SPACE, noteWalk, PAGE, STOPPED, UNFINISHED, Walk,
-  walkBegin, walkDrop, walkKeys, WITH_VALUES,
+  walkBegin, walkDrop, walkKeys, WITH_SIZES, WITH_VALUES,
 } from './walks';
 import { Err } from '../../apply/errors';
 import { putBytesAt, putError, putInteger, putNil } from '../../apply/outcomes';
@@ -143,7 +143,7 @@ function answerWalk(request: Listing, walk: Walk): void {
 
 /** Replies with a page. */
 function pageSlice(c: Connection, request: Listing, walk: Walk): bool {
-  beginPage(c, (request.flags & WITH_VALUES) != 0, walk.revision);
+  beginPage(c, (request.flags & (WITH_VALUES | WITH_SIZES)) != 0, walk.revision);
   let outcome = walkKeys(request, walk, PAGE_KEYS);
   if (outcome == UNFINISHED || outcome == STOPPED) outcome = findNext(request, walk);
   const problem = outcome == NO_SPACE ? Err.REQUESTS_FULL : noteWalk(request, walk, outcome);

@@ -9,7 +9,9 @@ import { front } from '../front';
 import { heapFree, heapAllocate } from '../heap';
 import { Msg } from '../messages';
 import { replyWith, joinRequest, readCause } from '../place';
-import { COUNTS, IN_TRANSACTION, Listing, MAY_BE_STALE, PAGE, REVERSE, WITH_REVISIONS, WITH_VALUES } from './walks';
+import {
+  COUNTS, IN_TRANSACTION, Listing, MAY_BE_STALE, PAGE, REVERSE, WITH_REVISIONS, WITH_SIZES, WITH_VALUES,
+} from './walks';
 import { putWord, word, wordCount } from '../input/words';
 import { isUnloaded } from '../../apply/origins';
 import { Err } from '../../apply/errors';
@@ -26,6 +28,7 @@ const LIMIT: u64 = ascii('LIMIT');
 const AFTER: u64 = ascii('AFTER');
 const REVERSED: u64 = ascii('REVERSE');
 const VALUES: u64 = ascii('VALUES');
+const SIZES: u64 = ascii('SIZES');
 const STALE: u64 = ascii('STALE');
 const UPPER_CASE: u64 = 0xdfdfdfdfdfdfdfdf;
 
@@ -68,7 +71,7 @@ export function countCommand(c: Connection): u32 {
   return joinRequest(c, COUNT, 4) == 0 ? Cause.AGAIN : Cause.NONE;
 }
 
-/** RANGE from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS] [STALE]. */
+/** RANGE from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS] [SIZES] [STALE]. */
 export function rangeCommand(c: Connection): u32 {
   let flags = PAGE;
   let limit: u32 = 0;
@@ -77,6 +80,7 @@ export function rangeCommand(c: Connection): u32 {
     if ((flags & REVERSE) == 0 && isOption(option, REVERSED)) flags |= REVERSE;
     else if ((flags & WITH_VALUES) == 0 && isOption(option, VALUES)) flags |= WITH_VALUES;
     else if ((flags & WITH_REVISIONS) == 0 && isRevisions(option)) flags |= WITH_REVISIONS;
+    else if ((flags & WITH_SIZES) == 0 && isOption(option, SIZES)) flags |= WITH_SIZES;
     else if ((flags & MAY_BE_STALE) == 0 && isOption(option, STALE)) flags |= MAY_BE_STALE;
     else if (limit == 0 && i + 1 < n && isOption(option, LIMIT)) {
       limit = limitIn(word(++i));
@@ -87,6 +91,7 @@ export function rangeCommand(c: Connection): u32 {
   if (tooLong(word(2), front.maxKey)) return keyError(c, word(2));
   if (limit == 0) limit = DEFAULT_LIMIT;
   if ((flags & WITH_REVISIONS) != 0) flags |= WITH_VALUES;
+  if ((flags & WITH_SIZES) != 0 && (c.txn != null || (flags & WITH_VALUES) != 0)) return replyWith(c, Msg.RANGE_SIZES);
   return listing(c, flags, limit, word(1), false, word(2), false);
 }
 

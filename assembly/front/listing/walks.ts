@@ -28,7 +28,8 @@ import { rangeHash } from '../../order/digest';
 import { AFTER, BEFORE, FROM, LAST_KEY, lastExamined, listKeys } from '../../order/walk';
 import { EQUAL, firstDifference, isBefore } from '../../order/word';
 import { isLarge, stringLength } from '../../table/large';
-import { RecordHeader } from '../../table/record';
+import { logicalSize, RecordHeader } from '../../table/record';
+import { pageBytes, pagesId, UNKNOWN_PAGE_BYTES } from '../../table/trash';
 import { published, publishedTime } from '../../table/version';
 import { localOutcome } from '../local-reply';
 import { TxnKey, Transaction } from '../txn/structures';
@@ -85,6 +86,8 @@ export const IN_TRANSACTION: u32 = 16;
 export const WITH_REVISIONS: u32 = 32;
 /** The request needs no read index. */
 export const MAY_BE_STALE: u32 = 64;
+/** Each key is followed by its logical size. Never with values, or in a transaction. */
+export const WITH_SIZES: u32 = 128;
 
 const WALK_BYTES = <u32>offsetof<Walk>();
 const SLACK: u32 = 32;
@@ -223,7 +226,8 @@ function mergeBatch(request: Listing, walk: Walk, n: u32, last: RecordHeader, fi
     }
     if (order == LATER) {
       const ttl = timeLeft(true, record.deadline, walk.time, true);
-      if (record.type == 0 || (request.flags & WITH_VALUES) == 0) {
+      if ((request.flags & WITH_SIZES) != 0) putSize(walk, record);
+      else if (record.type == 0 || (request.flags & WITH_VALUES) == 0) {
         putFound(request, walk, key, length, record.value, record.valueLength, record.revision, ttl);
       } else if (!putHead(request, walk, record, record.revision, ttl)) return NO_SPACE;
     } else if ((own.flags & IS_DEL) == 0) {
@@ -310,6 +314,18 @@ function putFound(
     putInteger(reply, 0, ttl);
   }
   addElement(null, found);
+}
+
+/** Writes a key with its logical size, pages included; with null if its head does not know their size. */
+function putSize(walk: Walk, record: RecordHeader): void {
+  const pages: u64 = pagesId(record) == 0 ? 0 : pageBytes(record);
+  const reply = localOutcome();
+  putElements(reply, 0, VALUES, 2, 0);
+  putBytesAt(reply, 0, record.key, record.keyLength);
+  if (pages == UNKNOWN_PAGE_BYTES) putNil(reply, 0);
+  else putInteger(reply, 0, <i64>(pages + logicalSize(record.keyLength + record.valueLength)));
+  addElement(null, walk.found);
+  walk.found++;
 }
 
 /** Whether the listing has reached its limit of keys or bytes. */

@@ -1,11 +1,11 @@
-/** The command lines of the commands for shell scripts: `get`, `set`, `del`, `list`, `watch` and `lock`. */
+/** The command lines of the commands for shell scripts: `get`, `set`, `del`, `list`, `du`, `watch` and `lock`. */
 
 import { type Command, InvalidArgumentError } from 'commander';
 import { addAt } from '../at.js';
 import { option } from '../flag.js';
 import { exitOnErrorWith } from '../report.js';
 import * as values from '../values.js';
-import type { DelFlags, ListFlags, LockFlags, SetFlags, VerbFlags, WatchFlags } from './flags.js';
+import type { DelFlags, DuFlags, ListFlags, LockFlags, SetFlags, VerbFlags, WatchFlags } from './flags.js';
 
 type Finish = (code: number) => void;
 
@@ -38,6 +38,7 @@ export function addVerbs(program: Command, finish: Finish): void {
   addSet(verb('set', 'set a key'), finish);
   addDel(verb('del', 'delete keys'), finish);
   addList(verb('list', 'print the keys with a prefix'), finish);
+  addDu(verb('du', 'show which prefixes and keys take the memory'), finish);
   addWatch(verb('watch', 'print the changes of keys as they happen'), finish);
   addLock(verb('lock', 'run a command on one machine at a time', lockErrorCode), finish);
 }
@@ -91,6 +92,18 @@ function addList(command: Command, finish: Finish): void {
     .addHelpText('after', help(examples, exitCodes('')))
     .action(async (prefix: string | undefined, flags: ListFlags) =>
       finish(await (await import('./keys.js')).runList(prefix ?? '', flags)),
+    );
+}
+
+function addDu(command: Command, finish: Finish): void {
+  command
+    .description('Prints keys and bytes by prefix, up to the next slash or colon, and the largest keys.')
+    .argument('[prefix]', 'default: all keys')
+    .addOption(option('--top <n>', 'how many prefixes and keys to print', values.integer(1, 1_000)).default(10))
+    .option('--json', 'print {"keys":…,"bytes":…,"prefixes":[…],"others":…,"largest":[…]}')
+    .addHelpText('after', help(['distributed du', 'distributed du session: --top 30'], exitCodes('')))
+    .action(async (prefix: string | undefined, flags: DuFlags) =>
+      finish(await (await import('./du.js')).runDu(prefix ?? '', flags)),
     );
 }
 

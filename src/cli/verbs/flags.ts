@@ -22,6 +22,10 @@ export interface ListFlags extends VerbFlags {
   readonly limit?: number;
 }
 
+export interface DuFlags extends VerbFlags {
+  readonly top: number;
+}
+
 export interface WatchFlags extends VerbFlags {
   readonly after?: number;
   readonly initial?: true;

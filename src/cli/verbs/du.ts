@@ -1,0 +1,55 @@
+/** `du`: keys and bytes by prefix, and the largest keys. Keys are Latin-1 texts until they are printed. */
+import type { Core } from '../../client/core/core.js';
+import { replyOf } from '../../client/core/errors.js';
+import { endOf } from '../../client/db/keys.js';
+import { noSizes, type Size, type SizePage, type SizeSource, type Usage, UsageScan } from '../../client/usage.js';
+import { formatBytes } from '../../protocol/shortage.js';
+import { bare, textOf } from '../display/words.js';
+import { CliError, table } from '../report.js';
+import { withCluster } from './cluster.js';
+import type { DuFlags } from './flags.js';
+import { jsonLine, print, warnOfPattern } from './output.js';
+
+const bytesOf = (key: string): Buffer => Buffer.from(key, 'latin1');
+
+export async function runDu(prefix: string, flags: DuFlags): Promise<number> {
+  const start = Buffer.from(prefix);
+  const scan = new UsageScan(start.toString('latin1'), flags.top);
+  await withCluster(flags, (core) => scan.advance(sourceOf(core, endOf(start)))).catch((error: unknown) => {
+    throw replyOf(error)?.code === 'syntax' ? new CliError(noSizes) : error;
+  });
+  const { usage } = scan;
+  await print(flags.json ? asJson(usage) : asTables(usage));
+  if (usage.keys === 0) warnOfPattern(prefix);
+  return 0;
+}
+
+const sourceOf = (core: Core, end: Buffer): SizeSource => ({
+  async range(from, options) {
+    const page = (await core.read(['RANGE', bytesOf(from), end, ...options])) as unknown as SizePage<Buffer>;
+    return {
+      entries: page.entries.map(([key, bytes]) => [key.toString('latin1'), bytes]),
+      next: page.next?.toString('latin1') ?? null,
+    };
+  },
+  estimate: (key) => core.read(['MEMORY', 'USAGE', bytesOf(key)]) as Promise<number | null>,
+});
+
+function asJson({ keys, bytes, others, ...usage }: Usage): string {
+  const prefixes = usage.prefixes.map(({ name, ...size }) => jsonLine({ prefix: bytesOf(name), ...size }).trim());
+  const largest = usage.largest.map(({ name, bytes }) => jsonLine({ key: bytesOf(name), bytes }).trim());
+  const parts = `"prefixes":[${prefixes}],"others":${JSON.stringify(others)},"largest":[${largest}]`;
+  return `{"keys":${keys},"bytes":${bytes},${parts}}\n`;
+}
+
+function asTables(usage: Usage): string {
+  const shown = (name: string): string => bare(textOf(bytesOf(name)));
+  const share = (bytes: number) => [formatBytes(bytes), `${Math.round((100 * bytes) / (usage.bytes || 1))}%`];
+  const row = ({ keys, bytes }: Size, name: string) => [...share(bytes), keys.toLocaleString('en-US'), name];
+  const prefixes = usage.prefixes.map((one) => row(one, shown(one.name)));
+  if (prefixes.length > 0 && usage.others.keys > 0) prefixes.push(row(usage.others, '(others)'));
+  const largest = usage.largest.map(({ name, bytes }) => [...share(bytes), shown(name)]);
+  const tables = [[['size', 'share', 'keys', 'prefix'], ...prefixes, row(usage, '(total)')]];
+  if (largest.length > 0) tables.push([['size', 'share', 'largest keys'], ...largest]);
+  return tables.map((rows) => table(rows, (heading) => heading === rows[0]!.at(-1))).join('\n');
+}

@@ -1,0 +1,115 @@
+/**
+ * Sums the sizes of keys by prefix, for `distributed du` and the web page.
+ *
+ * Keys arrive in byte order, so those of one prefix are adjacent, and its sum is final when the next prefix begins.
+ * Therefore a scan keeps only the largest prefixes and keys, however many there are.
+ */
+import { isLockKey } from '../protocol/lock-keys.js';
+
+export interface Size {
+  keys: number;
+  bytes: number;
+}
+
+/** A key, or a prefix. */
+export interface NamedSize extends Size {
+  readonly name: string;
+}
+
+export interface Usage extends Size {
+  /** The keys of locks among `keys`. */
+  readonly lockKeys: number;
+  /** The largest prefixes that end at the next slash or colon, in descending order. */
+  readonly prefixes: readonly NamedSize[];
+  /** The keys that have none of these prefixes. */
+  readonly others: Size;
+  readonly largest: readonly NamedSize[];
+}
+
+/** The reply to `RANGE … SIZES`. */
+export interface SizePage<Key = string> {
+  readonly entries: readonly (readonly [key: Key, bytes: number | null])[];
+  readonly next: Key | null;
+}
+
+/** Keys may have any encoding that keeps ASCII. */
+export interface SizeSource {
+  /** Sends RANGE up to the end of the prefix. */
+  range(from: string, options: readonly string[]): Promise<SizePage>;
+  /** Sends MEMORY USAGE. */
+  estimate(key: string): Promise<number | null>;
+}
+
+/** The meaning of a syntax error from `range`. */
+export const noSizes = 'this node is of a release that does not list the sizes of keys; upgrade it';
+
+export class UsageScan {
+  readonly #prefix: string;
+  readonly #top: number;
+  readonly #total = { keys: 0, bytes: 0, lockKeys: 0 };
+  readonly #prefixes: NamedSize[] = [];
+  readonly #largest: NamedSize[] = [];
+  /** The prefix of the last key, which is not yet ranked. */
+  #open: NamedSize | undefined;
+  #from: string | null;
+
+  /** `top`: how many prefixes and keys to keep. */
+  constructor(prefix: string, top: number) {
+    this.#prefix = this.#from = prefix;
+    this.#top = top;
+  }
+
+  get isComplete(): boolean {
+    return this.#from === null;
+  }
+
+  /** Of the keys so far. */
+  get usage(): Usage {
+    const prefixes = [...this.#prefixes];
+    if (this.#open) this.#rank(prefixes, { ...this.#open });
+    const rest = (field: keyof Size) => prefixes.reduce((left, one) => left - one[field], this.#total[field]);
+    const others = { keys: rest('keys'), bytes: rest('bytes') };
+    return { ...this.#total, prefixes, others, largest: [...this.#largest] };
+  }
+
+  /** A page counts whole or not at all, so a scan can go on after an error. Calls must not overlap. */
+  async advance(source: SizeSource, maxPages = Number.POSITIVE_INFINITY): Promise<void> {
+    for (let pages = 0; this.#from !== null && pages < maxPages; pages++) {
+      const { entries, next } = await source.range(this.#from, ['LIMIT', '2000', 'SIZES']);
+      const unknown = entries.filter(([, bytes]) => bytes === null);
+      const estimates = await Promise.all(unknown.map(([key]) => source.estimate(key)));
+      for (const [key, known] of entries) {
+        const bytes = known ?? estimates.shift();
+        if (bytes) this.#add(key, bytes);
+      }
+      this.#from = next;
+    }
+  }
+
+  #add(key: string, bytes: number): void {
+    this.#total.keys++;
+    this.#total.bytes += bytes;
+    if (isLockKey(key)) this.#total.lockKeys++;
+    this.#rank(this.#largest, { name: key, keys: 1, bytes });
+    if (!this.#open || !key.startsWith(this.#open.name)) {
+      if (this.#open) this.#rank(this.#prefixes, this.#open);
+      const folder = folderOf(key, this.#prefix);
+      this.#open = folder === undefined ? undefined : { name: this.#prefix + folder, keys: 0, bytes: 0 };
+    }
+    if (!this.#open) return;
+    this.#open.keys++;
+    this.#open.bytes += bytes;
+  }
+
+  #rank(list: NamedSize[], item: NamedSize): void {
+    let at = list.length;
+    while (at > 0 && list[at - 1]!.bytes < item.bytes) at--;
+    if (at === this.#top) return;
+    list.splice(at, 0, item);
+    if (list.length > this.#top) list.pop();
+  }
+}
+
+/** The part of a key after a prefix, up to a slash or colon. The colon behind the name of a lock does not count. */
+export const folderOf = (key: string, prefix: string): string | undefined =>
+  /^[^/:\0]*[/:]/.exec(key.slice(prefix.length))?.[0];
