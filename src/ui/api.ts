@@ -159,6 +159,10 @@ export interface LockAttempt {
   readonly ttlMs: number | null;
   /** The value of a candidate in an election; otherwise empty. */
   readonly value: Bytes;
+  /** As the client of a lock or semaphore has given them. */
+  readonly host?: string;
+  readonly pid?: number;
+  readonly label?: string;
 }
 
 export interface Lock {

@@ -75,8 +75,7 @@ async function readLock(link: Link, name: Bytes): Promise<Lock | undefined> {
     for (const [key, text, , ttlMs] of page.entries) {
       const value = toBuffer(text);
       const token = stampOf(value);
-      if (isLockKey(key) && token > 0)
-        attempts.push({ token, ttlMs: ttlMs < 0 ? null : ttlMs, value: suffixOf(value) });
+      if (isLockKey(key) && token > 0) attempts.push({ token, ttlMs: ttlMs < 0 ? null : ttlMs, ...suffixOf(value) });
     }
     from = page.next;
   }

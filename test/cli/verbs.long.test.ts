@@ -178,3 +178,9 @@ it('RANGE refuses SIZES with values, and in a transaction', async () => {
   expect(await client.ask('RANGE a b SIZES')).toMatch(/^ERR syntax RANGE takes SIZES only/);
   await client.ask('ROLLBACK');
 });
+
+it('lock names its holder', async () => {
+  const cli = '"$NODE" "$MAIN" cli --at "$DISTRIBUTED_AT"';
+  const page = await shell(`echo RANGE named namee VALUES | d lock named --label May -- ${cli}`);
+  expect(JSON.parse(page).entries[0][1]).toMatch(/^\d{16} holder:\{"host":".+","pid":\d+,"label":"May"\}$/);
+});

@@ -243,3 +243,16 @@ describe('deletePrefix', () => {
       expect(await outcome).toMatchObject({ code: 'cancelled', definite: false, message });
     }));
 });
+
+it('a label follows the stamp of a lock, and is no value of an election', () =>
+  withDb(async (db) => {
+    const lock = await db.lock('a', { label: 'ä\ud800' });
+    expect((await db.get(lock.key))!.slice(16)).toBe(' holder:{"label":"ä\\ud800"}');
+    expect(await db.set('b', '1', { fence: lock })).toBe(true);
+    expect(await db.tryLock('a')).toBeUndefined();
+    expect(await db.election('a').leader()).toEqual({ value: '', token: lock.token });
+    expect(await lock.release()).toBe(true);
+    expect(() => db.lock('a', { label: 'x'.repeat(201) })).toThrow('at most 200');
+    await db.election('a').campaign(' holder:{');
+    expect(await db.election('a').leader()).toMatchObject({ value: ' holder:{' });
+  }));

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { hostname } from 'node:os';
 import { type Browser, chromium, type Locator, type Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.js';
@@ -265,11 +266,12 @@ describe('Keys', () => {
 });
 
 it('shows the holder of a lock and its waiters, and the next holder', async () => {
-  const first = await db.lock('report');
+  const first = await db.lock('report', { label: '<b>May</b>\n' });
   const waiting = db.lock('report');
   await page.goto(`${served.url}#locks`);
   await field('Prefix').fill('rep');
   await shows(region('Locks'), new RegExp(`report\\s+1 waiting\\s+Holder\\s+Token ${first.token}\\s.*Waiter 1`, 's'));
+  await shows(page.locator('.holder'), `${hostname()} pid\u00a0${process.pid}\n<b>May</b>\\n`);
   await first.release();
   const second = await waiting;
   await shows(region('Locks'), new RegExp(`No waiters\\s+Holder\\s+Token ${second.token}\\s`));

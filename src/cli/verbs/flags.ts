@@ -34,4 +34,5 @@ export interface WatchFlags extends VerbFlags {
 export interface LockFlags extends VerbFlags {
   readonly ttl: number;
   readonly wait?: number;
+  readonly label?: string;
 }

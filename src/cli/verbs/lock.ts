@@ -17,6 +17,7 @@
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
+import { maxLabelLength } from '../../client/coordination/keys.js';
 import type { Lock } from '../../client/coordination/lock.js';
 import { hasCode } from '../../client/core/errors.js';
 import { Db } from '../../client/db/db.js';
@@ -39,6 +40,8 @@ const forwarded = [...stopSignals, 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] 
 
 export function runLock(name: string, command: readonly string[], flags: LockFlags): Promise<number> {
   if (name === '' || command[0] === '') throw new CliError('the name of the lock and the command must not be empty', 2);
+  if (flags.label && flags.label.length > maxLabelLength)
+    throw new CliError(`--label takes at most ${maxLabelLength} characters`, 2);
   // Without `--`, the parser takes flags such as --timeout out of the command, which would then run without them.
   if (!process.argv.slice(-command.length).every((word, i) => word === command[i]))
     throw new CliError('put -- before the command, and the flags of lock before that', 2);
@@ -58,7 +61,7 @@ export function runLock(name: string, command: readonly string[], flags: LockFla
 
 /** Undefined if the lock stays taken, or the signal aborts. */
 async function acquire(db: Db, name: string, flags: LockFlags, signal: AbortSignal): Promise<Lock | undefined> {
-  const options = { ttlMs: flags.ttl, signal };
+  const options = { ttlMs: flags.ttl, label: flags.label, signal };
   const note = setTimeout(() => process.stderr.isTTY && tell(`waiting for the lock ${quoted(name)}`), waitNoteMs);
   try {
     return await (flags.wait === 0 ? db.tryLock(name, options) : db.lock(name, { ...options, timeoutMs: flags.wait }));

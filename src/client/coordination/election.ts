@@ -27,7 +27,7 @@ export class Election {
   }
 
   /** Waits until this candidate leads. It does so while the lock is held. */
-  campaign(value: string, options?: LockOptions): Promise<Lock> {
+  campaign(value: string, options?: Omit<LockOptions, 'label'>): Promise<Lock> {
     let wait: Wait;
     const acquiring = this.#queue.acquire('campaign', options, checkString('value', value), (started) => {
       wait = started;
@@ -90,7 +90,7 @@ function leaderOf(values: readonly Buffer[]): Leader | undefined {
   let leader: Leader | undefined;
   for (const value of values) {
     const token = stampOf(value);
-    if (token < (leader?.token ?? Number.POSITIVE_INFINITY)) leader = { value: suffixOf(value), token };
+    if (token < (leader?.token ?? Number.POSITIVE_INFINITY)) leader = { value: suffixOf(value).value, token };
   }
   return leader;
 }

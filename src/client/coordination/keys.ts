@@ -2,7 +2,8 @@
  * The keys of locks, semaphores and elections. Each attempt writes one key of its own:
  *
  *     key     name, a zero byte, "lock:", 24 random hexadecimal digits
- *     value   the revision of that write as 16 decimal digits (the stamp), then a candidate's value
+ *     value   the revision of that write as 16 decimal digits (the stamp), then a candidate's value;
+ *             in a lock or semaphore, " holder:" and a `Holder` as JSON, or nothing
  *
  * No name has a zero byte, so the keys of one name never begin with the prefix of another.
  */
@@ -33,4 +34,33 @@ export function newKey(core: Core, queue: string): string {
 
 export const stamped = (stamp: number, suffix: string): string => `${stamp}`.padStart(stampDigits, '0') + suffix;
 export const stampOf = (value: Buffer): number => Number(value.toString('latin1', 0, stampDigits));
-export const suffixOf = (value: Buffer): string => value.toString('utf8', stampDigits);
+
+/** For people only: no decision depends on it. */
+export interface Holder {
+  readonly host?: string;
+  readonly pid?: number;
+  readonly label?: string;
+}
+
+const holderMark = ' holder:';
+export const maxLabelLength = 200;
+
+/** The text after the stamp of a lock or semaphore. Throws TypeError for a label that is not allowed. */
+export function holderSuffix({ identity }: Core, label: string | undefined): string {
+  if (label !== undefined && checkString('label', label).length > maxLabelLength)
+    throw new TypeError(`label must have at most ${maxLabelLength} characters`);
+  return identity || label ? holderMark + JSON.stringify({ ...identity, label }) : '';
+}
+
+/** Parses the text after a stamp, which any client may have written. `value` is that of a candidate, or empty. */
+export function suffixOf(stored: Buffer): Holder & { readonly value: string } {
+  const value = stored.toString('utf8', stampDigits);
+  if (!value.startsWith(`${holderMark}{`)) return { value };
+  try {
+    const { host, pid, label } = JSON.parse(value.slice(holderMark.length)) as Record<string, unknown>;
+    const text = (field: unknown) => (typeof field === 'string' ? field : undefined);
+    return { value: '', host: text(host), pid: typeof pid === 'number' ? pid : undefined, label: text(label) };
+  } catch {
+    return { value };
+  }
+}

@@ -18,7 +18,7 @@ import { DistributedError, hasCode } from '../core/errors.js';
 import { checkInteger, checkNames, checkOptions, wrong } from '../db/arguments.js';
 import { Subscription } from './feed.js';
 import { pagesOf } from './follow.js';
-import { newKey, queueOf, stamped, stampOf } from './keys.js';
+import { holderSuffix, newKey, queueOf, stamped, stampOf } from './keys.js';
 import { discard, type Grant, hasWritten, type Lease, type LeaseOptions, RenewedKey, ttlOf } from './lease.js';
 import { unreachable, Wait } from './wait.js';
 
@@ -31,7 +31,10 @@ export interface Lock extends Lease {
 }
 
 /** `signal` and `timeoutMs` end the wait. They have no effect on a lock that is held. */
-export type LockOptions = LeaseOptions;
+export interface LockOptions extends LeaseOptions {
+  /** Tells people what the holder does. The web page shows it beside the host and the pid. */
+  readonly label?: string | undefined;
+}
 
 export interface Semaphore {
   /** Waits for a permit. */
@@ -102,9 +105,9 @@ export class Queue {
     this.#ttlMs = ttlOf(defaults);
   }
 
-  /** `onWait` gets the means to end the wait. */
-  acquire(method: string, options: LockOptions = {}, suffix = '', onWait?: (wait: Wait) => void): Promise<Attempt> {
-    const ttlMs = this.#ttlOf(method, options);
+  /** `value` is that of a candidate. `onWait` gets the means to end the wait. */
+  acquire(method: string, options: LockOptions = {}, value?: string, onWait?: (wait: Wait) => void): Promise<Attempt> {
+    const { ttlMs, suffix } = this.#parse(method, options, value);
     let isQueued = false;
     const wait = new Wait(this.#core, options, () =>
       isQueued ? new DistributedError('lock-taken', `${this.#title} is still taken`) : this.#unreachable(),
@@ -123,12 +126,12 @@ export class Queue {
   }
 
   tryAcquire(method: string, options: LockOptions = {}): Promise<Lock | undefined> {
-    const ttlMs = this.#ttlOf(method, options);
+    const { ttlMs, suffix } = this.#parse(method, options);
     const { signal, timeoutMs = this.#core.timeoutMs } = options;
     const wait = new Wait(this.#core, { signal, timeoutMs }, () => this.#unreachable());
     return wait.run(async () => {
       for (let isTaken = false; !isTaken; ) {
-        const attempt = await this.#attempt(ttlMs, '', wait, async (attempt) => {
+        const attempt = await this.#attempt(ttlMs, suffix, wait, async (attempt) => {
           isTaken = true;
           // Until its key is gone, this attempt would make the lock look taken to others.
           await attempt.release(wait.options).catch(() => {});
@@ -170,9 +173,10 @@ export class Queue {
     throw new DistributedError('lock-lost', `${this.#title} was lost before the work had ended`, { definite: false });
   }
 
-  #ttlOf(method: string, options: LockOptions): number {
-    checkOptions(method, options, 'ttlMs');
-    return ttlOf({ ttlMs: options.ttlMs === undefined ? this.#ttlMs : options.ttlMs });
+  #parse(method: string, options: LockOptions, value?: string): { ttlMs: number; suffix: string } {
+    checkOptions(method, options, 'ttlMs', ...(value === undefined ? ['label'] : []));
+    const ttlMs = ttlOf({ ttlMs: options.ttlMs === undefined ? this.#ttlMs : options.ttlMs });
+    return { ttlMs, suffix: value ?? holderSuffix(this.#core, options.label) };
   }
 
   #unreachable(): DistributedError {

@@ -11,7 +11,7 @@
  * runs the client that production runs.
  */
 import type { Word } from '../words.js';
-import type { Timer } from './platform.js';
+import type { Identity, Timer } from './platform.js';
 import type { Answer } from './reply.js';
 
 export interface CallOptions {
@@ -56,6 +56,8 @@ export interface Core {
   after(ms: number, callback: () => void): Timer;
   /** A number in [0, 1). */
   random(): number;
+  /** Names this process as the holder of a lock. */
+  readonly identity: Identity | undefined;
   /** The usual deadline of a call, in milliseconds. */
   readonly timeoutMs: number;
   /**

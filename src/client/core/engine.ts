@@ -119,6 +119,10 @@ export class Engine implements Core {
     return this.#platform.after(ms, callback);
   }
 
+  get identity(): Core['identity'] {
+    return this.#platform.identity;
+  }
+
   random(): number {
     return this.#platform.random();
   }

@@ -21,7 +21,14 @@ export interface Wire {
   close(): void;
 }
 
+export interface Identity {
+  readonly host: string;
+  readonly pid: number;
+}
+
 export interface Platform {
+  /** Of this process. A simulated one has none. */
+  readonly identity?: Identity;
   /** Milliseconds of a monotonic clock. */
   now(): number;
   after(ms: number, callback: () => void): Timer;

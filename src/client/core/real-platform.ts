@@ -1,9 +1,11 @@
 /** The platform of Node.js. */
+import { hostname } from 'node:os';
 import { clearTimeout, setTimeout } from 'node:timers';
 import { longestTimerMs } from '../connection.js';
 import type { Platform } from './platform.js';
 
 export const realPlatform = (open: Platform['open']): Platform => ({
+  identity: { host: hostname(), pid: process.pid },
   now: () => performance.now(),
   after(ms, callback) {
     const timer = setTimeout(callback, Math.min(Math.ceil(ms), longestTimerMs));

@@ -48,7 +48,7 @@ export function LocksView({ isShown }: { readonly isShown: boolean }) {
 }
 
 function LockRow({ lock, time }: { readonly lock: Lock; readonly time: number }) {
-  const attempt = ({ token, ttlMs, value }: LockAttempt, place: number) => (
+  const attempt = ({ token, ttlMs, value, host, pid, label }: LockAttempt, place: number) => (
     <li key={token} class={place === 0 ? 'holder' : undefined}>
       <span class="small muted place">{place === 0 ? 'Holder' : `Waiter ${place}`}</span>
       <strong>Token {token}</strong>
@@ -62,6 +62,12 @@ function LockRow({ lock, time }: { readonly lock: Lock; readonly time: number })
         )}
       </span>
       {value !== '' && <Text bytes={value} />}
+      {host && (
+        <span class="small muted process">
+          <Text bytes={host} /> {pid !== undefined && <span>pid&nbsp;{pid}</span>}
+        </span>
+      )}
+      {label && <Text bytes={label} />}
     </li>
   );
   const more = lock.waiting - lock.waiters.length;
