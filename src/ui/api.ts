@@ -6,6 +6,7 @@
  * - `POST api/NAME` takes `Requests[NAME]['request']` as JSON. Status 200 has the `reply`, any other a `Problem`.
  * - `GET api/events` is a stream for `EventSource`. The data of each message is a `ServerEvent` as JSON.
  */
+import type { Usage } from '../client/usage.js';
 import type { Shortage } from '../protocol/shortage.js';
 
 /**
@@ -70,6 +71,8 @@ export interface NodeSample {
   readonly memoryBytes: number;
   /** The log and the newest snapshot. */
   readonly diskBytes: number;
+  /** The age of the cluster's reservation; 0: there is none. */
+  readonly reservationMs: number;
 }
 
 /** One a second. All `time`s are milliseconds since 1970. */
@@ -113,6 +116,11 @@ export interface KeyRow {
   readonly ttlMs: number | null;
   /** The first 100 bytes of a string; empty for a collection. */
   readonly preview: Bytes;
+}
+
+export interface ListedKey extends KeyRow {
+  /** As the memory limit counts them. */
+  readonly bytes: number;
 }
 
 /**
@@ -174,6 +182,41 @@ export interface Lock {
   readonly waiting: number;
 }
 
+// ── Activity ─────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+export interface SlowRequest {
+  readonly node: number;
+  readonly id: number;
+  readonly time: number;
+  readonly ms: number;
+  readonly args: readonly Bytes[];
+  /** The address and the name of the client. */
+  readonly client: Bytes;
+}
+
+/** As SLOWLOG RUNNING has it. */
+export interface LongRequest {
+  readonly node: number;
+  readonly user: Bytes;
+  readonly addr: string;
+  readonly command: string;
+  readonly digest: string;
+  readonly keys: number;
+  readonly 'running-ms': number;
+  readonly 'waiting-ms': number;
+  readonly 'reserved-ms': number;
+  readonly 'holds-reservation': number;
+}
+
+export interface Activity {
+  /** Of all nodes, the most frequent first. Null until there are two readings. */
+  readonly rates: readonly (readonly [command: string, perSecond: number])[] | null;
+  /** The newest 100, last first. */
+  readonly slow: readonly SlowRequest[];
+  /** The members that `rates` and `slow` lack. */
+  readonly missing: readonly number[];
+}
+
 // ── Requests and events ──────────────────────────────────────────────────────────────────────────────────────────────
 
 export type NodeAction = 'kill' | 'freeze' | 'continue' | 'restart';
@@ -181,9 +224,16 @@ type Done = Record<string, never>;
 
 export interface Requests {
   /** A page of up to 50 keys. `from` is the `next` of the page before. */
-  keys: { request: { prefix: Bytes; from?: Bytes }; reply: { rows: readonly KeyRow[]; next: Bytes | null } };
+  keys: { request: { prefix: Bytes; from?: Bytes }; reply: { rows: readonly ListedKey[]; next: Bytes | null } };
   /** What follows the prefix in keys, up to a slash or colon. `isCut`: there may be more than these. */
   folders: { request: { prefix: Bytes }; reply: { folders: readonly Bytes[]; isCut: boolean } };
+  /** To be polled: each call sums more keys. No sum is older than the first call with this `scan`. */
+  usage: { request: { prefix: Bytes; scan: string }; reply: Usage & { isComplete: boolean } };
+  /** Deletes one batch of keys, except those of locks. `from` is the `next` of the batch before. */
+  deletePrefix: { request: { prefix: Bytes; from?: Bytes }; reply: { deleted: number; next: Bytes | null } };
+  /** Both are to be polled, and need `@admin`. `running` has the holder of the reservation first. */
+  activity: { request: Done; reply: Activity };
+  running: { request: Done; reply: { requests: readonly LongRequest[] } };
   /** Null: there is no such key. */
   value: { request: { key: Bytes; cursor?: string }; reply: { value: Value | null } };
   /** Fails with `conflict` if the key has changed since `revision`. Revision 0 creates a key that must be absent. */

@@ -20,7 +20,9 @@ const sizeCommands = { string: 'STRLEN', hash: 'HLEN', list: 'LLEN', set: 'SCARD
 
 export async function readKeys(link: Link, prefix: Bytes, from = prefix): Promise<Requests['keys']['reply']> {
   const { keys, next } = await link.read<KeyPage>('RANGE', from, endOf(prefix), 'LIMIT', pageKeys);
-  return { rows: await readRows(link, keys), next };
+  const rows = await readRows(link, keys);
+  const sizes = await Promise.all(rows.map(({ key }) => link.read<number | null>('MEMORY', 'USAGE', key)));
+  return { rows: rows.flatMap((row, i) => (sizes[i] ? { ...row, bytes: sizes[i] } : [])), next };
 }
 
 /** Skips the rest of a folder that a page ends in, so a large folder costs one page, and hides no later one. */

@@ -65,6 +65,13 @@ export class Monitor {
     return this.#chosen.data;
   }
 
+  /** The links to the members that answer, by id. Throws UiError if there is none. */
+  links(): Map<number, Link> {
+    const answering = this.#answering();
+    if (answering.length === 0) throw this.#whyNone();
+    return new Map(answering.map(({ status, data }) => [status.id, data]));
+  }
+
   /** A silent node may only be busy, so it stays chosen while no other one answers. */
   #choose(): void {
     const answering = this.#answering();

@@ -22,6 +22,7 @@ interface Metrics {
   readonly distributed_memory_logical_bytes: number;
   readonly distributed_log_bytes: number;
   readonly distributed_snapshot_bytes?: number;
+  readonly distributed_reservation_age_seconds?: number;
 }
 
 export class Probe {
@@ -121,5 +122,6 @@ function sampleOf(before: Metrics, now: Metrics, elapsedMs: number): NodeSample 
     readMs: meanMs(before.distributed_read_seconds, now.distributed_read_seconds),
     memoryBytes: now.distributed_memory_logical_bytes,
     diskBytes: now.distributed_log_bytes + (now.distributed_snapshot_bytes ?? 0),
+    reservationMs: 1_000 * (now.distributed_reservation_age_seconds ?? 0),
   };
 }

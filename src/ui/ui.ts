@@ -1,5 +1,5 @@
 /**
- * The server of the web page (page/), which shows a cluster, its keys and its locks.
+ * The server of the web page (page/), which shows a cluster, its keys, its locks and its activity.
  *
  * Concept: the server is an ordinary client, with the TLS and the log-in of its process, so it can do nothing that its
  * user cannot. One monitor polls the nodes for all tabs. api.ts has the requests and events, http.ts the access checks.
@@ -9,6 +9,7 @@
  */
 import type { ServerResponse } from 'node:http';
 import type { Address } from '../client/address.js';
+import { ActivityReader } from './activity.js';
 import type { NodeAction, ProcessState, Requests, ServerEvent } from './api.js';
 import { DemoLoad } from './demo.js';
 import { applyEdit } from './edits.js';
@@ -16,6 +17,7 @@ import { type HttpServer, listen, type Routes } from './http.js';
 import { readFolders, readKeys, readValue } from './keys.js';
 import { Locks } from './locks.js';
 import { Monitor } from './monitor.js';
+import { deleteBatch, Surveys } from './prefixes.js';
 import { UiError } from './problem.js';
 import * as check from './requests.js';
 import { type Shell, Tab } from './tab.js';
@@ -63,6 +65,8 @@ class Api implements Routes {
   readonly #link = () => this.#monitor.link();
   readonly #demo = new DemoLoad(this.#link);
   readonly #locks = new Locks();
+  readonly #surveys = new Surveys();
+  readonly #activity: ActivityReader;
   readonly #tabs = new Map<string, Tab>();
   #timer: NodeJS.Timeout | undefined;
 
@@ -72,6 +76,11 @@ class Api implements Routes {
       return readKeys(this.#link(), prefix, from);
     },
     folders: (request) => readFolders(this.#link(), check.bytes(request, 'prefix')),
+    usage: (request) => this.#surveys.read(this.#link(), check.bytes(request, 'prefix'), check.bytes(request, 'scan')),
+    deletePrefix: (request) =>
+      deleteBatch(this.#link(), check.bytes(request, 'prefix'), check.optionalBytes(request, 'from')),
+    activity: () => this.#activity.read(),
+    running: async () => ({ requests: await this.#activity.running() }),
     value: async (request) => {
       const [key, cursor] = [check.bytes(request, 'key'), check.optionalBytes(request, 'cursor')];
       return { value: await readValue(this.#link(), key, cursor) };
@@ -103,6 +112,7 @@ class Api implements Routes {
     this.#options = options;
     const emit = (event: ServerEvent) => this.#broadcast(event);
     this.#monitor = new Monitor(options.addresses, emit, (id) => options.nodes?.stateOf(id));
+    this.#activity = new ActivityReader(this.#monitor);
   }
 
   async start(): Promise<void> {
@@ -118,6 +128,7 @@ class Api implements Routes {
   close(): void {
     clearInterval(this.#timer);
     this.#demo.close();
+    this.#activity.close();
     this.#monitor.close();
   }
 

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { hostname } from 'node:os';
 import { type Browser, chromium, type Locator, type Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/client.js';
+import { Client, connect } from '../../src/client/client.js';
 import { Cluster, freePort, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
 import { Served, slowElections } from './served.js';
 
@@ -218,7 +218,7 @@ describe('Keys', () => {
     await button('Next').click();
     await eventually(keys).toHaveLength(10);
     await db.set('many/new', 'v', { ttlMs: 3_600_000 });
-    await shows(region('Keys'), /many\/new\s+string\s+v\s+(59|60) min/);
+    await shows(region('Keys'), /many\/new\s+string\s+v\s+80 B\s+(59|60) min/);
     await shows(region('Live changes'), /set\s+many\/new/);
     await button('many/150').click();
     await shows(region('Key'), '{\n  "n": [\n    1\n  ]\n}');
@@ -265,13 +265,67 @@ describe('Keys', () => {
   });
 });
 
+it('leads through the memory to a large prefix, and deletes it after a question', async () => {
+  await Promise.all(Array.from({ length: 2_500 }, (_, n) => db.set(`mem/<i>:${n}`, '1')));
+  await db.set('mem/small/a', 'x'.repeat(1_000));
+  const lock = await db.lock('mem/<i>:job');
+  await browse('mem/');
+  await shows(region('Keys'), /2,502 keys · 197 KiB.*80 B/s);
+  await shows(region('Memory'), /<i>:\s+2,501 keys.*small\/\s+1 key.*Largest keys\s+mem\/small\/a/s);
+  await region('Memory').getByRole('button', { name: '2,501 keys' }).click();
+  await button('Delete all…').click();
+  await button('Cancel').click();
+  await button('Delete all…').click();
+  await button('Delete 2,500 keys').click();
+  await shows(region('Delete by prefix'), 'Deleted 2,500 keys.');
+  await button('Done').click();
+  expect(await lock.release()).toBe(true);
+  await button('mem/').click();
+  await shows(region('Keys'), '1 key ·');
+  for (const request of [{ prefix: '' }, { prefix: 'n', from: 'm' }])
+    await expect(served.post('deletePrefix', request)).rejects.toMatchObject({ code: 'invalid' });
+});
+
+describe('Activity', () => {
+  async function clients(): Promise<Client[]> {
+    const all = await Promise.all(at.split(',').map((address) => Client.connect(address)));
+    onTestFinished(async () => void (await Promise.all(all.map((client) => client.close()))));
+    return all;
+  }
+
+  it('shows the rates of commands, and the slow log of every node', async () => {
+    const all = await clients();
+    await page.goto(`${served.url}#activity`);
+    for (const [i, client] of all.entries()) {
+      await client.line('CONFIG SET slowlog-log-slower-than 0');
+      await client.line(`HGET <b>${i} "a b"`);
+      await client.line('CONFIG SET slowlog-log-slower-than 10000');
+      await shows(region('Slow log'), new RegExp(`HGET <b>${i} "a b"\\s.* node ${i + 1} · 127`));
+    }
+    await eventually(() => all[2]!.line('ZCARD z').then(() => textOf(region('Commands a second')))).toMatch(
+      /ZCARD\s+\d/,
+    );
+  });
+
+  it('warns of a reservation, and shows its holder', async () => {
+    const [client, other] = await clients();
+    await page.goto(served.url);
+    const script = client!.line(`EVAL "for i=1,3000 do redis.call('SET','held/'..i,1) end while true do end" 0`);
+    await go('Show the request');
+    await shows(region('Long requests'), /EVAL [0-9a-f]{40}\s+holds the reservation.*Node\s+1/s);
+    await other!.line('SCRIPT KILL');
+    await script;
+    await shows(region('Long requests'), 'None is running');
+  });
+});
+
 it('shows the holder of a lock and its waiters, and the next holder', async () => {
   const first = await db.lock('report', { label: '<b>May</b>\n' });
   const waiting = db.lock('report');
   await page.goto(`${served.url}#locks`);
   await field('Prefix').fill('rep');
   await shows(region('Locks'), new RegExp(`report\\s+1 waiting\\s+Holder\\s+Token ${first.token}\\s.*Waiter 1`, 's'));
-  await shows(page.locator('.holder'), `${hostname()} pid\u00a0${process.pid}\n<b>May</b>\\n`);
+  await shows(page.locator('.holder'), `${hostname()} · pid\u00a0${process.pid}\n<b>May</b>\\n`);
   await first.release();
   const second = await waiting;
   await shows(region('Locks'), new RegExp(`No waiters\\s+Holder\\s+Token ${second.token}\\s`));
@@ -401,11 +455,17 @@ describe('a problem is a sentence', () => {
     await page.goto(guest.url);
     await leader();
     expect(await page.getByRole('button', { name: /Kill|load/ }).count()).toBe(0);
+    await go('Activity');
+    await shows(region('Activity'), 'needs @admin');
+    await expect(guest.post('running', {})).rejects.toMatchObject({ code: 'denied' });
+    for (const name of ['usage', 'deletePrefix'] as const)
+      await expect(guest.post(name, { prefix: 'p', scan: '' })).rejects.toMatchObject({ code: 'denied' });
     for (const view of ['Locks', 'Keys']) {
       await go(view);
       await shows(region(view), /Access denied.*Type a prefix that your user may list/s);
     }
     await field('Prefix').fill('public/');
+    await shows(region('Memory'), /public\/a\s+80 B/);
     await button('public/a').click();
     await button('Edit').click();
     expect(await textOf(alerts())).toBe('');

@@ -31,7 +31,9 @@ export async function request<Name extends keyof Requests>(
     response = await fetch(`api/${name}`, { method: 'POST', headers, body: JSON.stringify(body) });
     reply = await response.json();
   } catch {
-    const outcome = name === 'write' || name === 'console' ? ' A write may have taken effect all the same.' : '';
+    const outcome = ['write', 'deletePrefix', 'console'].includes(name)
+      ? ' A write may have taken effect all the same.'
+      : '';
     throw new Failure({ code: 'unreachable', error: `The server of this page did not answer.${outcome}` });
   }
   if (!response.ok) throw new Failure(reply as Problem);
@@ -52,7 +54,7 @@ interface Answer<Reply> {
  * Sends a request whenever its body changes, at `refresh()`, after a failure, and at an interval if there is one. One
  * request is under way at a time, and a reply to another body is never shown.
  */
-export function useQuery<Name extends 'keys' | 'folders' | 'value' | 'locks'>(
+export function useQuery<Name extends 'keys' | 'folders' | 'value' | 'locks' | 'usage' | 'activity' | 'running'>(
   name: Name,
   body: Requests[Name]['request'],
   { isActive, intervalMs }: { readonly isActive: boolean; readonly intervalMs?: number },

@@ -1,10 +1,11 @@
 /** The Keys view: a page of the keys with a prefix, which follows their changes, beside one key. */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { Bytes, Change, KeyRow } from '../api.js';
+import type { Bytes, Change, ListedKey } from '../api.js';
 import { type ChangeListeners, type Changes, failureOf, request, useQuery } from './connection.js';
 import { NewKey } from './editor.js';
-import { fromInput, toInput } from './format.js';
+import { fromInput, size, toInput } from './format.js';
 import { Empty, Lifetime, Notice, Pager, PrefixInput, Text } from './parts.js';
+import { DeletePrefix, Memory, totalOf, useUsage } from './prefix.js';
 import { KeyPane, sizeOf } from './value.js';
 
 interface Props {
@@ -74,28 +75,38 @@ function Folders({ prefix, isShown, onChoose }: { prefix: Bytes; isShown: boolea
 export function KeysView(props: Props) {
   const [typed, setTyped] = useState('');
   const [cursors, setCursors] = useState<readonly Bytes[]>([]);
-  const [pane, setPane] = useState<{ readonly key: Bytes } | 'new'>();
+  const [pane, setPane] = useState<{ readonly key: Bytes } | 'new' | 'memory' | 'delete'>();
+  const [deletions, setDeletions] = useState(0);
   const opener = useRef<HTMLElement>(null);
   const list = useRef<HTMLElement>(null);
   const prefix = fromInput(typed);
   const page = useQuery('keys', { prefix, from: cursors.at(-1) }, { isActive: props.isShown });
   const { recent, problem, isLive } = useChanges(props, prefix, page.refresh);
+  const sums = useUsage(prefix, props.isShown, deletions);
   const rows = page.reply?.rows ?? [];
   const selected = typeof pane === 'object' ? pane.key : undefined;
   const choose = (text: string): void => {
     setTyped(text);
     setCursors([]);
+    if (pane === 'delete') setPane(undefined);
   };
   const open = (next: typeof pane, button: HTMLElement): void => {
     opener.current = button;
     setPane(next);
   };
   useEffect(() => {
-    if (pane || !opener.current) return;
+    if (pane || !opener.current || document.activeElement instanceof HTMLInputElement) return;
     // The row of a deleted key may be gone.
     (opener.current.isConnected ? opener.current : list.current?.querySelector('input'))?.focus();
   }, [pane]);
   const close = () => setPane(undefined);
+  const memory = (onClose?: () => void) => (
+    <Memory
+      {...{ prefix, sums, onClose }}
+      onChoose={(to) => choose(toInput(to))}
+      onOpen={(key, button) => open({ key }, button)}
+    />
+  );
   return (
     <div class={pane ? 'keys has-pane' : 'keys'}>
       <h1 class="hidden">Keys</h1>
@@ -107,6 +118,7 @@ export function KeysView(props: Props) {
           </button>
         </div>
         <Folders prefix={prefix} isShown={props.isShown} onChoose={choose} />
+        <Totals text={totalOf(sums)} canDelete={prefix !== '' && rows.length > 0} open={open} />
         <Notice>{page.failure?.message ?? (problem && `Changes are not shown live. ${problem}`)}</Notice>
         {page.failure?.code === 'denied' && <Empty title="No permission">Type a prefix that your user may list.</Empty>}
         {page.reply && rows.length === 0 && (
@@ -119,7 +131,21 @@ export function KeysView(props: Props) {
         {rows.length > 0 && <KeyTable {...{ rows, recent, selected, open }} time={page.time} />}
         <Pager cursors={cursors} next={page.reply?.next} onChange={setCursors} />
       </section>
-      {pane === undefined && <RecentChanges recent={recent} />}
+      {pane === undefined && (
+        <div class="overview">
+          {memory()}
+          <RecentChanges recent={recent} />
+        </div>
+      )}
+      {pane === 'memory' && memory(close)}
+      {pane === 'delete' && (
+        <DeletePrefix
+          prefix={prefix}
+          isShown={props.isShown}
+          onDeleted={() => setDeletions((n) => n + 1)}
+          onClose={close}
+        />
+      )}
       {pane === 'new' && (
         <NewKey
           prefix={prefix}
@@ -145,8 +171,30 @@ export function KeysView(props: Props) {
   );
 }
 
+interface TotalsProps {
+  readonly text: string;
+  readonly canDelete: boolean;
+  readonly open: (pane: 'memory' | 'delete', button: HTMLElement) => void;
+}
+
+function Totals({ text, canDelete, open }: TotalsProps) {
+  return (
+    <div class="totals">
+      <span class="muted">{text}</span>
+      <button type="button" class="narrow" onClick={(event) => open('memory', event.currentTarget)}>
+        Memory
+      </button>
+      {canDelete && (
+        <button type="button" class="danger" onClick={(event) => open('delete', event.currentTarget)}>
+          Delete all…
+        </button>
+      )}
+    </div>
+  );
+}
+
 interface TableProps {
-  readonly rows: readonly KeyRow[];
+  readonly rows: readonly ListedKey[];
   readonly time: number;
   readonly recent: readonly Change[];
   readonly selected: Bytes | undefined;
@@ -171,6 +219,7 @@ function KeyTable({ rows, time, recent, selected, open }: TableProps) {
             <th>Key</th>
             <th class="type">Type</th>
             <th class="wide">Value</th>
+            <th class="number">Memory</th>
             <th class="number">Lifetime</th>
           </tr>
         </thead>
@@ -185,6 +234,7 @@ function KeyTable({ rows, time, recent, selected, open }: TableProps) {
               </td>
               <td class="type muted">{row.type}</td>
               <td class="wide muted">{row.type === 'string' ? <Text bytes={row.preview} /> : sizeOf(row)}</td>
+              <td class="number muted">{size(row.bytes)}</td>
               <td class="number muted">{row.ttlMs === null ? '–' : <Lifetime ttlMs={row.ttlMs} time={time} />}</td>
             </tr>
           ))}

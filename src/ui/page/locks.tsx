@@ -64,7 +64,7 @@ function LockRow({ lock, time }: { readonly lock: Lock; readonly time: number })
       {value !== '' && <Text bytes={value} />}
       {host && (
         <span class="small muted process">
-          <Text bytes={host} /> {pid !== undefined && <span>pid&nbsp;{pid}</span>}
+          <Text bytes={host} /> {pid !== undefined && <span>· pid&nbsp;{pid}</span>}
         </span>
       )}
       {label && <Text bytes={label} />}

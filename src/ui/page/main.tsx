@@ -1,5 +1,5 @@
 /**
- * The page of `distributed ui`: four views over one event stream and the requests of `../api.ts`.
+ * The page of `distributed ui`: five views over one event stream and the requests of `../api.ts`.
  *
  * - Keys and values reach the document only as text nodes, with invisible characters as escapes (`parts.tsx`).
  * - The Content-Security-Policy allows only the page's own files: no inline script or style, and no font.
@@ -10,6 +10,7 @@ import { useEffect, useState } from 'preact/hooks';
 import 'uplot/dist/uPlot.min.css';
 import './style.css';
 import './views.css';
+import { ActivityView, ReservationNotice } from './activity.js';
 import { ClusterView } from './cluster.js';
 import { useLive } from './connection.js';
 import { ConsoleView } from './console.js';
@@ -18,7 +19,7 @@ import { KeysView } from './keys.js';
 import { LocksView } from './locks.js';
 import { Notice } from './parts.js';
 
-const views = ['Cluster', 'Keys', 'Locks', 'Console'] as const;
+const views = ['Cluster', 'Keys', 'Locks', 'Activity', 'Console'] as const;
 const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')!.href;
 const hashOf = (view: string): string => `#${view.toLowerCase()}`;
 const viewInAddress = () => views.find((view) => hashOf(view) === location.hash) ?? 'Cluster';
@@ -60,6 +61,7 @@ function App() {
             {text[0]!.toUpperCase() + text.slice(1)}
           </Notice>
         ))}
+        {view === 'Activity' ? <ActivityView /> : <ReservationNotice live={live} />}
         {view === 'Cluster' && <ClusterView live={live} />}
         <div class="view" hidden={view !== 'Keys'}>
           <KeysView tab={live.tab} listeners={listeners} isShown={view === 'Keys'} />

@@ -93,6 +93,15 @@ export function Figure({ label, tone, children }: Parent & { readonly label: str
   );
 }
 
+/** A part of a whole, from 0 to 1. It only repeats a figure beside it. */
+export function Bar({ share }: { readonly share: number }) {
+  return (
+    <svg class="bar" aria-hidden="true">
+      <rect width={`${Math.max(0.5, 100 * share)}%`} height="100%" rx="3" />
+    </svg>
+  );
+}
+
 /** The attributes of a field for keys, values or commands, which the browser must not correct. */
 export const verbatim = { spellcheck: false, autocomplete: 'off', autocapitalize: 'off' } as const;
 

@@ -1,0 +1,80 @@
+/** Reads the rates of commands, the slow logs and the long requests of all members, while a page asks for them. */
+import type { Activity, Bytes, LongRequest, SlowRequest } from './api.js';
+import { Link } from './link.js';
+import type { Monitor } from './monitor.js';
+
+const maxSlow = 100;
+/** Rates are means since the oldest reading in this window. */
+const windowMs = 5_000;
+const minSpanMs = 500;
+/** The page sends these all the time. */
+const ownCommands = new Set(['status', 'metrics', 'info', 'slowlog']);
+
+type SlowEntry = readonly [id: number, seconds: number, micros: number, args: Bytes[], address: string, name: Bytes];
+
+interface Reading {
+  readonly atMs: number;
+  readonly calls: ReadonlyMap<string, number>;
+}
+
+export class ActivityReader {
+  readonly #monitor: Monitor;
+  readonly #readings = new WeakMap<Link, Reading[]>();
+  /** SLOWLOG RUNNING waits for silent members, so it shares no connection with other requests. */
+  #running: Link | undefined;
+
+  constructor(monitor: Monitor) {
+    this.#monitor = monitor;
+  }
+
+  async read(): Promise<Activity> {
+    const results = await Promise.allSettled([...this.#monitor.links()].map(([id, link]) => this.#readNode(id, link)));
+    const nodes = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    if (nodes.length === 0) throw (results[0] as PromiseRejectedResult).reason;
+    const sums = new Map<string, number>();
+    for (const [name, rate] of nodes.flatMap(({ rates }) => rates ?? [])) sums.set(name, (sums.get(name) ?? 0) + rate);
+    const slow = nodes.flatMap((one) => one.slow).sort((a, b) => b.time - a.time);
+    return {
+      rates: nodes.some(({ rates }) => rates) ? [...sums].sort((a, b) => b[1] - a[1]) : null,
+      slow: slow.slice(0, maxSlow),
+      missing: this.#monitor.cluster.members.map(({ id }) => id).filter((id) => !nodes.some(({ node }) => node === id)),
+    };
+  }
+
+  async running(): Promise<LongRequest[]> {
+    const { address } = this.#monitor.link();
+    if (this.#running?.address !== address) {
+      this.#running?.close();
+      this.#running = new Link(address);
+    }
+    const requests = await this.#running.read<LongRequest[]>('SLOWLOG', 'RUNNING');
+    return requests.sort((a, b) => b['holds-reservation'] - a['holds-reservation']);
+  }
+
+  close(): void {
+    this.#running?.close();
+  }
+
+  async #readNode(node: number, link: Link) {
+    const entries = await link.read<SlowEntry[]>('SLOWLOG', 'GET', maxSlow);
+    const slow = entries.map(([id, seconds, micros, args, address, name]): SlowRequest => {
+      return { node, id, time: 1_000 * seconds, ms: micros / 1_000, args, client: `${address} ${name}`.trim() };
+    });
+    const lines = (await link.read<string>('INFO', 'commandstats')).matchAll(/^cmdstat_(.+?):calls=(\d+)/gm);
+    const now = { atMs: performance.now(), calls: new Map(Array.from(lines, ([, name, n]) => [name!, Number(n)])) };
+    const readings = [...(this.#readings.get(link) ?? []).filter(({ atMs }) => now.atMs - atMs < windowMs), now];
+    this.#readings.set(link, readings);
+    return { node, slow, rates: ratesOf(readings[0]!, now) };
+  }
+}
+
+function ratesOf(before: Reading, now: Reading): Activity['rates'] {
+  const spanMs = now.atMs - before.atMs;
+  if (spanMs < minSpanMs) return null;
+  return [...now.calls].flatMap(([name, calls]) => {
+    const old = before.calls.get(name) ?? 0;
+    // A restart or CONFIG RESETSTAT begins the counters again.
+    const added = calls < old ? calls : calls - old;
+    return added === 0 || ownCommands.has(name) ? [] : [[name, (1_000 * added) / spanMs] as const];
+  });
+}

@@ -1,0 +1,137 @@
+/** The Activity view: the long requests, the rates of commands and the slow log, of all nodes. */
+import type { Activity, Bytes, LongRequest, SlowRequest } from '../api.js';
+import { type Live, useQuery } from './connection.js';
+import { clock, count, quoted, rounded } from './format.js';
+import { Bar, Card, Empty, Figure, Notice, Text } from './parts.js';
+
+const polling = { isActive: true, intervalMs: 1000 };
+/** Shorter reservations are routine. */
+const noticeMs = 1000;
+const maxLongShown = 5;
+const foldedLength = 80;
+
+const elapsed = (ms: number): string => (ms < 1000 ? `${rounded(ms)} ms` : `${rounded(ms / 1000)} s`);
+const asLine = (args: readonly Bytes[]): Bytes =>
+  args.map((arg) => (/^$|^"|\s/.test(arg) ? quoted(arg) : arg)).join(' ');
+
+export function ReservationNotice({ live }: { readonly live: Live }) {
+  const ms = Math.max(0, ...Object.values(live.samples.at(-1)?.nodes ?? {}).map((node) => node.reservationMs));
+  if (ms < noticeMs || live.connection !== 'open') return null;
+  return (
+    <Notice isWarning>
+      A long request has reserved keys, and their other writers wait. <a href="#activity">Show the request</a>
+    </Notice>
+  );
+}
+
+export function ActivityView() {
+  const { reply, failure } = useQuery('activity', {}, polling);
+  if (failure?.code === 'denied')
+    return (
+      <Card title="Activity">
+        <Empty title="No permission">This view shows the commands of all clients, so its user needs @admin.</Empty>
+      </Card>
+    );
+  return (
+    <>
+      <h1 class="hidden">Activity</h1>
+      <Notice>{failure?.message}</Notice>
+      <Notice isWarning>{reply?.missing.map((id) => `The figures of node ${id} are missing.`).join(' ')}</Notice>
+      {reply && (
+        <div class="activity">
+          <LongRequests />
+          <Rates rates={reply.rates} />
+          <SlowLog slow={reply.slow} />
+        </div>
+      )}
+    </>
+  );
+}
+
+function LongRequests() {
+  const { reply, failure } = useQuery('running', {}, polling);
+  const more = (reply?.requests.length ?? 0) - maxLongShown;
+  return (
+    <Card title="Long requests" class="long">
+      <Notice>{failure?.message}</Notice>
+      {!reply && !failure && <p class="muted">Asking the nodes…</p>}
+      {reply?.requests.length === 0 && <p class="muted">None is running.</p>}
+      <ul>{reply?.requests.slice(0, maxLongShown).map(longRequest)}</ul>
+      {more > 0 && <p class="muted">and {count(more)} more</p>}
+    </Card>
+  );
+}
+
+const longRequest = (one: LongRequest) => (
+  <li>
+    <p>
+      <Text bytes={`${one.command.toUpperCase()} ${one.digest}`} />
+      {one['holds-reservation'] === 1 && <span class="badge frozen">holds the reservation</span>}
+    </p>
+    <dl>
+      <Figure label="Running">{elapsed(one['running-ms'])}</Figure>
+      <Figure label="Waiting">{elapsed(one['waiting-ms'])}</Figure>
+      <Figure label="Reserved">{elapsed(one['reserved-ms'])}</Figure>
+      <Figure label="Keys">{count(one.keys)}</Figure>
+      <Figure label="Node">{one.node}</Figure>
+      <Figure label="User">
+        <Text bytes={one.user} />
+      </Figure>
+      <Figure label="Client">{one.addr}</Figure>
+    </dl>
+  </li>
+);
+
+function Rates({ rates }: Pick<Activity, 'rates'>) {
+  const total = rates?.reduce((sum, [, rate]) => sum + rate, 0) ?? 0;
+  return (
+    <Card title="Commands a second" aside={rates && <span class="muted small">{rounded(total)} in all</span>}>
+      {!rates?.length && <p class="muted">{rates ? 'No commands in the last seconds.' : 'Measuring…'}</p>}
+      <ol>
+        {rates?.map(([command, rate]) => (
+          <li key={command} class="share">
+            <Text bytes={command.toUpperCase()} />
+            <span class="amount">{rounded(rate)}</span>
+            <Bar share={rate / total} />
+          </li>
+        ))}
+      </ol>
+    </Card>
+  );
+}
+
+/** An entry may have 4 KiB of arguments, which would push the others out of sight. */
+function Folded({ line }: { readonly line: Bytes }) {
+  const characters = [...line];
+  if (characters.length <= foldedLength) return <Text bytes={line} />;
+  return (
+    <details>
+      <summary>
+        <Text bytes={`${characters.slice(0, foldedLength).join('')}…`} />
+      </summary>
+      <p class="value">
+        <Text bytes={line} />
+      </p>
+    </details>
+  );
+}
+
+function SlowLog({ slow }: { readonly slow: readonly SlowRequest[] }) {
+  return (
+    <Card title="Slow log" class="slow" aside={<span class="muted small">all nodes, newest first</span>}>
+      {slow.length === 0 && <p class="muted">No request has reached the threshold, which is 10 ms by default.</p>}
+      <ol>
+        {slow.map(({ node, id, time, ms, args, client }) => (
+          <li key={`${node} ${id}`}>
+            <strong>{elapsed(ms)}</strong>
+            <Folded line={asLine(args)} />
+            <span class="muted small">
+              {new Date(time).toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })} {clock(time)} · node{' '}
+              {node} · <Text bytes={client} />
+            </span>
+          </li>
+        ))}
+      </ol>
+    </Card>
+  );
+}

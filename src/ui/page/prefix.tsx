@@ -1,0 +1,165 @@
+/** The panes about all keys with a prefix: their memory, and their deletion. */
+import type { ComponentChildren } from 'preact';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import type { Size } from '../../client/usage.js';
+import type { Bytes } from '../api.js';
+import { request, useAction, useQuery } from './connection.js';
+import { counted, size } from './format.js';
+import { Bar, Notice, Text } from './parts.js';
+
+/** The sums of a prefix. Another `epoch` discards those so far. */
+export function useUsage(prefix: Bytes, isActive: boolean, epoch = 0) {
+  const scan = useMemo(() => String(Math.random()), [epoch]);
+  return useQuery('usage', { prefix, scan }, { isActive, intervalMs: 400 });
+}
+
+type Sums = ReturnType<typeof useUsage>;
+
+export function totalOf({ reply, failure }: Sums): string {
+  if (!reply) return failure ? '' : 'Counting…';
+  return `${counted(reply.keys, 'key')} · ${size(reply.bytes)}${reply.isComplete ? '' : ' so far…'}`;
+}
+
+/** A pane that can be closed takes the focus. */
+function Pane({ title, onClose, children }: { title: string; onClose?: () => void; children: ComponentChildren }) {
+  const heading = useRef<HTMLHeadingElement>(null);
+  useEffect(() => onClose && heading.current?.focus(), []);
+  return (
+    <section class="card pane" aria-label={title} onKeyDown={({ key }) => key === 'Escape' && onClose?.()}>
+      <header>
+        <h2 ref={heading} tabIndex={-1}>
+          {title}
+        </h2>
+        {onClose && (
+          <button type="button" class="quiet" onClick={onClose}>
+            Close
+          </button>
+        )}
+      </header>
+      {children}
+    </section>
+  );
+}
+
+function Path({ prefix, onChoose }: Pick<MemoryProps, 'prefix' | 'onChoose'>) {
+  const parts = prefix.split(/(?<=[/:])/);
+  return (
+    <nav class="folders" aria-label="Shorter prefixes">
+      <button type="button" onClick={() => onChoose('')}>
+        All keys
+      </button>
+      {parts.slice(0, -1).map((part, i) => (
+        <button type="button" onClick={() => onChoose(parts.slice(0, i + 1).join(''))}>
+          <Text bytes={part} />
+        </button>
+      ))}
+      <Text bytes={parts.at(-1)!} />
+    </nav>
+  );
+}
+
+interface MemoryProps {
+  readonly prefix: Bytes;
+  readonly sums: Sums;
+  readonly onChoose: (prefix: Bytes) => void;
+  readonly onOpen: (key: Bytes, button: HTMLElement) => void;
+  readonly onClose?: () => void;
+}
+
+export function Memory({ prefix, sums, onChoose, onOpen, onClose }: MemoryProps) {
+  const { reply, failure } = sums;
+  const figures = ({ keys, bytes }: Size) => (
+    <>
+      <span class="muted small">{counted(keys, 'key')}</span>
+      <span class="amount">{size(bytes)}</span>
+      <Bar share={bytes / reply!.bytes} />
+    </>
+  );
+  return (
+    <Pane title="Memory" onClose={onClose}>
+      {prefix !== '' && <Path prefix={prefix} onChoose={onChoose} />}
+      {(failure || !reply?.isComplete || reply.keys === 0) && <p class="muted">{failure?.message ?? totalOf(sums)}</p>}
+      {reply && reply.prefixes.length > 0 && (
+        <div>
+          {reply.prefixes.map((one) => (
+            <button key={one.name} type="button" class="share" onClick={() => onChoose(one.name)}>
+              <Text bytes={one.name} />
+              {figures(one)}
+            </button>
+          ))}
+          {reply.others.keys > 0 && (
+            <p class="share others">
+              <span class="muted">Others</span>
+              {figures(reply.others)}
+            </p>
+          )}
+        </div>
+      )}
+      {reply && reply.largest.length > 0 && (
+        <div>
+          <h3 class="muted small">Largest keys</h3>
+          {reply.largest.map(({ name, bytes }) => (
+            <button key={name} type="button" class="share" onClick={(event) => onOpen(name, event.currentTarget)}>
+              <Text bytes={name} />
+              <span class="amount">{size(bytes)}</span>
+            </button>
+          ))}
+        </div>
+      )}
+    </Pane>
+  );
+}
+
+interface DeleteProps {
+  readonly prefix: Bytes;
+  readonly isShown: boolean;
+  readonly onDeleted: () => void;
+  readonly onClose: () => void;
+}
+
+/** Counts afresh before it asks. Closing the pane stops the deletion after its present batch. */
+export function DeletePrefix({ prefix, isShown, onDeleted, onClose }: DeleteProps) {
+  const [deleted, setDeleted] = useState<number>();
+  const { reply, failure } = useUsage(prefix, isShown && deleted === undefined);
+  const action = useAction();
+  const stop = useMemo(() => new AbortController(), []);
+  useEffect(() => () => stop.abort(), []);
+  const deleteAll = async (): Promise<void> => {
+    setDeleted((old) => old ?? 0);
+    for (let from: Bytes | null = prefix; from !== null && !stop.signal.aborted; ) {
+      const batch: { deleted: number; next: Bytes | null } = await request('deletePrefix', { prefix, from });
+      setDeleted((old) => old! + batch.deleted);
+      from = batch.next;
+    }
+  };
+  const keys = reply?.isComplete ? reply.keys - reply.lockKeys : undefined;
+  const isAsking = !action.isBusy && (deleted === undefined || action.failure !== undefined);
+  return (
+    <Pane title="Delete by prefix" onClose={onClose}>
+      <p class="value">
+        <Text bytes={prefix} />
+      </p>
+      <p role="status">
+        {deleted === undefined
+          ? 'This deletes all keys with this prefix, except those of locks. It cannot be undone.'
+          : `Deleted ${counted(deleted, 'key')}${action.isBusy ? ' so far…' : '.'}`}
+      </p>
+      <Notice>{(action.failure ?? failure)?.message}</Notice>
+      <div class="buttons">
+        {isAsking && (
+          <button
+            type="button"
+            class="danger primary"
+            disabled={!keys}
+            onClick={() => action.run(deleteAll).then(onDeleted)}
+          >
+            {keys === undefined ? 'Counting…' : `Delete ${action.failure ? 'the rest' : counted(keys, 'key')}`}
+          </button>
+        )}
+        <button type="button" onClick={onClose}>
+          {isAsking ? 'Cancel' : action.isBusy ? 'Stop' : 'Done'}
+        </button>
+      </div>
+    </Pane>
+  );
+}

@@ -1,0 +1,80 @@
+/** Sums and deletes the keys with a prefix. Each request does a bounded part, so the work ends when the page leaves. */
+import { noSizes, type SizeSource, type Usage, UsageScan } from '../client/usage.js';
+import { isLockKey } from '../protocol/lock-keys.js';
+import type { Bytes, Requests } from './api.js';
+import { endOf, type KeyPage, type Link, toBuffer } from './link.js';
+import { isReply, sentence, UiError } from './problem.js';
+
+const batchKeys = 1_000;
+const pagesPerRequest = 100;
+const top = 8;
+const maxSurveys = 64;
+/** The pause between two scans. An open page thus reads 10,000 keys a second at most, on average. */
+const minPauseMs = 2_000;
+const pauseMsPerKey = 0.1;
+
+type Reply = Requests['usage']['reply'];
+
+/** Scans one prefix again and again, and replies with the last complete sums meanwhile. */
+class Survey {
+  readonly #prefix: Bytes;
+  #scan: UsageScan;
+  #complete: Usage | undefined;
+  #notBeforeMs = 0;
+  #advancing: Promise<void> | undefined;
+
+  constructor(prefix: Bytes) {
+    this.#prefix = prefix;
+    this.#scan = new UsageScan(prefix, top);
+  }
+
+  async read(link: Link): Promise<Reply> {
+    if (performance.now() >= this.#notBeforeMs)
+      this.#advancing ??= this.#advance(link).finally(() => {
+        this.#advancing = undefined;
+      });
+    await this.#advancing;
+    return { ...(this.#complete ?? this.#scan.usage), isComplete: this.#complete !== undefined };
+  }
+
+  async #advance(link: Link): Promise<void> {
+    const source: SizeSource = {
+      range: (from, options) => link.read('RANGE', from, endOf(this.#prefix), ...options),
+      estimate: (key) => link.read('MEMORY', 'USAGE', key),
+    };
+    await this.#scan.advance(source, pagesPerRequest).catch((error: unknown) => {
+      throw isReply(error, 'syntax') ? new UiError('refused', sentence(noSizes)) : error;
+    });
+    if (!this.#scan.isComplete) return;
+    this.#complete = this.#scan.usage;
+    this.#scan = new UsageScan(this.#prefix, top);
+    this.#notBeforeMs = performance.now() + Math.max(minPauseMs, this.#complete.keys * pauseMsPerKey);
+  }
+}
+
+export class Surveys {
+  /** The one that was used last is last. */
+  readonly #surveys = new Map<string, Survey>();
+
+  read(link: Link, prefix: Bytes, scan: string): Promise<Reply> {
+    const id = JSON.stringify([prefix, scan]);
+    const survey = this.#surveys.get(id) ?? new Survey(prefix);
+    this.#surveys.delete(id);
+    this.#surveys.set(id, survey);
+    if (this.#surveys.size > maxSurveys) this.#surveys.delete(this.#surveys.keys().next().value!);
+    return survey.read(link);
+  }
+}
+
+export async function deleteBatch(
+  link: Link,
+  prefix: Bytes,
+  from = prefix,
+): Promise<Requests['deletePrefix']['reply']> {
+  if (prefix === '') throw new UiError('invalid', 'The prefix must not be empty: that would delete all keys.');
+  if (toBuffer(from).compare(toBuffer(prefix)) < 0)
+    throw new UiError('invalid', "'from' should begin with the prefix.");
+  const { keys, next } = await link.read<KeyPage>('RANGE', from, endOf(prefix), 'LIMIT', batchKeys);
+  const batch = keys.filter((key) => !isLockKey(key));
+  return { deleted: batch.length === 0 ? 0 : await link.write<number>('DEL', ...batch), next };
+}
