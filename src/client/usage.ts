@@ -75,7 +75,9 @@ export class UsageScan {
   /** A page counts whole or not at all, so a scan can go on after an error. Calls must not overlap. */
   async advance(source: SizeSource, maxPages = Number.POSITIVE_INFINITY): Promise<void> {
     for (let pages = 0; this.#from !== null && pages < maxPages; pages++) {
-      const { entries, next } = await source.range(this.#from, ['LIMIT', '2000', 'SIZES']);
+      // The first page brings the node up to date, so the others need no round trip to a majority.
+      const options = ['LIMIT', '2000', 'SIZES', ...(pages > 0 ? ['STALE'] : [])];
+      const { entries, next } = await source.range(this.#from, options);
       const unknown = entries.filter(([, bytes]) => bytes === null);
       const estimates = await Promise.all(unknown.map(([key]) => source.estimate(key)));
       for (const [key, known] of entries) {
