@@ -23,6 +23,8 @@ const maxTasks = 512;
 /** A batch ends with the task that reaches this many bytes. */
 const enoughBytes = 1024 ** 2;
 const pieceMs = 50;
+/** Once rounds have returned a run for so long, one batch goes at a time, so that newer runs cannot overtake it. */
+const starvingMs = 250;
 
 interface Waiting {
   run: Run;
@@ -39,6 +41,7 @@ export class Forwarder {
   #origin: Uint8Array | undefined;
   /** From the round that was applied last, by sequence. */
   readonly #results = new Map<number, string>();
+  #isStarving = false;
   #hasAnswered = false;
   #isStopped = false;
 
@@ -66,7 +69,7 @@ export class Forwarder {
   readonly #mayGo = ({ run }: Waiting): boolean => !this.#executor.lease.pausesWrites || 'checks' in run.tasks[0]!;
 
   get canSeal(): boolean {
-    const hasSpace = this.#batches < maxBatches && this.#tasks < maxTasks;
+    const hasSpace = this.#batches < (this.#isStarving ? 1 : maxBatches) && this.#tasks < maxTasks;
     return hasSpace && this.#waiting.some(this.#mayGo) && !this.#executor.replica.store.loading;
   }
 
@@ -135,7 +138,9 @@ export class Forwarder {
       else waiting.resolve(progress);
     });
     // They go first in the next batch, so that each run makes progress.
-    if (returned.length > 0) this.#waiting = [...returned, ...this.#waiting];
+    if (returned.length > 0) this.#waiting = [...returned, ...this.#waiting].sort((a, b) => a.since - b.since);
+    if (this.#batches === 0) this.#isStarving = false;
+    this.#isStarving ||= returned.length > 0 && this.#executor.replica.now() - returned[0]!.since > starvingMs;
     this.#hasAnswered = true;
   }
 

@@ -159,3 +159,22 @@ it('a rate limiter that sums 5,000 entries for ten clients needs no thread', asy
   expect(onThread).not.toHaveBeenCalled();
   onThread.mockRestore();
 });
+
+it('serves clients in turn when each script fills a round', async () => {
+  const cluster = new SimCluster('in turn', ['wasm']);
+  cluster.startAll();
+  while ((await cluster.ask(cluster.node(1), 'HSET ready a 1')) !== '(integer) 1') await cluster.sleep(50);
+  cluster.node(1).slowDisk(50, 50);
+  const medium = script("string.rep('x', 16e6) return redis.call('incr', 'n')");
+  const gaps: number[] = [];
+  const calls = async () => {
+    const client = cluster.client(cluster.node(1), 'resp');
+    for (let last = 0, n = 0; n < 5; n++) {
+      const position = Number((await client.ask(medium))!.slice('(integer) '.length));
+      gaps.push(position - last);
+      last = position;
+    }
+  };
+  await Promise.all(Array.from({ length: 20 }, calls));
+  expect(Math.max(...gaps)).toBeLessThan(30);
+});

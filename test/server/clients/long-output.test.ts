@@ -209,3 +209,39 @@ describe('a slow subscriber', () => {
     expect(closings(cluster)).toHaveLength(1);
   });
 });
+
+describe('a streamed read', () => {
+  const value = `${'\0'.repeat(2 * MIB - 1)}x`;
+
+  /** A client that has not read the reply to an MGET of 24 MiB yet. */
+  async function stalled() {
+    const cluster = await Queues.start('streamed');
+    await cluster.run(`SETRANGE k ${2 * MIB - 1} x`);
+    await cluster.run('HSET hash f 1');
+    const client = connect(cluster);
+    client.socket.pause();
+    client.send('INCR n', `MGET hash${' k'.repeat(12)} none`, 'INCR n');
+    await cluster.sleep(1_000);
+    return { cluster, client };
+  }
+
+  it('shows one state, keeps its place in the pipeline, and needs no thread', async () => {
+    const onThread = vi.spyOn(scriptTask as { run: typeof scriptTask.run }, 'run');
+    const { cluster, client } = await stalled();
+    await cluster.run('SETRANGE k 0 changed');
+    await cluster.run('FLUSHALL');
+    await cluster.sleep(1_000);
+    client.socket.resume();
+    await client.gets(`:1\r\n*14\r\n$-1\r\n${bulk(value).repeat(12)}$-1\r\n:1\r\n`);
+    expect(onThread).not.toHaveBeenCalled();
+  });
+
+  it('ends the connection of a client that reads nothing, and drops its later commands', async () => {
+    const { cluster, client } = await stalled();
+    await cluster.sleep(31_000);
+    client.socket.resume();
+    await cluster.until(() => client.state.isClosed);
+    expect(client.state.bytes).toBeLessThan(24 * MIB);
+    expect(await cluster.run('GET n')).toBe('"1"');
+  });
+});
