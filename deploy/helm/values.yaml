@@ -22,6 +22,9 @@ port: 8080
 # Probes and metrics, in plain HTTP.
 httpPort: 9091
 
+# Prefixes whose keys may be evicted, such as pages/, or '*' for all keys. They count when the cluster is founded.
+caches: []
+
 # More flags of the nodes, such as --read=lease.
 extraArgs: []
 

@@ -176,6 +176,9 @@ tests:
       - { series: 'distributed_memory_limit_bytes{job="distributed", instance="n1"}', values: '100x10' }
       - { series: 'distributed_memory_logical_bytes{job="distributed-healthy", instance="n1"}', values: '80x10' }
       - { series: 'distributed_memory_limit_bytes{job="distributed-healthy", instance="n1"}', values: '100x10' }
+      - { series: 'distributed_memory_logical_bytes{job="distributed-cache", instance="n1"}', values: '97x10' }
+      - { series: 'distributed_memory_limit_bytes{job="distributed-cache", instance="n1"}', values: '100x10' }
+      - { series: 'distributed_memory_evictable{job="distributed-cache", instance="n1"}', values: '1x10' }
     alert_rule_test:
       - alertname: DistributedMemoryNearLimit
         eval_time: 10m

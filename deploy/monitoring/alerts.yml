@@ -90,7 +90,10 @@ groups:
         annotations:
           summary: 'Requests at {{ $labels.instance }} time out.'
       - alert: DistributedMemoryNearLimit
-        expr: max by (job) (distributed_memory_logical_bytes / distributed_memory_limit_bytes) > 0.85
+        expr: |
+          max by (job) (
+            distributed_memory_logical_bytes / distributed_memory_limit_bytes unless distributed_memory_evictable == 1
+          ) > 0.85
         for: 5m
         labels:
           severity: warning

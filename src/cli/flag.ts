@@ -37,6 +37,7 @@ const plainParsers = {
   host: values.host,
   address: (text: string) => formatAddress(values.address(text)),
   addresses: values.joinList,
+  prefixes: values.cacheList,
   peers: values.peers,
   folder: values.folder,
   file: values.file,

@@ -18,6 +18,7 @@ import { memoryOfProcess } from '../env/memory.js';
 import type { ClusterRequest } from '../protocol/cluster.js';
 import { launchOptionTable, nodeOptionTable, optionTable } from '../replica/option-table.js';
 import { addressConflict, defaultNodeOptions, type LogLevel } from '../replica/options.js';
+import { addCache } from './admin/cache-commands.js';
 import { addCert } from './admin/cert.js';
 import { addRecover, addRestore } from './admin/restore-commands.js';
 import { addUser } from './admin/user-commands.js';
@@ -126,6 +127,7 @@ function makeProgram(finish: (code: number) => void): Command {
   addStatus(program, finish);
   addCluster(program, finish);
   addUser(program, finish, administrationAddresses);
+  addCache(program, nodesToAsk, administrationAddresses);
   addCert(program);
   addRestore(addBackup(program, administrationAddresses));
   addRecover(program);

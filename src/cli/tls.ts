@@ -22,12 +22,12 @@ export function addClientTls(program: Command): void {
     ...cluster!.commands,
     ...bench!.commands.filter((one) => one.name() === 'cluster'),
   ];
-  const user = program.commands.find((one) => one.name() === 'user')!;
+  const ofAdministrators = program.commands.flatMap((one) => (/^(user|cache)$/.test(one.name()) ? one.commands : []));
   const administration = [
-    ...user.commands,
+    ...ofAdministrators,
     ...clients.filter((one) => one.name() === 'status' || one.parent === cluster),
   ];
-  for (const client of [...clients, ...user.commands]) addTls(client);
+  for (const client of [...clients, ...ofAdministrators]) addTls(client);
   addLogin(
     clients.filter((one) => !administration.includes(one)),
     false,

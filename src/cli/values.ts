@@ -5,6 +5,7 @@
 import { isIPv6 } from 'node:net';
 import { InvalidArgumentError } from 'commander';
 import { type Address, AddressError, formatAddress, isGroup, isWildcard, parseAddress } from '../client/address.js';
+import { cacheListForm, isCacheList } from '../protocol/cluster.js';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import type { PeerAddress } from '../replica/options.js';
 
@@ -196,3 +197,10 @@ export function someOf<T extends string>(all: readonly T[]): (text: string) => r
 }
 
 const capital = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
+
+/** The flag may be repeated. */
+export function cacheList(text: string, previous: unknown = []): readonly string[] {
+  const prefixes = [...(previous as readonly string[]), ...text.split(',').map((prefix) => prefix.trim())];
+  if (isCacheList(prefixes)) return prefixes;
+  throw new InvalidArgumentError(`It should be ${cacheListForm}.`);
+}

@@ -19,9 +19,7 @@ const encodings = {
 const maxEmbeddedBytes = 44;
 const defaultSamples = 5;
 
-const notCounted = new Failure(
-  'ERR An LFU maxmemory policy is not selected: no key is evicted, so uses are not counted',
-);
+const notCounted = new Failure('ERR An LFU maxmemory policy is not selected: uses are not counted for each key');
 
 /** The head knows the bytes of all pages, until a trim cuts subtrees off. */
 function pageBytes(keyspace: Keyspace, { type, value }: Item, samples: number): number {

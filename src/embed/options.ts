@@ -10,7 +10,7 @@ import { inspect } from 'node:util';
 import { isLoopback, isWildcard, parseAddress } from '../client/address.js';
 import { connectionLimit } from '../env/descriptors.js';
 import { memoryOfProcess } from '../env/memory.js';
-import { MAX_LIMIT_BYTES } from '../protocol/cluster.js';
+import { cacheListForm, isCacheList, MAX_LIMIT_BYTES } from '../protocol/cluster.js';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import {
   type EmbeddedTls,
@@ -75,6 +75,7 @@ const plainChecks = {
   host: ['an address or a name, without a port', (value) => isName(value) && (isIPv6(value) || !value.includes(':'))],
   address: ["an address such as '10.0.0.1:8080'", isAddress],
   addresses: ["a list of addresses such as ['10.0.0.1:8080']", (list) => Array.isArray(list) && list.every(isAddress)],
+  prefixes: [cacheListForm, isCacheList],
   peers: [
     "a list such as [{ id: 1, address: '10.0.0.1:8080' }], with an id and an address of its own for each",
     arePeers,

@@ -24,6 +24,7 @@ import type { Replica } from '../replica/replica.js';
 import { isConfig } from '../store/rounds.js';
 import { Activity } from './activity/activity.js';
 import { Caches } from './caches/caches.js';
+import { Coverage } from './caches/coverage.js';
 import { EntryLimit } from './caches/entry-limit.js';
 import { Evictor } from './caches/evictor.js';
 import { Hits } from './caches/hits.js';
@@ -83,6 +84,7 @@ export class Executor {
   readonly dispatcher = new Dispatcher(this);
   readonly evictor = new Evictor(this);
   readonly entryLimit = new EntryLimit(this);
+  readonly coverage = new Coverage(this);
   readonly caches: Caches;
   readonly hits: Hits;
   readonly activity: Activity;

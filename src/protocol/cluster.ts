@@ -15,6 +15,7 @@
  * {"request":"user","name":"app","rules":["on","~app:*"]}   changes a user; without rules, removes it
  * {"request":"script","source":"cmV0dXJuIDE="}   keeps a script of Redis, its bytes in base64; without one, forgets all
  * {"request":"cache","prefix":"cGFnZXMv","evicts":true}   adds or removes a cache; base64; without a prefix, all keys
+ * {"request":"caches"}   lists them: {"caches":[{"prefix":"cGFnZXMv","evictions":0}]}
  * {"request":"backup"}   the node's state follows the answer (src/replica/backup/transfer.ts)
  *
  * A request may have the field "login":{"user":"root","password":"…"}.
@@ -63,8 +64,26 @@ export type ClusterRequest =
   | { readonly request: 'script'; readonly source?: string }
   | { readonly request: 'cache'; readonly prefix?: string; readonly evicts: boolean }
   | { readonly request: 'report'; readonly id: number }
+  | { readonly request: 'caches' }
   | { readonly request: 'backup' }
   | { readonly request: 'status' };
+
+/** A star would suggest a pattern. */
+export const cachePrefixForm = `how the keys begin: 1 to ${MAX_CACHE_PREFIX_BYTES} bytes, without a star`;
+export const isCachePrefix = (text: unknown): boolean =>
+  typeof text === 'string' && /^[^*]+$/.test(text) && Buffer.byteLength(text) <= MAX_CACHE_PREFIX_BYTES;
+
+/** The option `caches` of a node. */
+export const cacheListForm = `a list of up to ${MAX_CACHES} prefixes (${cachePrefixForm}), or of * for all keys`;
+export const isCacheList = (list: unknown): boolean =>
+  Array.isArray(list) && list.length <= MAX_CACHES && list.every((prefix) => prefix === '*' || isCachePrefix(prefix));
+
+/** The empty prefix stands for all keys. */
+export const cacheRequest = (prefix: string, evicts: boolean): ClusterRequest => ({
+  request: 'cache',
+  evicts,
+  ...(prefix !== '' && { prefix: Buffer.from(prefix).toString('base64') }),
+});
 
 export interface ClusterError {
   readonly error: string;
@@ -134,6 +153,7 @@ function readRequest(fields: Fields): ClusterRequest {
     }
     case 'report':
       return { request, id: fields.id('id') };
+    case 'caches':
     case 'backup':
     case 'status':
       return { request };

@@ -4,7 +4,7 @@
 export type MemoryLevel = 'ok' | 'near' | 'full';
 
 /** The same share as in the alert `MemoryNearLimit`. */
-const nearShare = 0.85;
+export const nearShare = 0.85;
 /** Writes are refused a little below the limit: the last value does not fit. */
 const fullShare = 0.99;
 const maxValueBytes = 1024 ** 2;

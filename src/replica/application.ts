@@ -60,6 +60,10 @@ export interface Application {
   readonly reservedMs: number | undefined;
   /** The scripts in the replicated records, which the leader changes on request. */
   readonly keptScripts: KeptScripts;
+  /** Prefixes are bytes as Latin-1 text. Evictions count from the start of this node. */
+  readonly caches: { readonly evictions: number; readonly list: readonly { prefix: string; evictions: number }[] };
+  /** Whether the caches are large enough that a full memory is no cause for a warning. */
+  readonly evictingHelps: boolean;
   isBatch(record: Uint8Array): boolean;
   /** The reply to STATUS of a member, or why there is none, as JSON. */
   reportOf(id: NodeId): Promise<string>;

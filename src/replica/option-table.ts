@@ -52,6 +52,7 @@ interface ValueTypes {
   host: string;
   address: string;
   addresses: readonly string[];
+  prefixes: readonly string[];
   peers: readonly PeerAddress[];
   folder: string;
   file: string;
@@ -261,6 +262,14 @@ export const nodeOptionTable = {
     default: 2 * GiB,
     help: 'memory limit for the data of a new cluster',
     docs: 'memory limit for the data of a new cluster; lower on a node with little memory',
+  },
+  /** The prefixes whose keys may be evicted, or `*` for all keys. Only the first start of a founding node counts. */
+  caches: {
+    flag: '--cache <prefixes>',
+    type: 'prefixes',
+    help: 'prefixes whose keys a new cluster may evict: pages/,api/; * for all keys',
+    docs: 'the [caches](caches.md) of a new cluster',
+    up: true,
   },
   /** Bytes of memory that the process may use; pass less than the machine has to leave some for your program. */
   memoryBytes: {

@@ -29,6 +29,7 @@ import { Replica } from '../replica/replica.js';
 import { Connections } from './clients/connections.js';
 import { controlReply, statusReply } from './clients/status.js';
 import { WaitTimer } from './clients/wait-timer.js';
+import { FoundingCaches } from './founding-caches.js';
 import { PubSub } from './pubsub/pubsub.js';
 import { LeaderAnnouncer } from './requests/discovery.js';
 import { answerMembers, carryOut, redisReply } from './requests/requests.js';
@@ -58,6 +59,7 @@ export class Node implements Application, Server {
   readonly rounds: Rounds;
   readonly lease: WriteGate;
   readonly isBatch = isBatch;
+  readonly #foundingCaches: FoundingCaches;
   readonly #waits: WaitTimer;
   readonly #announcer = new LeaderAnnouncer(this);
   readonly #onFailure: (error: Error) => void;
@@ -78,6 +80,7 @@ export class Node implements Application, Server {
     this.connections = new Connections(this);
     this.pubsub = new PubSub(this);
     this.statistics = new Statistics(this);
+    this.#foundingCaches = new FoundingCaches(this);
     this.#waits = new WaitTimer(this.replica);
     answerAdministration(this);
     answerMembers(this);
@@ -147,6 +150,14 @@ export class Node implements Application, Server {
     return this.executor.scripts.kept;
   }
 
+  get caches(): Application['caches'] {
+    return this.executor.caches;
+  }
+
+  get evictingHelps(): boolean {
+    return this.executor.coverage.evictingHelps;
+  }
+
   get isIdle(): boolean {
     return this.executor.isIdle;
   }
@@ -174,6 +185,7 @@ export class Node implements Application, Server {
 
   endIteration(): void {
     this.#waits.look();
+    this.#foundingCaches.look();
     this.executor.hits.report();
     this.executor.entryLimit.look();
   }
@@ -184,6 +196,7 @@ export class Node implements Application, Server {
     this.localAdmin.look();
     this.#announcer.look();
     this.pubsub.relay.look();
+    this.executor.coverage.look();
     this.executor.entryLimit.look();
     this.executor.longRequests.scripts.look(now);
     this.executor.reservations.look();

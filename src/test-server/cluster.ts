@@ -37,10 +37,10 @@ export class TestCluster {
     return this.#machines.map(({ listener }) => `${host}:${listener.port}`);
   }
 
-  async start(nodes: number): Promise<void> {
+  async start(nodes: number, caches: readonly string[]): Promise<void> {
     try {
       for (let id = 1; id <= nodes; id++) await this.#addMachine(id);
-      for (const machine of this.#machines) await this.#boot(machine);
+      for (const machine of this.#machines) await this.#boot(machine, caches);
       await this.#until(() =>
         this.#running.every(({ replica, links }) => replica.raft && links.up.length === nodes - 1),
       );
@@ -48,7 +48,7 @@ export class TestCluster {
       const { replica } = this.#running[0]!;
       if (replica.raft!.term === 0) replica.consensus.raftForInput()!.campaign();
       replica.wake();
-      await this.#commit();
+      await this.#commit(({ node }) => node.caches.list.length === new Set(caches).size);
     } catch (error) {
       this.stop();
       throw error;
@@ -66,7 +66,7 @@ export class TestCluster {
     this.#machines.push(machine);
   }
 
-  async #boot(machine: Machine): Promise<void> {
+  async #boot(machine: Machine, caches: readonly string[] = []): Promise<void> {
     const { id, disk, listener } = machine;
     const clock = { ...this.#env.clock, wall: () => this.#env.clock.wall() + this.#wallShiftMs };
     const peers = this.addresses.map((address, at) => ({ id: at + 1, address }));
@@ -76,6 +76,7 @@ export class TestCluster {
       ...defaultNodeOptions,
       ...(peers.length > 1 ? { peers } : { staysAlone: true }),
       id,
+      caches,
       host,
       port: listener.port,
       log: () => {},

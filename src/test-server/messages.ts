@@ -1,7 +1,7 @@
 /** What a test and the thread of its servers tell each other. */
 
 export type Action =
-  | { readonly type: 'start'; readonly nodes: number }
+  | { readonly type: 'start'; readonly nodes: number; readonly caches: readonly string[] }
   | { readonly type: 'advance'; readonly ms: number }
   | { readonly type: 'reset' | 'kill' | 'freeze' | 'restart' | 'stop' };
 

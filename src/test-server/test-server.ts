@@ -11,11 +11,14 @@
 import { inspect } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { packageFile } from '../env/package-files.js';
+import { cacheListForm, isCacheList } from '../protocol/cluster.js';
 import type { Action, FromThread, ToThread } from './messages.js';
 
 export interface TestServerOptions {
   /** The size of the cluster: 1, the default, or 3 or 5 for tests of failover. */
   readonly nodes?: number;
+  /** The prefixes whose keys may be evicted, or `*` for all keys. */
+  readonly caches?: readonly string[];
 }
 
 /** Calls take effect in their order. The functions need no `this`. */
@@ -93,10 +96,10 @@ let lastServer = 0;
 
 /** Starts a server in memory, on a free port of 127.0.0.1. Resolves when it serves reads and writes. */
 export async function startTestServer(options: TestServerOptions = {}): Promise<TestServer> {
-  const nodes = checkedNodes(options);
+  const { nodes, caches } = checked(options);
   if (shared === undefined || shared.ended !== undefined) shared = new ServerThread();
   const [thread, id] = [shared, ++lastServer];
-  const addresses = await thread.call(id, { type: 'start', nodes });
+  const addresses = await thread.call(id, { type: 'start', nodes, caches });
   let stopping: Promise<unknown> | undefined;
   const call = async (action: Action): Promise<readonly string[]> => {
     if (stopping) throw new Error('the test server has stopped; start another with startTestServer()');
@@ -120,13 +123,15 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
   };
 }
 
-function checkedNodes(options: TestServerOptions): number {
+function checked(options: TestServerOptions): Required<TestServerOptions> {
   if (typeof options !== 'object' || options === null)
     throw new TypeError(`startTestServer takes options such as { nodes: 3 }, not ${inspect(options)}`);
-  const { nodes = 1, ...others } = options;
+  const { nodes = 1, caches = [], ...others } = options;
   const [unknown] = Object.keys(others);
-  if (unknown !== undefined) throw new TypeError(`startTestServer has no option '${unknown}'; it has nodes`);
-  if ([1, 3, 5].includes(nodes)) return nodes;
+  if (unknown !== undefined) throw new TypeError(`startTestServer has no option '${unknown}'; it has nodes and caches`);
+  if (!isCacheList(caches))
+    throw new TypeError(`the option 'caches' of startTestServer is ${cacheListForm}, not ${inspect(caches)}`);
+  if ([1, 3, 5].includes(nodes)) return { nodes, caches };
   throw new TypeError(`the option 'nodes' of startTestServer is 1, 3 or 5, not ${inspect(nodes)}`);
 }
 

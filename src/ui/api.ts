@@ -57,6 +57,8 @@ export interface Cluster {
   readonly leader: number | null;
   /** The limit of the data, in bytes; absent while no member answers. */
   readonly memoryLimit?: number;
+  /** Keys evicted from caches, if any. */
+  readonly evictions?: number | undefined;
   readonly shortages?: readonly Shortage[];
   /** Why the cluster cannot be shown, or does not serve. */
   readonly problem?: string;

@@ -131,10 +131,19 @@ export class Monitor {
     const leader = leaderOf(answering)?.status.id ?? null;
     if (answering.length === 0) return { members, leader, problem: this.#whyNone().message };
     const memoryLimit = answering.find(({ status }) => status.applied === highest)!.status.memory.limit;
+    // Each node counts from its own start.
+    const evictions = Math.max(...answering.map(({ status }) => status.evictions ?? 0)) || undefined;
     const shortages = shortagesOf(
       members.flatMap(({ id }) => answering.find(({ status }) => status.id === id)?.status ?? []),
     );
-    return { members, leader, memoryLimit, shortages, problem: leader === null ? whyNoLeader(members) : undefined };
+    return {
+      members,
+      leader,
+      memoryLimit,
+      evictions,
+      shortages,
+      problem: leader === null ? whyNoLeader(members) : undefined,
+    };
   }
 
   #whyNone(): UiError {

@@ -29,6 +29,7 @@ describe('the docs', () => {
     const examples: Readonly<Record<string, string>> = {
       peers: code('1=host:port,2=host:port,…'),
       addresses: code('host:port,…'),
+      prefixes: `${code('pages/,api/')}, or ${code('*')} for all keys`,
       switch: 'in the environment 1, true or yes',
     };
     const valuesOf = (row: OptionRow): string => {

@@ -79,6 +79,8 @@ class Member {
       forwarder: { canSeal: false, seal: () => 0, refuse: nothing },
       rounds: { isWaiting: false, canProceed: false, expectBatch: nothing, wants: no, add: nothing, proceed: nothing },
       lease: { pausesWrites: false, admit: (_, accept) => accept() },
+      caches: { list: [], evictions: 0 },
+      evictingHelps: false,
       isIdle: true,
       longRequests: 0,
       reservedMs: undefined,

@@ -34,6 +34,9 @@ containers:
       - --tls-key=/etc/distributed/{{ .Values.tls.key }}
       - --stay-removed
       - --log-format=json
+      {{- with .Values.caches }}
+      - {{ printf "--cache=%s" (join "," .) | quote }}
+      {{- end }}
       {{- range .Values.extraArgs }}
       - {{ quote . }}
       {{- end }}

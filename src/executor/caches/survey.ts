@@ -57,7 +57,7 @@ export class Survey {
 
   /** A round begins. True if the survey goes on in it, because the last one has cut it short. */
   resume(): boolean {
-    const wasCutShort = this.#keysLeft === 0;
+    const wasCutShort = this.#keysLeft <= 0;
     this.#keysLeft = maxKeysPerRound;
     return wasCutShort;
   }
@@ -65,10 +65,12 @@ export class Survey {
   /** Whether the caches hold so many logical bytes. Undefined: ask again in the next round. */
   finds(bytes: number): boolean | undefined {
     for (; this.bytes < bytes; this.#keysLeft--) {
-      if (this.#keysLeft === 0) return undefined;
+      if (this.#keysLeft <= 0) return undefined;
       const key = this.#keys.next().value;
       if (key === undefined) return false;
       const found = this.#store.read(key, this.#store.logTime);
+      // Its value is copied.
+      this.#keysLeft -= (found?.value.length ?? 0) >> 11;
       if (found)
         this.bytes += logicalSize(key.length, found.value.length) + (hasPages(found) ? pageBytesOf(found.value) : 0);
     }

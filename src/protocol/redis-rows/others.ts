@@ -51,7 +51,7 @@ export const otherRows = [
       sub('freq', 3, 'readonly')
         .keys(secondKey, 'RO')
         .tips(varying)
-        .docs('4.0.0', cost.fixed, 'key', 'Refuses: no key is evicted, so uses are not counted'),
+        .docs('4.0.0', cost.fixed, 'key', 'Refuses: uses are not counted for each key'),
       help('6.2.0'),
     )
     .docs('2.2.3', cost.varies, '', 'Describes how a key is stored'),

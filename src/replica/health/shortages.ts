@@ -58,7 +58,11 @@ export class Shortages {
     // One write that takes half the limit is no sign of a shortage.
     const isFull = lacksMemory && limitBytes > 0 && left < limitBytes / 2;
     return {
-      memory: isFull ? 'full' : memoryLevelOf(logicalBytes, limitBytes),
+      memory: this.#replica.application.evictingHelps
+        ? 'ok'
+        : isFull
+          ? 'full'
+          : memoryLevelOf(logicalBytes, limitBytes),
       disk: {
         full: log.freeSpace.entryBytes <= (lacksDisk ? entryBytes : 0),
         majorityFull: entryBytes === 0 || lacksDisk,
@@ -79,7 +83,10 @@ export class Shortages {
     const fields = { logicalBytes, limitBytes };
     if (level === 'ok') {
       const what = `${formatBytes(logicalBytes)} of ${formatBytes(limitBytes)}`;
-      log('info', `the data is well below the memory limit again: ${what}`, { event: 'memory.freed', ...fields });
+      const why = this.#replica.application.evictingHelps
+        ? 'caches can make space for other data'
+        : 'the data is well below the memory limit';
+      log('info', `${why} again: ${what}`, { event: 'memory.freed', ...fields });
       return;
     }
     const text = memoryText(level, logicalBytes, limitBytes);

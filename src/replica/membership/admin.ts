@@ -149,6 +149,10 @@ function change(replica: Replica, raft: Raft, request: Change, reply: (value: ob
  */
 function answerTo(replica: Replica, request: Change): object {
   if (request.request === 'join') return joinAnswer(replica);
+  if (request.request === 'caches') {
+    const { list } = replica.application.caches;
+    return { caches: list.map(({ prefix, evictions }) => ({ prefix: btoa(prefix) || undefined, evictions })) };
+  }
   if (request.request === 'user' || request.request === 'script')
     return { done: true, index: replica.raft?.membership.index ?? 0 };
   if (request.request !== 'add') return { done: true };
@@ -158,6 +162,8 @@ function answerTo(replica: Replica, request: Change): object {
 
 function goalOf({ id: own, env, store, users, application }: Replica, raft: Raft, request: Change): Goal {
   if (request.request === 'limit') return limitGoal(store, request.bytes);
+  // The answer waits until the newest settings are applied.
+  if (request.request === 'caches') return () => ({ kind: 'reached' });
   if (request.request === 'cache')
     return cacheGoal(store, Buffer.from(request.prefix ?? '', 'base64').toString('latin1'), request.evicts);
   if (request.request === 'user') {

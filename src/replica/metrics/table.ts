@@ -163,6 +163,16 @@ export const metricTable: readonly MetricRow[] = [
   metric('memory_logical_bytes', 'The size of the data, as the limit counts it.', (_, { stats }) => stats.logicalBytes),
   metric('memory_limit_bytes', 'The memory limit of the cluster.', (_, { stats }) => stats.limitBytes),
   metric(
+    'memory_evictable',
+    '1 if there are caches, and the data outside them is below 85 % of the limit.',
+    ({ application }) => Number(application.evictingHelps),
+  ),
+  metric(
+    'evicted_keys_total',
+    'Keys that were evicted from caches. Every node counts all.',
+    ({ application }) => application.caches.evictions,
+  ),
+  metric(
     'memory_capacity_bytes',
     'The logical size of data like the present that this node can hold, if that is known.',
     ({ store }) => finite(Math.floor(store.capacity())) || undefined,

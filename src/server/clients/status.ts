@@ -80,6 +80,7 @@ function status(node: Node) {
       level,
     },
     disk,
+    ...(node.caches.list.length > 0 && { evictions: node.caches.evictions }),
     transactions: stats.transactions,
     connections: node.connections.connected,
     ...(tls ? { certificateExpires: dateText(tls.expires) } : {}),

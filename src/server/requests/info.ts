@@ -57,6 +57,10 @@ function commandStats({ node }: Request): readonly Field[] {
   });
 }
 
+/** BullMQ warns of any other policy than `noeviction`, which is right only if its keys may be evicted. */
+const policyOf = ({ caches }: Request['node']): string =>
+  caches.list[0]?.prefix === '' ? 'allkeys-lru' : 'noeviction';
+
 const sections: Readonly<Record<string, Section>> = {
   server: ({ node }) => [
     ['redis_version', redisVersion],
@@ -69,7 +73,7 @@ const sections: Readonly<Record<string, Section>> = {
     ['maxclients', node.connections.limiter.maxConnections],
     ['blocked_clients', node.executor.waiters.size],
   ],
-  memory: ({ node }) => [...memoryFields(node), ['maxmemory_policy', 'noeviction']],
+  memory: ({ node }) => [...memoryFields(node), ['maxmemory_policy', policyOf(node)]],
   persistence: () => [['loading', 0]],
   stats: ({ node }) => [
     ...node.statistics.sinceReset('stats'),
@@ -149,7 +153,7 @@ function settings({ node }: Request): Readonly<Record<string, string>> {
     'max-reply-bytes': String(limits.replyBytes),
     maxclients: String(node.connections.limiter.maxConnections),
     maxmemory: String(node.replica.store.stats().limitBytes),
-    'maxmemory-policy': 'noeviction',
+    'maxmemory-policy': policyOf(node),
     'notify-keyspace-events': '',
     'proto-max-bulk-len': String(limits.valueBytes),
     save: '',
@@ -183,6 +187,8 @@ function configSet({ node, args }: Request): Reply {
     const given = args[at]!.slice(0, 128);
     const refusal = (why: string) =>
       new Failure(`ERR CONFIG SET failed (possibly related to argument '${given}') - ${why}`);
+    if (given.toLowerCase() === 'maxmemory-policy')
+      return refusal('declare the keys that may be evicted with distributed cache add');
     const setting = changeable.find(({ name }) => name === given.toLowerCase());
     if (!setting)
       return refusal(`only ${changeable.map(({ name }) => name).join(' and ')} can be set; see distributed --help`);

@@ -16,7 +16,7 @@ interface Counters {
 
 const sumOf = (counts: Counts): number => Object.values(counts).reduce((sum, count) => sum + count, 0);
 
-function countersOf({ replica: { store, meters }, connections }: Node): Counters {
+function countersOf({ replica: { store, meters }, connections, caches }: Node): Counters {
   // Only the kernel hands INFO over.
   const tally = store.tally!();
   const { invalid: _, ...commands } = tally.commands;
@@ -29,6 +29,7 @@ function countersOf({ replica: { store, meters }, connections }: Node): Counters
     total_net_output_bytes: connections.totals.outputBytes,
     rejected_connections: connections.limiter.rejected,
     expired_keys: tally.expired,
+    evicted_keys: caches.evictions,
     keyspace_hits: tally.hits + meters.hits,
     keyspace_misses: tally.misses + meters.misses,
     total_error_replies: sumOf(errors),

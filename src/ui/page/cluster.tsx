@@ -170,8 +170,13 @@ function Elections({ elections }: { readonly elections: readonly Election[] }) {
 
 function Plots({ live }: { readonly live: Live }) {
   const [isReads, setReads] = useState(false);
-  const { memoryLimit } = live.cluster;
-  const limitLabel = memoryLimit ? <span class="muted small">limit {size(memoryLimit)}</span> : undefined;
+  const { memoryLimit, evictions } = live.cluster;
+  const evicted = evictions ? `${rounded(evictions)} evicted, ` : '';
+  const limitLabel = memoryLimit ? (
+    <span class="muted small">
+      {evicted}limit {size(memoryLimit)}
+    </span>
+  ) : undefined;
   const toggle = (
     <button type="button" class="quiet" onClick={() => setReads(!isReads)}>
       Show {isReads ? 'writes' : 'reads'}

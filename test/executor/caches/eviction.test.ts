@@ -1,10 +1,12 @@
 /** Eviction on simulated clusters: what goes, what stays, and which writes fail. */
 import { describe, expect, it, vi } from 'vitest';
+import { cacheGoal } from '../../../src/replica/membership/changes.js';
 import type { SimClient } from '../../../src/sim/client.js';
 import { type SimCluster, simulate } from '../../../src/sim/sim.js';
 import type { StoreOptions } from '../../../src/store/store.js';
 import { WasmStore } from '../../../src/store/wasm-store.js';
 import { inCluster, tapped } from '../../client/coordination/support.js';
+import { fake } from '../../support/fake.js';
 
 const MIB = 1024 ** 2;
 const value = 'v'.repeat(950);
@@ -208,4 +210,9 @@ it('a cluster with an older member refuses a cache, and says why', () => {
   const program = async (cluster: SimCluster) =>
     expect(await declare(cluster, 'c/')).toMatch(/knows no caches; upgrade/);
   return inCluster(program, { options: { makeStore } });
+});
+
+it('a change of the caches keeps the settings that this program does not know', () => {
+  const verdict = cacheGoal(fake({ system: () => Buffer.from('{"caches":["b"],"later":1}') }), 'a', true)([]);
+  expect(verdict.kind === 'step' && String(verdict.settings?.settings)).toBe('{"caches":["a","b"],"later":1}');
 });

@@ -6,6 +6,7 @@ import type { Address } from '../../../src/client/client.js';
 import { type ClusterRequest, encodeRequest } from '../../../src/protocol/cluster.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../../src/protocol/resp-client.js';
 import { SeededRandom } from '../../../src/sim/random.js';
+import { logicalSize } from '../../../src/store/store.js';
 import { outputOf, redisCli } from '../programs.js';
 import { rateText } from '../text.js';
 import { alternately, type Scenario } from './scenario.js';
@@ -105,8 +106,8 @@ export const caches: Scenario = {
     const [leader, ...followers] = (await fleet.get('three')).service.targets as [Address, ...Address[]];
     const limit = (bytes: number) => administer(leader, { request: 'limit', bytes: Math.round(bytes) });
     await administer(leader, { request: 'cache', evicts: true });
-    // Eviction begins a little below the limit.
-    await limit(1.04 * (await fill(leader)));
+    await fill(leader);
+    await limit((keys / 10) * logicalSize(keyOf(0).length, value.length));
     redisCli(redis, `CONFIG SET maxmemory-policy allkeys-lru maxmemory ${await fill(redis)}`);
     const hitRates = [['hit rate', 'Distributed', 'Redis, allkeys-lru']];
     for (const [title, scanShare] of [

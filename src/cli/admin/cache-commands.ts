@@ -1,0 +1,57 @@
+/** The commands `distributed cache …` and their flags. */
+import { type Command, InvalidArgumentError } from 'commander';
+import type { Address } from '../../client/address.js';
+import { cachePrefixForm, isCachePrefix } from '../../protocol/cluster.js';
+import { option } from '../flag.js';
+import * as values from '../values.js';
+
+const cacheHelp = `
+When memory runs short, the least used keys of caches are evicted, and no others.
+
+Examples:
+  distributed cache add pages/
+  distributed cache add --all
+  distributed cache list
+  distributed cache remove pages/
+
+Exit codes: 0 done; 1 refused, or no node could be reached; 2 wrong usage.`;
+
+interface CacheFlags {
+  readonly at?: readonly Address[];
+  readonly all?: boolean;
+  readonly yes?: boolean;
+  readonly json?: boolean;
+}
+
+function checkedPrefix(prefix: string): string {
+  if (isCachePrefix(prefix)) return prefix;
+  throw new InvalidArgumentError(`It should be ${cachePrefixForm}; for all keys, pass --all.`);
+}
+
+export function addCache(program: Command, nodesToAsk: string, usualAddresses: () => readonly Address[]): void {
+  const cache = program
+    .command('cache')
+    .summary('declare which keys may be evicted')
+    .description('Shows and changes the caches of a cluster: the prefixes whose keys may be evicted.')
+    .addHelpText('after', cacheHelp);
+  const subcommand = (name: string, description: string): Command =>
+    cache
+      .command(name)
+      .description(description)
+      .addOption(option('--at <list>', nodesToAsk, values.addressList).env('DISTRIBUTED_AT'));
+  const change = (name: 'add' | 'remove', description: string): Command =>
+    subcommand(name, description)
+      .argument('[prefix]', 'how the keys begin', checkedPrefix)
+      .option('--all', 'the cache of all keys')
+      .action(async (prefix: string | undefined, { at, all = false, yes = false }: CacheFlags, command: Command) => {
+        if (all === (prefix !== undefined)) command.error('error: pass either a prefix or --all');
+        await (await import('./cache.js'))[name](at ?? usualAddresses(), prefix ?? '', yes);
+      });
+  change('add', 'Lets the keys with a prefix be evicted.').option('--yes', 'do not ask if there are such keys already');
+  change('remove', 'Makes the keys of a cache ordinary data. It deletes none.');
+  subcommand('list', "Shows the caches, with their evictions since the leader's process started.")
+    .option('--json', 'print JSON')
+    .action(async ({ at, json = false }: CacheFlags) =>
+      (await import('./cache.js')).list(at ?? usualAddresses(), json),
+    );
+}
