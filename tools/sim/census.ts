@@ -33,7 +33,8 @@ export class Census {
     for (const entry of entries) {
       this.#countInterrupted(entry);
       if (isRound(entry.bytes)) this.#countRound(entry);
-      else if (this.#isUpgraded && versionSetBy(entry) === LARGE_VERSION) this.counts['upgrades to large requests']++;
+      else if (this.#isUpgraded && (versionSetBy(entry) ?? 0) >= LARGE_VERSION)
+        this.counts['upgrades to large requests']++;
     }
   }
 
