@@ -229,6 +229,9 @@ function keysBytes(head: u32): u64 {
   return bytes;
 }
 
+/** A read with more bytes of keys is refused when memory is short. A shorter one waits. */
+const LONG_REQUEST: u32 = 1 << 20;
+
 // ---- writes
 
 function setCommand(c: Connection): u32 {
@@ -506,6 +509,8 @@ export function keysRead(c: Connection, code: u32, kind: u32): u32 {
   if (expected != 0 && (expected > front.maxReply || isLong(c, expected + FRAME * wordCount()))) return Cause.IDLE;
   const bytes = <u32>keysBytes(4);
   const request = joinRequest(c, kind, 8 + bytes);
+  // The command's own line and words may hold the memory that a long request needs, so retries might never end.
+  if (request == 0 && bytes > LONG_REQUEST) return connIdle(c) ? replyWith(c, Err.REQUESTS_FULL) : Cause.IDLE;
   if (request == 0) return Cause.AGAIN;
   store<u32>(request, bytes, 4);
   let to = request + 8;
