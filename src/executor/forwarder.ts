@@ -139,8 +139,8 @@ export class Forwarder {
     });
     // They go first in the next batch, so that each run makes progress.
     if (returned.length > 0) this.#waiting = [...returned, ...this.#waiting].sort((a, b) => a.since - b.since);
-    if (this.#batches === 0) this.#isStarving = false;
-    this.#isStarving ||= returned.length > 0 && this.#executor.replica.now() - returned[0]!.since > starvingMs;
+    const hasOld = this.#waiting.length > 0 && this.#executor.replica.now() - this.#waiting[0]!.since > starvingMs;
+    this.#isStarving = hasOld && (this.#isStarving || returned.length > 0);
     this.#hasAnswered = true;
   }
 

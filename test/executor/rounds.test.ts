@@ -169,12 +169,14 @@ it('serves clients in turn when each script fills a round', async () => {
   const gaps: number[] = [];
   const calls = async () => {
     const client = cluster.client(cluster.node(1), 'resp');
-    for (let last = 0, n = 0; n < 5; n++) {
+    for (let last = 0; gaps.length < 80; ) {
       const position = Number((await client.ask(medium))!.slice('(integer) '.length));
       gaps.push(position - last);
       last = position;
     }
   };
-  await Promise.all(Array.from({ length: 20 }, calls));
+  // The first client gets a batch of its own.
+  await Promise.all([calls(), ...Array.from({ length: 19 }, () => cluster.sleep(20).then(calls))]);
   expect(Math.max(...gaps)).toBeLessThan(30);
+  expect(gaps.slice(25).filter((gap) => gap < 10)).toEqual([]);
 });
