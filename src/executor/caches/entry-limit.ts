@@ -13,6 +13,8 @@ const maxExpansion = 4;
 const ampleBytes = maxExpansion * MIB;
 const minEntryBytes = 8 * 1024;
 const lookMs = 250;
+/** Every node pays for them at each look. */
+const maxSurveyedKeys = 1_024;
 
 export class EntryLimit {
   readonly #executor: Executor;
@@ -39,7 +41,7 @@ export class EntryLimit {
     const { limitBytes, logicalBytes } = replica.store.stats();
     if (caches.list.length === 0 || limitBytes === 0) return ampleBytes;
     const freeBytes = Math.max(limitBytes - logicalBytes, 0);
-    const survey = new Survey(replica.store, caches.ranges);
+    const survey = new Survey(replica.store, caches.ranges, maxSurveyedKeys);
     survey.finds(ampleBytes - freeBytes);
     return freeBytes + survey.bytes;
   }

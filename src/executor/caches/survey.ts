@@ -48,10 +48,11 @@ export class Survey {
   readonly #keys: Iterator<string, undefined>;
   /** Found so far. */
   bytes = 0;
-  #keysLeft = maxKeysPerRound;
+  #keysLeft: number;
 
-  constructor(store: Store, ranges: readonly KeyRange[]) {
+  constructor(store: Store, ranges: readonly KeyRange[], maxKeys = maxKeysPerRound) {
     this.#store = store;
+    this.#keysLeft = maxKeys;
     this.#keys = evictableKeys(store, ranges);
   }
 

@@ -40,10 +40,15 @@ export function* victims(executor: Executor, logTime: number, isUrgent: boolean)
 
 /** The positions of the `count` highest numbers, from the highest. */
 function highest(numbers: readonly number[], count: number): number[] {
-  const min = new Float64Array(numbers).sort().at(-count)!;
   const positions: number[] = [];
-  for (let at = 0; at < numbers.length; at++) if (numbers[at]! >= min) positions.push(at);
-  return positions.sort((a, b) => numbers[b]! - numbers[a]!).slice(0, count);
+  // Insertion sort: most numbers are below the last one, and cost one comparison.
+  for (let at = 0; at < numbers.length; at++) {
+    let rank = positions.length;
+    for (; rank > 0 && numbers[positions[rank - 1]!]! < numbers[at]!; rank--)
+      if (rank < count) positions[rank] = positions[rank - 1]!;
+    if (rank < count) positions[rank] = at;
+  }
+  return positions;
 }
 
 /** Empty only if no evictable key is left. */

@@ -94,7 +94,10 @@ async function fill(at: Address): Promise<number> {
 function setRate({ host, port }: Address, pipeline: number, n: number): number {
   const options = { h: host, p: port, t: 'SET', c: 50, d: value.length, r: 1e9, P: pipeline, n: Math.round(n) };
   const args = Object.entries(options).flatMap(([name, one]) => [`-${name}`, String(one)]);
-  return Number(/^"SET","([\d.]+)"/m.exec(outputOf('redis-benchmark', [...args, '--csv']))![1]);
+  const output = outputOf('redis-benchmark', [...args, '--csv']);
+  const rate = /^"SET","([\d.]+)"/m.exec(output);
+  if (!rate) throw new Error(`redis-benchmark has failed: ${output}`);
+  return Number(rate[1]);
 }
 
 export const caches: Scenario = {
