@@ -136,6 +136,9 @@ it('del --prefix deletes only after a confirmation', async () => {
   expect(await shell('d del --prefix old/; echo $?')).toMatch(/would delete 3 keys .* pass --yes\n2\n$/);
   expect(await shell('d del --prefix "" --yes; echo $?')).toMatch(/must not be empty.*\n2\n$/);
   expect(await shell('d del older --prefix old/ --yes; echo $?')).toMatch(/either keys or --prefix\n2\n$/);
+  expect(await shell('d del --prefix a --prefix old/ --yes; echo $?')).toMatch(/once for each prefix.*\n2\n$/s);
+  expect(await shell('d del --prefix --yes; echo $?')).toMatch(/prefix is missing.*\n2\n$/s);
+  expect(await shell(`d del --prefix "$(printf 'old/\\377')" --yes; echo $?`)).toMatch(/not UTF-8.*\n2\n$/s);
   const answer = (text: string) =>
     shell(`echo ${text} | script -qec '"$NODE" "$MAIN" del --prefix old/a' /dev/null; echo $?`);
   expect(await answer('n')).toMatch(/Delete 1 key with the prefix "old\/a"\?.*nothing was deleted\s+1\n$/s);

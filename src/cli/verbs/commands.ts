@@ -68,12 +68,25 @@ function addSet(command: Command, finish: Finish): void {
     );
 }
 
+function prefixToDelete(text: string, previous: string | undefined): string {
+  if (previous !== undefined) throw new InvalidArgumentError('Run del once for each prefix.');
+  // The shell has dropped an empty variable.
+  if (text === '--yes' || text === '--json') throw new InvalidArgumentError('The prefix is missing.');
+  // Node.js has replaced the bytes, so the text would name other keys.
+  if (text.includes('\ufffd')) throw new InvalidArgumentError('It is not UTF-8; use deletePrefix of the client.');
+  return text;
+}
+
 function addDel(command: Command, finish: Finish): void {
   const examples = ['distributed del config/theme', 'distributed del --prefix tmp/'];
   command
     .description('Deletes keys of any type, all in one step, and prints how many there were.')
     .argument('[keys...]')
-    .option('--prefix <prefix>', 'instead, delete all keys with this prefix except those of locks, in batches')
+    .option(
+      '--prefix <prefix>',
+      'instead, delete all keys with this prefix except those of locks, in batches',
+      prefixToDelete,
+    )
     .option('--yes', 'with --prefix, do not ask for confirmation')
     .option('--json', 'print {"deleted":…}')
     .addHelpText('after', help(examples, exitCodes('1 one of the keys did not exist, or you declined; ')))
