@@ -229,9 +229,6 @@ function keysBytes(head: u32): u64 {
   return bytes;
 }
 
-/** A read with more bytes of keys is refused when memory is short. A shorter one waits. */
-const LONG_REQUEST: u32 = 1 << 20;
-
 // ---- writes
 
 function setCommand(c: Connection): u32 {
@@ -470,7 +467,7 @@ export function keyRead(c: Connection, kind: u32): u32 {
   const expected = kind == GET ? expectedBytes(c, key.start, key.length) : 0;
   if (expected != 0 && (expected > front.maxReply || isLong(c, expected))) return Cause.IDLE;
   const request = joinRequest(c, kind, 8 + pad4(key.length));
-  if (request == 0) return Cause.AGAIN;
+  if (request == 0) return Cause.NO_MEMORY;
   store<u32>(request, key.length, 4);
   putWord(request + 8, key);
   expectReply(expected);
@@ -509,9 +506,7 @@ export function keysRead(c: Connection, code: u32, kind: u32): u32 {
   if (expected != 0 && (expected > front.maxReply || isLong(c, expected + FRAME * wordCount()))) return Cause.IDLE;
   const bytes = <u32>keysBytes(4);
   const request = joinRequest(c, kind, 8 + bytes);
-  // The command's own line and words may hold the memory that a long request needs, so retries might never end.
-  if (request == 0 && bytes > LONG_REQUEST) return connIdle(c) ? replyWith(c, Err.REQUESTS_FULL) : Cause.IDLE;
-  if (request == 0) return Cause.AGAIN;
+  if (request == 0) return Cause.NO_MEMORY;
   store<u32>(request, bytes, 4);
   let to = request + 8;
   for (let i: u32 = 1, n = wordCount(); i < n; i++) {
@@ -535,7 +530,7 @@ function beginCommand(c: Connection): u32 {
   const cause = barrierCause(c);
   if (cause != Cause.NONE) return cause;
   if (mustWait(c)) return Cause.GATE;
-  if (joinRequest(c, BEGIN, 4) == 0) return Cause.AGAIN;
+  if (joinRequest(c, BEGIN, 4) == 0) return Cause.NO_MEMORY;
   c.flags |= Flag.BARRIER;
   return Cause.NONE;
 }

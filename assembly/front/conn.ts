@@ -176,8 +176,10 @@ export namespace Cause {
   export const GATE: u32 = 9;
   /** Wait until no keys are reserved (reserved.ts). */
   export const RESERVED: u32 = 10;
-  /** Wait until the next `ingest`: the host must first take output, or a buffer could not grow. */
+  /** Wait until the next `ingest`: the host must first take output, or finish work that holds memory. */
   export const AGAIN: u32 = 7;
+  /** A buffer could not grow. No connection is held for this cause: `waitOrRefuse` (admission.ts) replaces it. */
+  export const NO_MEMORY: u32 = 11;
 }
 
 const FIRST_WINDOW: u32 = 128;

@@ -45,7 +45,7 @@ export function writeCause(c: Connection): u32 {
   if (connLate(c)) return Cause.LATE;
   if ((c.flags & Flag.READING) != 0) return Cause.IDLE;
   if (entryFull() || (front.seq != 0 && sessionsFull())) return Cause.ENTRY;
-  return reserveCommand() ? Cause.NONE : Cause.AGAIN;
+  return reserveCommand() ? Cause.NONE : Cause.NO_MEMORY;
 }
 
 /**
@@ -111,7 +111,7 @@ export function leaveToHost(c: Connection): u32 {
 
 /**
  * Replies with the outcome that the front has just written (`localOutcome`): at once if the connection is idle, and
- * otherwise after its earlier requests.
+ * otherwise after its earlier requests. Without memory for that, it waits until the connection is idle.
  */
 function replyInOrder(c: Connection): u32 {
   if (isQueueing()) return queueLocalReply(c, localReplyBytes());
@@ -120,7 +120,7 @@ function replyInOrder(c: Connection): u32 {
   if (cause != Cause.NONE) return cause;
   const bytes = localReplyBytes();
   const request = joinRequest(c, ANSWERED, 8 + bytes);
-  if (request == 0) return Cause.AGAIN;
+  if (request == 0) return Cause.IDLE;
   store<u32>(request, bytes, 4);
   memory.copy(request + 8, OWN + F_LOCAL_REPLY_BYTES, bytes);
   return Cause.NONE;
@@ -136,7 +136,7 @@ export function replyWithBytes(c: Connection, p: usize, length: u32): u32 {
   if (cause != Cause.NONE) return cause;
   const bytes = 8 + pad4(length);
   const request = joinRequest(c, ANSWERED, 8 + bytes);
-  if (request == 0) return Cause.AGAIN;
+  if (request == 0) return Cause.IDLE;
   store<u32>(request, bytes, 4);
   store<u32>(request, BYTES << 16, 8);
   store<u32>(request, length, 12);

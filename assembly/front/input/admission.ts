@@ -1,11 +1,13 @@
 /** Whether a connection may continue with its input now, in either protocol. */
-import { Cause, Connection, connOverWindow, Flag } from '../conn';
+import { Cause, Connection, connIdle, connLate, connOverWindow, Flag } from '../conn';
 import { QUOTA_BYTES } from '../reads/deferred';
 import { front } from '../front';
 import { MAX_OUTPUT_BYTES, outputBytes } from '../output';
 import { replyWith } from '../place';
-import { endMulti, inMulti } from '../redis/multi';
 import { txnDrop } from '../txn/txn';
+import { Err } from '../../apply/errors';
+import { ownChannel } from '../../memory/fronts';
+import { owedPages } from '../../memory/pages';
 
 /**
  * The cause for which no command of this connection can be parsed now, whatever it is. `before` is the size of the
@@ -23,14 +25,24 @@ export function blockedCause(c: Connection, before: u32): u32 {
 }
 
 /**
- * Refuses a command that has waited for too long. In a transaction only COMMIT or EXEC can wait. Refusing it ends the
- * transaction, and none of its writes takes effect.
+ * Decides about a command that could not be executed. Returns the cause for which it waits, or Cause.NONE if it was
+ * refused: it has waited for too long, or there is no memory for it.
  */
-export function refuseLate(c: Connection): u32 {
-  const cause = replyWith(c, front.refusalError);
+export function waitOrRefuse(c: Connection, cause: u32): u32 {
+  if (cause == Cause.LATE) return refuse(c, front.refusalError);
+  if (cause != Cause.NO_MEMORY) return cause;
+  // Waiting helps only while work is under way that frees memory. Idle clients, or this command's own line and words,
+  // may hold the rest for ever.
+  if (!connIdle(c)) return Cause.IDLE;
+  const isBusy = front.gathered != 0 || ownChannel().commands != 0 || owedPages() != 0;
+  return isBusy && !connLate(c) ? Cause.AGAIN : refuse(c, Err.REQUESTS_FULL);
+}
+
+/** After BEGIN only COMMIT can wait. Refusing it ends the transaction, and none of its writes takes effect. */
+function refuse(c: Connection, error: u32): u32 {
+  const cause = replyWith(c, error);
   if (cause != Cause.NONE) return cause;
   if (c.txn != null) txnDrop(c);
-  if (inMulti(c)) endMulti(c);
   c.flags &= ~Flag.EXPIRED;
   return Cause.NONE;
 }

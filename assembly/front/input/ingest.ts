@@ -35,7 +35,7 @@ import { runCommand } from '../commands';
 import { noteCommand, tallyNoted } from '../tally';
 import { replyWith } from '../place';
 import { txnUsed } from '../txn/txn';
-import { blockedCause, refuseLate } from './admission';
+import { blockedCause, waitOrRefuse } from './admission';
 import { endWords, wordCount } from './words';
 import { readChannel } from '../channel';
 import { findNewline, splitLine } from '../line/split';
@@ -219,7 +219,7 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
       }
       front.ingested += <u32>(stop - p);
       cause = parseLine(c, p, stop);
-      if (cause == Cause.LATE) cause = refuseLate(c);
+      if (cause != Cause.NONE) cause = waitOrRefuse(c, cause);
     }
     if (cause != Cause.NONE) {
       connHold(c, cause);

@@ -68,7 +68,7 @@ export function countCommand(c: Connection): u32 {
   }
   const cause = readCause(c);
   if (cause != Cause.NONE) return cause;
-  return joinRequest(c, COUNT, 4) == 0 ? Cause.AGAIN : Cause.NONE;
+  return joinRequest(c, COUNT, 4) == 0 ? Cause.NO_MEMORY : Cause.NONE;
 }
 
 /** RANGE from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS] [SIZES] [STALE]. */
@@ -131,7 +131,7 @@ function listing(
     const cause = barrierCause(c);
     if (cause != Cause.NONE) return cause;
     at = joinRequest(c, KEYS, bytes);
-    if (at == 0) return Cause.AGAIN;
+    if (at == 0) return Cause.NO_MEMORY;
   } else {
     // A connection never sees a state that is older than its own writes.
     if (txn == null && !connIdle(c)) return Cause.IDLE;

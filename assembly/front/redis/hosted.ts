@@ -62,7 +62,7 @@ export function queueHosted(c: Connection, hasSubcommands: bool): u32 {
     return cause;
   }
   const before = listBytes(c.queuedWordsHolder);
-  if (!keepWords(c)) return Cause.AGAIN;
+  if (!keepWords(c)) return Cause.NO_MEMORY;
   const cause = hasSubcommands ? askHost(c) : replyWith(c, RespMsg.QUEUED);
   if (cause == Cause.NONE) c.flags |= Flag.HOSTED;
   else asList(c.queuedWords).end = LIST_HEADER + before;

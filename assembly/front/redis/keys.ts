@@ -48,10 +48,10 @@ export function keysCommand(c: Connection, deletes: bool): u32 {
     const more = deletes && i + 1 < n;
     if (deletes) step(word(i), more ? Outcome.STATUS : Outcome.COUNT, Effect.DELETE, DeadlineEffect.KEEP);
     else step(word(i), Outcome.TIME_LEFT, Effect.KEEP, DeadlineEffect.KEEP);
-    if (!queuePart(c, more)) return Cause.AGAIN;
+    if (!queuePart(c, more)) return Cause.NO_MEMORY;
   }
   if (!deletes) setTransform(PRESENT, n - 1);
-  return addCurrent(c.queuedTransformsHolder) ? Cause.NONE : Cause.AGAIN;
+  return addCurrent(c.queuedTransformsHolder) ? Cause.NONE : Cause.NO_MEMORY;
 }
 
 /** FLUSHDB and FLUSHALL, with SYNC or ASYNC: there is no difference between these here. */

@@ -140,7 +140,7 @@ export function watchCommand(c: Connection): u32 {
   if (cause != Cause.NONE) return cause;
   if (mustWait(c)) return Cause.GATE;
   const request = joinRequest(c, WATCH, 8 + bytes);
-  if (request == 0) return Cause.AGAIN;
+  if (request == 0) return Cause.NO_MEMORY;
   store<u32>(request, bytes, 4);
   let to = request + 8;
   for (let i: u32 = 1, n = wordCount(); i < n; i++) {

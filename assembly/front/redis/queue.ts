@@ -16,7 +16,7 @@ export function isQueueing(): bool {
 /** Queues a command whose reply is known: the outcome of `bytes` bytes that the front has just written. */
 export function queueLocalReply(c: Connection, bytes: u32): u32 {
   const data = addTransform(c.queuedTransformsHolder, LOCAL_REPLY, 0, bytes);
-  if (data == 0) return Cause.AGAIN;
+  if (data == 0) return Cause.NO_MEMORY;
   memory.copy(data, OWN + F_LOCAL_REPLY_BYTES, bytes);
   return Cause.NONE;
 }
@@ -24,7 +24,7 @@ export function queueLocalReply(c: Connection, bytes: u32): u32 {
 /** Queues a command whose reply is this word. */
 export function queueWord(c: Connection, w: Word): u32 {
   const data = addTransform(c.queuedTransformsHolder, LOCAL_REPLY, 0, 8 + pad4(w.length));
-  if (data == 0) return Cause.AGAIN;
+  if (data == 0) return Cause.NO_MEMORY;
   store<u32>(data, BYTES << 16);
   store<u32>(data, w.length, 4);
   memory.copy(data + 8, w.start, w.length);

@@ -21,7 +21,7 @@ import { RespCmd, RespMsg } from '../resp/messages';
 import { respText, respTextLength } from '../resp/texts';
 import { RESP_BASE, refusalOf, refuseFor } from '../permissions';
 import { noteCommand, tallied } from '../tally';
-import { refuseLate } from '../input/admission';
+import { waitOrRefuse } from '../input/admission';
 import { word, wordCount } from '../input/words';
 import * as keys from './keys';
 import { hostTakesSplices, queueHosted } from './hosted';
@@ -70,11 +70,13 @@ function codeOf(command: RedisCommand): u32 {
   return (code == RespCmd.APPEND || code == RespCmd.SETRANGE) && hostTakesSplices() ? 0 : code;
 }
 
-/** Refuses the current command, because it has waited for too long. */
-export function refuseRequest(c: Connection): u32 {
-  const cause = refuseLate(c);
-  if (cause == Cause.NONE && front.command.code == RespCmd.WATCH) failWatch(c);
-  return cause;
+/** As `waitOrRefuse`. A refused EXEC ends MULTI; after a refused WATCH or queued command, EXEC executes nothing. */
+export function waitOrRefuseRequest(c: Connection, cause: u32): u32 {
+  const waits = waitOrRefuse(c, cause);
+  if (waits != Cause.NONE) return waits;
+  if (front.command.code == RespCmd.WATCH) failWatch(c);
+  if (front.command.code == RespCmd.EXEC) multi.endMulti(c);
+  return markAborted(c, Cause.NONE);
 }
 
 /** Whether a command is executed between MULTI and EXEC, not queued. */

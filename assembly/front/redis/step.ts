@@ -159,7 +159,7 @@ export function sendStep(c: Connection): u32 {
   if (deletionsOnly() && storesData(effects)) return replyWith(c, Err.DISK_FULL);
   const cause = writesReserved(effects, key.start, key.length) ? Cause.RESERVED : writeCause(c);
   if (cause != Cause.NONE) return cause;
-  if (!transformFits(c)) return Cause.AGAIN;
+  if (!transformFits(c)) return Cause.NO_MEMORY;
   if (carries(current.outcome, effects)) {
     const length = publishedLength(key.start, key.length);
     if (current.outcome == Outcome.VALUE && length > front.maxValue && versionInForce() >= LARGE_VERSION) {
@@ -174,7 +174,7 @@ export function sendStep(c: Connection): u32 {
 
 /** Queues the step, which is the whole command. */
 export function queueStep(c: Connection): u32 {
-  return queuePart(c, false) && addCurrent(c.queuedTransformsHolder) ? Cause.NONE : Cause.AGAIN;
+  return queuePart(c, false) && addCurrent(c.queuedTransformsHolder) ? Cause.NONE : Cause.NO_MEMORY;
 }
 
 /** Queues a step of a command with several. `more`: it is one step with the next. False when memory is exhausted. */

@@ -92,10 +92,10 @@ export function mgetCommand(c: Connection): u32 {
   }
   for (let i: u32 = 1, n = wordCount(); i < n; i++) {
     step(word(i), Outcome.VALUE, Effect.KEEP, DeadlineEffect.KEEP);
-    if (!queuePart(c, false)) return Cause.AGAIN;
+    if (!queuePart(c, false)) return Cause.NO_MEMORY;
   }
   setTransform(ARRAY, wordCount() - 1);
-  return addCurrent(c.queuedTransformsHolder) ? Cause.NONE : Cause.AGAIN;
+  return addCurrent(c.queuedTransformsHolder) ? Cause.NONE : Cause.NO_MEMORY;
 }
 
 // ---- options of SET and GETEX
@@ -265,7 +265,7 @@ export function msetCommand(c: Connection, ifAbsent: bool): u32 {
   setTransform(IN_LIST | (ifAbsent ? ANY : PLAIN));
   const cause = keysCause(c, 2);
   if (cause != Cause.NONE) return cause;
-  if (!transformFits(c)) return Cause.AGAIN;
+  if (!transformFits(c)) return Cause.NO_MEMORY;
   if (!entryFits(bytes)) return Cause.ENTRY;
   assignCurrentTransform(c);
   let at = putOperation(operationsAt(c), Op.COMMIT, OpFlag.LIST, 0, <u32>bytes - 12);
@@ -287,10 +287,10 @@ function msetPart(i: u32, ifAbsent: bool): void {
 function queueMset(c: Connection, ifAbsent: bool): u32 {
   for (let i: u32 = 1, n = wordCount(); i < n; i += 2) {
     msetPart(i, ifAbsent);
-    if (!queuePart(c, i + 2 < n)) return Cause.AGAIN;
+    if (!queuePart(c, i + 2 < n)) return Cause.NO_MEMORY;
   }
   if (ifAbsent) setTransform(ANY);
-  return addCurrent(c.queuedTransformsHolder) ? Cause.NONE : Cause.AGAIN;
+  return addCurrent(c.queuedTransformsHolder) ? Cause.NONE : Cause.NO_MEMORY;
 }
 
 // ---- changes of a value

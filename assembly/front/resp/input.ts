@@ -8,7 +8,7 @@ import { front } from '../front';
 import { monitorCommand } from '../monitor';
 import { outputBytes } from '../output';
 import { replyWith, replyWithNumber, replyWithWord } from '../place';
-import { refuseRequest, runRequest, markAborted } from '../redis/run';
+import { waitOrRefuseRequest, runRequest, markAborted } from '../redis/run';
 import { extendRun } from '../redis/runs';
 import { noteCommand, notedCommand, setLastCommand, tallyNoted } from '../tally';
 import { blockedCause } from '../input/admission';
@@ -46,7 +46,7 @@ export function parseRequests(c: Connection, p: usize, end: usize): usize {
         if (r.skipped != 0) p = passOver(c, p, <u32>(after - p));
         else {
           if (wordCount() > 0) cause = inline.always(runRequest(c));
-          if (cause == Cause.LATE) cause = refuseRequest(c);
+          if (cause != Cause.NONE) cause = waitOrRefuseRequest(c, cause);
           if (cause == Cause.NONE) p = inline.always(endRequest(c, after, end));
         }
       }

@@ -1,0 +1,75 @@
+/** Idle clients hold all memory of a front. Other commands get an error, and are not retried without end. */
+import { describe, expect, test } from 'vitest';
+import { WasmStore } from '../../src/store/wasm-store.js';
+import { Harness, testOptions } from './harness.js';
+import { withRounds } from './rounds.js';
+
+const noMemory = 'this node has no memory for more requests now';
+const tryAgain = `-TRYAGAIN ${noMemory}; nothing was done\r\n`;
+
+class FullFront extends Harness {
+  readonly #holders: number[] = [];
+
+  /** Fills the heap with unfinished lines, from long to short ones. Only tiny blocks are left. */
+  fill(): void {
+    for (let bytes = 1 << 19; bytes > 100; bytes = Math.floor(bytes * 0.9)) {
+      do this.#holders.push(this.open());
+      while (this.send(this.#holders.at(-1)!, 'x'.repeat(bytes)) === '');
+    }
+  }
+
+  free(): void {
+    for (const c of this.#holders) this.store.close(c);
+  }
+
+  /** The replies after a single loop iteration. */
+  once(c: number, input: string): string {
+    this.feed(c, input);
+    this.ingest();
+    expect(this.store.ready).toBe(false);
+    return this.take(c);
+  }
+}
+
+describe.each(['debug', 'release'] as const)('a %s front without memory', (build) => {
+  function start(): FullFront {
+    const h = new FullFront(new WasmStore(testOptions(), build, 608 + 420));
+    withRounds(h);
+    return h;
+  }
+
+  test.each([
+    ['line', ['GET a', 'TTL a', 'MGET a b', 'COUNT', 'KEYS a', 'RANGE a b', 'BEGIN', 'SET a 1', 'DEL a']],
+    ['resp', ['GET a', 'STRLEN a', 'EXISTS a', 'DBSIZE', 'SETNX a 1', 'MSET a 1']],
+  ] as const)('refuses commands on the protocol %s, and goes on when memory is free', (protocol, lines) => {
+    const h = start();
+    const c = h.open(protocol);
+    h.fill();
+    for (const line of lines) expect(h.once(c, `${line}\n`), line).toContain(noMemory);
+    h.free();
+    expect(h.send(c, 'INCR a\n')).toMatch(/[ :]1\s+$/);
+  });
+
+  test.each([
+    ['', 'WATCH a\n', 'MULTI\nSET a 1\n'],
+    ['MULTI\n', 'HSET h f 1\n', 'SET a 1\n'],
+  ])('executes nothing of a transaction after it has refused %j %j', (before, refused, after) => {
+    const h = start();
+    const c = h.open('resp');
+    h.send(c, before);
+    h.fill();
+    expect(h.once(c, refused)).toBe(tryAgain);
+    h.free();
+    expect(h.send(c, `${after}EXEC\nEXISTS a\n`)).toMatch(/QUEUED\r\n-EXECABORT .*\r\n:0\r\n$/);
+  });
+
+  test('ends the transaction of a COMMIT that it refuses', () => {
+    const h = start();
+    const c = h.open();
+    h.send(c, 'BEGIN\nSET a 1\n');
+    h.fill();
+    expect(h.once(c, 'COMMIT\n')).toContain(noMemory);
+    h.free();
+    expect(h.send(c, 'GET a\nCOMMIT\n')).toMatch(/^\(nil\)\nERR no-transaction/);
+  });
+});
