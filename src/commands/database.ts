@@ -9,6 +9,7 @@ import { typeName } from '../store/collections.js';
 import { databaseProblem, type Family } from './arguments.js';
 import type { Keyspace } from './keyspace.js';
 import { type Glob, globOf, type Meter } from './listing/glob.js';
+import { type Population, RandomKeys } from './listing/random-keys.js';
 import { endOf, flushProblem, scanOf, scopeOf, visible } from './listing/scan.js';
 import { replyFits, replyTooLong } from './replies/limit.js';
 import { Failure, ok, type Reply } from './replies/reply.js';
@@ -16,6 +17,9 @@ import { Failure, ok, type Reply } from './replies/reply.js';
 const meter: Meter = { spend: (work) => addCost(work / 4) };
 /** A page of SCAN ends when its keys have more bytes. */
 const maxPageBytes = 4 * 1024 ** 2;
+/** RANDOMKEY walks so few keys, because a sample is less even, and lacks the keys that the round has added. */
+const maxWalkedKeys = 256;
+const sampleSize = 16;
 
 /** The keys that the client may read, from `from` on, sorted. With a pattern, only those that have its prefix. */
 function* visibleKeys(keyspace: Keyspace, glob?: Glob, from = '', expected?: number): Generator<string> {
@@ -67,17 +71,26 @@ function scan(keyspace: Keyspace, args: readonly string[]): Reply {
   return [next, page.filter((key) => glob.matches(key, meter) && hasType(key))];
 }
 
+const seesAll = (keyspace: Keyspace): boolean => scopeOf(keyspace.permissions).prefixes[0] === '';
+
 function dbsize(keyspace: Keyspace): number {
-  if (scopeOf(keyspace.permissions).prefixes[0] === '') return keyspace.count();
+  if (seesAll(keyspace)) return keyspace.count();
   let count = 0;
   for (const _ of visibleKeys(keyspace)) count++;
   return count;
 }
 
 function randomKey(keyspace: Keyspace): Reply {
-  let left = Math.floor(keyspace.random.float() * dbsize(keyspace));
-  for (const key of visibleKeys(keyspace, undefined, '', left + 1)) if (left-- === 0) return key;
-  return null;
+  // The shape of the index depends on all keys, so only a client that may read all of them gets a sample.
+  const sample = seesAll(keyspace) && keyspace.count() > maxWalkedKeys ? keyspace.sample(sampleSize) : [];
+  if (sample.length > 0) return sample[Math.floor(keyspace.random.float() * sample.length)]!;
+  const population: Population = {
+    has: (key) => keyspace.has(key),
+    count: () => dbsize(keyspace),
+    keys: (expected) => visibleKeys(keyspace, undefined, '', expected),
+  };
+  keyspace.randomKeys ??= new RandomKeys();
+  return keyspace.randomKeys.next(population, keyspace.random) ?? null;
 }
 
 function flush(keyspace: Keyspace, args: readonly string[]): Reply {

@@ -16,10 +16,11 @@ import { ScriptEnd } from '../lua/values.js';
 import type { Permissions } from '../protocol/permissions.js';
 import { ID_BYTES, isString, noPages, PAGE_KEY_BYTES, pageBytesOf, pageKey, ValueType } from '../store/collections.js';
 import { Quarters } from '../store/reserve.js';
-import { logicalSize, type OnSkip, SKIPPED_KEYS } from '../store/store.js';
+import { logicalSize, type OnSkip, SKIPPED_KEYS, type Store } from '../store/store.js';
 import type { Limits } from './limits.js';
 import type { Cursors } from './listing/cursors.js';
 import type { Glob } from './listing/glob.js';
+import type { RandomKeys } from './listing/random-keys.js';
 import { SortedKeys } from './listing/sorted-keys.js';
 import { isLong } from './long-names.js';
 import { Failure, type Reply } from './replies/reply.js';
@@ -47,6 +48,8 @@ export interface Source {
   /** Sorted, from `from` on and before `to` (empty: no end). Fewer than `limit` only if there are no more. */
   keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip, glob?: Glob): readonly string[];
   count(timeMs: number): number;
+  /** A thread's snapshot cannot be sampled. */
+  readonly sampleKeys?: Store['sampleKeys'];
 }
 
 /** What a round takes from its node. */
@@ -301,6 +304,8 @@ export class Keyspace {
   /** Of the running request (`countLookups`). */
   hits = 0;
   misses = 0;
+  /** Of the running request. */
+  randomKeys: RandomKeys | undefined;
   readonly #source: Source;
   readonly #round = new Layer();
   #top = this.#round;
@@ -410,6 +415,20 @@ export class Keyspace {
     return this.#keysAt(this.#top, from, to, expected, glob);
   }
 
+  /** Whether a key exists. It copies no value, if the source can avoid that. */
+  has(key: string): boolean {
+    addCost(10);
+    const item = this.#written(key, this.#top);
+    return item === undefined ? this.#revisionOf(key) !== 0 : item !== null;
+  }
+
+  /** About so many random keys of the source, without those that the buffer has deleted; perhaps none. */
+  sample(count: number): string[] {
+    const drawn = this.#source.sampleKeys?.([['', '']], count, this.logTime, () => this.random.float()) ?? [];
+    addCost(drawn.reduce((sum, { key }) => sum + 4 + (key.length >> 6), 0));
+    return drawn.map(({ key }) => key).filter((key) => this.#written(key, this.#top) !== null);
+  }
+
   /** The number of all keys. */
   count(): number {
     let count = 0;
@@ -467,7 +486,7 @@ export class Keyspace {
     this.#top = new Layer(this.#round);
     this.#permissions = permissions;
     this.#answers = answers;
-    this.#serverCalls = undefined;
+    this.#serverCalls = this.randomKeys = undefined;
     this.#forgetReads();
     this.hits = this.misses = 0;
     this.#longKeys = 0;
@@ -639,12 +658,18 @@ export class Keyspace {
   }
 
   #find(key: string, top: Layer | undefined): Item | null {
+    const item = this.#written(key, top);
+    return item === undefined ? this.#stored(key) : item;
+  }
+
+  /** null: deleted; undefined: as in the source. */
+  #written(key: string, top: Layer | undefined): Item | null | undefined {
     for (let layer: Layer | undefined = top; layer; layer = layer.below) {
       const item = layer.items.get(key);
       if (item !== undefined) return item;
       if (layer.wipes) return null;
     }
-    return this.#stored(key);
+    return undefined;
   }
 
   #stored(key: string): Stored | null {

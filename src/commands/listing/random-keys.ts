@@ -1,0 +1,38 @@
+/** Draws keys where no index can be sampled. One walk draws for many calls, and each walk for more than the last. */
+import type { Random } from '../../env/env.js';
+import { addCost } from '../../lua/deferred-cost.js';
+
+const growth = 16;
+const maxDrawn = 65_536;
+
+export interface Population {
+  has(key: string): boolean;
+  count(): number;
+  /** The caller uses the first `expected` keys. */
+  keys(expected: number): Iterable<string>;
+}
+
+export class RandomKeys {
+  #drawn: string[] = [];
+  #batchSize = 1;
+
+  /** A key that exists now. One that was written since the last walk has its chance in the next. */
+  next(population: Population, random: Pick<Random, 'float'>): string | undefined {
+    for (let key = this.#drawn.pop(); key !== undefined; key = this.#drawn.pop()) if (population.has(key)) return key;
+    const count = population.count();
+    if (count === 0) return undefined;
+    const length = Math.min(this.#batchSize, count);
+    this.#batchSize = Math.min(growth * length, maxDrawn);
+    addCost(8 * length);
+    const ranks = Array.from({ length }, () => Math.floor(random.float() * count));
+    const last = ranks.reduce((a, b) => Math.max(a, b));
+    const keys = new Map<number, string | undefined>(ranks.map((rank) => [rank, undefined]));
+    let rank = 0;
+    for (const key of population.keys(last + 1)) {
+      if (keys.has(rank)) keys.set(rank, key);
+      if (rank++ === last) break;
+    }
+    this.#drawn = ranks.flatMap((at) => keys.get(at) ?? []);
+    return this.#drawn.pop();
+  }
+}
