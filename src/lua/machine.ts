@@ -158,7 +158,9 @@ export class Machine {
     if (bytes <= shortStringBytes) return;
     const { thread } = this.#budget;
     if (!thread) throw new Overrun();
-    if (bytes > (thread.stringBytes ?? 0)) throw new LuaError('not enough memory');
+    const limit = Math.max(thread.stringBytes ?? 0, shortStringBytes);
+    if (bytes > limit)
+      throw new LuaError(`not enough memory: a string may have ${limit} bytes; process the data in smaller parts`);
   }
 
   /** Joins two strings. The check comes first, because their sum may exceed even the limit of JavaScript. */

@@ -242,7 +242,7 @@ it.each([
 ])('pcall(%s) catches a string above the limit, however far', (call) => {
   const source = `local s, t = ('x'):rep(2^20), {} for i = 1, 600 do t[i] = s end return select(2, pcall(${call}))`;
   const budget = new Budget(1e9, { depth: 200, mayGoOn: () => true });
-  expect(reply(source, holding(), budget)).toMatch(/^\$\d+\r\n.*not enough memory/);
+  expect(reply(source, holding(), budget)).toMatch(/^\$\d+\r\n.*not enough memory: .* \d+ bytes; process the data/);
 });
 
 it('a script gets its allowance of steps in a round, within its time, and commands do not', () => {
