@@ -12,7 +12,7 @@ import { type Collection, open } from './collections/collection.js';
 import type { TreeItem } from './collections/tree.js';
 import { collect, ReplyLimit, randomEntry, sample, sampleOf, scanPage } from './elements.js';
 import type { Keyspace } from './keyspace.js';
-import { add, format, isFiniteNumber, parse } from './numbers/long-double.js';
+import { add, format, isFiniteNumber, longestText, parse } from './numbers/long-double.js';
 import { Failure, Fields, ok, Pairs, type Reply } from './replies/reply.js';
 import { wrongNumber } from './table/lookup.js';
 
@@ -30,7 +30,7 @@ const lengthAt = (keyspace: Keyspace, args: readonly string[]): number | undefin
 function put(hash: Collection, field: string, value: string): boolean {
   const { main, meta } = hash;
   const rank = main.size === meta.length && main.size < maxOrdered ? main.rank(field) : undefined;
-  if (main.set(field, value) !== undefined) return false;
+  if (!main.set(field, value)) return false;
   hash.meta = rank === undefined ? '' : meta.slice(0, rank) + String.fromCharCode(meta.length) + meta.slice(rank);
   return true;
 }
@@ -38,7 +38,7 @@ function put(hash: Collection, field: string, value: string): boolean {
 /** Returns whether there was such a field. */
 function remove(hash: Collection, field: string): boolean {
   const { main, meta } = hash;
-  if (main.delete(field) === undefined) return false;
+  if (!main.delete(field)) return false;
   if (meta === '') return true;
   const gone = meta.charCodeAt(main.rank(field));
   let rest = '';
@@ -81,11 +81,15 @@ function hdel(keyspace: Keyspace, args: readonly string[]): Reply {
   return removed;
 }
 
+/** The value to increment. One that is too long for a number is not read, and gives the empty text. */
+const numberText = ({ main }: Collection, field: string): string =>
+  (main.lengthOf(field) ?? 0) > longestText ? '' : (main.get(field) ?? '0');
+
 function hincrby(keyspace: Keyspace, [, key, field, word]: readonly string[]): Reply {
   const by = integerOf(word!);
   if (by === undefined) return notInteger;
   const hash = openHash(keyspace, key!);
-  const old = integerOf(hash.main.get(field!) ?? '0');
+  const old = integerOf(numberText(hash, field!));
   if (old === undefined) return new Failure('ERR hash value is not an integer');
   const sum = typeof old === 'number' && typeof by === 'number' ? old + by : BigInt(old) + BigInt(by);
   if (typeof sum === 'bigint' && BigInt.asIntN(64, sum) !== sum)
@@ -101,7 +105,7 @@ function hincrbyfloat(keyspace: Keyspace, [, key, field, word]: readonly string[
   if (!by) return new Failure('ERR value is not a valid float');
   if (!isFiniteNumber(by)) return new Failure('ERR value is NaN or Infinity');
   const hash = openHash(keyspace, key!);
-  const old = parse(read(hash.main.get(field!) ?? '0'));
+  const old = parse(read(numberText(hash, field!)));
   if (!old) return new Failure('ERR hash value is not a float');
   const sum = isFiniteNumber(old) ? add(old, by) : old;
   if (!isFiniteNumber(sum)) return new Failure('ERR increment would produce NaN or Infinity');

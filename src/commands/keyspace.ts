@@ -277,18 +277,18 @@ class Totals {
     this.trashBytes += bytes + pageBytesOf(head);
   }
 
-  add(key: string, value: string | undefined, old: string | undefined): void {
+  add(key: string, value: string | undefined, oldLength: number | undefined): void {
     this.bytes += bytesOf(key, value);
-    if (value !== undefined) this.#count(1, key, value);
-    if (old !== undefined) this.#count(-1, key, old);
+    if (value !== undefined) this.#count(1, key, value.length);
+    if (oldLength !== undefined) this.#count(-1, key, oldLength);
     else this.newBytes += value?.length ?? 0;
   }
 
-  #count(sign: number, key: string, value: string): void {
-    this.growth += sign * logicalSize(key.length, value.length);
-    this.exactGrowth += sign * (key.length + value.length);
+  #count(sign: number, key: string, length: number): void {
+    this.growth += sign * logicalSize(key.length, length);
+    this.exactGrowth += sign * (key.length + length);
     this.#recordGrowth += sign;
-    this.#valueGrowth += sign * value.length;
+    this.#valueGrowth += sign * length;
   }
 }
 
@@ -320,6 +320,8 @@ export class Keyspace {
   #read = new Map<string, Stored | null>();
   #readPages = new Map<string, string | null>();
   #readBytes = 0;
+  /** Of some pages, as they were before it. */
+  #oldPageLengths: Map<string, number> | undefined;
   #longKeys = 0;
   #keysToCount: readonly string[] | undefined;
   #counted = 0;
@@ -382,6 +384,13 @@ export class Keyspace {
   /** null deletes the page. The caller also puts the head of the collection, or deletes it with all of its pages. */
   putPage(key: string, value: string | null): void {
     this.#top.setPage(key, value);
+  }
+
+  /** Tells the present length of a page that the caller will delete, so that `finish` need not read it. */
+  notePageLength(key: string, length: number): void {
+    for (let layer = this.#top; layer.below; layer = layer.below) if (layer.pages?.has(key)) return;
+    this.#oldPageLengths ??= new Map();
+    this.#oldPageLengths.set(key, length);
   }
 
   /** Leaves pages to the trash. `record` is a head with the id of their collection, whose head the caller also puts. */
@@ -486,7 +495,7 @@ export class Keyspace {
     this.#top = new Layer(this.#round);
     this.#permissions = permissions;
     this.#answers = answers;
-    this.#serverCalls = this.randomKeys = undefined;
+    this.#serverCalls = this.#oldPageLengths = this.randomKeys = undefined;
     this.#forgetReads();
     this.hits = this.misses = 0;
     this.#longKeys = 0;
@@ -568,7 +577,7 @@ export class Keyspace {
       const type = item?.type ?? ValueType.string;
       const old = item && before?.type === type ? before.value : undefined;
       effects.push({ key, value: item ? item.value : null, type, deadline: item?.deadline ?? 0, old, keepsPages });
-      totals.add(key, item?.value, before?.value);
+      totals.add(key, item?.value, before?.value.length);
       if (id !== undefined && id !== idOf(item) && !keepsPages) totals.drop(key, before!.value);
       if (item) hasPuts = true;
       if (item && (type === ValueType.string || old === undefined)) mayShrink = false;
@@ -610,10 +619,11 @@ export class Keyspace {
         pages.delete(key);
         continue;
       }
-      const old = wipes ? null : this.#findPage(key, this.#round);
+      const oldLength = value || wipes ? undefined : this.#oldPageLengths?.get(key);
+      const old = wipes ? null : oldLength ? undefined : this.#findPage(key, this.#round);
       if (value === old) continue;
       effects.push({ key, value, old: value === null ? undefined : (old ?? undefined) });
-      totals.add(key, value ?? undefined, old ?? undefined);
+      totals.add(key, value ?? undefined, oldLength ?? old?.length);
     }
     return effects;
   }

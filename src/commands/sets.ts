@@ -51,8 +51,8 @@ function changeEach(change: (tree: Tree, member: string) => boolean): Command {
 
 const has = (tree: Tree, member: string): boolean => tree.get(member) !== undefined;
 /** A member that is there already must not count as a write, which WATCH would see. */
-const add = (tree: Tree, member: string): boolean => !has(tree, member) && tree.set(member, '') === undefined;
-const remove = (tree: Tree, member: string): boolean => tree.delete(member) !== undefined;
+const add = (tree: Tree, member: string): boolean => !has(tree, member) && tree.set(member, '');
+const remove = (tree: Tree, member: string): boolean => tree.delete(member);
 
 function smove(keyspace: Keyspace, [, source, destination, member]: readonly string[]): Reply {
   if (!keyspace.get(source!)) return 0;

@@ -29,7 +29,7 @@ import {
 import { Sequence } from './sequence.js';
 
 export type PageSpace = Pick<Keyspace, 'page' | 'putPage' | 'putTrash' | 'random'> &
-  Partial<Pick<Keyspace, 'limits' | 'isInScript'>>;
+  Partial<Pick<Keyspace, 'limits' | 'isInScript' | 'notePageLength'>>;
 
 /** After the id in a head that has pages: the next number, u32, and the logical bytes of the pages, u48. */
 const stateBytes = 10;
@@ -210,6 +210,9 @@ export class Pages {
 
   /** It does not read a large value of another length. */
   hasValue(page: string, at: number, value: string): boolean {
+    const start = keyEnd(page, at);
+    if (hasLargeValue(page, at) && u24At(page, start + 4) === 0)
+      return new Sequence(this, u32At(page, start)).equals(value);
     return this.valueLength(page, at) === value.length && this.value(page, at) === value;
   }
 
@@ -246,6 +249,9 @@ export class Pages {
   }
 
   #free(page: string, referenceAt: number): void {
-    for (const [number, length] of this.referenced(page, referenceAt)) this.write(number, null, length);
+    for (const [number, length] of this.referenced(page, referenceAt)) {
+      if (!this.#changed?.has(number)) this.space.notePageLength?.(pageKey(this.#id, number), length);
+      this.write(number, null, length);
+    }
   }
 }

@@ -60,6 +60,14 @@ export class Sequence {
     return parts.join('');
   }
 
+  /** Reads only up to the first page that differs. */
+  equals(text: string): boolean {
+    if (text.length !== this.#length) return false;
+    for (let at = 0; at < text.length; at += this.#pageBytes)
+      if (this.slice(at, at + this.#pageBytes) !== text.slice(at, at + this.#pageBytes)) return false;
+    return true;
+  }
+
   /** Writes bytes at an offset, after zeros if it is beyond the end. It grows only if it has the newest pages. */
   splice(at: number, bytes: string): void {
     const [from, end] = [Math.min(at, this.#length), at + bytes.length];

@@ -133,14 +133,14 @@ export class Tree {
     return this.#isFound ? this.#pages.valueLength(page, at) : undefined;
   }
 
-  /** Returns the old value. */
-  set(key: string, value: string): string | undefined {
+  /** Returns whether the key is new. */
+  set(key: string, value: string): boolean {
     const leaf = this.#byKey(key);
-    if (!this.#isFound) return this.#insert(leaf, key, value);
-    const old = this.#pages.value(leaf.page, leaf.at);
-    if (old === value) this.#pages.isChanged = true;
+    const isNew = !this.#isFound;
+    if (isNew) this.#insert(leaf, key, value);
+    else if (this.#pages.hasValue(leaf.page, leaf.at, value)) this.#pages.isChanged = true;
     else this.#replace(leaf, value);
-    return old;
+    return isNew;
   }
 
   /** As `set`, without a search: the key must be greater than all others. */
@@ -148,13 +148,12 @@ export class Tree {
     this.#insert(this.#byRank(this.size, this.size), key, value);
   }
 
-  /** Returns the old value. */
-  delete(key: string): string | undefined {
+  /** Returns whether there was such a key. */
+  delete(key: string): boolean {
     const leaf = this.#byKey(key);
-    if (!this.#isFound) return undefined;
-    const old = this.#pages.value(leaf.page, leaf.at);
+    if (!this.#isFound) return false;
     this.#remove(leaf, 1);
-    return old;
+    return true;
   }
 
   /** Deletes those of the keys that exist, with one edit of each leaf, and returns their entries. It sorts `keys`. */
@@ -411,7 +410,7 @@ export class Tree {
 
   // Editing
 
-  #insert(leaf: Place, key: string, value: string): undefined {
+  #insert(leaf: Place, key: string, value: string): void {
     const entry = entryOf(this.#pages.field(key, true), this.#pages.field(value, false));
     this.#write(leaf, spliced(leaf.page, leaf.at, leaf.at, entry), 1);
   }

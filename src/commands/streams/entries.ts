@@ -113,7 +113,7 @@ function xdel(keyspace: Keyspace, [, key, ...texts]: readonly string[]): Reply {
   if (!stream.exists) return 0;
   let count = 0;
   for (const id of texts.map((text) => idOf(text))) {
-    if (stream.entries.delete(id) === undefined) continue;
+    if (!stream.entries.delete(id)) continue;
     if (id > stream.maxDeletedId) stream.maxDeletedId = id;
     count++;
   }

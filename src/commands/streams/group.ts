@@ -155,7 +155,9 @@ export class Group {
 
   /** Takes the entry from its former consumer, if any. The new one must exist. */
   assign({ id, consumer, time, deliveries }: Pending): void {
-    const former = this.#tree.set(this.#pendingPrefix() + id, u64(time) + u64(deliveries) + consumer)?.slice(16);
+    const key = this.#pendingPrefix() + id;
+    const former = this.#tree.get(key)?.slice(16);
+    this.#tree.set(key, u64(time) + u64(deliveries) + consumer);
     if (former === consumer) return;
     if (former !== undefined) this.#tree.delete(this.#pendingPrefix(former) + id);
     this.#tree.set(this.#pendingPrefix(consumer) + id, '');
@@ -163,9 +165,12 @@ export class Group {
 
   /** Returns whether the entry was pending. */
   acknowledge(id: Id): boolean {
-    const record = this.#tree.delete(this.#pendingPrefix() + id);
-    if (record !== undefined) this.#tree.delete(this.#pendingPrefix(record.slice(16)) + id);
-    return record !== undefined;
+    const key = this.#pendingPrefix() + id;
+    const record = this.#tree.get(key);
+    if (record === undefined) return false;
+    this.#tree.delete(key);
+    this.#tree.delete(this.#pendingPrefix(record.slice(16)) + id);
+    return true;
   }
 
   // Progress. The rules are those of Redis, which cannot count the entries of a range.

@@ -144,10 +144,34 @@ describe('a command that needs a few bytes of a large value reads a few pages', 
     ['HSTRLEN h f', `:${4 * MIB}`],
     ['HEXISTS h f', ':1'],
     ['HSETNX h f 1', ':0'],
+    ['HINCRBY h f 1', '-ERR hash value is not an integer'],
+    ['HINCRBYFLOAT h f 1', '-ERR hash value is not a float'],
   ])('%s', (line, expected) => {
     const page = vi.spyOn(rounds.store, 'page').mockClear();
     const { reply } = rounds.call(...line.split(' '));
     expect(encode(reply, false).replaceAll('\r\n', ' ')).toContain(`${expected} `);
     expect(page.mock.calls.length).toBeLessThanOrEqual(8);
+  });
+});
+
+describe.each([500_000, 4 * MIB])('an element of %i bytes is replaced or deleted unread', (bytes) => {
+  it.each([
+    ['HSET k f A', 'HSET k f 1'],
+    ['HSET k f A', 'HSET k f B f 1'],
+    ['HSET k f A', 'HDEL k f'],
+    ['HSET k f A g A', 'HDEL k f'],
+    ['XADD k 1-1 f A', 'XDEL k 1-1'],
+    ['RPUSH k A', 'LSET k 0 1'],
+  ])('%s, %s', (first, second) => {
+    const rounds = new RoundsOnStore(new JsStore(testOptions()));
+    const values: Record<string, string> = { A: 'a'.repeat(bytes), B: 'b'.repeat(4 * MIB) };
+    const call = (line: string) => rounds.call(...line.split(' ').map((word) => values[word] ?? word));
+    call(first);
+    const before = rounds.bytes;
+    const page = vi.spyOn(rounds.store, 'page');
+    const { growth } = call(second).changes;
+    expect(page.mock.results.reduce((sum, { value }) => sum + (value?.length ?? 0), 0)).toBeLessThan(70_000);
+    expect(growth).toBeLessThan(-0.9 * bytes);
+    expect(rounds.bytes - before).toBe(growth);
   });
 });

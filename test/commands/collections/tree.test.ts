@@ -65,7 +65,7 @@ function byKey(tree: Tree, model: TreeItem[], { kind, keyBytes }: Step, n: numbe
   assert.equal(tree.rank(key), rank);
   assert.equal(tree.get(key), old);
   if (kind === 'add' && next < 0 && n % 2 === 0) tree.append(key, value);
-  else assert.equal(kind === 'delete' ? tree.delete(key) : tree.set(key, value), old);
+  else assert.equal(kind === 'delete' ? tree.delete(key) : !tree.set(key, value), old !== undefined);
   model.splice(rank, old === undefined ? 0 : 1, ...(kind === 'delete' ? [] : [{ key, value }]));
 }
 
