@@ -81,6 +81,8 @@ export {
 } from './front/host';
 export { waitsDue, watchWork } from './front/changes/waits';
 export { readChannel } from './front/channel';
+export { predatesDatabases, setDatabase } from './front/databases';
+export { setDatabaseMode } from './front/stored-keys';
 export { setReserved } from './front/reserved';
 export { gatesHold } from './front/txn/gates';
 export { markExecAborted } from './front/redis/hosted';

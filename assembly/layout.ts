@@ -9,8 +9,8 @@
  *     address     bytes       region
  *     0x00000000  0x00010000  NULL      never used: address 0 and page 0 mean "none"
  *     0x00010000  0x00010000  STATE     state of the state half, at least 1 KiB for each file
- *     0x00020000  0x00010000  ARGS      parameters and small results of host calls
- *     0x00030000  0x00010000  CRC       tables of CRC32C
+ *     0x00020000  0x00010400  ARGS      parameters and small results of host calls, or a stored key
+ *     0x00030400  0x0000fc00  CRC       tables of CRC32C
  *     0x00040000  0x00020000  SCRATCH   the window of operations that are being applied
  *     0x00060000  0x00008000  SCAN      addresses of records that a scan or a listing has found
  *     0x00068000  0x00008000  HITS      keys that reads have found, for caches
@@ -50,9 +50,9 @@ export declare const OWN: usize;
 export const STATE_BASE: u32 = 0x00010000;
 export const STATE_SIZE: u32 = 0x00010000;
 export const ARGS_BASE: u32 = 0x00020000;
-export const ARGS_SIZE: u32 = 0x00010000;
-export const CRC_BASE: u32 = 0x00030000;
-export const CRC_SIZE: u32 = 0x00010000;
+export const ARGS_SIZE: u32 = 0x00010400;
+export const CRC_BASE: u32 = 0x00030400;
+export const CRC_SIZE: u32 = 0x0000fc00;
 export const SCRATCH_BASE: u32 = 0x00040000;
 export const SCRATCH_SIZE: u32 = 0x00020000;
 export const SCAN_BASE: u32 = 0x00060000;
@@ -99,8 +99,12 @@ export const F_SCAN: usize = 0x00002640;
 export const F_PREFIXES: usize = 0x00002660;
 /** Gates for contested keys (txn/gates.ts). */
 export const F_GATES: usize = 0x00002880;
-/** Counts of commands and errors (tally.ts), the last part. */
+/** Counts of commands and errors (tally.ts). */
 export const F_TALLY: usize = 0x0000c000;
+/** The state of stored-keys.ts, and the stored keys of a command that has few: the last part. */
+export const F_DATABASES: usize = 0x0000dfc0;
+export const F_STORED_KEYS: usize = 0x0000e000;
+export const F_STORED_KEYS_SIZE: u32 = 0x00002000;
 export const F_ARGS: usize = 0x00010000;
 export const F_LOOKUPS: usize = 0x00020000;
 export const F_LOOKUPS_SIZE: u32 = 0x00020000;

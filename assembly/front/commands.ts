@@ -6,6 +6,7 @@
  * Functions that return a cause return Cause.NONE when the command is finished, and otherwise the cause for which it
  * must wait. In the second case nothing has changed, and the input will be split again later.
  */
+import { keysOfLine, mapKeys, MAPPING_REFUSED, mayNeedMapping } from './key-mapping';
 import {
   beginsWith, EX, errorWord, isIfeq, isNumber, isOption, keyError, numberIn, PX, timeToLive, tooLong, twoLetters,
   valueError,
@@ -68,6 +69,8 @@ export function runCommand(c: Connection): u32 {
   const refusal = refusalOf(c, code);
   if (refusal != 0) return refuseCommand(c, refusal, command);
   if (code == Cmd.SEQ) return sequencedCommand(c, command);
+  const unmapped = mayNeedMapping(c) ? mapKeys(c, keysOfLine(code)) : 0;
+  if (unmapped != 0) return refuseMapping(c, unmapped, code);
   if (c.txn != null || (c.flags & Flag.EXPIRED) != 0) return inTransactionCommand(c, command);
   if (code == Cmd.COMMIT || code == Cmd.ROLLBACK) {
     return replyWithWord(c, Msg.NO_TRANSACTION, command.name, command.nameLength);
@@ -87,6 +90,13 @@ function argumentsFit(command: Command): bool {
 function refuseCommand(c: Connection, refusal: u32, command: Command): u32 {
   const cause = refuseFor(c, refusal, command.name, command.nameLength);
   return command.code == Cmd.COMMIT ? transact.commitRefused(c, cause) : cause;
+}
+
+/** Replies with the error in a result of `mapKeys`, or returns its cause. */
+function refuseMapping(c: Connection, result: u32, code: u32): u32 {
+  if (result < MAPPING_REFUSED) return result;
+  const cause = replyWith(c, result - MAPPING_REFUSED);
+  return code == Cmd.COMMIT ? transact.commitRefused(c, cause) : cause;
 }
 
 /** The command that a word names, or 0. */
@@ -442,6 +452,8 @@ function afterSequence(c: Connection): u32 {
   }
   if (c.session == 0) return replyWith(c, Msg.NO_SESSION);
   if (front.seqFlags != 0 && !atomicInForce()) return transact.commitRefused(c, refuseOldVersion(c));
+  const unmapped = mayNeedMapping(c) ? mapKeys(c, keysOfLine(code)) : 0;
+  if (unmapped != 0) return refuseMapping(c, unmapped, code);
   if (code != Cmd.COMMIT) return dispatch(c, code);
   return c.txn != null ? transact.txnCommit(c) : fenceCommand(c);
 }

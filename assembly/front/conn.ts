@@ -37,7 +37,9 @@ export const CONN_SHIFT: u32 = 7;
 export class Connection {
   flags: u32;
   /** Why its input waits. */
-  cause: u16;
+  cause: u8;
+  /** See databases.ts. */
+  database: u8;
   /** Its recent conflicts: see txn/gates.ts. */
   gate: u16;
   /** Number of unanswered requests, and the limit on that number. */
@@ -387,7 +389,7 @@ export function connWakeWaiting(): void {
 
 /** Records the cause for which the connection's input waits, and arranges for a later `ingest` to continue with it. */
 export function connHold(c: Connection, cause: u32): void {
-  c.cause = <u16>cause;
+  c.cause = <u8>cause;
   if (cause == Cause.NONE) return;
   if (c.since == 0) c.since = front.now;
   if (cause == Cause.AGAIN) connWake(c);
@@ -456,7 +458,7 @@ export function connAnswered(c: Connection): void {
 
 /** Wakes a connection that no longer has to wait, unless it is also paused. */
 function unblock(c: Connection): void {
-  if ((c.flags & Flag.PAUSED) != 0) c.cause = <u16>Cause.PAUSE;
+  if ((c.flags & Flag.PAUSED) != 0) c.cause = <u8>Cause.PAUSE;
   else connWake(c);
 }
 

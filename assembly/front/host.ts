@@ -63,7 +63,7 @@ export function connClose(slot: u32): void {
   check((c.flags & (Flag.OPEN | Flag.CLOSED)) == Flag.OPEN, FAIL_CONNECTION);
   c.flags |= Flag.CLOSED;
   c.flags &= ~Flag.CONTROL;
-  c.cause = <u16>Cause.NONE;
+  c.cause = <u8>Cause.NONE;
   heldDrop(c);
   if (c.txn != null) txnDrop(c);
   leaveGate(c);
@@ -113,9 +113,9 @@ export function connPause(slot: u32, on: bool): void {
   if ((c.flags & Flag.DEFERRED) != 0) joinQueue(c);
   if (c.cause != Cause.PAUSE) return;
   // Other causes may remain besides the pause. The connection becomes ready only when none does.
-  if ((c.flags & Flag.CONTROL) != 0) c.cause = <u16>Cause.CONTROL;
-  else if ((c.flags & Flag.BARRIER) != 0) c.cause = <u16>Cause.IDLE;
-  else if (connOverWindow(c)) c.cause = <u16>Cause.WINDOW;
+  if ((c.flags & Flag.CONTROL) != 0) c.cause = <u8>Cause.CONTROL;
+  else if ((c.flags & Flag.BARRIER) != 0) c.cause = <u8>Cause.IDLE;
+  else if (connOverWindow(c)) c.cause = <u8>Cause.WINDOW;
   else connWake(c);
 }
 

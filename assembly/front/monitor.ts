@@ -12,7 +12,7 @@
 import { Connection, connSlot } from './conn';
 import { front } from './front';
 import { heapAllocate, heapFree } from './heap';
-import { word, wordCount } from './input/words';
+import { unmapKeys, word, wordCount } from './input/words';
 import { notedCommand } from './tally';
 import { pad4 } from '../memory/memory';
 
@@ -42,6 +42,7 @@ export function monitorCommand(c: Connection): void {
 function copyCommand(c: Connection): void {
   // An unknown command may be a mistyped AUTH.
   if (notedCommand() == 0) return;
+  unmapKeys();
   const buffer: usize = front.monitored;
   if (load<u32>(buffer) + 8 + MAX_COMMAND_BYTES > BUFFER_BYTES) {
     store<u32>(buffer, load<u32>(buffer, 4) + 1, 4);

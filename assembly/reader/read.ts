@@ -21,7 +21,8 @@ const LARGE_VALUE: u32 = 0xfffffffe;
 const ATTEMPTS: u32 = 64;
 /** A page ends after so many keys, even if most of them are absent at its revision. */
 const MAX_EXAMINED: u32 = 8192;
-const LONGEST_KEY: u32 = 65536;
+/** As MAX_STORED_KEY_BYTES in src/protocol/databases.ts. */
+const LONGEST_KEY: u32 = 65544;
 
 /** Reads the values of the `n` keys in the reader slot. */
 export function read(reader: ReaderSlot, n: u32): u32 {

@@ -1,5 +1,7 @@
 /** What the families of commands have in common. Words are bytes as Latin-1 text. */
+
 import { read } from '../lua/deferred-cost.js';
+import { DATABASE_COUNT, type DatabaseMode, MAX_KEY_BYTES } from '../protocol/databases.js';
 import type { Keyspace } from './keyspace.js';
 import { Failure, type Reply } from './replies/reply.js';
 
@@ -14,7 +16,7 @@ export type Command = (keyspace: Keyspace, args: readonly string[], isHeard: boo
 /** Commands by their names in lower case. */
 export type Family = Readonly<Record<string, Command>>;
 
-export const maxKeyBytes = 65_536;
+export const maxKeyBytes = MAX_KEY_BYTES;
 
 export const notInteger = new Failure('ERR value is not an integer or out of range');
 export const syntaxError = new Failure('ERR syntax error');
@@ -71,11 +73,13 @@ export function deadlineOf(
   return unit.isDate ? keyspace.deadlineAt(bounded) : keyspace.deadlineIn(bounded);
 }
 
-/** There is one database, 0. */
-export function databaseProblem(word: string): Failure | undefined {
+export const databaseOutOfRange = new Failure('ERR DB index is out of range');
+
+/** The number of a database. Until they are enabled, there is only 0. */
+export function databaseIn(word: string, mode: DatabaseMode): number | Failure {
   const number = integerOf(word);
   if (number === undefined) return notInteger;
   if (number < -(2 ** 31) || number >= 2 ** 31)
     return new Failure('ERR value is out of range, value must between -2147483648 and 2147483647');
-  return number === 0 ? undefined : new Failure('ERR DB index is out of range');
+  return number >= 0 && number < (mode === 'on' ? DATABASE_COUNT : 1) ? Number(number) : databaseOutOfRange;
 }

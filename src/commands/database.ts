@@ -1,16 +1,18 @@
 /**
- * The commands on all keys.
+ * The commands on whole databases.
  *
  * Invariant: only keys that the client may read are ever listed. So no other key affects a reply or a count of steps.
  */
 
 import { addCost } from '../lua/deferred-cost.js';
+import { ScriptEnd } from '../lua/values.js';
 import { typeName } from '../store/collections.js';
-import { databaseProblem, type Family } from './arguments.js';
+import { databaseIn, databaseOutOfRange, type Family } from './arguments.js';
 import type { Keyspace } from './keyspace.js';
+import { commitRemedy } from './limits.js';
 import { type Glob, globOf, type Meter } from './listing/glob.js';
 import { type Population, RandomKeys } from './listing/random-keys.js';
-import { endOf, flushProblem, scanOf, scopeOf, visible } from './listing/scan.js';
+import { endOf, flushProblem, scanOf, scopeName, scopeOf, visible } from './listing/scan.js';
 import { replyFits, replyTooLong } from './replies/limit.js';
 import { Failure, ok, type Reply } from './replies/reply.js';
 
@@ -56,7 +58,7 @@ function scan(keyspace: Keyspace, args: readonly string[]): Reply {
   const what = scanOf(args, meter);
   if (what instanceof Failure) return what;
   const { cursor, count, glob, type } = what;
-  const scope = scopeOf(keyspace.permissions).name;
+  const scope = scopeName(keyspace.permissions, keyspace.database);
   const page: string[] = [];
   let [next, bytes] = ['0', 0];
   for (const key of visibleKeys(keyspace, glob, startOf(keyspace, scope, cursor), count + 1)) {
@@ -74,7 +76,7 @@ function scan(keyspace: Keyspace, args: readonly string[]): Reply {
 const seesAll = (keyspace: Keyspace): boolean => scopeOf(keyspace.permissions).prefixes[0] === '';
 
 function dbsize(keyspace: Keyspace): number {
-  if (seesAll(keyspace)) return keyspace.count();
+  if (seesAll(keyspace) && keyspace.isAlone) return keyspace.count();
   let count = 0;
   for (const _ of visibleKeys(keyspace)) count++;
   return count;
@@ -93,10 +95,55 @@ function randomKey(keyspace: Keyspace): Reply {
   return keyspace.randomKeys.next(population, keyspace.random) ?? null;
 }
 
-function flush(keyspace: Keyspace, args: readonly string[]): Reply {
+function flushAll(keyspace: Keyspace, args: readonly string[]): Reply {
   const problem = flushProblem(args);
   if (!problem) keyspace.clear();
   return problem ?? ok;
+}
+
+function flush(keyspace: Keyspace, args: readonly string[]): Reply {
+  if (flushProblem(args) || keyspace.isAlone) return flushAll(keyspace, args);
+  for (const key of [...keyspace.range('', '')]) keyspace.delete(key);
+  return ok;
+}
+
+function select(keyspace: Keyspace, [, index]: readonly string[]): Reply {
+  const database = databaseIn(index!, keyspace.limits.databases);
+  if (database instanceof Failure) return database;
+  keyspace.select(database);
+  return ok;
+}
+
+/** Deletes the keys of the selected database, and returns what puts them into another. Pages follow their heads. */
+function takeAll(keyspace: Keyspace, taken: { bytes: number }): () => void {
+  const items = [...keyspace.range('', '')].map((key) => {
+    const item = keyspace.get(key)!;
+    const { limits } = keyspace;
+    taken.bytes += key.length + item.value.length;
+    if (taken.bytes > limits.commitBytes)
+      throw new ScriptEnd(
+        `too-large SWAPDB of more than ${limits.commitBytes} bytes; nothing was done${commitRemedy(limits)}`,
+      );
+    keyspace.delete(key);
+    return [key, item] as const;
+  });
+  return () => {
+    for (const [key, { value, deadline, type }] of items) keyspace.put(key, value, deadline, type);
+  };
+}
+
+function swap(keyspace: Keyspace, args: readonly string[]): Reply {
+  const numbers = args.slice(1).map((word) => databaseIn(word, keyspace.limits.databases));
+  const invalid = numbers.findIndex((number) => number instanceof Failure && number !== databaseOutOfRange);
+  if (invalid >= 0) return new Failure(`ERR invalid ${invalid === 0 ? 'first' : 'second'} DB index`);
+  const [first, second] = numbers;
+  if (typeof first !== 'number' || typeof second !== 'number') return databaseOutOfRange;
+  if (first === second) return ok;
+  const taken = { bytes: 0 };
+  const [putFirst, putSecond] = [first, second].map((one) => keyspace.within(one, () => takeAll(keyspace, taken)));
+  keyspace.within(second, putFirst!);
+  keyspace.within(first, putSecond!);
+  return ok;
 }
 
 export const databaseCommands: Family = {
@@ -105,6 +152,7 @@ export const databaseCommands: Family = {
   randomkey: randomKey,
   dbsize,
   flushdb: flush,
-  flushall: flush,
-  select: (_, [, index]) => databaseProblem(index!) ?? ok,
+  flushall: flushAll,
+  select,
+  swapdb: swap,
 };

@@ -2,7 +2,7 @@
 import { typeName, ValueType } from '../store/collections.js';
 import {
   type Command,
-  databaseProblem,
+  databaseIn,
   deadlineOf,
   type Family,
   syntaxError,
@@ -89,22 +89,36 @@ function rename(ifFree: boolean): Command {
   };
 }
 
-/** COPY source destination [DB 0] [REPLACE]. */
+const sameObject = new Failure('ERR source and destination objects are the same');
+
+function move(keyspace: Keyspace, [, key, index]: readonly string[]): Reply {
+  const target = databaseIn(index!, keyspace.limits.databases);
+  if (target instanceof Failure) return target;
+  if (target === keyspace.database) return sameObject;
+  const item = keyspace.get(key!);
+  if (!item || keyspace.within(target, () => keyspace.get(key!))) return 0;
+  keyspace.within(target, () => keyspace.put(key!, item.value, item.deadline, item.type));
+  keyspace.delete(key!);
+  return 1;
+}
+
+/** COPY source destination [DB n] [REPLACE]. */
 function copy(keyspace: Keyspace, [, from, to, ...options]: readonly string[]): Reply {
-  let replaces = false;
+  let [replaces, target] = [false, keyspace.database];
   for (let i = 0; i < options.length; i++) {
     const option = options[i]!.toUpperCase();
     if (option === 'REPLACE') replaces = true;
     else if (option === 'DB' && i + 1 < options.length) {
-      const problem = databaseProblem(options[++i]!);
-      if (problem) return problem;
+      const database = databaseIn(options[++i]!, keyspace.limits.databases);
+      if (database instanceof Failure) return database;
+      target = database;
     } else return syntaxError;
   }
-  if (from === to) return new Failure('ERR source and destination objects are the same');
+  if (from === to && target === keyspace.database) return sameObject;
   const item = keyspace.get(from!);
-  if (!item || (!replaces && keyspace.get(to!))) return 0;
+  if (!item || (!replaces && keyspace.within(target, () => keyspace.get(to!)))) return 0;
   const value = item.type === ValueType.string ? item.value : copyOf(keyspace, item.value);
-  keyspace.put(to!, value, item.deadline, item.type);
+  keyspace.within(target, () => keyspace.put(to!, value, item.deadline, item.type));
   return 1;
 }
 
@@ -126,4 +140,5 @@ export const keyCommands: Family = {
   rename: rename(false),
   renamenx: rename(true),
   copy,
+  move,
 };

@@ -7,12 +7,16 @@
  *
  * The pages of collections (src/commands/collections/) are a second namespace in the same layers.
  *
+ * Commands use clients' keys, in the selected database. Layers, the source and changes have stored keys
+ * (src/protocol/databases.ts).
+ *
  * Keys and values are bytes as Latin-1 text. A deadline is a log time, ms; 0: none.
  */
 
 import type { Random } from '../env/env.js';
 import { addCost } from '../lua/deferred-cost.js';
 import { ScriptEnd } from '../lua/values.js';
+import { clientKey, isMarked, otherDatabases, storedKey, storedRange } from '../protocol/databases.js';
 import type { Permissions } from '../protocol/permissions.js';
 import { ID_BYTES, isString, noPages, PAGE_KEY_BYTES, pageBytesOf, pageKey, ValueType } from '../store/collections.js';
 import { Quarters } from '../store/reserve.js';
@@ -322,6 +326,7 @@ export class Keyspace {
   #readBytes = 0;
   /** Of some pages, as they were before it. */
   #oldPageLengths: Map<string, number> | undefined;
+  #database = 0;
   #longKeys = 0;
   #keysToCount: readonly string[] | undefined;
   #counted = 0;
@@ -342,8 +347,34 @@ export class Keyspace {
     return this.#permissions;
   }
 
+  get database(): number {
+    return this.#database;
+  }
+
+  select(database: number): void {
+    if (database !== this.#database) this.randomKeys = undefined;
+    this.#database = database;
+  }
+
+  /** Does some work in a database, and returns to the selected one. */
+  within<T>(database: number, work: () => T): T {
+    const before = this.#database;
+    this.select(database);
+    try {
+      return work();
+    } finally {
+      this.select(before);
+    }
+  }
+
+  storedKey(key: string): string {
+    if (this.#database === 0 && (!isMarked(key) || this.limits.databases === 'off')) return key;
+    if (this.limits.databases === 'on') return storedKey(this.#database, key);
+    throw new ScriptEnd('databases are being enabled, and a key begins with seven bytes 0xff; try again');
+  }
+
   get(key: string): Item | undefined {
-    const item = this.#find(key, this.#top) ?? undefined;
+    const item = this.#find(this.storedKey(key), this.#top) ?? undefined;
     if (key === this.#keysToCount?.[this.#counted]) {
       this.#counted++;
       if (item) this.hits++;
@@ -368,7 +399,7 @@ export class Keyspace {
   /** A deadline that has passed deletes the key. */
   put(key: string, value: string, deadline: number, type: ValueType = ValueType.string): void {
     addCost(40);
-    this.#top.set(key, deadline !== 0 && deadline <= this.logTime ? null : { value, type, deadline });
+    this.#top.set(this.storedKey(key), deadline !== 0 && deadline <= this.logTime ? null : { value, type, deadline });
   }
 
   /** Changes the deadline of a key, if there is such a key. */
@@ -407,11 +438,11 @@ export class Keyspace {
   delete(key: string): boolean {
     if (!this.get(key)) return false;
     addCost(40);
-    this.#top.set(key, null);
+    this.#top.set(this.storedKey(key), null);
     return true;
   }
 
-  /** Deletes all keys. */
+  /** Deletes all keys of all databases. */
   clear(): void {
     this.#top.wipe();
   }
@@ -420,25 +451,42 @@ export class Keyspace {
    * The keys from `from` on and before `to` (empty: no end), sorted. The caller expects to use `expected` of them, and
    * writes nothing until it has stopped. With `glob` it ignores the keys that do not match, so those cause no conflict.
    */
-  range(from: string, to: string, expected = maxPageKeys, glob?: Glob): Iterable<string> {
+  *range(from: string, to: string, expected = maxPageKeys, glob?: Glob): Iterable<string> {
+    if (this.limits.databases === 'off') return yield* this.storedKeys(from, to, expected, glob);
+    for (const key of this.storedKeys(...storedRange(this.#database, from, to), expected, glob)) yield clientKey(key);
+  }
+
+  /** Whether database 0 is selected, and no other has a key. */
+  get isAlone(): boolean {
+    if (this.#database !== 0 || this.limits.databases === 'off') return this.#database === 0;
+    const [other] = this.storedKeys(otherDatabases, '', 1);
+    return other === undefined;
+  }
+
+  /** As `range`, across databases. */
+  storedKeys(from: string, to: string, expected: number, glob?: Glob): Iterable<string> {
     return this.#keysAt(this.#top, from, to, expected, glob);
   }
 
   /** Whether a key exists. It copies no value, if the source can avoid that. */
   has(key: string): boolean {
     addCost(10);
-    const item = this.#written(key, this.#top);
-    return item === undefined ? this.#revisionOf(key) !== 0 : item !== null;
+    const stored = this.storedKey(key);
+    const item = this.#written(stored, this.#top);
+    return item === undefined ? this.#revisionOf(stored) !== 0 : item !== null;
   }
 
   /** About so many random keys of the source, without those that the buffer has deleted; perhaps none. */
   sample(count: number): string[] {
-    const drawn = this.#source.sampleKeys?.([['', '']], count, this.logTime, () => this.random.float()) ?? [];
+    const isMapped = this.limits.databases !== 'off';
+    const range = isMapped ? storedRange(this.#database) : (['', ''] as const);
+    const drawn = this.#source.sampleKeys?.([range], count, this.logTime, () => this.random.float()) ?? [];
     addCost(drawn.reduce((sum, { key }) => sum + 4 + (key.length >> 6), 0));
-    return drawn.map(({ key }) => key).filter((key) => this.#written(key, this.#top) !== null);
+    const keys = drawn.map(({ key }) => key).filter((key) => this.#written(key, this.#top) !== null);
+    return isMapped ? keys.map(clientKey) : keys;
   }
 
-  /** The number of all keys. */
+  /** The number of keys in all databases. */
   count(): number {
     let count = 0;
     for (let layer: Layer | undefined = this.#top; layer; layer = layer.below) {
@@ -490,11 +538,12 @@ export class Keyspace {
   }
 
   /** Begins the next request. The one before it can no longer be undone. */
-  begin(permissions: Allowed, answers?: Answers): void {
+  begin(permissions: Allowed, answers?: Answers, database = 0): void {
     if (this.#top !== this.#round) this.#round.absorb(this.#top);
     this.#top = new Layer(this.#round);
     this.#permissions = permissions;
     this.#answers = answers;
+    this.#database = database;
     this.#serverCalls = this.#oldPageLengths = this.randomKeys = undefined;
     this.#forgetReads();
     this.hits = this.misses = 0;
@@ -696,7 +745,7 @@ export class Keyspace {
 
   /** As `range`, without the layers above this one. */
   #keysAt(layer: Layer | undefined, from: string, to: string, expected: number, glob?: Glob): Iterable<string> {
-    if (!layer) return this.#storedKeys(from, to, expected, glob);
+    if (!layer) return this.#sourceKeys(from, to, expected, glob);
     if (layer.items.size === 0 && !layer.wipes) return this.#keysAt(layer.below, from, to, expected, glob);
     return this.#merged(layer, from, to, expected, glob);
   }
@@ -724,7 +773,7 @@ export class Keyspace {
     for (; next !== undefined; next = nextOwn()) yield next;
   }
 
-  *#storedKeys(from: string, to: string, expected: number, glob?: Glob): Generator<string> {
+  *#sourceKeys(from: string, to: string, expected: number, glob?: Glob): Generator<string> {
     for (let start = from, limit = Math.min(expected, maxPageKeys); ; limit = Math.min(2 * limit, maxPageKeys)) {
       const page = this.#source.keys(start, to, limit, this.logTime, chargeSkipped, glob);
       addCost(20 + page.reduce((sum, key) => sum + 4 + (key.length >> 6), 0));

@@ -5,6 +5,7 @@
  * Invariant: no limit is lower than that of data version 7.
  */
 
+import type { DatabaseMode } from '../protocol/databases.js';
 import { upgradeRemedy } from '../protocol/resp.js';
 import { LARGE_VERSION } from '../store/rounds.js';
 import { Failure, shortReplyBytes } from './replies/reply.js';
@@ -12,6 +13,7 @@ import { Failure, shortReplyBytes } from './replies/reply.js';
 export interface Limits {
   /** The cluster's data version has large values, rounds of several entries, and subtrees in the trash. */
   readonly hasLargeVersion: boolean;
+  readonly databases: DatabaseMode;
   /** Of a string, an element, an argument or a message. */
   readonly valueBytes: number;
   /** A longer string or element is stored as a sequence of pages, each of at most this size. */
@@ -34,6 +36,7 @@ export function limitsOf(version: number, limitBytes = 0, memoryBytes = Number.P
   const dataBytes = limitBytes || Number.POSITIVE_INFINITY;
   return {
     hasLargeVersion,
+    databases: 'off',
     valueBytes: hasLargeVersion ? shareOf(dataBytes, 1 / 8, 1, 64) : MIB,
     inlineBytes: MIB,
     trimEntries: hasLargeVersion ? 2_000 : Number.POSITIVE_INFINITY,

@@ -5,7 +5,7 @@
  *     batch      0  24 B  origin           32  u32  number of tasks
  *               24  u64   sequence         36  u32  1, where a data entry has 0       40  runs
  *     run       encoding, isProved, user, tasks, 0
- *     task      kind; session, or 0; with a session: sequence, lowest, ordered
+ *     task      kind + 8 × database; session, or 0; with a session: sequence, lowest, ordered
  *               a call: its part, or for an EXEC its parts and checks; answers
  *               a commit: checks, absent pages, ranges, count + 1 or 0, effects, lifetimes, log time, wipes,
  *               intent, growth, line
@@ -27,6 +27,7 @@ import type { Reply } from '../commands/replies/reply.js';
 import { Reader, readValue, Writer } from '../commands/replies/wire.js';
 import type { Script } from '../commands/scripts/run.js';
 import { HEADER_BYTES } from '../format/format.js';
+import { DATABASE_COUNT } from '../protocol/databases.js';
 import { Quarters } from '../store/reserve.js';
 import { isNumber } from '../store/session-record.js';
 import { type Batch, MAX_RECORD_BYTES, type Sequenced } from '../store/store.js';
@@ -49,6 +50,7 @@ const MARK_AT = HEADER_BYTES + 36;
 const RUNS_AT = HEADER_BYTES + 40;
 
 const Kind = { end: 0, single: 1, exec: 2, commit: 3, chain: 4 } as const;
+const kinds = 8;
 const ScriptFlag = { script: 1, readOnly: 2, digest: 4 } as const;
 
 const encodings: readonly (Encoding | undefined)[] = [
@@ -116,7 +118,7 @@ export class BatchWriter extends Writer {
   #task(task: Task): void {
     const { sequenced } = task;
     if ('checks' in task) this.number(task.chain ? Kind.chain : Kind.commit);
-    else this.number('parts' in task.program ? Kind.exec : Kind.single);
+    else this.number(('parts' in task.program ? Kind.exec : Kind.single) + kinds * (task.database ?? 0));
     this.number(sequenced?.session ?? 0);
     if (sequenced) for (const n of [sequenced.sequence, sequenced.lowest, Number(sequenced.ordered)]) this.number(n);
     if ('checks' in task) this.#commit(task);
@@ -202,7 +204,7 @@ class BatchReader extends Reader {
     for (let kind = this.number(); kind !== Kind.end; kind = this.number()) {
       const sequenced = this.#sequenced();
       if (kind === Kind.chain) tasks.push({ ...this.#commit(sequenced), chain: this.#chain() });
-      else tasks.push(kind === Kind.commit ? this.#commit(sequenced) : this.#call(kind === Kind.exec, sequenced));
+      else tasks.push(kind === Kind.commit ? this.#commit(sequenced) : this.#call(kind, sequenced));
     }
     return { identity, encoding, tasks };
   }
@@ -215,13 +217,15 @@ class BatchReader extends Reader {
     return { session, sequence, lowest, ordered };
   }
 
-  #call(isExec: boolean, sequenced: Sequenced | undefined): Call {
+  #call(kind: number, sequenced: Sequenced | undefined): Call {
+    const [isExec, database] = [kind % kinds === Kind.exec, Math.floor(kind / kinds)];
+    if (database >= DATABASE_COUNT) throw new RangeError('a database is out of range');
     this.#needsSources = false;
     const program = isExec ? { parts: this.list(() => this.#part()) } : this.#part();
     const watched = isExec ? this.#watched() : undefined;
     const pairs = this.list(readReply) as [string, Reply][];
     const answers = pairs.length > 0 ? new Map(pairs) : undefined;
-    return { program, watched, answers, sequenced, needsSources: this.#needsSources };
+    return { program, database, watched, answers, sequenced, needsSources: this.#needsSources };
   }
 
   #watched(): Watched {

@@ -1,5 +1,6 @@
 /** Makes calls of the words that a client has sent. */
 
+import { databaseIn } from '../commands/arguments.js';
 import { hasFunction } from '../commands/commands.js';
 import { Failure, ok, type Status } from '../commands/replies/reply.js';
 import { Writer } from '../commands/replies/wire.js';
@@ -9,7 +10,8 @@ import { commandNamed, integerIn, keysOf } from '../commands/table/lookup.js';
 import { pad4 } from '../format/format.js';
 import { isExecutable } from '../protocol/redis-row.js';
 import { ListedWords, PackedWords, takeInSlices, type WordStream } from '../store/packed-words.js';
-import { firstWords, type Submitted } from './client.js';
+import { type Client, firstWords, type Submitted } from './client.js';
+import type { Executor } from './executor.js';
 import { queuedLength, scriptIn } from './long/bulk.js';
 import { type Call, type KeptScript, partsOf } from './request.js';
 import type { Part, Watched } from './run-request.js';
@@ -64,11 +66,11 @@ function beginningOf(name: string, stream: WordStream, length: number): Args {
 }
 
 /** The call for a request other than EXEC, or why there is none. */
-export function callOf(sent: Submitted, scripts: Scripts): Call | Failure {
+export function callOf(sent: Submitted, scripts: Scripts, database: number): Call | Failure {
   const { args, packed, sequenced } = sent;
   if (!packed) {
     const program = partOf(args, scripts);
-    return program instanceof Failure ? program : { program, sequenced, sent };
+    return program instanceof Failure ? program : { program, database, sequenced, sent };
   }
   const stream = new PackedWords(packed.blocks);
   const first = beginningOf(stream.take(1)[0]!, stream, packed.count);
@@ -76,7 +78,7 @@ export function callOf(sent: Submitted, scripts: Scripts): Call | Failure {
   if (program instanceof Failure) return program;
   const sources = new Map<string, string>();
   noteSource(sources, first, program);
-  return { program, sequenced, sent, bulk: { packed: packed.blocks, count: packed.count, sources } };
+  return { program, database, sequenced, sent, bulk: { packed: packed.blocks, count: packed.count, sources } };
 }
 
 /** Whether a call cannot write, so that it needs no round. */
@@ -105,11 +107,19 @@ export interface Exec {
   readonly call: Call | undefined;
   /** For each command: its words if the node answers it, its reply, or undefined if it is the next part. */
   readonly places: readonly Place[];
+  /** The database that is selected after it. */
+  readonly database: number;
 }
 
 export type Place = Args | Status | Failure | undefined;
 
-export async function execOf({ args, packed }: Submitted, scripts: Scripts, pause: Pause): Promise<Exec> {
+export async function execOf(
+  { args, packed }: Submitted,
+  client: Client,
+  executor: Executor,
+  pause: Pause,
+): Promise<Exec> {
+  let { database } = client;
   const stream = packed ? new PackedWords(packed.blocks) : new ListedWords(args);
   const watched = await watchedIn(stream.take(2)[1]!, pause);
   const bulk = packed && {
@@ -130,7 +140,11 @@ export async function execOf({ args, packed }: Submitted, scripts: Scripts, paus
       command = beginningOf(command[0]!, stream, length);
       stream.skip(length - command.length);
     }
-    const { part, place } = placeOf(command, length, scripts);
+    const selected =
+      commandNamed(command[0]!)!.name === 'select' ? await selectedBy(command, client, executor) : database;
+    if (typeof selected === 'number') database = selected;
+    const { part, place } =
+      selected instanceof Failure ? { place: selected } : placeOf(command, length, executor.scripts);
     if (part && bulk) {
       bulk.isPart[places.length] = 1;
       noteSource(bulk.sources, command, part);
@@ -145,7 +159,17 @@ export async function execOf({ args, packed }: Submitted, scripts: Scripts, paus
     await pause();
     inRow = 0;
   }
-  return { call: parts.length + watched.count > 0 ? { program: { parts }, watched, bulk } : undefined, places };
+  const call = { program: { parts }, database: client.database, watched, bulk };
+  return { call: parts.length + watched.count > 0 ? call : undefined, places, database };
+}
+
+/** This node decides about a queued SELECT, so that the connection and the run agree. */
+async function selectedBy([, index]: Args, client: Client, { server }: Executor): Promise<number | Failure> {
+  const database = databaseIn(index!, 'on');
+  if (database === 0 || database instanceof Failure) return database;
+  const refusal = await server.databases.refusalOf(client, database);
+  if (refusal?.code === 'CLUSTERDOWN') throw refusal;
+  return refusal ?? database;
 }
 
 function placeOf(command: Args, length: number, scripts: Scripts): { part?: Part; place?: Place } {

@@ -16,6 +16,7 @@ export interface Client {
   /** What it speaks. */
   readonly protocol: Protocol;
   identity: Identity;
+  database: number;
   name: string;
   /** Set by CLIENT SETINFO. */
   libraryName: string;
@@ -74,6 +75,7 @@ export function newClient(id: number, remote: string, since: number, protocol: P
     since,
     protocol,
     identity,
+    database: 0,
     name: '',
     libraryName: '',
     libraryVersion: '',

@@ -17,8 +17,9 @@ import type { Message } from '../commands/keyspace.js';
 import { ChunkWriter } from '../commands/replies/chunks.js';
 import { execTooLong } from '../commands/replies/limit.js';
 import { type Encoding, encodeFor } from '../commands/replies/line-reply.js';
-import { encode, Failure, LongReply, type Reply, sizeOf } from '../commands/replies/reply.js';
+import { encode, Failure, LongReply, Ready, type Reply, sizeOf } from '../commands/replies/reply.js';
 import { commandNamed } from '../commands/table/lookup.js';
+import { storedKey } from '../protocol/databases.js';
 import { PackedWords, takeInSlices } from '../store/packed-words.js';
 import { repliedTo } from '../store/session-record.js';
 import type { Sequenced } from '../store/store.js';
@@ -139,7 +140,7 @@ export class Dispatcher {
   }
 
   /** The reply to a call that has found nothing. Undefined: its client has left, and its later requests are dropped. */
-  async #wait(client: Client, { sequenced, blocked, sent }: Call): Promise<readonly Reply[] | undefined> {
+  async #wait(client: Client, { database, sequenced, blocked, sent }: Call): Promise<readonly Reply[] | undefined> {
     const { waiters } = this.#executor;
     const { connections } = this.#executor.server;
     const waiter = waiters.add(client, blocked!);
@@ -150,7 +151,7 @@ export class Dispatcher {
         last = await waiters.sleep(waiter);
         this.#runs++;
         if (last !== undefined) break;
-        for (const calls: Call[] = [{ program: waiter.args, sequenced, sent }]; !calls[0]!.blocked; ) {
+        for (const calls: Call[] = [{ program: waiter.args, database, sequenced, sent }]; !calls[0]!.blocked; ) {
           const replies = await this.#advance(client, client, calls);
           if (replies.length > 0) return replies;
         }
@@ -183,7 +184,7 @@ export class Dispatcher {
       const { name } = commandNamed(args[0]!)!;
       if (name === 'exec' || (!sequenced && this.#isListing(client, name))) break;
       if (packed && at > first) break;
-      const call = callOf(requests[at]!, this.#executor.scripts);
+      const call = callOf(requests[at]!, this.#executor.scripts, client.database);
       if (call instanceof Failure) break;
       calls.push(call);
       if (packed) break;
@@ -210,11 +211,11 @@ export class Dispatcher {
         const timed = (micros: number) =>
           executor.activity.ran(client, { program: all }, { micros, hits: 0, misses: 0 });
         const permissions = executor.replica.users.permissionsOf(client.identity);
-        const reply = await listings[name]!(all, executor, permissions, timed);
+        const reply = await listings[name]!(all, executor, permissions, timed, client.database);
         if (reply !== undefined) return encodeReply(client, reply);
       }
-      if (callOf(request, executor.scripts) === noScript) await executor.scripts.catchUp();
-      const call = callOf(request, executor.scripts);
+      if (callOf(request, executor.scripts, client.database) === noScript) await executor.scripts.catchUp();
+      const call = callOf(request, executor.scripts, client.database);
       if (call instanceof Failure) return await this.#withoutEffects(client, call, sequenced);
       return (await this.#complete(client, client, call)) as Bytes;
     } catch (error) {
@@ -259,12 +260,14 @@ export class Dispatcher {
     asks: async ({ answers }, details) => ({
       answers: await this.#executor.server.resolveServerCalls(details, answers),
     }),
-    blocks: async ({ program }, details) => ({ blocked: waitOf(program as Args, blockedIn(details)) }),
+    blocks: async ({ program, database }, details) => ({
+      blocked: waitOf(program as Args, blockedIn(details), database),
+    }),
     reserved: async (call, _, client) => {
       await this.#executor.reservations.ended();
       // As for any blocked client that has left: it takes nothing.
       const keys = client.hasLeft && blockingKeysOf(call);
-      return keys ? { blocked: waitOf(call.program as Args, { keys, timeoutMs: 0 }) } : {};
+      return keys ? { blocked: waitOf(call.program as Args, { keys, timeoutMs: 0 }, call.database) } : {};
     },
     overrun: async (call, _, client) => {
       if (isStreamable(call, client)) return { isStreamed: true };
@@ -291,7 +294,8 @@ export class Dispatcher {
     const keys = blockingKeysOf(call);
     if (!keys || call.sequenced || store.loading || options.read === 'stale') return false;
     if (keys.length > maxWeight) return true;
-    return keys.every((key) => waiters.has(key) || store.revisionOf(key, store.logTime) === 0);
+    const stored = keys.map((key) => storedKey(call.database ?? 0, key));
+    return stored.every((key) => waiters.has(key) || store.revisionOf(key, store.logTime) === 0);
   }
 
   /**
@@ -310,11 +314,11 @@ export class Dispatcher {
   }
 
   #runLong(client: Client, call: Call): Promise<Result> {
-    const { program, watched, answers, bulk } = call;
+    const { program, database, watched, answers, bulk } = call;
     const { longRequests } = this.#executor;
     const { users } = this.#executor.replica;
     const permissions = users.permissionsOf(client.identity);
-    return longRequests.run({ program, watched, answers, permissions, bulk }, client, call);
+    return longRequests.run({ program, database, watched, answers, permissions, bulk }, client, call);
   }
 
   /** Sends messages in their order. */
@@ -337,13 +341,15 @@ export class Dispatcher {
   /** All that concerns keys is one call. Then the node answers the other commands, each in its place. */
   async #exec(client: Client, request: Submitted): Promise<Bytes> {
     const { scripts } = this.#executor;
-    let exec = await execOf(request, scripts, this.#pause);
+    let exec = await execOf(request, client, this.#executor, this.#pause);
     if (exec.places.includes(noScript)) {
       await scripts.catchUp();
-      exec = await execOf(request, scripts, this.#pause);
+      exec = await execOf(request, client, this.#executor, this.#pause);
     }
     const { call, places } = exec;
     const reply = call ? await this.#complete(client, undefined, call) : [];
+    const mayHaveRun = reply instanceof Failure ? reply.code === 'UNKNOWN' : !(reply instanceof Ready);
+    if (mayHaveRun) client.database = exec.database;
     // From a thread.
     if (typeof reply === 'string' || reply instanceof LongReply)
       return this.#withOwnAnswers(client, places, splitReplies(reply));

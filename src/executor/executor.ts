@@ -17,10 +17,11 @@
 
 import type { Answers, Message } from '../commands/keyspace.js';
 import { type Limits, limitsOf } from '../commands/limits.js';
-import type { LongReply, Reply } from '../commands/replies/reply.js';
+import type { Failure, LongReply, Reply } from '../commands/replies/reply.js';
 import type { ClusterRequest } from '../protocol/cluster.js';
 import type { Thresholds } from '../replica/options.js';
 import type { Replica } from '../replica/replica.js';
+import { settingsIn } from '../replica/settings.js';
 import { isConfig } from '../store/rounds.js';
 import { Activity } from './activity/activity.js';
 import { Caches } from './caches/caches.js';
@@ -57,6 +58,7 @@ export interface Server {
     disconnect(client: Client): void;
   };
   readonly pubsub: { publish(kind: Message['kind'], channel: string, text: string): unknown };
+  readonly databases: { refusalOf(client: Client, database: number): Promise<Failure | undefined> };
   /** Answers a command of an EXEC that is not about keys. */
   carryOut(client: Client, args: readonly string[]): Reply | Promise<Reply>;
   /** Resolves a script's server calls, and keeps the earlier answers. Rejects with a Failure if they are too many. */
@@ -131,7 +133,8 @@ export class Executor {
     if (this.#limits) return this.#limits;
     const limits = limitsOf(versions.active, store.stats().limitBytes, options.memoryBytes);
     const { inlineBytes = limits.inlineBytes, trimEntries = limits.trimEntries } = options.thresholds ?? {};
-    this.#limits = { ...limits, inlineBytes, ...(limits.hasLargeVersion && { trimEntries }) };
+    const { databases = 'off' } = settingsIn(store);
+    this.#limits = { ...limits, databases, inlineBytes, ...(limits.hasLargeVersion && { trimEntries }) };
     return this.#limits;
   }
 

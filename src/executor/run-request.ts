@@ -33,6 +33,8 @@ export interface Watched {
 export interface Request {
   readonly program: Program;
   readonly permissions: Allowed;
+  /** Where it begins; undefined: 0. */
+  readonly database?: number | undefined;
   /** It runs only if these keys have these revisions. */
   readonly watched?: Watched | undefined;
   /** To the server calls of its earlier runs. */
@@ -155,7 +157,7 @@ export const noChanges: Changes = {
 /** The scripts of an EXEC share the budget. */
 export function runRequest(request: Request, keyspace: Keyspace, budget: Budget): Outcome {
   const { program, permissions, watched, answers } = request;
-  keyspace.begin(permissions, answers);
+  keyspace.begin(permissions, answers, request.database);
   forgetCost();
   limitReply(keyspace.limits, budget.thread !== undefined);
   let outcome: Outcome;
@@ -267,9 +269,10 @@ function evaluate(script: Script, keyspace: Keyspace, budget: Budget, code: stri
     return reply;
   };
   keyspace.isInScript = true;
-  return budget.scripting(() =>
-    runLua(script, { permissions, random, call, grant: (quarters) => keyspace.grant(quarters) }, budget),
-  );
+  const run = () =>
+    runLua(script, { permissions, random, call, grant: (quarters) => keyspace.grant(quarters) }, budget);
+  // Its SELECT ends with it.
+  return keyspace.within(keyspace.database, () => budget.scripting(run));
 }
 
 /** Ends a request before it takes the memory for more than it could commit. It may still delete some of that. */

@@ -56,7 +56,7 @@ export type CallResult =
 
 /** Runs a call. Until the next one begins, `keyspace.undo()` takes its changes back. */
 export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, slice: Slice): CallResult {
-  const { program, watched, answers } = call;
+  const { program, watched, answers, database } = call;
   // Only a member with an older program sends so many.
   if (wordsIn(program) > maxWords) return { stop: 'overrun', details: [] };
   if (isRefused(program, permissions)) {
@@ -66,7 +66,7 @@ export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, sl
   }
   const budget = shortBudget(slice.clock, slice.allowance);
   const began = slice.clock.monotonic();
-  const outcome = runRequest({ program, permissions, watched, answers }, keyspace, budget);
+  const outcome = runRequest({ program, permissions, watched, answers, database }, keyspace, budget);
   slice.count(budget.steps);
   if (outcome.kind === 'done') {
     const micros = Math.round(1_000 * (slice.clock.monotonic() - began));

@@ -9,11 +9,13 @@ import type { Blocked } from '../commands/keyspace.js';
 import { Reader, Writer } from '../commands/replies/wire.js';
 import { type Id, idOf, idText } from '../commands/streams/ids.js';
 import { waitingRead } from '../commands/streams/reading.js';
+import { clientKey, storedKey } from '../protocol/databases.js';
 import { ValueType } from '../store/collections.js';
 
 type Args = readonly string[];
 
 export interface Source {
+  /** Mapped as a stored key, even while the cluster has no databases: a wait may outlast that. */
   readonly key: string;
   /** For XREAD, the id after which it reads. Otherwise empty. */
   readonly after: Id;
@@ -46,9 +48,10 @@ export const maxWeight = 2_000;
 export const weightOf = (key: string): number => 1 + (key.length >> 7);
 
 /** `sent`: the command that has found nothing. */
-export function waitOf(sent: Args, { timeoutMs, keys, args = sent }: Blocked): Wait {
+export function waitOf(sent: Args, { timeoutMs, keys, args = sent }: Blocked, database = 0): Wait {
   const name = args[0]!.toLowerCase();
-  const sources = sourcesOf(keys, name === 'xread' ? args.slice(-keys.length) : undefined);
+  const stored = keys.map((key) => storedKey(database, key));
+  const sources = sourcesOf(stored, name === 'xread' ? args.slice(-keys.length) : undefined);
   if (name.startsWith('x'))
     return { ...waitingRead(args), timeoutMs, type: ValueType.stream, tail: [], hasCount: false, sources };
   const hasCount = name.endsWith('mpop');
@@ -76,7 +79,7 @@ function sourcesOf(keys: Args, ids: Args | undefined): Wait['sources'] {
 
 /** The command on these of its sources. */
 export function commandOf({ type, group, head, tail, hasCount }: Wait, sources: readonly Source[]): Args {
-  const keys = sources.map(({ key }) => key);
+  const keys = sources.map(({ key }) => clientKey(key));
   const ids = type === ValueType.stream ? sources.map(({ after }) => (group === undefined ? idText(after) : '>')) : [];
   return [...head, ...(hasCount ? [String(keys.length)] : []), ...keys, ...ids, ...tail];
 }

@@ -28,6 +28,7 @@ import { Failure, nullArray, type Reply } from '../commands/replies/reply.js';
 import { answersRead } from '../commands/streams/reading.js';
 import { Stream } from '../commands/streams/stream.js';
 import type { Timer } from '../env/env.js';
+import { clientKey, databaseOf, storedKey } from '../protocol/databases.js';
 import { ValueType } from '../store/collections.js';
 import { EffectCode, EffectReader, isRound, readRound } from '../store/rounds.js';
 import type { Client } from './client.js';
@@ -99,21 +100,29 @@ class Preview {
   /** The stream that was opened last, because the queues of a key follow each other. */
   #opened: { readonly key: string; readonly stream: Stream } | undefined;
 
-  constructor(keyspace: Keyspace) {
-    this.#keyspace = keyspace;
+  constructor({ store }: Executor['replica'], now: Surroundings) {
+    // A probe must not fail for a key that is refused while databases are being enabled.
+    const databases = now.limits.databases === 'off' ? 'off' : 'on';
+    this.#keyspace = new Keyspace(store, { ...now, limits: { ...now.limits, databases } });
+  }
+
+  /** Selects the database of a source's key too. */
+  #typeOf(key: string): ValueType | undefined {
+    this.#keyspace.select(databaseOf(key));
+    return this.#keyspace.get(clientKey(key))?.type;
   }
 
   /** XREADGROUP fails when its stream is deleted. */
   isGone({ key, group }: Need): boolean {
-    return group !== undefined && this.#keyspace.get(key)?.type !== ValueType.stream;
+    return group !== undefined && this.#typeOf(key) !== ValueType.stream;
   }
 
   /** Whether a command with this need would not block. */
   isReady({ key, type, group, after }: Need): boolean {
-    if (this.#keyspace.get(key)?.type !== type) return group !== undefined;
+    if (this.#typeOf(key) !== type) return group !== undefined;
     if (type !== ValueType.stream) return true;
     try {
-      if (this.#opened?.key !== key) this.#opened = { key, stream: new Stream(this.#keyspace, key) };
+      if (this.#opened?.key !== key) this.#opened = { key, stream: new Stream(this.#keyspace, clientKey(key)) };
       return answersRead(this.#opened.stream, group, after);
     } catch {
       // The stream is damaged, which the attempt tells the client.
@@ -122,9 +131,9 @@ class Preview {
   }
 
   /** Takes what a command would take. */
-  run(args: readonly string[], permissions: Allowed, slice: Slice): void {
+  run({ args, client }: Waiter, permissions: Allowed, slice: Slice): void {
     this.#opened = undefined;
-    runCall({ program: args }, permissions, this.#keyspace, slice);
+    runCall({ program: args, database: client.database }, permissions, this.#keyspace, slice);
   }
 }
 
@@ -364,7 +373,7 @@ export class Waiters {
 
   #notice(effect: EffectReader): void {
     if (effect.code !== EffectCode.put && effect.code !== EffectCode.delete) return;
-    const { key } = effect;
+    const key = this.#executor.limits.databases === 'on' ? effect.key : storedKey(0, effect.key);
     const queues = this.#queues.get(nameOf(key));
     if (queues) for (const queue of queues.values()) this.#touch(queue);
     if (this.#wide.size === 0) return;
@@ -413,8 +422,7 @@ export class Waiters {
   }
 
   #probe(surroundings: Surroundings, slice: Slice): void {
-    const { store } = this.#executor.replica;
-    const preview = new Preview(new Keyspace(store, surroundings));
+    const preview = new Preview(this.#executor.replica, surroundings);
     // A scan must not see what the commands take: their attempts may fail.
     this.#readOn(slice);
     this.#scan(preview, slice);
@@ -495,8 +503,7 @@ export class Waiters {
       ready.sort((a, b) => a.order - b.order);
       waiter.args = commandOf(wait, ready);
     }
-    if (!takesNothing(wait))
-      preview.run(waiter.args, this.#executor.replica.users.permissionsOf(client.identity), slice);
+    if (!takesNothing(wait)) preview.run(waiter, this.#executor.replica.users.permissionsOf(client.identity), slice);
     waiter.isAttempting = true;
     for (const queue of queues.keys()) queue.attempts++;
     this.#wake(waiter);

@@ -15,6 +15,7 @@
  * {"request":"user","name":"app","rules":["on","~app:*"]}   changes a user; without rules, removes it
  * {"request":"script","source":"cmV0dXJuIDE="}   keeps a script of Redis, its bytes in base64; without one, forgets all
  * {"request":"cache","prefix":"cGFnZXMv","evicts":true}   adds or removes a cache; base64; without a prefix, all keys
+ * {"request":"databases"}   enables databases: {"refused":["10.0.0.7:51234 (worker): SELECT 1"]}
  * {"request":"caches"}   lists them: {"caches":[{"prefix":"cGFnZXMv","evictions":0}]}
  * {"request":"backup"}   the node's state follows the answer (src/replica/backup/transfer.ts)
  *
@@ -54,6 +55,10 @@ export interface JoinRequest {
   /** Folder identity, 32 hexadecimal digits. */
   readonly identity: string;
 }
+/** Up to 100 clients of each member whose SELECT was refused, and whose connections are closed now. */
+export interface DatabasesAnswer {
+  readonly refused: readonly string[];
+}
 export type ClusterRequest =
   | JoinRequest
   | { readonly request: 'add'; readonly id: number; readonly address: string }
@@ -65,6 +70,7 @@ export type ClusterRequest =
   | { readonly request: 'cache'; readonly prefix?: string; readonly evicts: boolean }
   | { readonly request: 'report'; readonly id: number }
   | { readonly request: 'caches' }
+  | { readonly request: 'databases' }
   | { readonly request: 'backup' }
   | { readonly request: 'status' };
 
@@ -154,6 +160,7 @@ function readRequest(fields: Fields): ClusterRequest {
     case 'report':
       return { request, id: fields.id('id') };
     case 'caches':
+    case 'databases':
     case 'backup':
     case 'status':
       return { request };

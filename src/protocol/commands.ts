@@ -467,6 +467,7 @@ export const messages = {
   wrongType: 'ERR wrong-type the key holds another type of value than this command works on; TYPE names it',
   valueLost: 'UNKNOWN lost the command was carried out; this node had no memory for the large value in its reply',
   rangeSizes: 'ERR syntax RANGE takes SIZES only without VALUES and REVISIONS, and outside a transaction',
+  enablingDatabases: 'ERR timeout databases are being enabled, and this key begins with seven bytes 0xff; try again',
 } as const;
 export type MessageName = keyof typeof messages;
 export const messageNames = Object.keys(messages) as MessageName[];

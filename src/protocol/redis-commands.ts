@@ -72,7 +72,7 @@ const ofKernel = [
   connection('reset', 1, beforeLogin, 'nothing')
     .with({ forSubscribers: true })
     .docs('6.2.0', fixed, '', 'Makes the connection as a new one'),
-  connection('select', 2, 'loading stale fast', 'connection').docs('1.0.0', fixed, 'index', 'Selects the one database'),
+  connection('select', 2, 'loading stale fast', 'connection').docs('1.0.0', fixed, 'index', 'Selects a database'),
   string('get', 2, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
     .docs('1.0.0', fixed, 'key', 'Answers the value of a key'),
@@ -223,7 +223,7 @@ const ofKernel = [
     .with({ categories: ['keyspace', 'dangerous'] })
     .tips('request_policy:all_shards response_policy:all_succeeded')
     .history(['4.0.0', 'Takes ASYNC'], ['6.2.0', 'Takes SYNC'])
-    .docs('1.0.0', fixed, flushUsage, 'Deletes all keys'),
+    .docs('1.0.0', fixed, flushUsage, 'Deletes all keys of the database'),
   server('flushall', -1, 'write', 'flush')
     .with({ categories: ['keyspace', 'dangerous'] })
     .tips('request_policy:all_shards response_policy:all_succeeded')
@@ -261,6 +261,13 @@ const ofNode = [
     .keys(secondKey, 'OW update')
     .with({ runs: 'executor' })
     .docs('6.2.0', bytes, 'source destination [DB destination-db] [REPLACE]', 'Copies a key'),
+  generic('move', 3, 'write fast', 'update')
+    .keys(oneKey, 'RW access update')
+    .with({ runs: 'executor' })
+    .docs('1.0.0', fixed, 'key db', 'Moves a key to another database'),
+  server('swapdb', 3, 'write fast', 'flush')
+    .with({ categories: ['keyspace', 'dangerous'], runs: 'executor' })
+    .docs('4.0.0', keys, 'index1 index2', 'Swaps the keys of two databases'),
   generic('keys', 2, 'readonly', 'find')
     .with({ categories: ['keyspace', 'dangerous'], runs: 'executor' })
     .tips('request_policy:all_shards nondeterministic_output_order')

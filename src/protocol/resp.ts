@@ -58,8 +58,6 @@ export const respMessages = {
   queued: '+QUEUED',
   wrongArity: "-ERR wrong number of arguments for '\x01' command",
   syntaxError: '-ERR syntax error',
-  databaseRange: '-ERR DB index is out of range',
-  intRange: '-ERR value is out of range, value must between -2147483648 and 2147483647',
   expireTime: "-ERR invalid expire time in '\x01' command",
   offsetRange: '-ERR offset is out of range',
   decrement: '-ERR decrement would overflow',

@@ -49,6 +49,8 @@ export interface WriteGate {
 }
 
 export interface Application {
+  /** On the leader: answers the request `databases` of the cluster exchange. */
+  readonly databases: { enable(): Promise<object> };
   readonly connections: Clients;
   readonly forwarder: Batches;
   readonly rounds: Rounds;

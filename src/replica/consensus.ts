@@ -10,6 +10,7 @@
 
 import { HEADER_BYTES } from '../format/format.js';
 import { writeRecordHeader } from '../log/record.js';
+import { DATABASE_VERSION } from '../protocol/databases.js';
 import { Raft } from '../raft/raft.js';
 import type { Membership, MembershipRefusal, NodeId, Proposal, Ready } from '../raft/types.js';
 import { type Config, USERS_VERSION } from '../store/config.js';
@@ -18,6 +19,7 @@ import type { PeerMessage } from '../transport/types.js';
 import { foundingLimit } from './health/memory.js';
 import { formatMembers, foundingMembers } from './membership/members.js';
 import type { Replica } from './replica.js';
+import { formatSettings } from './settings.js';
 import { leaseClock } from './time/lease-clock.js';
 import { LogTime } from './time/log-time.js';
 import { ticksPerHeartbeat } from './time/ticker.js';
@@ -168,6 +170,7 @@ export class Consensus {
     const members = formatMembers(foundingMembers(founders));
     const limitBytes = foundingLimit(options);
     const version = versions.founding(founders.map(({ id }) => id));
+    const settings = (version ?? 0) >= DATABASE_VERSION ? { settings: formatSettings({ databases: 'on' }) } : {};
     // On a network with TLS, nothing is allowed before an administrator has allowed it. Every program that knows TLS
     // knows users.
     if (env.network.tls?.asksClients)
@@ -176,7 +179,8 @@ export class Consensus {
         members,
         version: Math.max(version ?? 0, USERS_VERSION),
         users: formatUsers(closedUsers),
+        ...settings,
       });
-    return store.configRecord({ limitBytes, members, version });
+    return store.configRecord({ limitBytes, members, version, ...settings });
   }
 }

@@ -29,9 +29,11 @@ import { Replica } from '../replica/replica.js';
 import { Connections } from './clients/connections.js';
 import { controlReply, statusReply } from './clients/status.js';
 import { WaitTimer } from './clients/wait-timer.js';
-import { FoundingCaches } from './founding-caches.js';
+import { Databases } from './databases.js';
+import { FoundingSettings } from './founding-settings.js';
 import { PubSub } from './pubsub/pubsub.js';
 import { LeaderAnnouncer } from './requests/discovery.js';
+import { KeyCounts } from './requests/key-counts.js';
 import { answerMembers, carryOut, redisReply } from './requests/requests.js';
 import { lookUp } from './requests/server-calls.js';
 import { Statistics } from './requests/statistics.js';
@@ -59,7 +61,9 @@ export class Node implements Application, Server {
   readonly rounds: Rounds;
   readonly lease: WriteGate;
   readonly isBatch = isBatch;
-  readonly #foundingCaches: FoundingCaches;
+  readonly databases: Databases;
+  readonly keyCounts = new KeyCounts(this);
+  readonly foundingSettings: FoundingSettings;
   readonly #waits: WaitTimer;
   readonly #announcer = new LeaderAnnouncer(this);
   readonly #onFailure: (error: Error) => void;
@@ -80,7 +84,8 @@ export class Node implements Application, Server {
     this.connections = new Connections(this);
     this.pubsub = new PubSub(this);
     this.statistics = new Statistics(this);
-    this.#foundingCaches = new FoundingCaches(this);
+    this.databases = new Databases(this);
+    this.foundingSettings = new FoundingSettings(this);
     this.#waits = new WaitTimer(this.replica);
     answerAdministration(this);
     answerMembers(this);
@@ -118,7 +123,8 @@ export class Node implements Application, Server {
 
   /** A client is gone. */
   forget(client: Client): void {
-    void this.pubsub.forget(client);
+    if (client.protocol === 'resp') void this.pubsub.forget(client);
+    this.databases.forget(client);
   }
 
   answerRequest(line: string, answer: (line: string) => void): void {
@@ -172,10 +178,12 @@ export class Node implements Application, Server {
 
   applied(records: readonly Uint8Array[]): void {
     this.executor.applied(records);
+    this.databases.refresh();
   }
 
   loaded(): void {
     this.executor.loaded();
+    this.databases.refresh();
   }
 
   proceed(): boolean {
@@ -185,7 +193,7 @@ export class Node implements Application, Server {
 
   endIteration(): void {
     this.#waits.look();
-    this.#foundingCaches.look();
+    this.foundingSettings.look();
     this.executor.hits.report();
     this.executor.entryLimit.look();
   }
@@ -193,6 +201,8 @@ export class Node implements Application, Server {
   everySecond(now: number): void {
     this.connections.look(now);
     this.statistics.look(now);
+    this.databases.look();
+    this.keyCounts.look();
     this.localAdmin.look();
     this.#announcer.look();
     this.pubsub.relay.look();

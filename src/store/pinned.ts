@@ -5,8 +5,10 @@
  * Invariant: the store releases a pin by itself when it loads a snapshot or runs out of memory, and reads return
  * arbitrary data after that. So what a thread has computed counts only if `release` then says that the pin was held.
  */
+
 import type { Latin1Buffer } from '../format/latin1.js';
 import { attachKernel, type KernelExports, type SharedKernel } from '../kernel/kernel.js';
+import { MAX_STORED_KEY_BYTES } from '../protocol/databases.js';
 import type { ValueType } from './collections.js';
 
 /** Plain data and shared memory, to send to the thread. */
@@ -37,8 +39,6 @@ export interface PinnedRecord {
   readonly deadline: number;
 }
 
-/** No key has more bytes. */
-const maxKeyBytes = 65_536;
 /** In the length of a key: it is that of a page (assembly/table/record.ts). */
 const pageFlag = 1 << 28;
 const noValue = 0xffff_ffff;
@@ -75,7 +75,7 @@ export class PinnedReader {
   }
 
   read(key: string): PinnedRecord | undefined {
-    const value = key.length > maxKeyBytes ? undefined : this.#value(key, 0);
+    const value = key.length > MAX_STORED_KEY_BYTES ? undefined : this.#value(key, 0);
     if (value === undefined) return undefined;
     const view = this.#view;
     const { found } = this.#at;
@@ -102,7 +102,7 @@ export class PinnedReader {
     const { keys, results, entries, more } = this.#at;
     for (let next = from; found.length < limit; ) {
       // One byte more than any key has orders a bound like all of its bytes.
-      this.#put(to.slice(0, maxKeyBytes + 1), this.#put(next.slice(0, maxKeyBytes + 1), keys));
+      this.#put(to.slice(0, MAX_STORED_KEY_BYTES + 1), this.#put(next.slice(0, MAX_STORED_KEY_BYTES + 1), keys));
       this.#run(this.#exports.readRange!, Math.min(limit - found.length, 1_024));
       let at = results;
       for (let left = this.#view.getUint32(entries, true); left > 0; left--) {

@@ -94,6 +94,7 @@
 
 import { HEADER_BYTES } from '../format/format.js';
 import type { Crc32c } from '../log/types.js';
+import type { DatabaseMode } from '../protocol/databases.js';
 import type { Permissions } from '../protocol/permissions.js';
 import type { ValueType } from './collections.js';
 import type { Config } from './config.js';
@@ -132,7 +133,7 @@ export interface VersionRange {
   readonly newest: number;
 }
 /** The versions by which this program's stores can apply entries. */
-export const versions: VersionRange = { oldest: 1, newest: 9 };
+export const versions: VersionRange = { oldest: 1, newest: 10 };
 
 /** Entry types: byte 48 of the header. */
 export const EntryType = { noop: 0, data: 1, config: 2, round: 3 } as const;
@@ -338,6 +339,11 @@ export interface Store extends Snapshots {
    * has subscriptions. With these and version 2, the node answers every command.
    */
   setProtocol(slot: number, version: 2 | 3, subscribes: boolean): void;
+  setDatabaseMode(mode: DatabaseMode): void;
+  /** Only the kernel's front serves databases other than 0. */
+  setDatabase?(slot: number, database: number): void;
+  /** Whether a connection has sent what databases give another meaning. */
+  predatesDatabases(slot: number): boolean;
   /** The node refuses a command between MULTI and EXEC: the EXEC of this RESP connection carries out nothing. */
   markExecAborted(slot: number): void;
   /**
@@ -523,6 +529,8 @@ export interface Store extends Snapshots {
   revisionOf(key: string, timeMs: number): number;
   /** Likewise its type. */
   typeOf(key: string, timeMs: number): ValueType | undefined;
+  /** Its deadline; 0: none. */
+  deadlineOf?(key: string, timeMs: number): number;
   /** The number of such keys. While an entry is partly applied, it is their number at `logTime`. */
   count(timeMs: number): number;
   /** The published record of a session (session-record.ts), if it is live at `timeMs`. */

@@ -16,6 +16,7 @@
 import { pad4 } from '../format/format.js';
 import { type Latin1Buffer, latin1View } from '../format/latin1.js';
 import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
+import { type DatabaseMode, databaseModes } from '../protocol/databases.js';
 import { type Permissions, Refusal, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
 import { redisCommands } from '../protocol/redis-commands.js';
 import { type MonitorVisitor, readMonitored } from './excerpts.js';
@@ -117,6 +118,18 @@ export class WasmFront {
 
   setProtocol(slot: number, version: 2 | 3, subscribes: boolean): void {
     this.exports.setProtocol!(slot, version, subscribes ? 1 : 0);
+  }
+
+  setDatabaseMode(mode: DatabaseMode): void {
+    this.exports.setDatabaseMode!(databaseModes.indexOf(mode));
+  }
+
+  setDatabase(slot: number, database: number): void {
+    this.exports.setDatabase!(slot, database);
+  }
+
+  predatesDatabases(slot: number): boolean {
+    return this.exports.predatesDatabases!(slot) !== 0;
   }
 
   markExecAborted(slot: number): void {

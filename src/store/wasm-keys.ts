@@ -6,11 +6,10 @@
 import { pad4 } from '../format/format.js';
 import { type Latin1Buffer, latin1View } from '../format/latin1.js';
 import type { Kernel } from '../kernel/kernel.js';
+import { MAX_STORED_KEY_BYTES } from '../protocol/databases.js';
 import type { ValueType } from './collections.js';
 import { type Found, type KeyRange, type OnSkip, type SampledKey, SKIPPED_KEYS } from './store.js';
 
-/** The size of the region ARGS, and so of the longest key. */
-const MAX_KEY_BYTES = 65_536;
 /** A loop copies such a key in less time than a call into the runtime takes. */
 const SHORT_KEY_BYTES = 32;
 /** Keys that one call examines at most, and at least. */
@@ -38,7 +37,7 @@ export class WasmKeys {
 
   /** See `Store.read`. `kind`: 0 for a user's record of any type, or else one of `Kind`. */
   read(key: string, kind: number, timeMs: number, pinnedRevision = 0): Found | undefined {
-    if (key.length > MAX_KEY_BYTES) return undefined;
+    if (key.length > MAX_STORED_KEY_BYTES) return undefined;
     const length = this.kernel.exports.findValue!(this.putKey(key), kind, timeMs, pinnedRevision);
     if (length < 0) return undefined;
     const { argsAt, f64 } = this;
@@ -52,7 +51,7 @@ export class WasmKeys {
     const { u32 } = this;
     const args = this.argsAt / 4;
     const keys: string[] = [];
-    let isAfter = from.length > MAX_KEY_BYTES;
+    let isAfter = from.length > MAX_STORED_KEY_BYTES;
     let skipped = 0;
     for (let start = from, least = MIN_EXAMINED; keys.length < limit; least *= 2, isAfter = true) {
       const examined = Math.min(Math.max(limit - keys.length, least), MAX_EXAMINED);
@@ -114,16 +113,22 @@ export class WasmKeys {
     return this.revisionOf(key, timeMs) === 0 ? undefined : (this.u32[this.argsAt / 4 + 1] as ValueType);
   }
 
+  /** See `Store.deadlineOf`. */
+  deadlineOf(key: string, timeMs: number): number {
+    return this.revisionOf(key, timeMs) === 0 ? 0 : this.f64[this.argsAt / 8 + 2]!;
+  }
+
   /** See `Store.revisionOf`. */
   revisionOf(key: string, timeMs: number): number {
-    if (key.length > MAX_KEY_BYTES || this.kernel.exports.findValue!(this.putKey(key), 0, timeMs, 0) < 0) return 0;
+    if (key.length > MAX_STORED_KEY_BYTES || this.kernel.exports.findValue!(this.putKey(key), 0, timeMs, 0) < 0)
+      return 0;
     return this.f64[this.argsAt / 8 + 1]!;
   }
 
   /** Copies a key, or as much of it as fits, to ARGS. Returns the number of bytes. */
   private putKey(key: string): number {
     const { bytes, argsAt } = this;
-    if (key.length > SHORT_KEY_BYTES) return bytes.latin1Write(key, argsAt, MAX_KEY_BYTES);
+    if (key.length > SHORT_KEY_BYTES) return bytes.latin1Write(key, argsAt, MAX_STORED_KEY_BYTES);
     for (let at = 0; at < key.length; at++) bytes[argsAt + at] = key.charCodeAt(at);
     return key.length;
   }

@@ -281,7 +281,7 @@ describe('the commit of a long script', () => {
 describe('a batch', () => {
   const source = 'return 1';
   const sequenced = { session: 2 ** 40, sequence: 300, lowest: 299, ordered: true };
-  const call = { watched: undefined, answers: undefined, sequenced: undefined, needsSources: false };
+  const call = { database: 15, watched: undefined, answers: undefined, sequenced: undefined, needsSources: false };
   const run: Run = {
     identity: { user: 'zoë', isProved: true },
     encoding: { protocol: 'line', version: 2, isRaw: true },

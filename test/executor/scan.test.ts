@@ -194,6 +194,7 @@ describe('a listing past very many keys that are deleted but not freed', () => {
     const executor = {
       replica: { store, now: () => 0 },
       matcher,
+      limits: { databases: 'on' },
       reading: { behindBarrier: async () => {}, again },
     } as unknown as Executor;
     expect(await listings[words[0]!]!(words, executor, 'all')).toEqual(reply);

@@ -73,7 +73,7 @@ const rareCommands = [
   ['SET', 'a', '3', 'IFNE', '2'],
   ['DELEX', 'a', 'IFEQ', '1'],
   ['DELEX', 'a', 'IFNE', '1'],
-  ['SELECT', '1'],
+  ['SELECT', '0'],
   ['GET', longKey],
   ['MSET', 'a', '1', longKey, '1'],
   ['SET', 'a', `${longest}v`],

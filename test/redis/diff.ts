@@ -235,6 +235,9 @@ export async function run(plan: Plan): Promise<Outcome> {
   }
 }
 
+const selecting = (database: number): RandomStep[] =>
+  (['a', 'b'] as const).map((connection) => ({ connection, words: ['select', String(database)] }));
+
 function caseOf(name: string, dice: Dice): { steps: readonly RandomStep[]; family: Family | undefined } {
   const [large, family] = [largeFamilies[name], families[name]];
   if (large) return { steps: largeCase(dice, large), family: large };
@@ -251,7 +254,8 @@ async function compare(players: readonly [Player, Player], plan: Plan): Promise<
   for (let i = 0; commands < plan.commands && known.size < maxShown; i++) {
     const dice = new Dice(plan.seed * 1_000_003 + i);
     const protocol = dice.of<Protocol>(2, 3);
-    const { steps, family } = caseOf(order[i % order.length]!, dice);
+    const { steps: drawn, family } = caseOf(order[i % order.length]!, dice);
+    const steps = dice.once(3) ? [...selecting(dice.of(1, 15)), ...drawn] : drawn;
     commands += steps.length;
     if (!(await differenceIn(steps, players, protocol, family, sizes))) continue;
     const short = await shortest(

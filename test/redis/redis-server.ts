@@ -9,7 +9,7 @@ import { RespConnection, type Server } from './play.js';
 
 const missing = 'redis-server was not found. Install Redis 7.0; on Debian: apt-get install redis-server';
 
-export const settings = { save: '', appendonly: 'yes', databases: 1, maxmemory: 256 * 1024 ** 2 };
+export const settings = { save: '', appendonly: 'yes', databases: 16, maxmemory: 256 * 1024 ** 2 };
 
 /** Does something with a server that accepts connections on this port. */
 export async function withRedis<T>(port: number, use: (server: Server, version: string) => Promise<T>): Promise<T> {

@@ -68,6 +68,7 @@ class Member {
     };
     const no = () => false;
     return {
+      databases: { enable: async () => ({}) },
       connections: {
         connected: 0,
         limiter: { maxConnections: 0 },

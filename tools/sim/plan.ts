@@ -36,6 +36,8 @@ export interface Plan {
   readonly hasMediumScripts: boolean;
   /** Whether a cache keeps the data at the memory limit. */
   readonly hasCache: boolean;
+  /** Whether clients use databases other than 0. */
+  readonly hasDatabases: boolean;
   /** The newest data version that the nodes know at first, and when, in ms of faults, their rolling upgrade begins. */
   readonly upgrade: { readonly from: number; readonly at: number } | undefined;
   /** The duration of the faults, in simulated ms. */
@@ -115,6 +117,7 @@ export function planOf(seed: number | string, options: PlanOptions): Plan {
     isNearlyFull,
     hasMediumScripts: new SeededRandom(`${seed}/scripts`).chance(0.15),
     hasCache: !hasSmallDisks && !isNearlyFull && new SeededRandom(`${seed}/cache`).chance(0.25),
+    hasDatabases: new SeededRandom(`${seed}/databases`).chance(0.35),
     upgrade: older.chance(0.2) ? { from: older.pick([6, 7]), at: older.between(0.1, 0.6) * ms } : undefined,
     ms,
     conditions: {

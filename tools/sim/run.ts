@@ -27,6 +27,7 @@ import { Bulk } from './workloads/bulk.js';
 import { Caches, cacheLimitBytes } from './workloads/caches.js';
 import { Calls } from './workloads/calls.js';
 import { Coordination } from './workloads/coordination.js';
+import { Databases } from './workloads/databases.js';
 import { Deadlines } from './workloads/deadlines.js';
 import { Freshness } from './workloads/freshness.js';
 import { Large } from './workloads/large.js';
@@ -106,6 +107,7 @@ class SeedRun {
   readonly #bulk: Bulk;
   readonly #large: Large;
   readonly #caches: Caches;
+  readonly #databases: Databases;
   readonly #census: Census;
   readonly #tell: (subject: string, what: string) => void;
   readonly #onFault: (fault: PlannedFault) => void;
@@ -160,6 +162,7 @@ class SeedRun {
     this.#bulk = new Bulk(this.#works);
     this.#large = new Large(this.#works);
     this.#caches = new Caches(this.#works);
+    this.#databases = new Databases(this.#works);
   }
 
   async run(): Promise<RunReport> {
@@ -172,6 +175,7 @@ class SeedRun {
     if (this.#plan.isNearlyFull) this.#bulk.start();
     if (options.thresholds) this.#large.start();
     if (this.#plan.hasCache) this.#caches.start();
+    if (this.#plan.hasDatabases) this.#databases.start();
     this.#singles.start(clients);
     // The store in JavaScript has no changes to watch.
     if (!this.#plan.stores.includes('js')) this.#coordination.start();
@@ -461,6 +465,7 @@ class SeedRun {
         ...this.#backups.counts,
         ...this.#bulk.counts,
         ...this.#caches.counts,
+        ...this.#databases.counts,
         ...this.#census.counts,
         'fresh reads': this.#freshness.reads,
       },

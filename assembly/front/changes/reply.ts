@@ -8,7 +8,7 @@ import { putByte, putInteger, replyBegin, replyDrop, replyEnd, replyOver, reserv
 import { COLON, putBulk, putHead, putNull, STAR } from '../resp/reply';
 import { RespMsg } from '../resp/messages';
 import { respText, respTextLength } from '../resp/texts';
-import { isFor, scan } from './scan';
+import { clientKey, clientKeyLength, isFor, scan } from './scan';
 import { Watcher } from './watcher';
 import { F_SCRATCH, OWN } from '../../layout';
 import * as ring from '../../table/ring';
@@ -84,7 +84,7 @@ function putLineChange(change: ring.Change, i: u32): void {
   put(ascii('["'));
   put(nameOf(change.type));
   put(ascii('",'));
-  putJsonString(change.key, change.keyLength);
+  putJsonString(clientKey(change), clientKeyLength(change));
   putByte(COMMA);
   const message = typeMessage(change);
   if (change.type == ring.CHANGE_SET) putJsonString(change.key + change.keyLength, change.valueLength);
@@ -127,7 +127,7 @@ function beginResp(isResp3: bool): void {
 function putRespChange(change: ring.Change, isResp3: bool): void {
   putHead(STAR, 4);
   putRespName(nameOf(change.type));
-  putBulk(change.key, change.keyLength);
+  putBulk(clientKey(change), clientKeyLength(change));
   const message = typeMessage(change);
   if (change.type == ring.CHANGE_SET) putBulk(change.key + change.keyLength, change.valueLength);
   else if (message != 0) putBulk(respText(message) + 1, respTextLength(message) - 1);

@@ -1,4 +1,7 @@
 /** Finds the part of the ring that the next reply to a watcher covers. */
+import { databaseOf, prefixLength } from '../stored-keys';
+import { selected } from '../databases';
+import { conn } from '../conn';
 import { front } from '../front';
 import { firstPrefixOf } from './prefixes';
 import { Watcher } from './watcher';
@@ -30,7 +33,17 @@ const CHANGES_PER_KEY: u32 = 16;
 const MAX_BYTES: u32 = 256 << 10;
 
 export function isFor(w: Watcher, change: Change): bool {
-  return change.type == CHANGE_FLUSH || !!firstPrefixOf(w.set, change.key, change.keyLength);
+  if (change.type == CHANGE_FLUSH) return true;
+  if (databaseOf(change.key, change.keyLength) != selected(conn(w.slot))) return false;
+  return !!firstPrefixOf(w.set, clientKey(change), clientKeyLength(change));
+}
+
+export function clientKey(change: Change): u32 {
+  return change.key + prefixLength(change.key, change.keyLength);
+}
+
+export function clientKeyLength(change: Change): u32 {
+  return change.keyLength - prefixLength(change.key, change.keyLength);
 }
 
 /** The change at the watcher's position, or the first one of a later revision; 0: there is none. */

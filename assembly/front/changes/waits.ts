@@ -13,6 +13,7 @@ import { replyWith } from '../place';
 import { deferRead } from '../reads/deferred';
 import { refuseRead } from '../reads/published';
 import { allPrefixes, firstPrefixOf, nextPrefixOf, prefixes, prefixesInit } from './prefixes';
+import { clientKey, clientKeyLength } from './scan';
 import { advance, freeWatcher, NOW, POLL_BYTES, PollRequest, polls, Watcher, watcherFor, watcherOf } from './watcher';
 import { Err } from '../../apply/errors';
 import { CHANGES } from '../../apply/requests';
@@ -129,8 +130,9 @@ function notice(change: Change): void {
   const endsWait = change.type != CHANGE_TOUCH;
   const notified = polls.pass + (endsWait ? 1 : 0);
   const set = allPrefixes();
-  const key = change.key;
-  const length = change.keyLength;
+  // Listeners in other databases are notified too, and their scans find nothing.
+  const key = clientKey(change);
+  const length = clientKeyLength(change);
   for (let found = firstPrefixOf(set, key, length); found; found = nextPrefixOf(set, key, length)) {
     if (found.notified >= notified) continue;
     found.notified = notified;

@@ -1,4 +1,5 @@
 /** Arguments of commands: errors about them, options and numbers. */
+import { isMapped } from '../stored-keys';
 import { Msg } from '../messages';
 import { replyWithNumber, replyWithWord } from '../place';
 import { isInteger, parseInteger } from '../../apply/operations/integer';
@@ -16,8 +17,9 @@ export function errorWord(c: Connection, message: u32, w: Word): u32 {
   return replyWithWord(c, message, w.start, w.length);
 }
 
+/** The limit of keys applies to the client's key, and only those within it are mapped. */
 export function tooLong(w: Word, maxLength: u32): bool {
-  return w.length > maxLength;
+  return w.length > maxLength && !isMapped(w);
 }
 
 export function keyError(c: Connection, w: Word): u32 {

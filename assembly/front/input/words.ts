@@ -5,6 +5,7 @@
  * A few words fit in the fixed state. For more, and for the texts, memory is allocated as for any client, so a
  * command whose words do not fit is refused with an error. `endWords` frees unusually large buffers.
  */
+import { databases, dropStoredKeys, isMapped, PREFIX_BYTES } from '../stored-keys';
 import { copyLoose, FAIL_WORDS, FEW_WORDS } from '../front';
 import { heapFree, heapAllocate } from '../heap';
 import { check, pad4 } from '../../memory/memory';
@@ -48,8 +49,21 @@ export function putWord(dst: usize, w: Word): usize {
   return dst + w.length;
 }
 
-/** Bytes that all words take in a request for the host (output.ts). */
+/** Makes the words the client's keys again. Their bytes stay in the buffer until `dropStoredKeys`. */
+export function unmapKeys(): void {
+  if (databases.bytes == 0) return;
+  for (let i: u32 = 1, n = wordCount(); i < n; i++) {
+    const w = word(i);
+    if (!isMapped(w)) continue;
+    w.start += PREFIX_BYTES;
+    w.length -= PREFIX_BYTES;
+  }
+  databases.bytes = 0;
+}
+
+/** Bytes that all words take in a request for the host (output.ts), which gets the client's keys. */
 export function allWordsBytes(): u32 {
+  unmapKeys();
   let bytes: u32 = 0;
   for (let i: u32 = 0, n = wordCount(); i < n; i++) bytes += 4 + pad4(word(i).length);
   return bytes;
@@ -143,6 +157,7 @@ function dropText(): void {
 
 /** Frees the memory that only a command with many words or long texts needs. */
 export function endWords(): void {
+  dropStoredKeys();
   if (words.capacity > FEW_WORDS || words.textBytes > KEPT_TEXT) trim();
 }
 

@@ -53,6 +53,11 @@ function wordsOf(clause: u32): u32 {
   return 2 + popcnt(clause & (HAS_VALUE | HAS_REVISION | HAS_TIME));
 }
 
+/** The same for the clause that a word names. */
+export function clauseWords(name: Word): u32 {
+  return wordsOf(clauseOf(name));
+}
+
 function isCondition(clause: u32): bool {
   return clause >> EFFECT == 0;
 }

@@ -3,6 +3,7 @@
  *
  * A list can also be written element by element, so that a long one needs no outcome that holds all of it.
  */
+import { prefixLength } from '../stored-keys';
 import { putJsonString } from './json';
 import { Msg } from '../messages';
 import { putByte, putInteger, putText, replyOver, replyRestart, reserve, wrote } from '../output';
@@ -209,7 +210,8 @@ function putWordMessage(id: u32, word: usize, length: u32): void {
   const whole = messageLength(id);
   const before = beforeMark(text, whole, 1);
   putText(text, before);
-  putJsonString(word, min(length, outcomes.SHOWN));
+  const skipped = id == Err.CONFLICT ? prefixLength(word, length) : 0;
+  putJsonString(word + skipped, min(length, outcomes.SHOWN) - skipped);
   if (length > outcomes.SHOWN) {
     const at = reserve(4);
     store<u32>(at - 1, CUT);

@@ -17,13 +17,14 @@ import { draftBeginFor, draftDrop, draftStart, outputAt, putText } from '../outp
 import { orderWrites } from '../txn/own';
 import { txnUsed } from '../txn/txn';
 import {
-  boundDigest, COUNTS, findNext, IN_TRANSACTION, Listing, NO_SPACE, noteWalk, PAGE, STOPPED, UNFINISHED, Walk,
-  walkBegin, walkDrop, walkKeys, WITH_SIZES, WITH_VALUES,
+  boundDigest, COUNTS, countsAll, findNext, IN_TRANSACTION, Listing, NO_SPACE, noteWalk, PAGE, putClientKey, STOPPED,
+  UNFINISHED, Walk, walkBegin, walkDrop, walkKeys, WITH_SIZES, WITH_VALUES,
 } from './walks';
 import { Err } from '../../apply/errors';
-import { putBytesAt, putError, putInteger, putNil } from '../../apply/outcomes';
+import { putError, putInteger, putNil } from '../../apply/outcomes';
 import { KEYS, listEnd, requestKind } from '../../apply/requests';
 import { ownChannel } from '../../memory/fronts';
+import { visible } from '../../table/version';
 import { localOutcome } from '../local-reply';
 
 /** Maximum number of keys that one slice of KEYS or COUNT examines. */
@@ -88,6 +89,11 @@ export function dropAllWalks(): void {
 
 /** Does one slice of KEYS or COUNT. */
 function walkSlice(request: Listing, walk: Walk): bool {
+  if (countsAll(request, walk)) {
+    walk.found = <u32>visible.keys;
+    answerWalk(request, walk);
+    return finish(request);
+  }
   const counts = (request.flags & COUNTS) != 0;
   if (!counts) draftBeginFor(request.slot);
   let outcome = walkKeys(request, walk, SLICE);
@@ -151,7 +157,7 @@ function pageSlice(c: Connection, request: Listing, walk: Walk): bool {
     dropList();
     return refuse(request, problem);
   }
-  if (outcome == STOPPED) putBytesAt(localOutcome(), 0, walk.at, walk.atLength);
+  if (outcome == STOPPED) putClientKey(localOutcome(), walk.at, walk.atLength);
   else putNil(localOutcome(), 0);
   endPage();
   countReply(c, true);

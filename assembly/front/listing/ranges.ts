@@ -2,6 +2,8 @@
  * The commands that list keys: KEYS, COUNT and RANGE. They become requests of the gathering reads (listing.ts). In a
  * transaction, and with STALE, the state that they see is available already, so they join the deferred reads at once.
  */
+import { firstKey } from '../databases';
+import { mayHaveDatabases, PREFIX_BYTES } from '../stored-keys';
 import { beginsWith, errorWord, isNumber, isOption, keyError, numberIn, tooLong } from '../input/arguments';
 import { deferRead } from '../reads/deferred';
 import { Cause, Connection, connIdle, connJoined, connSlot, Flag } from '../conn';
@@ -63,7 +65,7 @@ export function keysCommand(c: Connection): u32 {
 export function countCommand(c: Connection): u32 {
   const prefix: Word | null = wordCount() == 1 ? null : word(1);
   if (prefix != null && tooLong(prefix, front.maxKey)) return keyError(c, prefix);
-  if (c.txn != null || (prefix != null && prefix.length != 0)) {
+  if (c.txn != null || mayHaveDatabases() || (prefix != null && prefix.length != 0)) {
     return listing(c, COUNTS, u32.MAX_VALUE, prefix, false, prefix, true);
   }
   const cause = readCause(c);
@@ -123,7 +125,9 @@ function listing(
   to: Word | null,
   isPrefix: bool,
 ): u32 {
-  const bytes = <u32>offsetof<Listing>() + pad4(lengthOf(from) + (after ? 1 : 0)) + pad4(lengthOf(to));
+  if (from == null) from = firstKey(c);
+  const endBytes = max(pad4(lengthOf(to)), PREFIX_BYTES);
+  const bytes = <u32>offsetof<Listing>() + pad4(lengthOf(from) + (after ? 1 : 0)) + endBytes;
   const txn = c.txn;
   const needsIndex = txn == null && ((flags & MAY_BE_STALE) == 0 || isUnloaded() || front.refusesStale != 0);
   let at: usize;

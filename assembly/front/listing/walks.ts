@@ -4,6 +4,8 @@
  * The digest is for COMMIT, which fails if the range has changed by then. It covers the keys up to where the listing
  * has stopped, and not those that the transaction has only written itself.
  */
+import { hasDatabases, PREFIX_BYTES, prefixLength, prefixOf } from '../stored-keys';
+import { selected } from '../databases';
 import { addElement } from '../answer';
 import { conn } from '../conn';
 import { SCAN_BASE } from '../../layout';
@@ -48,7 +50,7 @@ export class Listing {
   /** Null until it has begun. */
   walk: Walk | null;
   fromLength: u32;
-  /** The range ends before `to`. With length 0, it includes the last key. */
+  /** The range ends before `to`. With length 0, it includes the last key of its database. */
   toLength: u32;
 
   get from(): usize { return changetype<usize>(this) + offsetof<Listing>(); }
@@ -134,6 +136,10 @@ export function walkBegin(request: Listing): u32 {
   memory.fill(block, 0, WALK_BYTES);
   const walk = changetype<Walk>(block);
   request.walk = walk;
+  if (request.toLength == 0 && hasDatabases()) {
+    store<u64>(request.to, prefixOf(selected(conn(request.slot)) + 1));
+    request.toLength = PREFIX_BYTES;
+  }
   if (txn != null) {
     if (isOld) txn.readOnly = Msg.OLD_VERSION;
     walk.revision = txn.revision;
@@ -306,7 +312,7 @@ function putFound(
   if ((flags & COUNTS) != 0) return;
   const reply = localOutcome();
   if ((flags & WITH_VALUES) != 0) putElements(reply, 0, VALUES, (flags & WITH_REVISIONS) != 0 ? 4 : 2, 0);
-  putBytesAt(reply, 0, key, length);
+  putClientKey(reply, key, length);
   if (bytes == NO_VALUE) putNil(reply, 0);
   else if ((flags & WITH_VALUES) != 0) putBytesAt(reply, 0, value, bytes);
   if ((flags & WITH_REVISIONS) != 0) {
@@ -316,12 +322,25 @@ function putFound(
   addElement(null, found);
 }
 
+export function putClientKey(reply: usize, key: usize, length: u32): void {
+  const skipped = prefixLength(key, length);
+  putBytesAt(reply, 0, key + skipped, length - skipped);
+}
+
+/** Whether a walk that has just begun counts every published key, so that the table's total answers it. */
+export function countsAll(request: Listing, walk: Walk): bool {
+  if (request.flags != COUNTS || request.fromLength != 0 || walk.at != 0 || walk.revision != published()) return false;
+  if (request.toLength == 0) return true;
+  listKeys(<u32>request.to, request.toLength, FROM, 1, walk.revision, walk.time);
+  return !lastExamined();
+}
+
 /** Writes a key with its logical size, pages included; with null if its head does not know their size. */
 function putSize(walk: Walk, record: RecordHeader): void {
   const pages: u64 = pagesId(record) == 0 ? 0 : pageBytes(record);
   const reply = localOutcome();
   putElements(reply, 0, VALUES, 2, 0);
-  putBytesAt(reply, 0, record.key, record.keyLength);
+  putClientKey(reply, record.key, record.keyLength);
   if (pages == UNKNOWN_PAGE_BYTES) putNil(reply, 0);
   else putInteger(reply, 0, <i64>(pages + logicalSize(record.keyLength + record.valueLength)));
   addElement(null, walk.found);

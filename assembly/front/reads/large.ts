@@ -5,6 +5,7 @@
  * Only the first deferred read of a connection is handed over. It stays in the list, with the kind HANDED_OVER, until
  * the host has released the connection. So later reads wait behind it, and later writes wait for an idle connection.
  */
+import { prefixLength } from '../stored-keys';
 import { Connection, connSlot, Flag } from '../conn';
 import { front } from '../front';
 import { heapAllocate, heapFree } from '../heap';
@@ -55,9 +56,11 @@ export function handOver(c: Connection, request: usize): void {
   const transform = nextTransform(c);
   const isMany = requestKind(request) == MGET;
   const keys = isMany ? request + 8 : request + 4;
-  const keysBytes = <u32>(request + 8 + pad4(load<u32>(request, 4)) - keys);
+  const keysEnd = request + 8 + pad4(load<u32>(request, 4));
+  let keysBytes: u32 = 0;
   let words: u32 = transform == RANGE ? 3 : 1;
-  for (let key = keys; key < keys + keysBytes; key += 4 + pad4(load<u32>(key))) words++;
+  for (let key = keys; key < keysEnd; key += 4 + pad4(load<u32>(key)), words++)
+    keysBytes += 4 + pad4(load<u32>(key)) - prefixLength(key + 4, load<u32>(key));
   const bounds = OWN + F_SCRATCH;
   const end = transform == RANGE ? putNumber(putNumber(bounds, rangeBound(c, 0)), rangeBound(c, 1)) : bounds;
   const name: u64 = isMany ? ascii('MGET')
@@ -66,11 +69,22 @@ export function handOver(c: Connection, request: usize): void {
   const at = requestSpace(connSlot(c), words, 4 + pad4(nameLength) + keysBytes + <u32>(end - bounds));
   store<u32>(at, nameLength);
   store<u64>(at, name, 4);
-  memory.copy(at + 4 + pad4(nameLength), keys, keysBytes);
+  putClientKeys(at + 4 + pad4(nameLength), keys, keysEnd);
   memory.copy(at + 4 + pad4(nameLength) + keysBytes, bounds, end - bounds);
   if (transform != PLAIN) dropFirstTransform(c);
   store<u32>(request, connSlot(c) | (HANDED_OVER << 16));
   c.flags |= Flag.CONTROL | Flag.IN_RUN;
+}
+
+/** Writes the stored keys of a request as words without their prefixes. */
+function putClientKeys(to: usize, first: usize, end: usize): void {
+  for (let key = first; key < end; key += 4 + pad4(load<u32>(key))) {
+    const skipped = prefixLength(key + 4, load<u32>(key));
+    const length = load<u32>(key) - skipped;
+    store<u32>(to, length);
+    memory.copy(to + 4, key + 4 + skipped, length);
+    to += 4 + pad4(length);
+  }
 }
 
 /** Writes a number as a word of a request. Returns the address after it. */

@@ -1,4 +1,6 @@
 /** RESP commands on keys of any type: deletion, existence, and deadlines. */
+import { mayHaveDatabases } from '../stored-keys';
+import { notePredating } from '../databases';
 import { isNumber, keyError, numberIn, tooLong } from '../input/arguments';
 import { Cause, Connection, Flag } from '../conn';
 import { delCommand, keyRead, keysRead } from '../commands';
@@ -7,6 +9,7 @@ import { Cmd } from '../messages';
 import { replyWith, replyWithWord, refuseOldVersion, versionCause } from '../place';
 import { RespMsg } from '../resp/messages';
 import { word, wordCount } from '../input/words';
+import { hostTakesSplices } from './hosted';
 import { shortWord } from './names';
 import { addCurrent, PRESENT, SECONDS, setTransform, TYPE_NAME } from './transforms';
 import { EMPTY_KEY, queuePart, queueStep, sendStep, step, stepIfDeadline, stepTime } from './step';
@@ -52,6 +55,14 @@ export function keysCommand(c: Connection, deletes: bool): u32 {
   }
   if (!deletes) setTransform(PRESENT, n - 1);
   return addCurrent(c.queuedTransformsHolder) ? Cause.NONE : Cause.NO_MEMORY;
+}
+
+/** Whether FLUSHDB is the same as FLUSHALL. One that is queued might run after databases were enabled. */
+export function flushWipes(c: Connection): bool {
+  if (mayHaveDatabases()) return false;
+  if ((c.flags & Flag.MULTI) == 0) return true;
+  if (!hostTakesSplices()) notePredating(c);
+  return !hostTakesSplices();
 }
 
 /** FLUSHDB and FLUSHALL, with SYNC or ASYNC: there is no difference between these here. */

@@ -8,6 +8,8 @@
  * The most frequent commands run here. The other commands have no code: the host answers them (src/server/),
  * in order, alone or in runs (runs.ts).
  */
+import { keysOfRequest, mapKeys, MAPPING_REFUSED, mayNeedMapping } from '../key-mapping';
+import { selected } from '../databases';
 import { isNumber, numberIn } from '../input/arguments';
 import { Cause, Connection, connIdle, connSlot, Flag } from '../conn';
 import { changesCommand } from '../changes/waits';
@@ -29,7 +31,6 @@ import * as multi from './multi';
 import { arityFits, indexOf, redisCommand, shortWord } from './names';
 import { clearTransform } from './transforms';
 import * as strings from './strings';
-import { Err } from '../../apply/errors';
 import { failWatch } from './watch';
 import { Word } from '../input/word';
 import { RedisCommand } from './command';
@@ -50,8 +51,10 @@ export function runRequest(c: Connection): u32 {
   front.command = command;
   const refusal = refusalOf(c, id);
   if (refusal != 0) return markAborted(c, refuseFor(c, refusal, command.name, command.nameLength));
-  const code = codeOf(command);
+  const code = codeOf(c, command);
   if ((c.flags & Flag.SUBSCRIBER) != 0 && code != RespCmd.QUIT) return hostCommand(c, code == RespCmd.RESET);
+  const unmapped = code != 0 && mayNeedMapping(c) ? mapKeys(c, keysOfRequest(code)) : 0;
+  if (unmapped != 0) return unmapped < MAPPING_REFUSED ? unmapped : refuseMapping(c, unmapped - MAPPING_REFUSED);
   if ((c.flags & Flag.MULTI) == 0 || runsInMulti(code)) return inline.always(dispatch(c, code));
   if (code == RespCmd.CHANGES) return markAborted(c, replyWith(c, RespMsg.CHANGES_IN_MULTI));
   const isHosted = code == 0 || code == RespCmd.DBSIZE || code == RespCmd.TYPE || (c.flags & Flag.SPILLED) != 0;
@@ -65,8 +68,10 @@ export function runRequest(c: Connection): u32 {
 /** 0: the host answers the command. */
 // @ts-ignore: decorator
 @inline
-function codeOf(command: RedisCommand): u32 {
+function codeOf(c: Connection, command: RedisCommand): u32 {
   const code: u32 = command.code;
+  if (code == RespCmd.SELECT) return selected(c) == 0 && isNumber(word(1)) && numberIn(word(1)) == 0 ? code : 0;
+  if (code == RespCmd.FLUSHDB && !keys.flushWipes(c)) return 0;
   return (code == RespCmd.APPEND || code == RespCmd.SETRANGE) && hostTakesSplices() ? 0 : code;
 }
 
@@ -77,6 +82,12 @@ export function waitOrRefuseRequest(c: Connection, cause: u32): u32 {
   if (front.command.code == RespCmd.WATCH) failWatch(c);
   if (front.command.code == RespCmd.EXEC) multi.endMulti(c);
   return markAborted(c, Cause.NONE);
+}
+
+function refuseMapping(c: Connection, error: u32): u32 {
+  const cause = markAborted(c, replyWith(c, error));
+  if (cause == Cause.NONE && front.command.code == RespCmd.WATCH) failWatch(c);
+  return cause;
 }
 
 /** Whether a command is executed between MULTI and EXEC, not queued. */
@@ -191,7 +202,7 @@ function dispatchConnection(c: Connection, code: u32): u32 {
     case RespCmd.UNWATCH:
       return multi.unwatchCommand(c);
     case RespCmd.SELECT:
-      return selectCommand(c);
+      return replyDone(c);
     case RespCmd.QUIT:
       return quitCommand(c);
     default:
@@ -276,14 +287,6 @@ function quitCommand(c: Connection): u32 {
   const cause = replyDone(c);
   if (cause == Cause.NONE) endInput(c);
   return cause;
-}
-
-function selectCommand(c: Connection): u32 {
-  const w = word(1);
-  if (!isNumber(w)) return replyWith(c, Err.NOT_INTEGER);
-  const n = numberIn(w);
-  if (n < i32.MIN_VALUE || n > i32.MAX_VALUE) return replyWith(c, RespMsg.INT_RANGE);
-  return n == 0 ? replyDone(c) : replyWith(c, RespMsg.DATABASE_RANGE);
 }
 
 /** Lets the host answer. The connection waits for `release`. RESET also clears the front's state for the client. */

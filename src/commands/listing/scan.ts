@@ -45,6 +45,10 @@ export function scopeOf(permissions: Allowed): Scope {
   return scopes.get(permissions)!;
 }
 
+/** What a cursor belongs to. */
+export const scopeName = (permissions: Allowed, database: number): string =>
+  (database === 0 ? '' : `${database}/`) + scopeOf(permissions).name;
+
 /** The prefixes of the keys in a scope that begin with `prefix`, sorted and disjoint. */
 export function visible({ prefixes }: Scope, prefix: string): readonly string[] {
   return prefixes.some((one) => prefix.startsWith(one)) ? [prefix] : prefixes.filter((one) => one.startsWith(prefix));

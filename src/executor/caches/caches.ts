@@ -39,7 +39,7 @@ export class Caches {
 
   /** The settings may have changed. */
   refresh(): void {
-    const prefixes = settingsIn(this.#store).caches;
+    const prefixes = settingsIn(this.#store).caches ?? [];
     this.list = prefixes.map((prefix) => this.list.find((old) => old.prefix === prefix) ?? { prefix, evictions: 0 });
     const outermost = prefixes.filter((prefix) => prefixes.find((other) => prefix.startsWith(other)) === prefix);
     this.ranges = outermost.map((prefix) => [prefix, endOf(prefix)]);

@@ -8,8 +8,9 @@
 
 import type { Allowed } from '../../commands/keyspace.js';
 import { globOf } from '../../commands/listing/glob.js';
-import { endOf, scanOf, scopeOf, visible } from '../../commands/listing/scan.js';
+import { endOf, scanOf, scopeName, scopeOf, visible } from '../../commands/listing/scan.js';
 import { Failure, type Reply, shortReplyBytes } from '../../commands/replies/reply.js';
+import { clientKey, databaseOf, storedKey, storedRange } from '../../protocol/databases.js';
 import { typeName } from '../../store/collections.js';
 import type { Executor } from '../executor.js';
 
@@ -23,6 +24,7 @@ interface Tools {
   readonly executor: Executor;
   /** Those of the client. */
   readonly permissions: Allowed;
+  readonly database: number;
 }
 
 /** Undefined: the reply is long, so a thread has to make it. Rejects with a Failure if the node cannot read. */
@@ -31,13 +33,14 @@ type Listing = (
   executor: Executor,
   permissions: Allowed,
   timed?: (micros: number) => void,
+  database?: number,
 ) => Promise<Reply | undefined>;
 
 function listing(list: (args: readonly string[], tools: Tools) => Promise<Reply | undefined>): Listing {
-  return async (args, executor, permissions, timed) => {
+  return async (args, executor, permissions, timed, database = 0) => {
     await executor.reading.behindBarrier(() => {}, false);
     const began = executor.replica.now();
-    const reply = await list(args, { executor, permissions });
+    const reply = await list(args, { executor, permissions, database });
     if (reply !== undefined) timed?.(Math.round(1_000 * (executor.replica.now() - began)));
     return reply;
   };
@@ -63,23 +66,25 @@ const keysAtOnce = 100;
  * The next keys with a prefix, sorted, after this one; undefined: from the first one on. They are of one state, unless
  * very many deleted keys lie between them: then the node serves others meanwhile.
  */
-async function nextKeys({ replica, reading }: Executor, prefix: string, after: string | undefined, limit: number) {
-  const { store } = replica;
+async function nextKeys({ executor, database }: Tools, prefix: string, after: string | undefined, limit: number) {
+  const { store } = executor.replica;
   const keys: string[] = [];
   let from = after === undefined || after < prefix ? prefix : `${after}\0`;
   let bytes = 0;
   /** Undefined: the page is not complete yet. */
   const readSome = (): Page | undefined => {
+    const isMapped = executor.limits.databases !== 'off';
     while (keys.length < limit && bytes < enoughBytes) {
       const wanted = Math.min(keysAtOnce, limit - keys.length);
       let isPaused = false;
-      const some = store.keys(from, endOf(prefix), wanted, store.logTime, (next) => {
-        from = next;
+      const [start, end] = isMapped ? storedRange(database, from, endOf(prefix)) : [from, endOf(prefix)];
+      const some = store.keys(start, end, wanted, store.logTime, (next) => {
+        from = isMapped ? clientKey(next) : next;
         isPaused = true;
         return true;
       });
       for (const key of some) bytes += key.length;
-      keys.push(...some);
+      keys.push(...(isMapped ? some.map(clientKey) : some));
       if (isPaused) return undefined;
       if (some.length < wanted) return { keys, isLast: true };
       from = `${keys.at(-1)}\0`;
@@ -87,16 +92,16 @@ async function nextKeys({ replica, reading }: Executor, prefix: string, after: s
     return { keys, isLast: false };
   };
   for (;;) {
-    const page = await reading.again(readSome);
+    const page = await executor.reading.again(readSome);
     if (page) return page;
   }
 }
 
 /** All keys with a prefix, page by page. */
-async function* allKeys({ executor }: Tools, prefix: string): AsyncGenerator<readonly string[]> {
+async function* allKeys(tools: Tools, prefix: string): AsyncGenerator<readonly string[]> {
   let after: string | undefined;
   for (;;) {
-    const page = await nextKeys(executor, prefix, after, pageKeys);
+    const page = await nextKeys(tools, prefix, after, pageKeys);
     yield page.keys;
     if (page.isLast) return;
     after = page.keys.at(-1);
@@ -130,11 +135,21 @@ async function dbsize(_: readonly string[], tools: Tools): Promise<Reply> {
   return count;
 }
 
+/** Undefined: the draw has found none. */
+function drawKey({ executor, database }: Tools): string | undefined {
+  const { store, env } = executor.replica;
+  const key = store.randomKey(env.random.float());
+  if (key === undefined || executor.limits.databases === 'off') return key;
+  if (databaseOf(key) === database) return clientKey(key);
+  const sample = store.sampleKeys([storedRange(database)], 64, store.logTime, () => env.random.float());
+  return sample.length === 0 ? undefined : clientKey(sample[Math.floor(env.random.float() * sample.length)]!.key);
+}
+
 /** Any key. A client that may not read all keys gets one of the first thousand that it may read. */
 async function randomKey(_: readonly string[], tools: Tools): Promise<Reply> {
   const { reading } = tools.executor;
-  const { store, env } = tools.executor.replica;
-  const key = tools.permissions === 'all' ? await reading.again(() => store.randomKey(env.random.float())) : undefined;
+  const { env } = tools.executor.replica;
+  const key = tools.permissions === 'all' ? await reading.again(() => drawKey(tools)) : undefined;
   if (key !== undefined) return key;
   for await (const page of visibleKeys(tools, ''))
     if (page.length > 0) return page[Math.floor(env.random.float() * page.length)]!;
@@ -150,7 +165,7 @@ async function pageOf(tools: Tools, parts: readonly string[], after: string | un
   for (const part of parts) {
     if (after !== undefined && part < after && !after.startsWith(part)) continue;
     if (bytes > maxPageBytes) return { keys, isLast: false };
-    const page = await nextKeys(tools.executor, part, after, count - keys.length);
+    const page = await nextKeys(tools, part, after, count - keys.length);
     keys = keys.concat(page.keys);
     if (!page.isLast) return { keys, isLast: false };
     for (const key of page.keys) bytes += key.length;
@@ -158,20 +173,23 @@ async function pageOf(tools: Tools, parts: readonly string[], after: string | un
   return { keys, isLast: true };
 }
 
-function ofType({ replica, reading }: Executor, keys: readonly string[], name: string): Promise<string[]> {
-  const { store } = replica;
-  return reading.again(() => keys.filter((key) => typeName(store.typeOf(key, store.logTime)) === name));
+function ofType({ executor, database }: Tools, keys: readonly string[], name: string): Promise<string[]> {
+  const { store } = executor.replica;
+  const stored = (key: string) => (executor.limits.databases === 'off' ? key : storedKey(database, key));
+  return executor.reading.again(() =>
+    keys.filter((key) => typeName(store.typeOf(stored(key), store.logTime)) === name),
+  );
 }
 
 async function scan(args: readonly string[], tools: Tools): Promise<Reply> {
   const what = scanOf(args, tools.executor.matcher);
   if (what instanceof Failure) return what;
   const { cursor, count, glob, type } = what;
-  const scope = scopeOf(tools.permissions);
-  const after = cursor === undefined ? undefined : await tools.executor.cursors.find(scope.name, cursor);
-  const page = await pageOf(tools, visible(scope, glob.prefix), after, count);
+  const scope = scopeName(tools.permissions, tools.database);
+  const after = cursor === undefined ? undefined : await tools.executor.cursors.find(scope, cursor);
+  const page = await pageOf(tools, visible(scopeOf(tools.permissions), glob.prefix), after, count);
   const names = await tools.executor.matcher.names(glob, page.keys);
-  const found = type === undefined ? names : await ofType(tools.executor, names, type);
+  const found = type === undefined ? names : await ofType(tools, names, type);
   const { cursors, replica } = tools.executor;
-  return [page.isLast ? '0' : cursors.add(scope.name, page.keys.at(-1)!, replica.env.random), found];
+  return [page.isLast ? '0' : cursors.add(scope, page.keys.at(-1)!, replica.env.random), found];
 }

@@ -5,6 +5,7 @@ import type { Message, Source, Surroundings } from '../../commands/keyspace.js';
 import { Failure, type Reply } from '../../commands/replies/reply.js';
 import { seeded } from '../../commands/scripts/seeded.js';
 import type { Budget } from '../../lua/budget.js';
+import { storedKey } from '../../protocol/databases.js';
 import type { Thresholds } from '../../replica/options.js';
 import type { Touched } from '../activity/trace.js';
 import type { Args } from '../calls.js';
@@ -38,6 +39,8 @@ interface Reserving extends Pick<Thresholds, 'roundBytes' | 'pieceBytes' | 'opti
 export interface ReadScope {
   readonly footprint: Footprint;
   readonly earliestDeadline: number;
+  /** Each run has this footprint, and expiry does not concern it (flush.ts). */
+  readonly isReservedFirst?: boolean;
 }
 
 export interface Completion<Answer = Reply> {
@@ -76,7 +79,8 @@ export function attempt(
   const keyspace = new DelayedKeyspace(reads, { logTime, wallTime, random: seeded(seed), cursors, limits });
   if (reserving && !reserving.isReserved) keyspace.maxKeys = reserving.optimisticKeys;
   const outcome = runRequest(request, keyspace, budget);
-  if (outcome.kind === 'blocks') return { ...outcome, blocked: waitOf(request.program as Args, outcome.blocked) };
+  if (outcome.kind === 'blocks')
+    return { ...outcome, blocked: waitOf(request.program as Args, outcome.blocked, request.database) };
   if (outcome.kind !== 'done') return outcome;
   const { changes, reply } = outcome;
   if (reply === wroteManyKeys) return { kind: 'large', readScope: readScopeOf(request, reads, keyspace.written) };
@@ -109,9 +113,13 @@ function needsChain(
   return Math.max(reads.readKeys + reads.listedKeys, changes.effects.length + changes.pages.length) > optimisticChecks;
 }
 
-function readScopeOf({ program }: LongRequest, reads: ReadSet, written: Iterable<string> = []): ReadScope {
+function readScopeOf(
+  { program, database = 0 }: LongRequest,
+  reads: ReadSet,
+  written: Iterable<string> = [],
+): ReadScope {
   return {
-    footprint: reads.footprint([...declaredKeys(program), ...written]),
+    footprint: reads.footprint([...declaredKeys(program).map((key) => storedKey(database, key)), ...written]),
     earliestDeadline: reads.earliestDeadline,
   };
 }

@@ -11,7 +11,7 @@ import { Failure } from '../../commands/replies/reply.js';
 import { Writer } from '../../commands/replies/wire.js';
 import type { Budget } from '../../lua/budget.js';
 import type { ValueType } from '../../store/collections.js';
-import { EffectReader, RoundWriter, readRound, requestBytes } from '../../store/rounds.js';
+import { type Effect, EffectReader, RoundWriter, readRound, requestBytes } from '../../store/rounds.js';
 import { effectsOf } from '../effects.js';
 import { tooLarge } from '../errors.js';
 import type { Check, Commit, Encoded } from '../request.js';
@@ -27,7 +27,7 @@ export class DelayedKeyspace extends Keyspace {
   readonly #fromLifetimes = new Set<number>();
   /** A run that writes more keys ends with `wroteManyKeys`. */
   maxKeys = Number.POSITIVE_INFINITY;
-  /** The keys that the run has written, while `maxKeys` is finite. */
+  /** The stored keys that the run has written, while `maxKeys` is finite. */
   readonly written = new Set<string>();
 
   override deadlineIn(ms: number): number {
@@ -58,7 +58,7 @@ export class DelayedKeyspace extends Keyspace {
 
   #noteWrite(key: string): void {
     if (this.maxKeys === Number.POSITIVE_INFINITY) return;
-    if (this.written.add(key).size > this.maxKeys) throw new Refused(wroteManyKeys);
+    if (this.written.add(this.storedKey(key)).size > this.maxKeys) throw new Refused(wroteManyKeys);
   }
 }
 
@@ -92,15 +92,18 @@ export interface Chain extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes' 
 }
 
 /** The effects of a run, in writers of about `maxBytes` each. Together they are one request. */
-function writersOf(changes: Changes, maxBytes: number): RoundWriter[] {
-  const writers: RoundWriter[] = [];
-  for (const effect of effectsOf(changes)) {
-    const isFirst = writers.length === 0;
-    if (isFirst || writers.at(-1)!.bytes >= maxBytes) writers.push(new RoundWriter(0, () => 0));
-    if (isFirst) writers[0]!.request([effect]);
-    else writers.at(-1)!.extend([effect]);
+export function* writersOf(effects: Iterable<Effect>, maxBytes: number): Generator<RoundWriter> {
+  let writer: RoundWriter | undefined;
+  for (const effect of effects) {
+    const isFirst = writer === undefined;
+    if (!writer || writer.bytes >= maxBytes) {
+      if (writer) yield writer;
+      writer = new RoundWriter(0, () => 0);
+    }
+    if (isFirst) writer.request([effect]);
+    else writer.extend([effect]);
   }
-  return writers;
+  if (writer) yield writer;
 }
 
 function pieceOf(writer: RoundWriter, { reads, keyspace }: WritingRun): Piece {
@@ -115,7 +118,7 @@ function pieceOf(writer: RoundWriter, { reads, keyspace }: WritingRun): Piece {
 
 export function chainOf(run: WritingRun, pieceBytes: number): Chain {
   const { wipes, growth, onlyDeletes, quarters } = run.changes;
-  const pieces = writersOf(run.changes, pieceBytes).map((writer) => pieceOf(writer, run));
+  const pieces = Array.from(writersOf(effectsOf(run.changes), pieceBytes), (writer) => pieceOf(writer, run));
   return { pieces, wipes, growth, onlyDeletes, quarters };
 }
 
@@ -124,7 +127,7 @@ export function roundWrites(run: WritingRun): { readonly commit: Encoded } | Fai
   const { changes, reads, keyspace } = run;
   const read = reads.finish();
   if (read instanceof Failure) return read;
-  const [writer] = writersOf(changes, Number.POSITIVE_INFINITY);
+  const [writer] = writersOf(effectsOf(changes), Number.POSITIVE_INFINITY);
   if (!writer!.fits([], 0)) return tooLarge;
   const { record, lifetimes } = pieceOf(writer!, run);
   const { effects } = readRound(record)!;

@@ -8,6 +8,7 @@
 import type { Changes } from '../../commands/keyspace.js';
 import { Glob, globOf } from '../../commands/listing/glob.js';
 import { latin1View } from '../../format/latin1.js';
+import { clientKey, isMarked, MAX_STORED_KEY_BYTES } from '../../protocol/databases.js';
 import { isLockKey } from '../../protocol/lock-keys.js';
 import { ID_BYTES } from '../../store/collections.js';
 import { mayWrite } from '../../store/entry-operations.js';
@@ -74,10 +75,14 @@ export function mergedRanges(ranges: readonly Range[]): readonly Range[] {
   return areFew(wide) ? wide : [[wide[0]![0], wide.at(-1)![1], anyKey]];
 }
 
+/** Whether a stored key matches a client's pattern, with databases or without. */
+export const mayMatch = (glob: Glob, key: string): boolean =>
+  glob.matches(key) || (isMarked(key) && glob.matches(clientKey(key)));
+
 function testOf(pattern: string): (key: string) => boolean {
   if (pattern === anyButLocks) return (key) => !isLockKey(key);
   const glob = pattern === anyKey ? undefined : globOf(pattern);
-  return glob instanceof Glob ? (key) => glob.matches(key) : () => true;
+  return glob instanceof Glob ? (key) => mayMatch(glob, key) : () => true;
 }
 
 function includes(sorted: Float64Array, hash: number): boolean {
@@ -91,7 +96,7 @@ function includes(sorted: Float64Array, hash: number): boolean {
 }
 
 /** For keys that come as text. It has space for the longest one. */
-const scratch = latin1View(new Uint8Array(65_536));
+const scratch = latin1View(new Uint8Array(MAX_STORED_KEY_BYTES));
 const passes = (test: KeyTest, key: string): boolean => test(scratch, 0, scratch.latin1Write(key, 0, scratch.length));
 
 /** The keys of some footprints, and whether writes touch them. A wipe touches any. */

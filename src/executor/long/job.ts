@@ -38,6 +38,8 @@ export class Job {
   /** The log time of that run, and how long it took, ms. */
   runTime = 0;
   runMs = 0;
+  /** The last entry of the state that it has read. */
+  runIndex = 0;
   /** Of the last run that has written. */
   readScope: ReadScope | undefined;
   /** Its reservation, which ends with it. */

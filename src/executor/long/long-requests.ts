@@ -131,7 +131,7 @@ export class LongRequests {
       if (ran.kind === 'blocks' || ran.kind === 'conflict') await job.holder?.reachTime();
       if (ran.kind === 'blocks') return { reply: null, messages: [], blocked: ran.blocked };
       if (ran.kind === 'conflict') return { reply: noReplies, messages: [] };
-      if (ran.kind !== 'asks') job.readScope = ran.readScope;
+      if (ran.kind !== 'asks' && !job.readScope?.isReservedFirst) job.readScope = ran.readScope;
       if (ran.kind === 'done') job.trace.touched = ran.touched;
       if (ran.kind === 'large') return this.#executor.writePath.retry(job, 0, () => this.#try(job, runner));
       if (ran.kind === 'done') return writePath.commit(job, ran);
@@ -148,6 +148,7 @@ export class LongRequests {
     const logTime = Math.max(now.logTime, isReserved && !holder.isLost ? holder.heldTime : 0);
     const aheadMs = logTime - now.logTime;
     [job.runSince, job.runTime] = [this.#now(), logTime];
+    job.runIndex = this.#executor.replica.store.applied;
     const reserving = limits.hasLargeVersion ? { ...thresholds, isReserved, isAhead: aheadMs > 0 } : undefined;
     return { request, seed, logTime, wallTime: now.wallTime + aheadMs, limits, format: writePath.format, reserving };
   }
@@ -168,6 +169,8 @@ export class LongRequests {
   async #recheck(job: Job, worker: Worker): Promise<Rechecked | undefined> {
     const { store, applier } = this.#executor.replica;
     const readScope = job.readScope!;
+    if (readScope.isReservedFirst)
+      return { index: job.runIndex, fromTime: job.runTime, untilTime: Number.MAX_SAFE_INTEGER };
     const begun = await this.#executor.reading.again(({ logTime }) => {
       // Inside an entry, the store's earliest deadline lacks the keys that this entry has removed as expired.
       if (applier.isBusy && readScope.footprint.ranges.length > 0) return undefined;

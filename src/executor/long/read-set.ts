@@ -9,10 +9,11 @@ import type { Glob } from '../../commands/listing/glob.js';
 import { Failure } from '../../commands/replies/reply.js';
 import { HashSum, StateHasher } from '../../format/state-hash.js';
 import type { Budget } from '../../lua/budget.js';
+import { MAX_STORED_KEY_BYTES } from '../../protocol/databases.js';
 import { pageKey } from '../../store/collections.js';
 import type { OnSkip } from '../../store/store.js';
 import type { Check, Encoded, Listed } from '../request.js';
-import { allKeys, anyKey, type Footprint, mergedRanges, type Range } from './footprint.js';
+import { allKeys, anyKey, type Footprint, mayMatch, mergedRanges, type Range } from './footprint.js';
 import { KeyLog } from './key-log.js';
 
 /** Keys that are listed at once. */
@@ -26,14 +27,14 @@ const isFilter = ({ pattern, prefix }: Glob): boolean =>
   pattern !== '' && pattern.length <= maxPatternBytes && pattern !== `${prefix}*`;
 
 const matching = (keys: readonly string[], glob: Glob | undefined): readonly string[] =>
-  glob ? keys.filter((key) => glob.matches(key)) : keys;
+  glob ? keys.filter((key) => mayMatch(glob, key)) : keys;
 
 /** The end of the key of page 0. */
 const firstPage = pageKey('', 0);
 
 const hasher = new StateHasher();
 /** The longest key, and the bytes after it that the hash reads. */
-const words = new Int32Array((65_536 + 16) / 4);
+const words = new Int32Array((MAX_STORED_KEY_BYTES + 16) / 4);
 const bytes = Buffer.from(words.buffer);
 
 function listed(from: string, to: string, keys: readonly string[], seed: number): Listed {
@@ -207,5 +208,5 @@ function isUnchanged(range: Listed, keys: Iterable<string>): boolean {
 /** On the leader: whether the listings and the count of a run would be the same now. */
 export function listingsHold({ ranges, count }: Encoded, keyspace: Keyspace): boolean {
   if (count !== undefined && count !== keyspace.count()) return false;
-  return ranges.every((range) => isUnchanged(range, keyspace.range(range.from, range.to, range.count + 1)));
+  return ranges.every((range) => isUnchanged(range, keyspace.storedKeys(range.from, range.to, range.count + 1)));
 }

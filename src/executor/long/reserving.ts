@@ -54,10 +54,11 @@ export class ReservingWrites extends RoundWrites {
     if (conflicts >= maxConflicts) throw contended;
     const { replica } = this.executor;
     const { readScope } = job;
-    const footprint = conflicts >= conflictsBeforeAllKeys ? everything : readScope?.footprint;
+    const footprint =
+      conflicts >= conflictsBeforeAllKeys && !readScope?.isReservedFirst ? everything : readScope?.footprint;
     const holder = footprint && (await this.#reserve(job, footprint));
     // A run that was cut short tells nothing of the time that the next one takes.
-    if (!holder || !readScope || conflicts === 0) return once();
+    if (!holder || !readScope || conflicts === 0 || readScope.isReservedFirst) return once();
     const leadMs = Math.ceil(leadShare * job.runMs) + 20;
     const commitTime = job.runTime + (replica.now() - job.runSince) + leadMs;
     if (holder.heldTime !== 0 || earliestDeadline(readScope, replica.store) <= commitTime)

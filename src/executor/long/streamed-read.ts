@@ -10,7 +10,8 @@
 import { lengthOf, sliceOf } from '../../commands/collections/large-strings.js';
 import { Keyspace, type Surroundings } from '../../commands/keyspace.js';
 import { limitReply, replyFits, replyTooLong } from '../../commands/replies/limit.js';
-import { encode } from '../../commands/replies/reply.js';
+import { encode, Failure } from '../../commands/replies/reply.js';
+import { ScriptEnd } from '../../lua/values.js';
 import { isString } from '../../store/collections.js';
 import type { Pin } from '../../store/pinned.js';
 import type { WasmStore } from '../../store/wasm-store.js';
@@ -31,12 +32,12 @@ export const isStreamable = ({ program, bulk }: Call, client: Client): boolean =
   Object.values(client.subscriptions).every(({ size }) => size === 0);
 
 /** The reply in pieces. Empty ones stand for the work of measuring it. Throws a Failure before its first byte. */
-function* piecesOf([name, ...keys]: readonly string[], pin: Pin, now: Surroundings, isResp3: boolean) {
+function* piecesOf([name, ...keys]: readonly string[], pin: Pin, now: Surroundings, { version, database }: Client) {
   const keyspace = new Keyspace({ ...pin, keys: () => [], count: () => 0 }, now);
   const isMany = name!.toLowerCase() === 'mget';
   const stringAt = (key: string) => {
     // The keyspace forgets what it has read.
-    keyspace.begin('all');
+    keyspace.begin('all', undefined, database);
     const item = isMany ? keyspace.get(key) : keyspace.string(key);
     return item && isString(item.type) ? item : undefined;
   };
@@ -52,7 +53,7 @@ function* piecesOf([name, ...keys]: readonly string[], pin: Pin, now: Surroundin
   for (const key of keys) {
     const item = stringAt(key);
     const length = lengthOf(keyspace, item);
-    text += item ? `$${length}\r\n` : encode(null, isResp3);
+    text += item ? `$${length}\r\n` : encode(null, version === 3);
     for (let at = 0; at < length; at += pieceBytes) {
       text += sliceOf(keyspace, item, at, at + pieceBytes);
       if (text.length < pieceBytes) continue;
@@ -73,7 +74,7 @@ export async function streamRead(executor: Executor, client: Client, args: reado
     pin: (replica.store as WasmStore).pin(now.logTime),
     now,
   }));
-  const pieces = piecesOf(args, pin, now, client.version === 3);
+  const pieces = piecesOf(args, pin, now, client);
   try {
     for (let readAt = replica.now(); pin.isHeld() && replica.now() - readAt < replica.options.transactionIdleMs; ) {
       if (!server.connections.writeAhead(client, '')) {
@@ -88,6 +89,8 @@ export async function streamRead(executor: Executor, client: Client, args: reado
     }
     server.connections.disconnect(client);
     return false;
+  } catch (error) {
+    throw error instanceof ScriptEnd ? new Failure(`ERR ${error.message}`) : error;
   } finally {
     pin.release();
   }

@@ -18,6 +18,7 @@ import { packMessages } from '../batch.js';
 import { isRefused, revoked } from '../slice.js';
 import { type Attempt, attempt, type RunResult } from './attempt.js';
 import { joinReplies, programOf } from './bulk.js';
+import { flush, isFlush } from './flush.js';
 import { ReadSet } from './read-set.js';
 
 export interface Pinned {
@@ -82,9 +83,11 @@ function runOrder(order: Order, budget: Budget, context: ThreadContext): Output 
   const cursors = new Cursors();
   const { encoding } = order;
   const limits = { ...order.attempt.limits, ...(encoding.protocol === 'line' && { replyBytes: shortReplyBytes }) };
-  const result = attempt({ ...order.attempt, limits, request }, sourceOf(order), cursors, budget, (reads) => {
+  const [one, source] = [{ ...order.attempt, limits, request }, sourceOf(order)];
+  const keep = (reads: ReadSet): void => {
     context.kept.value = reads;
-  });
+  };
+  const result = isFlush(one) ? flush(one, source, budget) : attempt(one, source, cursors, budget, keep);
   if (result.kind !== 'done') return { ...result, cursors: [] };
   for (const { record } of result.chain?.pieces ?? []) context.transfer(record);
   if (result.readScope) context.transfer(result.readScope.footprint.hashes);

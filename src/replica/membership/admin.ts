@@ -15,6 +15,7 @@ import {
   type MemberKind,
   parseRequest,
 } from '../../protocol/cluster.js';
+import { DATABASE_VERSION } from '../../protocol/databases.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 import { CACHE_VERSION, USERS_VERSION } from '../../store/config.js';
@@ -54,11 +55,15 @@ export function answerRequest(replica: Replica, line: string, answer: (line: str
   else if (/^(join|add)$/.test(request.request) && replica.options.staysAlone) reply(failure(aloneReason, null, false));
   else if (raft?.role !== 'leader') reply(elsewhere(replica));
   else if (request.request === 'join') join(replica, raft, request, reply);
-  else if (/^(user|script|limit|cache)$/.test(request.request) && replica.rejoining.withholds) reply(notServing);
+  else if (/^(user|script|limit|cache|databases)$/.test(request.request) && replica.rejoining.withholds)
+    reply(notServing);
   else if (/^(user|script)$/.test(request.request) && replica.versions.active < USERS_VERSION)
     reply(lacking(replica, 'users', USERS_VERSION));
   else if (request.request === 'cache' && replica.versions.active < CACHE_VERSION)
     reply(lacking(replica, 'caches', CACHE_VERSION));
+  else if (request.request === 'databases' && replica.versions.active < DATABASE_VERSION)
+    reply(lacking(replica, 'databases', DATABASE_VERSION));
+  else if (request.request === 'databases') void replica.application.databases.enable().then(reply);
   else if (hasNewHash(request) && replica.versions.active < PARAMETERS_VERSION) reply(withoutParameters);
   else if (request.request === 'transfer') void transfer(replica, request.to ?? 0, reply);
   else change(replica, raft, request, reply);
@@ -132,7 +137,7 @@ function elsewhere({ id, raft, roster }: Replica): ClusterError {
   return failure(`node ${id} does not lead, node ${leader.id} does`, leader.address, true);
 }
 
-type Change = Exclude<ClusterRequest, { readonly request: 'status' | 'report' | 'transfer' | 'backup' }>;
+type Change = Exclude<ClusterRequest, { readonly request: 'status' | 'report' | 'transfer' | 'backup' | 'databases' }>;
 
 function change(replica: Replica, raft: Raft, request: Change, reply: (value: object) => void): void {
   replica.changes.add(goalOf(replica, raft, request), (outcome) => {

@@ -15,6 +15,7 @@ import { sha1 } from '../../env/sha1.js';
 import { equalBytes } from '../../log/bytes.js';
 import { isLoopback, parseAddress } from '../../protocol/address.js';
 import { MAX_CACHES } from '../../protocol/cluster.js';
+import type { DatabaseMode } from '../../protocol/databases.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 import { type Config, EXCESS_KEY } from '../../store/config.js';
@@ -316,12 +317,26 @@ export function excessGoal(store: Store): Goal {
 /** Declares the keys with a prefix, bytes as Latin-1 text, a cache, or takes that back. */
 export function cacheGoal(store: Store, prefix: string, evicts: boolean): Goal {
   return (members) => {
-    const before = settingsIn(store);
+    const before = { caches: [] as readonly string[], ...settingsIn(store) };
     if (before.caches.includes(prefix) === evicts) return reached;
     const caches = evicts ? [...before.caches, prefix].sort() : before.caches.filter((other) => other !== prefix);
     if (caches.length > MAX_CACHES) return refused(`a cluster has at most ${MAX_CACHES} caches; use a common prefix`);
     const settings = { settings: formatSettings({ ...before, caches }) };
     return { kind: 'step', next: members, log: `a cache is ${evicts ? 'added' : 'removed'}`, settings };
+  };
+}
+
+/** Moves the mode of databases on, or back to `off` if there is an obstacle (src/server/databases.ts). */
+export function databasesGoal(store: Store, wanted: DatabaseMode, obstacleNow: () => string | undefined): Goal {
+  let obstacle: string | undefined;
+  return (members) => {
+    const { databases: mode = 'off', ...others } = settingsIn(store);
+    if (mode === 'on') return reached;
+    obstacle ??= obstacleNow();
+    const databases = obstacle === undefined ? wanted : 'off';
+    if (databases === mode) return obstacle === undefined ? reached : refused(obstacle);
+    const settings = { settings: formatSettings({ ...others, databases }) };
+    return { kind: 'step', next: members, log: databases === 'on' ? 'databases are enabled' : '', settings };
   };
 }
 

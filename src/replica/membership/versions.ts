@@ -31,12 +31,14 @@
 
 import { HEADER_BYTES } from '../../format/format.js';
 import { RecordOffset } from '../../log/record.js';
+import { DATABASE_VERSION } from '../../protocol/databases.js';
 import { memberIds } from '../../raft/membership.js';
 import type { Entry, NodeId } from '../../raft/types.js';
 import { numberOf, VERSION_KEY, versionOfConfig } from '../../store/config.js';
 import { EntryType, type Store, type VersionRange } from '../../store/store.js';
 import { NodeError } from '../options.js';
 import type { Replica } from '../replica.js';
+import { settingsIn } from '../settings.js';
 import { formatMembers } from './members.js';
 
 /** The version of a cluster whose log sets none. */
@@ -66,7 +68,7 @@ export class Versions {
   #stale = false;
   /** That entry is the first one: the cluster has not had another version. */
   #isFounding = false;
-  /** Since its start, the node has applied neither the newest version nor all that a leader has committed. */
+  /** Since its start, the node has not applied all that a leader has committed, and the rest may matter. */
   #isCatchingUp: boolean;
   /** The versions that each peer supports, from its last accepted hello. */
   readonly #supported = new Map<NodeId, VersionRange>();
@@ -74,8 +76,19 @@ export class Versions {
   constructor(replica: Replica) {
     this.#replica = replica;
     this.active = versionIn(replica.store);
-    this.#isCatchingUp = this.active < this.known.newest;
+    this.#isCatchingUp = this.#mayChange;
     replica.store.catchingUp(this.#isCatchingUp);
+  }
+
+  get isCatchingUp(): boolean {
+    return this.#isCatchingUp;
+  }
+
+  /** Whether later entries may change how a front has to encode commands. */
+  get #mayChange(): boolean {
+    const { store } = this.#replica;
+    if (this.active < this.known.newest) return true;
+    return this.active >= DATABASE_VERSION && (store.loading || settingsIn(store).databases !== 'on');
   }
 
   get known(): VersionRange {
@@ -120,7 +133,7 @@ export class Versions {
   }
 
   #checkCatchUp(): void {
-    if (!this.#isCatchingUp || (this.active < this.known.newest && !this.#hasCaughtUp)) return;
+    if (!this.#isCatchingUp || (this.#mayChange && !this.#hasCaughtUp)) return;
     this.#isCatchingUp = false;
     this.#replica.store.catchingUp(false);
   }

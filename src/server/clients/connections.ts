@@ -447,7 +447,7 @@ export class Connections implements StoreSink {
     this.#left(connection);
     this.#intake.discard(connection);
     if (client) this.monitors.detach(client);
-    if (client && this.#byClient.delete(client) && client.protocol === 'resp') this.#node.forget(client);
+    if (client && this.#byClient.delete(client)) this.#node.forget(client);
   }
 
   #closed(connection: Connection): void {
@@ -614,6 +614,11 @@ export class Connections implements StoreSink {
     this.#killed.add(client);
   }
 
+  endPredatingDatabases(): void {
+    for (const [client, { slot }] of this.#byClient)
+      if (slot >= 0 && this.#store.predatesDatabases(slot)) this.disconnect(client);
+  }
+
   /** Closes a client's connection now, after what was written to it. */
   disconnect(client: Client): void {
     const connection = this.#byClient.get(client);
@@ -662,6 +667,7 @@ export class Connections implements StoreSink {
 
   #reply(connection: Connection, client: Client, reply: string): void {
     if (client.protocol === 'resp') this.#store.setProtocol(connection.slot, client.version, isSubscriber(client));
+    this.#store.setDatabase?.(connection.slot, client.database);
     if (client.abortsExec) this.#store.markExecAborted(connection.slot);
     client.abortsExec = false;
     this.#judge(connection);

@@ -94,7 +94,7 @@ export class Monitors {
 
   readonly #add = (slot: number, args: readonly string[]): void => {
     const client = this.#clients.inSlot(slot);
-    if (client && !client.isMonitor) this.#lines.push(`[0 ${client.remote}] ${textOf(args)}`);
+    if (client && !client.isMonitor) this.#lines.push(`[${client.database} ${client.remote}] ${textOf(args)}`);
   };
 
   send(): void {

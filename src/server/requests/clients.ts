@@ -70,7 +70,8 @@ function describe(client: Client, node: Node, id = client.id, running?: string):
   const { channel, pattern, shard } = client.subscriptions;
   return (
     `id=${id} addr=${client.remote} laddr=${node.replica.address} fd=0 name=${client.name} age=${seconds} ` +
-    `idle=${Math.min(idleSeconds, seconds)} flags=${flags} db=0 sub=${channel.size} psub=${pattern.size} ssub=${shard.size} multi=-1 ` +
+    `idle=${Math.min(idleSeconds, seconds)} flags=${flags} db=${client.database} ` +
+    `sub=${channel.size} psub=${pattern.size} ssub=${shard.size} multi=-1 ` +
     'qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 ' +
     `tot-mem=0 events=r cmd=${running ?? command} user=${bytesOf(client.identity.user)} redir=-1 resp=${client.version} ` +
     `lib-name=${client.libraryName} lib-ver=${client.libraryVersion}\n`

@@ -4,6 +4,7 @@ import { requestBytesOf } from '../../commands/limits.js';
 import { globOf } from '../../commands/listing/glob.js';
 import { Failure, Fields, ok, Prose, type Reply } from '../../commands/replies/reply.js';
 import { integerIn, redisVersion } from '../../commands/table/lookup.js';
+import { DATABASE_COUNT } from '../../protocol/databases.js';
 import { spikeMs } from '../../replica/metrics/meters.js';
 import { roleOf } from './clients.js';
 import type { Request, Subcommands } from './handler.js';
@@ -99,10 +100,11 @@ const sections: Readonly<Record<string, Section>> = {
       .sinceReset('errors')
       .map(([code, count]) => [`errorstat_${code}`, count > 0 ? `count=${count}` : undefined]),
   cluster: () => [['cluster_enabled', 0]],
-  keyspace: ({ node }) => {
-    const { keys, expiringKeys } = node.replica.store.stats();
-    return keys === 0 ? [] : [['db0', `keys=${keys},expires=${expiringKeys},avg_ttl=0`]];
-  },
+  keyspace: ({ node }) =>
+    node.keyCounts.all.map(({ keys, expiringKeys }, database) => [
+      `db${database}`,
+      keys === 0 ? undefined : `keys=${keys},expires=${expiringKeys},avg_ttl=0`,
+    ]),
 };
 
 export function info(request: Request): Reply {
@@ -146,7 +148,7 @@ function settings({ node }: Request): Readonly<Record<string, string>> {
     appendonly: 'yes',
     'busy-reply-threshold': scriptTimeout,
     'client-query-buffer-limit': String(requestBytesOf(limits)),
-    databases: '1',
+    databases: String(limits.databases === 'on' ? DATABASE_COUNT : 1),
     'latency-monitor-threshold': String(spikeMs),
     'lua-time-limit': scriptTimeout,
     'max-commit-bytes': String(limits.commitBytes),

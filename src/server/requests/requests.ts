@@ -39,6 +39,7 @@ const handlers: Readonly<Record<string, Handler>> = {
   reset: async ({ client, node }) => {
     node.connections.monitors.detach(client);
     await node.pubsub.forget(client);
+    client.database = 0;
     client.name = '';
     client.identity = stranger;
     client.version = 2;
@@ -62,9 +63,9 @@ const handlers: Readonly<Record<string, Handler>> = {
   readonly: ({ client }) => readOnly(client, true),
   readwrite: ({ client }) => readOnly(client, false),
   asking: () => ok,
-  // The kernel answers these two itself on RESP.
+  // The kernel answers this one itself on RESP.
   echo: ({ args }) => args[1]!,
-  select: ({ args }) => (args[1] === '0' ? ok : new Failure('ERR DB index is out of range')),
+  select: ({ node, client, args }) => node.databases.select(client, args[1]!),
 };
 
 /** The bytes of the reply to a command, as Latin-1 text: at once, or later. */

@@ -1,5 +1,6 @@
 import { blocking } from './blocking.js';
 import { bits, hyperLogLogs, sorting, subsequences } from './computed.js';
+import { databases } from './databases.js';
 import type { Generator } from './generator.js';
 import { hashes } from './hashes.js';
 import { lists } from './lists.js';
@@ -19,4 +20,5 @@ export const families: Readonly<Record<string, Generator>> = {
   'sorted-sets': sortedSets,
   streams,
   blocking,
+  databases,
 };

@@ -62,6 +62,7 @@ PEXPIREAT a:k 10              WO
 PERSIST a:k                   WO
 GETSET a:k 1                  O
 GETDEL a:k                    O
+MOVE a:k 1                    O
 GETEX a:k                     O
 INCR a:n                      O
 DECR a:n                      O
@@ -83,6 +84,7 @@ CHANGES AFTER 0 a: b:         -
 RANDOMKEY                     RWOC
 DBSIZE                        RWOC
 FLUSHDB                       -
+SWAPDB 1 2                    -
 FLUSHALL                      -
 PUBLISH a:c 1                 O
 PUBLISH b:c 1                 -

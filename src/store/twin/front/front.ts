@@ -8,6 +8,7 @@
 import { HEAD_BYTES, MAX_PERSISTS, MAX_SESSIONS, OpFlag, PAYLOAD_HEADER_BYTES, pad4 } from '../../../format/format.js';
 import { latin1View } from '../../../format/latin1.js';
 import { type Command, usageError } from '../../../protocol/commands.js';
+import { type DatabaseMode, isMarked, storedKey } from '../../../protocol/databases.js';
 import { isNumber } from '../../session-record.js';
 import { type GiveUp, StoreEvent, type StoreLimits } from '../../store.js';
 import type { Texts } from '../../texts.js';
@@ -69,6 +70,7 @@ export class Front {
   /** Connections whose next write waits for space in the open entry. */
   private entryWaiters: Connection[] = [];
   private words: string[] = [];
+  private hasSeenMarkedKey = false;
   /** Held input that has waited since `since` (ms) or earlier is refused with this line. */
   private refusal = { since: Number.NEGATIVE_INFINITY, line: '' };
   /** The current line has waited too long. */
@@ -625,11 +627,11 @@ export class Front {
     }
   }
 
-  /** Returns the first error in the arguments: options first, then lengths in order. */
+  /** Returns the first error in the arguments: options first, then lengths in order. It maps the keys. */
   private argumentError(command: Command): string | undefined {
     const { words } = this;
     const { texts } = this.parts;
-    const keyError = (at: number) => this.tooLong('keyTooLong', this.parts.limits.maxKey, at);
+    const keyError = (at: number) => this.tooLong('keyTooLong', this.parts.limits.maxKey, at) ?? this.mapKey(at);
     const valueError = (at: number) => this.tooLong('valueTooLong', this.parts.limits.maxValue, at);
     switch (command.name) {
       case 'SET':
@@ -654,7 +656,10 @@ export class Front {
       case 'MGET':
       case 'EXISTS':
       case 'DEL':
-        for (let at = 1; at < words.length; at++) if (words[at]!.length > this.parts.limits.maxKey) return keyError(at);
+        for (let at = 1; at < words.length; at++) {
+          const error = keyError(at);
+          if (error !== undefined) return error;
+        }
         return undefined;
       default:
         return undefined;
@@ -674,6 +679,24 @@ export class Front {
   private tooLong(name: 'keyTooLong' | 'valueTooLong', limit: number, at: number): string | undefined {
     const { length } = this.words[at]!;
     return length > limit ? this.parts.texts.number(name, length) : undefined;
+  }
+
+  setDatabaseMode(mode: DatabaseMode): void {
+    this.parts.reads.databases = mode;
+  }
+
+  /** It does not know which connection has used such a key. */
+  predatesDatabases(): boolean {
+    return this.hasSeenMarkedKey;
+  }
+
+  /** This front serves database 0. Returns an error while databases are being enabled. */
+  private mapKey(at: number): string | undefined {
+    if (!isMarked(this.words[at]!)) return undefined;
+    const { reads, texts } = this.parts;
+    if (reads.databases === 'off') this.hasSeenMarkedKey = true;
+    else this.words[at] = storedKey(0, this.words[at]!);
+    return reads.databases === 'enabling' ? texts.fixed.enablingDatabases : undefined;
   }
 
   private keysPrefix(): string {

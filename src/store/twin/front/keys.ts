@@ -4,6 +4,7 @@
  */
 
 import { quote } from '../../../format/quote.js';
+import { clientKey, databaseOf } from '../../../protocol/databases.js';
 import type { Table } from '../table.js';
 
 /** A heap of at most `limit` keys, ordered by their bytes. */
@@ -70,12 +71,14 @@ export class KeysScan {
   private readonly prefix: string;
   private readonly maxReply: number;
   private readonly smallest: SmallestKeys;
+  private readonly isMapped: boolean;
   private scanned = false;
   /** From the largest key to the smallest. */
   private readonly sorted: string[] = [];
 
   /** Pins the published revision until `end`. */
-  constructor(table: Table, prefix: string, limit: number, maxReply: number) {
+  constructor(table: Table, prefix: string, limit: number, maxReply: number, isMapped: boolean) {
+    this.isMapped = isMapped;
     this.table = table;
     this.keys = table.allKeys();
     this.revision = table.pin();
@@ -102,8 +105,9 @@ export class KeysScan {
       const next = this.keys.next();
       if (next.done) return true;
       const key = next.value;
+      if (this.isMapped && databaseOf(key) > 0) continue;
       if (key.startsWith(this.prefix) && this.table.at(key, this.revision, this.time) !== undefined)
-        this.smallest.offer(key);
+        this.smallest.offer(this.isMapped ? clientKey(key) : key);
     }
     return false;
   }

@@ -4,6 +4,7 @@
  */
 
 import { quote } from '../../../format/quote.js';
+import { type DatabaseMode, databaseOf } from '../../../protocol/databases.js';
 import type { Found, GiveUp } from '../../store.js';
 import type { Texts } from '../../texts.js';
 import { shown } from '../large.js';
@@ -48,6 +49,7 @@ export class Reads {
   private flight: ItemList | undefined;
   private at = 0;
   private readonly deferred = new DeferredReads();
+  databases: DatabaseMode = 'off';
   /** The KEYS scan under way, and its connection. */
   private scan: KeysScan | undefined;
   private scanner: Connection | undefined;
@@ -213,11 +215,19 @@ export class Reads {
     return this.texts.fixed.ok;
   }
 
+  /** The number of keys outside database 0. */
+  private otherKeys(view: View): number {
+    let count = 0;
+    if (this.databases === 'on')
+      for (const key of this.table.allKeys()) if (databaseOf(key) > 0 && view.find(key)) count++;
+    return count;
+  }
+
   /** Returns the reply to a constant, GET, TTL, PTTL, MGET, EXISTS or COUNT. */
   line(kind: ItemKind, args: ItemArgs, view: View): string {
     if (kind === ItemKind.constant) return args as string;
     this.answered++;
-    if (kind === ItemKind.count) return `(integer) ${view.count()}`;
+    if (kind === ItemKind.count) return `(integer) ${view.count() - this.otherKeys(view)}`;
     if (kind === ItemKind.get) return valueLine(view.find(args as string), this.texts);
     if (kind === ItemKind.ttl || kind === ItemKind.pttl) {
       return timeLeft(view.find(args as string)?.deadline, view.time(), kind === ItemKind.pttl);
@@ -238,7 +248,7 @@ export class Reads {
 
   /** Runs a slice of KEYS. True when the command is answered. */
   private stepKeys(connection: Connection, { prefix, limit }: KeysQuery): boolean {
-    this.scan ??= new KeysScan(this.table, prefix, limit, this.maxReply);
+    this.scan ??= new KeysScan(this.table, prefix, limit, this.maxReply, this.databases !== 'off');
     this.scanner = connection;
     const { scan } = this;
     if (!scan.step(SLICE_LISTED)) return false;

@@ -1,0 +1,34 @@
+/** The database of a connection. The host answers SELECT, and sets it. */
+import { conn, Connection } from './conn';
+import { Word } from './input/word';
+import { PREFIX_BYTES, prefixOf } from './stored-keys';
+import { F_STORED_KEYS, OWN } from '../layout';
+
+/** In `Connection.database`, beside the number: the connection has sent what databases give another meaning. */
+const PREDATES: u8 = 128;
+
+export function setDatabase(slot: u32, database: u32): void {
+  conn(slot).database = (conn(slot).database & PREDATES) | <u8>database;
+}
+
+/** Whether the host has to close the connection before databases are enabled. */
+export function predatesDatabases(slot: u32): bool {
+  return (conn(slot).database & PREDATES) != 0;
+}
+
+export function notePredating(c: Connection): void {
+  c.database |= PREDATES;
+}
+
+export function selected(c: Connection): u32 {
+  return c.database & ~PREDATES;
+}
+
+/** The empty key of the connection's database, for a command that has no key. */
+export function firstKey(c: Connection): Word {
+  const w = changetype<Word>(OWN + F_STORED_KEYS);
+  w.start = OWN + F_STORED_KEYS + offsetof<Word>();
+  w.length = selected(c) == 0 ? 0 : PREFIX_BYTES;
+  store<u64>(w.start, prefixOf(selected(c)));
+  return w;
+}

@@ -1,0 +1,140 @@
+/**
+ * After the check of permissions, the words of a command that are keys are replaced by copies with the prefix of their
+ * database (stored-keys.ts). So commands know nothing of databases.
+ *
+ * Invariant: the host and clients get only clients' keys. `unmapKeys` restores the words before they are passed on.
+ */
+import { Cause, Connection } from './conn';
+import { notePredating, selected } from './databases';
+import { front } from './front';
+import { heapAllocate } from './heap';
+import { isOption } from './input/arguments';
+import { Word } from './input/word';
+import { putWord, word, wordCount } from './input/words';
+import { clauseWords } from './line/atomic';
+import { Cmd, Msg } from './messages';
+import { versionCause } from './place';
+import { RespCmd } from './resp/messages';
+import { databases, isMarked, Mode, PREFIX_BYTES, prefixOf } from './stored-keys';
+import { F_STORED_KEYS, F_STORED_KEYS_SIZE, OWN } from '../layout';
+
+/** Words are copied 16 bytes at a time. */
+const SLACK: u32 = 16;
+
+// ---- which words are keys
+
+namespace Keys {
+  export const NONE: u32 = 0;
+  export const FIRST: u32 = 1;
+  export const SECOND: u32 = 2;
+  export const ALL: u32 = 3;
+  export const PAIRS: u32 = 4;
+  export const CLAUSES: u32 = 5;
+  export const BOUNDS: u32 = 6;
+  export const PREFIX_AND_AFTER: u32 = 7;
+}
+
+/** CHANGES keeps the client's prefixes, and strips the keys of changes instead. */
+export function keysOfRequest(code: u32): u32 {
+  switch (code) {
+    case 0: case RespCmd.PING: case RespCmd.ECHO: case RespCmd.QUIT: case RespCmd.SELECT: case RespCmd.CHANGES:
+    case RespCmd.FLUSHDB: case RespCmd.FLUSHALL:
+      return Keys.NONE;
+    case RespCmd.MGET: case RespCmd.DEL: case RespCmd.UNLINK: case RespCmd.EXISTS: case RespCmd.TOUCH:
+    case RespCmd.WATCH:
+      return Keys.ALL;
+    default:
+      return code == RespCmd.MSET || code == RespCmd.MSETNX ? Keys.PAIRS : Keys.FIRST;
+  }
+}
+
+export function keysOfLine(code: u32): u32 {
+  switch (code) {
+    case Cmd.HELP: case Cmd.SESSION: case Cmd.AUTH: case Cmd.REPLIES: case Cmd.CHANGES:
+      return Keys.NONE;
+    case Cmd.DEL: case Cmd.EXISTS: case Cmd.MGET: case Cmd.ENTRY:
+      return Keys.ALL;
+    case Cmd.COMMIT:
+      return Keys.SECOND;
+    case Cmd.ATOMIC:
+      return Keys.CLAUSES;
+    case Cmd.RANGE:
+      return Keys.BOUNDS;
+    default:
+      return code == Cmd.KEYS ? Keys.PREFIX_AND_AFTER : Keys.FIRST;
+  }
+}
+
+/** The position of the key after that at `i` (0: of the first key); `wordCount` or more if there is none. */
+function nextKey(keys: u32, i: u32): u32 {
+  const n = wordCount();
+  switch (keys) {
+    case Keys.FIRST:
+      return i == 0 ? 1 : n;
+    case Keys.SECOND:
+      return i == 0 ? 2 : n;
+    case Keys.ALL:
+      return i + 1;
+    case Keys.PAIRS:
+      return i == 0 ? 1 : i + 2;
+    case Keys.CLAUSES:
+      return i == 0 ? 2 : i + clauseWords(word(i - 1));
+    case Keys.BOUNDS:
+      // An open end stays open until the walk begins.
+      return i == 0 || (i == 1 && word(2).length != 0) ? i + 1 : n;
+    case Keys.PREFIX_AND_AFTER: {
+      let at: u32 = i == 0 ? 1 + (n & 1) : i + 2;
+      while (at > 1 && at < n && !isOption(word(at - 1), ascii('AFTER'))) at += 2;
+      return at;
+    }
+    default:
+      return n;
+  }
+}
+
+// ---- mapping
+
+/** False: all words of the current command stay as they are. */
+// @ts-ignore: decorator
+@inline
+export function mayNeedMapping(c: Connection): bool {
+  if (c.database != 0) return true;
+  for (let i: u32 = 1, n = wordCount(); i < n; i++) if (isMarked(word(i).start, word(i).length)) return true;
+  return false;
+}
+
+/** A key that is too long stays as it is, and its command refuses it. */
+function needsPrefix(c: Connection, w: Word): bool {
+  return w.length <= front.maxKey && (selected(c) != 0 || isMarked(w.start, w.length));
+}
+
+/** Added to the number of an error in the result of `mapKeys`. */
+export const MAPPING_REFUSED: u32 = 1 << 16;
+
+/** Makes the keys of the current command stored keys. Returns a cause, or MAPPING_REFUSED and an error. */
+export function mapKeys(c: Connection, keys: u32): u32 {
+  const n = wordCount();
+  let bytes: u32 = 0;
+  for (let i = nextKey(keys, 0); i < n; i = nextKey(keys, i))
+    if (needsPrefix(c, word(i))) bytes += PREFIX_BYTES + word(i).length;
+  if (bytes == 0) return Cause.NONE;
+  if (databases.mode == Mode.ENABLING) return MAPPING_REFUSED | Msg.ENABLING_DATABASES;
+  if (databases.mode == Mode.OFF) {
+    if (versionCause(c) == Cause.NONE) notePredating(c);
+    return versionCause(c);
+  }
+  let at: usize = bytes + SLACK <= F_STORED_KEYS_SIZE ? OWN + F_STORED_KEYS : heapAllocate(bytes + SLACK);
+  if (at == 0) return Cause.NO_MEMORY;
+  databases.keys = <u32>at;
+  databases.bytes = bytes;
+  for (let i = nextKey(keys, 0); i < n; i = nextKey(keys, i)) {
+    const w = word(i);
+    if (!needsPrefix(c, w)) continue;
+    store<u64>(at, prefixOf(selected(c)));
+    putWord(at + PREFIX_BYTES, w);
+    w.start = at;
+    w.length += PREFIX_BYTES;
+    at += w.length;
+  }
+  return Cause.NONE;
+}

@@ -1,0 +1,66 @@
+/** Stored keys, as src/protocol/databases.ts defines them, and whether the cluster has databases. */
+import { front } from './front';
+import { heapFree } from './heap';
+import { Word } from './input/word';
+import { F_DATABASES, F_STORED_KEYS, OWN } from '../layout';
+
+/** As `databaseModes`. */
+export namespace Mode {
+  export const OFF: u32 = 0;
+  export const ENABLING: u32 = 1;
+}
+
+@unmanaged @at(F_DATABASES)
+export class Databases {
+  mode: u32;
+  /** The buffer with the stored keys of the current command, and its size; 0: no word is mapped. */
+  keys: u32;
+  bytes: u32;
+}
+export const databases = changetype<Databases>(OWN);
+
+export const PREFIX_BYTES: u32 = 8;
+const MARK: u64 = 0x00ff_ffff_ffff_ffff;
+export function setDatabaseMode(mode: u32): void {
+  databases.mode = mode;
+}
+
+export function hasDatabases(): bool {
+  return databases.mode != Mode.OFF;
+}
+
+/** A node that starts may not have applied the mode yet. */
+export function mayHaveDatabases(): bool {
+  return hasDatabases() || front.catchingUp != 0;
+}
+
+export function prefixOf(database: u32): u64 {
+  return MARK | (<u64>database << 56);
+}
+
+// @ts-ignore: decorator
+@inline
+export function isMarked(key: usize, length: u32): bool {
+  return length >= 7 && (load<u64>(key) & MARK) == MARK;
+}
+
+/** The bytes of a stored key that come before the client's key. */
+export function prefixLength(key: usize, length: u32): u32 {
+  return length >= PREFIX_BYTES && isMarked(key, length) && hasDatabases() ? PREFIX_BYTES : 0;
+}
+
+export function databaseOf(key: usize, length: u32): u32 {
+  return prefixLength(key, length) == 0 ? 0 : load<u8>(key, 7);
+}
+
+export function isMapped(w: Word): bool {
+  return <u32>w.start - databases.keys < databases.bytes;
+}
+
+// @ts-ignore: decorator
+@inline
+export function dropStoredKeys(): void {
+  if (databases.keys == 0) return;
+  if (databases.keys != <u32>(OWN + F_STORED_KEYS)) heapFree(databases.keys);
+  databases.keys = databases.bytes = 0;
+}

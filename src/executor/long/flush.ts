@@ -1,0 +1,46 @@
+/**
+ * FLUSHDB of many keys beside other databases. It reserves the range of its database, and then turns a walk of the keys
+ * into the pieces of a chain, without a write buffer or a read set.
+ *
+ * Invariant: the leader watches the range since before the walk. So its commit needs no check of its own.
+ */
+
+import type { Source } from '../../commands/keyspace.js';
+import { flushProblem } from '../../commands/listing/scan.js';
+import { ok } from '../../commands/replies/reply.js';
+import type { Budget } from '../../lua/budget.js';
+import { storedRange } from '../../protocol/databases.js';
+import { Quarters } from '../../store/reserve.js';
+import type { Effect } from '../../store/rounds.js';
+import type { Attempt, RunResult } from './attempt.js';
+import { writersOf } from './commit.js';
+import { anyKey } from './footprint.js';
+
+const pageKeys = 1_000;
+
+export const isFlush = ({ request: { program }, limits }: Attempt): boolean =>
+  limits.databases === 'on' && Array.isArray(program) && /^flushdb$/i.test(program[0]) && !flushProblem(program);
+
+export function flush({ request, reserving, logTime }: Attempt, source: Source, budget: Budget): RunResult {
+  const [from, to] = storedRange(request.database ?? 0);
+  const footprint = { seed: 0, hashes: new Float64Array(0), ranges: [[from, to, anyKey] as const] };
+  const readScope = { footprint, earliestDeadline: Number.POSITIVE_INFINITY, isReservedFirst: true };
+  if (!reserving!.isReserved) return { kind: 'large', readScope };
+  const touched = { keys: 0, hits: 0, misses: 0 };
+  function* deletions(): Generator<Effect> {
+    for (let start = from; ; ) {
+      const page = source.keys(start, to, pageKeys, logTime);
+      budget.spend(10 * page.length);
+      touched.keys += page.length;
+      for (const key of page) yield { kind: 'delete', key, keepsPages: false };
+      if (page.length < pageKeys) return;
+      start = `${page.at(-1)}\0`;
+    }
+  }
+  const pieces = Array.from(writersOf(deletions(), reserving!.pieceBytes), (writer) => ({
+    record: writer.finish(new Uint8Array(0)).record,
+    lifetimes: '',
+  }));
+  const chain = { pieces, wipes: false, growth: 0, onlyDeletes: true, quarters: Quarters.none };
+  return { kind: 'done', reply: ok, messages: [], touched, readScope, chain };
+}

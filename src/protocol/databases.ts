@@ -1,0 +1,40 @@
+/**
+ * A database is a prefix that only the edges know. A *stored key* is the *mark* (seven bytes 0xff), the database's
+ * number, and the client's key. A key of database 0 is stored as it is, unless it begins with the mark.
+ *
+ * Invariants: every byte string is a key in every database. The mapping keeps the order, so a database is one range.
+ * assembly/front/stored-keys.ts has the same mapping. Keys are bytes as Latin-1 text.
+ */
+
+export const DATABASE_COUNT = 16;
+/** The data version from which a cluster can have databases. */
+export const DATABASE_VERSION = 10;
+
+/** `off`: no key is mapped. `enabling`: keys that begin with the mark are refused (src/server/databases.ts). */
+export const databaseModes = ['off', 'enabling', 'on'] as const;
+export type DatabaseMode = (typeof databaseModes)[number];
+
+export const databaseMark = '\xff'.repeat(7);
+export const DATABASE_PREFIX_BYTES = 8;
+export const MAX_KEY_BYTES = 65_536;
+export const MAX_STORED_KEY_BYTES = MAX_KEY_BYTES + DATABASE_PREFIX_BYTES;
+
+const prefixes = Array.from({ length: DATABASE_COUNT + 1 }, (_, n) => databaseMark + String.fromCharCode(n));
+
+export const isMarked = (key: string): boolean => key.charCodeAt(0) === 0xff && key.startsWith(databaseMark);
+
+export const storedKey = (database: number, key: string): string =>
+  database === 0 && !isMarked(key) ? key : prefixes[database] + key;
+
+export const clientKey = (stored: string): string => (isMarked(stored) ? stored.slice(DATABASE_PREFIX_BYTES) : stored);
+
+export const databaseOf = (stored: string): number => (isMarked(stored) ? stored.charCodeAt(7) : 0);
+
+/** The stored keys of a database from `from` on and before `to` (empty: to its end). */
+export const storedRange = (database: number, from = '', to = ''): readonly [from: string, to: string] => [
+  storedKey(database, from),
+  to === '' ? prefixes[database + 1]! : storedKey(database, to),
+];
+
+/** No key of database 0 is stored at or after this one. */
+export const otherDatabases = storedKey(1, '');

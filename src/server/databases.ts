@@ -1,0 +1,183 @@
+/**
+ * SELECT, and how a cluster that an older program has founded gets databases.
+ *
+ * A client such as ioredis carries on in database 0 after a refused SELECT. If SELECT began to succeed by itself, its
+ * old connections would keep their keys, and its new ones would find none. So an administrator enables databases:
+ *
+ * 1. The mode becomes `enabling`, in which fronts and commands refuse keys that begin with the mark.
+ * 2. Each member closes the connections that may still hold such a key, and confirms that its older writes are decided.
+ * 3. The mode becomes `on` if no such key exists, and otherwise `off`. A new leader resumes at step 2.
+ *
+ * Invariant: a connection goes on after a failed SELECT of a valid number only while the cluster has no databases.
+ */
+
+import { databaseIn, databaseOutOfRange } from '../commands/arguments.js';
+import { Failure, ok, type Reply } from '../commands/replies/reply.js';
+import type { Client } from '../executor/client.js';
+import { refusedFor } from '../executor/errors.js';
+import { noWrites } from '../executor/request.js';
+import type { ClusterError, DatabasesAnswer } from '../protocol/cluster.js';
+import { type DatabaseMode, databaseMark } from '../protocol/databases.js';
+import type { NodeId } from '../raft/types.js';
+import { databasesGoal } from '../replica/membership/changes.js';
+import { takesPart } from '../replica/membership/members.js';
+import { stranger } from '../replica/users/users.js';
+import type { Node } from './node.js';
+
+const warningPauseMs = 600_000;
+const maxReportedClients = 100;
+
+const failure = (error: string, again = false): ClusterError => ({ error, leader: null, again });
+
+export class Databases {
+  readonly #node: Node;
+  #mode: DatabaseMode = 'off';
+  /** Clients whose SELECT was refused, with the number. */
+  readonly #refused = new Map<Client, number>();
+  #warnedAt = Number.NEGATIVE_INFINITY;
+  #enabling: Promise<DatabasesAnswer | ClusterError> | undefined;
+
+  constructor(node: Node) {
+    this.#node = node;
+    node.replica.peers.on('databases', ([, index]) => this.#confirm(Number(index)));
+    this.refresh();
+  }
+
+  /** The settings may have changed. */
+  refresh(): void {
+    const { executor, replica, connections } = this.#node;
+    if (executor.limits.databases === this.#mode) return;
+    this.#mode = executor.limits.databases;
+    replica.store.setDatabaseMode(this.#mode);
+    if (this.#mode === 'on') for (const client of this.#refused.keys()) connections.disconnect(client);
+  }
+
+  forget(client: Client): void {
+    this.#refused.delete(client);
+  }
+
+  select(client: Client, word: string): Reply | Promise<Reply> {
+    const database = databaseIn(word, 'on');
+    if (database instanceof Failure) return database;
+    const answer = (refusal?: Failure): Reply => {
+      if (!refusal) client.database = database;
+      return refusal ?? ok;
+    };
+    return database === 0 || this.#mode === 'on' ? answer() : this.refusalOf(client, database).then(answer);
+  }
+
+  /** Why a client cannot select a database other than 0. If this node cannot tell, it closes the connection. */
+  async refusalOf(client: Client, database: number): Promise<Failure | undefined> {
+    const isKnown = this.#mode === 'on' || (await this.#learnMode());
+    if (this.#mode === 'on') return undefined;
+    if (!isKnown) {
+      this.#node.connections.disconnect(client);
+      return refusedFor('no-leader');
+    }
+    if (!this.#node.connections.isGone(client)) this.#refused.set(client, database);
+    this.#warn(client, database);
+    return databaseOutOfRange;
+  }
+
+  async #learnMode(): Promise<boolean> {
+    const { executor, replica, options, foundingSettings } = this.#node;
+    const isSettled = () =>
+      this.#mode === 'on' || (this.#mode === 'off' && !replica.versions.isCatchingUp && !foundingSettings.isPending);
+    if (!(await executor.reading.behindBarrier(() => true, false).catch(() => false))) return false;
+    await replica.conditions.until(isSettled, options.requestTimeoutMs);
+    return isSettled();
+  }
+
+  #warn({ remote }: Client, database: number): void {
+    const { replica, options } = this.#node;
+    if (replica.now() - this.#warnedAt < warningPauseMs) return;
+    this.#warnedAt = replica.now();
+    const text =
+      `SELECT ${database} of ${remote} was refused, and that client may go on in database 0; ` +
+      'an upgraded cluster gets its other databases with: distributed cluster databases enable';
+    options.log('warn', text, { event: 'database.refused', remote, database });
+  }
+
+  // Enabling
+
+  /** Every second. */
+  look(): void {
+    if (this.#mode === 'enabling' && this.#node.replica.raft?.role === 'leader') void this.enable();
+  }
+
+  /** On the leader. */
+  enable(): Promise<DatabasesAnswer | ClusterError> {
+    this.#enabling ??= this.#enable().finally(() => {
+      this.#enabling = undefined;
+    });
+    return this.#enabling;
+  }
+
+  async #enable(): Promise<DatabasesAnswer | ClusterError> {
+    const { id, store, peers, links, conditions, options } = this.#node.replica;
+    const begun = await this.#advance('enabling', () => this.#obstacle((one) => one === id || links.isUp(one)));
+    if (begun || this.#mode === 'on') return begun ?? { refused: [] };
+    const [index, term] = [store.applied, this.#node.replica.raft?.term];
+    const [applied, refused] = [new Map<NodeId, number>(), [] as string[]];
+    const ask = async (member: NodeId) => {
+      const answer = await (member === id ? this.#confirm(index) : peers.askOne(member, ['databases', String(index)]));
+      if (!Array.isArray(answer) || answer.length === 0) return;
+      applied.set(member, Number(answer[0]));
+      refused.push(...answer.slice(1).map(String));
+    };
+    await Promise.all(this.#members.map(ask));
+    await conditions.until(() => store.applied >= Math.max(...applied.values()), options.requestTimeoutMs);
+    // Another leader may have switched the mode off and on again meanwhile.
+    const hasConfirmed = (member: NodeId) =>
+      term === this.#node.replica.raft?.term && store.applied >= (applied.get(member) ?? Number.POSITIVE_INFINITY);
+    return (await this.#advance('on', () => this.#obstacle(hasConfirmed))) ?? { refused };
+  }
+
+  get #members(): NodeId[] {
+    return this.#node.replica.roster.members.filter(takesPart).map(({ id }) => id);
+  }
+
+  #obstacle(isReady: (member: NodeId) => boolean): string | undefined {
+    const { store } = this.#node.replica;
+    const missing = this.#members.find((member) => !isReady(member));
+    if (missing !== undefined)
+      return `every member has to confirm, and node ${missing} is down or busy with a long request; try again later`;
+    const [key] = store.keys(databaseMark, '', 1, store.logTime);
+    if (key === undefined) return undefined;
+    const shown = key
+      .slice(0, 200)
+      .replace(/[^ !#-[\]-~]/g, (byte) => `\\x${Buffer.from(byte, 'latin1').toString('hex')}`);
+    return `the key "${shown}" begins with seven bytes 0xff; rename or delete all such keys, and try again`;
+  }
+
+  /** Moves on to a mode, or back to `off` if there is an obstacle. */
+  #advance(mode: DatabaseMode, obstacle: () => string | undefined): Promise<ClusterError | undefined> {
+    const { changes, store, wake } = this.#node.replica;
+    return new Promise((resolve) => {
+      changes.add(databasesGoal(store, mode, obstacle), (outcome) =>
+        resolve(outcome.ok ? undefined : failure(outcome.error, outcome.again)),
+      );
+      wake();
+    });
+  }
+
+  /** Step 2, once `index` is applied. Answers an applied index and the refused clients; nothing if it fails. */
+  async #confirm(index: number): Promise<string[]> {
+    const { replica, executor, connections, options } = this.#node;
+    const holds = (condition: () => boolean) =>
+      replica.conditions.until(condition, options.requestTimeoutMs).then(condition);
+    if (!(await holds(() => replica.store.applied >= index && this.#mode === 'enabling'))) return [];
+    connections.endPredatingDatabases();
+    const [since, older] = [replica.now(), [...executor.activity.long]];
+    const isQuiet = () =>
+      !replica.outbox.hasWritesSince(since) && !older.some((one) => executor.activity.long.has(one));
+    if (!(await holds(isQuiet))) return [];
+    // It follows the entries that this node has given up, or has sent before a restart.
+    const fence = { identity: stranger, encoding: undefined, tasks: [{ ...noWrites, line: '' }] };
+    const [reply] = (await executor.forwarder.submit(fence)).replies;
+    if (!reply || reply instanceof Failure) return [];
+    const clients = [...this.#refused].slice(0, maxReportedClients);
+    const described = clients.map(([{ remote, name }, n]) => `${remote}${name && ` (${name})`}: SELECT ${n}`);
+    return [String(replica.store.applied), ...described];
+  }
+}

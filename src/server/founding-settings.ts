@@ -1,0 +1,64 @@
+/**
+ * The settings that a founder has the leader make, once the data version allows them: the option `caches`, and
+ * databases if the first entry could not have them. Only its first start counts, so the option never undoes
+ * `distributed cache remove`, nor exposes old data to eviction.
+ */
+
+import { equalBytes } from '../log/bytes.js';
+import { type ClusterRequest, cacheRequest } from '../protocol/cluster.js';
+import { DATABASE_VERSION } from '../protocol/databases.js';
+import { settingsIn } from '../replica/settings.js';
+import { CACHE_VERSION } from '../store/config.js';
+import type { Node } from './node.js';
+
+export class FoundingSettings {
+  readonly #node: Node;
+  #areCachesDue: boolean;
+  #databases: 'due' | 'asking' | 'done';
+
+  constructor(node: Node) {
+    const isFirstStart = node.replica.log.lastIndex() === 0;
+    this.#node = node;
+    this.#areCachesDue = isFirstStart && node.options.caches !== undefined;
+    this.#databases = isFirstStart ? 'due' : 'done';
+  }
+
+  /** Whether the cluster may be about to get databases. */
+  get isPending(): boolean {
+    return this.#databases !== 'done';
+  }
+
+  /** To be called when entries have been applied. */
+  look(): void {
+    const { versions, store } = this.#node.replica;
+    if (this.#databases === 'due' && store.applied > 0) this.#lookAtDatabases();
+    if (!this.#areCachesDue || versions.active < CACHE_VERSION) return;
+    this.#areCachesDue = false;
+    if (!this.#isFounder || settingsIn(store).caches !== undefined) return;
+    void this.#ask(this.#node.options.caches!.map((prefix) => cacheRequest(prefix === '*' ? '' : prefix, true)));
+  }
+
+  #lookAtDatabases(): void {
+    const { versions } = this.#node.replica;
+    const isOn = this.#node.executor.limits.databases === 'on';
+    // A member with an older program refuses SELECT, so its cluster counts as upgraded.
+    if (isOn || !this.#isFounder || !versions.mayReach(DATABASE_VERSION)) this.#databases = 'done';
+    else if (versions.active >= DATABASE_VERSION) {
+      this.#databases = 'asking';
+      void this.#ask([{ request: 'databases' }]).then(() => {
+        this.#databases = 'done';
+      });
+    }
+  }
+
+  get #isFounder(): boolean {
+    const { founding, folder } = this.#node.replica.log;
+    return founding?.members.some(({ identity }) => equalBytes(identity, folder.identity)) === true;
+  }
+
+  async #ask(requests: readonly ClusterRequest[]): Promise<void> {
+    const { replica } = this.#node;
+    for (const request of requests)
+      while (!replica.isStopped && (JSON.parse(await this.#node.askLeader(request, 200)) as { again?: boolean }).again);
+  }
+}
