@@ -1,4 +1,5 @@
 /** The commands on the bits of a string. Bits count from the highest one of the first byte. */
+import { leafBytes } from '../format/rope.js';
 import { addCost, read } from '../lua/deferred-cost.js';
 import { type Command, type Family, integerOf, notInteger, syntaxError } from './arguments.js';
 import { lengthOf, putString, sliceOf, spliceString, stringAt } from './collections/large-strings.js';
@@ -66,8 +67,8 @@ function performAll(keyspace: Keyspace, key: string, operations: readonly Operat
   const length = lengthOf(keyspace, keyspace.string(key));
   const newLength = operations.reduce((max, one) => (one.name === 'GET' ? max : Math.max(max, endOf(one))), length);
   if (newLength > Math.max(length, valueBytes)) throw tooLong(keyspace.limits);
-  // Each write copies its page, or all of a string that has no pages.
-  const gapBytes = length > inlineBytes ? Math.min(inlineBytes, chunkBytes) : inlineBytes;
+  // Each write copies its page, or a leaf of the rope of a string that has no pages.
+  const gapBytes = length > inlineBytes ? Math.min(inlineBytes, chunkBytes) : leafBytes;
   const replies = new Array<Reply>(operations.length);
   for (const span of spansOf(operations, gapBytes)) {
     const [from, to] = [Math.min(span.from, newLength), Math.min(span.to, newLength)];
@@ -91,8 +92,13 @@ function getbit(keyspace: Keyspace, [, key, text]: readonly string[]): Reply {
 function setbit(keyspace: Keyspace, [, key, text, bit]: readonly string[]): Reply {
   const offset = offsetOf(text!);
   if (bit !== '0' && bit !== '1') return new Failure('ERR bit is not an integer or out of range');
-  const set = { name: 'SET', offset, bits: 1, isSigned: false, operand: BigInt(bit), overflow: 'WRAP' };
-  return Number(performAll(keyspace, key!, [set])[0]);
+  const at = offset >>> 3;
+  const byte = sliceOf(keyspace, keyspace.string(key!), at, at + 1);
+  if (byte === '' && at >= keyspace.limits.valueBytes) return tooLong(keyspace.limits);
+  const old = bitAt(byte, offset & 7);
+  const flip = (old ^ Number(bit)) << (7 - (offset & 7));
+  if (flip !== 0 || byte === '') spliceString(keyspace, key!, at, String.fromCharCode(byte.charCodeAt(0) ^ flip));
+  return old;
 }
 
 // Ranges

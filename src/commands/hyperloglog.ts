@@ -10,7 +10,7 @@
 import { addCost } from '../lua/deferred-cost.js';
 import type { Family } from './arguments.js';
 import { u24, u24At } from './collections/entries.js';
-import { putString, sliceOf } from './collections/large-strings.js';
+import { lengthOf, putString, sliceOf, spliceString } from './collections/large-strings.js';
 import type { Keyspace } from './keyspace.js';
 import { Failure, ok, type Reply } from './replies/reply.js';
 
@@ -39,8 +39,6 @@ function valueAt(keyspace: Keyspace, key: string): string | undefined {
 
 /** The offset of the three bytes that hold a register of the dense form, and three others. */
 const groupAt = (index: number): number => headerBytes + 3 * (index >> 2);
-const denseRegister = (value: string, index: number): number =>
-  (u24At(value, groupAt(index)) >> (6 * (index & 3))) & 63;
 
 /** Raises each register to that of the value. */
 function merge(registers: Uint8Array, value: string): Uint8Array {
@@ -174,28 +172,35 @@ function estimate(counts: Uint16Array): bigint {
 
 // Commands
 
-/** For so many elements, a copy of the value for each is faster than decoding it. */
+/** For so many elements, an edit of the value for each is faster than decoding it. */
 const maxSpliced = 32;
 
-function addToDense(keyspace: Keyspace, key: string, old: string, elements: readonly string[]): Reply {
-  let value = old;
+function holdsDense(keyspace: Keyspace, key: string): boolean {
+  const item = keyspace.string(key);
+  return lengthOf(keyspace, item) === denseBytes && sliceOf(keyspace, item, 0, 5) === 'HYLL\0';
+}
+
+function addToDense(keyspace: Keyspace, key: string, elements: readonly string[]): Reply {
+  const bytesAt = (at: number, length: number) => sliceOf(keyspace, keyspace.get(key), at, at + length);
+  let hasChanged = false;
   for (const element of elements) {
     const { index, rank } = placeOf(element);
-    const more = rank - denseRegister(value, index);
+    const [at, shift] = [groupAt(index), 6 * (index & 3)];
+    const group = u24At(bytesAt(at, 3), 0);
+    const more = rank - ((group >> shift) & 63);
     if (more <= 0) continue;
-    addCost(denseBytes >> 7);
-    const at = groupAt(index);
-    value = value.slice(0, at) + u24(u24At(value, at) + (more << (6 * (index & 3)))) + value.slice(at + 3);
+    spliceString(keyspace, key, at, u24(group + (more << shift)));
+    hasChanged = true;
   }
-  if (value === old) return 0;
-  const stale = String.fromCharCode(value.charCodeAt(15) | 0x80);
-  putString(keyspace, key, value.slice(0, 15) + stale + value.slice(16), keyspace.get(key)!.deadline);
+  if (!hasChanged) return 0;
+  const top = bytesAt(15, 1).charCodeAt(0);
+  if (top < 0x80) spliceString(keyspace, key, 15, String.fromCharCode(top | 0x80));
   return 1;
 }
 
 function pfadd(keyspace: Keyspace, [, key, ...elements]: readonly string[]): Reply {
+  if (elements.length <= maxSpliced && holdsDense(keyspace, key!)) return addToDense(keyspace, key!, elements);
   const value = valueAt(keyspace, key!);
-  if (value && isDense(value) && elements.length <= maxSpliced) return addToDense(keyspace, key!, value, elements);
   const registers = merge(new Uint8Array(size), value ?? empty);
   let hasChanged = value === undefined;
   for (const element of elements) {

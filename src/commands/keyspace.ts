@@ -14,6 +14,7 @@
  */
 
 import type { Random } from '../env/env.js';
+import type { Difference, Rope } from '../format/rope.js';
 import { addCost } from '../lua/deferred-cost.js';
 import { ScriptEnd } from '../lua/values.js';
 import { clientKey, isMarked, otherDatabases, storedKey, storedRange } from '../protocol/databases.js';
@@ -37,6 +38,8 @@ export interface Item {
   readonly value: string;
   readonly type: ValueType;
   readonly deadline: number;
+  /** The same bytes as `value`, from the first edit of a string on (collections/large-strings.ts). */
+  rope?: Rope | undefined;
 }
 
 export interface Stored extends Item {
@@ -86,6 +89,8 @@ export interface Effect {
   readonly deadline: number;
   /** The value that the key had, if it was of the same type. */
   readonly old?: string | undefined;
+  /** From `old`, if the request has edited the string. */
+  readonly difference?: Difference | undefined;
   /** The key had a head whose pages are no trash: another key has them now, or the request has deleted them. */
   readonly keepsPages?: boolean;
 }
@@ -136,6 +141,8 @@ export interface Changes {
 /** A request keeps the records that it has read last, up to so many bytes and keys. */
 export const maxReadBytes = 64 * 1024 ** 2;
 const maxReadRecords = 16_384;
+/** Up to so many of those bytes stay for the next request: the upper pages of trees, or the longest inline string. */
+const maxSharedBytes = 2 * 1024 ** 2;
 const maxAbsentRecords = 256;
 /** Some server calls go to every node. */
 const maxServerCalls = 1_000;
@@ -313,6 +320,10 @@ export class Keyspace {
   readonly #source: Source;
   readonly #round = new Layer();
   #top = this.#round;
+  /** What requests have read of the source, so that no value is copied twice. */
+  #read = new Map<string, Stored | null>();
+  #readPages = new Map<string, string | null>();
+  #readBytes = 0;
 
   // Of the running request.
   /** As `Changes` has it. */
@@ -320,14 +331,11 @@ export class Keyspace {
   #permissions: Allowed = 'none';
   #answers: Answers | undefined;
   #serverCalls: Set<string> | undefined;
-  /** What it has read of the source, so that no value is copied twice. */
-  #read = new Map<string, Stored | null>();
-  #readPages = new Map<string, string | null>();
-  #readBytes = 0;
   /** Of some pages, as they were before it. */
   #oldPageLengths: Map<string, number> | undefined;
   #database = 0;
   #longKeys = 0;
+  #absentReads = 0;
   #keysToCount: readonly string[] | undefined;
   #counted = 0;
   #blocked: Blocked | undefined;
@@ -397,15 +405,18 @@ export class Keyspace {
   }
 
   /** A deadline that has passed deletes the key. */
-  put(key: string, value: string, deadline: number, type: ValueType = ValueType.string): void {
+  put(key: string, value: string, deadline: number, type: ValueType = ValueType.string, rope?: Rope): void {
     addCost(40);
-    this.#top.set(this.storedKey(key), deadline !== 0 && deadline <= this.logTime ? null : { value, type, deadline });
+    this.#top.set(
+      this.storedKey(key),
+      deadline !== 0 && deadline <= this.logTime ? null : { value, type, deadline, rope },
+    );
   }
 
   /** Changes the deadline of a key, if there is such a key. */
   expire(key: string, deadline: number): void {
     const item = this.get(key);
-    if (item) this.put(key, item.value, deadline, item.type);
+    if (item) this.put(key, item.value, deadline, item.type, item.rope);
   }
 
   page(key: string): string | undefined {
@@ -545,9 +556,9 @@ export class Keyspace {
     this.#answers = answers;
     this.#database = database;
     this.#serverCalls = this.#oldPageLengths = this.randomKeys = undefined;
-    this.#forgetReads();
+    if (this.#readBytes > maxSharedBytes || this.#longKeys > 0) this.#forgetReads();
     this.hits = this.misses = 0;
-    this.#longKeys = 0;
+    this.#longKeys = this.#absentReads = 0;
     this.#blocked = undefined;
     this.#quarters = Quarters.none;
   }
@@ -625,7 +636,9 @@ export class Keyspace {
       const keepsPages = id !== undefined && id !== idOf(item) && (kept?.has(id) === true || this.#isFreed(id));
       const type = item?.type ?? ValueType.string;
       const old = item && before?.type === type ? before.value : undefined;
-      effects.push({ key, value: item ? item.value : null, type, deadline: item?.deadline ?? 0, old, keepsPages });
+      const difference = before?.rope && item?.rope?.differenceFrom(before.rope);
+      const deadline = item?.deadline ?? 0;
+      effects.push({ key, value: item ? item.value : null, type, deadline, old, difference, keepsPages });
       totals.add(key, item?.value, before?.value.length);
       if (id !== undefined && id !== idOf(item) && !keepsPages) totals.drop(key, before!.value);
       if (item) hasPuts = true;
@@ -739,7 +752,7 @@ export class Keyspace {
     const stored = this.#source.read(key, this.logTime) ?? null;
     this.#countRead(stored?.value.length ?? 0);
     // A request that deletes a million absent keys would spend more on keeping them than on reading some twice.
-    if (stored || this.#read.size < maxAbsentRecords) this.#read.set(key, stored);
+    if (stored || this.#absentReads++ < maxAbsentRecords) this.#read.set(key, stored);
     return stored;
   }
 

@@ -5,9 +5,9 @@ import { type Effect, effectBytes } from '../store/rounds.js';
 
 export function effectsOf({ wipes, effects, pages, trash }: Changes): Effect[] {
   const all: Effect[] = wipes ? [{ kind: 'wipe' }] : [];
-  for (const { key, value, type, deadline, old, keepsPages = false } of effects) {
+  for (const { key, value, type, deadline, old, difference, keepsPages = false } of effects) {
     if (value === null) all.push({ kind: 'delete', key, keepsPages });
-    else all.push({ kind: 'put', key, value, deadline, type, keepsPages, old });
+    else all.push({ kind: 'put', key, value, deadline, type, keepsPages, old, difference });
   }
   for (const value of trash) all.push({ kind: 'trash', value });
   for (const { key, value, old } of pages) all.push({ kind: 'page', key, value, old });

@@ -45,7 +45,9 @@ import { type CallResult, runCall, Slice } from './slice.js';
 
 /** A round takes no further task once it has so many bytes. */
 const enoughBytes = 1024 ** 2;
-/** What a task may add to that. The rest is for the marks of the runs that are returned. */
+/** The same, with the bytes that its splices keep, which cost each node a copy but no disk or network. */
+const enoughAppliedBytes = 8 * enoughBytes;
+/** What a task may add to `enoughBytes`. The rest is for the marks of the runs that are returned. */
 const maxTaskBytes = MAX_RECORD_BYTES - 2 * enoughBytes;
 /** What a message takes beside its texts, at most. */
 const framingBytes = 32;
@@ -109,7 +111,8 @@ export class Round {
   }
 
   get #isFull(): boolean {
-    return this.#isClosed || this.#slice.isOver || this.#bytes >= enoughBytes;
+    const maxBytes = Math.min(enoughBytes + this.#writer.keptBytes, enoughAppliedBytes);
+    return this.#isClosed || this.#slice.isOver || this.#bytes >= maxBytes;
   }
 
   get takesBatch(): boolean {
@@ -263,6 +266,7 @@ export class Round {
     const { limits, thresholds } = this.#executor;
     if (limits.hasLargeVersion && !isCommit && bytes > thresholds.roundBytes && changes !== noChanges) return 'overrun';
     if (bytes > maxTaskBytes) return tooLarge;
+    if (this.#bytes + bytes > enoughBytes + maxTaskBytes) return 'later';
     if (pieces) for (const { record } of pieces) bytes += record.length;
     const { entryBytes, deletionBytes } = this.#executor.replica.freeSpace.accepted;
     const space = changes.onlyDeletes ? deletionBytes : entryBytes;

@@ -11,6 +11,7 @@
  */
 import { HEAD_BYTES, HEADER_BYTES, ORIGIN_BYTES, pad4 } from '../format/format.js';
 import type { Latin1Buffer } from '../format/latin1.js';
+import { type Difference, differenceOf } from '../format/rope.js';
 import type { Crc32c } from '../log/types.js';
 import type { Entry } from '../raft/types.js';
 import { PAGE_KEY_BYTES, trashEndKey, typeNames, ValueType } from './collections.js';
@@ -38,6 +39,8 @@ export type Effect =
       readonly type?: ValueType | undefined;
       readonly keepsPages?: boolean | undefined;
       readonly old?: string | undefined;
+      /** From `old`, if the caller knows it. Then neither value is read. */
+      readonly difference?: Difference | undefined;
     }
   | { readonly kind: 'delete'; readonly key: string; readonly keepsPages?: boolean | undefined }
   /** A deletion that makes space in a cache. */
@@ -174,13 +177,11 @@ class Logged {
       this.keptBytes = effect.valueLength;
     } else if ('old' in effect && effect.old !== undefined) {
       const { old } = effect;
-      const shorter = Math.min(old.length, this.text.length);
-      const prefix = commonLength(old, this.text, shorter, false);
-      const suffix = commonLength(old, this.text, shorter - prefix, true);
+      const { prefix, suffix, text } = (effect.kind === 'put' && effect.difference) || differenceOf(this.text, old);
       if (prefix + suffix <= SPLICE_BYTES) return;
       this.flags |= EffectFlag.splice;
       this.lengths = [old.length, prefix, suffix];
-      this.text = this.text.slice(prefix, this.text.length - suffix);
+      this.text = text;
       this.keptBytes = prefix + suffix;
     }
   }
@@ -210,24 +211,6 @@ class Logged {
 }
 const noLengths: readonly number[] = [];
 
-/**
- * How many of their first, or last, `limit` bytes two strings have in common. V8 compares slices natively and without a
- * copy, so bisection beats a loop over the characters.
- */
-function commonLength(a: string, b: string, limit: number, isFromEnd: boolean): number {
-  const part = (text: string, from: number, to: number) =>
-    isFromEnd ? text.slice(text.length - to, text.length - from) : text.slice(from, to);
-  let same = 0;
-  for (let end = limit; end - same > 32; ) {
-    const middle = (same + end) >>> 1;
-    if (part(a, same, middle) === part(b, same, middle)) same = middle;
-    else end = middle;
-  }
-  if (isFromEnd) while (same < limit && a.charCodeAt(a.length - 1 - same) === b.charCodeAt(b.length - 1 - same)) same++;
-  else while (same < limit && a.charCodeAt(same) === b.charCodeAt(same)) same++;
-  return same;
-}
-
 export class RoundWriter {
   /** The record's size so far, plus the bytes of old values that it keeps without logging them. */
   bytes = BATCHES_AT;
@@ -244,6 +227,11 @@ export class RoundWriter {
   constructor(base: number, crc32c: Crc32c = crc32cInScript) {
     this.#base = base;
     this.#crc32c = crc32c;
+  }
+
+  /** The part of `bytes` that is not logged. */
+  get keptBytes(): number {
+    return this.#keptBytes;
   }
 
   /** Whether `origin` may be called again. */

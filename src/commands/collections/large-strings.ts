@@ -3,6 +3,7 @@
  * record is the head of a list with one element, a sequence (sequence.ts) that begins with page 0. So the trash, copies
  * and snapshots treat it as a collection, and the kernel finds its bytes by the id alone (assembly/table/large.ts).
  */
+import { leafBytes, Rope } from '../../format/rope.js';
 import { addCost, noteJoined, read } from '../../lua/deferred-cost.js';
 import { ValueType } from '../../store/collections.js';
 import type { Item, Keyspace } from '../keyspace.js';
@@ -28,8 +29,13 @@ export const lengthOf = (keyspace: Keyspace, item: Item | undefined): number =>
   isLarge(item) ? sequenceOf(keyspace, item).length : (item?.value.length ?? 0);
 
 /** The bytes from `from` on and before `to`, as far as there are any. */
-export const sliceOf = (keyspace: Keyspace, item: Item | undefined, from: number, to: number): string =>
-  isLarge(item) ? sequenceOf(keyspace, item).slice(from, to) : read(item?.value ?? '').slice(from, to);
+export function sliceOf(keyspace: Keyspace, item: Item | undefined, from: number, to: number): string {
+  if (isLarge(item)) return sequenceOf(keyspace, item).slice(from, to);
+  if (!item?.rope) return read(item?.value ?? '').slice(from, to);
+  const part = item.rope.slice(from, to);
+  noteJoined(part.length);
+  return part;
+}
 
 /** The string of a key. Throws `wrongType` for a collection. */
 export function stringAt(keyspace: Keyspace, key: string): string | undefined {
@@ -59,7 +65,8 @@ export function spliceString(keyspace: Keyspace, key: string, at: number, bytes:
   const deadline = item?.deadline ?? 0;
   const old = isLarge(item) ? undefined : (item?.value ?? '');
   if (old !== undefined && staysInline(keyspace, Math.max(old.length, at + bytes.length))) {
-    keyspace.put(key, splicedInline(old, at, bytes), deadline);
+    const rope = splicedInline(item, at, bytes);
+    keyspace.put(key, rope.text, deadline, ValueType.string, rope);
     return;
   }
   const contents = new Contents(keyspace, old === undefined ? item!.value : newHead(keyspace, old));
@@ -67,11 +74,12 @@ export function spliceString(keyspace: Keyspace, key: string, at: number, bytes:
   keyspace.put(key, contents.flush(), deadline, ValueType.largeString);
 }
 
-function splicedInline(old: string, at: number, bytes: string): string {
-  if (at === old.length) {
-    noteJoined(at + bytes.length);
-    return old + bytes;
-  }
-  addCost(Math.max(old.length, at + bytes.length) >> 4);
-  return old.slice(0, at).padEnd(at, '\0') + bytes + old.slice(at + bytes.length);
+/** The old item keeps its rope, so that the round finds the difference without comparing the values. */
+function splicedInline(item: Item | undefined, at: number, bytes: string): Rope {
+  const old = item?.rope ?? new Rope(read(item?.value ?? ''));
+  if (item) item.rope = old;
+  const { length } = old.text;
+  addCost((Math.min(length, leafBytes) + Math.max(at - length, 0) + bytes.length) >> 4);
+  noteJoined(Math.max(length, at + bytes.length));
+  return old.with(at, bytes);
 }

@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict';
+import fc from 'fast-check';
+import { describe, expect, it, vi } from 'vitest';
+import { runRequest } from '../../src/executor/run-request.js';
+import { differenceOf, Rope } from '../../src/format/rope.js';
+import { Budget } from '../../src/lua/budget.js';
+import { WasmStore } from '../../src/store/wasm-store.js';
+import { testOptions } from '../store/harness.js';
+import { RoundsOnStore } from './collections/rounds-on-store.js';
+
+describe('a rope', () => {
+  const size = fc.oneof(fc.nat(3), fc.nat(5_000), fc.constantFrom(511, 512, 513, 1_024, 2_048, 4_096));
+  const textOf = (length: number, seed: number) => ''.padEnd(length, `text${seed % 3}`);
+
+  it('edits, slices and compares any of its versions as a string does', () => {
+    const property = fc.property(size, fc.array(fc.tuple(fc.nat(), fc.nat(), size, size)), (first, edits) => {
+      const ropes = [new Rope(textOf(first, 0)), new Rope(textOf(first, 1))];
+      for (const [a, b, at, length] of edits) {
+        const [old, other, bytes] = [ropes[a % ropes.length]!, ropes[b % ropes.length]!, textOf(length, b)];
+        const rope = old.with(at, bytes);
+        ropes.push(rope);
+        assert.equal(rope.text, old.text.slice(0, at).padEnd(at, '\0') + bytes + old.text.slice(at + length));
+        assert.equal(other.slice(at, length), other.text.slice(at, length));
+        const { prefix, suffix, text } = rope.differenceFrom(other);
+        assert.equal(other.text.slice(0, prefix) + text + other.text.slice(other.text.length - suffix), rope.text);
+        const least = differenceOf(rope.text, other.text);
+        assert.deepEqual([prefix, suffix], [least.prefix, rope.text.length === other.text.length ? least.suffix : 0]);
+      }
+    });
+    fc.assert(property, { numRuns: 1_000 });
+  });
+});
+
+describe('a round on a string of 1 MB', () => {
+  it.each([
+    'SETBIT key # 1',
+    'GETBIT key #',
+    'BITFIELD key INCRBY u8 # 1 GET u8 7999000',
+    'SETRANGE key # abc',
+    'APPEND key #',
+  ])('copies it once for all of %s', (line) => {
+    const [rounds, single] = [0, 1].map(() => new RoundsOnStore(new WasmStore(testOptions())));
+    for (const each of [rounds!, single!]) each.call('SETRANGE', 'key', 999_999, 'x');
+    const programs = Array.from({ length: 8 }, (_, i) => line.replace('#', String(i * 100_003)).split(' '));
+    const reads = vi.spyOn(rounds!.store, 'read');
+    const budget = new Budget(Number.POSITIVE_INFINITY);
+    rounds!.round(0, (keyspace) =>
+      programs.map((program) => {
+        const outcome = runRequest({ program, permissions: 'all' }, keyspace, budget);
+        assert(outcome.kind === 'done');
+        for (const { difference } of outcome.changes.effects) expect(difference?.text.length).toBeLessThan(8);
+        return outcome.changes;
+      }),
+    );
+    expect(reads).toHaveBeenCalledTimes(1);
+    expect(budget.steps).toBeLessThan(2_000);
+    for (const program of programs) single!.run(program);
+    assert(rounds!.call('GET', 'key').reply === single!.call('GET', 'key').reply);
+  });
+});
