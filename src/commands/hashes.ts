@@ -9,7 +9,7 @@ import { addCost, read } from '../lua/deferred-cost.js';
 import { ValueType } from '../store/collections.js';
 import { type Family, integerOf, notInteger } from './arguments.js';
 import { type Collection, open } from './collections/collection.js';
-import type { TreeItem } from './collections/tree.js';
+import { minBulkItems, type TreeItem } from './collections/tree.js';
 import { collect, ReplyLimit, randomEntry, sample, sampleOf, scanPage } from './elements.js';
 import type { Keyspace } from './keyspace.js';
 import { add, format, isFiniteNumber, longestText, parse } from './numbers/long-double.js';
@@ -51,11 +51,23 @@ function remove(hash: Collection, field: string): boolean {
   return true;
 }
 
+/** Puts the pairs from an index on into a hash that keeps no order. Returns the number of new fields. */
+function putAll({ main }: Collection, args: readonly string[], from: number): number {
+  const items: TreeItem[] = [];
+  for (let i = from; i < args.length; i += 2) items.push({ key: args[i]!, value: args[i + 1]! });
+  const existing = main.addAll(items);
+  for (const { key, value } of existing) main.set(key, value);
+  return items.length - existing.length;
+}
+
 function hset(keyspace: Keyspace, args: readonly string[]): number {
   if (args.length % 2 === 1) throw wrongNumber(args[0]!);
   const hash = openHash(keyspace, args[1]!);
   let added = 0;
-  for (let i = 2; i < args.length; i += 2) if (put(hash, args[i]!, args[i + 1]!)) added++;
+  let i = 2;
+  for (; i < args.length && (hash.main.size === hash.meta.length || args.length - i < 2 * minBulkItems); i += 2)
+    if (put(hash, args[i]!, args[i + 1]!)) added++;
+  if (i < args.length) added += putAll(hash, args, i);
   hash.save();
   return added;
 }

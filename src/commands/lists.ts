@@ -26,13 +26,11 @@ const listEnd = (word: string): End => endNamed(word, 'LEFT', 'RIGHT');
 
 // The ends
 
-const insert = (tree: Tree, end: End, value: string): void => tree.insertAt(end === 'first' ? 0 : tree.size, value);
-
 function push(end: End, mustExist: boolean): Command {
   return (keyspace, args) => {
     const list = openList(keyspace, args[1]!);
     if (mustExist && !list.exists) return 0;
-    for (let i = 2; i < args.length; i++) insert(list.main, end, args[i]!);
+    list.main.push(end, args, 2);
     const { size } = list.main;
     list.save();
     return size;
@@ -70,7 +68,7 @@ function moveElement(keyspace: Keyspace, source: string, destination: string, fr
   if (!list.exists) return null;
   const target = destination === source ? list : openList(keyspace, destination);
   const value = remove(list.main, from, 1)[0]!;
-  insert(target.main, to, value);
+  target.main.push(to, [value]);
   list.save();
   if (target !== list) target.save();
   return value;

@@ -38,15 +38,18 @@ function ordered(members: string[]): string[] {
 
 // One set
 
-/** SADD and SREM. `change` returns whether it has changed the tree. */
-function changeEach(change: (tree: Tree, member: string) => boolean): Command {
-  return (keyspace, args) => {
-    const set = openSet(keyspace, args[1]!);
-    let changed = 0;
-    for (let i = 2; i < args.length; i++) if (change(set.main, args[i]!)) changed++;
-    set.save();
-    return changed;
-  };
+function sadd(keyspace: Keyspace, args: readonly string[]): Reply {
+  const set = openSet(keyspace, args[1]!);
+  const existing = set.main.addAll(args.slice(2).map((key) => ({ key, value: '' })));
+  set.save();
+  return args.length - 2 - existing.length;
+}
+
+function srem(keyspace: Keyspace, args: readonly string[]): Reply {
+  const set = openSet(keyspace, args[1]!);
+  const removed = args.slice(2).filter((member) => remove(set.main, member));
+  set.save();
+  return removed.length;
 }
 
 const has = (tree: Tree, member: string): boolean => tree.get(member) !== undefined;
@@ -222,8 +225,8 @@ function sintercard(keyspace: Keyspace, args: readonly string[]): Reply {
 }
 
 export const setCommands: Family = {
-  sadd: changeEach(add),
-  srem: changeEach(remove),
+  sadd,
+  srem,
   smove,
   scard: (keyspace, args) => openSet(keyspace, args[1]!).main.size,
   sismember: (keyspace, args) => Number(has(openSet(keyspace, args[1]!).main, args[2]!)),

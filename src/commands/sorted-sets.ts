@@ -9,7 +9,7 @@ import { addCost } from '../lua/deferred-cost.js';
 import { ValueType } from '../store/collections.js';
 import { type Command, type Family, syntaxError } from './arguments.js';
 import { type Collection, open, replace } from './collections/collection.js';
-import type { Tree, TreeItem } from './collections/tree.js';
+import { minBulkItems, type Tree, type TreeItem } from './collections/tree.js';
 import {
   collect,
   type End,
@@ -93,6 +93,14 @@ function addOptionsOf(args: readonly string[], isIncrement: boolean) {
   return options;
 }
 
+/** Adds the new ones of the members in the pairs from `at` on. Returns the indexes of the other pairs. */
+function addNew({ main, side }: Collection, args: readonly string[], at: number, scores: readonly number[]): number[] {
+  const items = scores.map((score, index) => ({ key: args[at + 2 * index + 1]!, value: scoreBytes(score), index }));
+  const existing = new Set(side.addAll(items).map(({ index }) => index));
+  main.addAll(items.filter(({ index }) => !existing.has(index)).map((item) => ({ key: keyAcross(item), value: '' })));
+  return [...existing];
+}
+
 /** ZADD and ZINCRBY. */
 function zadd(isIncrement: boolean): Command {
   return (keyspace, args) => {
@@ -100,9 +108,10 @@ function zadd(isIncrement: boolean): Command {
     const scores: number[] = [];
     for (let i = at; i < args.length; i += 2) scores.push(score(args[i]!, notFloat));
     const set = openSorted(keyspace, args[1]!);
-    let counted = 0;
+    const rest = XX || scores.length < minBulkItems ? scores.map((_, i) => i) : addNew(set, args, at, scores);
+    let counted = scores.length - rest.length;
     let last: number | undefined;
-    for (let i = 0; i < scores.length; i++) {
+    for (const i of rest) {
       const member = args[at + 2 * i + 1]!;
       const oldBytes = set.side.get(member);
       if (oldBytes === undefined ? XX : NX) continue;

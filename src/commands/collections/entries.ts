@@ -54,6 +54,12 @@ export const keyField = (page: string, at: number): string => page[at] + page.sl
 
 export const entryOf = (key: string, value: string): string => key[0]! + value[0]! + key.slice(1) + value.slice(1);
 
+/** The size of the entry for a key and a value. */
+export const entryBytes = (key: string, value: string): number =>
+  2 +
+  (key.length > maxShortBytes ? prefixBytes + referenceBytes : key.length) +
+  (value.length > maxShortBytes ? referenceBytes : value.length);
+
 export const childEntry = (key: string, child: number, count: number): string =>
   key[0] + String.fromCharCode(childBytes) + key.slice(1) + u32(child) + u32(count);
 

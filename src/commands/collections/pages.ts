@@ -13,6 +13,7 @@ import { ID_BYTES, noPages, PAGE_KEY_BYTES, pageBytesOf, pageKey, trashId } from
 import { logicalSize } from '../../store/store.js';
 import type { Keyspace } from '../keyspace.js';
 import {
+  entryOf,
   hasLargeKey,
   hasLargeValue,
   keyEnd,
@@ -179,6 +180,12 @@ export class Pages {
     if (!limits?.hasLargeVersion || text.length <= limits.inlineBytes)
       return largeField(prefix, this.add(text), text.length);
     return sequenceField(prefix, Sequence.add(this, text, limits.inlineBytes).first);
+  }
+
+  entry(key: string, value: string): string {
+    if (key.length > maxShortBytes || value.length > maxShortBytes)
+      return entryOf(this.field(key, true), this.field(value, false));
+    return String.fromCharCode(key.length, value.length) + key + value;
   }
 
   key(page: string, at: number): string {

@@ -22,6 +22,7 @@ import {
   countOf,
   emptyField,
   entryBefore,
+  entryBytes,
   entryEnd,
   entryOf,
   hasLargeKey,
@@ -52,6 +53,9 @@ export const maxRootBytes = (height: number): number => (height === 0 ? 1_024 : 
 /** A removal from a leaf ends after the entry that brings it to so many pages. Only sequences can. */
 const maxFreedPages = 512;
 
+/** From so many items on, `addAll` saves more than a second search for the keys that exist costs. */
+export const minBulkItems = 16;
+
 const runEntries = 16;
 /** Of the entries of the run that is being searched, and of its end. */
 const offsets = new Uint16Array(runEntries + 1);
@@ -64,6 +68,8 @@ interface Place {
   /** The offset of an entry; in a leaf also its end. */
   readonly at: number;
 }
+
+const capacityOf = (leaf: Place): number => (leaf.parent ? maxPageBytes : maxRootBytes(0));
 
 /** Where in the tree an edit is. */
 type Edge = 'first' | 'last' | 'inside';
@@ -141,6 +147,22 @@ export class Tree {
     else if (this.#pages.hasValue(leaf.page, leaf.at, value)) this.#pages.isChanged = true;
     else this.#replace(leaf, value);
     return isNew;
+  }
+
+  /**
+   * Adds the items whose keys are new, with one edit of a leaf for all that fit into it. Returns the others; those with
+   * the same key keep their order. It sorts `items`.
+   */
+  addAll<T extends TreeItem>(items: T[]): T[] {
+    const others: T[] = [];
+    if (items.length > 1) addCost(items.reduce((steps, { key }) => steps + 20 + (read(key).length >> 5), 0));
+    items.sort((a, b) => (a.key < b.key ? -1 : a.key === b.key ? 0 : 1));
+    for (let i = 0; i < items.length; ) {
+      const leaf = this.#byKey(items[i]!.key);
+      if (this.#isFound) others.push(items[i++]!);
+      else i = this.#insertFrom(leaf, items, i);
+    }
+    return others;
   }
 
   /** As `set`, without a search: the key must be greater than all others. */
@@ -233,6 +255,22 @@ export class Tree {
 
   insertAt(rank: number, value: string): void {
     this.#insert(this.#byRank(rank, this.size), '', value);
+  }
+
+  /** Inserts values at an end, one after the other, with one edit of each leaf. */
+  push(end: 'first' | 'last', values: readonly string[], from = 0): void {
+    for (let i = from; i < values.length; ) {
+      const leaf = this.#byRank(end === 'first' ? 0 : this.size, this.size);
+      const first = i;
+      let { page } = leaf;
+      // The entry that overfills the leaf is the one that a split at this end cuts off.
+      do {
+        const field = this.#pages.field(values[i++]!, false);
+        page = end === 'first' ? emptyField + field + page : page + emptyField + field;
+      } while (i < values.length && page.length <= capacityOf(leaf));
+      addCost(4 * (i - first - 1));
+      this.#write(leaf, page, i - first);
+    }
   }
 
   setAt(rank: number, value: string): void {
@@ -411,8 +449,38 @@ export class Tree {
   // Editing
 
   #insert(leaf: Place, key: string, value: string): void {
-    const entry = entryOf(this.#pages.field(key, true), this.#pages.field(value, false));
-    this.#write(leaf, spliced(leaf.page, leaf.at, leaf.at, entry), 1);
+    this.#write(leaf, spliced(leaf.page, leaf.at, leaf.at, this.#pages.entry(key, value)), 1);
+  }
+
+  /** Inserts an item at its place, and the next new ones that fit the leaf. Returns the index after them. */
+  #insertFrom(leaf: Place, items: readonly TreeItem[], first: number): number {
+    const pages = this.#pages;
+    const { page } = leaf;
+    let copied = leaf.at;
+    let contents = page.slice(0, copied) + pages.entry(items[first]!.key, items[first]!.value);
+    let i = first + 1;
+    for (; i < items.length; i++) {
+      const { key, value } = items[i]!;
+      if (contents.length + entryBytes(key, value) + page.length - copied > capacityOf(leaf)) break;
+      if (key === items[i - 1]!.key || this.#isBeyond(leaf, key)) break;
+      let at = copied;
+      while (at < page.length && pages.compare(page, at, key) < 0) at = entryEnd(page, at);
+      addCost(8 + ((at - copied) >> 4));
+      if (at < page.length && pages.compare(page, at, key) === 0) break;
+      contents += page.slice(copied, at) + pages.entry(key, value);
+      copied = at;
+    }
+    this.#write(leaf, contents + page.slice(copied), i - first);
+    return i;
+  }
+
+  /** Whether a key belongs to a later leaf. */
+  #isBeyond(leaf: Place, key: string): boolean {
+    for (let place = leaf.parent; place; place = place.parent) {
+      const next = entryEnd(place.page, place.at);
+      if (next < place.page.length) return this.#pages.compare(place.page, next, key) <= 0;
+    }
+    return false;
   }
 
   #replace(leaf: Place, value: string): void {

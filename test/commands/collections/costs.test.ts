@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { Pages } from '../../../src/commands/collections/pages.js';
 import { runRequest, shortBudget } from '../../../src/executor/run-request.js';
 import { Budget } from '../../../src/lua/budget.js';
 import { keyspaceOver } from '../../support/keyspace.js';
@@ -42,6 +43,38 @@ describe('the cost of collections', () => {
     const { main, side } = check(keyspace.get('key')!.value, keyspace);
     expect(main.length).toBe(20_000 - reply);
     if (line[0] === 'Z') expect(side.map(({ key, value }) => value + key).sort()).toEqual(main.map(({ key }) => key));
+  });
+
+  const additions: readonly (readonly [string, (member: string, i: number) => string[]])[] = [
+    ['RPUSH key', (member) => [member]],
+    ['LPUSH key', (member) => [member]],
+    ['SADD key', (member) => [member]],
+    ['HSET key', (member, i) => [member, i % 97 === 0 ? member.repeat(40) : `${i}`]],
+    ['ZADD key CH', (member, i) => [`${i % 50}`, member]],
+    ['ZADD key GT', (member, i) => [`${i % 47}`, member]],
+    ['ZADD key NX', (member, i) => [`${i}`, member]],
+  ];
+
+  it.each(additions)('is few edits of pages for %s of many, with the result of single ones', (line, wordsOf) => {
+    // Some members are large, and the last ones come twice.
+    const numbers = Array.from({ length: 4_100 }, (_, i) => (i * 7_919) % (i < 4_050 ? 4_000 : 20));
+    const elements = numbers.map((n, i) => wordsOf(`member${n}`.padEnd(n % 101 === 0 ? 300 : 0), i));
+    const [bulk, single] = [1_500, 1].map((count) => {
+      const keyspace = keyspaceOver();
+      const write = vi.spyOn(Pages.prototype, 'write');
+      let reply = 0;
+      for (let at = 0; at < elements.length; at += count) {
+        const program = [...line.split(' '), ...elements.slice(at, at + count).flat()];
+        const outcome = runRequest({ program, permissions: 'all' }, keyspace, new Budget(Number.POSITIVE_INFINITY));
+        if (outcome.kind === 'done') reply = Number(outcome.reply) + (line.includes('PUSH') ? 0 : reply);
+      }
+      const writes = write.mock.calls.length;
+      write.mockRestore();
+      const { main, side } = check(keyspace.get('key')!.value, keyspace);
+      return { writes, result: { reply, main, side } };
+    });
+    expect(bulk!.result).toEqual(single!.result);
+    expect(bulk!.writes).toBeLessThan(single!.writes / 5);
   });
 
   it('sends a large command to a thread by its steps, before the clock does', () => {
