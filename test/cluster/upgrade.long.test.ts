@@ -4,10 +4,11 @@
  */
 import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { versions } from '../../src/store/store.js';
 import { started as startSteps } from '../redis/failover/documented.js';
 import { startQueues } from '../redis/failover/queues.js';
@@ -122,6 +123,30 @@ it.each(
     for (const writer of writers) expect(await writer.verify(node)).toEqual([]);
     if (scripters.length > 0) await Scripter.verify(scripters, node);
   }
+});
+
+it('ioredis on /1 keeps its keys through an upgrade from e03d795, and gets them moved as the docs say', async () => {
+  await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  const { Redis } = createRequire(join(root, 'test/redis/package.json'))('ioredis');
+  const { started } = await startReleased('e03d795', true);
+  const { address } = started.node(3);
+  const [program, admin] = [1, 0].map((database) => {
+    const client = new Redis(`redis://${address}/${database}`, { maxRetriesPerRequest: null }).on('error', () => {});
+    onTestFinished(() => client.disconnect());
+    return client;
+  });
+  for (const node of started.nodes) {
+    expect(await program.rpush('bull:jobs', node.id)).toBe(node.id);
+    await upgrade(started, node);
+  }
+  await reach(started, versions.newest);
+  expect(await program.llen('bull:jobs')).toBe(3);
+
+  const reconnected = new Promise((resolve) => program.once('ready', resolve));
+  expect((await runProgram(['cluster', 'databases', 'enable', '--at', address])).stdout).toContain('SELECT 1');
+  await reconnected;
+  await admin.eval(/EVAL "(.*)" 0/.exec(readFileSync(join(root, 'docs/databases.md'), 'utf8'))![1], 0, 'bull:*');
+  expect([await program.llen('bull:jobs'), await admin.dbsize()]).toEqual([3, 0]);
 });
 
 /** Cleaning so many jobs takes more steps than a round allows, and fewer keys than data version 6 can commit. */
