@@ -348,8 +348,22 @@ class SeedRun {
     await this.#everyNodeAnswers('SET settled 1', 'after the faults');
     await this.#agree(deadline);
     await this.#judge();
+    for (const node of stage.members) await this.#endLongRequests(node);
     const strings = [...this.#lists.keys, ...this.#large.keys, ...this.#caches.cacheKeys];
     await this.#queues.finish(strings, (condition, what) => this.#goUntil(condition, world.now + calmMs, what));
+  }
+
+  /** With tiny pieces on a slow network, clients that have given up leave a backlog of minutes. It has to shrink. */
+  async #endLongRequests(node: SimNode): Promise<void> {
+    const { world } = this.#cluster;
+    for (let [fewest, shrunkAt] = [Number.POSITIVE_INFINITY, world.now]; ; await this.#go(500)) {
+      const { longRequests = fewest } = JSON.parse((await this.#ask(node, ['STATUS']))[0] ?? '{}');
+      if (longRequests === 0) return;
+      if (longRequests < fewest) [fewest, shrunkAt] = [longRequests, world.now];
+      // The other nodes take their turns at the reservation too.
+      if (world.now - shrunkAt > calmMs * this.#stage.members.length)
+        throw new Violation('liveness', `node ${node.id} ends none of its ${longRequests} long requests`);
+    }
   }
 
   /** Waits until each member has carried out the command. */

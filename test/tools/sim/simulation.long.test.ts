@@ -38,6 +38,7 @@ describe('a cluster under faults', () => {
     for (const name of [...faultKinds.map((kind) => kind.name), ...consequences])
       expect(total('faults', name), name).toBeGreaterThan(0);
     const rare = [
+      'flushed databases',
       'sleepers woken',
       'collections of 64 elements',
       'refused',
@@ -74,6 +75,7 @@ describe('a cluster under faults', () => {
       'collections of 64 elements',
       'elections',
       'hashes',
+      'flushed databases',
       'backups',
       'backups from the log',
       'calls answered',

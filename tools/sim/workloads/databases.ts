@@ -12,8 +12,8 @@ import { outcomeOf, tally, textOf, type Works, work } from './worker.js';
 
 const mark = '\\udcff'.repeat(7);
 const names = ['db/k', `"${mark}\\u0001db/k"`, `"${mark}"`];
-/** More than the tiny thresholds let a round write. */
-const groupKeys = 40;
+/** More than most tiny thresholds let a round write. */
+const groupKeys = 12;
 
 const tagOf = (database: number): string => `tag${Math.min(database, 2)}`;
 
