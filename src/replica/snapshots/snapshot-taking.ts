@@ -9,7 +9,7 @@
  *
  *     log grown ─▶ pin ─▶ chunk, write, chunk, write … ─▶ unpin ─▶ finish ─▶ compact
  *
- * The log may grow to `logBytes`, or to a quarter of the newest snapshot if that is more: so a node does not write a
+ * The log may grow to `logBytes`, or to half of the newest snapshot if that is more: so a node does not write a
  * large state again and again for a little log. On a small disk the log gets less (src/log/space/space.ts). If it finds
  * no space for its next segment, the node takes a snapshot at once.
  *
@@ -34,8 +34,13 @@ import { versionIn } from '../membership/versions.js';
 import type { Replica } from '../replica.js';
 import { encodeSnapshotMeta, NONCE_BYTES } from './snapshot-meta.js';
 
-/** Maximum bytes of one chunk, which is one write. */
+/** Bytes of a chunk on a quiet node. */
 const chunkBytes = 65_536;
+/**
+ * A chunk grows by so many bytes for each byte of entries since the last one, up to the store's largest chunk. A busy
+ * node has few loop iterations, and its log and its pinned versions grow until the snapshot ends.
+ */
+const pace = 4;
 /**
  * The node checks whether a snapshot is due after this many bytes of applied entries, or after this share of what the
  * log may grow to, whichever is less.
@@ -43,7 +48,7 @@ const chunkBytes = 65_536;
 const checkBytes = 4 * 1024 ** 2;
 const checkShare = 1 / 4;
 /** The log may grow to this share of the newest snapshot. */
-const logShare = 1 / 4;
+const logShare = 1 / 2;
 /** A snapshot has at least this share of the logical bytes. Exported for its test. */
 export const minShare = 0.43;
 /**
@@ -62,13 +67,15 @@ interface Taking {
   readonly keys: number;
   readonly since: number;
   pinned: boolean;
+  /** Bytes of entries that the store received since the last chunk. */
+  stagedBytes: number;
 }
 
 export class SnapshotTaking {
   readonly #replica: Replica;
   readonly #needed: () => number;
   /** Bytes of entries that the store received since the last `look`. */
-  bytesSinceCheck = 0;
+  #bytesSinceCheck = 0;
   #taking: Taking | undefined;
   /** Begins no snapshot. */
   #suspended = false;
@@ -93,16 +100,22 @@ export class SnapshotTaking {
     return this.#taking?.pinned ?? false;
   }
 
+  /** The store receives this many bytes of entries. */
+  stages(bytes: number): void {
+    this.#bytesSinceCheck += bytes;
+    if (this.#taking) this.#taking.stagedBytes += bytes;
+  }
+
   /** Enough entries have been applied since the last `look` for another one. */
   get hasGrown(): boolean {
     const { log, options } = this.#replica;
     const logBytes = Math.min(options.snapshotLogBytes, log.freeSpace.logBytes);
-    return this.bytesSinceCheck >= Math.min(checkBytes, checkShare * logBytes);
+    return this.#bytesSinceCheck >= Math.min(checkBytes, checkShare * logBytes);
   }
 
   /** Takes a snapshot if the log has grown enough. The store must not be in the middle of an entry. */
   look(): void {
-    this.bytesSinceCheck = 0;
+    this.#bytesSinceCheck = 0;
     if (this.#suspended) return;
     const { log, store, options } = this.#replica;
     // Keeps space on the disk for one snapshot, whose size is at most the logical bytes of all records.
@@ -134,7 +147,7 @@ export class SnapshotTaking {
     const info = { index, term: log.term(index), logTime, stateHash, meta };
     try {
       const writer = log.beginSnapshot(info);
-      this.#taking = { info, writer, keys: state.keys, since: now, pinned: true };
+      this.#taking = { info, writer, keys: state.keys, since: now, pinned: true, stagedBytes: 0 };
     } catch (error) {
       store.snapshotEnd();
       this.#failed(error);
@@ -180,7 +193,8 @@ export class SnapshotTaking {
   }
 
   #step(taking: Taking): void {
-    const chunk = this.#replica.store.snapshotNext(chunkBytes);
+    const chunk = this.#replica.store.snapshotNext(chunkBytes + pace * taking.stagedBytes);
+    taking.stagedBytes = 0;
     if (chunk === undefined) this.#finish(taking);
     else if (chunk.length === 0) this.#next(taking);
     else taking.writer.write(chunk, (error) => this.#done(taking, error, () => this.#next(taking)));

@@ -131,7 +131,7 @@ export class Snapshots {
 
   /** The store receives this many bytes of entries. */
   stages(bytes: number): void {
-    this.#taking.bytesSinceCheck += bytes;
+    this.#taking.stages(bytes);
   }
 
   /** The store has applied its entries. Returns true if it has grown enough to check again how much memory it takes. */

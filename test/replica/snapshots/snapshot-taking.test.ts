@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { LogError } from '../../../src/log/types.js';
 import type { Replica } from '../../../src/replica/replica.js';
 import { minShare, SnapshotTaking } from '../../../src/replica/snapshots/snapshot-taking.js';
@@ -33,6 +33,41 @@ it.each([
   store.applied = 120;
   look();
   expect(compacted).toEqual([50, 100]);
+});
+
+it('a snapshot begins when the log has half the size of the last one, and advances faster than the log', () => {
+  const store = new JsStore({ identity: new Uint8Array(16), starts: 1, nonce: 1, seed: new Uint8Array(16) });
+  Object.defineProperty(store, 'applied', { value: 5 });
+  const next = vi.spyOn(store, 'snapshotNext').mockReturnValue(new Uint8Array(0));
+  const log = {
+    folder: { identity: new Uint8Array(16) },
+    snapshot: { index: 1, size: 1_000_000 },
+    logBytes: 500_000,
+    freeSpace: { logBytes: 1e9 },
+    term: () => 1,
+    reserve: () => {},
+    compact: () => {},
+    beginSnapshot: () => ({}),
+  };
+  const deferred: (() => void)[] = [];
+  const env = {
+    clock: { monotonic: () => 0 },
+    random: { bytes: (n: number) => new Uint8Array(n) },
+    disk: { free: () => 1e9 },
+    timers: { defer: (work: () => void) => deferred.push(work) },
+  };
+  const guard = (work: () => void) => work();
+  const host = { env, options: { snapshotLogBytes: 10_000 }, store, log, roster: { applied: [] }, guard };
+  const taking = new SnapshotTaking(fake(host), () => 0);
+  taking.look();
+  expect(taking.isUnderWay).toBe(false);
+  log.logBytes++;
+  taking.look();
+  for (const bytes of [0, 100_000, 0]) {
+    taking.stages(bytes);
+    deferred.shift()!();
+  }
+  expect(next.mock.calls.flat()).toEqual([65_536, 465_536, 65_536]);
 });
 
 describe('On a disk with little free space', () => {
