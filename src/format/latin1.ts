@@ -16,3 +16,14 @@ export function allocate(length: number): Latin1Buffer {
 export function latin1View(bytes: Uint8Array): Latin1Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length) as Latin1Buffer;
 }
+
+/** A loop copies such a text in less time than a call into the runtime takes. */
+const shortBytes = 32;
+
+/** Writes a text that fits, and returns its length. */
+export function writeText(bytes: Latin1Buffer, at: number, text: string): number {
+  const { length } = text;
+  if (length > shortBytes) return bytes.latin1Write(text, at, length);
+  for (let i = 0; i < length; i++) bytes[at + i] = text.charCodeAt(i);
+  return length;
+}

@@ -98,6 +98,7 @@ const empty = new Rope('');
 
 /** Compares two strings. */
 export function differenceOf(text: string, old: string): Difference {
+  if (text === old) return { prefix: text.length, suffix: 0, text: '' };
   const shorter = Math.min(old.length, text.length);
   const prefix = commonLength(old, text, shorter, false);
   const suffix = commonLength(old, text, shorter - prefix, true);

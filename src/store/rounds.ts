@@ -10,7 +10,7 @@
  * Invariant: `finish` returns only rounds that every store can stage and finds well-formed.
  */
 import { HEAD_BYTES, HEADER_BYTES, ORIGIN_BYTES, pad4 } from '../format/format.js';
-import type { Latin1Buffer } from '../format/latin1.js';
+import { type Latin1Buffer, writeText } from '../format/latin1.js';
 import { type Difference, differenceOf } from '../format/rope.js';
 import type { Crc32c } from '../log/types.js';
 import type { Entry } from '../raft/types.js';
@@ -202,9 +202,9 @@ class Logged {
     record[at + 2] = this.type;
     record.writeUInt32LE(this.key.length, at + 4);
     record.writeUInt32LE(this.valueLength, at + 8);
-    let to = at + HEAD_BYTES + record.latin1Write(this.key, at + HEAD_BYTES, this.key.length);
+    let to = at + HEAD_BYTES + writeText(record, at + HEAD_BYTES, this.key);
     for (const length of this.lengths) to = record.writeUInt32LE(length, to);
-    if (this.text !== '') record.latin1Write(this.text, to, this.text.length);
+    writeText(record, to, this.text);
     if (this.deadline !== 0) writeU64(record, end - DEADLINE_BYTES, this.deadline);
     return end;
   }
@@ -400,6 +400,11 @@ export class EffectReader {
     return this.#bytes.toString('latin1', this.#keyAt, this.#keyAt + this.keyLength);
   }
 
+  hasKey(key: string): boolean {
+    for (let i = 0; i < key.length; i++) if (this.#bytes[this.#keyAt + i] !== key.charCodeAt(i)) return false;
+    return key.length === this.keyLength;
+  }
+
   keyPasses(test: KeyTest): boolean {
     return test(this.#bytes, this.#keyAt, this.#keyAt + this.keyLength);
   }
@@ -474,7 +479,7 @@ function isGoodEffect(effect: EffectReader, version: number): boolean {
   if (code === EffectCode.trash) return version >= LARGE_VERSION && (flags & ~first) === 0 && effect.keyLength === 0;
   if ((flags & timed) !== 0 && (deadline < 1 || deadline > Number.MAX_SAFE_INTEGER)) return false;
   if (effect.isSplice && (valueLength < SPLICE_BYTES || effect.keptBytes > effect.oldLength)) return false;
-  if (code >= EffectCode.page && (effect.keyLength !== PAGE_KEY_BYTES || effect.key === trashEndKey)) return false;
+  if (code >= EffectCode.page && (effect.keyLength !== PAGE_KEY_BYTES || effect.hasKey(trashEndKey))) return false;
   const rest = flags & ~first;
   if (code === EffectCode.put) return (rest & ~(splice | keepsPages | timed)) === 0;
   const isEviction = rest === EffectFlag.evicts && version >= CACHE_VERSION;

@@ -34,6 +34,8 @@ import {
 import { RESP_BASE, readTally, type Tally } from './tally.js';
 
 const TWO_32 = 4_294_967_296;
+/** Short words are slices of one text, which saves calls into the runtime. A word keeps so many bytes alive. */
+const SHARED_TEXT_BYTES = 256;
 const CONN_BYTES = 128;
 const BLOCK_HEADER = 16;
 /** As in assembly/front/output.ts. */
@@ -418,9 +420,16 @@ function handRequest(sink: StoreSink, slot: number, memory: Latin1Buffer, start:
   let at = start + 4 + (sequenced ? SEQUENCE_BYTES : 0);
   const count = head & (REQUEST_RAW - 1);
   const packed = count > maxWords ? { blocks: [Buffer.from(memory.subarray(at, stop))], count } : undefined;
+  let text = '';
+  let textAt = at;
   for (let left = packed ? 1 : count; left > 0; left--) {
     const length = memory.readUInt32LE(at);
-    words.push(memory.latin1Slice(at + 4, at + 4 + length));
+    const end = at + 4 + length;
+    if (end > textAt + text.length) {
+      textAt = at + 4;
+      text = memory.latin1Slice(textAt, Math.max(end, Math.min(textAt + SHARED_TEXT_BYTES, stop)));
+    }
+    words.push(text.slice(end - length - textAt, end - textAt));
     at += 4 + pad4(length);
   }
   sink.request?.(slot, words, (head & REQUEST_RAW) !== 0, sequenced, packed);
