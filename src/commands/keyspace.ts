@@ -633,14 +633,15 @@ export class Keyspace {
         continue;
       }
       const id = idOf(before);
-      const keepsPages = id !== undefined && id !== idOf(item) && (kept?.has(id) === true || this.#isFreed(id));
+      const losesId = id !== undefined && id !== idOf(item);
+      const keepsPages = losesId && (kept?.has(id) === true || this.#isFreed(id));
       const type = item?.type ?? ValueType.string;
       const old = item && before?.type === type ? before.value : undefined;
       const difference = before?.rope && item?.rope?.differenceFrom(before.rope);
       const deadline = item?.deadline ?? 0;
       effects.push({ key, value: item ? item.value : null, type, deadline, old, difference, keepsPages });
       totals.add(key, item?.value, before?.value.length);
-      if (id !== undefined && id !== idOf(item) && !keepsPages) totals.drop(key, before!.value);
+      if (losesId && !keepsPages) totals.drop(key, before!.value);
       if (item) hasPuts = true;
       if (item && (type === ValueType.string || old === undefined)) mayShrink = false;
     }

@@ -1,5 +1,7 @@
 /** The real clock, timers and randomness for the interfaces in env.ts. */
 import { randomFillSync } from 'node:crypto';
+// The global of this name is a getter, which each reading of the clock would call.
+import { performance } from 'node:perf_hooks';
 import type { Clock, Random, Timers } from './env.js';
 
 let cpuMs = 0;

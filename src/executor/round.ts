@@ -219,13 +219,14 @@ export class Round {
     }
     if (outcome.cost && this.#executor.replica.versions.active >= COST_VERSION) noteCost(progress, outcome.cost);
     const line = sequenced && ('checks' in task ? task.line : String(reply).slice(0, -1));
-    const refusal = this.#keep({ ...outcome, reply }, sequenced && this.#noted(sequenced, line!), progress);
+    const refusal = this.#keep(outcome, reply, sequenced && this.#noted(sequenced, line!), progress);
     if (refusal === undefined) return undefined;
     this.#keyspace.undo();
     if (typeof refusal === 'string') return refusal;
     // A session keeps the refusal if it can, so that a late copy of the request gets it too.
     const refused = { reply: encodeReply(run, refusal), changes: noChanges };
-    const isKept = sequenced && !this.#keep(refused, this.#noted(sequenced, lineReply(refusal, false)), progress);
+    const isKept =
+      sequenced && !this.#keep(refused, refused.reply, this.#noted(sequenced, lineReply(refusal, false)), progress);
     return isKept ? undefined : this.#reply(progress, refused.reply);
   }
 
@@ -250,7 +251,7 @@ export class Round {
   }
 
   /** Makes a task part of the round if memory, entry and disks have space for it. Else returns an error, or a stop. */
-  #keep({ reply, changes, encoded, pieces }: TaskResult, noted: Noted | undefined, progress: Progress) {
+  #keep({ changes, encoded, pieces }: TaskResult, reply: Reply, noted: Noted | undefined, progress: Progress) {
     const isCommit = encoded !== undefined || pieces !== undefined;
     const effects = isCommit ? [] : effectsOf(changes);
     if (noted) effects.push(noted.effect);

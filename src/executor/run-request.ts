@@ -89,20 +89,20 @@ class ShortBudget extends Budget {
   #cpuUntil: number;
   #hasCompiled = false;
   readonly #allowance: ScriptAllowance;
-  readonly #began: number;
+  readonly began: number;
   #stepsOfScripts = 0;
 
   constructor(clock: RunClock, allowance: ScriptAllowance) {
     super(shortSteps, undefined, () => this.#isLate());
     this.#clock = clock;
     this.#allowance = allowance;
-    this.#began = clock.monotonic();
+    this.began = clock.monotonic();
     this.#cpuUntil = clock.cpu() + shortCpuMs;
   }
 
   #isLate(): boolean {
     const maxMs = this.steps > shortSteps ? Math.min(this.#allowance.scriptMs, shortMs) : shortMs;
-    return this.#clock.monotonic() - this.#began > maxMs && this.#clock.cpu() > this.#cpuUntil;
+    return this.#clock.monotonic() - this.began > maxMs && this.#clock.cpu() > this.#cpuUntil;
   }
 
   override scripting<T>(work: () => T): T {
@@ -132,7 +132,8 @@ class ShortBudget extends Budget {
 }
 
 /** The budget of a run on the node's thread that begins now. */
-export const shortBudget = (clock: RunClock, allowance = noAllowance): Budget => new ShortBudget(clock, allowance);
+export const shortBudget = (clock: RunClock, allowance = noAllowance): Budget & { readonly began: number } =>
+  new ShortBudget(clock, allowance);
 
 /** What a request may hold on the node's thread. Commands such as SETRANGE make much of few bytes. */
 const maxShortBytes = 32 * 1024 ** 2;

@@ -65,11 +65,10 @@ export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, sl
     return { reply: revoked, changes: noChanges };
   }
   const budget = shortBudget(slice.clock, slice.allowance);
-  const began = slice.clock.monotonic();
   const outcome = runRequest({ program, permissions, watched, answers, database }, keyspace, budget);
   slice.count(budget.steps);
   if (outcome.kind === 'done') {
-    const micros = Math.round(1_000 * (slice.clock.monotonic() - began));
+    const micros = Math.round(1_000 * (slice.clock.monotonic() - budget.began));
     return {
       reply: outcome.reply,
       changes: outcome.changes,

@@ -129,15 +129,31 @@ export function firstRevision(store: Pick<Store, 'stats' | 'earliestDeadline'>, 
 /** Upper bound for what the effects add to `RoundWriter.bytes`. */
 export function effectBytes(effects: readonly Effect[]): number {
   let bytes = 0;
-  for (const effect of effects) {
-    const keyLength = 'key' in effect ? effect.key.length : effect.kind === 'session' ? SESSION_KEY_BYTES : 0;
-    if (effect.kind === 'deadline') bytes += effect.valueLength + pad4(keyLength + LENGTH_BYTES);
-    else bytes += pad4(keyLength + newValue(effect).length);
-    // The bytes that a splice keeps do not fill its padding.
-    if ('old' in effect && effect.old !== undefined) bytes += SPLICE_BYTES + 3;
-    bytes += HEAD_BYTES + ('deadline' in effect && effect.deadline !== 0 ? DEADLINE_BYTES : 0);
-  }
+  for (const effect of effects) bytes += HEAD_BYTES + bodyBytes(effect);
   return bytes;
+}
+
+const deadlineBytes = (deadline: number): number => (deadline === 0 ? 0 : DEADLINE_BYTES);
+/** The bytes that a splice keeps do not fill its padding. */
+const spliceBytes = (old: string | undefined): number => (old === undefined ? 0 : SPLICE_BYTES + 3);
+
+function bodyBytes(effect: Effect): number {
+  switch (effect.kind) {
+    case 'put':
+      return pad4(effect.key.length + effect.value.length) + spliceBytes(effect.old) + deadlineBytes(effect.deadline);
+    case 'page':
+      return pad4(effect.key.length + (effect.value?.length ?? 0)) + spliceBytes(effect.old);
+    case 'deadline':
+      return effect.valueLength + pad4(effect.key.length + LENGTH_BYTES) + deadlineBytes(effect.deadline);
+    case 'session':
+      return pad4(SESSION_KEY_BYTES + effect.record.length);
+    case 'trash':
+      return pad4(effect.value.length);
+    case 'wipe':
+      return 0;
+    default:
+      return pad4(effect.key.length);
+  }
 }
 
 /** Whether effects only delete, or note a reply in a session. */
@@ -191,7 +207,7 @@ class Logged {
   }
 
   get bytes(): number {
-    return HEAD_BYTES + pad4(this.key.length + this.valueLength) + (this.deadline === 0 ? 0 : DEADLINE_BYTES);
+    return HEAD_BYTES + pad4(this.key.length + this.valueLength) + deadlineBytes(this.deadline);
   }
 
   /** Writes the effect into zeros. Returns the offset after it. */
