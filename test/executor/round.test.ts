@@ -156,11 +156,18 @@ describe('a round', () => {
   });
 
   it('returns what is left when it has used its steps or its bytes', () => {
-    for (const task of [lua('for i = 1, 100000 do end'), command('setrange a 600000 x')]) {
+    const newValue = lua("redis.call('setrange', redis.call('incr', 'keys'), 600000, 'x')");
+    for (const task of [lua('for i = 1, 100000 do end'), newValue]) {
       const [first, second] = outcomes(roundWith({ entryBytes: 1e7 }), batchOf(1, runOf(Array(20).fill(task)), incr));
       expect(first!.split(' ').length).toBeLessThan(10);
       expect(second).toBe('later');
     }
+  });
+
+  it('takes edits of a long string until the values that they make have 8 MiB', () => {
+    const edits = runOf(Array(20).fill(command('setrange a 600000 x')));
+    const replies = outcomes(roundWith({ entryBytes: 1e8 }), batchOf(1, edits, incr));
+    expect(replies).toEqual([`${':600001 '.repeat(14)}later`, 'later']);
   });
 
   it('refuses a task whose answers are no replies, and goes on', () => {
