@@ -46,7 +46,7 @@ export {
   newReaderSlot,
 } from './reader/slot';
 export { pinForReader, publishedMark, readAtPin, unpinForReader } from './reader/pin';
-export { AGAIN, NO_VALUE, read, READ, READ_TOO_LARGE, readRange } from './reader/read';
+export { AGAIN, NO_VALUE, read, READ, READ_TOO_LARGE, readRange, readSystem } from './reader/read';
 
 // ---- a front
 export { F_ARGS, F_CHANNEL, F_CONN } from './layout';

@@ -31,7 +31,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   executor: ['commands', 'replica', 'format', 'lua', 'protocol', 'store', 'env'],
   server: ['executor', 'commands', 'replica', 'protocol', 'transport', 'raft', 'log', 'store', 'env'],
   client: ['protocol'],
-  reader: ['format', 'kernel'],
+  reader: ['format', 'kernel', 'protocol'],
   monitor: ['server', 'replica', 'env'],
   embed: ['monitor', 'reader', 'client', 'server', 'replica', 'protocol', 'store', 'kernel', 'env'],
   sim: ['client', 'server', 'replica', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],

@@ -5,7 +5,7 @@
  * snapshot is loaded, or when the writer was stopped by the system in the middle of a publication.
  */
 import { addressOf, copy } from '../memory/memory';
-import { asRecord, LENGTH_MASK, REC_KEY, RecordHeader } from '../table/record';
+import { asRecord, FLAG_SYSTEM, LENGTH_MASK, REC_KEY, RecordHeader } from '../table/record';
 import { READER_KEYS, READER_RECORDS, READER_RESULTS, READER_SLOT_SIZE, ReaderSlot } from './slot';
 import { begin, find, isInside, unchanged, version } from './find';
 import { compare, INTERRUPTED, nextRecords } from './range';
@@ -44,6 +44,32 @@ export function readRange(reader: ReaderSlot, maximum: u32): u32 {
     if (begin(reader) && readPage(reader, maximum) && unchanged(reader)) return READ;
   }
   return AGAIN;
+}
+
+/**
+ * Puts the value of a system record, empty if there is none, after its key in the reader slot. The results and the
+ * revision of the last read stay.
+ */
+export function readSystem(reader: ReaderSlot, keyLen: u32): u32 {
+  const revision = reader.revision;
+  let isRead: bool = false;
+  for (let attempt: u32 = 0; attempt < ATTEMPTS && !isRead; attempt++) {
+    isRead = begin(reader) && copySystem(reader, keyLen) && unchanged(reader);
+  }
+  reader.revision = revision;
+  return isRead ? READ : AGAIN;
+}
+
+function copySystem(reader: ReaderSlot, keyLen: u32): bool {
+  const key = addressOf(reader) + READER_KEYS;
+  // A wipe leaves system records alone.
+  reader.mark = 0;
+  const record = find(reader, key, keyLen | FLAG_SYSTEM);
+  const bytes: u32 = record ? record.valueLength : 0;
+  if (bytes > READER_RESULTS - READER_KEYS - keyLen - 4) return false;
+  if (!isInside(addressOf(record), REC_KEY + keyLen + bytes)) return false;
+  putBytes(key + keyLen, record.key + keyLen, bytes);
+  return true;
 }
 
 /** False when the epoch ended meanwhile. */

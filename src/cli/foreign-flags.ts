@@ -10,6 +10,7 @@ const hints: Readonly<Record<string, string>> = {
   '-a': logIn,
   '--pass': logIn,
   '--password': logIn,
+  '-n': 'choose the database with --db N',
   '-u': 'name a node with --at HOST:PORT',
   '--endpoints': 'name the nodes with --at HOST:PORT,…',
 };

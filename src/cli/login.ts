@@ -1,6 +1,6 @@
 /**
  * The user of a command that connects to nodes: that of `--user` or of the environment, whose password is asked for if
- * it is not there either. A password is never an argument, because other users of the machine see those.
+ * it is not there either. No flag takes a password, because other users of the machine see arguments; a URL may.
  *
  * Commands that administer a cluster need none of that on the machine of a node, if they may read its data folder
  * (src/server/users/local-admin.ts).
@@ -13,7 +13,8 @@ import { Writable } from 'node:stream';
 import type { Command } from 'commander';
 import { type Address, defaultAddress, isLoopback, isWildcard, parseAddress } from '../client/address.js';
 import { type Login, useLogin } from '../client/login.js';
-import { knowTls, type TlsOptions } from '../client/tls.js';
+import { knowTls, type TlsOptions, useTls, usualTls } from '../client/tls.js';
+import { databasesOf } from '../client/url.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
 import { flag, option } from './flag.js';
 import { CliError } from './report.js';
@@ -34,13 +35,30 @@ export function addLogin(commands: readonly Command[], isLocal: boolean): void {
     command.hook('preAction', async (_, { opts }) => {
       const { user, dataDir } = opts.call(command) as { readonly user?: string; readonly dataDir?: string };
       if (dataDir !== undefined) chooseFolder(dataDir);
-      await logInAs(user, isLocal);
+      const url = applyUrls(command);
+      if (url && (user === undefined || user === url.user)) await logInAs(url.user, isLocal, url.password);
+      else await logInAs(user, isLocal);
     });
   }
 }
 
-async function logInAs(user: string | undefined, isLocal: boolean): Promise<void> {
-  const { DISTRIBUTED_PASSWORD: given, DISTRIBUTED_TOKEN: token } = process.env;
+/** Turns on TLS and sets `--db` as the URLs among a command's nodes say. Returns the first that names a user. */
+function applyUrls(command: Command): Address | undefined {
+  const { at, db } = command.opts<{ at?: readonly Address[]; db?: number }>();
+  const urls = [...command.processedArgs, at].flat().flatMap((one?: values.NodeAddress) => one?.url ?? []);
+  const databases = databasesOf([{ database: db }, ...urls]);
+  if (databases.length > 1) throw new CliError(`name one database, not ${databases.join(' and ')}`, 2);
+  command.setOptionValue('db', databases[0]);
+  if (urls.some(({ tls }) => tls)) useTls(usualTls() ?? {});
+  return urls.find(({ user }) => user !== undefined);
+}
+
+async function logInAs(
+  user: string | undefined,
+  isLocal: boolean,
+  given = process.env.DISTRIBUTED_PASSWORD,
+): Promise<void> {
+  const token = process.env.DISTRIBUTED_TOKEN;
   if (user !== undefined) {
     // A pipe holds the commands.
     if (given === undefined && !process.stdin.isTTY)

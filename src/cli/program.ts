@@ -22,7 +22,7 @@ import { addCache } from './admin/cache-commands.js';
 import { addCert } from './admin/cert.js';
 import { addRecover, addRestore } from './admin/restore-commands.js';
 import { addUser } from './admin/user-commands.js';
-import { type AtFlags, defaultAddresses, nodesToTry } from './at.js';
+import { type AtFlags, dbFlag, defaultAddresses, nodesToTry } from './at.js';
 import { helpAsCalled, noteCluster, usualNodes } from './call.js';
 import { addBackup, addMigration } from './data/commands.js';
 import { addPassedFlags, flag, flagOf, flagsOf, option, readFlags } from './flag.js';
@@ -338,7 +338,7 @@ const howToSend = (line: string): string => `to send a command: echo '${line}' |
 /** Adds an address to a list. Explains the mistake if the argument is a database command. */
 function nodeAddresses(text: string, previous: readonly Address[] | undefined): readonly Address[] {
   if (commandOf(text)) throw new InvalidArgumentError(`The arguments are addresses; ${howToSend(`${text} …`)}`);
-  return values.addresses(text, previous);
+  return values.nodes(text, previous);
 }
 
 /** For commands whose arguments are addresses, so that the flag of all other commands works too. */
@@ -385,6 +385,7 @@ function addCli(program: Command, finish: (code: number) => void): void {
     .description('Sends commands to a cluster and prints the replies.')
     .argument('[addresses...]', nodesToTry, nodeAddresses)
     .addOption(atFlag())
+    .addOption(dbFlag())
     .addOption(timeoutFlag())
     .addOption(reconnectFlag())
     .option('--raw', 'on a terminal, show each reply as the line of the protocol')
@@ -393,7 +394,8 @@ function addCli(program: Command, finish: (code: number) => void): void {
       const given = [...args, ...(flags.at ?? [])];
       const { runCli } = await import('./shell/cli.js');
       const addresses = given.length > 0 ? given : defaultAddresses();
-      finish(await runCli({ addresses, timeoutMs: flags.timeout, reconnectMs: flags.reconnect }, flags.raw === true));
+      const options = { addresses, database: flags.db, timeoutMs: flags.timeout, reconnectMs: flags.reconnect };
+      finish(await runCli(options, flags.raw === true));
     });
 }
 
@@ -409,7 +411,7 @@ function addStatus(program: Command, finish: (code: number) => void): void {
     .command('status')
     .summary('show the members of a cluster')
     .description('Gets the members of a cluster from a node, and then the status of each member.')
-    .argument('[addresses...]', nodesToAsk, values.addresses)
+    .argument('[addresses...]', nodesToAsk, values.nodes)
     .addOption(atFlag())
     .option('--json', 'print JSON')
     .addHelpText('after', statusHelp)
@@ -490,6 +492,15 @@ function addCluster(program: Command, finish: (code: number) => void): void {
     .argument('<size>', 'such as 3GiB', values.size(...nodeOptionTable.memoryLimitBytes.bounds))
     .addOption(at())
     .action((bytes: number, flags: ClusterFlags) => act(flags, { request: 'limit', bytes }));
+  cluster
+    .command('databases')
+    .description('Gives an upgraded cluster the databases 1 to 15.')
+    .command('enable')
+    .description(
+      'Lets SELECT succeed, for good, and disconnects the clients whose SELECT was refused. Needs all members.',
+    )
+    .addOption(at())
+    .action((flags: ClusterFlags) => act(flags, { request: 'databases' }));
 }
 
 // ── Benchmarks ───────────────────────────────────────────────────────────────────────────────────────────────────────

@@ -35,6 +35,7 @@ export const refusal = ({ subcode, line }: ErrorReply): string => (subcode === '
 export function noNode(failures: readonly Pick<Failure, 'text' | 'refusal'>[]): string {
   const isRefused = failures.some((one) => one.refusal?.code === 'denied');
   const reasons = failures.map(({ text }) => text).join('; ');
+  if (failures.some((one) => one.refusal?.code === 'unsupported')) return reasons;
   return `${isRefused ? 'no node serves this user' : 'no node answers'}: ${reasons}`;
 }
 

@@ -17,15 +17,16 @@ type TlsFlags = OptionValues<typeof launchOptionTable, { default: unknown }>;
 /** Adds the TLS and log-in flags to each command that connects to nodes. */
 export function addClientTls(program: Command): void {
   const [cluster, bench] = ['cluster', 'bench'].map((name) => program.commands.find((one) => one.name() === name)!);
+  const ofCluster = cluster!.commands.flatMap((one) => (one.commands.length > 0 ? one.commands : [one]));
   const clients = [
     ...program.commands.filter((one) => one.name() === 'cli' || one.name() === 'status'),
-    ...cluster!.commands,
+    ...ofCluster,
     ...bench!.commands.filter((one) => one.name() === 'cluster'),
   ];
   const ofAdministrators = program.commands.flatMap((one) => (/^(user|cache)$/.test(one.name()) ? one.commands : []));
   const administration = [
     ...ofAdministrators,
-    ...clients.filter((one) => one.name() === 'status' || one.parent === cluster),
+    ...clients.filter((one) => one.name() === 'status' || ofCluster.includes(one)),
   ];
   for (const client of [...clients, ...ofAdministrators]) addTls(client);
   addLogin(

@@ -5,6 +5,7 @@
 import { isIPv6 } from 'node:net';
 import { InvalidArgumentError } from 'commander';
 import { type Address, AddressError, formatAddress, isGroup, isWildcard, parseAddress } from '../client/address.js';
+import { isUrl, parseUrl } from '../client/url.js';
 import { cacheListForm, isCacheList } from '../protocol/cluster.js';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import type { PeerAddress } from '../replica/options.js';
@@ -123,9 +124,25 @@ export function masterName(text: string): string {
 }
 
 /** One host:port. */
-export function address(text: string): Address {
+export const address = (text: string): Address => parsed(text, parseAddress);
+
+/** A node to ask. The user, TLS and database of a URL count for all members, so login.ts applies them. */
+export interface NodeAddress extends Address {
+  readonly url?: Address;
+}
+
+function node(text: string): NodeAddress {
+  if (!isUrl(text)) return address(text);
+  const url = parsed(text, parseUrl);
+  return { host: url.host, port: url.port, url };
+}
+
+/** Like `addresses`, and takes URLs too. */
+export const nodes = (text: string, previous: readonly Address[] = []): readonly Address[] => [...previous, node(text)];
+
+function parsed(text: string, parse: (text: string) => Address): Address {
   try {
-    return parseAddress(text);
+    return parse(text);
   } catch (error) {
     if (error instanceof AddressError) throw new InvalidArgumentError(`${capital(error.message)}.`);
     throw error;
@@ -147,14 +164,14 @@ export function addresses(text: string, previous: readonly Address[] | undefined
   return [...(previous ?? []), address(text)];
 }
 
-/** `127.0.0.1:8080,127.0.0.1:8081`. */
+/** `127.0.0.1:8080,127.0.0.1:8081`, or URLs. */
 export function addressList(text: string): readonly Address[] {
-  return text.split(',').map((one) => address(one.trim()));
+  return text.split(',').map((one) => node(one.trim()));
 }
 
-/** Like `addressList`, but returns texts. */
+/** Like `addressList`, but takes no URLs and returns texts. */
 export function joinList(text: string): readonly string[] {
-  return addressList(text).map(formatAddress);
+  return text.split(',').map((one) => formatAddress(address(one.trim())));
 }
 
 /** A list such as `1=127.0.0.1:8080,2=127.0.0.1:8081`. No id and no address may occur twice. */

@@ -14,6 +14,8 @@ export interface Address extends PlainAddress {
   readonly password?: string | undefined;
   /** Both in one text: `user:password`. */
   readonly token?: string | undefined;
+  /** The database that the connection selects. Default: 0. */
+  readonly database?: number | undefined;
 }
 
 export const defaultAddress: Address = { host: '127.0.0.1', port: 8080 };

@@ -132,6 +132,10 @@ export function blockMsOf(line: Uint8Array): number {
   return timeout === 0 ? Number.POSITIVE_INFINITY : timeout > 0 ? timeout * found[2] : 0;
 }
 
+/** The database that a line of SELECT asks for, or NaN; undefined for other lines. */
+export const selectedBy = (line: Uint8Array): number | undefined =>
+  nameOf(line) === 'SELECT' ? Number(firstWords(line, 2)[1]) : undefined;
+
 /** Whether the line is `REPLIES RAW`. */
 export function asksForRaw(line: Uint8Array): boolean {
   return nameOf(line) === 'REPLIES' && firstWords(line, 3).join(' ') === 'REPLIES RAW';

@@ -4,10 +4,11 @@
  */
 import type { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers';
+import { databaseForm, isDatabase } from '../protocol/databases.js';
 import { type Address, formatAddress } from './address.js';
-import { type ErrorReply, isErrorReply, parseError } from './error-reply.js';
+import { type ErrorReply, explainSelect, isErrorReply, parseError } from './error-reply.js';
 import { LineSplitter } from './lines.js';
-import { type Login, loginFor, loginMs } from './login.js';
+import { loginFor, loginMs } from './login.js';
 import { dial } from './tls.js';
 import { encodeLine } from './words.js';
 
@@ -65,11 +66,15 @@ export class Connection {
   /** Time at which the last bytes arrived, by `performance.now()`. */
   heardMs = performance.now();
 
-  /** Connects, and logs in if the address or the process has a user. Rejects with a ConnectionError. */
+  /** Connects, logs in if the address or the process has a user, and selects. Rejects with a ConnectionError. */
   static async open(address: Address, timeoutMs: number, loginTimeoutMs = loginMs): Promise<Connection> {
     const login = loginFor(address);
+    const { database = 0 } = address;
+    if (!isDatabase(database)) throw new TypeError(`the database of the address must be ${databaseForm}`);
     const connection = await Connection.dial(address, timeoutMs);
-    if (login) await connection.#logIn(login, Math.max(timeoutMs, loginTimeoutMs));
+    const limitMs = Math.max(timeoutMs, loginTimeoutMs);
+    if (login) await connection.#setUp(['AUTH', login.user, login.password], limitMs, login.isOptional);
+    if (database !== 0) await connection.#setUp(['SELECT', String(database)], limitMs);
     return connection;
   }
 
@@ -136,9 +141,10 @@ export class Connection {
     socket.once('close', () => this.#handlers?.closed(reason));
   }
 
-  async #logIn({ user, password, isOptional }: Login, timeoutMs: number): Promise<void> {
+  async #setUp(words: readonly string[], timeoutMs: number, isOptional = false): Promise<void> {
     try {
-      const [reply = ''] = await this.exchange(encodeLine(['AUTH', user, password]), timeoutMs);
+      const [line = ''] = await this.exchange(encodeLine(words), timeoutMs);
+      const reply = words[0] === 'SELECT' ? explainSelect(line) : line;
       if (reply === 'OK' || isOptional) return;
       throw new ConnectionError(this.address, reply, { refusal: isErrorReply(reply) ? parseError(reply) : undefined });
     } catch (error) {

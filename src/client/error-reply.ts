@@ -1,5 +1,6 @@
 /** Parses `ERR code text` and `UNKNOWN code text`. Callers branch on the result, never on the text. */
 import { messages } from '../protocol/commands.js';
+import { noDatabases } from '../protocol/databases.js';
 
 export interface ErrorReply {
   /** The whole reply, to show to the user. */
@@ -34,3 +35,7 @@ export function parseError(line: string): ErrorReply {
   const [kind, code = '', ...words] = line.split(' ');
   return { line, definite: kind === 'ERR', code, text: words.join(' '), subcode: subcodeOf(line) };
 }
+
+/** The reply to a client's own SELECT of a valid number, with the remedy if the node has no such database. */
+export const explainSelect = (reply: string): string =>
+  /^ERR (syntax|unsupported|\S+ DB index) /.test(reply) ? `ERR unsupported ${noDatabases}` : reply;

@@ -8,7 +8,7 @@ import { type Addresses, type ConnectOptions, resolveCluster } from './db/connec
 import { loginOf } from './login.js';
 import { identityCheck, pemTexts, type TlsOptions } from './tls.js';
 
-export interface RedisClientOptions extends Pick<ConnectOptions, 'user' | 'password' | 'token'> {
+export interface RedisClientOptions extends Pick<ConnectOptions, 'user' | 'password' | 'token' | 'database'> {
   /** Encrypts the connections. `{}` trusts the authorities that Node.js knows. */
   readonly tls?: Omit<TlsOptions, 'fingerprint'> | undefined;
   /** The nodes' `--master-name`; `mymaster` by default. */
@@ -20,7 +20,7 @@ export interface IoredisClientOptions extends RedisClientOptions {
   readonly queue?: boolean | undefined;
 }
 
-const optionNames = ['tls', 'user', 'password', 'token', 'masterName'];
+const optionNames = ['tls', 'user', 'password', 'token', 'masterName', 'database'];
 /** Allows for two runs of the longest script, with the default `--script-timeout`. */
 const commandTimeoutMs = 130_000;
 const reconnectMs = (): number => 100;
@@ -30,10 +30,11 @@ export function ioredisOptions(addresses?: Addresses, options: IoredisClientOpti
   checkNames('ioredisOptions', options, [...optionNames, 'queue']);
   const { queue = false } = options;
   if (typeof queue !== 'boolean') throw wrong('queue', 'true or false', queue);
-  const { nodes, name, tls, login } = settingsOf(addresses, options);
+  const { nodes, name, tls, login, database } = settingsOf(addresses, options);
   return {
     sentinels: nodes,
     name,
+    ...(database ? { db: database } : {}),
     failoverDetector: true,
     sentinelCommandTimeout: 1_000,
     ...(queue && { retryStrategy: reconnectMs, sentinelRetryStrategy: reconnectMs, maxRetriesPerRequest: null }),
@@ -50,14 +51,14 @@ export function nodeRedisOptions(addresses?: Addresses, options: RedisClientOpti
       "BullMQ cannot use node-redis' client for sentinels; use ioredisOptions(addresses, { queue: true })",
     );
   checkNames('nodeRedisOptions', options, optionNames);
-  const { nodes, name, tls, login } = settingsOf(addresses, options);
+  const { nodes, name, tls, login, database } = settingsOf(addresses, options);
   const socket = tls ? { ...tls, tls: true as const } : { tls: false as const };
   return {
     name,
     sentinelRootNodes: nodes,
     maxCommandRediscovers: 0,
     scanInterval: 30_000,
-    nodeClientOptions: { ...login, socket },
+    nodeClientOptions: { ...login, socket, ...(database ? { database } : {}) },
     sentinelClientOptions: { ...login, pingInterval: 500, socket: { ...socket, socketTimeout: 2_000 } },
   };
 }
@@ -72,6 +73,7 @@ function settingsOf(addresses: Addresses | undefined, options: RedisClientOption
     nodes,
     name,
     tls: tls && { ...pemTexts(tls), ...(tls.serverName !== undefined && identityCheck(tls.serverName)) },
+    database: others.database,
     login: login && { username: login.user, password: login.password },
   };
 }

@@ -15,6 +15,7 @@
  * {"request":"user","name":"app","rules":["on","~app:*"]}   changes a user; without rules, removes it
  * {"request":"script","source":"cmV0dXJuIDE="}   keeps a script of Redis, its bytes in base64; without one, forgets all
  * {"request":"cache","prefix":"cGFnZXMv","evicts":true}   adds or removes a cache; base64; without a prefix, all keys
+ *     With "database":1 the prefix is within that database. The list has stored keys (databases.ts).
  * {"request":"databases"}   enables databases: {"refused":["10.0.0.7:51234 (worker): SELECT 1"]}
  * {"request":"caches"}   lists them: {"caches":[{"prefix":"cGFnZXMv","evictions":0}]}
  * {"request":"backup"}   the node's state follows the answer (src/replica/backup/transfer.ts)
@@ -30,6 +31,7 @@
  * connect.
  */
 import { isAddress } from './address.js';
+import { DATABASE_COUNT } from './databases.js';
 
 /** A connection for the cluster exchange begins with this text. */
 export const CLUSTER_PREFIX = '@cluster ';
@@ -67,7 +69,7 @@ export type ClusterRequest =
   | { readonly request: 'limit'; readonly bytes: number }
   | { readonly request: 'user'; readonly name: string; readonly rules?: readonly string[] }
   | { readonly request: 'script'; readonly source?: string }
-  | { readonly request: 'cache'; readonly prefix?: string; readonly evicts: boolean }
+  | { readonly request: 'cache'; readonly prefix?: string; readonly database?: number; readonly evicts: boolean }
   | { readonly request: 'report'; readonly id: number }
   | { readonly request: 'caches' }
   | { readonly request: 'databases' }
@@ -84,10 +86,11 @@ export const cacheListForm = `a list of up to ${MAX_CACHES} prefixes (${cachePre
 export const isCacheList = (list: unknown): boolean =>
   Array.isArray(list) && list.length <= MAX_CACHES && list.every((prefix) => prefix === '*' || isCachePrefix(prefix));
 
-/** The empty prefix stands for all keys. */
-export const cacheRequest = (prefix: string, evicts: boolean): ClusterRequest => ({
+/** The empty prefix stands for all keys of a database from 1 on, or else of all databases. */
+export const cacheRequest = (prefix: string, evicts: boolean, database = 0): ClusterRequest => ({
   request: 'cache',
   evicts,
+  ...(database !== 0 && { database }),
   ...(prefix !== '' && { prefix: Buffer.from(prefix).toString('base64') }),
 });
 
@@ -153,9 +156,9 @@ function readRequest(fields: Fields): ClusterRequest {
       return fields.has('source') ? { request, source: fields.text('source', MAX_SCRIPT_CHARS) } : { request };
     case 'cache': {
       const evicts = fields.boolean('evicts');
-      return fields.has('prefix')
-        ? { request, evicts, prefix: fields.base64('prefix', MAX_CACHE_PREFIX_BYTES) }
-        : { request, evicts };
+      const prefix = fields.has('prefix') && { prefix: fields.base64('prefix', MAX_CACHE_PREFIX_BYTES) };
+      const database = fields.has('database') && { database: fields.integer('database', 1, DATABASE_COUNT - 1) };
+      return { request, evicts, ...prefix, ...database };
     }
     case 'report':
       return { request, id: fields.id('id') };

@@ -10,6 +10,12 @@ export const DATABASE_COUNT = 16;
 /** The data version from which a cluster can have databases. */
 export const DATABASE_VERSION = 10;
 
+export const isDatabase = (value: unknown): value is number =>
+  Number.isInteger(value) && Number(value) >= 0 && Number(value) < DATABASE_COUNT;
+export const databaseForm = `a whole number from 0 to ${DATABASE_COUNT - 1}`;
+export const noDatabases =
+  'this cluster has only database 0; once all members are upgraded, run: distributed cluster databases enable';
+
 /** `off`: no key is mapped. `enabling`: keys that begin with the mark are refused (src/server/databases.ts). */
 export const databaseModes = ['off', 'enabling', 'on'] as const;
 export type DatabaseMode = (typeof databaseModes)[number];

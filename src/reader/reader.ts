@@ -12,10 +12,22 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { inspect } from 'node:util';
 import { isUint8Array } from 'node:util/types';
 import { markAsUntransferable, threadId } from 'node:worker_threads';
 import { pad4 } from '../format/format.js';
 import { attachKernel, type Kernel, type SharedKernel } from '../kernel/kernel.js';
+import {
+  DATABASE_PREFIX_BYTES,
+  type DatabaseMode,
+  databaseForm,
+  databaseMark,
+  isDatabase,
+  isMarked,
+  MAX_KEY_BYTES,
+  noDatabases,
+  storedRange,
+} from '../protocol/databases.js';
 
 /** What a thread needs to read. Send it to the thread with `workerData` or `postMessage`; each thread needs its own. */
 export interface ReaderHandle {
@@ -47,6 +59,8 @@ export interface ReaderPage {
 }
 
 export interface ReaderOptions {
+  /** The database to read, 0 to 15. Default: 0. */
+  readonly database?: number | undefined;
   /**
    * How long a read blocks its thread while the node has no state to read, ms. Without this option a read waits
    * 5,000 ms for a snapshot that is being loaded, and does not wait for a leader.
@@ -57,8 +71,8 @@ export interface ReaderOptions {
 /** Values of a reader slot's owner word, other than a thread id plus 1. */
 export const ReaderSlot = { given: 0, free: -1, ended: -2 } as const;
 
-/** No key has more bytes. */
-const LONGEST_KEY = 65_536;
+/** As in src/store/config.ts. */
+const SETTINGS_KEY = 'cluster';
 const NO_VALUE = 0xffff_ffff;
 const LARGE_VALUE = 0xffff_fffe;
 /** Short values share memory, as those of Buffer.allocUnsafe do. */
@@ -77,6 +91,10 @@ function tooLarge(key: Bytes): RangeError {
   const name = JSON.stringify(Buffer.from(key).toString());
   return new RangeError(`the value of ${name} has more than 1 MiB, which a reader cannot read; ask a client for it`);
 }
+
+/** UTF-8 has no byte 0xff. */
+const hasMark = (key: Bytes): boolean =>
+  typeof key !== 'string' && key[0] === 0xff && isMarked(String.fromCharCode(...key.subarray(0, databaseMark.length)));
 
 export class Reader {
   readonly #kernel: Kernel;
@@ -98,9 +116,18 @@ export class Reader {
   /** The word that a waiting thread sleeps on; nothing wakes it before the time. */
   readonly #sleep = new Int32Array(new SharedArrayBuffer(4));
   #isOpen = true;
+  readonly #database: number;
+  readonly #prefix: Buffer;
+  /** Whether the cluster is known to have databases, which it never loses. Until then, database 0 maps no key. */
+  #hasDatabases = false;
+  /** The present read is right only if the cluster has no databases. */
+  #assumesNoDatabases = false;
 
-  constructor(handle: ReaderHandle, { timeoutMs }: ReaderOptions = {}) {
+  constructor(handle: ReaderHandle, { timeoutMs, database = 0 }: ReaderOptions = {}) {
     if (typeof handle?.desk !== 'number') throw new TypeError('a reader needs a handle from node.reader()');
+    if (!isDatabase(database)) throw new TypeError(`the database is ${databaseForm}, not ${inspect(database)}`);
+    this.#database = database;
+    this.#prefix = Buffer.from(databaseMark + String.fromCharCode(database), 'latin1');
     const { kernel, desk: slot } = handle;
     this.#kernel = attachKernel(kernel, slot);
     this.#read = this.#kernel.exports.read!;
@@ -134,9 +161,10 @@ export class Reader {
 
   /** The value of a key; undefined if there is no such key. Throws WrongTypeError if it holds no string. */
   get(key: Bytes): Buffer | undefined {
-    if (key?.length > LONGEST_KEY) return undefined;
+    if (key?.length > MAX_KEY_BYTES) return undefined;
     this.#put(key, this.#keys);
     this.#run(1);
+    if (this.#learnsOfDatabases()) return this.get(key);
     const length = this.#words.getUint32(this.#values, true);
     if (length === LARGE_VALUE) throw tooLarge(key);
     if (length !== NO_VALUE) return this.#take(this.#values + 4, length);
@@ -149,11 +177,12 @@ export class Reader {
     if (!Array.isArray(keys)) throw new TypeError(`getMany takes a list of keys, not ${String(keys)}`);
     let end = this.#keys;
     for (const key of keys) {
-      if (end + 4 + 3 * key.length > this.#values)
+      if (end + 4 + DATABASE_PREFIX_BYTES + 3 * key.length > this.#values)
         throw new RangeError('these keys have more than 1 MiB together; ask for fewer at once');
       end = this.#put(key, end);
     }
     this.#run(keys.length);
+    if (this.#learnsOfDatabases()) return this.getMany(keys);
     let at = this.#values;
     return keys.map((key) => {
       const length = this.#words.getUint32(at, true);
@@ -178,23 +207,32 @@ export class Reader {
     if (unknown !== undefined) throw new TypeError(`range of a reader has no option '${unknown}'; it has 'limit'`);
     if (!(Number.isInteger(limit) && limit > 0))
       throw new TypeError(`the limit is a whole number above 0, not ${limit}`);
-    if (from?.length + to?.length > 4 * LONGEST_KEY) throw new RangeError('a key has at most 65,536 bytes');
-    this.#put(to, this.#put(from, this.#keys));
+    if (from?.length + to?.length > 4 * MAX_KEY_BYTES) throw new RangeError('a key has at most 65,536 bytes');
+    this.#putEnd(to, this.#put(from, this.#keys));
     this.#run(Math.min(limit, maxEntries), this.#kernel.exports.readRange!);
+    if (this.#learnsOfDatabases()) return this.range(from, to, options);
     let at = this.#values;
     const take = (): Buffer => {
       const length = this.#words.getUint32(at, true);
       at += 4 + length;
       return this.#take(at - length, length);
     };
+    const takeKey = (): Buffer => {
+      const key = take();
+      return this.#hasDatabases && hasMark(key) ? key.subarray(DATABASE_PREFIX_BYTES) : key;
+    };
     const count = this.#words.getUint32(this.#kernel.constant('READER_ENTRIES'), true);
     const entries = Array.from({ length: count }, () => {
-      const key = take();
+      const key = takeKey();
       if (this.#words.getUint32(at, true) === LARGE_VALUE) throw tooLarge(key);
       return { key, value: take() };
     });
     const hasMore = this.#words.getUint32(this.#kernel.constant('READER_MORE'), true) === 1;
-    return { revision: this.revision, entries, next: hasMore ? Buffer.concat([take(), Buffer.alloc(1)]) : undefined };
+    return {
+      revision: this.revision,
+      entries,
+      next: hasMore ? Buffer.concat([takeKey(), Buffer.alloc(1)]) : undefined,
+    };
   }
 
   /**
@@ -235,16 +273,45 @@ export class Reader {
     if (!this.#isOpen) throw new Error('this reader is closed');
   }
 
-  /** Writes a key to the reader slot. Returns the end. */
+  /** Whether the last read has to be repeated. Asked after it, because databases may be enabled at any moment. */
+  #learnsOfDatabases(): boolean {
+    if (!this.#assumesNoDatabases) return false;
+    this.#assumesNoDatabases = false;
+    this.#run(this.#bytes.write(SETTINGS_KEY, this.#keys), this.#kernel.exports.readSystem!);
+    const at = this.#keys + SETTINGS_KEY.length + 4;
+    const settings = this.#bytes.toString('utf8', at, at + this.#words.getUint32(at - 4, true));
+    this.#hasDatabases = (JSON.parse(settings || '{}') as { databases?: DatabaseMode }).databases === 'on';
+    if (!this.#hasDatabases && this.#database !== 0) throw new NotReadyError(noDatabases);
+    return this.#hasDatabases;
+  }
+
+  /** To be asked where a read depends on it. */
+  #mapsKeys(): boolean {
+    this.#assumesNoDatabases = !this.#hasDatabases;
+    return this.#hasDatabases || this.#database !== 0;
+  }
+
+  /** An open end of a range is where the next database begins. */
+  #putEnd(to: Bytes, at: number): void {
+    this.#put(to, at);
+    if (to.length > 0 || !this.#mapsKeys()) return;
+    this.#words.setUint32(at, this.#bytes.write(storedRange(this.#database)[1], at + 4, 'latin1'), true);
+  }
+
+  /** Writes the stored form of a key to the reader slot. Returns the end. */
   #put(key: Bytes, at: number): number {
     if (typeof key !== 'string' && !isUint8Array(key))
       throw new TypeError(`a key is a string or bytes, not ${String(key)}`);
     this.#checkOpen();
-    const start = at + 4;
+    let start = at + 4;
+    if ((this.#database !== 0 || hasMark(key)) && this.#mapsKeys()) {
+      this.#bytes.set(this.#prefix, start);
+      start += DATABASE_PREFIX_BYTES;
+    }
     let length = key.length;
     if (typeof key === 'string') length = this.#bytes.write(key, start);
     else this.#bytes.set(key, start);
-    this.#words.setUint32(at, length, true);
+    this.#words.setUint32(at, start + length - at - 4, true);
     return start + length;
   }
 

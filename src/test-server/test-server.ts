@@ -29,7 +29,7 @@ export interface TestServer {
   readonly address: string;
   /** The addresses of all nodes. They never change. */
   readonly addresses: readonly string[];
-  /** Deletes all keys, and sets `TIME` back to the real time. Scripts, users and connections stay. */
+  /** Empties all databases, and sets `TIME` back to the real time. Scripts, users and connections stay. */
   reset(): Promise<void>;
   /** Lets `ms` milliseconds pass for lifetimes and `TIME`. Time-outs, such as that of BLPOP, keep the real time. */
   advanceTime(ms: number): Promise<void>;

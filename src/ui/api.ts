@@ -224,6 +224,7 @@ export interface Activity {
 export type NodeAction = 'kill' | 'freeze' | 'continue' | 'restart';
 type Done = Record<string, never>;
 
+/** Each request may have a field `database`, by default 0. For a console it counts when its connection opens. */
 export interface Requests {
   /** A page of up to 50 keys. `from` is the `next` of the page before. */
   keys: { request: { prefix: Bytes; from?: Bytes }; reply: { rows: readonly ListedKey[]; next: Bytes | null } };
@@ -252,8 +253,8 @@ export interface Requests {
   };
   /** One line as typed in the CLI, on the tab's own connection. `reply` is the node's line, which may be an `ERR`. */
   console: {
-    request: { tab: string; line: string };
-    reply: { reply: string; advice?: string; inTransaction: boolean };
+    request: { tab: string; line: string; database?: number };
+    reply: { reply: string; advice?: string; inTransaction: boolean; database?: number };
   };
   /** Only with `up --ui`. A killed node stays down until `restart`. */
   node: { request: { id: number; action: NodeAction }; reply: Done };

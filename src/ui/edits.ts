@@ -65,7 +65,8 @@ async function runIfUnchanged(link: Link, key: Bytes, revision: number, commands
   try {
     const login = loginFor(link.address);
     const logIn = login ? [['AUTH', login.user, login.password]] : [];
-    const watched = await resp.ask([...logIn, ['WATCH', key]]).catch((error: unknown) => {
+    const select = link.address.database ? [['SELECT', link.address.database]] : [];
+    const watched = await resp.ask([...logIn, ...select, ['WATCH', key]]).catch((error: unknown) => {
       throw new UiError('unreachable', `The node does not answer (${messageOf(error)}). Nothing was written.`);
     });
     expectSuccess(login?.isOptional ? watched.slice(1) : watched);

@@ -16,10 +16,18 @@ const replyMs = 12_000;
 
 export class Link {
   readonly address: Address;
+  readonly #others = new Map<number, Link>();
   #current: { readonly client: Promise<Client>; isGivenUp: boolean } | undefined;
 
   constructor(address: Address) {
     this.address = address;
+  }
+
+  /** The link to a database of the same node. It closes with this one, which is that of database 0. */
+  to(database: number): Link {
+    if (database !== 0 && !this.#others.has(database))
+      this.#others.set(database, new Link({ ...this.address, database }));
+    return this.#others.get(database) ?? this;
   }
 
   /** Resolves with the parsed reply: null for `(nil)`, a number for an integer. Rejects with a UiError. */
@@ -34,6 +42,7 @@ export class Link {
 
   /** Fails the commands that wait. The next command opens another connection. */
   close(): void {
+    for (const other of this.#others.values()) other.close();
     if (!this.#current) return;
     this.#current.isGivenUp = true;
     this.#current.client.then(

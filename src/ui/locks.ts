@@ -24,13 +24,14 @@ interface Search {
 }
 
 export class Locks {
-  /** By prefix. */
+  /** By database and prefix. */
   readonly #searches = new Map<Bytes, Search>();
 
   async list(link: Link, prefix: Bytes): Promise<Requests['locks']['reply']> {
-    if (!this.#searches.has(prefix) && this.#searches.size === maxSearches) this.#searches.clear();
-    const search = this.#searches.get(prefix) ?? { from: prefix, searched: 0, isComplete: false, names: new Set() };
-    this.#searches.set(prefix, search);
+    const id = JSON.stringify([link.address.database, prefix]);
+    if (!this.#searches.has(id) && this.#searches.size === maxSearches) this.#searches.clear();
+    const search = this.#searches.get(id) ?? { from: prefix, searched: 0, isComplete: false, names: new Set() };
+    this.#searches.set(id, search);
     const wasAtStart = search.from === prefix;
     await advance(link, prefix, search);
     const searched = wasAtStart && search.from === prefix ? null : search.searched;

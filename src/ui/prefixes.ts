@@ -57,7 +57,7 @@ export class Surveys {
   readonly #surveys = new Map<string, Survey>();
 
   read(link: Link, prefix: Bytes, scan: string): Promise<Reply> {
-    const id = JSON.stringify([prefix, scan]);
+    const id = JSON.stringify([link.address.database, prefix, scan]);
     const survey = this.#surveys.get(id) ?? new Survey(prefix);
     this.#surveys.delete(id);
     this.#surveys.set(id, survey);

@@ -1,4 +1,6 @@
 /** Checks the JSON of a request. Each function returns a field, or throws a UiError that says what it should be. */
+
+import { databaseForm, isDatabase } from '../protocol/databases.js';
 import type { Bytes, Edit } from './api.js';
 import { UiError } from './problem.js';
 
@@ -25,6 +27,11 @@ export function integer(from: Fields, name: string, min: number): number {
   const value = from[name];
   if (!Number.isSafeInteger(value) || Number(value) < min) throw wrong(name, `a whole number from ${min} on`);
   return Number(value);
+}
+
+export function database({ database = 0 }: Fields): number {
+  if (!isDatabase(database)) throw wrong('database', databaseForm);
+  return database;
 }
 
 export function oneOf<const T>(from: Fields, name: string, choices: readonly T[]): T {

@@ -18,11 +18,12 @@ export interface LineClient {
   interrupt(): void;
   close(): void;
   readonly lacksCommit: boolean;
+  readonly database: number;
 }
 
 /** What the console shares with the CLI on a terminal. */
 export interface Shell {
-  open(handlers: { reply(line: Buffer): void; quit(): void }): LineClient;
+  open(database: number, handlers: { reply(line: Buffer): void; quit(): void }): LineClient;
   /** Converts single quotes and unquoted JSON into a line of the protocol; undefined if one of them is not closed. */
   convert(typed: string): string | undefined;
   adviceFor(line: string, reply: string): string | undefined;
@@ -52,7 +53,7 @@ export class Tab {
     await this.#feed?.started;
   }
 
-  async run(typed: string): Promise<Requests['console']['reply']> {
+  async run(typed: string, database: number): Promise<Requests['console']['reply']> {
     if (this.#onReply) throw new UiError('refused', 'The console is still waiting for the reply to the last command.');
     const line = this.#shell.convert(typed);
     if (line === undefined)
@@ -60,7 +61,7 @@ export class Tab {
         'invalid',
         'A quote or bracket is not closed, so nothing was sent. Close it, or quote the word.',
       );
-    this.#console ??= this.#shell.open({
+    this.#console ??= this.#shell.open(database, {
       reply: (reply) => this.#onReply?.(reply.toString()),
       quit: () => {
         this.#console = undefined;
@@ -74,7 +75,12 @@ export class Tab {
     });
     this.#onReply = undefined;
     clearTimeout(timer);
-    return { reply, advice: this.#shell.adviceFor(line, reply), inTransaction: this.#console?.lacksCommit ?? false };
+    return {
+      reply,
+      advice: this.#shell.adviceFor(line, reply),
+      inTransaction: this.#console?.lacksCommit ?? false,
+      database: client.database || undefined,
+    };
   }
 
   close(): void {

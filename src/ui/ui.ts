@@ -62,8 +62,8 @@ type Handlers = { readonly [Name in keyof Requests]: (request: check.Fields) => 
 class Api implements Routes {
   readonly #options: UiOptions;
   readonly #monitor: Monitor;
-  readonly #link = () => this.#monitor.link();
-  readonly #demo = new DemoLoad(this.#link);
+  readonly #link = (request: check.Fields) => this.#monitor.link().to(check.database(request));
+  readonly #demo = new DemoLoad(() => this.#monitor.link());
   readonly #locks = new Locks();
   readonly #surveys = new Surveys();
   readonly #activity: ActivityReader;
@@ -73,29 +73,33 @@ class Api implements Routes {
   readonly #handlers: Handlers = {
     keys: (request) => {
       const [prefix, from] = [check.bytes(request, 'prefix'), check.optionalBytes(request, 'from')];
-      return readKeys(this.#link(), prefix, from);
+      return readKeys(this.#link(request), prefix, from);
     },
-    folders: (request) => readFolders(this.#link(), check.bytes(request, 'prefix')),
-    usage: (request) => this.#surveys.read(this.#link(), check.bytes(request, 'prefix'), check.bytes(request, 'scan')),
+    folders: (request) => readFolders(this.#link(request), check.bytes(request, 'prefix')),
+    usage: (request) =>
+      this.#surveys.read(this.#link(request), check.bytes(request, 'prefix'), check.bytes(request, 'scan')),
     deletePrefix: (request) =>
-      deleteBatch(this.#link(), check.bytes(request, 'prefix'), check.optionalBytes(request, 'from')),
+      deleteBatch(this.#link(request), check.bytes(request, 'prefix'), check.optionalBytes(request, 'from')),
     activity: () => this.#activity.read(),
     running: async () => ({ requests: await this.#activity.running() }),
     value: async (request) => {
       const [key, cursor] = [check.bytes(request, 'key'), check.optionalBytes(request, 'cursor')];
-      return { value: await readValue(this.#link(), key, cursor) };
+      return { value: await readValue(this.#link(request), key, cursor) };
     },
     write: async (request) => {
       const [key, revision] = [check.bytes(request, 'key'), check.integer(request, 'revision', 0)];
-      await applyEdit(this.#link(), key, revision, check.edit(request));
+      await applyEdit(this.#link(request), key, revision, check.edit(request));
       return {};
     },
     watch: async (request) => {
-      await this.#tabOf(request).watch(check.optionalBytes(request, 'prefix') ?? null, this.#link);
+      const database = check.database(request);
+      await this.#tabOf(request).watch(check.optionalBytes(request, 'prefix') ?? null, () =>
+        this.#monitor.link().to(database),
+      );
       return {};
     },
-    locks: (request) => this.#locks.list(this.#link(), check.bytes(request, 'prefix')),
-    console: (request) => this.#tabOf(request).run(check.line(request)),
+    locks: (request) => this.#locks.list(this.#link(request), check.bytes(request, 'prefix')),
+    console: (request) => this.#tabOf(request).run(check.line(request), check.database(request)),
     node: async (request) => {
       const action = check.oneOf(request, 'action', ['kill', 'freeze', 'continue', 'restart']);
       this.#localNodes().control(check.integer(request, 'id', 1), action);

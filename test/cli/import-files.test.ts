@@ -9,7 +9,7 @@ import { reasons } from '../../src/cli/data/source.js';
 const folder = mkdtempSync(join(tmpdir(), 'distributed-import-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-async function read(content: string | Buffer, reader = jsonLines) {
+async function read(content: string | Buffer, reader: (path: string) => ReturnType<typeof jsonLines> = jsonLines) {
   const path = join(folder, 'file');
   writeFileSync(path, content);
   const items = [];

@@ -179,6 +179,15 @@ describe('from Redis', () => {
   });
   afterAll(() => stop());
 
+  it('copies each database to its number, or one to another', async () => {
+    const url = `redis://:p%40ss@127.0.0.1:${port}`;
+    await run(['import', url, '--all-databases']);
+    await run(['import', `${url}/2`, '--db', '5']);
+    expect((await exported('lives')).map(({ db }) => db)).toEqual([2, 5]);
+    expect(await run(['import', `${url}/2`, '--all-databases'])).toMatchObject({ code: 2 });
+    expect(await run(['cli'], 'SELECT 2\nFLUSHDB\nSELECT 5\nFLUSHDB\n')).toMatchObject({ code: 0 });
+  });
+
   it('copies keys with their lifetimes, and counts the rest, also with TLS and a user', async () => {
     const plain = await run(['import', `redis://:p%40ss@127.0.0.1:${port}/2`]);
     const url = `rediss://reader@127.0.0.1:${tlsPort}/2`;

@@ -77,7 +77,8 @@ export class PseudoTerminal {
   get #parts(): [string, string] {
     const { text } = new Screen(this.#columns).write(this.output);
     const last = text.slice(text.lastIndexOf('\n') + 1);
-    const hint = last.length === (this.#columns ?? 100) - 1 ? /^.?>.* {2}(\S.*)$/.exec(last)?.[1] : undefined;
+    const hint =
+      last.length === (this.#columns ?? 100) - 1 ? /^(?:\[\d+\])?.?>.* {2}(\S.*)$/.exec(last)?.[1] : undefined;
     return hint === undefined ? [text, ''] : [text.slice(0, -hint.length).trimEnd(), hint];
   }
 

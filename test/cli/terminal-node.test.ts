@@ -165,3 +165,11 @@ it.each(['list', 'watch'])('%s tells that its prefix is no pattern', async (verb
   onTestFinished(() => terminal.kill());
   await terminal.shows('is a prefix, in which * is an ordinary character\n');
 });
+
+it('shows the database in the prompt, and completes its keys', async () => {
+  const { terminal } = await open(80);
+  terminal.type('SELECT 7\rSET seventh 1\r');
+  await terminal.shows('OK\nOK\n[7]>');
+  terminal.type('GET sev\t');
+  await terminal.shows('[7]> GET seventh [STALE]');
+});

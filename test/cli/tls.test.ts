@@ -132,3 +132,9 @@ describe('the flags of a node', () => {
     expect(code).toBeGreaterThan(0);
   });
 });
+
+it('speaks TLS to a URL with rediss://', async () => {
+  const args = ['set', 'url', '1', '--at', `rediss://${cluster.node(1).address}`];
+  expect(await runProgram(args)).toMatchObject({ code: 3, stderr: expect.stringContaining('certificate') });
+  expect(await runProgram([...args, ...flagsOf('app')])).toMatchObject({ code: 0 });
+});

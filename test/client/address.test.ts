@@ -20,9 +20,9 @@ describe('the error for a wrong address', () => {
   });
 
   it('shows none in the program, which repeats the argument', async () => {
-    const { code, stderr } = await runProgram(['user', 'list'], { env: { DISTRIBUTED_AT: url } });
+    const { code, stderr } = await runProgram(['user', 'list'], { env: { DISTRIBUTED_AT: `${url}/16` } });
     expect(code).toBe(2);
-    expect(stderr).toContain("'redis://***@127.0.0.1:7000'");
+    expect(stderr).toContain("'redis://***@127.0.0.1:7000/16'");
     expect(stderr).not.toContain('s3cret');
   });
 });

@@ -42,7 +42,7 @@ it('reads the environment only without addresses', () => {
 });
 
 it.each([
-  ['redis://app:secret@a:1', {}, '"redis://***@a:1" is not an address'],
+  ['http://app:secret@a:1', {}, '"http://***@a:1" is not an address'],
   [[], {}, 'at least one host:port'],
   ['a:1', { username: 'app' }, "has no option 'username'; it has tls, user"],
   ['a:1', { user: 'app' }, 'has no password'],
@@ -53,4 +53,16 @@ it.each([
 ])('refuses %j with %j', (addresses, options, message) => {
   for (const make of [ioredisOptions, nodeRedisOptions])
     expect(() => make(addresses, options as object)).toThrow(message);
+});
+
+it('takes the user, TLS and the database from a URL', () => {
+  const sentinels = [{ host: '::1', port: 6379 }];
+  expect(ioredisOptions('rediss://:p%40ss@[::1]/2')).toMatchObject({
+    sentinels,
+    db: 2,
+    tls: {},
+    username: 'default',
+    password: 'p@ss',
+  });
+  expect(nodeRedisOptions('redis://a:1', { database: 3 }).nodeClientOptions).toMatchObject({ database: 3 });
 });

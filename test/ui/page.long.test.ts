@@ -532,3 +532,24 @@ async function startRelay(target: URL) {
   };
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}${target.pathname}`, setCut };
 }
+
+it('shows and changes the keys of the chosen database alone', async () => {
+  await using third = connect(at, { database: 3 });
+  await Promise.all([db.set('chosen/zero', ''), third.set('chosen/three', '')]);
+  await browse('chosen/');
+  await shows(region('Keys'), 'chosen/zero');
+  await page.getByRole('combobox', { name: 'Database' }).selectOption('3');
+  await shows(region('Keys'), 'chosen/three');
+  await third.set('chosen/live', '');
+  await shows(region('Keys'), 'chosen/live');
+  expect(await textOf(region('Keys'))).not.toContain('chosen/zero');
+  await go('Console');
+  await run('HSET chosen/hash a 1', '1');
+  const hash = { key: 'chosen/hash', database: 3 };
+  const { revision } = (await served.post('value', hash)).value!;
+  await served.post('write', { ...hash, revision, edit: { action: 'put', name: 'a', value: 'edited' } });
+  await run('HGET chosen/hash a', 'edited');
+  await run('SELECT 0', 'OK');
+  await run('QUIT', 'OK');
+  await run('TYPE chosen/hash', 'none');
+});

@@ -255,7 +255,7 @@ describe('locks', () => {
       return { keys: pages[Number(from)], next: Number(from) + 1 < pages.length ? `${Number(from) + 1}` : null };
     };
     const locks = new Locks();
-    const list = () => locks.list({ read } as unknown as Link, '');
+    const list = () => locks.list({ address: {}, read } as unknown as Link, '');
     expect(await list()).toMatchObject({ isComplete: false, searched: 50, isCut: false });
     expect(await list()).toMatchObject({ isComplete: true, searched: 558, isCut: true });
     expect(await list()).toMatchObject({ isComplete: true, searched: 50 });

@@ -2,6 +2,7 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import type { Address } from '../../client/address.js';
 import { cachePrefixForm, isCachePrefix } from '../../protocol/cluster.js';
+import { type AtFlags, dbFlag } from '../at.js';
 import { option } from '../flag.js';
 import * as values from '../values.js';
 
@@ -10,14 +11,14 @@ When memory runs short, the least used keys of caches are evicted, and no others
 
 Examples:
   distributed cache add pages/
+  distributed cache add --db 1
   distributed cache add --all
   distributed cache list
   distributed cache remove pages/
 
 Exit codes: 0 done; 1 refused, or no node could be reached; 2 wrong usage.`;
 
-interface CacheFlags {
-  readonly at?: readonly Address[];
+interface CacheFlags extends AtFlags {
   readonly all?: boolean;
   readonly yes?: boolean;
   readonly json?: boolean;
@@ -42,11 +43,21 @@ export function addCache(program: Command, nodesToAsk: string, usualAddresses: (
   const change = (name: 'add' | 'remove', description: string): Command =>
     subcommand(name, description)
       .argument('[prefix]', 'how the keys begin', checkedPrefix)
-      .option('--all', 'the cache of all keys')
-      .action(async (prefix: string | undefined, { at, all = false, yes = false }: CacheFlags, command: Command) => {
-        if (all === (prefix !== undefined)) command.error('error: pass either a prefix or --all');
-        await (await import('./cache.js'))[name](at ?? usualAddresses(), prefix ?? '', yes);
-      });
+      .option('--all', 'the cache of all keys in all databases')
+      .addOption(dbFlag('the database of the prefix (default: 0); without a prefix, all its keys'))
+      .action(
+        async (prefix: string | undefined, { at, db, all = false, yes = false }: CacheFlags, command: Command) => {
+          if (all && db !== undefined)
+            command.error('error: --all means all databases, so it takes no --db or URL with a number');
+          if (all === (prefix !== undefined || Boolean(db)))
+            command.error('error: pass either a prefix or --all; for a whole database, --db 1 to 15');
+          await (await import('./cache.js'))[name](
+            at ?? usualAddresses(),
+            { prefix: prefix ?? '', db: db || undefined },
+            yes,
+          );
+        },
+      );
   change('add', 'Lets the keys with a prefix be evicted.').option('--yes', 'do not ask if there are such keys already');
   change('remove', 'Makes the keys of a cache ordinary data. It deletes none.');
   subcommand('list', "Shows the caches, with their evictions since the leader's process started.")

@@ -1,7 +1,10 @@
-/** Runs `distributed cache …`. The empty prefix stands for all keys. */
+/** Runs `distributed cache …`. */
 import { type Address, Client } from '../../client/client.js';
 import { askCluster } from '../../client/cluster.js';
+import { ConnectionError } from '../../client/connection.js';
+import { explainSelect } from '../../client/error-reply.js';
 import { type ClusterRequest, cacheRequest } from '../../protocol/cluster.js';
+import { clientKey, DATABASE_COUNT, databaseOf, noDatabases } from '../../protocol/databases.js';
 import { isConfirmed } from '../confirm.js';
 import { CliError, table, tell } from '../report.js';
 
@@ -9,8 +12,19 @@ import { CliError, table, tell } from '../report.js';
 const patienceMs = 10_000;
 
 const say = (text: string): void => void process.stdout.write(`${text}\n`);
-const nameOf = (prefix: string): string =>
-  prefix === '' ? 'all keys' : `the keys that begin with ${JSON.stringify(prefix)}`;
+
+/** Without `db`, a prefix is in database 0, and the empty prefix stands for all keys of all databases. */
+interface Keys {
+  readonly prefix: string;
+  readonly db: number | undefined;
+}
+
+const isAll = ({ prefix, db }: Keys): boolean => prefix === '' && !db;
+const covers = (outer: Keys, inner: Keys): boolean =>
+  isAll(outer) || (outer.db === inner.db && inner.prefix.startsWith(outer.prefix));
+const nameOf = ({ prefix, db }: Keys): string =>
+  (prefix === '' ? 'all keys' : `the keys that begin with ${JSON.stringify(prefix)}`) +
+  (db ? ` in database ${db}` : '');
 
 function ask(addresses: readonly Address[], request: ClusterRequest) {
   return askCluster(addresses, request, patienceMs).catch(({ message }: Error) => {
@@ -22,26 +36,44 @@ function ask(addresses: readonly Address[], request: ClusterRequest) {
 }
 
 async function cachesOf(addresses: readonly Address[]) {
-  return (await ask(addresses, { request: 'caches' })).list('caches', (cache) => ({
-    prefix: cache.has('prefix') ? Buffer.from(cache.text('prefix', 1_024), 'base64').toString() : '',
-    evictions: cache.integer('evictions', 0, Number.MAX_SAFE_INTEGER),
-  }));
+  return (await ask(addresses, { request: 'caches' })).list('caches', (cache) => {
+    const stored = cache.has('prefix') ? atob(cache.text('prefix', 1_024)) : '';
+    return {
+      prefix: Buffer.from(clientKey(stored), 'latin1').toString(),
+      db: databaseOf(stored) || undefined,
+      evictions: cache.integer('evictions', 0, Number.MAX_SAFE_INTEGER),
+    };
+  });
 }
 
 /** Undefined: no node tells, as to an administrator that may not read the keys. */
-async function countKeys(addresses: readonly Address[], prefix: string): Promise<number | undefined> {
+async function countKeys(addresses: readonly Address[], keys: Keys): Promise<number | undefined> {
   for (const address of addresses) {
-    const reply = await Client.connect(address)
-      .then((client) => client.line(`COUNT ${JSON.stringify(prefix)}`).finally(() => client.close()))
-      .catch(() => '');
-    if (reply.startsWith('(integer) ')) return Number(reply.slice('(integer) '.length));
+    const count = await Client.connect({ ...address, database: keys.db })
+      .then((client) => countAt(client, keys).finally(() => client.close()))
+      .catch((error: unknown) => {
+        if (error instanceof ConnectionError && error.refusal?.text === noDatabases) throw new CliError(noDatabases);
+        return Number.NaN;
+      });
+    if (!Number.isNaN(count)) return count;
   }
   return undefined;
 }
 
-export async function add(addresses: readonly Address[], prefix: string, yes: boolean): Promise<void> {
-  const isNew = !(await cachesOf(addresses)).some((cache) => prefix.startsWith(cache.prefix));
-  const count = isNew ? await countKeys(addresses, prefix) : 0;
+/** NaN if the node refuses. */
+async function countAt(client: Client, keys: Keys): Promise<number> {
+  let count = 0;
+  for (let next = 1; ; next++) {
+    count += Number((await client.line(`COUNT ${JSON.stringify(keys.prefix)}`)).replace('(integer) ', ''));
+    if (!isAll(keys) || next === DATABASE_COUNT) return count;
+    const reply = await client.line(`SELECT ${next}`);
+    if (reply !== 'OK') return explainSelect(reply).endsWith(noDatabases) ? count : Number.NaN;
+  }
+}
+
+export async function add(addresses: readonly Address[], keys: Keys, yes: boolean): Promise<void> {
+  const isNew = !(await cachesOf(addresses)).some((cache) => covers(cache, keys));
+  const count = isNew ? await countKeys(addresses, keys) : 0;
   if (count !== 0)
     tell(
       `${count?.toLocaleString('en') ?? 'an unknown number of'} existing key${count === 1 ? '' : 's'} may be evicted from then on`,
@@ -50,27 +82,27 @@ export async function add(addresses: readonly Address[], prefix: string, yes: bo
   if (count !== 0 && !yes) {
     if (!process.stdin.isTTY)
       throw new CliError('nothing has changed; to add this cache without a terminal, pass --yes');
-    if (!(await isConfirmed(`Make a cache of ${nameOf(prefix)}?`))) throw new CliError('nothing has changed');
+    if (!(await isConfirmed(`Make a cache of ${nameOf(keys)}?`))) throw new CliError('nothing has changed');
   }
-  await ask(addresses, cacheRequest(prefix, true));
-  say(`${nameOf(prefix)} may be evicted`);
+  await ask(addresses, cacheRequest(keys.prefix, true, keys.db));
+  say(`${nameOf(keys)} may be evicted`);
 }
 
-export async function remove(addresses: readonly Address[], prefix: string): Promise<void> {
-  const prefixes = (await cachesOf(addresses)).map((cache) => cache.prefix);
-  if (!prefixes.includes(prefix))
-    throw new CliError(`no cache is declared for ${nameOf(prefix)}; see: distributed cache list`);
-  await ask(addresses, cacheRequest(prefix, false));
-  say(`removed the cache of ${nameOf(prefix)}`);
-  for (const other of prefixes)
-    if (other !== prefix && (other.startsWith(prefix) || prefix.startsWith(other)))
+export async function remove(addresses: readonly Address[], keys: Keys): Promise<void> {
+  const caches = await cachesOf(addresses);
+  const removed = caches.find(({ prefix, db }) => prefix === keys.prefix && db === keys.db);
+  if (!removed) throw new CliError(`no cache is declared for ${nameOf(keys)}; see: distributed cache list`);
+  await ask(addresses, cacheRequest(keys.prefix, false, keys.db));
+  say(`removed the cache of ${nameOf(keys)}`);
+  for (const other of caches)
+    if (other !== removed && (covers(keys, other) || covers(other, keys)))
       tell(`${nameOf(other)} may still be evicted`);
 }
 
 export async function list(addresses: readonly Address[], json: boolean): Promise<void> {
   const caches = await cachesOf(addresses);
-  const rows = caches.map(({ prefix, evictions }) => [
-    prefix === '' ? '(all keys)' : JSON.stringify(prefix),
+  const rows = caches.map(({ prefix, db, evictions }) => [
+    (prefix === '' ? '(all keys)' : JSON.stringify(prefix)) + (db ? ` in database ${db}` : ''),
     String(evictions),
   ]);
   if (json) say(JSON.stringify({ caches }));

@@ -5,7 +5,7 @@ import { tlsFor } from '../../client/tls.js';
 import { type ClusterRequest, type ClusterStatus, type Fields, readStatus } from '../../protocol/cluster.js';
 import { flagsToListenAt } from '../../replica/options.js';
 import { asCalled } from '../call.js';
-import { table, tell } from '../report.js';
+import { printable, table, tell } from '../report.js';
 import { inUnits } from '../values.js';
 
 /** How long to retry while the cluster cannot answer, for example during an election. */
@@ -27,7 +27,9 @@ export async function runCluster(
     process.stdout.write(`${asCalled(await describeResult(request, fields, addresses))}\n`);
     return 0;
   } catch (error) {
-    tell((error as Error).message);
+    const { message } = error as Error;
+    const isOlder = message.includes('there is no request "databases"');
+    tell(isOlder ? 'a member runs an older program, which knows no databases; upgrade all members first' : message);
     return 1;
   }
 }
@@ -94,6 +96,8 @@ async function describeResult(request: ClusterRequest, fields: Fields, asked: re
       return await invitation(request.id, request.address, asked);
     case 'remove':
       return `node ${request.id} is no member any more`;
+    case 'databases':
+      return describeEnabling(fields.texts('refused'));
     case 'limit':
       return request.bytes === 0
         ? 'there is no memory limit any more'
@@ -101,6 +105,16 @@ async function describeResult(request: ClusterRequest, fields: Fields, asked: re
     default:
       return `node ${fields.id('leader')} leads`;
   }
+}
+
+function describeEnabling(refused: readonly string[]): string {
+  const done = 'databases 0 to 15 are enabled';
+  if (refused.length === 0) return done;
+  return [
+    `${done}; these clients, whose SELECT was refused, were disconnected:`,
+    ...refused.map((client) => `  ${printable(client)}`),
+    'the keys that they have written stay in database 0',
+  ].join('\n');
 }
 
 const headings = ['id', 'address', 'kind', 'leader'];

@@ -3,6 +3,7 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import type { Command } from 'commander';
 import { type Address, withoutLogin } from '../../client/address.js';
 import type { TlsOptions } from '../../client/tls.js';
+import { type AtFlags, dbFlag } from '../at.js';
 import { option } from '../flag.js';
 import { CliError, tell } from '../report.js';
 import { addAdministration } from '../tls.js';
@@ -24,7 +25,7 @@ Exit codes: 0 done; 1 error, reported in one line; 2 wrong usage.`;
 const exportHelp = `
 Each line is one key or a part of a collection. Keys are in no particular order:
   {"key":"session:7","value":"text","expires":"2030-01-31T12:00:00.000Z"}
-  {"key":"cart:7","type":"hash","value":[["apples","3"]]}
+  {"db":1,"key":"cart:7","type":"hash","value":[["apples","3"]]}
 Bytes that are not UTF-8 are in keyBase64 and valueBase64. Only administrators may export.
 
 Examples:
@@ -46,11 +47,8 @@ Examples:
 Exit codes: 0 done, also if keys were skipped, unless --strict; 1 error, reported in one line;
 2 wrong usage.`;
 
-interface AtFlags {
-  readonly at?: readonly Address[];
-}
-
 interface ImportFlags extends AtFlags, ImportOptions {
+  readonly allDatabases?: boolean;
   readonly etcd?: boolean;
   readonly redisCa?: string;
   readonly redisCert?: string;
@@ -95,13 +93,18 @@ export function addMigration(program: Command, usual: UsualNodes): void {
     .summary('write keys as JSON Lines')
     .description('Writes the keys of one moment to standard output, as JSON Lines.')
     .argument('[prefix]', 'only keys that begin with this (no pattern)', '')
+    .addOption(dbFlag('only this database (default: all)'))
     .addHelpText('after', exportHelp)
-    .action(async (prefix: string, { at }: AtFlags) => (await import('./export.js')).exportKeys(at ?? usual(), prefix));
+    .action(async (prefix: string, { at, db }: AtFlags) =>
+      (await import('./export.js')).exportKeys(at ?? usual(), prefix, db),
+    );
   connecting(program.command('import'))
     .summary('copy keys from JSON Lines, Redis or etcd')
     .description('Copies keys into a cluster, with their lifetimes.')
     .argument('<source>', 'a file; - for standard input; or redis[s]://[user@]host[:port][/database]', values.file)
     .option('--etcd', 'the file is the output of: etcdctl get --prefix "" -w json')
+    .addOption(dbFlag('the database to write to (default: the "db" of each line, else 0)'))
+    .option('--all-databases', 'copy each database of Redis to the same number')
     .option('--dry-run', 'read the source and print the counts, but write nothing')
     .option('--strict', 'exit with 1 if a key is skipped, or a collection is not copied exactly')
     .addOption(option('--redis-ca <file>', "for rediss://: the authority of Redis's certificate", values.file))
@@ -121,21 +124,23 @@ async function openSource(source: string, flags: ImportFlags): Promise<Source> {
   const scheme = /^([a-z][\w+-]+):\/\//i.exec(source)?.[1]?.toLowerCase();
   if (scheme !== 'rediss' && (flags.redisCa ?? flags.redisCert ?? flags.redisKey) !== undefined)
     throw new CliError('--redis-ca, --redis-cert and --redis-key need an address that begins with rediss://', 2);
-  if (scheme === undefined) return openFile(source, flags.etcd === true);
+  if (flags.allDatabases && flags.db !== undefined)
+    throw new CliError('--all-databases keeps the numbers, so it takes no --db or URL with a number', 2);
+  if (scheme === undefined) return openFile(source, flags);
   if (flags.etcd) throw new CliError('--etcd reads a file; make it with: etcdctl get --prefix "" -w json', 2);
   if (scheme !== 'redis' && scheme !== 'rediss') throw noSource(source);
-  return (await import('./redis.js')).redisKeys(source, await redisTls(flags));
+  return (await import('./redis.js')).redisKeys(source, await redisTls(flags), flags.allDatabases);
 }
 
 /** Reads a regular file once before the import, so that a bad line changes nothing. A pipe can be read only once. */
-async function openFile(path: string, isEtcd: boolean): Promise<Source> {
+async function openFile(path: string, { etcd: isEtcd, db }: ImportFlags): Promise<Source> {
   const exists = existsSync(path);
   // A mistyped address may hold a password.
   if (!exists && /^rediss?:|:.*@|:\d+(\/\d*)?$/i.test(path)) throw noSource(path);
   const { etcdKeys, jsonLines } = await import('./files.js');
   const isPipe = path === '-' || (exists && !statSync(path).isFile());
-  if (!isPipe) for await (const _ of isEtcd ? etcdKeys(path, tell) : jsonLines(path));
-  return isEtcd ? etcdKeys(path, isPipe ? tell : undefined) : jsonLines(path);
+  if (!isPipe) for await (const _ of isEtcd ? etcdKeys(path, tell) : jsonLines(path, db !== undefined));
+  return isEtcd ? etcdKeys(path, isPipe ? tell : undefined) : jsonLines(path, db !== undefined);
 }
 
 async function redisTls({ redisCa, redisCert, redisKey }: ImportFlags): Promise<TlsOptions> {

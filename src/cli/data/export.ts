@@ -4,6 +4,7 @@
  *
  * Strings are written as they arrive. The head and the pages of a collection or a large string come in any order, so
  * they are kept in memory until the stream has ended, and are then read by the commands that a node would run.
+ * The settings, which say whether keys are mapped, come at any place too. Keys with the mark wait in memory for them.
  */
 
 import { isUtf8 } from 'node:buffer';
@@ -17,10 +18,13 @@ import { Cursors } from '../../commands/listing/cursors.js';
 import { limitReply } from '../../commands/replies/limit.js';
 import { encode } from '../../commands/replies/reply.js';
 import { dateText } from '../../env/date-text.js';
+import { clientKey, DATABASE_PREFIX_BYTES, databaseOf, isMarked } from '../../protocol/databases.js';
 import { Failure, respValue } from '../../protocol/resp-client.js';
-import type { BackupHeader } from '../../replica/backup/file.js';
+import type { Backup, BackupHeader } from '../../replica/backup/file.js';
 import { isLiveKey, recordsIn } from '../../replica/backup/records.js';
+import { settingsIn } from '../../replica/settings.js';
 import { Kind, typeNames, ValueType } from '../../store/collections.js';
+import { SETTINGS_KEY } from '../../store/config.js';
 import { defaultLimits } from '../../store/store.js';
 import { CliError, printable, tell } from '../report.js';
 import { type Ask, partsOf } from './collections.js';
@@ -32,20 +36,21 @@ import { counted, interruptible, print, withProgress } from './streams.js';
 const maxDateMs = 8.64e15;
 const printedBytes = 64 * 1024;
 
-export async function exportKeys(addresses: readonly Address[], prefix: string): Promise<void> {
+export async function exportKeys(addresses: readonly Address[], prefix: string, database?: number): Promise<void> {
   const { header, chunks } = await download(addresses);
-  const start = Buffer.from(prefix);
+  const wanted = { prefix: Buffer.from(prefix), database };
   const kept = new Kept();
   let keys = 0;
   const work = async (): Promise<void> => {
-    for await (const chunk of chunks) {
-      const lines = linesOf(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length), header, start, kept);
+    for await (const chunk of afterSettings(chunks, kept)) {
+      const lines = linesOf(chunk, header, wanted, kept);
       keys += lines.length;
       if (lines.length > 0) await print(lines.join(''));
     }
     let text = '';
     for await (const part of kept.parts(header)) {
-      text += 'rows' in part ? lineOf(part) : stringLine(bytesOf(part.key), bytesOf(part.value), part.expiresMs);
+      const start = keyFields({ database: part.database ?? 0, key: bytesOf(part.key) });
+      text += 'rows' in part ? lineOf(start, part) : stringLine(start, bytesOf(part.value), part.expiresMs);
       if (!('rows' in part) || part.isLast) keys++;
       if (text.length < printedBytes) continue;
       await print(text);
@@ -63,20 +68,54 @@ export async function exportKeys(addresses: readonly Address[], prefix: string):
   tell(`exported ${counted(keys, 'key')} at revision ${header.state.revision}${advice}`);
 }
 
+/** Sets `kept.hasDatabases` before it yields a chunk that depends on it. */
+async function* afterSettings(chunks: Backup['chunks'], kept: Kept): AsyncGenerator<Buffer> {
+  const held: Buffer[] = [];
+  for await (const bytes of chunks) {
+    const chunk = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    let hasMark = false;
+    for (const { at, keyLength, valueLength, kind } of kept.hasDatabases === undefined ? recordsIn(chunk) : []) {
+      const end = at + keyLength;
+      hasMark ||= chunk[at] === 0xff && isMarked(chunk.toString('latin1', at, end));
+      if (kind === Kind.system && chunk.toString('latin1', at, end) === SETTINGS_KEY)
+        kept.hasDatabases = settingsIn({ system: () => chunk.subarray(end, end + valueLength) }).databases === 'on';
+    }
+    if (hasMark) held.push(Buffer.from(chunk));
+    else yield chunk;
+  }
+  for (const chunk of held) {
+    yield chunk;
+    await nextTurn();
+  }
+}
+
+interface Wanted {
+  readonly prefix: Buffer;
+  /** Undefined: all. */
+  readonly database: number | undefined;
+}
+
+interface ClientKey {
+  readonly database: number;
+  readonly key: Buffer;
+}
+
 /** The lines of the strings in a chunk. Its heads and pages go to `kept`. */
-function linesOf(chunk: Buffer, header: BackupHeader, prefix: Buffer, kept: Kept): string[] {
+function linesOf(chunk: Buffer, header: BackupHeader, { prefix, database }: Wanted, kept: Kept): string[] {
   const lines: string[] = [];
   for (const record of recordsIn(chunk)) {
     const { at, keyLength, valueLength, deadline, kind } = record;
     const key = chunk.subarray(at, at + keyLength);
     const value = chunk.subarray(at + keyLength, at + keyLength + valueLength);
     if (kind === Kind.page) kept.pages.set(key.toString('latin1'), Buffer.from(value));
-    if (!isLiveKey(record, header.state) || keyLength < prefix.length) continue;
-    if (prefix.length > 0 && prefix.compare(chunk, at, at + prefix.length) !== 0) continue;
+    if (!isLiveKey(record, header.state)) continue;
+    const found = kept.split(key);
+    if (found.key.length < prefix.length || (database !== undefined && database !== found.database)) continue;
+    if (prefix.length > 0 && prefix.compare(found.key, 0, prefix.length) !== 0) continue;
     const type = (kind / 2) as ValueType;
     if (type !== ValueType.string)
       kept.heads.set(key.toString('latin1'), { type, deadline, bytes: Buffer.from(value) });
-    else lines.push(stringLine(key, value, dateOf(deadline, header)));
+    else lines.push(stringLine(keyFields(found), value, dateOf(deadline, header)));
   }
   return lines;
 }
@@ -85,6 +124,13 @@ function linesOf(chunk: Buffer, header: BackupHeader, prefix: Buffer, kept: Kept
 class Kept implements Source {
   readonly heads = new Map<string, { readonly type: ValueType; readonly deadline: number; readonly bytes: Buffer }>();
   readonly pages = new Map<string, Buffer>();
+  /** Undefined while no settings have come. */
+  hasDatabases: boolean | undefined;
+
+  split(stored: Buffer): ClientKey {
+    const start = this.hasDatabases && stored[0] === 0xff ? stored.toString('latin1', 0, DATABASE_PREFIX_BYTES) : '';
+    return { database: databaseOf(start), key: isMarked(start) ? stored.subarray(start.length) : stored };
+  }
 
   read(key: string): ReturnType<Source['read']> {
     const head = this.heads.get(key);
@@ -105,17 +151,21 @@ class Kept implements Source {
 
   async *parts(header: BackupHeader): AsyncGenerator<Item | Part> {
     const times = { logTime: header.state.logTimeMs, wallTime: header.dateMs };
-    const surroundings = { ...times, random: { float: Math.random }, cursors: new Cursors(), limits: maxLimits };
+    const limits = { ...maxLimits, databases: this.hasDatabases ? 'on' : 'off' } as const;
+    const surroundings = { ...times, random: { float: Math.random }, cursors: new Cursors(), limits };
     // One element may exceed the limit of a short reply.
     limitReply(maxLimits, true);
-    const ask: Ask = async (words) => {
-      const reply = callCommand(new Keyspace(this, surroundings), words, true);
-      return respValue(encode(reply, false))!.value;
-    };
-    for (const [key, { type, deadline }] of this.heads) {
+    for (const [stored, { type, deadline }] of this.heads) {
+      const [database, key] = this.hasDatabases ? [databaseOf(stored), clientKey(stored)] : [0, stored];
+      const keyspace = (): Keyspace => {
+        const made = new Keyspace(this, surroundings);
+        made.select(database);
+        return made;
+      };
+      const ask: Ask = async (words) => respValue(encode(callCommand(keyspace(), words, true), false))!.value;
       const expiresMs = dateOf(deadline, header);
       if (type === ValueType.largeString) {
-        yield { key, value: stringAt(new Keyspace(this, surroundings), key)!, expiresMs };
+        yield { database, key, value: stringAt(keyspace(), key)!, expiresMs };
         continue;
       }
       const about = { key, type: typeNames[type] as Part['type'], expiresMs };
@@ -123,7 +173,7 @@ class Kept implements Source {
       try {
         for await (const part of partsOf(ask, about)) {
           if ('skipped' in part) throw unreadable('it has no elements');
-          yield part;
+          yield { ...part, database };
         }
       } catch (error) {
         throw error instanceof Failure ? unreadable(printable(error.text)) : error;
@@ -134,18 +184,20 @@ class Kept implements Source {
 
 const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
 
-const stringLine = (key: Buffer, value: Buffer, expiresMs: number | undefined): string =>
-  `{${field('key', key)},${field('value', value)}${expires(expiresMs)}}\n`;
+const keyFields = ({ database, key }: ClientKey): string =>
+  (database === 0 ? '' : `"db":${database},`) + field('key', key);
+
+const stringLine = (start: string, value: Buffer, expiresMs: number | undefined): string =>
+  `{${start},${field('value', value)}${expires(expiresMs)}}\n`;
 
 /** Escapes would make a large value with control characters, such as a bitmap, six times as long. */
 const isText = (bytes: Buffer): boolean =>
   isUtf8(bytes) && (bytes.length <= defaultLimits.maxValue || !/[\0-\x08\x0e-\x1f\x7f]/.test(bytes.toString('latin1')));
 
-function lineOf({ key, type, section, rows, isLast, expiresMs }: Part): string {
+function lineOf(start: string, { type, section, rows, isLast, expiresMs }: Part): string {
   const isBare = type === 'list' || type === 'set';
   const list = rows.map((row) => (isBare ? word(row[0]!) : `[${row.map(word)}]`));
-  const start = `${field('key', bytesOf(key))},"type":"${type}"`;
-  return `{${start},"${section}":[${list}]${expires(expiresMs)}${isLast ? '' : ',"more":true'}}\n`;
+  return `{${start},"type":"${type}","${section}":[${list}]${expires(expiresMs)}${isLast ? '' : ',"more":true'}}\n`;
 }
 
 function word(text: string): string {

@@ -1,4 +1,6 @@
 /** The files that `distributed import` reads: JSON Lines (docs/migrating.md), and the output of etcdctl. */
+
+import { databaseForm, isDatabase } from '../../protocol/databases.js';
 import { CliError } from '../report.js';
 import { split } from './collections.js';
 import { BadObject, type JsonFields, readObjects } from './json-objects.js';
@@ -19,17 +21,27 @@ import { nameOf } from './streams.js';
 const maxLineBytes = 400 * 1024 ** 2;
 /** etcdctl writes one object, and a string of JavaScript holds little more than this. */
 const maxEtcdBytes = 500 * 1024 ** 2;
-const knownOfAll = ['key', 'keyBase64', 'expires', 'ttlMs', 'type'];
+const knownOfAll = ['key', 'keyBase64', 'expires', 'ttlMs', 'type', 'db'];
 const known = [...knownOfAll, 'value', 'valueBase64'];
 
-export async function* jsonLines(path: string): Source {
+/** `hasOneTarget`: keys of several databases would overwrite each other. */
+export async function* jsonLines(path: string, hasOneTarget = false): Source {
+  let previous: number | undefined;
   /** The last part, if its line has promised more. */
   let open: Part | undefined;
   const convert = (fields: JsonFields) => {
+    const database = fields.db ?? 0;
+    if (!isDatabase(database)) throw new BadObject(`"db" should be ${databaseForm}`);
+    if (database !== (previous ?? database)) {
+      if (open) throw new BadObject('the line before has "more", so this one should have the same "db"');
+      if (hasOneTarget)
+        throw new BadObject('this is a second database; import without a target database, or export one with --db');
+    }
+    previous = database;
     const items = itemsOf(fields, open);
     const last = items.at(-1)!;
     open = 'rows' in last && !last.isLast ? last : undefined;
-    return items;
+    return database === 0 ? items : items.map((item) => ({ ...item, database }));
   };
   for await (const lines of readObjects(path, maxLineBytes, convert)) yield lines.flat();
   if (open) throw new CliError(`${nameOf(path)} is cut short: its last line has "more", but no line follows`);

@@ -1,7 +1,7 @@
 /**
  * Runs `distributed import`: writes the keys of a source to a cluster, and counts what it copied and skipped.
  *
- * Keys go in batches of plain SETs on one pipeline, while the source reads the next batch. A SET can be repeated, so
+ * Keys go in batches of plain SETs on a pipeline per database, while the source reads on. A SET can be repeated, so
  * after a lost node or an election the rest of the batch is sent again, in its order, and an import that was killed is
  * simply run again. A key counts as copied when all of its batch is acknowledged.
  *
@@ -107,6 +107,8 @@ function commandsFor(write: Part | Skip): Words[] {
 }
 
 export interface ImportOptions {
+  /** The database of all keys; undefined: as the source says. */
+  readonly db?: number;
   /** Reads and counts, but writes nothing. */
   readonly dryRun?: boolean;
   /** A copy that is not exact is an error, after all else was copied. */
@@ -116,13 +118,13 @@ export interface ImportOptions {
 export async function importKeys(
   addresses: readonly Address[],
   open: () => Promise<Source>,
-  { dryRun = false, strict = false }: ImportOptions,
+  options: ImportOptions,
 ): Promise<void> {
-  const importer = new Importer(addresses, dryRun);
+  const importer = new Importer(addresses, options);
   const { tally } = importer;
   const work = async (): Promise<void> => {
     const source = await open();
-    await importer.begin();
+    await importer.target();
     await withProgress(
       () => `importing: ${tally.counts}`,
       () => importer.copy(source),
@@ -133,47 +135,138 @@ export async function importKeys(
     throw importer.remains === '' ? error : new CliError(`${error.message}${importer.remains}`);
   });
   await print(tally.report);
-  if (strict && tally.shortfall) throw new CliError(`${tally.shortfall}, which --strict makes an error`);
+  if (options.strict && tally.shortfall) throw new CliError(`${tally.shortfall}, which --strict makes an error`);
 }
 
 class Importer {
   readonly tally: Tally;
+  readonly #addresses: readonly Address[];
+  readonly #options: ImportOptions;
+  readonly #targets = new Map<number, Target>();
+  /** Of the last batch that was begun. */
+  #writing = Promise.resolve();
+  /** Once this is set, no batch begins. */
+  #settling: Promise<void> | undefined;
+  /** The longest value of the cluster, which is asked for when the first large one comes. */
+  #valueBytes: number | undefined;
+
+  constructor(addresses: readonly Address[], options: ImportOptions) {
+    this.tally = new Tally(options.dryRun === true);
+    this.#addresses = addresses;
+    this.#options = options;
+  }
+
+  /** What an import that has stopped early leaves in the cluster, as the end of a message; empty: nothing. */
+  get remains(): string {
+    const targets = [...this.#targets.values()];
+    const doubt = targets.some(({ isInDoubt }) => isInDoubt);
+    const [first, ...others] = targets.flatMap(({ incomplete }) => [...incomplete]);
+    const rest = others.length > 0 ? ` and ${others.length.toLocaleString('en')} more` : '';
+    const incomplete = first === undefined ? '' : `; ${shown(first)}${rest} may be incomplete`;
+    return `${incomplete}${this.tally.progress}` || (doubt ? '; some keys may have been copied' : '');
+  }
+
+  /** Connects when a database is first needed, with the members that are known by then. */
+  async target(database = this.#options.db ?? 0): Promise<Target> {
+    let target = this.#targets.get(database);
+    if (target) return target;
+    const [first] = this.#targets.values();
+    target = new Target(
+      first?.members.addresses ?? this.#addresses,
+      database,
+      this.tally,
+      this.#options.dryRun === true,
+    );
+    this.#targets.set(database, target);
+    await target.begin();
+    return target;
+  }
+
+  async copy(source: Source): Promise<void> {
+    try {
+      for await (const [database, batch] of this.#batches(source)) {
+        const target = await this.target(database);
+        await this.#writing;
+        if (this.#settling) break;
+        this.#writing = target.write(batch);
+        // The next `await` reports the failure.
+        this.#writing.catch(() => {});
+      }
+    } finally {
+      await this.settle();
+    }
+  }
+
+  /** Lets the batch that is under way end, and deletes the collection that it leaves incomplete. */
+  settle(): Promise<void> {
+    const each = async (step: (target: Target) => Promise<void>): Promise<void> => {
+      for (const target of this.#targets.values()) await step(target);
+    };
+    this.#settling ??= this.#writing
+      .then(() => each((target) => target.deleteIncomplete()))
+      .finally(() => each((target) => target.close()));
+    return this.#settling;
+  }
+
+  async *#batches(source: Source): AsyncGenerator<readonly [database: number, batch: Batch]> {
+    /** What has become of the earlier parts of the collection whose last part is still to come. */
+    let earlier: 'written' | 'skipped' | undefined;
+    for await (const piece of source) {
+      // An export mixes the keys of all databases.
+      const batches = new Map<number, Batch>();
+      for (const item of piece) {
+        const database = this.#options.db ?? item.database ?? 0;
+        let batch = batches.get(database) ?? new Batch();
+        if (!batch.takes(item)) {
+          yield [database, batch];
+          batch = new Batch();
+        }
+        batches.set(database, batch);
+        if (isLarge(item)) this.#valueBytes ??= await valueLimitOf((await this.target()).members.addresses);
+        const skipped = problemOf(item, this.#valueBytes ?? defaultLimits.maxValue);
+        if (earlier !== 'skipped') {
+          if (skipped === undefined) batch.add(item);
+          else this.tally.skip({ key: item.key, skipped });
+          if (skipped !== undefined && earlier === 'written') batch.add({ key: item.key, skipped });
+        }
+        if (!('rows' in item) || item.isLast) earlier = undefined;
+        else earlier = skipped === undefined ? (earlier ?? 'written') : 'skipped';
+      }
+      yield* [...batches].filter(([, batch]) => !batch.isEmpty);
+    }
+  }
+}
+
+/** Writes batches to one database. */
+class Target {
+  readonly #tally: Tally;
   readonly #isDryRun: boolean;
-  readonly #members: Members;
+  readonly members: Members;
   readonly #pipeline: Pipeline;
   /** Until when the open calls are repeated; undefined: they have had no setback. */
   #deadlineMs: number | undefined;
   /** Connects when the first collection comes. */
   #engine: Engine | undefined;
-  /** Of the last batch that was begun. */
-  #writing = Promise.resolve();
-  /** Once this is set, no batch begins. */
-  #settling: Promise<void> | undefined;
   /** The collections of which some commands were sent, and not all are acknowledged. */
-  readonly #incomplete = new Set<string>();
+  readonly incomplete = new Set<string>();
   /** Whether SETs were sent whose outcome is not known. */
-  #isInDoubt = false;
-  /** The longest value of the cluster, which is asked for when the first large one comes. */
-  #valueBytes: number | undefined;
+  isInDoubt = false;
 
-  constructor(addresses: readonly Address[], isDryRun: boolean) {
-    this.tally = new Tally(isDryRun);
+  constructor(addresses: readonly Address[], database: number, tally: Tally, isDryRun: boolean) {
+    this.#tally = tally;
     this.#isDryRun = isDryRun;
-    this.#members = new Members({ platform: realPlatform(Connection.open), addresses, staysWithCluster: true });
+    this.members = new Members({
+      platform: realPlatform(Connection.open),
+      addresses,
+      database,
+      staysWithCluster: true,
+    });
     this.#pipeline = new Pipeline({
-      members: this.#members,
+      members: this.members,
       timeoutMs: Number.POSITIVE_INFINITY,
       silenceMs: replyMs,
       giveUp: (setback) => this.#giveUp(setback),
     });
-  }
-
-  /** What an import that has stopped early leaves in the cluster, as the end of a message; empty: nothing. */
-  get remains(): string {
-    const [first, ...others] = this.#incomplete;
-    const rest = others.length > 0 ? ` and ${others.length.toLocaleString('en')} more` : '';
-    const incomplete = first === undefined ? '' : `; ${shown(first)}${rest} may be incomplete`;
-    return `${incomplete}${this.tally.progress}` || (this.#isInDoubt ? '; some keys may have been copied' : '');
   }
 
   /** Connects. Any reply shows that a node is there. */
@@ -186,7 +279,7 @@ class Importer {
   #giveUp(setback: Failure | readonly Failure[]): DistributedError | undefined {
     this.#deadlineMs ??= performance.now() + patienceMs;
     const isLate = performance.now() > this.#deadlineMs;
-    if (this.#members.wasReached || 'address' in setback)
+    if (this.members.wasReached || 'address' in setback)
       return isLate
         ? new DistributedError('unreachable', `the cluster takes no writes: ${explain(setback)}`)
         : undefined;
@@ -194,63 +287,29 @@ class Importer {
     return mayCome ? undefined : new DistributedError('unreachable', explain(setback));
   }
 
-  async copy(source: Source): Promise<void> {
-    try {
-      for await (const batch of this.#batches(source)) {
-        await this.#writing;
-        if (this.#settling) break;
-        this.#writing = this.#write(batch);
-        // The next `await` reports the failure.
-        this.#writing.catch(() => {});
-      }
-    } finally {
-      await this.settle();
-    }
+  get #nodes(): readonly Address[] {
+    return this.members.addresses.map((address) => ({ ...address, database: this.members.options.database }));
   }
 
-  /** Lets the batch that is under way end, and deletes the collection that it leaves incomplete. */
-  settle(): Promise<void> {
-    this.#settling ??= this.#writing
-      .then(() => this.#writeCollections([...this.#incomplete].map((key) => ({ key, skipped: reasons.gone }))))
-      .finally(() => this.#engine?.close());
-    return this.#settling;
+  deleteIncomplete(): Promise<void> {
+    return this.#writeCollections([...this.incomplete].map((key) => ({ key, skipped: reasons.gone })));
   }
 
-  async *#batches(source: Source): AsyncGenerator<Batch> {
-    /** What has become of the earlier parts of the collection whose last part is still to come. */
-    let earlier: 'written' | 'skipped' | undefined;
-    for await (const piece of source) {
-      let batch = new Batch();
-      for (const item of piece) {
-        if (!batch.takes(item)) {
-          yield batch;
-          batch = new Batch();
-        }
-        if (isLarge(item)) this.#valueBytes ??= await valueLimitOf(this.#members.addresses);
-        const skipped = problemOf(item, this.#valueBytes ?? defaultLimits.maxValue);
-        if (earlier !== 'skipped') {
-          if (skipped === undefined) batch.add(item);
-          else this.tally.skip({ key: item.key, skipped });
-          if (skipped !== undefined && earlier === 'written') batch.add({ key: item.key, skipped });
-        }
-        if (!('rows' in item) || item.isLast) earlier = undefined;
-        else earlier = skipped === undefined ? (earlier ?? 'written') : 'skipped';
-      }
-      if (!batch.isEmpty) yield batch;
-    }
+  async close(): Promise<void> {
+    await this.#engine?.close();
   }
 
-  async #write({ replaced, strings, writes }: Batch): Promise<void> {
+  async write({ replaced, strings, writes }: Batch): Promise<void> {
     const overwritten = await this.#countExisting(replaced);
     if (this.#isDryRun) {
-      this.tally.copied += strings.length;
-      for (const part of writes) if ('rows' in part && part.isLast) this.tally.complete(part);
+      this.#tally.copied += strings.length;
+      for (const part of writes) if ('rows' in part && part.isLast) this.#tally.complete(part);
     } else {
       await this.#writeStrings(strings.filter((item) => !isLarge(item)));
       for (const item of strings.filter(isLarge)) await this.#writeLargeString(item);
       await this.#writeCollections(writes);
     }
-    this.tally.overwritten += overwritten;
+    this.#tally.overwritten += overwritten;
   }
 
   /** A key that the batch has twice overwrites itself, as it would in two batches. */
@@ -262,7 +321,7 @@ class Importer {
     if (typeof reply === 'number') return reply + keys.length - distinct.length;
     // A user may have the permission to write keys, and not to read them.
     if (reply.code !== 'denied' || reply.subcode === 'no-login') throw new CliError(refusal(reply));
-    this.tally.knowsOverwritten = false;
+    this.#tally.knowsOverwritten = false;
     return 0;
   }
 
@@ -270,19 +329,20 @@ class Importer {
     if (writes.length === 0) return;
     this.#engine ??= new Engine({
       platform: realPlatform(Connection.open),
-      addresses: this.#members.addresses,
+      addresses: this.members.addresses,
+      database: this.members.options.database,
       timeoutMs: replyMs + patienceMs,
       outlastsReservations: true,
     });
     const engine = this.#engine;
     const write = (words: Words) => engine.write(words.map((word) => Buffer.from(word, 'latin1')));
     const writeInTurn = async (one: Part | Skip): Promise<void> => {
-      for (const words of commandsFor(one)) await writeLarge(this.#members.addresses, words);
+      for (const words of commandsFor(one)) await writeLarge(this.#nodes, words);
     };
     const failed = new Map<string, Error>();
     const outcomes: Promise<unknown>[] = [];
     for (const one of writes) {
-      this.#incomplete.add(one.key);
+      this.incomplete.add(one.key);
       // A large part fills its batch, so no other follows it.
       const writing = isLarge(one)
         ? Promise.all(outcomes).then(() => writeInTurn(one))
@@ -293,10 +353,10 @@ class Importer {
     for (const [i, one] of writes.entries()) {
       const outcome = await outcomes[i];
       if (outcome instanceof Error && !failed.has(one.key)) failed.set(one.key, outcome);
-      if (failed.has(one.key) || ('rows' in one && !one.isLast)) this.#incomplete.add(one.key);
+      if (failed.has(one.key) || ('rows' in one && !one.isLast)) this.incomplete.add(one.key);
       else {
-        this.#incomplete.delete(one.key);
-        if ('rows' in one) this.tally.complete(one);
+        this.incomplete.delete(one.key);
+        if ('rows' in one) this.#tally.complete(one);
       }
     }
     for (const [key, { message }] of failed) throw new CliError(`cannot write ${shown(key)}: ${printable(message)}`);
@@ -304,25 +364,25 @@ class Importer {
 
   async #writeStrings(items: readonly Item[]): Promise<void> {
     if (items.length === 0) return;
-    this.#isInDoubt = true;
+    this.isInDoubt = true;
     this.#deadlineMs = undefined;
     const refusals = await Promise.all(
       items.map((item) => this.#send(() => setOf(item)).then(() => undefined, refusalIn)),
     );
-    this.#isInDoubt = false;
-    this.tally.copied += refusals.filter((one) => !one).length;
+    this.isInDoubt = false;
+    this.#tally.copied += refusals.filter((one) => !one).length;
     const first = refusals.findIndex(Boolean);
     if (first >= 0) throw new CliError(`cannot write ${shown(items[first]!.key)}: ${refusal(refusals[first]!)}`);
   }
 
   async #writeLargeString({ key, value, expiresMs }: Item): Promise<void> {
     const lifetime = expiresMs === undefined ? [] : ['PX', `${lifetimeMs(expiresMs, Date.now())}`];
-    this.#isInDoubt = true;
-    await writeLarge(this.#members.addresses, ['SET', key, value, ...lifetime]).catch(({ message }: Error) => {
+    this.isInDoubt = true;
+    await writeLarge(this.#nodes, ['SET', key, value, ...lifetime]).catch(({ message }: Error) => {
       throw new CliError(`cannot write ${shown(key)}: ${printable(message)}`);
     });
-    this.#isInDoubt = false;
-    this.tally.copied++;
+    this.isInDoubt = false;
+    this.#tally.copied++;
   }
 
   #send(line: () => string): Promise<Answer> {

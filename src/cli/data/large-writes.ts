@@ -70,6 +70,8 @@ async function ask(address: Address, words: Words): Promise<RespValue> {
     const asBytes = (text: string): string => Buffer.from(text).toString('latin1');
     const refusal = login && (await exchange(['AUTH', asBytes(login.user), asBytes(login.password)]));
     if (refusal instanceof Failure && !login?.isOptional) return refusal;
+    const selected = address.database && (await exchange(['SELECT', String(address.database)]));
+    if (selected instanceof Failure) return selected;
     code = 'UNKNOWN';
     return await exchange(words);
   } catch (error) {

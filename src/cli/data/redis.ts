@@ -7,8 +7,10 @@ import { connect, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Address, formatAddress, withoutLogin } from '../../client/address.js';
 import { dial, type TlsOptions } from '../../client/tls.js';
+import { readUrl } from '../../client/url.js';
 import { maxLimits } from '../../commands/limits.js';
 import { lacksAuthority, whyClosed } from '../../env/reasons.js';
+import { DATABASE_COUNT, isDatabase } from '../../protocol/databases.js';
 import { Failure, type RespValue, respRequest } from '../../protocol/resp-client.js';
 import { CliError, printable, tell } from '../report.js';
 import { partsOf, skippedFor } from './collections.js';
@@ -21,27 +23,10 @@ const groupBytes = 1024 ** 2;
 const groupCollections = 64;
 const { valueBytes } = maxLimits;
 
-interface RedisUrl extends Address {
-  readonly database: number;
-}
-
 /** `tls` applies to `rediss://`. Throws CliError. */
-function parseUrl(text: string, tls: TlsOptions): RedisUrl {
-  try {
-    const url = new URL(text);
-    const database = /^\/?(\d*)\/?$/.exec(url.pathname)?.[1];
-    if (url.hostname !== '' && database !== undefined && url.search === '' && url.hash === '')
-      return {
-        host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
-        port: Number(url.port || 6379),
-        database: Number(database),
-        tls: url.protocol === 'rediss:' ? tls : undefined,
-        user: decodeURIComponent(url.username) || undefined,
-        password: decodeURIComponent(url.password) || process.env.REDISCLI_AUTH || undefined,
-      };
-  } catch {
-    // The error below shows the right form.
-  }
+function parseUrl(text: string, tls: TlsOptions): Address {
+  const url = readUrl(text);
+  if (url) return { ...url, tls: url.tls && tls, password: url.password || process.env.REDISCLI_AUTH || undefined };
   const form = 'redis://[[user:]password@]host[:port][/database], with special characters percent-encoded';
   throw new CliError(`'${withoutLogin(text)}' is not an address of Redis; it should be ${form}`, 2);
 }
@@ -50,7 +35,7 @@ function parseUrl(text: string, tls: TlsOptions): RedisUrl {
  * The arguments of AUTH to try in turn. A single word before the @ is a password, as for redis-cli, or else a user that
  * needs none. The password comes first, because Redis logs the name of a user that it refuses.
  */
-function loginsOf({ user, password }: RedisUrl): Words[] {
+function loginsOf({ user, password }: Address): Words[] {
   if (password !== undefined) return [user === undefined ? [password] : [user, password]];
   return user === undefined ? [] : [[user], [user, '']];
 }
@@ -77,7 +62,7 @@ class Redis {
     this.#read = readerOf(socket);
   }
 
-  static async open(url: RedisUrl): Promise<Redis> {
+  static async open(url: Address): Promise<Redis> {
     // Without options of its own, `dial` would use the TLS of the cluster.
     const { socket, opens } = url.tls ? dial(url) : { socket: connect(url.port, url.host), opens: 'connect' };
     const redis = new Redis(`Redis at ${formatAddress(url)}`, socket.setNoDelay());
@@ -95,7 +80,7 @@ class Redis {
     }
     // A failed log-in ends the import even if the default user may read, because that user may see other keys.
     redis.expect(answer);
-    const select = url.database === 0 ? [] : [['SELECT', String(url.database)]];
+    const select = url.database ? [['SELECT', String(url.database)]] : [];
     for (const reply of await ask([...select, ['SCAN', '0', 'COUNT', '1']])) redis.expect(reply);
     return redis;
   }
@@ -150,17 +135,39 @@ const asBytes = (text: string): string => Buffer.from(text).toString('latin1');
 const isWrongType = (reply: RespValue | undefined): boolean => reply instanceof Failure && reply.code === 'WRONGTYPE';
 
 /** Connects and logs in. The connection ends with the process. */
-export async function redisKeys(text: string, tls: TlsOptions): Promise<Source> {
+export async function redisKeys(text: string, tls: TlsOptions, allDatabases = false): Promise<Source> {
   const url = parseUrl(text, tls);
+  if (allDatabases && url.database !== undefined)
+    throw new CliError(`--all-databases copies every database; leave out the /${url.database}`, 2);
   const redis = await Redis.open(url);
   // A user may lack the permission for INFO.
-  const info = String((await redis.ask([['INFO']]))[0]);
+  const [reply] = await redis.ask([['INFO']]);
+  const info = String(reply);
   const isCluster = /^cluster_enabled:1/m.test(info);
   if (isCluster) tell('this is one node of a Redis Cluster; import each of its masters');
-  const others = [...info.matchAll(/^db(\d+):keys=[1-9]/gm)].filter(([, number]) => Number(number) !== url.database);
-  if (others.length > 0)
-    tell(`this copies database ${url.database}; Redis also has keys in ${others.map(([, n]) => n).join(', ')}`);
+  const used = [...info.matchAll(/^db(\d+):keys=[1-9]/gm)].map(([, number]) => Number(number));
+  if (allDatabases) {
+    if (reply instanceof Failure)
+      throw new CliError(`--all-databases needs INFO (+info), which Redis refuses: ${reply.text}`);
+    const beyond = used.find((number) => !isDatabase(number));
+    if (beyond === undefined) return scanAll(redis, isCluster, used);
+    throw new CliError(`Redis has keys in database ${beyond}, and a cluster has 0 to 15; import each one with --db`);
+  }
+  const { database = 0 } = url;
+  const others = used.filter((number) => number !== database);
+  if (others.length > 0) tell(`this copies database ${database}; Redis also has keys in ${others.join(', ')}`);
   return scan(redis, isCluster);
+}
+
+/** Tries every number, because the counts in INFO may be old if the source is a node of Distributed. */
+async function* scanAll(redis: Redis, isCluster: boolean, used: readonly number[]): Source {
+  yield* scan(redis, isCluster);
+  for (let database = 1; database < DATABASE_COUNT; database++) {
+    const [reply] = await redis.ask([['SELECT', String(database)]]);
+    if (reply instanceof Failure && !used.includes(database)) continue;
+    redis.expect(reply);
+    for await (const piece of scan(redis, isCluster)) yield piece.map((item) => ({ ...item, database }));
+  }
 }
 
 async function* scan(redis: Redis, isCluster: boolean): Source {

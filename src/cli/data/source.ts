@@ -2,6 +2,8 @@
 
 /** Keys and values are bytes as Latin-1 text. */
 export interface Item {
+  /** Default: 0. */
+  readonly database?: number;
   readonly key: string;
   readonly value: string;
   /** In ms since the Unix epoch, by the clock of this machine; undefined: never. */
@@ -39,8 +41,7 @@ export interface Flaws {
 export const isCollectionType = (type: string): type is Part['type'] => collectionTypes.some((one) => one === type);
 
 /** A key that is not copied. `skipped` is the reason, the same text for all keys that it applies to. */
-export interface Skip {
-  readonly key: string;
+export interface Skip extends Pick<Item, 'database' | 'key'> {
   readonly skipped: string;
 }
 

@@ -30,6 +30,9 @@ export function addUi(program: Command): void {
     .addHelpText('after', uiHelp)
     .action(async (flags: AtFlags & { readonly port?: number }) => {
       const { runUi } = await import('./ui.js');
-      await runUi({ addresses: addressesOf(flags), timeoutMs: undefined, reconnectMs: 5_000 }, flags.port ?? 0);
+      await runUi(
+        { addresses: addressesOf(flags), database: flags.db, timeoutMs: undefined, reconnectMs: 5_000 },
+        flags.port ?? 0,
+      );
     });
 }

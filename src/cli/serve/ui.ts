@@ -25,12 +25,13 @@ export async function servePage(client: ClusterClientOptions, port: number, node
     port,
     nodes,
     shell: {
-      open: (handlers) => new ClusterClient(client, { ...handlers, note: ignore, drain: ignore, unreachable: ignore }),
+      open: (database, handlers) =>
+        new ClusterClient({ ...client, database }, { ...handlers, note: ignore, drain: ignore, unreachable: ignore }),
       convert: (typed) => new Typed().add(typed),
       adviceFor,
     },
   });
-  announce(`web page at ${server.url}`);
+  announce(`web page at ${server.url}${client.database ? `?db=${client.database}` : ''}`);
   return server;
 }
 

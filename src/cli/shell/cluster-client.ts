@@ -20,6 +20,11 @@
  * reply. If that is a refusal, and the sender has gone on without seeing it, reads and writes get `ERR aborted` until a
  * COMMIT, a ROLLBACK or the next BEGIN. A sender that has waited for the refusal knows that it has no transaction.
  *
+ * ## SELECT
+ *
+ * Each new connection selects the database of the last SELECT that succeeded. As after BEGIN, nothing is sent before
+ * the reply. If the sender has gone on past a refusal, reads and writes get `ERR aborted` until a SELECT succeeds.
+ *
  * ## Refusals of a node without a leader
  *
  * A member that is cut off from the others refuses every command that needs a leader, after a time-out. The client
@@ -48,12 +53,13 @@ import {
   leavesNoTransaction,
   noRawReplies,
   notBegun,
+  selectedBy,
   waitMsOf,
 } from '../../client/command-kind.js';
 import { Connection } from '../../client/connection.js';
 import type { Found } from '../../client/core/greeting.js';
 import { Link } from '../../client/core/link.js';
-import { Members } from '../../client/core/members.js';
+import { Members, type MembersOptions } from '../../client/core/members.js';
 import { realPlatform } from '../../client/core/real-platform.js';
 import { isFound } from '../../client/core/search.js';
 import { type ErrorReply, parseError } from '../../client/error-reply.js';
@@ -66,6 +72,7 @@ import { Sequencer } from './sequencer.js';
 export interface ClusterClientOptions {
   /** The nodes to try, in this order. The client adds the members that a node lists. */
   readonly addresses: readonly Address[];
+  readonly database?: number | undefined;
   /**
    * The client leaves a node that owes a reply and sends nothing for this long. Undefined: 15 s, or more if the node's
    * own time-out of requests is longer or a long script is running. The WAIT of a CHANGES, or the time-out of a
@@ -96,6 +103,8 @@ export interface ClusterClientHandlers {
 interface Item {
   readonly line: Buffer;
   readonly kind: CommandKind;
+  /** The database, if the line is a SELECT. */
+  readonly selects?: number | undefined;
   /** A SESSION command of the client itself. */
   readonly isInternal?: true;
   /** Its number in the retry session. */
@@ -122,6 +131,8 @@ const newline = Buffer.from('\n');
 const noLeaderMs = 1_000;
 const mayBeOld = 'this node may know less than was read before: GET key STALE reads what it has';
 const beginRefused = `${notBegun}; that holds until COMMIT, ROLLBACK or the next BEGIN`;
+const selectRefused =
+  'ERR aborted SELECT was refused, so this command was not sent; that holds until a SELECT succeeds';
 const ok = Buffer.from('OK');
 const unblocked = Buffer.from('ERR interrupted the wait was ended; nothing was done');
 /** The kind of a reply shows within its first bytes. */
@@ -144,6 +155,9 @@ export class ClusterClient {
   /** Whether a transaction is open after the last delivered reply. */
   inTransaction = false;
   #abortReply: string | undefined;
+  /** Each search for a node reads the database from here. */
+  readonly #search: MembersOptions & { database: number };
+  #isSelectRefused = false;
   #paused = false;
   /** `unblock` has closed the client's side of the connection. */
   #isHalfClosed = false;
@@ -159,7 +173,9 @@ export class ClusterClient {
   constructor(options: ClusterClientOptions, handlers: ClusterClientHandlers) {
     this.#options = options;
     this.#handlers = handlers;
-    this.#members = new Members({ platform: realPlatform(Connection.open), addresses: options.addresses });
+    const { addresses, database = 0 } = options;
+    this.#search = { platform: realPlatform(Connection.open), addresses, database };
+    this.#members = new Members(this.#search);
     this.#link = new Link(this.#members, {
       connected: (found) => this.#connected(found),
       reply: (line) => this.#onReply(line),
@@ -186,7 +202,7 @@ export class ClusterClient {
       this.refuse(noRawReplies);
       return;
     }
-    this.#items.push({ line, kind });
+    this.#items.push({ line, kind, selects: kind === 'constant' ? selectedBy(line) : undefined });
     this.#bytes += line.length;
     this.full = this.unanswered >= maxLines || this.#bytes >= maxBytes;
     if (this.#link.wire) this.#transmit();
@@ -202,6 +218,10 @@ export class ClusterClient {
   /** The host:port of the connected node. */
   get address(): string | undefined {
     return this.#link.wire && formatAddress(this.#link.wire.address);
+  }
+
+  get database(): number {
+    return this.#search.database;
   }
 
   get unanswered(): number {
@@ -262,12 +282,12 @@ export class ClusterClient {
     const connection = this.#link.wire!;
     if (this.#next === this.#head) connection.heardMs = performance.now();
     const out: Buffer[] = [];
-    for (; this.#next < this.#items.length; this.#next++) {
+    for (; this.#next < this.#items.length && !this.#isSelecting; this.#next++) {
       let item = this.#items[this.#next]!;
       item.answer ??= item.canResend ? undefined : this.#replyIfAborted(item);
       if (item.answer !== undefined) continue;
       if (this.#sequencer.asked) break;
-      const refusal = this.#sequencer.refuses(item.line);
+      const refusal = this.#refusalOf(item);
       if (refusal !== undefined) {
         this.#items[this.#next] = { line: item.line, kind: 'constant', answer: refusal };
         continue;
@@ -284,6 +304,15 @@ export class ClusterClient {
     }
     if (out.length > 0) connection.send(Buffer.concat(out));
     this.#deliverAnswers();
+  }
+
+  get #isSelecting(): boolean {
+    return this.#next > this.#head && this.#items[this.#next - 1]!.selects !== undefined;
+  }
+
+  #refusalOf({ kind, line }: Item): string | undefined {
+    const usesData = kind === 'read' || kind === 'write' || kind === 'commit';
+    return this.#isSelectRefused && usesData ? selectRefused : this.#sequencer.refuses(line);
   }
 
   /** What must happen before the line is sent: an internal command, or a `wait` for replies. Undefined: nothing. */
@@ -364,6 +393,7 @@ export class ClusterClient {
       return;
     }
     this.#hasReplied = true;
+    if (item.selects !== undefined) this.#onSelectReply(item.selects, line);
     if (item.kind === 'begin' && item.answer === undefined) this.#onBeginReply(line.toString('latin1', 0, headBytes));
     if (item.kind === 'commit' || item.kind === 'rollback') this.inTransaction = false;
     this.#handlers.reply(outcomeOf(item, line));
@@ -371,6 +401,12 @@ export class ClusterClient {
     if (!this.full || this.unanswered > maxLines / 2 || this.#bytes > maxBytes / 2) return;
     this.full = false;
     this.#handlers.drain();
+  }
+
+  #onSelectReply(database: number, reply: Buffer): void {
+    if (reply.equals(ok)) this.#search.database = database;
+    if (database === this.database) this.#isSelectRefused = false;
+    else if (this.unanswered > 0 || this.#handlers.isAhead?.()) this.#isSelectRefused = true;
   }
 
   #onBeginReply(reply: string): void {

@@ -16,13 +16,20 @@ const timeoutMs = 3_000;
  * The keys that begin with a word, which may begin with a quote that is still open. `login`: a line of AUTH that the
  * user has typed. Rejects with an Error that gives the reason.
  */
-export async function completeKey(address: string, login: string | undefined, word: string): Promise<Completions> {
+export async function completeKey(
+  address: string,
+  login: string | undefined,
+  word: string,
+  database: number,
+): Promise<Completions> {
   const prefix = word.startsWith('"') ? decodeString(Buffer.from(`${word}"`)) : Buffer.from(word.replace(/^'/, ''));
   if (!prefix) return { choices: [], common: word };
   const connection = await Connection.open(parseAddress(address), timeoutMs);
   const ask = async (line: Buffer) => (await connection.exchange(line, timeoutMs))[0]!;
   try {
     if (login !== undefined) await ask(Buffer.from(`${login}\n`));
+    const selected = database === 0 ? 'OK' : await ask(encodeLine(['SELECT', `${database}`]));
+    if (selected !== 'OK') throw new Error(selected);
     const reply = await ask(encodeLine(['KEYS', prefix, 'LIMIT', `${maxKeys + 1}`]));
     if (!reply.startsWith('[')) throw new Error(reply);
     const keys = JSON.parse(reply) as string[];

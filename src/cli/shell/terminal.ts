@@ -1,7 +1,7 @@
 /**
  * The CLI on a terminal: it shows a prompt, reads a command (editor.ts) and lays out the reply (reply.ts).
  *
- * - The prompt is always `> `. Its colour and a hint at the right margin show the transaction and the node.
+ * - The prompt is `> `, or `[1]> ` in database 1. Its colour and a hint at the margin show transaction and node.
  * - Ctrl-C drops the line or stops waiting for a reply.
  * - Ctrl-Z suspends the whole job, including npx and its shell. The shell's `fg` continues it.
  *
@@ -134,7 +134,8 @@ export class Terminal {
   /** Shows the prompt for the present state, unless a reply is due. */
   #prompt(): void {
     if (this.#command !== undefined || this.#ending) return;
-    this.#editor?.prompt(`${this.#paint(this.#state.style, `${this.#typed.open ?? ''}>`)} `);
+    const database = this.#client.database === 0 ? '' : `[${this.#client.database}]`;
+    this.#editor?.prompt(`${this.#paint(this.#state.style, `${database}${this.#typed.open ?? ''}>`)} `);
   }
 
   #print(lines: readonly string[]): void {
@@ -234,7 +235,7 @@ export class Terminal {
       if (this.#editor!.line.startsWith(text) && !this.#ending) this.#tell(`no keys to complete: ${error.message}`);
       return none;
     };
-    return [word, completeKey(address, this.#login, word).catch(failed)];
+    return [word, completeKey(address, this.#login, word, this.#client.database).catch(failed)];
   }
 
   #onInterrupt(): void {

@@ -22,7 +22,13 @@ export async function withCluster<R>(flags: VerbFlags, work: (core: Engine) => P
       throw error;
     });
   const login = loginFor(addresses[0]!);
-  const core: Engine = new Engine({ platform: realPlatform(open), addresses, login, timeoutMs: flags.timeout });
+  const core: Engine = new Engine({
+    platform: realPlatform(open),
+    addresses,
+    login,
+    database: flags.db,
+    timeoutMs: flags.timeout,
+  });
   try {
     return await work(core);
   } catch (error) {

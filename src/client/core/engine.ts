@@ -18,7 +18,8 @@ import { Pipeline, type PipelineHost } from './pipeline.js';
 import type { Platform, Timer } from './platform.js';
 import type { Answer } from './reply.js';
 
-export interface EngineOptions extends Pick<MembersOptions, 'platform' | 'addresses' | 'login' | 'isAlone'> {
+export interface EngineOptions
+  extends Pick<MembersOptions, 'platform' | 'addresses' | 'login' | 'database' | 'isAlone'> {
   readonly timeoutMs?: number | undefined;
   readonly poolSize?: number | undefined;
   readonly outlastsReservations?: PipelineHost['outlastsReservations'];

@@ -1,6 +1,6 @@
 /** The first lines on a connection, which show whether a node of Distributed listens there, and what it knows. */
 import { type Address, AddressError, formatAddress, parseAddress } from '../address.js';
-import { type ErrorReply, parseError } from '../error-reply.js';
+import { type ErrorReply, explainSelect, parseError } from '../error-reply.js';
 import type { Login } from '../login.js';
 import { encodeLine } from '../words.js';
 import type { ErrorCode } from './errors.js';
@@ -26,6 +26,8 @@ export interface Found {
 
 export interface Greeting {
   readonly login?: Login | undefined;
+  /** A node that refuses to select it gives no connection. */
+  readonly database?: number | undefined;
   /** Asks for the replies that escape the least. */
   readonly isRaw?: boolean;
 }
@@ -44,8 +46,14 @@ export interface Failure {
 }
 
 /** Greets the node, and calls `done` once, unless the wire is closed first. */
-export function greet(wire: Wire, { login, isRaw }: Greeting, done: (result: Found | Failure) => void): void {
+export function greet(wire: Wire, { login, database, isRaw }: Greeting, done: (result: Found | Failure) => void): void {
   const lines: string[] = [];
+  const commands = [
+    'MEMBERS',
+    'STATUS',
+    ...(isRaw ? ['REPLIES RAW'] : []),
+    ...(database ? [`SELECT ${database}`] : []),
+  ];
   let isLoggedIn = login === undefined;
   const end = (result: Found | Failure): void => {
     wire.on({ reply: () => {}, closed: () => {} });
@@ -59,12 +67,13 @@ export function greet(wire: Wire, { login, isRaw }: Greeting, done: (result: Fou
         // Another product may repeat the line that it got, which has the password.
         if (line !== 'OK') end(line.startsWith('ERR ') ? refused(wire.address, line) : foreign(wire.address, ''));
       } else if (lines.push(line) === 1 && membersOf(line) === undefined) end(refused(wire.address, line));
-      else if (lines.length === (isRaw ? 3 : 2)) end(found(wire, lines));
+      else if (lines.length === commands.length)
+        end(database && lines.pop() !== 'OK' ? refused(wire.address, explainSelect(line)) : found(wire, lines));
     },
     closed: (reason) => end({ address: wire.address, text: `${formatAddress(wire.address)}: ${reason}` }),
   });
   const auth = login ? [encodeLine(['AUTH', login.user, login.password])] : [];
-  wire.send(Buffer.concat([...auth, Buffer.from(`MEMBERS\nSTATUS\n${isRaw ? 'REPLIES RAW\n' : ''}`)]));
+  wire.send(Buffer.concat([...auth, Buffer.from(`${commands.join('\n')}\n`)]));
 }
 
 function found(wire: Wire, [members = '', status = '', replies]: readonly string[]): Found {

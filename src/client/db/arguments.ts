@@ -3,6 +3,7 @@
  * the call. A misspelt option could overwrite what another client holds, or keep a key for good that should expire.
  */
 import { isUint8Array } from 'node:util/types';
+import { databaseForm, isDatabase } from '../../protocol/databases.js';
 import type { CallOptions, Fence } from '../core/core.js';
 
 /** The longest lifetime that a node accepts. */
@@ -58,4 +59,8 @@ export function fenceOf(options: { readonly fence?: Fence } | undefined): Fence 
   const { fence } = options;
   if (!isWord(fence?.key) || !isWord(fence?.value)) throw wrong('fence', 'a lock', fence);
   return fence;
+}
+
+export function checkDatabase(database: unknown): void {
+  if (database !== undefined && !isDatabase(database)) throw wrong('database', databaseForm, database);
 }

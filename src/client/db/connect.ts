@@ -4,7 +4,8 @@ import { type Address, AddressError, defaultAddress, toAddress } from '../addres
 import { Connection } from '../connection.js';
 import { realPlatform } from '../core/real-platform.js';
 import { contextOf, type TlsOptions } from '../tls.js';
-import { checkNames, wrong } from './arguments.js';
+import { databasesOf, isUrl, parseUrl } from '../url.js';
+import { checkDatabase, checkNames, wrong } from './arguments.js';
 import { Db, type DbOptions, dbOptionNames, startEngine } from './db.js';
 
 export type Addresses = string | Address | readonly (string | Address)[];
@@ -15,8 +16,8 @@ export interface ConnectOptions extends DbOptions {
 }
 
 /**
- * Returns a client at once, which connects in the background. `addresses` are one or more members: `host:port`, several
- * with commas between them, or a list. Without them, the addresses, TLS and the user come from `DISTRIBUTED_*`.
+ * Returns a client at once, which connects in the background. `addresses` are one or more members: `host:port` or a
+ * `redis://` URL, several with commas, or a list. Without them, addresses, TLS and the user come from `DISTRIBUTED_*`.
  */
 export function connect(addresses?: Addresses, options: ConnectOptions = {}): Db {
   checkNames('connect', options, ['tls', ...dbOptionNames]);
@@ -28,7 +29,11 @@ export function connect(addresses?: Addresses, options: ConnectOptions = {}): Db
 /** Checks addresses and TLS, and completes the options from the addresses or the environment. */
 export function resolveCluster(addresses: Addresses | undefined, options: ConnectOptions) {
   const given = addresses === undefined ? addressesOfEnvironment() : listOf(addresses, 'addresses');
-  const { tls, ...others } = merged(options, addresses === undefined ? optionsOfEnvironment() : optionsOf(given));
+  const databases = databasesOf([options, ...given]);
+  for (const database of databases) checkDatabase(database);
+  if (databases.length > 1) throw new TypeError(`a client has one database, not ${databases.join(' and ')}`);
+  const usual = merged(addresses === undefined ? optionsOfEnvironment() : {}, optionsOf(given));
+  const { tls, ...others } = merged({ ...options, database: databases[0] }, usual);
   if (tls !== undefined) checkTls(tls);
   return { nodes: given.map(({ host, port }) => ({ host, port: Number(port) })), tls, others };
 }
@@ -38,7 +43,7 @@ function listOf(addresses: unknown, name: string): Address[] {
   if (list.length === 0) throw new TypeError(`${name} must have at least one host:port`);
   try {
     return list.map((one) => {
-      const address = toAddress(one as string | Address);
+      const address = isUrl(one) ? parseUrl(one) : toAddress(one as string | Address);
       if (typeof address.host !== 'string') throw wrong(`the host in ${name}`, 'a string', address.host);
       return address;
     });

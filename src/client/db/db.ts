@@ -1,12 +1,14 @@
 /** The client that `connect`, `node.db()` and `cluster.db()` return. */
 import { Engine, type EngineOptions } from '../core/engine.js';
 import { loginOf } from '../login.js';
-import { checkInteger, checkNames, checkString, checkTimeout } from './arguments.js';
+import { checkDatabase, checkInteger, checkNames, checkString, checkTimeout } from './arguments.js';
 import { bytesCodec, jsonCodec, textCodec } from './codecs.js';
 import { Space } from './space.js';
 import { type Transaction, type TransactionOptions, transact } from './transaction.js';
 
 export interface DbOptions {
+  /** The database of all calls, locks and watches, 0 to 15. Default: 0. */
+  readonly database?: number | undefined;
   /** The user for which the client logs in, and its password. */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
@@ -18,7 +20,7 @@ export interface DbOptions {
   readonly poolSize?: number | undefined;
 }
 
-export const dbOptionNames = ['user', 'password', 'token', 'timeoutMs', 'poolSize'] as const;
+export const dbOptionNames = ['user', 'password', 'token', 'timeoutMs', 'poolSize', 'database'] as const;
 
 /** Checks the options of the function `name`, and makes an engine that has begun to connect. */
 export function startEngine(
@@ -27,12 +29,13 @@ export function startEngine(
   options: DbOptions,
 ) {
   checkNames(name, options, dbOptionNames);
-  const { timeoutMs, poolSize } = options;
+  const { timeoutMs, poolSize, database } = options;
+  checkDatabase(database);
   checkTimeout(timeoutMs);
   if (poolSize !== undefined) checkInteger('poolSize', poolSize, 1);
   for (const field of ['user', 'password', 'token'] as const)
     if (options[field] !== undefined) checkString(field, options[field]);
-  return new Engine({ ...place, login: loginOf(options, name), timeoutMs, poolSize });
+  return new Engine({ ...place, login: loginOf(options, name), timeoutMs, poolSize, database });
 }
 
 /** Its own values are strings. */

@@ -15,7 +15,7 @@ import {
   type MemberKind,
   parseRequest,
 } from '../../protocol/cluster.js';
-import { DATABASE_VERSION } from '../../protocol/databases.js';
+import { DATABASE_VERSION, storedKey } from '../../protocol/databases.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 import { CACHE_VERSION, USERS_VERSION } from '../../store/config.js';
@@ -169,8 +169,10 @@ function goalOf({ id: own, env, store, users, application }: Replica, raft: Raft
   if (request.request === 'limit') return limitGoal(store, request.bytes);
   // The answer waits until the newest settings are applied.
   if (request.request === 'caches') return () => ({ kind: 'reached' });
-  if (request.request === 'cache')
-    return cacheGoal(store, Buffer.from(request.prefix ?? '', 'base64').toString('latin1'), request.evicts);
+  if (request.request === 'cache') {
+    const prefix = Buffer.from(request.prefix ?? '', 'base64').toString('latin1');
+    return cacheGoal(store, storedKey(request.database ?? 0, prefix), request.evicts);
+  }
   if (request.request === 'user') {
     const listNow = () => {
       users.refresh();

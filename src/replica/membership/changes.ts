@@ -15,7 +15,7 @@ import { sha1 } from '../../env/sha1.js';
 import { equalBytes } from '../../log/bytes.js';
 import { isLoopback, parseAddress } from '../../protocol/address.js';
 import { MAX_CACHES } from '../../protocol/cluster.js';
-import type { DatabaseMode } from '../../protocol/databases.js';
+import { type DatabaseMode, isMarked, noDatabases } from '../../protocol/databases.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 import { type Config, EXCESS_KEY } from '../../store/config.js';
@@ -319,6 +319,7 @@ export function cacheGoal(store: Store, prefix: string, evicts: boolean): Goal {
   return (members) => {
     const before = { caches: [] as readonly string[], ...settingsIn(store) };
     if (before.caches.includes(prefix) === evicts) return reached;
+    if (isMarked(prefix) && before.databases !== 'on') return refused(noDatabases);
     const caches = evicts ? [...before.caches, prefix].sort() : before.caches.filter((other) => other !== prefix);
     if (caches.length > MAX_CACHES) return refused(`a cluster has at most ${MAX_CACHES} caches; use a common prefix`);
     const settings = { settings: formatSettings({ ...before, caches }) };

@@ -4,7 +4,7 @@ import { requestBytesOf } from '../../commands/limits.js';
 import { globOf } from '../../commands/listing/glob.js';
 import { Failure, Fields, ok, Prose, type Reply } from '../../commands/replies/reply.js';
 import { integerIn, redisVersion } from '../../commands/table/lookup.js';
-import { DATABASE_COUNT } from '../../protocol/databases.js';
+import { DATABASE_COUNT, storedKey } from '../../protocol/databases.js';
 import { spikeMs } from '../../replica/metrics/meters.js';
 import { roleOf } from './clients.js';
 import type { Request, Subcommands } from './handler.js';
@@ -59,8 +59,10 @@ function commandStats({ node }: Request): readonly Field[] {
 }
 
 /** BullMQ warns of any other policy than `noeviction`, which is right only if its keys may be evicted. */
-const policyOf = ({ caches }: Request['node']): string =>
-  caches.list[0]?.prefix === '' ? 'allkeys-lru' : 'noeviction';
+const policyOf = ({ node, client }: Pick<Request, 'node' | 'client'>): string =>
+  node.caches.list.some(({ prefix }) => storedKey(client.database, '').startsWith(prefix))
+    ? 'allkeys-lru'
+    : 'noeviction';
 
 const sections: Readonly<Record<string, Section>> = {
   server: ({ node }) => [
@@ -74,7 +76,7 @@ const sections: Readonly<Record<string, Section>> = {
     ['maxclients', node.connections.limiter.maxConnections],
     ['blocked_clients', node.executor.waiters.size],
   ],
-  memory: ({ node }) => [...memoryFields(node), ['maxmemory_policy', policyOf(node)]],
+  memory: (request) => [...memoryFields(request.node), ['maxmemory_policy', policyOf(request)]],
   persistence: () => [['loading', 0]],
   stats: ({ node }) => [
     ...node.statistics.sinceReset('stats'),
@@ -141,7 +143,7 @@ const changeable = [
   { name: 'slowlog-max-len', property: 'maxLength', min: 0, max: 10_000 },
 ] as const;
 
-function settings({ node }: Request): Readonly<Record<string, string>> {
+function settings({ node, client }: Request): Readonly<Record<string, string>> {
   const { limits } = node.executor;
   const scriptTimeout = String(node.options.scriptTimeoutMs);
   return {
@@ -155,7 +157,7 @@ function settings({ node }: Request): Readonly<Record<string, string>> {
     'max-reply-bytes': String(limits.replyBytes),
     maxclients: String(node.connections.limiter.maxConnections),
     maxmemory: String(node.replica.store.stats().limitBytes),
-    'maxmemory-policy': policyOf(node),
+    'maxmemory-policy': policyOf({ node, client }),
     'notify-keyspace-events': '',
     'proto-max-bulk-len': String(limits.valueBytes),
     save: '',

@@ -1,5 +1,6 @@
 /** The page's connection to its server: requests, queries that repeat until they succeed, and the event stream. */
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { isDatabase } from '../../protocol/databases.js';
 import type { Cluster, Demo, Election, Problem, Requests, Sample, ServerEvent } from '../api.js';
 
 const retryMs = 1000;
@@ -7,6 +8,10 @@ const retryMs = 1000;
 const minQueryIntervalMs = 400;
 export const plotSeconds = 120;
 const maxElections = 50;
+
+const inAddress = Number(new URLSearchParams(location.search).get('db'));
+/** Choosing another loads the page anew, so that no draft or running deletion crosses over. */
+export const database = isDatabase(inAddress) ? inAddress : 0;
 
 export class Failure extends Error {
   readonly code: Problem['code'];
@@ -28,7 +33,7 @@ export async function request<Name extends keyof Requests>(
   let reply: unknown;
   try {
     const headers = { 'content-type': 'application/json' };
-    response = await fetch(`api/${name}`, { method: 'POST', headers, body: JSON.stringify(body) });
+    response = await fetch(`api/${name}`, { method: 'POST', headers, body: JSON.stringify({ database, ...body }) });
     reply = await response.json();
   } catch {
     const outcome = ['write', 'deletePrefix', 'console'].includes(name)

@@ -1,6 +1,6 @@
 /** The Console view: the line protocol on this tab's own connection. The history lives in memory only. */
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { failureOf, request } from './connection.js';
+import { database, failureOf, request } from './connection.js';
 import { indented, unquoted } from './format.js';
 import { Block, Empty, Text, verbatim } from './parts.js';
 
@@ -29,6 +29,8 @@ const secret = /^\s*["']?(AUTH|ACL["']?\s+["']?SETUSER)["']?(?=\s)/i;
 function useConsole({ tab, inTransaction, onTransaction }: Props) {
   const [entries, setEntries] = useState<readonly Exchange[]>([]);
   const nextId = useRef(0);
+  // A typed SELECT outlasts the connection.
+  const selected = useRef(database);
   // Lines that are typed ahead run in their order.
   const queue = useRef(Promise.resolve());
   const add = (entry: Omit<Exchange, 'id'>): number => {
@@ -44,7 +46,8 @@ function useConsole({ tab, inTransaction, onTransaction }: Props) {
   const ask = async (line: string): Promise<Partial<Exchange>> => {
     if (tab === undefined) return { reply: 'The page is not connected, so nothing was sent.', isError: true };
     try {
-      const answer = await request('console', { tab, line });
+      const answer = await request('console', { tab, line, database: selected.current });
+      selected.current = answer.database ?? 0;
       onTransaction(answer.inTransaction);
       return { ...answer, isError: /^(ERR|UNKNOWN) /.test(answer.reply) };
     } catch (error) {
@@ -59,7 +62,7 @@ function useConsole({ tab, inTransaction, onTransaction }: Props) {
       setEntries((old) => old.map((entry) => (entry.id === id ? { ...entry, ...outcome } : entry)));
     });
   };
-  return { entries, send, clear: () => setEntries([]) };
+  return { entries, send, selected: selected.current, clear: () => setEntries([]) };
 }
 
 /** Up and down go through the earlier lines, and come back to the unfinished one. */
@@ -83,7 +86,7 @@ function useHistory() {
 
 export function ConsoleView(props: Props) {
   const { isShown, inTransaction } = props;
-  const { entries, send, clear } = useConsole(props);
+  const { entries, send, selected, clear } = useConsole(props);
   const { remember, recall } = useHistory();
   const input = useRef<HTMLInputElement>(null);
   const log = useRef<HTMLDivElement>(null);
@@ -137,7 +140,13 @@ export function ConsoleView(props: Props) {
         </div>
       )}
       <form onSubmit={submit}>
-        <input {...verbatim} ref={input} aria-label="Command" placeholder="Type a command" onKeyDown={recall} />
+        <input
+          {...verbatim}
+          ref={input}
+          aria-label="Command"
+          placeholder={selected === database ? 'Type a command' : `Type a command for database ${selected}`}
+          onKeyDown={recall}
+        />
         <button type="submit" class="primary">
           Run
         </button>

@@ -10,9 +10,10 @@ import { useEffect, useState } from 'preact/hooks';
 import 'uplot/dist/uPlot.min.css';
 import './style.css';
 import './views.css';
+import { DATABASE_COUNT } from '../../protocol/databases.js';
 import { ActivityView, ReservationNotice } from './activity.js';
 import { ClusterView } from './cluster.js';
-import { useLive } from './connection.js';
+import { database, useLive } from './connection.js';
 import { ConsoleView } from './console.js';
 import { healthOf } from './health.js';
 import { KeysView } from './keys.js';
@@ -23,6 +24,9 @@ const views = ['Cluster', 'Keys', 'Locks', 'Activity', 'Console'] as const;
 const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')!.href;
 const hashOf = (view: string): string => `#${view.toLowerCase()}`;
 const viewInAddress = () => views.find((view) => hashOf(view) === location.hash) ?? 'Cluster';
+
+/** Replaces the entry in the history, because a page that "back" restores would show the wrong choice. */
+const choose = ({ value }: HTMLSelectElement): void => location.replace(`?db=${value}${location.hash}`);
 
 function App() {
   const [live, listeners] = useLive();
@@ -49,6 +53,13 @@ function App() {
             </a>
           ))}
         </nav>
+        <select aria-label="Database" autocomplete="off" onChange={({ currentTarget }) => choose(currentTarget)}>
+          {Array.from({ length: DATABASE_COUNT }, (_, n) => (
+            <option key={n} value={n} selected={n === database}>
+              db {n}
+            </option>
+          ))}
+        </select>
         <span class={`status ${tone}`}>{word}</span>
       </header>
       <main>
