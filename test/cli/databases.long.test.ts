@@ -93,9 +93,9 @@ describe('a new cluster', () => {
     expect(() => connect(server.url, { database: 16 })).toThrow('from 0 to 15');
   });
 
-  it('sends no data commands of a script after a refused SELECT', async () => {
-    const { stdout } = await run('cli', 'SET k 0\nSELECT 16\nFLUSHDB\nSELECT 1\nGET k\nSELECT 0\nGET k\n');
-    expect(stdout).toMatch(/^OK\nERR .*\nERR aborted SELECT.*\nOK\n\(nil\)\nOK\n"0"\n$/);
+  it('stays in its database after a refused SELECT', async () => {
+    const { stdout } = await run('cli', 'SET k 0\nSELECT 16\nGET k\nSELECT 1\nGET k\nSELECT 0\nGET k\n');
+    expect(stdout).toMatch(/^OK\nERR .*\n"0"\nOK\n\(nil\)\nOK\n"0"\n$/);
   });
 
   it('declares caches by database', async () => {

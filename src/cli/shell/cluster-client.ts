@@ -23,7 +23,7 @@
  * ## SELECT
  *
  * Each new connection selects the database of the last SELECT that succeeded. As after BEGIN, nothing is sent before
- * the reply. If the sender has gone on past a refusal, reads and writes get `ERR aborted` until a SELECT succeeds.
+ * the reply.
  *
  * ## Refusals of a node without a leader
  *
@@ -131,8 +131,6 @@ const newline = Buffer.from('\n');
 const noLeaderMs = 1_000;
 const mayBeOld = 'this node may know less than was read before: GET key STALE reads what it has';
 const beginRefused = `${notBegun}; that holds until COMMIT, ROLLBACK or the next BEGIN`;
-const selectRefused =
-  'ERR aborted SELECT was refused, so this command was not sent; that holds until a SELECT succeeds';
 const ok = Buffer.from('OK');
 const unblocked = Buffer.from('ERR interrupted the wait was ended; nothing was done');
 /** The kind of a reply shows within its first bytes. */
@@ -157,7 +155,6 @@ export class ClusterClient {
   #abortReply: string | undefined;
   /** Each search for a node reads the database from here. */
   readonly #search: MembersOptions & { database: number };
-  #isSelectRefused = false;
   #paused = false;
   /** `unblock` has closed the client's side of the connection. */
   #isHalfClosed = false;
@@ -287,7 +284,7 @@ export class ClusterClient {
       item.answer ??= item.canResend ? undefined : this.#replyIfAborted(item);
       if (item.answer !== undefined) continue;
       if (this.#sequencer.asked) break;
-      const refusal = this.#refusalOf(item);
+      const refusal = this.#sequencer.refuses(item.line);
       if (refusal !== undefined) {
         this.#items[this.#next] = { line: item.line, kind: 'constant', answer: refusal };
         continue;
@@ -308,11 +305,6 @@ export class ClusterClient {
 
   get #isSelecting(): boolean {
     return this.#next > this.#head && this.#items[this.#next - 1]!.selects !== undefined;
-  }
-
-  #refusalOf({ kind, line }: Item): string | undefined {
-    const usesData = kind === 'read' || kind === 'write' || kind === 'commit';
-    return this.#isSelectRefused && usesData ? selectRefused : this.#sequencer.refuses(line);
   }
 
   /** What must happen before the line is sent: an internal command, or a `wait` for replies. Undefined: nothing. */
@@ -393,7 +385,7 @@ export class ClusterClient {
       return;
     }
     this.#hasReplied = true;
-    if (item.selects !== undefined) this.#onSelectReply(item.selects, line);
+    if (item.selects !== undefined && line.equals(ok)) this.#search.database = item.selects;
     if (item.kind === 'begin' && item.answer === undefined) this.#onBeginReply(line.toString('latin1', 0, headBytes));
     if (item.kind === 'commit' || item.kind === 'rollback') this.inTransaction = false;
     this.#handlers.reply(outcomeOf(item, line));
@@ -401,12 +393,6 @@ export class ClusterClient {
     if (!this.full || this.unanswered > maxLines / 2 || this.#bytes > maxBytes / 2) return;
     this.full = false;
     this.#handlers.drain();
-  }
-
-  #onSelectReply(database: number, reply: Buffer): void {
-    if (reply.equals(ok)) this.#search.database = database;
-    if (database === this.database) this.#isSelectRefused = false;
-    else if (this.unanswered > 0 || this.#handlers.isAhead?.()) this.#isSelectRefused = true;
   }
 
   #onBeginReply(reply: string): void {
