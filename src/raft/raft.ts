@@ -197,6 +197,11 @@ export class Raft {
     this.#election.campaign();
   }
 
+  /** Whether `propose` would append an entry. */
+  get takesProposals(): boolean {
+    return this.#leadership?.transferring === false;
+  }
+
   /**
    * Appends an entry to the leader's log, and returns its index. Undefined: this node does not lead or is transferring
    * its leadership, and nothing was appended.

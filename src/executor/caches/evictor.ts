@@ -87,7 +87,7 @@ export class Evictor {
   /** Whether this node leads a cluster that can evict. Then every plain entry has to pass `expect` and `admits`. */
   get isActive(): boolean {
     const { caches, replica } = this.#executor;
-    const canEvict = caches.list.length > 0 && replica.raft?.role === 'leader' && !replica.snapshots.loading;
+    const canEvict = caches.list.length > 0 && replica.raft?.takesProposals && !replica.snapshots.loading;
     if (canEvict && this.#measure() && !replica.freeSpace.refuses) return true;
     // Entries pass uncounted meanwhile.
     this.#term = 0;

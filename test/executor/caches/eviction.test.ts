@@ -1,8 +1,10 @@
 /** Eviction on simulated clusters: what goes, what stays, and which writes fail. */
 import { describe, expect, it, vi } from 'vitest';
+import { Raft } from '../../../src/raft/raft.js';
 import { cacheGoal } from '../../../src/replica/membership/changes.js';
 import type { SimClient } from '../../../src/sim/client.js';
 import { type SimCluster, simulate } from '../../../src/sim/sim.js';
+import { isRound } from '../../../src/store/rounds.js';
 import type { StoreOptions } from '../../../src/store/store.js';
 import { WasmStore } from '../../../src/store/wasm-store.js';
 import { inCluster, tapped } from '../../client/coordination/support.js';
@@ -70,6 +72,21 @@ describe('a full cache', () => {
       expect(await send(client, writes, line, together)).toEqual([]);
       expect(await count('durable/')).toBe(1_000);
       expect(stores[0]!.stats().logicalBytes / MIB).toSatisfy((used: number) => used > 3.5 && used <= 4);
+    }));
+
+  it('computes no evictions while its leader hands over, and can append none', () =>
+    withCache(2, async ({ cluster, client }) => {
+      const successor = ((await cluster.leader()).id % 3) + 1;
+      const { propose } = Raft.prototype;
+      let refused = 0;
+      const spy = vi.spyOn(Raft.prototype, 'propose').mockImplementation(function (this: Raft, proposal) {
+        if (refused === 0 && isRound(proposal.record)) this.transfer(successor);
+        const index = propose.call(this, proposal);
+        if (index === undefined && isRound(proposal.record)) expect(++refused).toBeLessThan(10);
+        return index;
+      });
+      expect(await send(client, 3_000, sets('c/')).finally(() => spy.mockRestore())).toEqual([]);
+      expect(refused).toBe(1);
     }));
 
   it('takes a pipeline that is larger than the space which other data leaves', () =>
