@@ -18,6 +18,7 @@ import { positionOf, recordAt } from '../order/position';
 import { AFTER, FROM, lastExamined, listKeys } from '../order/walk';
 import { expiredUsers, expiryFirst } from '../table/expiry';
 import { RecordHeader } from '../table/record';
+import { Change, changeAfter, nextChange, ring } from '../table/ring';
 import { randomRecord } from '../table/scan';
 import { tableBytes } from '../table/table';
 import { findAt, newest, published, publishedTime, visible } from '../table/version';
@@ -134,4 +135,20 @@ export function randomKey(random: u32): i32 {
   if (!record) return -1;
   store<u32>(ARGS_BASE, record.key);
   return record.keyLength;
+}
+
+// ---- the ring, for src/store/ring-reader.ts
+
+export function publishedRevision(): f64 {
+  return <f64>published();
+}
+
+export function ringFloor(): f64 {
+  return <f64>ring.floor;
+}
+
+/** The published change that follows the one at `previous`, or with 0 the revision `after`; 0: there is none. */
+export function publishedChange(previous: u32, after: f64): u32 {
+  const change = previous == 0 ? changeAfter(<u64>after) : nextChange(changetype<Change>(previous));
+  return change && change.revision <= published() ? changetype<u32>(change) : 0;
 }

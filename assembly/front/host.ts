@@ -26,6 +26,7 @@ import { failReads } from './reads/reads';
 import { endMulti } from './redis/multi';
 import { redisNamesInit } from './redis/names';
 import { dropTransforms } from './redis/transforms';
+import { detectCreatedKeys } from './redis/watch';
 import { textsInit } from './text';
 import { txnCount, txnDrop, txnRevoke, rollBackIdle } from './txn/txn';
 import { Err } from '../apply/errors';
@@ -80,8 +81,9 @@ export function connClose(slot: u32): void {
  * The client of a RESP connection has chosen a version of the protocol with HELLO: 2 or 3. `subscribes`: it has
  * subscriptions, among whose messages a client of version 2 could not find its replies.
  */
-export function setProtocol(slot: u32, version: u32, subscribes: u32): void {
-  conn(slot).flags &= ~(Flag.RESP3 | Flag.SUBSCRIBER);
+export function setProtocol(slot: u32, version: u32, subscribes: u32, tracks: u32): void {
+  conn(slot).flags &= ~(Flag.RESP3 | Flag.SUBSCRIBER | Flag.TRACKING);
+  if (tracks != 0) conn(slot).flags |= Flag.TRACKING;
   if (version == 3) conn(slot).flags |= Flag.RESP3;
   else if (subscribes != 0) conn(slot).flags |= Flag.SUBSCRIBER;
 }
@@ -121,6 +123,8 @@ export function connPause(slot: u32, on: bool): void {
 
 /** The host has answered the requests of a connection. */
 export function requestAnswered(slot: u32): void {
+  // The host has answered reads in place of the front.
+  if ((conn(slot).flags & Flag.TRACKING) != 0) detectCreatedKeys(conn(slot));
   connRelease(slot);
   if ((conn(slot).flags & Flag.DEFERRED) != 0) joinQueue(conn(slot));
 }

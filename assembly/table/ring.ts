@@ -25,6 +25,8 @@ export const CHANGE_FLUSH: u32 = 4;
 export const CHANGE_EVICT: u32 = 5;
 /** Plus the type that clients see: the head of a collection or of a large string was written. */
 export const CHANGE_HEAD_BASE: u32 = 8;
+/** With the type of a write: it replaces an expired key. A change of its own would shift the positions of releases. */
+export const AFTER_EXPIRY: u32 = 32;
 const TYPE_SHIFT: u32 = 26;
 
 /** Key and value follow the header, then pad4. */
@@ -34,7 +36,7 @@ export class Change {
   keyWord: u32; // key length | type << TYPE_SHIFT
   valueLength: u32;
 
-  get type(): u32 { return this.keyWord >> TYPE_SHIFT; }
+  get type(): u32 { return (this.keyWord >> TYPE_SHIFT) & ~AFTER_EXPIRY; }
   get key(): u32 { return addressOf(this) + CHANGE_HEAD; }
   get keyLength(): u32 { return this.keyWord & ((1 << TYPE_SHIFT) - 1); }
   get bytes(): u32 { return CHANGE_HEAD + pad4(this.keyLength + this.valueLength); }

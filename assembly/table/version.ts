@@ -184,6 +184,7 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader, options: u
   let logical: u64 = logicalSize((keyWord & LENGTH_MASK) + record.valueLength);
   let sum = record.stateHash;
   let isTouch: bool = false;
+  let mark: u32 = 0;
   record.next = none<RecordHeader>();
   if (slot == 0) {
     record.prev = none<RecordHeader>();
@@ -201,7 +202,10 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader, options: u
       if (old.deadline != 0) expiryRemove(old);
       if ((old.deadline | record.deadline) != 0 && user != 0) {
         isTouch = keepsValue(old, record);
-        if (expired(old, newest.time)) keyCounts.expired++;
+        if (expired(old, newest.time)) {
+          keyCounts.expired++;
+          mark = ring.AFTER_EXPIRY;
+        }
       }
       if (old.type != 0) dropHead(old, record, record.revision, options);
     }
@@ -213,12 +217,12 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader, options: u
   newest.hash += sum;
   if (keyWord <= LENGTH_MASK) {
     if (isTouch) noteKey(ring.CHANGE_TOUCH, record.revision, record);
-    else ring.noteChange(ring.CHANGE_SET, record.revision, record.key, keyWord, record.valueLength);
+    else ring.noteChange(ring.CHANGE_SET | mark, record.revision, record.key, keyWord, record.valueLength);
   } else if (record.isSystem) countSystem(logical, sum);
   else if (user != 0) {
     trash.headEnters(record);
     const isWritten = !isTouch || (options & CHANGES_PAGES) != 0;
-    noteKey(isWritten ? ring.CHANGE_HEAD_BASE + record.shownType : ring.CHANGE_TOUCH, record.revision, record);
+    noteKey(isWritten ? (ring.CHANGE_HEAD_BASE + record.shownType) | mark : ring.CHANGE_TOUCH, record.revision, record);
   }
 }
 

@@ -33,6 +33,8 @@ export interface Client {
   isBlocked: boolean;
   /** It has sent MONITOR. */
   isMonitor: boolean;
+  /** It has sent CLIENT TRACKING ON. */
+  isTracking: boolean;
   /** The last subcommand that the node has answered for it, like `client|list`. */
   subcommand: string;
   /** It has sent FIN, or its connection has ended. */
@@ -85,6 +87,7 @@ export function newClient(id: number, remote: string, since: number, protocol: P
     isReadOnly: false,
     isBlocked: false,
     isMonitor: false,
+    isTracking: false,
     subcommand: '',
     hasLeft: false,
     hasFilteredWildcard: false,

@@ -235,6 +235,7 @@ export class Dispatcher {
 
   /** Takes the first calls off the list, and returns their replies; or prepares the first one for its next run. */
   async #advance(client: Client, encoding: Encoding | undefined, calls: Call[]): Promise<readonly Reply[]> {
+    if (client.isTracking) this.#executor.server.tracking.willRun(client, calls);
     const run = { identity: client.identity, encoding, tasks: calls };
     const sent = calls[0]!.bulk
       ? this.#beginBulk(calls[0]!)

@@ -42,6 +42,7 @@ import { LongRequests } from './long/long-requests.js';
 import { Reservations } from './long/reservations.js';
 import { ReservingWrites } from './long/reserving.js';
 import { Reading } from './reading.js';
+import type { Call } from './request.js';
 import { Scripts } from './scripts/scripts.js';
 import { Waiters } from './waiters.js';
 import type { WritePath } from './write-path.js';
@@ -58,6 +59,7 @@ export interface Server {
     disconnect(client: Client): void;
   };
   readonly pubsub: { publish(kind: Message['kind'], channel: string, text: string): unknown };
+  readonly tracking: { willRun(client: Client, calls: readonly Call[]): void };
   readonly databases: { refusalOf(client: Client, database: number): Promise<Failure | undefined> };
   /** Answers a command of an EXEC that is not about keys. */
   carryOut(client: Client, args: readonly string[]): Reply | Promise<Reply>;

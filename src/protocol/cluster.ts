@@ -17,6 +17,7 @@
  * {"request":"cache","prefix":"cGFnZXMv","evicts":true}   adds or removes a cache; base64; without a prefix, all keys
  *     With "database":1 the prefix is within that database. The list has stored keys (databases.ts).
  * {"request":"databases"}   enables databases: {"refused":["10.0.0.7:51234 (worker): SELECT 1"]}
+ * {"request":"events","classes":"xE"}   sets notify-keyspace-events; without classes, to none
  * {"request":"caches"}   lists them: {"caches":[{"prefix":"cGFnZXMv","evictions":0}]}
  * {"request":"backup"}   the node's state follows the answer (src/replica/backup/transfer.ts)
  *
@@ -73,6 +74,7 @@ export type ClusterRequest =
   | { readonly request: 'report'; readonly id: number }
   | { readonly request: 'caches' }
   | { readonly request: 'databases' }
+  | { readonly request: 'events'; readonly classes?: string }
   | { readonly request: 'backup' }
   | { readonly request: 'status' };
 
@@ -80,6 +82,9 @@ export type ClusterRequest =
 export const cachePrefixForm = `how the keys begin: 1 to ${MAX_CACHE_PREFIX_BYTES} bytes, without a star`;
 export const isCachePrefix = (text: unknown): boolean =>
   typeof text === 'string' && /^[^*]+$/.test(text) && Buffer.byteLength(text) <= MAX_CACHE_PREFIX_BYTES;
+
+/** The classes of `notify-keyspace-events` that nodes have, in the order in which Redis shows them. */
+export const eventClassesIn = (text: string): string => [...'xeKE'].filter((letter) => text.includes(letter)).join('');
 
 /** The option `caches` of a node. */
 export const cacheListForm = `a list of up to ${MAX_CACHES} prefixes (${cachePrefixForm}), or of * for all keys`;
@@ -160,6 +165,8 @@ function readRequest(fields: Fields): ClusterRequest {
       const database = fields.has('database') && { database: fields.integer('database', 1, DATABASE_COUNT - 1) };
       return { request, evicts, ...prefix, ...database };
     }
+    case 'events':
+      return fields.has('classes') ? { request, classes: fields.text('classes', 4) } : { request };
     case 'report':
       return { request, id: fields.id('id') };
     case 'caches':

@@ -431,7 +431,12 @@ const ofNode = [
       ),
       sub('no-evict', 3, admin).docs('7.0.0', fixed, 'enabled(ON|OFF)', 'Has no effect here'),
       sub('no-touch', 3, unscripted).docs('7.2.0', fixed, 'enabled(ON|OFF)', 'Has no effect here'),
-      sub('tracking', -3, unscripted).docs('6.0.0', fixed, 'OFF', 'Has no effect: tracking is always off'),
+      sub('tracking', -3, unscripted).docs(
+        '6.0.0',
+        fixed,
+        'status(ON|OFF) [PREFIX prefix+] [BCAST]',
+        'Reports changes of the keys that the client has read',
+      ),
       sub('reply', 3, unscripted).docs('3.2.0', fixed, 'ON', 'Has no effect: replies are always on'),
       help('5.0.0'),
     )

@@ -11,6 +11,8 @@ import type { Store } from '../store/store.js';
 export interface ClusterSettings {
   /** The prefixes of the stored keys that may be evicted, sorted; bytes as Latin-1 text. Empty means all keys. */
   readonly caches?: readonly string[];
+  /** `notify-keyspace-events`: some of the letters `xeKE`. */
+  readonly events?: string;
   readonly databases?: DatabaseMode;
 }
 

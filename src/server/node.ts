@@ -3,6 +3,7 @@
  *
  *     clients/, users/      connections and log-ins
  *     requests/, pubsub/    the commands that are not about keys; subscriptions
+ *     notifications/        events of keys, and invalidations of client-side caches
  *     src/executor/         where a request on keys runs; src/commands/ has what it does
  *     src/replica/          the loop, Raft, the log, applying, snapshots, membership
  *
@@ -31,6 +32,8 @@ import { controlReply, statusReply } from './clients/status.js';
 import { WaitTimer } from './clients/wait-timer.js';
 import { Databases } from './databases.js';
 import { FoundingSettings } from './founding-settings.js';
+import { Notifications } from './notifications/notifications.js';
+import type { Tracking } from './notifications/tracking.js';
 import { PubSub } from './pubsub/pubsub.js';
 import { LeaderAnnouncer } from './requests/discovery.js';
 import { KeyCounts } from './requests/key-counts.js';
@@ -56,6 +59,8 @@ export class Node implements Application, Server {
   readonly journal: Journal;
   readonly connections: Connections;
   readonly pubsub: PubSub;
+  readonly notifications: Notifications;
+  readonly tracking: Tracking;
   readonly statistics: Statistics;
   readonly forwarder: Batches;
   readonly rounds: Rounds;
@@ -83,6 +88,8 @@ export class Node implements Application, Server {
     this.journal = new Journal(this.replica);
     this.connections = new Connections(this);
     this.pubsub = new PubSub(this);
+    this.notifications = new Notifications(this);
+    this.tracking = this.notifications.tracking;
     this.statistics = new Statistics(this);
     this.databases = new Databases(this);
     this.foundingSettings = new FoundingSettings(this);
@@ -125,6 +132,7 @@ export class Node implements Application, Server {
   forget(client: Client): void {
     if (client.protocol === 'resp') void this.pubsub.forget(client);
     this.databases.forget(client);
+    this.tracking.forget(client);
   }
 
   answerRequest(line: string, answer: (line: string) => void): void {
@@ -178,11 +186,13 @@ export class Node implements Application, Server {
 
   applied(records: readonly Uint8Array[]): void {
     this.executor.applied(records);
+    this.notifications.applied(records);
     this.databases.refresh();
   }
 
   loaded(): void {
     this.executor.loaded();
+    this.notifications.loaded();
     this.databases.refresh();
   }
 
@@ -203,6 +213,7 @@ export class Node implements Application, Server {
     this.statistics.look(now);
     this.databases.look();
     this.keyCounts.look();
+    this.notifications.look(now);
     this.localAdmin.look();
     this.#announcer.look();
     this.pubsub.relay.look();

@@ -100,6 +100,7 @@ import type { ValueType } from './collections.js';
 import type { Config } from './config.js';
 import type { MonitorVisitor } from './excerpts.js';
 import type { Packed } from './packed-words.js';
+import type { RingReader } from './ring-reader.js';
 import type { SnapshotState, Snapshots } from './snapshot.js';
 import type { Tally } from './tally.js';
 
@@ -336,9 +337,9 @@ export interface Store extends Snapshots {
   catchingUp(on: boolean): void;
   /**
    * What the node knows of the client of a RESP connection: the version that it has chosen with HELLO, and whether it
-   * has subscriptions. With these and version 2, the node answers every command.
+   * has subscriptions. With these and version 2, the node answers every command. If it `tracks`, those on keys.
    */
-  setProtocol(slot: number, version: 2 | 3, subscribes: boolean): void;
+  setProtocol(slot: number, version: 2 | 3, subscribes: boolean, tracks?: boolean): void;
   setDatabaseMode(mode: DatabaseMode): void;
   /** Only the kernel's front serves databases other than 0. */
   setDatabase?(slot: number, database: number): void;
@@ -525,6 +526,8 @@ export interface Store extends Snapshots {
   sampleKeys(ranges: readonly KeyRange[], count: number, timeMs: number, random: () => number): SampledKey[];
   /** Shows keys that the front's reads have found since the last call, if there was one. Only the kernel notes them. */
   takeHits?(visit: (bytes: Uint8Array, start: number, end: number) => void): void;
+  /** Only the kernel has a ring of changes. */
+  ringReader?(): RingReader;
   /** The revision of such a key, without a copy of its value; 0: there is none. */
   revisionOf(key: string, timeMs: number): number;
   /** Likewise its type. */

@@ -118,8 +118,8 @@ export class WasmFront {
     this.exports.catchingUp!(on ? 1 : 0);
   }
 
-  setProtocol(slot: number, version: 2 | 3, subscribes: boolean): void {
-    this.exports.setProtocol!(slot, version, subscribes ? 1 : 0);
+  setProtocol(slot: number, version: 2 | 3, subscribes: boolean, tracks = false): void {
+    this.exports.setProtocol!(slot, version, Number(subscribes), Number(tracks));
   }
 
   setDatabaseMode(mode: DatabaseMode): void {

@@ -17,6 +17,7 @@ import { type Config, encodeConfig } from './config.js';
 import { crc32c as crc32cInScript } from './crc32c.js';
 import { originBytes } from './origins.js';
 import type { Pin } from './pinned.js';
+import { RingReader } from './ring-reader.js';
 import {
   isState,
   LARGEST_CHUNK,
@@ -335,6 +336,10 @@ export class WasmState {
   sampleKeys(ranges: readonly KeyRange[], count: number, timeMs: number, random: () => number): SampledKey[] {
     this.guard.requireNoLoad('sampleKeys');
     return this.published.sampleKeys(ranges, count, timeMs, random);
+  }
+
+  ringReader(): RingReader {
+    return new RingReader(this.kernel);
   }
 
   takeHits(visit: (bytes: Uint8Array, start: number, end: number) => void): void {

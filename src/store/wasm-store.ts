@@ -6,12 +6,14 @@
  *
  * When an invariant of the kernel is broken, the kernel throws `KernelError`. The store must not be used after that.
  */
+
 import { address, type SharedKernel } from '../kernel/kernel.js';
 import type { Crc32c } from '../log/types.js';
 import { Kind } from './collections.js';
 import type { Config } from './config.js';
 import { lastSequence, sealOperations } from './origins.js';
 import type { Pin } from './pinned.js';
+import type { RingReader } from './ring-reader.js';
 import { sessionKey } from './session-record.js';
 import type { LoadFailure, SnapshotState } from './snapshot.js';
 import {
@@ -195,6 +197,10 @@ export class WasmStore extends WasmFront implements Store {
 
   sampleKeys(ranges: readonly KeyRange[], count: number, timeMs: number, random: () => number): SampledKey[] {
     return this.state.sampleKeys(ranges, count, timeMs, random);
+  }
+
+  ringReader(): RingReader {
+    return this.state.ringReader();
   }
 
   takeHits(visit: (bytes: Uint8Array, start: number, end: number) => void): void {

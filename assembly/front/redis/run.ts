@@ -33,7 +33,7 @@ import { clearTransform } from './transforms';
 import * as strings from './strings';
 import { failWatch } from './watch';
 import { Word } from '../input/word';
-import { RedisCommand } from './command';
+import { RedisCommand, RUN_OF_EXECUTOR } from './command';
 
 const POST: u64 = ascii('post');
 const HOST: u64 = ascii('host:');
@@ -70,6 +70,7 @@ export function runRequest(c: Connection): u32 {
 @inline
 function codeOf(c: Connection, command: RedisCommand): u32 {
   const code: u32 = command.code;
+  if ((c.flags & Flag.TRACKING) != 0 && command.run == RUN_OF_EXECUTOR) return 0;
   if (code == RespCmd.SELECT) return selected(c) == 0 && isNumber(word(1)) && numberIn(word(1)) == 0 ? code : 0;
   if (code == RespCmd.FLUSHDB && !keys.flushWipes(c)) return 0;
   return (code == RespCmd.APPEND || code == RespCmd.SETRANGE) && hostTakesSplices() ? 0 : code;

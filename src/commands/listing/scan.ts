@@ -1,6 +1,6 @@
 /** What KEYS and SCAN have in common, in a script and outside: arguments, and the keys that a user may list. */
 
-import { Access } from '../../protocol/needs.js';
+import { Access, categories } from '../../protocol/needs.js';
 import type { Permissions } from '../../protocol/permissions.js';
 import type { Allowed } from '../keyspace.js';
 import { Failure } from '../replies/reply.js';
@@ -43,6 +43,12 @@ export function scopeOf(permissions: Allowed): Scope {
     scopes.set(permissions, scopeFor(rules.map(({ prefix }) => Buffer.from(prefix).toString('latin1'))));
   }
   return scopes.get(permissions)!;
+}
+
+export function mayRead(permissions: Allowed, key: string): boolean {
+  if (typeof permissions === 'string') return permissions === 'all';
+  const { prefixes } = scopeOf(permissions);
+  return (permissions.categories & categories.read) !== 0 && prefixes.some((prefix) => key.startsWith(prefix));
 }
 
 /** What a cursor belongs to. */

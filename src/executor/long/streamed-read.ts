@@ -27,6 +27,8 @@ const cloggedMs = 2;
 export const isStreamable = ({ program, bulk }: Call, client: Client): boolean =>
   client.protocol === 'resp' &&
   !bulk &&
+  !client.isTracking &&
+  !client.isMonitor &&
   Array.isArray(program) &&
   /^m?get$/i.test(program[0]) &&
   Object.values(client.subscriptions).every(({ size }) => size === 0);

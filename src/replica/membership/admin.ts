@@ -9,6 +9,7 @@ import {
   ClusterFormatError,
   type ClusterRequest,
   type ClusterStatus,
+  eventClassesIn,
   type JoinAnswer,
   type JoinRequest,
   type ListedMember,
@@ -24,7 +25,17 @@ import { aloneReason } from '../options.js';
 import type { Replica } from '../replica.js';
 import { hasParameters, PARAMETERS_VERSION } from '../users/secrets.js';
 import { askStatus } from './ask.js';
-import { addGoal, cacheGoal, type Goal, joinGoal, limitGoal, removeGoal, scriptGoal, userGoal } from './changes.js';
+import {
+  addGoal,
+  cacheGoal,
+  eventsGoal,
+  type Goal,
+  joinGoal,
+  limitGoal,
+  removeGoal,
+  scriptGoal,
+  userGoal,
+} from './changes.js';
 import { originIn } from './incarnations.js';
 import { findMember, Kind, type Member, pendingAddress, takesPart } from './members.js';
 
@@ -55,14 +66,14 @@ export function answerRequest(replica: Replica, line: string, answer: (line: str
   else if (/^(join|add)$/.test(request.request) && replica.options.staysAlone) reply(failure(aloneReason, null, false));
   else if (raft?.role !== 'leader') reply(elsewhere(replica));
   else if (request.request === 'join') join(replica, raft, request, reply);
-  else if (/^(user|script|limit|cache|databases)$/.test(request.request) && replica.rejoining.withholds)
+  else if (/^(user|script|limit|cache|databases|events)$/.test(request.request) && replica.rejoining.withholds)
     reply(notServing);
   else if (/^(user|script)$/.test(request.request) && replica.versions.active < USERS_VERSION)
     reply(lacking(replica, 'users', USERS_VERSION));
   else if (request.request === 'cache' && replica.versions.active < CACHE_VERSION)
     reply(lacking(replica, 'caches', CACHE_VERSION));
-  else if (request.request === 'databases' && replica.versions.active < DATABASE_VERSION)
-    reply(lacking(replica, 'databases', DATABASE_VERSION));
+  else if (/^(databases|events)$/.test(request.request) && replica.versions.active < DATABASE_VERSION)
+    reply(lacking(replica, request.request, DATABASE_VERSION));
   else if (request.request === 'databases') void replica.application.databases.enable().then(reply);
   else if (hasNewHash(request) && replica.versions.active < PARAMETERS_VERSION) reply(withoutParameters);
   else if (request.request === 'transfer') void transfer(replica, request.to ?? 0, reply);
@@ -167,6 +178,7 @@ function answerTo(replica: Replica, request: Change): object {
 
 function goalOf({ id: own, env, store, users, application }: Replica, raft: Raft, request: Change): Goal {
   if (request.request === 'limit') return limitGoal(store, request.bytes);
+  if (request.request === 'events') return eventsGoal(store, eventClassesIn(request.classes ?? ''));
   // The answer waits until the newest settings are applied.
   if (request.request === 'caches') return () => ({ kind: 'reached' });
   if (request.request === 'cache') {

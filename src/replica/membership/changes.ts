@@ -327,6 +327,15 @@ export function cacheGoal(store: Store, prefix: string, evicts: boolean): Goal {
   };
 }
 
+export function eventsGoal(store: Store, events: string): Goal {
+  return (members) => {
+    const before = settingsIn(store);
+    if ((before.events ?? '') === events) return reached;
+    const settings = { settings: formatSettings({ ...before, events }) };
+    return { kind: 'step', next: members, log: `notify-keyspace-events becomes "${events}"`, settings };
+  };
+}
+
 /** Moves the mode of databases on, or back to `off` if there is an obstacle (src/server/databases.ts). */
 export function databasesGoal(store: Store, wanted: DatabaseMode, obstacleNow: () => string | undefined): Goal {
   let obstacle: string | undefined;

@@ -293,6 +293,7 @@ export class Connections implements StoreSink {
     }
     connection.permissions = permissions;
     connection.hasNewPermissions = true;
+    if (client.isTracking) this.#node.tracking.invalidateAll(client);
     this.#store.allow(slot, permissions);
     connection.unknownBytes = 0;
   }
@@ -640,6 +641,7 @@ export class Connections implements StoreSink {
     const connection = this.#byClient.get(client);
     if (!connection || connection.ended) return true;
     this.#write(connection, bytes, 'reply');
+    if (client.isTracking && bytes !== '') this.#node.tracking.replied(client, false);
     return !connection.clogged || this.#input.isStopped;
   }
 
@@ -666,7 +668,8 @@ export class Connections implements StoreSink {
   }
 
   #reply(connection: Connection, client: Client, reply: string): void {
-    if (client.protocol === 'resp') this.#store.setProtocol(connection.slot, client.version, isSubscriber(client));
+    if (client.protocol === 'resp')
+      this.#store.setProtocol(connection.slot, client.version, isSubscriber(client), client.isTracking);
     this.#store.setDatabase?.(connection.slot, client.database);
     if (client.abortsExec) this.#store.markExecAborted(connection.slot);
     client.abortsExec = false;
@@ -679,6 +682,7 @@ export class Connections implements StoreSink {
     connection.hasNewPermissions = false;
     this.totals.outputBytes += reply.length;
     connection.socket.writeLatin1(reply);
+    if (client.isTracking) this.#node.tracking.replied(client, true);
     this.#limitUnread(connection);
     this.#store.release(connection.slot);
   }

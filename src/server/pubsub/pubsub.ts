@@ -59,7 +59,11 @@ export class PubSub {
       node.replica.peers.on(name, (args) => this.#asked(args));
     this.relay = new Relay(node.replica, node.replica.peers, {
       deliver: (message) => this.#paced(message, this.#deliver(message)),
-      missed: (from) => this.#disconnectSubscribers(from),
+      missed: (from) =>
+        this.disconnectSubscribers(
+          `node ${from} had more than ${maxBacklogBytes / 1024 ** 2} MiB of messages for this node, and dropped some`,
+          (name) => !sentinelChannels.has(name),
+        ),
     });
   }
 
@@ -121,13 +125,12 @@ export class PubSub {
     await Promise.all(ending);
   }
 
-  /** Tells the subscribers of this node that they have missed messages. Those of Sentinel's channels have not. */
-  #disconnectSubscribers(from: number): void {
+  /** Tells the subscribers of some channels and patterns that they have missed messages. */
+  disconnectSubscribers(cause: string, isConcerned: (name: string) => boolean): void {
     const clients = new Set<Client>();
     for (const byName of Object.values(this.#subscribers))
-      for (const [name, of] of byName) if (!sentinelChannels.has(name)) for (const client of of) clients.add(client);
+      for (const [name, of] of byName) if (isConcerned(name)) for (const client of of) clients.add(client);
     if (clients.size === 0) return;
-    const cause = `node ${from} had more than ${maxBacklogBytes / 1024 ** 2} MiB of messages for this node, and dropped some`;
     this.#node.options.log('warn', `${cause}: disconnects all subscribers (${clients.size})`, {
       event: 'pubsub.subscribers-disconnected',
       count: clients.size,
@@ -158,6 +161,11 @@ export class PubSub {
       for (const client of clients)
         this.#node.connections.push(client, encode(new Push([...head, textFor(client)]), client.version === 3));
     });
+  }
+
+  /** Gives an event to those subscribers of this node that may know of it. */
+  notify(channel: string, text: string, mayKnow: (client: Client) => boolean): void {
+    void this.#deliver({ kind: 'channel', channel, text }, mayKnow);
   }
 
   /** How many clients on all nodes would get a message now. */
@@ -198,8 +206,8 @@ export class PubSub {
     return permissions === 'all' || (permissions !== 'none' && mayHear(permissions, name));
   }
 
-  /** Gives a client's message to the subscribers of this node. Returns how many it had. */
-  #deliver({ kind, channel, text }: Message): Count {
+  /** Gives a message to the subscribers of this node. Returns how many it had. */
+  #deliver({ kind, channel, text }: Message, mayKnow?: (client: Client) => boolean): Count {
     // A member with an older program accepts any channel from its clients.
     if (sentinelChannels.has(channel)) return 0;
     const { connections } = this.#node;
@@ -210,6 +218,7 @@ export class PubSub {
       body ??= isLong ? encodeInChunks(text, false) : text;
       const texts: Record<2 | 3, string | LongReply> = { 2: '', 3: '' };
       for (const client of clients) {
+        if (mayKnow?.(client) === false) continue;
         texts[client.version] ||= (isLong ? encodeInChunks : encode)(new Push([...head, body]), client.version === 3);
         connections.push(client, texts[client.version]);
       }

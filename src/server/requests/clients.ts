@@ -66,7 +66,9 @@ function describe(client: Client, node: Node, id = client.id, running?: string):
   const { idleSeconds, command = 'NULL' } = node.connections.activityOf(client);
   const seconds = Math.floor((node.replica.now() - client.since) / 1_000);
   const flags =
-    `${client.isMonitor ? 'O' : ''}${typeOf(client) === 'pubsub' ? 'P' : ''}${client.isBlocked ? 'b' : ''}` || 'N';
+    [client.isMonitor, typeOf(client) === 'pubsub', client.isBlocked, client.isTracking]
+      .map((is, at) => (is ? 'OPbt'[at] : ''))
+      .join('') || 'N';
   const { channel, pattern, shard } = client.subscriptions;
   return (
     `id=${id} addr=${client.remote} laddr=${node.replica.address} fd=0 name=${client.name} age=${seconds} ` +
@@ -230,6 +232,6 @@ export const clientCommands: Subcommands = {
   unblock,
   'no-evict': switches('on', 'off'),
   'no-touch': switches('on', 'off'),
-  tracking: (request) => (request.args.length === 3 ? switches('off')(request) : syntaxError),
+  tracking: ({ node, client, args }) => node.tracking.command(client, args.slice(2)),
   reply: switches('on'),
 };

@@ -4,6 +4,7 @@ import { requestBytesOf } from '../../commands/limits.js';
 import { globOf } from '../../commands/listing/glob.js';
 import { Failure, Fields, ok, Prose, type Reply } from '../../commands/replies/reply.js';
 import { integerIn, redisVersion } from '../../commands/table/lookup.js';
+import { eventClassesIn } from '../../protocol/cluster.js';
 import { DATABASE_COUNT, storedKey } from '../../protocol/databases.js';
 import { spikeMs } from '../../replica/metrics/meters.js';
 import { roleOf } from './clients.js';
@@ -74,6 +75,8 @@ const sections: Readonly<Record<string, Section>> = {
   clients: ({ node }) => [
     ['connected_clients', node.connections.connected],
     ['maxclients', node.connections.limiter.maxConnections],
+    ['tracking_clients', node.tracking.size],
+    ['tracking_total_keys', node.tracking.keyCount],
     ['blocked_clients', node.executor.waiters.size],
   ],
   memory: (request) => [...memoryFields(request.node), ['maxmemory_policy', policyOf(request)]],
@@ -143,6 +146,8 @@ const changeable = [
   { name: 'slowlog-max-len', property: 'maxLength', min: 0, max: 10_000 },
 ] as const;
 
+const eventsSetting = 'notify-keyspace-events';
+
 function settings({ node, client }: Request): Readonly<Record<string, string>> {
   const { limits } = node.executor;
   const scriptTimeout = String(node.options.scriptTimeoutMs);
@@ -158,7 +163,7 @@ function settings({ node, client }: Request): Readonly<Record<string, string>> {
     maxclients: String(node.connections.limiter.maxConnections),
     maxmemory: String(node.replica.store.stats().limitBytes),
     'maxmemory-policy': policyOf({ node, client }),
-    'notify-keyspace-events': '',
+    [eventsSetting]: node.notifications.classes,
     'proto-max-bulk-len': String(limits.valueBytes),
     save: '',
     ...Object.fromEntries(
@@ -183,19 +188,36 @@ async function configGet(request: Request): Promise<Reply> {
   return refused ?? new Fields([...found]);
 }
 
+/** A setting of the cluster. Resolves when this node has applied it. */
+async function setEvents(node: Request['node'], classes: string): Promise<Failure | undefined> {
+  const { requestTimeoutMs } = node.options;
+  const answer = await node.askLeader({ request: 'events', ...(classes && { classes }) }, requestTimeoutMs);
+  const { error } = JSON.parse(answer) as { error?: string };
+  if (error !== undefined) return new Failure(`ERR CONFIG SET failed - ${error}`);
+  await node.replica.conditions.until(() => node.notifications.classes === classes, requestTimeoutMs);
+  return undefined;
+}
+
 /** Changes all settings or none. */
-function configSet({ node, args }: Request): Reply {
+async function configSet({ node, args }: Request): Promise<Reply> {
   if (args.length % 2 !== 0) return new Failure('ERR syntax error');
   const changes = new Map<(typeof changeable)[number]['property'], number>();
+  let classes: string | undefined;
   for (let at = 2; at < args.length; at += 2) {
     const given = args[at]!.slice(0, 128);
     const refusal = (why: string) =>
       new Failure(`ERR CONFIG SET failed (possibly related to argument '${given}') - ${why}`);
     if (given.toLowerCase() === 'maxmemory-policy')
       return refusal('declare the keys that may be evicted with distributed cache add');
+    if (given.toLowerCase() === eventsSetting) {
+      const lacking = /[^xeKE]/.exec(args[at + 1]!)?.[0];
+      if (lacking) return refusal(`the class '${lacking}' is not supported, only K, E, x and e; CHANGES shows writes`);
+      classes = eventClassesIn(args[at + 1]!);
+      continue;
+    }
     const setting = changeable.find(({ name }) => name === given.toLowerCase());
     if (!setting)
-      return refusal(`only ${changeable.map(({ name }) => name).join(' and ')} can be set; see distributed --help`);
+      return refusal(`only ${changeable.map(({ name }) => name).join(', ')} and ${eventsSetting} can be set`);
     const { property, min, max } = setting;
     const value = integerIn(args[at + 1]!);
     if (changes.has(property)) return refusal('duplicate parameter');
@@ -203,6 +225,8 @@ function configSet({ node, args }: Request): Reply {
     if (value < min || value > max) return refusal(`argument must be between ${min} and ${max} inclusive`);
     changes.set(property, value);
   }
+  const failure = classes !== undefined && (await setEvents(node, classes));
+  if (failure) return failure;
   for (const [property, value] of changes) node.executor.activity.slowLog[property] = value;
   return ok;
 }

@@ -39,6 +39,7 @@ const handlers: Readonly<Record<string, Handler>> = {
   reset: async ({ client, node }) => {
     node.connections.monitors.detach(client);
     await node.pubsub.forget(client);
+    node.tracking.forget(client);
     client.database = 0;
     client.name = '';
     client.identity = stranger;

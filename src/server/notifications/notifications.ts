@@ -1,0 +1,106 @@
+/**
+ * What a node tells its own clients about changes: events of expiry and eviction, and invalidations (tracking.ts). Both
+ * come from its ring, so a client of any node gets each once, in commit order.
+ *
+ * Invariants: no client is told a key that it may not read. No change is missed in silence: after a snapshot, an
+ * overrun of the ring, or without a majority, tracking clients drop everything and subscribers of events are closed.
+ */
+
+import { mayRead } from '../../commands/listing/scan.js';
+import type { Client } from '../../executor/client.js';
+import { clientKey, databaseOf } from '../../protocol/databases.js';
+import { settingsIn } from '../../replica/settings.js';
+import { ChangeType, type RingReader } from '../../store/ring-reader.js';
+import { isConfig } from '../../store/rounds.js';
+import type { Node } from '../node.js';
+import { Tracking } from './tracking.js';
+
+/** Longer than an election. With a look each second, a node that is cut off says so within 4 s. */
+const maxUnconfirmedMs = 3_000;
+const allTypes = -1;
+/** Channels of events, and the patterns that can match one. */
+const forEvents = /^(__key|(_|__|__k|__ke)?[*?[\\])/;
+
+export class Notifications {
+  readonly tracking: Tracking;
+  /** The setting `notify-keyspace-events`, as of the last applied entry. */
+  classes = '';
+  readonly #node: Node;
+  /** The types of change that make events, a bit each. */
+  #eventTypes = 0;
+  /** Undefined without tracking clients and events. */
+  #ring: RingReader | undefined;
+  /** This node has applied all that was committed before then. */
+  #confirmedAt = 0;
+
+  constructor(node: Node) {
+    this.#node = node;
+    this.tracking = new Tracking(node);
+    this.#readSettings();
+  }
+
+  /** Begins or ends reading the ring, as needed. */
+  listen(): void {
+    const { replica } = this.#node;
+    if (!this.#ring) this.#confirmedAt = replica.now();
+    const isNeeded = this.tracking.size > 0 || this.#eventTypes !== 0;
+    this.#ring = isNeeded ? (this.#ring ?? replica.store.ringReader?.()) : undefined;
+  }
+
+  #readSettings(): void {
+    this.classes = settingsIn(this.#node.replica.store).events ?? '';
+    const bit = (name: string, type: number): number => (this.classes.includes(name) ? 1 << type : 0);
+    this.#eventTypes = /[KE]/.test(this.classes) ? bit('x', ChangeType.expire) | bit('e', ChangeType.evict) : 0;
+    this.listen();
+  }
+
+  /** The store has applied these entries. */
+  applied(records: readonly Uint8Array[]): void {
+    if (records.some(isConfig)) this.#readSettings();
+    if (!this.#ring) return;
+    if (!this.#ring.read(this.tracking.size > 0 ? allTypes : this.#eventTypes, this.#changed)) this.#missed();
+    this.tracking.send();
+  }
+
+  /** The store has loaded a snapshot. */
+  loaded(): void {
+    this.#ring = undefined;
+    this.#readSettings();
+    this.#missed();
+  }
+
+  readonly #changed = (type: number, stored: string): void => {
+    const isMapped = this.#node.executor.limits.databases === 'on';
+    const key = isMapped ? clientKey(stored) : stored;
+    if (type === ChangeType.flush) this.tracking.invalidateAll();
+    else if (this.tracking.size > 0) this.tracking.invalidate(key);
+    if (this.#eventTypes & (1 << type))
+      this.#publish(type === ChangeType.expire ? 'expired' : 'evicted', isMapped ? databaseOf(stored) : 0, key);
+  };
+
+  #publish(event: string, database: number, key: string): void {
+    const { pubsub, replica } = this.#node;
+    const mayKnow = ({ identity }: Client): boolean => mayRead(replica.users.permissionsOf(identity), key);
+    if (this.classes.includes('K')) pubsub.notify(`__keyspace@${database}__:${key}`, event, mayKnow);
+    if (this.classes.includes('E')) pubsub.notify(`__keyevent@${database}__:${event}`, key, mayKnow);
+  }
+
+  #missed(): void {
+    this.tracking.invalidateAll();
+    if (this.#eventTypes === 0) return;
+    this.#node.pubsub.disconnectSubscribers('this node may have missed events of keys', (name) => forEvents.test(name));
+  }
+
+  /** Every second. With `--read stale` the barrier passes without a leader. */
+  look(now: number): void {
+    const { executor, replica } = this.#node;
+    this.listen();
+    if (!this.#ring) return;
+    if (now - this.#confirmedAt > maxUnconfirmedMs) this.#missed();
+    const confirm = (): void => {
+      if (replica.raft?.leader) this.#confirmedAt = Math.max(this.#confirmedAt, now);
+    };
+    // A barrier that fails confirms nothing.
+    executor.reading.behindBarrier(confirm, false).catch(() => {});
+  }
+}

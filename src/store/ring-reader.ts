@@ -1,0 +1,41 @@
+/** The host's reader of the ring of changes (assembly/table/ring.ts). */
+
+import { latin1View } from '../format/latin1.js';
+import type { Kernel } from '../kernel/kernel.js';
+
+/** Those that the host tells apart. Any other type is a write. */
+export const ChangeType = { expire: 2, flush: 4, evict: 5 } as const;
+
+const HEAD_BYTES = 16;
+const TYPE_SHIFT = 26;
+/** A write that replaces an expired key counts as that expiry. */
+const AFTER_EXPIRY = 32;
+
+export class RingReader {
+  readonly #kernel: Kernel;
+  /** All changes up to this revision are read. */
+  #revision: number;
+
+  /** Begins after the published state. */
+  constructor(kernel: Kernel) {
+    this.#kernel = kernel;
+    this.#revision = kernel.exports.publishedRevision!();
+  }
+
+  /** Visits the newly published changes whose type has its bit in `types`. False: the ring has lost some of them. */
+  read(types: number, visit: (type: number, storedKey: string) => void): boolean {
+    const { exports, u8, u32 } = this.#kernel;
+    const after = this.#revision;
+    this.#revision = exports.publishedRevision!();
+    if (after === this.#revision) return true;
+    if (after < exports.ringFloor!()) return false;
+    const bytes = latin1View(u8);
+    for (let at = exports.publishedChange!(0, after) >>> 0; at !== 0; at = exports.publishedChange!(at, 0) >>> 0) {
+      const word = u32[at / 4 + 2]!;
+      const [code, length] = [word >>> TYPE_SHIFT, word & ((1 << TYPE_SHIFT) - 1)];
+      const type = code & AFTER_EXPIRY ? ChangeType.expire : code;
+      if (types & (1 << type)) visit(type, bytes.latin1Slice(at + HEAD_BYTES, at + HEAD_BYTES + length));
+    }
+    return true;
+  }
+}

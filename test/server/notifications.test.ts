@@ -1,0 +1,197 @@
+import { describe, expect, it } from 'vitest';
+import { cacheRequest, encodeRequest } from '../../src/protocol/cluster.js';
+import { Failure, type RespValue, respRequest, respValue } from '../../src/protocol/resp-client.js';
+import type { SimCluster } from '../../src/sim/cluster.js';
+import { Queues } from '../commands/collections/queues.js';
+
+/** A client of RESP3 with a cache, which holds each reply until an invalidation follows it. */
+class Caching {
+  readonly cache = new Map<string, RespValue>();
+  readonly pushes: RespValue[][] = [];
+  isClosed = false;
+  readonly #cluster: SimCluster;
+  readonly #socket;
+  readonly #waiting: ((reply: RespValue) => void)[] = [];
+  #text = '';
+
+  constructor(cluster: SimCluster, id: number) {
+    this.#cluster = cluster;
+    this.#socket = cluster.dial(cluster.node(id));
+    const close = () => {
+      this.isClosed = true;
+    };
+    this.#socket.on({ data: (bytes) => this.#data(Buffer.from(bytes)), end: close, drain() {}, close });
+  }
+
+  #data(bytes: Buffer): void {
+    // As RESP2, but for the mark of a push.
+    this.#text = (this.#text + bytes.toString('latin1')).replace(/^_\r/gm, '$-1\r').replace(/^%7\r/gm, '*14\r');
+    for (let found = respValue(this.#text); found; found = respValue(this.#text)) {
+      const push = this.#text[0] === '>' ? (found.value as RespValue[]) : undefined;
+      this.#text = this.#text.slice(found.end);
+      if (!push || String(push[0]).endsWith('subscribe')) this.#waiting.shift()!(found.value);
+      else this.pushes.push(push);
+      if (push?.[0] === 'invalidate')
+        for (const key of (push[1] as string[]) ?? this.cache.keys()) this.cache.delete(key);
+    }
+  }
+
+  send(line: string, answered: (reply: RespValue) => void = () => {}): void {
+    this.#waiting.push(answered);
+    this.#socket.write(Buffer.from(respRequest(line.split(' '))));
+  }
+
+  read(key: string, line = `GET ${key}`): void {
+    this.send(line, (reply) => reply instanceof Failure || this.cache.set(key, reply));
+  }
+
+  get isIdle(): boolean {
+    return this.#waiting.length === 0;
+  }
+
+  async ask(...lines: string[]): Promise<RespValue> {
+    const replies: RespValue[] = [];
+    for (const line of lines) this.send(line, (reply) => replies.push(reply));
+    await this.#cluster.until(() => this.isIdle);
+    return replies.at(-1)!;
+  }
+}
+
+async function connected(cluster: SimCluster, id: number, ...lines: string[]): Promise<Caching> {
+  const client = new Caching(cluster, id);
+  expect(await client.ask('HELLO 3', ...lines)).not.toBeInstanceOf(Failure);
+  return client;
+}
+
+const addUser = 'ACL SETUSER app on nopass ~a* &* +@all';
+const slowRead = "local\tv=redis.call('get',KEYS[1])for\ti=1,3e6\tdo\tend\treturn\tv";
+
+describe('tracking', () => {
+  it.each([1, 2])('leaves no outdated reply in a cache, through partitions and snapshots: seed %i', async (seed) => {
+    const cluster = await Queues.start(`tracking ${seed}`, { snapshotLogBytes: 65_536, segmentBytes: 65_536 });
+    const { random } = cluster;
+    await cluster.run(addUser);
+    const clients: (readonly [number, Caching])[] = [];
+    for (const id of [1, 2, 3])
+      for (const mode of ['ON', 'ON BCAST'])
+        clients.push([id, await connected(cluster, id, 'AUTH app x', `CLIENT TRACKING ${mode}`)]);
+    const keys = ['a1', 'a2', 'a3', 'a4', 'a5', 'a6', 'secret'];
+    /** When each value of a key was outdated. */
+    const outdatedAt = new Map<string, number>();
+    let [cutOff, checked] = [0, 0];
+    for (let step = 0; step < 600; step++) {
+      if (step % 300 === 100) {
+        cutOff = random.pick([2, 3]);
+        cluster.partition(cluster.node(cutOff));
+      } else if (step % 300 === 220) cluster.heal();
+      else if (step % 300 === 0) cutOff = 0;
+      let key = random.pick(keys);
+      for (const [, client] of clients)
+        if (client.isIdle && random.chance(0.1))
+          client.read(key, random.chance(0.05) ? `EVAL_RO ${slowRead} 1 ${key}` : undefined);
+      await cluster.sleep(random.pick([0, 2, 170]));
+      if (random.chance(0.7)) key = random.pick(keys);
+      outdatedAt.set(`${key} ${Number((await cluster.run(`INCR ${key}`))!.slice(10)) - 1}`, cluster.now);
+      await cluster.run(`SET filler ${'v'.repeat(9_000)}`);
+      for (const [id, { cache }] of clients)
+        for (const [name, value] of cache) {
+          const staleMs = cluster.now - (outdatedAt.get(`${name} ${Number(value)}`) ?? cluster.now);
+          expect(staleMs, `${name} on node ${id}`).toBeLessThan(id === cutOff ? 5_000 : 1_000);
+          checked++;
+        }
+    }
+    expect(checked).toBeGreaterThan(100);
+    expect(cluster.nodes.flatMap(({ lines }) => lines).join()).toMatch(/loaded the snapshot/);
+    expect(JSON.stringify(clients.map(([, { pushes }]) => pushes))).not.toMatch(/secret|filler/);
+  });
+
+  it('invalidates once for a read, in any database, and everything for a flush or an overrun', async () => {
+    const cluster = await Queues.start('once', { changeRingBytes: 4_096 });
+    const client = await connected(cluster, 2, 'SELECT 1', 'CLIENT TRACKING ON', 'MULTI', 'HGET h f', 'EXEC');
+    await client.ask('SET k 1 PX 300');
+    await client.ask('GET k');
+    const writer = await connected(cluster, 3, 'SELECT 1');
+    for (const line of ['HSET h f 1', 'HSET h f 2', 'FLUSHALL', `SET big ${'v'.repeat(5_000)}`]) {
+      await writer.ask(line);
+      await cluster.sleep(500);
+    }
+    await client.ask('GET k', 'CLIENT TRACKING OFF', 'SET k 2');
+    expect(client.pushes.map(([, keys]) => keys)).toEqual([['h'], ['k'], null, null]);
+  });
+
+  it('bounds its table by invalidating the oldest keys', async () => {
+    const cluster = await Queues.start('bounded', { memoryBytes: 256 * 1024 ** 2 });
+    const client = await connected(cluster, 1, 'CLIENT TRACKING ON');
+    for (let n = 0; n < 1_200; n++) client.read(`${n}`.padEnd(16_000, 'k'));
+    await client.ask('PING');
+    expect(client.cache.size).toBeGreaterThan(900);
+    expect(await cluster.run('INFO')).toContain(`tracking_total_keys:${client.cache.size}\\r`);
+    expect(client.cache.has('0'.padEnd(16_000, 'k'))).toBe(false);
+  });
+
+  it('names what it refuses', async () => {
+    const cluster = await Queues.start('refusals');
+    expect(await cluster.run('CLIENT TRACKING ON')).toContain('needs RESP3');
+    expect(await cluster.run('CLIENT TRACKING ON OPTIN')).toContain('does not support OPTIN');
+    expect(await cluster.run('CONFIG SET notify-keyspace-events KEA')).toContain("class 'A' is not supported");
+  });
+});
+
+describe('events', () => {
+  const texts = ({ pushes }: Caching) => pushes.map((push) => push.slice(-2).join(' '));
+
+  it('reach each node once and in order, with the keys that a user may read', async () => {
+    const cluster = await Queues.start('events');
+    await cluster.run(addUser);
+    expect(await cluster.run('CONFIG SET notify-keyspace-events KEx', 2)).toBe('OK');
+    expect(await cluster.run('CONFIG GET notify-keyspace-events', 2)).toContain('xKE');
+    const all = await connected(cluster, 2, 'PSUBSCRIBE __keyevent@*');
+    const restricted = await connected(cluster, 3, 'AUTH app x', 'PSUBSCRIBE __keyspace@*');
+    await connected(
+      cluster,
+      1,
+      'SET secret 1 PX 100',
+      'SET gone 1',
+      'DEL gone',
+      'SELECT 2',
+      'HSET a f 1',
+      'PEXPIRE a 1500',
+    );
+    await cluster.sleep(500);
+    cluster.kill(cluster.node(1));
+    cluster.restart(cluster.node(1));
+    await cluster.sleep(8_000);
+    expect(texts(all)).toEqual(['__keyevent@0__:expired secret', '__keyevent@2__:expired a']);
+    expect(texts(restricted)).toEqual(['__keyspace@2__:a expired']);
+    const other = await connected(cluster, 2, 'SUBSCRIBE news');
+    cluster.partition(cluster.node(2));
+    await cluster.sleep(5_000);
+    expect([all.isClosed, other.isClosed]).toEqual([true, false]);
+  });
+
+  it('include a key that is written again before its expiry was swept', async () => {
+    const cluster = await Queues.start('overwritten');
+    const client = await connected(cluster, 2, 'CONFIG SET notify-keyspace-events Ex', 'PSUBSCRIBE __key*');
+    await cluster.run("EVAL for\ti=1,9000\tdo\tredis.call('set',i,1,'px',500)end 0");
+    const sets = Array.from({ length: 90 }, (_, i) => `SET ${100 * i + 1} 2 NX`);
+    const writer = await connected(cluster, 1);
+    while (client.pushes.length === 0) await writer.ask(...sets);
+    await cluster.sleep(3_000);
+    expect([client.pushes.length, new Set(texts(client)).size]).toEqual([9_000, 9_000]);
+  });
+
+  it('name each evicted key', async () => {
+    const cluster = await Queues.start('evictions', { memoryLimitBytes: 1024 ** 2 });
+    await cluster.ask(cluster.node(1), encodeRequest(cacheRequest('', true)).trimEnd());
+    const client = await connected(
+      cluster,
+      2,
+      'CONFIG SET notify-keyspace-events Ee',
+      'SUBSCRIBE __keyevent@0__:evicted',
+    );
+    for (let n = 0; n < 200; n++) await client.ask(`SET ${n} ${'v'.repeat(9_000)}`);
+    await cluster.sleep(500);
+    expect(client.pushes.length).toBeGreaterThan(50);
+    expect(await client.ask('DBSIZE')).toBe(200 - client.pushes.length);
+  });
+});
