@@ -16,7 +16,7 @@ export class Hits {
   readonly usage = new Usage();
   readonly #replica: Replica;
   readonly #caches: Caches;
-  readonly #notingSource: Source;
+  readonly #notingSource: Required<Source>;
   readonly #batch = new Set<number>();
   #reportedAt = Number.NEGATIVE_INFINITY;
 
@@ -34,6 +34,7 @@ export class Hits {
       page: (key) => store.page(key),
       keys: (from, to, limit, timeMs, onSkip) => store.keys(from, to, limit, timeMs, onSkip),
       count: (timeMs) => store.count(timeMs),
+      sampleKeys: (...given) => store.sampleKeys(...given),
     };
     peers.on('hits', ([, text = '']) => {
       this.#count(new Int32Array(new Uint8Array(Buffer.from(text, 'latin1')).buffer, 0, text.length >> 2));
