@@ -6,6 +6,7 @@
 
 import { type Allowed, Keyspace, type Surroundings } from '../commands/keyspace.js';
 import { encodeFor } from '../commands/replies/line-reply.js';
+import { showsTime } from './calls.js';
 import { refusedFor } from './errors.js';
 import type { Executor } from './executor.js';
 import { type Call, noProgress, noteCost, type Progress, type Run } from './request.js';
@@ -75,10 +76,11 @@ export class Reading {
 
   /** Runs the first calls of a run, up to one that writes. */
   run({ encoding, tasks }: Run, permissions: Allowed): Promise<Progress> {
+    const calls = tasks as readonly Call[];
     return this.behindBarrier((surroundings, slice) => {
       const keyspace = new Keyspace(this.#executor.hits.source, surroundings);
       const progress = noProgress();
-      for (const call of tasks as readonly Call[]) {
+      for (const call of calls) {
         if (call.sequenced) return { ...progress, stop: 'writes' };
         const ran = runCall(call, permissions, keyspace, slice);
         if ('stop' in ran) return { ...progress, ...ran };
@@ -92,7 +94,7 @@ export class Reading {
         if (slice.isOver) break;
       }
       return progress;
-    });
+    }, calls.some(showsTime));
   }
 
   stop(): void {

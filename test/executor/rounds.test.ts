@@ -64,6 +64,28 @@ describe('rounds', () => {
     expect(plain).not.toContain('"200"');
   });
 
+  it.each([
+    1, 2,
+  ])('and empty entries are not needed by reads of collections on node %i of a quiet cluster', async (id) => {
+    const cluster = await start('quiet');
+    const ask = (...lines: readonly string[]) => pipeline(cluster, cluster.node(id), lines);
+    await ask('HSET h f v', 'RPUSH l a', 'SADD s a', 'ZADD z 1 a', 'XADD x 1 f v', 'EXPIRE h 20');
+    await ask('XGROUP CREATE x g 0', 'XREADGROUP GROUP g c STREAMS x >');
+    const entriesOf = async (lines: string) => {
+      await cluster.sleep(300);
+      const before = await entries(cluster);
+      expect((await ask(...lines.split('; '))).join()).not.toContain('ERR');
+      return (await entries(cluster)) - before;
+    };
+    const reads = ['HGET h f', 'LRANGE l 0 -1', 'SMEMBERS s', 'ZRANGE z 0 -1', 'XRANGE x - +', 'HSCAN h 0'];
+    for (const lines of [...reads, 'MULTI; HLEN h; GET k; EXEC', 'BLPOP none 0.01'])
+      expect(await entriesOf(lines), lines).toBe(0);
+    const clocks = ['TTL h', 'PTTL h', 'XPENDING x g - + 1', 'XINFO CONSUMERS x g'];
+    for (const line of clocks) expect(await entriesOf(`MULTI; HLEN h; ${line}; EXEC`), line).toBe(1);
+    await cluster.sleep(20_000);
+    expect(await ask('HGET h f')).toEqual(['(nil)']);
+  });
+
   it('are not needed by what only reads', async () => {
     const cluster = await start('reads');
     await cluster.ask(cluster.node(1), 'SET key value');

@@ -72,10 +72,13 @@ function* piecesOf([name, ...keys]: readonly string[], pin: Pin, now: Surroundin
 export async function streamRead(executor: Executor, client: Client, args: readonly string[]): Promise<boolean> {
   const { replica, reading, server } = executor;
   // Only the kernel hands requests to the executor.
-  const { pin, now } = await reading.behindBarrier((now) => ({
-    pin: (replica.store as WasmStore).pin(now.logTime),
-    now,
-  }));
+  const { pin, now } = await reading.behindBarrier(
+    (now) => ({
+      pin: (replica.store as WasmStore).pin(now.logTime),
+      now,
+    }),
+    false,
+  );
   const pieces = piecesOf(args, pin, now, client);
   try {
     for (let readAt = replica.now(); pin.isHeld() && replica.now() - readAt < replica.options.transactionIdleMs; ) {
