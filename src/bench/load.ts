@@ -9,6 +9,7 @@
  * due, to the arrival of the chunk that completes the reply.
  */
 import type { Address } from '../client/address.js';
+import { respRequest } from '../protocol/resp-client.js';
 import { Connection } from './connection.js';
 import { OpenLoop, pace } from './open-loop.js';
 import { type LoadProtocol, requestOf } from './protocols/protocol.js';
@@ -29,6 +30,8 @@ export interface LoadOptions {
   readonly rate?: number;
   /** Share of GETs, 0 … 1; the rest are SETs. */
   readonly readRatio: number;
+  /** Whether each request is an HSET, of a hash with one field. Needs RESP. */
+  readonly hashes?: boolean;
   /** A script that each request runs, in place of GETs and SETs. Needs RESP. */
   readonly script?: LoadScript;
   /** The URL of a module whose `runLoad` a load process calls instead of this one's. */
@@ -75,8 +78,10 @@ function makeRounds(options: LoadOptions): Round[] {
   });
 }
 
-function requestFor({ protocol = 'line' }: LoadOptions, key: number, value: string | undefined): Buffer {
-  return requestOf(protocol, `bench:${String(key).padStart(8, '0')}`, value);
+function requestFor({ protocol = 'line', hashes }: LoadOptions, key: number, value: string | undefined): Buffer {
+  const name = `bench:${String(key).padStart(8, '0')}`;
+  if (hashes) return Buffer.from(respRequest(['HSET', `${name}:hash`, 'field', value ?? '']), 'latin1');
+  return requestOf(protocol, name, value);
 }
 
 async function preload(connection: Connection, options: LoadOptions): Promise<void> {

@@ -40,13 +40,18 @@ interface ClusterOptions {
   readonly tls?: boolean;
   /** Whether the clients are a user, which has permissions for the keys of the benchmark only. Needs `tls`. */
   readonly user?: boolean;
+  /** The ports at which the nodes reach each other, if a relay is between them. */
+  readonly peerPorts?: readonly number[];
+  /** The `cli/main.js` of another build. */
+  readonly main?: string;
+  readonly start?: typeof Program.start;
 }
 
 /**
  * The addresses of the nodes 1, 2, 3 …, that of the leader first. A load with few clients takes the first ones, and the
  * way from another node is longer: without this order, two clusters could not be compared.
  */
-export function leaderFirst(targets: readonly Address[], leader: number): readonly Address[] {
+export function leaderFirst<T>(targets: readonly T[], leader: number): readonly T[] {
   return [...targets.slice(leader - 1), ...targets.slice(0, leader - 1)];
 }
 
@@ -63,9 +68,10 @@ async function leaderOf(targets: readonly Address[]): Promise<number> {
 }
 
 /** Starts the nodes and waits until all of them serve. */
-export async function startCluster({ ports, tls, user }: ClusterOptions = {}): Promise<Service> {
+export async function startCluster(options: ClusterOptions = {}): Promise<Service> {
+  const { ports, tls, user, peerPorts, main = program, start = Program.start } = options;
   const own = ports ?? (await freePorts(3));
-  const peers = own.map((port, i) => `${i + 1}=127.0.0.1:${port}`).join(',');
+  const peers = (peerPorts ?? own).map((port, i) => `${i + 1}=127.0.0.1:${port}`).join(',');
   let access: Partial<Address> = {};
   let leader = 1;
   const service = await serve(own, async (folder) => {
@@ -74,8 +80,9 @@ export async function startCluster({ ports, tls, user }: ClusterOptions = {}): P
       own.map((port, i) => {
         const place = ['--id', `${i + 1}`, '--port', `${port}`, '--data-dir', join(folder, `node-${i + 1}`)];
         const files = tls ? tlsFlags(folder, `node-${i + 1}`) : [];
-        const args = [program, ...place, '--peers', peers, ...files];
-        return Program.start(process.execPath, args, folder, `node ${i + 1} ready`);
+        const relayed = peerPorts ? ['--advertise', `127.0.0.1:${peerPorts[i]}`] : [];
+        const args = [main, ...place, ...relayed, '--peers', peers, ...files];
+        return start(process.execPath, args, folder, `node ${i + 1} ready`);
       }),
     );
     leader = await leaderOf(own.map((port) => ({ host: '127.0.0.1', port, ...access })));
@@ -83,7 +90,7 @@ export async function startCluster({ ports, tls, user }: ClusterOptions = {}): P
     return nodes;
   });
   const targets = service.targets.map((target) => ({ ...target, ...access }));
-  return { ...service, targets: leaderFirst(targets, leader) };
+  return { ...service, targets: leaderFirst(targets, leader), pids: leaderFirst(service.pids, leader) };
 }
 
 /** Starts a bare Node.js server (bare-server.ts). */

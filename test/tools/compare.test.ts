@@ -4,7 +4,14 @@ import { roundTicks } from '../../tools/compare/chart.js';
 import { microsOfStat } from '../../tools/compare/cpu.js';
 import { htmlPage } from '../../tools/compare/page.js';
 import { choices, chosen, workText } from '../../tools/compare/plan.js';
-import { type Cell, type Measurement, type Report, ratiosOf, summaryOf } from '../../tools/compare/results.js';
+import {
+  type Cell,
+  type Measurement,
+  type Report,
+  ratiosOf,
+  summaryOf,
+  withoutBaseline,
+} from '../../tools/compare/results.js';
 import { alternately } from '../../tools/compare/scenarios/scenario.js';
 import { headline, intoPage, markdown, terminalText } from '../../tools/compare/text.js';
 
@@ -116,15 +123,27 @@ describe('a scenario', () => {
 });
 
 describe('the headline', () => {
-  it('has the first server beside etcd, and needs both commands', () => {
-    const { sections, ...rest } = report([three, etcd]);
-    const [set] = sections[0]!.rows;
-    const get = { ...set!, name: '4', work: { command: 'GET', clients: 100 } as const };
-    const both = { ...rest, sections: [{ ...sections[0]!, rows: [set!, get] }] };
-    expect(headline(both)).toBe(
-      '|  | etcd 3.4 | Distributed |\n|---|---|---|\n| SET | 5,400/s | 18,500/s |\n| linearizable GET | 5,400/s | 18,500/s |\n',
-    );
-    expect(headline({ ...rest, sections })).toBeUndefined();
+  it('has our nodes beside etcd, PostgreSQL and Redis, and needs all of them', () => {
+    const of = (...cells: readonly Cell[]) => {
+      const { sections, ...rest } = report(cells);
+      const rows = ['1', '4', 'queues-0', 'queues-2'].map((name) => ({ ...sections[0]!.rows[0]!, name }));
+      return headline({ ...rest, sections: [{ ...sections[0]!, rows }] });
+    };
+    const redis: Cell = { server: 'redisDisk', runs: [run(30_000, 1)] };
+    const text = of(three, etcd, redis, { server: 'postgres', runs: [run(900, 1)] });
+    expect(text).toContain('| SET, 100 clients | 18,500/s | 5,400/s | etcd, 3 nodes |\n');
+    expect(text).toContain('| BullMQ, adding jobs | 18,500/s | 900/s | PostgreSQL, 3 nodes |\n');
+    expect(text).toContain('| BullMQ, working on jobs | 18,500/s | 30,000/s | Redis, appendfsync always |\n');
+    expect(of(three, etcd, redis)).toBeUndefined();
+  });
+});
+
+it('the documentation gets no figures of the baseline', () => {
+  const scenarios = (...rows: string[][]) => [{ title: 'Costs', tables: [rows] }];
+  const both = report([three, { ...three, server: 'baseline' }, etcd]);
+  expect(withoutBaseline({ ...both, scenarios: scenarios(['ours', 'the baseline'], ['1', '2']) })).toEqual({
+    ...report([three, etcd]),
+    scenarios: scenarios(['ours'], ['1']),
   });
 });
 

@@ -6,6 +6,7 @@ const MICROS_PER_TICK = 10_000;
 
 /** The CPU time that these processes have taken, in microseconds; undefined where the system does not tell. */
 export function cpuMicros(pids: readonly number[]): number | undefined {
+  if (pids.length === 0) return undefined;
   try {
     return pids.reduce((sum, pid) => sum + microsOfStat(readFileSync(`/proc/${pid}/stat`, 'latin1')), 0);
   } catch {
@@ -15,6 +16,7 @@ export function cpuMicros(pids: readonly number[]): number | undefined {
 
 /** The memory that these processes have resident now, in MiB; undefined where the system does not tell. */
 export function residentMebibytes(pids: readonly number[]): number | undefined {
+  if (pids.length === 0) return undefined;
   try {
     const kibibytes = pids.map((pid) => /VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))?.[1]);
     return kibibytes.reduce((sum, text) => sum + Number(text ?? 0), 0) / 1024;
@@ -22,6 +24,10 @@ export function residentMebibytes(pids: readonly number[]): number | undefined {
     return undefined;
   }
 }
+
+/** The bytes that a process, and its children that have ended, have written to disks. */
+export const writtenBytes = (pid: number): number =>
+  Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))?.[1]);
 
 /** The name of the program, in parentheses, may have spaces and parentheses itself. */
 export function microsOfStat(stat: string): number {

@@ -3,18 +3,23 @@
  * that it is warm: compiled code makes Node.js several times as fast as new processes are.
  */
 import { join } from 'node:path';
-import { freePorts, startBare, startCluster } from '../../src/bench/local-cluster.js';
+import { freePorts, leaderFirst, startBare, startCluster } from '../../src/bench/local-cluster.js';
 import { Program, type Service, serve } from '../../src/bench/program.js';
 import type { LoadProtocol } from '../../src/bench/protocols/protocol.js';
+import type { Address } from '../../src/client/address.js';
+import { type Delays, onSlowDisk, startRelay } from './delay/delay.js';
+import { startPostgres } from './postgres.js';
 import { howToInstall, numberOf, type ProgramName } from './programs.js';
 
 /** The columns of the comparison. Those of Distributed differ in their number of nodes, or in TLS. */
 export const serviceNames = {
   three: 'Distributed',
+  baseline: 'the baseline',
   one: 'Distributed, 1 node',
   five: 'Distributed, 5 nodes',
   encrypted: 'Distributed, TLS',
   etcd: 'etcd, 3 nodes',
+  postgres: 'PostgreSQL, 3 nodes',
   redisDisk: 'Redis, appendfsync always',
   redisMemory: 'Redis, in memory',
   bare: 'a bare Node.js server',
@@ -25,6 +30,7 @@ export type ServiceName = keyof typeof serviceNames;
 /** The program that a column needs, if it is not part of this project. */
 export const programOf: Partial<Record<ServiceName, ProgramName>> = {
   etcd: 'etcd',
+  postgres: 'postgres',
   redisDisk: 'redis-server',
   redisMemory: 'redis-server',
 };
@@ -33,13 +39,45 @@ export const programOf: Partial<Record<ServiceName, ProgramName>> = {
 export const protocolOf = (name: ServiceName): LoadProtocol =>
   name === 'etcd' ? 'grpc' : name === 'redisDisk' || name === 'redisMemory' ? 'resp' : 'line';
 
+export interface DelayedService extends Service {
+  /** The targets for clients that are a round trip away. */
+  readonly remote: readonly Address[];
+}
+
 export class Fleet {
+  readonly #site: Site;
+  /** Servers with delays, and their relays. */
+  readonly #delayed: Service[] = [];
   readonly #running = new Map<ServiceName, Service>();
   #nextPort: number | undefined;
 
-  /** The servers take the ports from `firstPort` on; default: free ones. */
-  constructor(firstPort?: number) {
+  /** The servers take the ports from `firstPort` on; default: free ones. `baseline`: another build's program. */
+  constructor(firstPort?: number, baseline?: string) {
     this.#nextPort = firstPort;
+    this.#site = {
+      ports: (count) => this.#ports(count),
+      route: async (ports) => ports,
+      start: Program.start,
+      baseline,
+    };
+  }
+
+  /** Adds the baseline beside our three nodes, if there is one. */
+  withBaseline(names: readonly ServiceName[]): readonly ServiceName[] {
+    return names.flatMap((name) => (name === 'three' && this.#site.baseline ? [name, 'baseline'] : [name]));
+  }
+
+  /** Starts servers that are a round trip apart, on slower disks. They run until the next `keep`. */
+  async delayed(name: ServiceName, delays: Delays): Promise<DelayedService> {
+    const route = async (to: readonly number[]) => {
+      const from = await this.#ports(to.length);
+      this.#delayed.push(await startRelay(delays, from, to));
+      return from;
+    };
+    const service = await this.#start(name, { ...this.#site, route, start: onSlowDisk(delays) });
+    this.#delayed.push(service);
+    const ports = await route(service.targets.map(({ port }) => port));
+    return { ...service, remote: service.targets.map((target, i) => ({ ...target, port: ports[i]! })) };
   }
 
   /** Starts the servers, unless they run. `isNew` tells which of both. */
@@ -53,6 +91,7 @@ export class Fleet {
 
   /** Stops all servers except these. */
   async keep(names: ReadonlySet<ServiceName>): Promise<void> {
+    for (const service of this.#delayed.splice(0).reverse()) await service.stop();
     for (const [name, service] of [...this.#running]) {
       if (names.has(name)) continue;
       this.#running.delete(name);
@@ -60,10 +99,10 @@ export class Fleet {
     }
   }
 
-  async #start(name: ServiceName): Promise<Service> {
+  async #start(name: ServiceName, site = this.#site): Promise<Service> {
     const program = programOf[name];
     if (program && numberOf(program) === undefined) throw new Error(howToInstall(program));
-    return starters[name]((count) => this.#ports(count));
+    return starters[name](site);
   }
 
   async #ports(count: number): Promise<readonly number[]> {
@@ -77,45 +116,66 @@ export class Fleet {
 /** Space for the history of large values, which etcd keeps: its default of 2 GiB would end writes. */
 const ETCD_QUOTA = String(8 * 2 ** 30);
 
-function startEtcd(clientPorts: readonly number[], peerPorts: readonly number[]): Promise<Service> {
+async function startEtcd({ ports, route, start }: Site): Promise<Service> {
+  const [clientPorts, peerPorts] = [await ports(3), await ports(3)];
+  const advertised = await route(peerPorts);
   const url = (port: number) => `http://127.0.0.1:${port}`;
-  const members = peerPorts.map((port, i) => `node${i + 1}=${url(port)}`).join(',');
-  return serve(clientPorts, (folder) =>
+  const members = advertised.map((port, i) => `node${i + 1}=${url(port)}`).join(',');
+  const service = await serve(clientPorts, (folder) =>
     Promise.all(
       clientPorts.map((port, i) => {
-        const peer = url(peerPorts[i]!);
         const options = {
           name: `node${i + 1}`,
           'data-dir': join(folder, `node${i + 1}`),
           'listen-client-urls': url(port),
           'advertise-client-urls': url(port),
-          'listen-peer-urls': peer,
-          'initial-advertise-peer-urls': peer,
+          'listen-peer-urls': url(peerPorts[i]!),
+          'initial-advertise-peer-urls': url(advertised[i]!),
           'initial-cluster': members,
           'quota-backend-bytes': ETCD_QUOTA,
         };
         const args = Object.entries(options).flatMap(([name, value]) => [`--${name}`, value]);
-        return Program.start('etcd', args, folder, 'ready to serve client requests');
+        return start('etcd', args, folder, 'ready to serve client requests');
       }),
     ),
   );
+  const metrics = await Promise.all(clientPorts.map(async (port) => (await fetch(`${url(port)}/metrics`)).text()));
+  const leader = 1 + metrics.findIndex((text) => text.includes('\netcd_server_is_leader 1'));
+  return { ...service, targets: leaderFirst(service.targets, leader) };
 }
 
-function startRedis(ports: readonly number[], persistence: readonly string[]): Promise<Service> {
+async function startRedis(site: Site, persistence: readonly string[]): Promise<Service> {
+  const ports = await site.ports(1);
   const args = ['--port', `${ports[0]}`, '--bind', '127.0.0.1', '--save', '', '--maxclients', '20000', ...persistence];
   return serve(ports, async (folder) => [
-    await Program.start('redis-server', args, folder, 'Ready to accept connections'),
+    await site.start('redis-server', args, folder, 'Ready to accept connections'),
   ]);
 }
 
-const starters: Record<ServiceName, (ports: (count: number) => Promise<readonly number[]>) => Promise<Service>> = {
-  three: async (ports) => startCluster({ ports: await ports(3) }),
-  one: async (ports) => startCluster({ ports: await ports(1) }),
-  five: async (ports) => startCluster({ ports: await ports(5) }),
-  encrypted: async (ports) => startCluster({ ports: await ports(3), tls: true }),
-  etcd: async (ports) => startEtcd(await ports(3), await ports(3)),
-  redisDisk: async (ports) => startRedis(await ports(1), ['--appendonly', 'yes', '--appendfsync', 'always']),
-  redisMemory: async (ports) => startRedis(await ports(1), ['--appendonly', 'no']),
-  bare: async (ports) => startBare(await ports(1)),
-  bareEncrypted: async (ports) => startBare(await ports(1), { tls: true }),
+/** How the servers of a column get their ports, reach each other, and start. */
+interface Site {
+  ports(count: number): Promise<readonly number[]>;
+  /** The ports through which peers reach these. */
+  route(ports: readonly number[]): Promise<readonly number[]>;
+  readonly start: typeof Program.start;
+  readonly baseline: string | undefined;
+}
+
+async function startNodes(site: Site, count: number, options: { tls?: true; main?: string } = {}): Promise<Service> {
+  const ports = await site.ports(count);
+  return startCluster({ ...options, ports, peerPorts: await site.route(ports), start: site.start });
+}
+
+const starters: Record<ServiceName, (site: Site) => Promise<Service>> = {
+  three: (site) => startNodes(site, 3),
+  baseline: (site) => startNodes(site, 3, { main: site.baseline! }),
+  one: (site) => startNodes(site, 1),
+  five: (site) => startNodes(site, 5),
+  encrypted: (site) => startNodes(site, 3, { tls: true }),
+  etcd: startEtcd,
+  postgres: async ({ ports }) => startPostgres(await ports(3)),
+  redisDisk: (site) => startRedis(site, ['--appendonly', 'yes', '--appendfsync', 'always']),
+  redisMemory: (site) => startRedis(site, ['--appendonly', 'no']),
+  bare: async ({ ports }) => startBare(await ports(1)),
+  bareEncrypted: async ({ ports }) => startBare(await ports(1), { tls: true }),
 };

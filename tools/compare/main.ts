@@ -5,7 +5,7 @@
  * and the load generator share this machine. Standard output gets the tables; a folder gets the report as JSON and as a
  * page with plots, from which the tables can be made again.
  */
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -16,9 +16,9 @@ import { packageFile } from '../../src/env/package-files.js';
 import { Fleet, programOf } from './fleet.js';
 import { measureSections } from './measure.js';
 import { htmlPage } from './page.js';
-import { chosen, choices as loadChoices } from './plan.js';
+import { chosen, isRow, choices as loadChoices } from './plan.js';
 import { howToInstall, numberOf } from './programs.js';
-import type { Report } from './results.js';
+import { type Report, withoutBaseline } from './results.js';
 import { measureScenarios, scenarios } from './scenarios/scenarios.js';
 import { headline, intoPage, markdown, terminalText } from './text.js';
 
@@ -35,6 +35,7 @@ interface Flags {
   readonly backupKeys: number;
   readonly stallSeconds: number;
   readonly port?: number;
+  readonly baseline?: string;
   readonly out: string;
   readonly from?: string;
   readonly docs?: true;
@@ -50,9 +51,15 @@ function number(min: number, max: number, isWhole = true) {
 
 function rowsOf(text: string): readonly string[] {
   const names = text.split(',').map((name) => name.trim());
-  const wrong = names.find((name) => !choices.includes(name));
+  const wrong = names.find((name) => !choices.includes(name) && !isRow(name));
   if (wrong === undefined) return names;
   throw new InvalidArgumentError(`There is no "${wrong}". The rows are: ${choices.join(', ')}.`);
+}
+
+function builtProgram(folder: string): string {
+  const path = resolve(folder, 'dist', 'cli', 'main.js');
+  if (existsSync(path)) return path;
+  throw new InvalidArgumentError(`There is no ${path}. Run "npm run build" in that checkout.`);
 }
 
 const program = new Command('npm run bench:compare --')
@@ -65,10 +72,11 @@ const program = new Command('npm run bench:compare --')
   .option('--backup-keys <n>', 'keys that the row backups imports and saves', number(1, 10_000_000), 1_000_000)
   .option('--stall-seconds <n>', 'time for which the reader of a backup stalls', number(0, 3_600, false), 20)
   .option('--port <n>', 'the servers take the ports from this one on (default: free ones)', number(1, 65_000))
+  .option('--baseline <folder>', 'another built checkout, whose three nodes get a column beside ours', builtProgram)
   .option('--out <folder>', 'where report.json and report.html go', join(root, '.cache', 'bench'))
   .option('--from <file>', 'measure nothing, and read the report from this JSON')
   .option('--docs', 'also put the tables into docs/benchmarks.md, and the headline into README.md')
-  .addHelpText('after', '\nAll rows take about a quarter of an hour.');
+  .addHelpText('after', '\nAll rows take about 20 minutes.');
 
 async function measured(flags: Flags): Promise<Report> {
   const { quick, rows = quick ? ['table'] : choices, loadProcesses, backupKeys, stallSeconds } = flags;
@@ -83,7 +91,7 @@ async function measured(flags: Flags): Promise<Report> {
     if (version === undefined) progress(`${howToInstall(name)}; its columns stay empty`);
     else versions[name] = version;
   }
-  const fleet = new Fleet(flags.port);
+  const fleet = new Fleet(flags.port, flags.baseline);
   try {
     const results = await measureSections(sections, fleet, { ...settings, loadProcesses });
     const tables = await measureScenarios(picked, fleet, { ...settings, backupKeys, stallSeconds });
@@ -101,7 +109,8 @@ function document(report: Report): void {
   const put = (path: string, text: string) => writeFileSync(path, intoPage(readFileSync(path, 'utf8'), text));
   put(documentation, markdown(report));
   const first = headline(report);
-  if (first === undefined) progress('README.md stays as it is: its table needs the rows 1 and 4, with etcd');
+  if (first === undefined)
+    progress('README.md stays as it is: its table needs the rows table and queues, with all servers');
   else put(readme, first);
 }
 
@@ -114,7 +123,7 @@ async function main(): Promise<void> {
   if (!flags.from) writeFileSync(join(out, 'report.json'), `${JSON.stringify(report)}\n`);
   writeFileSync(join(out, 'report.html'), htmlPage(report));
   process.stdout.write(`${terminalText(report)}\n`);
-  if (flags.docs) document(report);
+  if (flags.docs) document(withoutBaseline(report));
   progress(`plots: ${join(out, 'report.html')}`);
 }
 

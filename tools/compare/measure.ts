@@ -44,12 +44,18 @@ export async function measureSections(
     const rows: RowResult[] = [];
     for (const row of section.rows) rows.push(await measureRow(row, fleet, options));
     results.push({ ...section, rows });
-    await fleet.keep(new Set(sections.slice(i + 1).flatMap((later) => later.rows.flatMap((row) => row.servers))));
+    const needed = sections.slice(i + 1).flatMap((later) => later.rows.flatMap((row) => row.servers));
+    await fleet.keep(new Set(fleet.withBaseline(needed)));
   }
   return results;
 }
 
-async function measureRow({ servers, ...row }: Row, fleet: Fleet, options: MeasureOptions): Promise<RowResult> {
+async function measureRow(
+  { servers: planned, ...row }: Row,
+  fleet: Fleet,
+  options: MeasureOptions,
+): Promise<RowResult> {
+  const servers = fleet.withBaseline(planned);
   const runs = new Map<ServiceName, Measurement[]>(servers.map((server) => [server, []]));
   const missing = new Map<ServiceName, string>();
   for (let round = 0; round < options.rounds; round++) {
@@ -80,7 +86,7 @@ async function measure(
   isFirstRound: boolean,
 ): Promise<Measurement> {
   const { service, isNew } = await fleet.get(server);
-  if (isNew) await warmUp(server, service, options, 'SET', 'GET');
+  if (isNew && server !== 'postgres') await warmUp(server, service, options, 'SET', 'GET');
   // One client alone makes too few calls for V8 to compile the path of scripts.
   if (work.command === 'counter script' && isFirstRound) await warmUp(server, service, options, work.command);
   // The worker's load adds its jobs too, so the first row warms up the scripts of all rows.
@@ -139,7 +145,7 @@ function loadOf(server: ServiceName, { targets }: Service, work: Work, options: 
     ...(command === 'GET' || command === 'SET'
       ? {}
       : isQueueLoad(command)
-        ? queueOptions(command)
+        ? queueOptions(command, server === 'postgres')
         : { script: command }),
     keys: command === 'script of 100,000 GETs' ? 100_000 : keys,
     seconds: options.seconds,

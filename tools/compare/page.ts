@@ -21,6 +21,8 @@ const colours: Readonly<Record<ServiceName, readonly [light: string, dark: strin
   one: ['#7a4fd0', '#b392f0'],
   five: ['#00838f', '#4dd0e1'],
   encrypted: ['#7a4fd0', '#b392f0'],
+  baseline: ['#8a6d1a', '#e3c567'],
+  postgres: ['#0f766e', '#5eead4'],
   etcd: ['#d1690a', '#ffa657'],
   redisDisk: ['#c62828', '#ff7b72'],
   redisMemory: ['#c62828', '#ff7b72'],

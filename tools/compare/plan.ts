@@ -113,7 +113,7 @@ export const sections: readonly Section[] = [
     rows: queueWorks.map(([command, pipeline], i) => ({
       name: `queues-${i}`,
       work: { command, clients: 1, pipeline, protocol: 'resp' },
-      servers: ['three', 'redisDisk'],
+      servers: ['three', 'redisDisk', 'postgres'],
     })),
   },
   {
@@ -193,6 +193,9 @@ export const sections: readonly Section[] = [
 export const choices: readonly string[] = sections.flatMap(({ name, rows }) =>
   name === 'table' ? [name, ...rows.map((row) => row.name)] : [name],
 );
+
+/** `--rows` also takes each single row, such as `queues-0`. */
+export const isRow = (name: string): boolean => sections.some(({ rows }) => rows.some((row) => row.name === name));
 
 /** The sections with the rows that were chosen, by name or by that of their section. */
 export function chosen(names: readonly string[]): readonly Section[] {

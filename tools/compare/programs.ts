@@ -1,11 +1,14 @@
 /** Programs that others made, from the PATH, and packages that are no dependencies of ours. */
 import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import type { Address } from '../../src/client/address.js';
 import { packageFile } from '../../src/env/package-files.js';
 
 /** What to install where a program is missing. */
 const packages = {
+  cc: 'gcc',
+  postgres: 'postgresql',
   etcd: 'etcd-server',
   'redis-server': 'redis-server',
   'redis-benchmark': 'redis-tools',
@@ -13,10 +16,18 @@ const packages = {
 } as const;
 export type ProgramName = keyof typeof packages;
 
+const debianPostgres = '/usr/lib/postgresql';
+
+/** Debian keeps the server programs of PostgreSQL off the PATH, in a folder for each version. */
+export function pathOf(name: string): string {
+  const versions = existsSync(debianPostgres) ? readdirSync(debianPostgres).sort((a, b) => Number(b) - Number(a)) : [];
+  return versions.map((version) => `${debianPostgres}/${version}/bin/${name}`).find(existsSync) ?? name;
+}
+
 /** The first line that the program says about its version; undefined if it is not on the PATH. */
 export function numberOf(name: ProgramName): string | undefined {
   try {
-    const text = execFileSync(name, ['--version'], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
+    const text = execFileSync(pathOf(name), ['--version'], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
     return /\d+\.\d+(\.\d+)?/.exec(text)?.[0] ?? 'unknown';
   } catch {
     return undefined;

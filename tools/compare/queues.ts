@@ -3,6 +3,7 @@
 import { Connection } from '../../src/bench/connection.js';
 import { type LoadOptions, type LoadResult, resultOf, startUsage } from '../../src/bench/load.js';
 import { Tally } from '../../src/bench/tally.js';
+import { POSTGRES_USER } from './postgres.js';
 import { packageOf } from './programs.js';
 
 export type QueueLoad = 'BullMQ add' | 'BullMQ addBulk' | 'BullMQ process';
@@ -10,7 +11,9 @@ export type QueueLoad = 'BullMQ add' | 'BullMQ addBulk' | 'BullMQ process';
 export const isQueueLoad = (command: string): command is QueueLoad => command.startsWith('BullMQ');
 
 /** The options that make a load process run this module. */
-export const queueOptions = (queue: QueueLoad) => ({ module: import.meta.url, queue });
+export const queueOptions = (queue: QueueLoad, isPostgres: boolean) => ({ module: import.meta.url, queue, isPostgres });
+
+type QueueOptions = LoadOptions & ReturnType<typeof queueOptions>;
 
 export const BULK_JOBS = 1_000;
 
@@ -31,19 +34,42 @@ interface Worker {
 interface BullMq {
   Queue: new (name: string, options: object) => Queue;
   Worker: new (name: string, processor: () => Promise<number>, options: object) => Worker;
+  createPostgresBackend: unknown;
+  setDefaultBackendFactory(factory: unknown): void;
+}
+
+interface Pg {
+  Pool: new (options: object) => { query(text: string): Promise<unknown> };
+}
+
+/** The pool has the default size of `pg`, 10. */
+function connectionOf({ targets, isPostgres }: QueueOptions): object {
+  const { host, port } = targets[0]!;
+  return {
+    host,
+    port,
+    ...(isPostgres && { user: POSTGRES_USER, database: 'postgres', schema: 'jobs', migrate: true }),
+  };
+}
+
+function query(options: QueueOptions, text: string): Promise<unknown> {
+  const { Pool } = packageOf<Pg>('test/redis', 'pg');
+  return new Pool(connectionOf(options)).query(text);
 }
 
 /** Jobs that wait for a worker, for each second of its run. If it needs fewer seconds, the measurement ends early. */
-const backlogOf = (concurrency: number): number => Math.min(3_000 * Math.sqrt(concurrency), 10_000);
+const backlogOf = ({ pipeline, isPostgres }: QueueOptions): number =>
+  Math.min(3_000 * Math.sqrt(pipeline), isPostgres ? 3_000 : 10_000);
 
 /**
  * One client on the first target, with `pipeline` calls or jobs under way. It counts jobs. A worker's latency is from
  * the start of a job to the reply that it is complete.
  */
-async function measure(load: QueueLoad, options: LoadOptions, ready: () => Promise<void>): Promise<LoadResult> {
-  const { Queue, Worker } = packageOf<BullMq>('test/redis', 'bullmq');
-  const { targets, pipeline, seconds, warmupSeconds } = options;
-  const [name, connection] = [`bench-${process.pid}`, { host: targets[0]!.host, port: targets[0]!.port }];
+async function measure(options: QueueOptions, ready: () => Promise<void>): Promise<LoadResult> {
+  const { Queue, Worker, createPostgresBackend, setDefaultBackendFactory } = packageOf<BullMq>('test/redis', 'bullmq');
+  const { queue: load, isPostgres, pipeline, seconds, warmupSeconds } = options;
+  if (isPostgres) setDefaultBackendFactory(createPostgresBackend);
+  const [name, connection] = [`bench-${process.pid}`, connectionOf(options)];
   const data = { text: 'x'.repeat(options.valueSize) };
   const bulk = Array.from({ length: BULK_JOBS }, () => ({ name: 'job', data }));
   const queue = new Queue(name, { connection });
@@ -63,7 +89,9 @@ async function measure(load: QueueLoad, options: LoadOptions, ready: () => Promi
   }
 
   let jobs = 0;
-  for (; jobs < backlogOf(pipeline) * (warmupSeconds + seconds); jobs += BULK_JOBS) await queue.addBulk(bulk);
+  for (; jobs < backlogOf(options) * (warmupSeconds + seconds); jobs += BULK_JOBS) await queue.addBulk(bulk);
+  // Autovacuum would give the planner these statistics only after the measurement.
+  if (isPostgres) await query(options, 'ANALYZE');
   const worker = new Worker(name, async () => performance.now(), { connection, concurrency: pipeline, autorun: false });
   await worker.waitUntilReady();
   await ready();
@@ -76,9 +104,10 @@ async function measure(load: QueueLoad, options: LoadOptions, ready: () => Promi
   return result;
 }
 
-/** Ends with FLUSHALL, so that each measurement begins without jobs: only for servers of the benchmark's own. */
-export async function runLoad(options: LoadOptions & { readonly queue: QueueLoad }, ready: () => Promise<void>) {
-  const result = await measure(options.queue, options, ready);
+/** Deletes all data at its end, so the next measurement finds no jobs: only for servers of the benchmark's own. */
+export async function runLoad(options: QueueOptions, ready: () => Promise<void>) {
+  const result = await measure(options, ready);
+  if (options.isPostgres) return query(options, 'DROP SCHEMA jobs CASCADE').then(() => result);
   const connection = new Connection(new Tally(), 'resp');
   await connection.open(options.targets[0]!, Buffer.alloc(1_024));
   const requests = [{ bytes: Buffer.from('*1\r\n$8\r\nFLUSHALL\r\n'), count: 1, gets: 0 }];

@@ -1,7 +1,7 @@
 /** What a comparison has found. The table, the page and the documentation are made from this alone. */
 import type { Machine } from '../../src/bench/machine.js';
 import { type Buckets, Histogram, median } from '../../src/bench/statistics.js';
-import type { ServiceName } from './fleet.js';
+import { type ServiceName, serviceNames } from './fleet.js';
 import type { Row, Section } from './plan.js';
 
 /** One measurement of one server. */
@@ -53,6 +53,17 @@ export interface Report {
   readonly loadProcesses: number;
   readonly sections: readonly SectionResult[];
   readonly scenarios?: readonly ScenarioResult[];
+}
+
+/** The documentation describes only this build. */
+export function withoutBaseline({ sections, scenarios = [], ...rest }: Report): Report {
+  const ofRow = (row: RowResult) => ({ ...row, cells: row.cells.filter(({ server }) => server !== 'baseline') });
+  const ofTable = (table: Table) => table.map((row) => row.filter((_, i) => table[0]![i] !== serviceNames.baseline));
+  return {
+    ...rest,
+    sections: sections.map((section) => ({ ...section, rows: section.rows.map(ofRow) })),
+    scenarios: scenarios.map((scenario) => ({ ...scenario, tables: scenario.tables.map(ofTable) })),
+  };
 }
 
 /** The figures of one cell over its runs. */

@@ -112,22 +112,25 @@ export function markdown(report: Report): string {
   ].join('');
 }
 
-/** The table for the README: SET and GET beside etcd. Undefined if the report does not have them. */
-export function headline({ sections, versions }: Report): string | undefined {
-  const rows = sections.find(({ name }) => name === 'table')?.rows ?? [];
-  const lines = ['1', '4'].map((name) => {
-    const { work, cells = [] } = rows.find((row) => row.name === name) ?? {};
-    const [own, etcd] = (['three', 'etcd'] as const).map((server) => {
-      const cell = cells.find((one) => one.server === server);
+const headlines: readonly (readonly [row: string, title: string, other: ServiceName])[] = [
+  ['1', 'SET, 100 clients', 'etcd'],
+  ['4', 'linearizable GET, 100 clients', 'etcd'],
+  ['queues-0', 'BullMQ, adding jobs', 'postgres'],
+  ['queues-2', 'BullMQ, working on jobs', 'postgres'],
+  ['queues-2', 'BullMQ, working on jobs', 'redisDisk'],
+];
+
+/** The table for the README. Undefined if the report lacks one of its figures. */
+export function headline({ sections }: Report): string | undefined {
+  const rows = sections.flatMap((section) => section.rows);
+  const lines = headlines.flatMap(([name, title, other]) => {
+    const [own, theirs] = ['three', other].map((server) => {
+      const cell = rows.find((row) => row.name === name)?.cells.find((one) => one.server === server);
       return cell && summaryOf(cell);
     });
-    if (!work || !own || !etcd) return undefined;
-    const speeds = [etcd, own].map(({ perSecond }) => rateText(perSecond));
-    return [work.command === 'GET' ? 'linearizable GET' : work.command, ...speeds];
+    return own && theirs ? [[title, rateText(own.perSecond), rateText(theirs.perSecond), serviceNames[other]]] : [];
   });
-  const known = lines.flatMap((line) => (line ? [line] : []));
-  if (known.length < lines.length) return undefined;
-  return markdownOf([['', `etcd ${versions.etcd?.replace(/^(\d+\.\d+)\..*/, '$1')}`, 'Distributed'], ...known]);
+  return lines.length < headlines.length ? undefined : markdownOf([['', 'Distributed', 'beside it', ''], ...lines]);
 }
 
 function markdownOf(rows: readonly (readonly string[])[]): string {

@@ -20,7 +20,7 @@ const members = 200_000;
 const collectionsVersion = 6;
 const raiseMs = 30_000;
 
-async function untilCollections(leader: Address): Promise<void> {
+export async function untilCollections(leader: Address): Promise<void> {
   for (const deadline = performance.now() + raiseMs; performance.now() < deadline; await sleep(50))
     if ((await statusOf(leader)).version.active >= collectionsVersion) return;
   throw new Error(`the cluster did not reach data version ${collectionsVersion}`);

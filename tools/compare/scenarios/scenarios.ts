@@ -5,12 +5,24 @@ import type { ScenarioResult } from '../results.js';
 import { backups } from './backups.js';
 import { caches } from './caches.js';
 import { client } from './client.js';
+import { costs } from './costs.js';
 import { locks } from './locks.js';
+import { network } from './network.js';
 import { readers } from './readers.js';
 import { redisBenchmark } from './redis-benchmark.js';
 import type { Scenario, Settings } from './scenario.js';
 
-export const scenarios: readonly Scenario[] = [redisBenchmark, client, locks, backups, readers, caches];
+export const scenarios: readonly Scenario[] = [
+  network(1),
+  network(5),
+  costs,
+  redisBenchmark,
+  client,
+  locks,
+  backups,
+  readers,
+  caches,
+];
 
 /** A scenario that fails has the reason in place of its tables, and the others go on. */
 export async function measureScenarios(

@@ -1,0 +1,34 @@
+/** The delays of a real network and disk, for any server. Two small C programs make them, on Linux, without root. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { Program, type Service, serve } from '../../../src/bench/program.js';
+import { packageFile } from '../../../src/env/package-files.js';
+import { outputOf } from '../programs.js';
+
+export interface Delays {
+  readonly roundTripMs: number;
+  /** Each durable write takes so much longer than on this machine's disk. */
+  readonly diskMs: number;
+}
+
+function compiled(name: string, folder: string): string {
+  if (process.platform !== 'linux') throw new Error('delays of network and disk need Linux');
+  const path = join(folder, name);
+  if (existsSync(path)) return path;
+  const output = outputOf('cc', ['-O2', '-o', path, fileURLToPath(packageFile(`tools/compare/delay/${name}.c`))]);
+  if (!existsSync(path)) throw new Error(`${name}.c does not compile: ${output}`);
+  return path;
+}
+
+/** Like `Program.start`, but on a slower disk. */
+export function onSlowDisk({ diskMs }: Delays): typeof Program.start {
+  return (command, args, folder, ready) =>
+    Program.start(compiled('slow-disk', folder), [`${diskMs * 1_000}`, command, ...args], folder, ready);
+}
+
+/** Listens on the ports `from`. Each leads to the port at its position in `to`, a round trip away. */
+export function startRelay({ roundTripMs }: Delays, from: readonly number[], to: readonly number[]): Promise<Service> {
+  const args = [roundTripMs * 500, ...from.flatMap((port, i) => [port, to[i]])].map(String);
+  return serve(from, async (folder) => [await Program.start(compiled('relay', folder), args, folder, 'relay listens')]);
+}
