@@ -19,7 +19,7 @@ import { noProgress, type Progress, type Run } from './request.js';
 
 /** So many batches may be undecided, with about as many tasks as a round takes: plain entries wait behind them. */
 const maxBatches = 4;
-const maxTasks = 512;
+const maxTasks = 1_024;
 /** A batch ends with the task that reaches this many bytes. */
 const enoughBytes = 1024 ** 2;
 const pieceMs = 50;
@@ -71,6 +71,16 @@ export class Forwarder {
   get canSeal(): boolean {
     const hasSpace = this.#batches < (this.#isStarving ? 1 : maxBatches) && this.#tasks < maxTasks;
     return hasSpace && this.#waiting.some(this.#mayGo) && !this.#executor.replica.store.loading;
+  }
+
+  get waitingRuns(): number {
+    return this.#waiting.length;
+  }
+
+  get fillsRound(): boolean {
+    let tasks = 0;
+    for (let at = 0; at < this.#waiting.length && tasks < maxTasks; at++) tasks += this.#waiting[at]!.run.tasks.length;
+    return tasks >= maxTasks;
   }
 
   /** Puts waiting runs into the outbox. Returns the number of their tasks. */

@@ -24,6 +24,9 @@ export interface Clients {
 /** The source of this node's *batches*: records that go to the leader as entries do, but never enter the log. */
 export interface Batches {
   readonly canSeal: boolean;
+  /** The runs that are in no batch yet, and whether they have as many requests as a round takes. */
+  readonly waitingRuns: number;
+  readonly fillsRound: boolean;
   /** Adds batches to the outbox. Returns the number of their requests. */
   seal(): number;
   /** Refuses the requests that are in no batch, and have waited since `placeBy` or earlier. */

@@ -9,7 +9,8 @@
  *   tells the commit index;
  * - a follower seals its entry when its log is on disk, so that entry and acknowledgement share a packet.
  *
- * Nothing waits where that would only add latency: with few commands, with slow cycles, or with many bytes.
+ * That would only add latency with few commands, or with slow cycles. There, writes wait only to keep clients that
+ * wait for their replies in one cycle (gathering.ts). Writes that fill a cycle never wait.
  *
  * The executor's batches go the same way, until the leader makes a round of them (src/executor/leader.ts).
  *
@@ -21,6 +22,7 @@ import { HEADER_BYTES } from '../format/format.js';
 import { getU32 } from '../log/bytes.js';
 import type { Raft } from '../raft/raft.js';
 import type { Forward } from '../transport/types.js';
+import { Gathering } from './gathering.js';
 import type { Replica } from './replica.js';
 
 /** The node is under load for `loadedMs` after so many commands went on together. */
@@ -39,8 +41,13 @@ const doneBy = (raft: Raft): number => (raft.role === 'leader' ? raft.commit : r
 
 export class GroupCommit {
   readonly #replica: Replica;
+  readonly #gathering: Gathering;
   #forwarded: Forward[] = [];
   #forwardedBytes = 0;
+  #forwardedCommands = 0;
+  /** When the newest cycle began, and on the leader its last index; undefined while its entries wait for a round. */
+  #sentAt = 0;
+  #sentIndex: number | undefined = 0;
   #loadedUntil = Number.NEGATIVE_INFINITY;
   #quickUntil = Number.NEGATIVE_INFINITY;
   /** The last index of the cycle whose time is being taken, and when it began; 0: none. */
@@ -49,6 +56,7 @@ export class GroupCommit {
 
   constructor(replica: Replica) {
     this.#replica = replica;
+    this.#gathering = new Gathering(replica.env.timers, replica.wake);
   }
 
   get hasForwarded(): boolean {
@@ -59,6 +67,7 @@ export class GroupCommit {
   add(entry: Forward): void {
     this.#forwarded.push(entry);
     this.#forwardedBytes += entry.record.length;
+    this.#forwardedCommands += getU32(entry.record, COMMANDS_AT);
   }
 
   /** Whether `send` would begin a cycle now. */
@@ -73,38 +82,68 @@ export class GroupCommit {
     const { store, outbox, raft, application } = this.#replica;
     const { forwarder, rounds } = application;
     if (!this.#waits(now)) {
+      const waiting = this.#waiting;
       // Batches first: behind a plain entry of its origin, a batch would have to wait for the next round.
       const tasks = forwarder.seal();
       if (tasks > 0 || this.#forwarded.some(({ record }) => rounds.wants(record))) rounds.expectBatch();
-      const commands = tasks + this.#proposeForwarded() + store.openCommands;
+      const commands = tasks + this.#forwardedCommands + store.openCommands;
+      this.#proposeForwarded();
       outbox.send(now);
       if (commands - store.openCommands >= manyCommands) this.#loadedUntil = now + loadedMs;
+      if (this.#waiting < waiting) this.#began(now, waiting - this.#waiting);
     }
     rounds.proceed();
-    if (raft) this.#takeTime(raft, now);
+    if (!raft) return;
+    if (!rounds.isWaiting) this.#sentIndex ??= raft.lastIndex;
+    this.#takeTime(raft, now);
+  }
+
+  #began(now: number, commands: number): void {
+    this.#sentAt = now;
+    this.#sentIndex = undefined;
+    this.#gathering.began(now, commands);
+  }
+
+  /** Notes the end of the newest cycle. To be called after replies are written, and before more input is parsed. */
+  answered(): void {
+    if (!this.#gathering.isUnderWay) return;
+    const { raft, store, outbox, workClock } = this.#replica;
+    const hasEnded =
+      raft?.role === 'leader'
+        ? this.#sentIndex !== undefined && store.applied >= this.#sentIndex
+        : outbox.since === undefined || outbox.since > this.#sentAt;
+    if (hasEnded) this.#gathering.ended(workClock.monotonic(), this.#waiting);
+  }
+
+  stop(): void {
+    this.#gathering.stop();
+  }
+
+  /** The commands for the next cycle. A run counts as one, because its connection sends no other meanwhile. */
+  get #waiting(): number {
+    const { store, application } = this.#replica;
+    return this.#forwardedCommands + store.openCommands + application.forwarder.waitingRuns;
   }
 
   #waits(now: number): boolean {
-    const { raft, store } = this.#replica;
-    if (!raft || now >= this.#loadedUntil || now >= this.#quickUntil) return false;
-    return doneBy(raft) < raft.lastIndex && this.#forwardedBytes + store.openBytes < manyBytes;
+    const { raft, store, application } = this.#replica;
+    if (!raft || this.#forwardedBytes + store.openBytes >= manyBytes) return false;
+    if (!application.forwarder.fillsRound && this.#gathering.holds(now, this.#waiting)) return true;
+    return now < this.#loadedUntil && now < this.#quickUntil && doneBy(raft) < raft.lastIndex;
   }
 
-  /** Returns the number of commands. */
-  #proposeForwarded(): number {
-    if (!this.hasForwarded) return 0;
+  #proposeForwarded(): void {
+    if (!this.hasForwarded) return;
     const { raft, consensus, application } = this.#replica;
     const { rounds } = application;
-    let commands = 0;
     for (const entry of this.#forwarded) {
-      commands += getU32(entry.record, COMMANDS_AT);
       if (entry.term !== raft?.term || !this.#replica.accepts(entry.record)) continue;
       if (rounds.wants(entry.record)) rounds.add(entry);
       else consensus.propose(entry);
     }
     this.#forwarded = [];
     this.#forwardedBytes = 0;
-    return commands;
+    this.#forwardedCommands = 0;
   }
 
   #takeTime(raft: Raft, now: number): void {

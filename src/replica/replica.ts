@@ -112,7 +112,7 @@ export class Replica {
   readonly shortages = new Shortages(this);
   readonly readiness = new Readiness(this);
   readonly backups = new Backups(this);
-  readonly #writes = new GroupCommit(this);
+  readonly #writes: GroupCommit;
   readonly #expiry: ExpiryClock;
   readonly #certificateExpiry: CertificateExpiry;
   readonly #leaderless: Leaderless;
@@ -147,6 +147,7 @@ export class Replica {
     this.peers = new Peers(this);
     this.outbox = new Outbox(store, this.#dispatch, this.meters, () => application.lease.pausesWrites);
     this.reads = new ReadBarrier(this);
+    this.#writes = new GroupCommit(this);
     this.passingTime = new PassingTime(this);
     this.changes = new Changes(this);
     this.versions = new Versions(this);
@@ -255,6 +256,7 @@ export class Replica {
     if (freeSpace.cutOff) reads.refuseBehind();
     snapshots.proceed(now);
     application.connections.flush();
+    this.#writes.answered();
     // The application answers when this iteration is over, and the next round must not delay that.
     const answers = application.proceed();
     if (unfinished || answers) this.wake();
@@ -542,6 +544,7 @@ export class Replica {
     this.#ticker.stop();
     this.#everySecond.cancel();
     this.#expiry.stop();
+    this.#writes.stop();
     this.backups.stop();
     this.snapshots.stop();
     this.application.halted();

@@ -1,9 +1,13 @@
-import { describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { HEADER_BYTES } from '../../src/format/format.js';
 import { putU32 } from '../../src/log/bytes.js';
+import { Gathering } from '../../src/replica/gathering.js';
 import { GroupCommit } from '../../src/replica/group-commit.js';
 import type { Replica } from '../../src/replica/replica.js';
 import type { Forward } from '../../src/transport/types.js';
+
+// These rules hold while gathering pauses. latency.test.ts has the others.
+beforeEach(() => void vi.spyOn(Gathering.prototype, 'holds').mockReturnValue(false));
 
 /** A node whose first round took `roundMs`. Its second one, of `commands` as well, is under way at the time 5. */
 function setUp({ role = 'leader', roundMs = 1, commands = 10 } = {}) {
@@ -27,9 +31,10 @@ function setUp({ role = 'leader', roundMs = 1, commands = 10 } = {}) {
     store,
     outbox,
     consensus,
+    env: {},
     accepts: () => true,
     application: {
-      forwarder: { canSeal: false, seal: () => 0 },
+      forwarder: { canSeal: false, waitingRuns: 0, seal: () => 0 },
       rounds: { canProceed: false, wants: () => false, proceed: () => {} },
     },
   } as unknown as Replica);

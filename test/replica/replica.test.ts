@@ -77,7 +77,7 @@ class Member {
         hold: nothing,
         judgeAll: nothing,
       },
-      forwarder: { canSeal: false, seal: () => 0, refuse: nothing },
+      forwarder: { canSeal: false, waitingRuns: 0, fillsRound: false, seal: () => 0, refuse: nothing },
       rounds: { isWaiting: false, canProceed: false, expectBatch: nothing, wants: no, add: nothing, proceed: nothing },
       lease: { pausesWrites: false, admit: (_, accept) => accept() },
       caches: { list: [], evictions: 0 },

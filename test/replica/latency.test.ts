@@ -1,0 +1,120 @@
+/** Latency in simulated time, with a network's round trip between the nodes and disks that take 1.5 ms. */
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { Gathering } from '../../src/replica/gathering.js';
+import { SimCluster } from '../../src/sim/cluster.js';
+import { calm } from '../../src/sim/network.js';
+import { versions } from '../../src/store/store.js';
+
+afterEach(() => void vi.restoreAllMocks());
+
+const oneWay = (roundTripMs: number) => ({
+  ...calm,
+  delayMs: [roundTripMs / 2 - 0.04, roundTripMs / 2 + 0.04] as const,
+  splitChance: 0,
+  joinChance: 0,
+});
+
+/** Three nodes, of which the first leads. */
+async function start(roundTripMs = 1, clientsMs = 0.2): Promise<SimCluster> {
+  const cluster = new SimCluster('latency', ['wasm', 'wasm', 'wasm']);
+  for (const node of cluster.nodes) cluster.start(node, node.id === 1 ? {} : { electionMs: [20_000, 30_000] });
+  for (const node of cluster.nodes)
+    while (!(await cluster.ask(node, 'STATUS'))?.includes(`"version":{"active":${versions.newest}`))
+      await cluster.sleep(50);
+  for (const node of cluster.nodes) node.diskDelayMs = [1.4, 1.6];
+  const { network } = cluster.world;
+  network.conditions = oneWay(clientsMs);
+  for (const from of cluster.nodes)
+    for (const to of cluster.nodes) network.between(from.host, to.host, oneWay(roundTripMs));
+  return cluster;
+}
+
+const loads = { SET: ['SET key value'], HSET: ['HSET hash field value'], both: ['SET key value', 'HSET hash f v'] };
+type Load = keyof typeof loads;
+
+const mean = (values: readonly number[]) => values.reduce((sum, value) => sum + value) / values.length;
+
+/** Connects clients to these nodes in turn. Each returned function sends commands, and reports their latency. */
+async function connect(cluster: SimCluster, ids: readonly number[], load: Load, count: number) {
+  const clients = Array.from({ length: count }, (_, i) => cluster.client(cluster.node(ids[i % ids.length]!), 'resp'));
+  await Promise.all(clients.map((client) => client.ask('PING')));
+  return clients.map((client, i) => (done: (ms: number) => void) => {
+    const since = cluster.now;
+    client.send(loads[load][i % loads[load].length]!, (reply) => {
+      if (!/^(OK|\(integer\))/.test(reply ?? '')) throw new Error(`the reply is ${reply}`);
+      done(cluster.now - since);
+    });
+  });
+}
+
+/** The mean latency of clients that start at different times, and send again when they have their reply. */
+async function waiting(cluster: SimCluster, ids: readonly number[], load: Load, count: number): Promise<number> {
+  const latencies: number[] = [];
+  const requests = 60;
+  for (const send of await connect(cluster, ids, load, count)) {
+    const next = (left: number): void =>
+      send((ms) => {
+        latencies.push(ms);
+        if (left > 1) next(left - 1);
+      });
+    cluster.world.schedule(cluster.random.between(0, 5), undefined, 'first request', () => next(requests));
+  }
+  await cluster.until(() => latencies.length === count * requests);
+  return mean(latencies);
+}
+
+/** The mean latency of requests that arrive as a Poisson process, for 800 ms. */
+async function independent(ids: readonly number[], load: Load, perMs: number): Promise<number> {
+  const cluster = await start();
+  const senders = await connect(cluster, ids, load, 90);
+  const latencies: number[] = [];
+  let sent = 0;
+  for (let at = 0; at < 800; at += -Math.log(1 - cluster.random.float()) / perMs) {
+    const send = senders[sent++ % senders.length]!;
+    cluster.world.schedule(at, undefined, 'request', () => send((ms) => latencies.push(ms)));
+  }
+  await cluster.until(() => latencies.length === sent);
+  return mean(latencies);
+}
+
+const withoutGathering = () => vi.spyOn(Gathering.prototype, 'holds').mockReturnValue(false);
+
+describe.each(['SET', 'HSET', 'both'] as const)('%s', (load) => {
+  it.each([
+    { ids: [1], roundTripMs: 1, clientsMs: 0.2 },
+    { ids: [1], roundTripMs: 1, clientsMs: 1 },
+    { ids: [1], roundTripMs: 5, clientsMs: 0.2 },
+    { ids: [2], roundTripMs: 1, clientsMs: 0.2 },
+    { ids: [2], roundTripMs: 5, clientsMs: 1 },
+    { ids: [2, 3], roundTripMs: 1, clientsMs: 0.2 },
+    { ids: [1, 2, 3], roundTripMs: 1, clientsMs: 0.2 },
+  ])('50 waiting clients take at most 1.3 times as long as a lone one: %j', async ({ ids, roundTripMs, clientsMs }) => {
+    const cluster = await start(roundTripMs, clientsMs);
+    const alone: number[] = [];
+    for (const id of ids) alone.push(await waiting(cluster, [id], load, 1));
+    const ratio = (await waiting(cluster, ids, load, 50)) / mean(alone);
+    expect(ratio).toBeLessThanOrEqual(1.3);
+  });
+
+  it.each([
+    { ids: [1], perMs: 1 },
+    { ids: [1], perMs: 5 },
+    { ids: [2], perMs: 2 },
+    { ids: [1, 2, 3], perMs: 4 },
+  ])('independent arrivals lose at most a tenth: %j', async ({ ids, perMs }) => {
+    const gathered = await independent(ids, load, perMs);
+    withoutGathering();
+    const ratio = gathered / (await independent(ids, load, perMs));
+    expect(ratio).toBeLessThanOrEqual(1.1);
+  });
+});
+
+it.each([1, 2])('a lone client on node %i never waits for others, also after many have left', async (id) => {
+  const cluster = await start();
+  await waiting(cluster, [id], 'both', 50);
+  await cluster.sleep(5);
+  const holds = vi.spyOn(Gathering.prototype, 'holds');
+  for (const load of ['SET', 'HSET'] as const) await waiting(cluster, [id], load, 1);
+  expect(holds).toHaveReturnedWith(false);
+  expect(holds).not.toHaveReturnedWith(true);
+});
