@@ -142,7 +142,7 @@ const CHECKPOINT_ENTRIES: u64 = 1024;
 
 /**
  * An entry stops removing expired records after this many, or when their keys add up to this many bytes
- * (docs/formats.md, "Expiry").
+ * (docs/internals/formats.md, "Expiry").
  */
 const MAX_REMOVED: u32 = 1024;
 const MAX_REMOVED_BYTES: u32 = 1 << 20;

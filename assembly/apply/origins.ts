@@ -1,6 +1,7 @@
 /**
- * Origins: which entries and batches are the next of their origin (docs/formats.md, "System records"). The functions
- * take the address of an origin with a sequence behind it, as the payload of a data entry and a round's batch have it.
+ * Origins: which entries and batches are the next of their origin (docs/internals/formats.md, "System records"). The
+ * functions take the address of an origin with a sequence behind it, as the payload of a data entry and a round's batch
+ * have it.
  *
  *      0  16 B  folder identity        16  u32  start counter        20  u32  nonce        24  u64  sequence
  *

@@ -1,6 +1,7 @@
 /**
- * Rounds: entries that hold what the leader has executed (docs/formats.md, "Payload of a round"). Their effects have no
- * conditions and no outcomes, so a round is valid only on the state that the leader saw: directly after its base.
+ * Rounds: entries that hold what the leader has executed (docs/internals/formats.md, "Payload of a round"). Their
+ * effects have no conditions and no outcomes, so a round is valid only on the state that the leader saw: directly after
+ * its base.
  *
  * A round may go on in the entries after it, its *pieces*. Such a *chain* has one log time, removes expired records
  * once, and is published as a whole. The host stages it only if all of it is committed (src/replica/applier.ts).

@@ -1,7 +1,7 @@
 /**
- * Validates the operations of an entry before any part of it takes effect (docs/formats.md, "What makes an entry
- * malformed"), and adds up the memory that they may need. It checks every length, in 64 bits, before it computes an
- * address from it. All later code relies on that.
+ * Validates the operations of an entry before any part of it takes effect (docs/internals/formats.md, "What makes an
+ * entry malformed"), and adds up the memory that they may need. It checks every length, in 64 bits, before it computes
+ * an address from it. All later code relies on that.
  */
 import { CLASSES, GUARD_AFTER, GUARD_BEFORE, LARGEST_BLOCK, classBytes, classOf } from '../memory/alloc';
 import { VALIDATE_STATE } from '../layout';

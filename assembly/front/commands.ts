@@ -1,7 +1,7 @@
 /**
  * Executes commands. A command is a sequence of words (words.ts), in whatever protocol it came. It is checked for
- * errors in the order that docs/protocol.md defines. Then it gets its reply, joins the gathering reads or the open
- * entry, or waits.
+ * errors in the order that docs/internals/protocol.md defines. Then it gets its reply, joins the gathering reads or the
+ * open entry, or waits.
  *
  * Functions that return a cause return Cause.NONE when the command is finished, and otherwise the cause for which it
  * must wait. In the second case nothing has changed, and the input will be split again later.

@@ -1,4 +1,4 @@
-/** Operations as a front writes them into entries (docs/formats.md, "Operation"): header and padding. */
+/** Operations as a front writes them into entries (docs/internals/formats.md, "Operation"): header and padding. */
 import { pad4 } from '../memory/memory';
 
 /** Writes an operation's header and returns the address for its data. */

@@ -1,6 +1,6 @@
 /**
- * Encodes commands as STEPs, the general write operation (docs/formats.md, "Steps"). A cluster has STEPs once all its
- * members support them, that is from a version of the log on.
+ * Encodes commands as STEPs, the general write operation (docs/internals/formats.md, "Steps"). A cluster has STEPs once
+ * all its members support them, that is from a version of the log on.
  */
 import { errorWord, isIfeq, isNumber, keyError, numberIn, tooLong, twoLetters, valueError } from './input/arguments';
 import { Cause, Connection } from './conn';

@@ -74,7 +74,9 @@ export function classBytes(c: u32): u32 {
   return (9 + (c & 7)) << ((c >> 3) + 2);
 }
 
-/** `n` rounded up to the size of the block or run that holds it (`class` in docs/formats.md, "Logical size"). */
+/**
+ * `n` rounded up to the size of the block or run that holds it (`class` in docs/internals/formats.md, "Logical size").
+ */
 export function roundUp(n: u32): u32 {
   if (n <= 512) return (n + 15) & ~15;
   if (n > LARGEST_BLOCK) return (n + 65535) & ~65535;

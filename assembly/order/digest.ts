@@ -1,6 +1,6 @@
 /**
- * The digest of a range: what a COMMIT compares to see whether the keys in it are still the same (docs/formats.md,
- * "Ranges"). It is the number of its live keys, and the sum of their hashes under a seed.
+ * The digest of a range: what a COMMIT compares to see whether the keys in it are still the same
+ * (docs/internals/formats.md, "Ranges"). It is the number of its live keys, and the sum of their hashes under a seed.
  */
 import { SCAN_BASE } from '../layout';
 import { asRecord, RecordHeader } from '../table/record';

@@ -1,6 +1,6 @@
 /**
- * Reads large strings (docs/formats.md, "Large strings"). Page 0 of the head's id begins with the length, and the bytes
- * are in pages 1, 2 and so on. Only rounds write these pages, always together with the head.
+ * Reads large strings (docs/internals/formats.md, "Large strings"). Page 0 of the head's id begins with the length, and
+ * the bytes are in pages 1, 2 and so on. Only rounds write these pages, always together with the head.
  *
  * `revision` is that at which the head was found: pinned, published, or CURRENT.
  *

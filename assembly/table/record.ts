@@ -96,7 +96,7 @@ export const LENGTH_MASK: u32 = (1 << TYPE_SHIFT) - 1;
 /** The last type. Clients see it as a string (large.ts). */
 export const TYPE_LARGE_STRING: u32 = 6;
 
-/** A record's kind (docs/formats.md, "State hash") is one of these, or twice the type of a user's record. */
+/** A record's kind (docs/internals/formats.md, "State hash") is one of these, or twice the type of a user's record. */
 export const KIND_SYSTEM: u32 = 1;
 export const KIND_PAGE: u32 = 16;
 
@@ -111,7 +111,7 @@ export function kindOf(keyWord: u32): u32 {
   return (keyWord >> 31) | ((keyWord & (FLAG_PAGE | TYPE_MASK)) >> (TYPE_SHIFT - 1));
 }
 
-/** What a key adds to the logical size besides its record (docs/formats.md, "Logical size"). */
+/** What a key adds to the logical size besides its record (docs/internals/formats.md, "Logical size"). */
 const KEY_OVERHEAD: u32 = 16;
 
 /** The hash of a record's key. */

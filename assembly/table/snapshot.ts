@@ -23,7 +23,7 @@ import { table } from './table';
 import { judgeAgain, pin, unpin } from './version';
 import { Snapshot, snapshot, snapshotRunning, tagOf } from './snapshot-state';
 
-/** Key, value and zeros up to a multiple of 4 follow (docs/formats.md, "Snapshot"). */
+/** Key, value and zeros up to a multiple of 4 follow (docs/internals/formats.md, "Snapshot"). */
 @unmanaged
 export class SnapshotEntry {
   keyWord: u32; // key length, type and namespace, as in a record

@@ -1,7 +1,7 @@
 /**
- * The state hash of one record (docs/formats.md, "State hash"). The hash of the whole state is the sum of all of these,
- * mod 2^64, so each write changes it by one addition and one subtraction. It is replicated, so it must not depend on a
- * seed.
+ * The state hash of one record (docs/internals/formats.md, "State hash"). The hash of the whole state is the sum of all
+ * of these, mod 2^64, so each write changes it by one addition and one subtraction. It is replicated, so it must not
+ * depend on a seed.
  *
  *     lanes     v1           v2           v3           v4
  *     block     w1  4 bytes  w2  4 bytes  w3  4 bytes  w4  4 bytes       of key and value, then revision and deadline

@@ -1,6 +1,6 @@
 /**
- * Trash (docs/formats.md, "Collections"): when a head with pages goes, its value is kept in a page, so that the leader
- * can free the collection's pages later.
+ * Trash (docs/internals/formats.md, "Collections"): when a head with pages goes, its value is kept in a page, so that
+ * the leader can free the collection's pages later.
  */
 import { FLAG_PAGE, KIND_PAGE, newRecord, RecordHeader } from './record';
 import { stateHash } from './statehash';

@@ -1,5 +1,5 @@
 /**
- * Wiping: a step can delete all users' keys at once (docs/formats.md, "Steps"), however many there are.
+ * Wiping: a step can delete all users' keys at once (docs/internals/formats.md, "Steps"), however many there are.
  *
  * A wipe touches no record. It sets the mark, and the totals of the state to those of the system records. From then on
  * a user's record or page with a revision below the mark is *wiped*: it counts as deleted, and is in no total. Readers

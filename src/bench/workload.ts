@@ -1,6 +1,7 @@
 /**
- * The input of the store benchmark: operations as in the log (`docs/formats.md`, "Operation"), and lines of the line
- * protocol. All input is created from a fixed seed before the measurement starts, so every store gets the same bytes.
+ * The input of the store benchmark: operations as in the log (`docs/internals/formats.md`, "Operation"), and lines of
+ * the line protocol. All input is created from a fixed seed before the measurement starts, so every store gets the same
+ * bytes.
  *
  * A list is bounded (LIST_BYTES, LIST_BATCHES), and the benchmark cycles through it. Keys are drawn at random from all
  * keys, so that a list touches memory as the load of a busy server does, which is harder on the CPU cache.

@@ -1,5 +1,6 @@
 /**
- * Encodes commands and parses replies of the line protocol (docs/protocol.md). Keys and values are bytes (strings.ts).
+ * Encodes commands and parses replies of the line protocol (docs/internals/protocol.md). Keys and values are bytes
+ * (strings.ts).
  */
 import { isUint8Array } from 'node:util/types';
 import { isErrorReply, parseError } from './error-reply.js';

@@ -195,7 +195,7 @@ function placeOf(command: Args, length: number, scripts: Scripts): { part?: Part
   return part instanceof Failure ? { place: part } : { part };
 }
 
-/** Each check is as in a COMMIT (docs/formats.md). */
+/** Each check is as in a COMMIT (docs/internals/formats.md). */
 async function watchedIn(word: string, pause: Pause): Promise<Watched> {
   const bytes = Buffer.from(word, 'latin1');
   let [count, checks] = [0, ''];

@@ -1,4 +1,4 @@
-/** Bytes as a JSON string, as the line protocol writes them (docs/protocol.md). Texts are Latin-1. */
+/** Bytes as a JSON string, as the line protocol writes them (docs/internals/protocol.md). Texts are Latin-1. */
 
 /** A byte that may need an escape between quotes. */
 const special = /[^ !#-[\]-\x7f]/;

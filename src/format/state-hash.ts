@@ -1,6 +1,6 @@
 /**
- * The state hash of one record (docs/formats.md, "State hash"): four lanes of 32-bit multiply and rotate. The input is
- * the key and the value, adjacent as in an operation, then the revision and the deadline.
+ * The state hash of one record (docs/internals/formats.md, "State hash"): four lanes of 32-bit multiply and rotate. The
+ * input is the key and the value, adjacent as in an operation, then the revision and the deadline.
  *
  * Caveats: `words` is a view in the machine's byte order, which must be little-endian. Of the machines that Node
  * supports, only s390x is not. The key must begin at a word. The hash reads up to 15 bytes after the value, never

@@ -33,7 +33,7 @@ const quickMs = 1.5;
 const quickForMs = 1_000;
 /** So many bytes are worth a cycle of their own. */
 const manyBytes = 262_144;
-/** Where a record has the number of its commands (docs/formats.md, "Payload of a data entry"). */
+/** Where a record has the number of its commands (docs/internals/formats.md, "Payload of a data entry"). */
 const COMMANDS_AT = HEADER_BYTES + 32;
 
 /** Up to this index, the node has done its part of all cycles. */

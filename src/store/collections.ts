@@ -1,6 +1,6 @@
 /**
- * What stores know of collections (docs/formats.md, "Collections"): the type of a record, the names of pages, and the
- * queue of trash. Only src/commands/collections/ knows what is inside heads and pages.
+ * What stores know of collections (docs/internals/formats.md, "Collections"): the type of a record, the names of pages,
+ * and the queue of trash. Only src/commands/collections/ knows what is inside heads and pages.
  */
 
 /** By their numbers in records. The names are those of TYPE. The record of a large string is a head. */
@@ -12,7 +12,7 @@ export type CollectionType = Exclude<ValueType, typeof ValueType.string | typeof
 export const isString = (type: ValueType): type is Exclude<ValueType, CollectionType> =>
   type === ValueType.string || type === ValueType.largeString;
 
-/** A record's kind (docs/formats.md, "State hash") is one of these, or twice the type of a user's record. */
+/** A record's kind (docs/internals/formats.md, "State hash") is one of these, or twice the type of a user's record. */
 export const Kind = { system: 1, page: 16 } as const;
 
 export const isUserKind = (kind: number): boolean => kind % 2 === 0 && kind < 2 * typeNames.length;

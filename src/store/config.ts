@@ -1,6 +1,6 @@
 /**
- * The payload of a config entry: system records that the cluster sets for itself (docs/formats.md, "Payload of a config
- * entry").
+ * The payload of a config entry: system records that the cluster sets for itself (docs/internals/formats.md, "Payload
+ * of a config entry").
  *
  * ```
  *  0  u32  number of records

@@ -1,6 +1,6 @@
 /**
- * What the encoded operations of an entry would do (docs/formats.md, "Operation"). The node asks only while disks are
- * full, keys are reserved, or the cluster has caches.
+ * What the encoded operations of an entry would do (docs/internals/formats.md, "Operation"). The node asks only while
+ * disks are full, keys are reserved, or the cluster has caches.
  */
 import {
   Effect,

@@ -1,4 +1,4 @@
-/** What both stores know of origins and their sequences (docs/formats.md, "System records"). */
+/** What both stores know of origins and their sequences (docs/internals/formats.md, "System records"). */
 
 import { HEADER_BYTES, ORIGIN_BYTES, PAYLOAD_HEADER_BYTES } from '../format/format.js';
 import type { Crc32c } from '../log/types.js';

@@ -1,7 +1,7 @@
 /**
- * The reserve above the memory limit (docs/formats.md, "Logical size, and the memory limit"). It keeps the way out of a
- * full memory open: a client needs a session to delete a key, a job may need a lock, and a worker has to record what it
- * takes from a queue. The kernel has the same rules (assembly/apply/operations/records.ts).
+ * The reserve above the memory limit (docs/internals/formats.md, "Logical size, and the memory limit"). It keeps the
+ * way out of a full memory open: a client needs a session to delete a key, a job may need a lock, and a worker has to
+ * record what it takes from a queue. The kernel has the same rules (assembly/apply/operations/records.ts).
  */
 import { EXCESS_KEY, numberOf } from './config.js';
 

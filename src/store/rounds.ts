@@ -1,6 +1,6 @@
 /**
- * Rounds: entries in which the leader logs what it has executed (docs/formats.md, "Payload of a round"). The leader
- * writes one with `RoundWriter`; the nodes that were asked find their replies with `readRound`.
+ * Rounds: entries in which the leader logs what it has executed (docs/internals/formats.md, "Payload of a round"). The
+ * leader writes one with `RoundWriter`; the nodes that were asked find their replies with `readRound`.
  *
  * A round that is too large for an entry is a *chain*: it states the number of *pieces* that follow it. A piece is a
  * round with nothing but effects. Its base is 0, so it has no effect outside a chain.
@@ -460,7 +460,7 @@ export class EffectReader {
   }
 }
 
-/** Whether a round's record follows the rules of docs/formats.md, "Payload of a round". */
+/** Whether a round's record follows the rules of docs/internals/formats.md, "Payload of a round". */
 export function isWellFormed(record: Uint8Array, version = CACHE_VERSION): boolean {
   const round = readRound(record);
   if (round === undefined || (round.pieces > 0 && version < LARGE_VERSION)) return false;

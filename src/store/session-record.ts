@@ -1,5 +1,5 @@
 /**
- * The record of a session, as a Latin-1 string: which sequences have been answered, and how (docs/formats.md,
+ * The record of a session, as a Latin-1 string: which sequences have been answered, and how (docs/internals/formats.md,
  * "Sessions"). The leader decides the SEQs of a round with `repliedTo` and `withReply`, and the twin those of data
  * entries. assembly/apply/operations/sessions.ts explains the reasons for the rules.
  *

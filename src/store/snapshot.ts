@@ -4,8 +4,8 @@
  * ## Concept
  *
  * A snapshot is the state of a store at one published revision: all users' and system records, in chunks of whole
- * entries (layout: docs/formats.md, "Snapshot"), and a `SnapshotState` of the same moment. A store accepts writes while
- * it writes a snapshot:
+ * entries (layout: docs/internals/formats.md, "Snapshot"), and a `SnapshotState` of the same moment. A store accepts
+ * writes while it writes a snapshot:
  *
  *     snapshotBegin → snapshotNext* → snapshotEnd          every record once, in no particular order
  *     loadBegin → loadChunk* → loadEnd                     into either kind of store
@@ -86,7 +86,7 @@ export interface Snapshots {
   loadEnd(state: SnapshotState): 'ok' | LoadFailure;
 }
 
-/** Offsets in an entry of a chunk: docs/formats.md, "Snapshot". */
+/** Offsets in an entry of a chunk: docs/internals/formats.md, "Snapshot". */
 export const SnapshotEntry = { keyLength: 0, valueLength: 4, revision: 8, deadline: 16, data: 24 } as const;
 /** The word at `keyLength` also has the record's kind (collections.ts): its bit 0 in bit 31, the others from bit 25. */
 export const keyWord = (keyLength: number, kind: number): number =>

@@ -89,7 +89,7 @@
  * is absent for every read, check and count. One of the next entries removes it; until then only `logicalBytes` and
  * `stateHash` include it.
  *
- * docs/formats.md defines the layouts of entries, logical sizes and the state hash.
+ * docs/internals/formats.md defines the layouts of entries, logical sizes and the state hash.
  */
 
 import { HEADER_BYTES } from '../format/format.js';
@@ -107,17 +107,20 @@ import type { Tally } from './tally.js';
 /** Largest record, header and payload, in bytes: every store can stage it, so no store seals a larger one. */
 export const MAX_RECORD_BYTES = 33_554_432 - 4_096;
 
-/** Whether a sealed data entry holds any command (docs/formats.md, "Payload of a data entry"). */
+/** Whether a sealed data entry holds any command (docs/internals/formats.md, "Payload of a data entry"). */
 export function hasCommands(record: Uint8Array): boolean {
   return record.length > HEADER_BYTES + 40;
 }
 
-/** The key of an origin's system record (docs/formats.md, "System records"), in the form that `Store.system` takes. */
+/**
+ * The key of an origin's system record (docs/internals/formats.md, "System records"), in the form that `Store.system`
+ * takes.
+ */
 export function originKey(identity: Uint8Array): string {
   return `o${Buffer.from(identity).toString('latin1')}`;
 }
 
-/** The logical size of a record in bytes (docs/formats.md, "Logical size, and the memory limit"). */
+/** The logical size of a record in bytes (docs/internals/formats.md, "Logical size, and the memory limit"). */
 export function logicalSize(keyLength: number, valueLength: number): number {
   const bytes = 40 + keyLength + valueLength;
   if (bytes <= 512) return ((bytes + 15) & ~15) + 16;

@@ -115,7 +115,7 @@ async function makeTarball(): Promise<string> {
 
 /** The links in the pages of an installed package that lead to no file. */
 function brokenLinks(installed: string): string[] {
-  const docs = readdirSync(join(installed, 'docs'))
+  const docs = readdirSync(join(installed, 'docs'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.md'))
     .map((name) => join('docs', name));
   return ['README.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', ...docs].flatMap((page) =>

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type Build, builds, TestKernel } from './support.js';
 
-/** Class sizes up to 32 KiB, from docs/formats.md, "Logical size". */
+/** Class sizes up to 32 KiB, from docs/internals/formats.md, "Logical size". */
 function classSize(n: number): number {
   const step = n <= 512 ? 16 : n > 32_768 ? 65_536 : 2 ** Math.floor(Math.log2(n - 1)) / 8;
   return Math.ceil(n / step) * step;

@@ -388,7 +388,7 @@ export function contents(chunks: readonly Uint8Array[]): Map<string, string> {
   return found;
 }
 
-/** The state hash of one record, from docs/formats.md alone. */
+/** The state hash of one record, from docs/internals/formats.md alone. */
 export function stateHash(key: string, value: string, revision: bigint, system: boolean, deadline = 0n): bigint {
   const [p1, p2, p3, p4, p5] = [0x9e3779b1, 0x85ebca77, 0xc2b2ae3d, 0x27d4eb2f, 0x165667b1];
   const rotl = (x: number, n: number) => ((x << n) | (x >>> (32 - n))) >>> 0;
@@ -416,7 +416,7 @@ export function stateHash(key: string, value: string, revision: bigint, system: 
   return (BigInt(hi) << 32n) | BigInt(lo);
 }
 
-/** Logical size of a record, from docs/formats.md alone. */
+/** Logical size of a record, from docs/internals/formats.md alone. */
 export function logicalSize(key: string, value: string): number {
   const n = 40 + key.length + value.length;
   const up = (step: number) => Math.ceil(n / step) * step;

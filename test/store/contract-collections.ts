@@ -1,4 +1,4 @@
-/** Types, pages, splices and trash (docs/formats.md, "Collections"). */
+/** Types, pages, splices and trash (docs/internals/formats.md, "Collections"). */
 import { describe, expect, it } from 'vitest';
 import { noPages, pageKey, trashEndKey, trashId, ValueType } from '../../src/store/collections.js';
 import { type Effect, LARGE_VERSION } from '../../src/store/rounds.js';

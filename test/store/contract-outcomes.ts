@@ -38,7 +38,7 @@ function sealTests(make: MakeHarness): void {
     expect(h.sealEntry()).toBeUndefined();
   });
 
-  test('a sealed entry is what docs/formats.md draws', () => {
+  test('a sealed entry is what docs/internals/formats.md draws', () => {
     const h = make({ identity: new Uint8Array(16).fill(99), starts: 1, nonce: 5 });
     h.feed(h.open(), 'SET abc "d\\ne"\nSET a b NX\nSET a b XX\n');
     h.ingest();

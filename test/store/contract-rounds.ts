@@ -1,4 +1,4 @@
-/** Rounds, batches and the executor's reads (docs/formats.md, "Payload of a round"). */
+/** Rounds, batches and the executor's reads (docs/internals/formats.md, "Payload of a round"). */
 import { describe, expect, it } from 'vitest';
 import { HEADER_BYTES } from '../../src/format/format.js';
 import { messages } from '../../src/protocol/commands.js';

@@ -79,7 +79,7 @@ export function snapshotContract(make: MakeHarness): void {
 }
 
 function writeTests(make: MakeHarness): void {
-  test('an entry is what docs/formats.md draws', () => {
+  test('an entry is what docs/internals/formats.md draws', () => {
     const h = make();
     h.commitPayload(dataPayload(peer, 1, 2, set('abc', 'de'), setFor('', '', 2 ** 40)));
     h.applyAll();

@@ -1,6 +1,6 @@
 /**
- * What every store must do, byte for byte: store.ts and docs/formats.md as tests. The same suite runs on every store, so a
- * difference between two of them cannot hide.
+ * What every store must do, byte for byte: store.ts and docs/internals/formats.md as tests. The same suite runs on
+ * every store, so a difference between two of them cannot hide.
  */
 import { describe } from 'vitest';
 import type { Store, StoreOptions } from '../../src/store/store.js';

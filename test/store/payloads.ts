@@ -1,5 +1,5 @@
 /**
- * Payloads of entries as any peer could send them, and a second reading of docs/formats.md, that shares
+ * Payloads of entries as any peer could send them, and a second reading of docs/internals/formats.md, that shares
  * nothing with the stores: logical sizes and the state hash.
  */
 import { bytesOf } from './harness.js';
@@ -87,7 +87,7 @@ export interface Range {
   readonly number?: number;
 }
 
-/** A RANGE (docs/formats.md, "Ranges"). */
+/** A RANGE (docs/internals/formats.md, "Ranges"). */
 export function range({ from, to, keys, values = false, seed = 0x1234_5678_9abcn, number = keys.length }: Range) {
   const hashes = keys.map(({ key, revision = 0 }) =>
     referenceHash({
@@ -154,7 +154,7 @@ export function u64(value: bigint): Uint8Array {
   return u32(Number(value & 0xffff_ffffn), Number(value >> 32n));
 }
 
-/** docs/formats.md, "Logical size, and the memory limit". */
+/** docs/internals/formats.md, "Logical size, and the memory limit". */
 export function referenceSize(keyLength: number, valueLength: number): number {
   const n = 40 + keyLength + valueLength;
   let step = 16;
@@ -183,7 +183,7 @@ export interface ReferenceRecord {
   readonly deadline?: number;
 }
 
-/** docs/formats.md, "State hash": of one record. */
+/** docs/internals/formats.md, "State hash": of one record. */
 export function referenceHash(record: ReferenceRecord): bigint {
   const { key, value, revision, system = false, kind = system ? 1 : 0, deadline = 0 } = record;
   const filled = Buffer.allocUnsafe(Math.ceil((key.length + value.length) / 16) * 16 + 16).fill(0);

@@ -1,4 +1,4 @@
-/** Seeded random steps (docs/formats.md, "Steps"), all of them well-formed. */
+/** Seeded random steps (docs/internals/formats.md, "Steps"), all of them well-formed. */
 import type { Dice } from './dice.js';
 import { joinAll } from './payloads.js';
 import {

@@ -28,7 +28,7 @@ export function load(store: Store, { state, chunks }: Taken): 'ok' | LoadFailure
   return store.loadEnd(state);
 }
 
-/** The records of chunks, from docs/formats.md alone. Throws when a chunk does not end with an entry. */
+/** The records of chunks, from docs/internals/formats.md alone. Throws when a chunk does not end with an entry. */
 export function recordsIn(chunks: readonly Uint8Array[]): ReferenceRecord[] {
   return chunks.flatMap((chunk) => {
     const records: ReferenceRecord[] = [];
@@ -69,7 +69,7 @@ export function logicalBytesOf(records: readonly ReferenceRecord[]): number {
   return records.reduce((sum, { key, value }) => sum + referenceSize(key.length, value.length), 0);
 }
 
-/** An entry as docs/formats.md draws it. */
+/** An entry as docs/internals/formats.md draws it. */
 export function entry(key: string, value: string, revision: number, system = false, deadline = 0): Uint8Array {
   const bytes = Buffer.alloc(24 + Math.ceil((key.length + value.length) / 4) * 4);
   bytes.writeUInt32LE(key.length + (system ? 0x8000_0000 : 0), 0);

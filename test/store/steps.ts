@@ -1,4 +1,7 @@
-/** STEPs as any peer could send them (docs/formats.md, "Steps"). Like payloads.ts, this shares nothing with the stores. */
+/**
+ * STEPs as any peer could send them (docs/internals/formats.md, "Steps"). Like payloads.ts, this shares nothing with
+ * the stores.
+ */
 import { bytesOf } from './harness.js';
 import { join, joinAll, operation, u32, u64 } from './payloads.js';
 

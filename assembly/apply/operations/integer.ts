@@ -1,4 +1,4 @@
-/** Integers as text (docs/protocol.md, "Lines and words"): canonical, within 64 bits. */
+/** Integers as text (docs/internals/protocol.md, "Lines and words"): canonical, within 64 bits. */
 
 /** Whether the text is `0`, or an optional `-`, a digit from 1 to 9 and more digits, and its value fits in 64 bits. */
 export function isInteger(p: u32, n: u32): bool {

@@ -1,5 +1,6 @@
 /**
- * RANGE in a COMMIT: whether the keys of a range are still those that the transaction saw (docs/formats.md, "Ranges").
+ * RANGE in a COMMIT: whether the keys of a range are still those that the transaction saw (docs/internals/formats.md,
+ * "Ranges").
  */
 import { HEAD, RANGE_HEAD, RANGE_NUMBER, RANGE_REVISIONS } from '../validate';
 import { Op } from '../../format';

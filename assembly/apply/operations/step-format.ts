@@ -1,12 +1,15 @@
 /**
- * The format of a STEP (docs/formats.md, "Steps"): its fields, and whether it is well-formed.
+ * The format of a STEP (docs/internals/formats.md, "Steps"): its fields, and whether it is well-formed.
  *
  * The value holds the operand of the condition on the value, followed by the data of the effect on the value.
  */
 import { pad4 } from '../../memory/memory';
 import { Condition, DeadlineCondition, DeadlineEffect, Effect, OpFlag, Outcome } from '../../format';
 
-/** The head of an operation (docs/formats.md, "Operation"). Key, value and pad4 follow; with TIME, an i64 of ms. */
+/**
+ * The head of an operation (docs/internals/formats.md, "Operation"). Key, value and pad4 follow; with TIME, an i64 of
+ * ms.
+ */
 @unmanaged
 export class Operation {
   code: u8;

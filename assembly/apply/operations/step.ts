@@ -1,6 +1,6 @@
 /**
- * Decides what a STEP makes of its key (docs/formats.md, "Steps"), and builds the new record. It writes nothing to the
- * table: `operate.ts` does that for a single STEP, and `list.ts` for the steps of a COMMIT.
+ * Decides what a STEP makes of its key (docs/internals/formats.md, "Steps"), and builds the new record. It writes
+ * nothing to the table: `operate.ts` does that for a single STEP, and `list.ts` for the steps of a COMMIT.
  *
  * Carried bytes are those of new values that the entry does not contain, and those of values that outcomes hold. An
  * entry may carry MAX_CARRIED, which bounds the memory that it needs (validate.ts). Of a large string only the head

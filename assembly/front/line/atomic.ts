@@ -1,6 +1,6 @@
 /**
  * ATOMIC: conditions, then effects. Each clause becomes a STEP, and together they are the one step of a COMMIT with the
- * flag ATOMIC (docs/formats.md, "Steps").
+ * flag ATOMIC (docs/internals/formats.md, "Steps").
  *
  * The first pass over the words checks and measures them, and the second encodes them. src/protocol/permissions.ts
  * splits the words into clauses too, and must agree with `clauseOf`.

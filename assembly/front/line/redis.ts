@@ -1,6 +1,6 @@
 /**
  * Commands of the Redis table on the line protocol (src/protocol/line-commands.ts). The front checks them in the order
- * of docs/protocol.md and hands them to the host, which answers in one line. Causes are as in commands.ts.
+ * of docs/internals/protocol.md and hands them to the host, which answers in one line. Causes are as in commands.ts.
  */
 import { Cause, Connection, connIdle, connSlot, Flag } from '../conn';
 import { front } from '../front';

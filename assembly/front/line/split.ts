@@ -1,5 +1,6 @@
 /**
- * The splitter of the line protocol: splits a line into the words of a command (docs/protocol.md, "Lines and words").
+ * The splitter of the line protocol: splits a line into the words of a command (docs/internals/protocol.md, "Lines and
+ * words").
  *
  * A word without escapes stays where it is. The escapes of other words are resolved into a buffer (`textSpace`), so the
  * line itself does not change, and can be split again when its command has to wait.

@@ -1,6 +1,6 @@
 /**
- * Encodes the writes of RESP commands as STEPs (docs/formats.md, "Steps"). A command describes its step here, and then
- * sends it: into the open entry, or, between MULTI and EXEC, into the connection's queue (multi.ts).
+ * Encodes the writes of RESP commands as STEPs (docs/internals/formats.md, "Steps"). A command describes its step here,
+ * and then sends it: into the open entry, or, between MULTI and EXEC, into the connection's queue (multi.ts).
  */
 import { keyError, tooLong } from '../input/arguments';
 import { Cause, Connection } from '../conn';

@@ -1,4 +1,4 @@
-/** The line protocol (docs/protocol.md) for the load generator: each reply is a line. */
+/** The line protocol (docs/internals/protocol.md) for the load generator: each reply is a line. */
 import type { Talk, TalkHost } from './talk.js';
 
 const NEWLINE = 10;

@@ -410,6 +410,6 @@ function setOf({ key, value, expiresMs }: Item): string {
   return `SET ${quoted(key)} ${quoted(value)}${lifetime}`;
 }
 
-/** Between quotes only three bytes need an escape (docs/protocol.md). */
+/** Between quotes only three bytes need an escape (docs/internals/protocol.md). */
 const quoted = (word: string): string =>
   `"${word.replace(/["\\\n]/g, (byte) => (byte === '\n' ? '\\n' : `\\${byte}`))}"`;

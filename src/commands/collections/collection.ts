@@ -1,6 +1,6 @@
 /**
  * A hash, list, set, sorted set or stream, opened for one command: two trees and a few more bytes. The head has the
- * roots of the trees, so a small collection is one record (docs/formats.md, "Pages of collections").
+ * roots of the trees, so a small collection is one record (docs/internals/formats.md, "Pages of collections").
  *
  * Invariant: nothing reaches the keyspace before `save`. A key has one open Collection at a time.
  */

@@ -1,6 +1,6 @@
 /**
- * The bytes of a page (docs/formats.md, "Pages of collections"): entries, one after the other, and nothing else. So an
- * edit changes one region of the page, and a round logs only that region.
+ * The bytes of a page (docs/internals/formats.md, "Pages of collections"): entries, one after the other, and nothing
+ * else. So an edit changes one region of the page, and a round logs only that region.
  *
  * An entry is the length bytes of its key and its value, and then both. A large key or value is in a page of its own,
  * or in a sequence of pages, and the entry has a reference to that.

@@ -1,7 +1,7 @@
 /**
  * Frees the pages of collections that were deleted, replaced or have expired. The store has put their heads into a
- * queue (docs/formats.md, "Collections"), and the leader empties it, one bounded step in each round. A subtree that a
- * trim has cut off is in the same queue, with a head of its own.
+ * queue (docs/internals/formats.md, "Collections"), and the leader empties it, one bounded step in each round. A
+ * subtree that a trim has cut off is in the same queue, with a head of its own.
  *
  * Invariant: after each step, a record of the queue is a whole head of what is left. So any later leader can go on.
  */

@@ -1,4 +1,6 @@
-/** Encodes a reply as one line of the line protocol (docs/protocol.md, "Commands of Redis"). Text is Latin-1. */
+/**
+ * Encodes a reply as one line of the line protocol (docs/internals/protocol.md, "Commands of Redis"). Text is Latin-1.
+ */
 
 import { quote } from '../../format/quote.js';
 import { messageNames, messages } from '../../protocol/commands.js';

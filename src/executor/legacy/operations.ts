@@ -1,6 +1,6 @@
 /**
- * The end of an optimistic run as a COMMIT that members of data version 5 can apply (docs/formats.md, "Body of a
- * COMMIT"). Only a COMMIT of steps has exact deadlines and a wipe, and only the other kind has ranges.
+ * The end of an optimistic run as a COMMIT that members of data version 5 can apply (docs/internals/formats.md, "Body
+ * of a COMMIT"). Only a COMMIT of steps has exact deadlines and a wipe, and only the other kind has ranges.
  */
 
 import { DeadlineEffect, Effect, HEAD_BYTES, MAX_TTL_MS, Op, OpFlag, pad4, TTL_BYTES } from '../../format/format.js';

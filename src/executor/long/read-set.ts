@@ -1,7 +1,8 @@
 /**
  * What an optimistic run has read, and whether that is still true. A key's revision stands for its value and its
  * deadline. A page of a listing stands for all keys between its bounds, by their number and the sum of their hashes, as
- * in a RANGE of a COMMIT (docs/formats.md, "Ranges"). If it was listed for a pattern, only matching keys count.
+ * in a RANGE of a COMMIT (docs/internals/formats.md, "Ranges"). If it was listed for a pattern, only matching keys
+ * count.
  */
 
 import type { Keyspace, Source, Stored } from '../../commands/keyspace.js';
@@ -50,7 +51,7 @@ export interface Reads extends Pick<Encoded, 'absentPages' | 'ranges' | 'count'>
   readonly checks: readonly Check[];
 }
 
-/** As for any transaction (docs/formats.md, "What makes an entry malformed"). */
+/** As for any transaction (docs/internals/formats.md, "What makes an entry malformed"). */
 export const maxListedKeys = 1_000_000;
 export const listedTooMany = new Failure(
   `ERR a script or EXEC that writes can list ${maxListedKeys} keys; nothing was done`,

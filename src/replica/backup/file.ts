@@ -16,8 +16,8 @@
  *  4  u32  length of the body
  *  8  u32  CRC32C of the bodies of all frames up to and including this one
  * 12  u32  CRC32C of bytes 0 … 11
- * 16  body. Header: `BackupHeader` as JSON. Records: whole entries of a snapshot (docs/formats.md). End: empty
- * ```
+ * 16  body. Header: `BackupHeader` as JSON. Records: whole entries of a snapshot (docs/internals/formats.md). End:
+ * empty ```
  *
  * Invariants: a reader returns no byte that it has not verified. The CRC of the bodies runs through the file, so a
  * frame that is missing, repeated, moved or from another backup is detected. Only the end frame completes a backup.

@@ -1,5 +1,6 @@
 /**
- * A snapshot of a store with other system records, at a later revision and log time (docs/formats.md, "Snapshot").
+ * A snapshot of a store with other system records, at a later revision and log time (docs/internals/formats.md,
+ * "Snapshot").
  *
  * A load checks keys, logical bytes and state hash against the records, and a snapshot file names them before its
  * content. So the store is read twice: once to compute them, and once for the content.

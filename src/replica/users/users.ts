@@ -156,8 +156,8 @@ export class Users {
   }
 
   /**
-   * The number that stands for a user in the sessions that it owns (docs/formats.md, "Sessions"). 0: the sessions have
-   * no owner, because any client can act as this user.
+   * The number that stands for a user in the sessions that it owns (docs/internals/formats.md, "Sessions"). 0: the
+   * sessions have no owner, because any client can act as this user.
    */
   sessionOwner({ user }: Identity): number {
     if (user === DEFAULT_USER ? this.find(user)?.isOpen : user === LOCAL_USER && this.isOpen) return 0;

@@ -55,7 +55,7 @@ const VALIDATIONS_A_UNIT = 16;
 const CHECKPOINT_ENTRIES = 1_024;
 /**
  * An entry stops removing expired records after this many records, or once their keys have this many bytes
- * (docs/formats.md, "Expiry").
+ * (docs/internals/formats.md, "Expiry").
  */
 const MAX_REMOVED = 1_024;
 const MAX_REMOVED_BYTES = 1_048_576;
@@ -344,8 +344,8 @@ export class Applier {
   }
 
   /**
-   * Whether an entry with these sequences takes effect (docs/formats.md, "System records"), provided that it `may`. If
-   * so, writes the records of their origins.
+   * Whether an entry with these sequences takes effect (docs/internals/formats.md, "System records"), provided that it
+   * `may`. If so, writes the records of their origins.
    */
   private admit(batches: readonly Batch[], may: boolean): boolean {
     const records = new Map<string, Buffer>();
@@ -460,7 +460,7 @@ export class Applier {
     const at = operations.view.load(bytes);
     this.validation.start(at, at + bytes.length, -1, Number.POSITIVE_INFINITY, true);
     if (this.validation.step(Number.MAX_SAFE_INTEGER) !== true) {
-      throw new Error('store: run takes well-formed operations, see docs/formats.md');
+      throw new Error('store: run takes well-formed operations, see docs/internals/formats.md');
     }
     const { commands, checked } = operations;
     table.retain = table.pinned;

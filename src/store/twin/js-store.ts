@@ -1,6 +1,6 @@
 /**
  * The store in plain TypeScript over `Map`. It is the twin of the kernel: both produce the same bytes (store.ts,
- * docs/formats.md).
+ * docs/internals/formats.md).
  *
  * ## Concept
  *

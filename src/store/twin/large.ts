@@ -1,4 +1,4 @@
-/** Reads large strings (docs/formats.md, "Large strings"), as assembly/table/large.ts does. */
+/** Reads large strings (docs/internals/formats.md, "Large strings"), as assembly/table/large.ts does. */
 import { ID_BYTES, noPages, pageKey, ValueType } from '../collections.js';
 import type { Found } from '../store.js';
 import type { Table } from './table.js';

@@ -1,4 +1,4 @@
-/** RANGE in a COMMIT: whether the keys of a range are still the same (docs/formats.md, "Ranges"). */
+/** RANGE in a COMMIT: whether the keys of a range are still the same (docs/internals/formats.md, "Ranges"). */
 import { allocate } from '../../format/latin1.js';
 import { HashSum, StateHasher } from '../../format/state-hash.js';
 import type { EntryView } from './entry-view.js';

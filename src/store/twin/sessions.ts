@@ -1,5 +1,5 @@
 /**
- * Session records: which sequences have been answered, and how (docs/formats.md, "System records").
+ * Session records: which sequences have been answered, and how (docs/internals/formats.md, "System records").
  * assembly/apply/operations/sessions.ts explains the reasons for the rules.
  */
 

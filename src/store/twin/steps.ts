@@ -1,7 +1,7 @@
 /**
- * STEPs, the general write operation (docs/formats.md, "Steps"). `Steps` carries out those of one command and collects
- * the new states of their keys. The caller then judges the command against the memory limit, and writes all new states
- * or none.
+ * STEPs, the general write operation (docs/internals/formats.md, "Steps"). `Steps` carries out those of one command and
+ * collects the new states of their keys. The caller then judges the command against the memory limit, and writes all
+ * new states or none.
  */
 
 import {

@@ -1,4 +1,6 @@
-/** System records (docs/formats.md, "System records"). They are in a table beside that of the users' records. */
+/**
+ * System records (docs/internals/formats.md, "System records"). They are in a table beside that of the users' records.
+ */
 import type { Found } from '../store.js';
 import type { Table } from './table.js';
 

@@ -1,6 +1,6 @@
 /**
- * Splits lines into words, looks up commands and parses integers (docs/protocol.md). A string holds bytes, one Latin-1
- * character each.
+ * Splits lines into words, looks up commands and parses integers (docs/internals/protocol.md). A string holds bytes,
+ * one Latin-1 character each.
  */
 import { quote } from '../../format/quote.js';
 import type { Command, MessageName } from '../../protocol/commands.js';

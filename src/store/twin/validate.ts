@@ -1,4 +1,6 @@
-/** Whether the operations of a data entry are well-formed: docs/formats.md, "What makes an entry malformed". */
+/**
+ * Whether the operations of a data entry are well-formed: docs/internals/formats.md, "What makes an entry malformed".
+ */
 
 import {
   Condition,

@@ -1,4 +1,7 @@
-/** Reads a collection by docs/formats.md, "Pages of collections", without its code, and asserts every invariant. */
+/**
+ * Reads a collection by docs/internals/formats.md, "Pages of collections", without its code, and asserts every
+ * invariant.
+ */
 import assert from 'node:assert/strict';
 import type { TreeItem } from '../../../src/commands/collections/tree.js';
 import { noPages, pageKey } from '../../../src/store/collections.js';

@@ -129,7 +129,7 @@ describe('the table', () => {
     expect(() => model.table.unpin(0)).toThrow(/not pinned/);
   });
 
-  test('logical sizes are those of docs/formats.md', () => {
+  test('logical sizes are those of docs/internals/formats.md', () => {
     for (let n = 0; n < 70_000; n += 1 + (n >> 6)) expect(logicalSize(3, n)).toBe(referenceSize(3, n));
     for (const n of [469, 470, 981, 982, 32_725, 32_726, 65_493, 65_494, 2 ** 31, 2 ** 32]) {
       expect(logicalSize(3, n)).toBe(referenceSize(3, n));
