@@ -16,7 +16,7 @@ export const distBuilds = ['program', 'commonjs', 'page'];
 export const packageBuilds = [...distBuilds, 'release'];
 
 /** The tables of commands, messages and operations, and the modules that scripts/numbers.mjs generates from them. */
-const families = ['bits', 'hashes', 'lists', 'others', 'sets', 'sorted-sets', 'streams'].map(
+const families = ['bits', 'geo', 'hashes', 'lists', 'others', 'sets', 'sorted-sets', 'streams'].map(
   (name) => `redis-rows/${name}`,
 );
 const commandTables = ['commands', 'redis-commands', 'redis-keys', 'redis-row', 'resp', ...families].map(

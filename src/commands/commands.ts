@@ -13,6 +13,7 @@ import { type Family, maxKeyBytes } from './arguments.js';
 import { bitCommands } from './bits.js';
 import { blockingCommands } from './blocking.js';
 import { databaseCommands } from './database.js';
+import { geoCommands } from './geo/geo.js';
 import { hashCommands } from './hashes.js';
 import { hyperLogLogCommands } from './hyperloglog.js';
 import { keyCommands } from './keys.js';
@@ -39,6 +40,7 @@ const functions: Family = {
   ...listCommands,
   ...setCommands,
   ...sortedSetCommands,
+  ...geoCommands,
   ...streamCommands,
   ...sortCommands,
   ...keyCommands,

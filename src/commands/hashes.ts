@@ -10,7 +10,7 @@ import { ValueType } from '../store/collections.js';
 import { type Family, integerOf, notInteger } from './arguments.js';
 import { type Collection, open } from './collections/collection.js';
 import { minBulkItems, type TreeItem } from './collections/tree.js';
-import { collect, ReplyLimit, randomEntry, sample, sampleOf, scanPage } from './elements.js';
+import { collect, integer, ReplyLimit, randomEntry, sample, sampleOf, scanPage } from './elements.js';
 import type { Keyspace } from './keyspace.js';
 import { add, format, isFiniteNumber, longestText, parse } from './numbers/long-double.js';
 import { Failure, Fields, ok, Pairs, type Reply } from './replies/reply.js';
@@ -93,6 +93,21 @@ function hdel(keyspace: Keyspace, args: readonly string[]): Reply {
   return removed;
 }
 
+const badFieldCount = new Failure('ERR Number of fields must be a positive integer');
+
+function hgetdel(keyspace: Keyspace, [, key, keyword, count, ...fields]: readonly string[]): Reply {
+  const hash = openHash(keyspace, key!);
+  if (keyword!.toUpperCase() !== 'FIELDS')
+    return new Failure('ERR Mandatory argument FIELDS is missing or not at the right position');
+  if (integer(count!, badFieldCount, 1) !== fields.length)
+    return new Failure('ERR The `numfields` parameter must match the number of arguments');
+  // A reply that is too long must be refused before any field goes.
+  const values = valuesOf(hash, fields);
+  const reply = fields.map((field, i) => (remove(hash, field) ? values[i]! : null));
+  hash.save();
+  return reply;
+}
+
 /** The value to increment. One that is too long for a number is not read, and gives the empty text. */
 const numberText = ({ main }: Collection, field: string): string =>
   (main.lengthOf(field) ?? 0) > longestText ? '' : (main.get(field) ?? '0');
@@ -129,10 +144,9 @@ function hincrbyfloat(keyspace: Keyspace, [, key, field, word]: readonly string[
 
 // Reading
 
-function hmget(keyspace: Keyspace, args: readonly string[]): Reply {
-  const { main } = openHash(keyspace, args[1]!);
+function valuesOf({ main }: Collection, fields: readonly string[]): Reply[] {
   const limit = new ReplyLimit('ask for fewer fields, or use HSCAN');
-  return args.slice(2).map((field) => {
+  return fields.map((field) => {
     const value = main.get(field);
     return value === undefined ? null : limit.add(value);
   });
@@ -161,11 +175,17 @@ function hrandfield(keyspace: Keyspace, args: readonly string[]): Reply {
 }
 
 function hscan(keyspace: Keyspace, args: readonly string[]): Reply {
-  return scanPage(keyspace, args, () => {
+  // The other options are pairs, and a pattern may be the word NOVALUES.
+  const common = args.slice(0, 3);
+  for (const word of args.slice(3)) if (common.length % 2 === 0 || !/^novalues$/i.test(word)) common.push(word);
+  const hasValues = common.length === args.length;
+  return scanPage(keyspace, common, () => {
     const { main, meta } = openHash(keyspace, args[1]!);
     const show = (entries: TreeItem[]) => {
       const placed = entries.map((entry) => ({ entry, place: meta ? meta.charCodeAt(main.rank(entry.key)) : 0 }));
-      return placed.sort((a, b) => a.place - b.place).flatMap(({ entry }) => [entry.key, entry.value]);
+      return placed
+        .sort((a, b) => a.place - b.place)
+        .flatMap(({ entry }) => (hasValues ? [entry.key, entry.value] : entry.key));
     };
     return { tree: main, maxWhole: maxOrdered, show };
   });
@@ -176,13 +196,14 @@ export const hashCommands: Family = {
   hmset,
   hsetnx,
   hdel,
+  hgetdel,
   hincrby,
   hincrbyfloat,
   hget: (keyspace, args) => fieldAt(keyspace, args) ?? null,
   hexists: (keyspace, args) => (lengthAt(keyspace, args) === undefined ? 0 : 1),
   hstrlen: (keyspace, args) => lengthAt(keyspace, args) ?? 0,
   hlen: (keyspace, args) => openHash(keyspace, args[1]!).main.size,
-  hmget,
+  hmget: (keyspace, args) => valuesOf(openHash(keyspace, args[1]!), args.slice(2)),
   hgetall: (keyspace, args) => new Fields(all(keyspace, args[1]!, showPair)),
   hkeys: (keyspace, args) => all(keyspace, args[1]!, showField),
   hvals: (keyspace, args) => all(keyspace, args[1]!, showValue),

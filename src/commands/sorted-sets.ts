@@ -30,7 +30,7 @@ import {
 import type { Keyspace } from './keyspace.js';
 import { endOf } from './listing/scan.js';
 import { boundOf, SCORE_BYTES, scoreBytes, scoreIn, scoreOf, showScore } from './numbers/scores.js';
-import { double, Failure, Pairs, type Reply, type Typed } from './replies/reply.js';
+import { double, Failure, nullArray, Pairs, type Reply, type Typed } from './replies/reply.js';
 import {
   type Aggregate,
   addMember,
@@ -45,8 +45,9 @@ import {
   union,
   zeroIfNaN,
 } from './sets.js';
+import { wrongNumber } from './table/lookup.js';
 
-const openSorted = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.zset);
+export const openSorted = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.zset);
 
 // An entry of either tree: only those of the side tree have a value.
 const memberIn = ({ key, value }: TreeItem): string => (value === '' ? key.slice(SCORE_BYTES) : key);
@@ -64,7 +65,7 @@ const showPair = (entry: TreeItem, limit: ReplyLimit): Scored => [
 const scoreReply = (bytes: string | undefined): Reply =>
   bytes === undefined ? null : double(showScore(scoreIn(bytes)));
 
-function score(word: string, failure: Failure): number {
+export function score(word: string, failure: Failure): number {
   const number = scoreOf(word);
   if (Number.isNaN(number)) throw failure;
   return number;
@@ -72,7 +73,7 @@ function score(word: string, failure: Failure): number {
 
 // Single members
 
-const notFloat = new Failure('ERR value is not a valid float');
+export const notFloat = new Failure('ERR value is not a valid float');
 const addOptions: ReadonlySet<string> = new Set(['NX', 'XX', 'GT', 'LT', 'CH', 'INCR']);
 
 /** The options of ZADD, and where its pairs begin. */
@@ -147,12 +148,16 @@ function zmscore(keyspace: Keyspace, args: readonly string[]): Reply {
 }
 
 function zrank(isReverse: boolean): Command {
-  return (keyspace, [, key, member]) => {
+  return (keyspace, [name, key, member, option, excess]) => {
+    if (excess !== undefined) return wrongNumber(name!);
+    const hasScore = option !== undefined;
+    if (hasScore && option.toUpperCase() !== 'WITHSCORE') return syntaxError;
     const { main, side } = openSorted(keyspace, key!);
     const bytes = side.get(member!);
-    if (bytes === undefined) return null;
-    const rank = main.rank(bytes + member);
-    return isReverse ? main.size - 1 - rank : rank;
+    if (bytes === undefined) return hasScore ? nullArray : null;
+    const below = main.rank(bytes + member);
+    const rank = isReverse ? main.size - 1 - below : below;
+    return hasScore ? [rank, scoreReply(bytes)] : rank;
   };
 }
 
@@ -376,7 +381,7 @@ function rankedKeys(result: Result): string[] {
 }
 
 /** Replaces a key with a result, and returns its size. */
-function store(keyspace: Keyspace, key: string, result: Result): number {
+export function store(keyspace: Keyspace, key: string, result: Result): number {
   const set = replace(keyspace, key, ValueType.zset);
   for (const ranked of rankedKeys(result)) set.main.set(ranked, '');
   for (const member of membersOf(result)) set.side.set(member, scoreBytes(result.get(member)!));

@@ -31,6 +31,7 @@ import { failed } from './forwarder.js';
 import { listings } from './listing/listing.js';
 import { type Replies, splitReplies } from './long/bulk.js';
 import { isStreamable, streamRead } from './long/streamed-read.js';
+import { NEWER_COMMANDS_VERSION, refusalOfNewer } from './newer-commands.js';
 import { pause } from './pause.js';
 import {
   blockedIn,
@@ -307,11 +308,26 @@ export class Dispatcher {
     const executor = this.#executor;
     const { freeSpace, users } = executor.replica;
     if (!executor.writePath.triesLocally && !freeSpace.refuses && !willWait && !run.tasks.every(onlyReads))
-      return executor.writePath.submit(run);
+      return this.#submit(run);
     const progress = await executor.reading.run(run, users.permissionsOf(run.identity));
     if (progress.stop !== 'writes' || progress.replies.length > 0) return progress;
     if (freeSpace.refuses === 'all') return failed({ ...run, tasks: run.tasks.slice(0, 1) }, failure('diskFull'));
-    return executor.writePath.submit(run);
+    return this.#submit(run);
+  }
+
+  /** Submits the calls before the first that the leader may lack. If that one only reads, this node runs it. */
+  #submit(run: Run & { readonly tasks: readonly Call[] }): Promise<Progress> | Progress {
+    const { writePath, reading, replica } = this.#executor;
+    const calls: readonly Call[] = run.tasks;
+    const at =
+      replica.versions.active < NEWER_COMMANDS_VERSION && !writePath.triesLocally
+        ? calls.findIndex(refusalOfNewer)
+        : -1;
+    if (at < 0) return writePath.submit(run);
+    const first = { ...run, tasks: calls.slice(0, Math.max(at, 1)) };
+    if (at > 0) return writePath.submit(first);
+    if (onlyReads(calls[0]!)) return reading.run(first, replica.users.permissionsOf(run.identity));
+    return failed(first, refusalOfNewer(calls[0]!)!);
   }
 
   #runLong(client: Client, call: Call): Promise<Result> {

@@ -4,7 +4,7 @@ import type { Machine } from './machine.js';
 import { BadArgument, digitsOf, LuaError, showNumber, toInteger, type Value } from './values.js';
 
 /** `%f`. JavaScript rounds halves up, not to the even digit, and shows large numbers with an exponent. */
-function fixed(n: number, places: number): string {
+export function fixed(n: number, places: number): string {
   if (n >= 1e21) return BigInt(n) + (0).toFixed(places).slice(1);
   const isHalf = (n * 2 ** (places + 1)) % 2 === 1;
   const down = isHalf ? n.toFixed(places + 1).replace(/\.?5$/, '') : '';

@@ -9,6 +9,7 @@
 import { allKeys, countedKeys, keyRange, oneKey, secondKey } from './redis-keys.js';
 import { cost, groupOf, help, type RedisCommand, sub } from './redis-row.js';
 import { bitRows } from './redis-rows/bits.js';
+import { geoRows } from './redis-rows/geo.js';
 import { hashRows } from './redis-rows/hashes.js';
 import { listRows } from './redis-rows/lists.js';
 import { otherRows } from './redis-rows/others.js';
@@ -264,10 +265,10 @@ const ofNode = [
   generic('move', 3, 'write fast', 'update')
     .keys(oneKey, 'RW access update')
     .with({ runs: 'executor' })
-    .docs('1.0.0', fixed, 'key db', 'Moves a key to another database'),
+    .docs('1.0.0', fixed, 'key db<integer>', 'Moves a key to another database'),
   server('swapdb', 3, 'write fast', 'flush')
     .with({ categories: ['keyspace', 'dangerous'], runs: 'executor' })
-    .docs('4.0.0', keys, 'index1 index2', 'Swaps the keys of two databases'),
+    .docs('4.0.0', keys, 'index1<integer> index2<integer>', 'Swaps the keys of two databases'),
   generic('keys', 2, 'readonly', 'find')
     .with({ categories: ['keyspace', 'dangerous'], runs: 'executor' })
     .tips('request_policy:all_shards nondeterministic_output_order')
@@ -511,6 +512,10 @@ const ofNode = [
     .with({ categories: ['connection'] })
     .tips('request_policy:all_shards response_policy:agg_min')
     .docs('3.0.0', fixed, 'numreplicas timeout', 'Answers at once: a majority has each acknowledged write'),
+  generic('waitaof', 4, 'noscript', 'connection')
+    .with({ categories: ['connection'] })
+    .tips('request_policy:all_shards response_policy:agg_min')
+    .docs('7.2.0', fixed, 'numlocal numreplicas timeout', 'Answers at once: acknowledged writes are on disks'),
   cluster('cluster', -2, 'stale', 'connection')
     .subcommands(
       sub('info', 2, 'stale')
@@ -566,7 +571,7 @@ const ofNode = [
   ),
 ];
 
-const ofFamilies = [hashRows, listRows, setRows, sortedSetRows, streamRows, bitRows, otherRows].flat();
+const ofFamilies = [hashRows, listRows, setRows, sortedSetRows, geoRows, streamRows, bitRows, otherRows].flat();
 
 export const redisCommands: readonly RedisCommand[] = [
   ...ofKernel.map((row, at) => ({ ...row, code: at + 1, runs: 'kernel' as const })),

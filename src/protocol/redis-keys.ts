@@ -16,6 +16,8 @@ export type KeyPlace =
   | { readonly kind: 'counted'; readonly first: number; readonly last: 0; readonly step: 1 }
   /** The first half of the words after STREAMS, which is word `first` at the earliest. */
   | { readonly kind: 'streams'; readonly first: number; readonly last: 0; readonly step: 1 }
+  /** GEORADIUS: the word after the last such option. The options begin at word `first`. */
+  | { readonly kind: 'STORE' | 'STOREDIST'; readonly first: number; readonly last: 0; readonly step: 1 }
   /** SORT: the word after the last STORE, and the keys that BY and GET make of the elements. */
   | { readonly kind: 'store' | 'patterns'; readonly first: 0; readonly last: 0; readonly step: 1 };
 
@@ -32,6 +34,7 @@ export const secondKey = keyRange(2, 2);
 export const allKeys = keyRange(1, -1);
 export const countedKeys = (first: number): KeyPlace => ({ kind: 'counted', first, last: 0, step: 1 });
 export const streamKeys = (first: number): KeyPlace => ({ kind: 'streams', first, last: 0, step: 1 });
+export const keyAfter = (kind: 'STORE' | 'STOREDIST', first: number): KeyPlace => ({ kind, first, last: 0, step: 1 });
 export const sortStore: KeyPlace = { kind: 'store', first: 0, last: 0, step: 1 };
 export const sortPatterns: KeyPlace = { kind: 'patterns', first: 0, last: 0, step: 1 };
 
@@ -50,6 +53,7 @@ export function isName<W>(reader: WordReader<W>, words: W, i: number, name: stri
 }
 
 const readOptions: Options = Object.entries({ COUNT: 1, BLOCK: 1, GROUP: 2 });
+const radiusOptions: Options = Object.entries({ COUNT: 1, STORE: 1, STOREDIST: 1 });
 const sortOptions: Options = Object.entries({ BY: 1, GET: 1, LIMIT: 2, STORE: 1 });
 
 /** The position after the option that begins at word `i`. */
@@ -70,6 +74,9 @@ export function firstKey<W>({ kind, first }: KeyPlace, reader: WordReader<W>, wo
   } else if (kind === 'store') {
     for (let i = 2; i + 1 < count; i = afterOption(reader, words, i, sortOptions))
       if (isName(reader, words, i, 'STORE')) found = i + 1;
+  } else if (kind !== 'patterns') {
+    for (let i = first; i + 1 < count; i = afterOption(reader, words, i, radiusOptions))
+      if (isName(reader, words, i, kind)) found = i + 1;
   }
   return found;
 }

@@ -27,8 +27,8 @@ export const MESSAGE_BYTES = 8;
 const NAME_BYTES = 8;
 /** Sizes of the table of RESP commands, as drawn in assembly/front/redis/names.ts. */
 const REDIS_HEADER = 8;
-const REDIS_BYTES = 40;
-const REDIS_NAME_BYTES = 16;
+const REDIS_BYTES = 48;
+const REDIS_NAME_BYTES = 24;
 
 /** Collects the texts that follow the tables. */
 class Texts {
@@ -135,14 +135,14 @@ function runOf(command: RedisCommand): number {
 
 function putRedisCommand(head: DataView, at: number, command: RedisCommand, texts: Texts): void {
   const { name, arity, code, subcommands } = command;
-  if (!/^[a-z_]{1,16}$/.test(name)) throw new Error(`text blob: ${name} is not 1 to 16 letters`);
+  if (!/^[a-z_]{1,24}$/.test(name)) throw new Error(`text blob: ${name} is not 1 to 24 letters`);
   for (let i = 0; i < REDIS_NAME_BYTES; i++) head.setUint8(at + i, name.charCodeAt(i) || 0);
-  head.setInt32(at + 16, arity, true);
-  head.setUint16(at + 20, code, true);
-  head.setUint8(at + 22, runOf(command));
-  head.setUint8(at + 23, subcommands.length > 0 ? 1 : 0);
+  head.setInt32(at + 24, arity, true);
+  head.setUint16(at + 28, code, true);
+  head.setUint8(at + 30, runOf(command));
+  head.setUint8(at + 31, subcommands.length > 0 ? 1 : 0);
   const onLine = redisOnLine.get(name);
   if (!onLine) return;
-  putText(head, at + 24, texts.add(usageError(onLine)));
-  putText(head, at + 32, texts.add(helpReply(onLine)));
+  putText(head, at + 32, texts.add(usageError(onLine)));
+  putText(head, at + 40, texts.add(helpReply(onLine)));
 }

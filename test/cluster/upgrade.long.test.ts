@@ -90,6 +90,18 @@ async function askNewCommands(node: NodePlace): Promise<void> {
   connection.close();
 }
 
+it('commands that a released leader lacks are refused, or read on the upgraded member', async () => {
+  const { started } = await startReleased('e03d795');
+  await upgrade(started, started.node(1));
+  await handOver(started, started.node(3));
+  const connection = new RespConnection(started.node(1).port);
+  const lines = ['ZADD g 1 m', 'GEOADD g 1 1 m', 'SWAPDB 0 1', 'ZRANK g m WITHSCORE', 'ZREM g m'];
+  connection.send(Buffer.concat(lines.map((line) => request(...line.split(' ')))));
+  for (const reply of [/^:1/, /upgrade all members/, /upgrade all members/, /^\*2/, /^:1/])
+    expect(await connection.reply()).toMatch(reply);
+  connection.close();
+});
+
 it.each(
   readdirSync(released),
 )('members that run %s are upgraded one by one under load, and nothing is lost', async (commit) => {

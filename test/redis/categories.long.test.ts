@@ -24,7 +24,7 @@ const documented = {
   '+@all -@read does not allow': 'watch memory|stats',
   '+@transaction does not allow': 'watch',
   '+@all -@transaction also allows': 'watch',
-  '+@write does not allow': 'flushdb flushall',
+  '+@write does not allow': 'flushdb flushall swapdb',
   '+@connection also allows': `${harmlessAcl} ${aboutNodes}`,
   '+@connection does not allow': 'client|list client|kill client|unblock',
   '+@all -@connection does not allow': `${harmlessAcl} ${aboutUsers} ${aboutNodes}`,

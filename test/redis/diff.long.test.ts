@@ -1,4 +1,4 @@
-/** The part of `npm run test:redis-diff` that `.ci/run` can afford: one case of each large family. */
+/** The part of `npm run test:redis-diff` that `.ci/run` can afford: one case of each large family, and geo. */
 import { expect, it } from 'vitest';
 import { run } from './diff.js';
 import { largeFamilies } from './generators/large.js';
@@ -10,4 +10,8 @@ it('random commands of large sizes get the replies of a redis-server', async () 
   expect(Object.keys(sizes).filter((kind) => sizes[kind]!.all === 0)).toEqual([]);
   for (const kind of ['argument above 1 MiB', 'reply above 1 MiB', 'trim of over 2,000 elements'])
     expect(Math.min(sizes[kind]!.multi, sizes[kind]!.script), `${kind}, in MULTI and in scripts`).toBeGreaterThan(0);
+});
+
+it('random geo commands get the replies of a redis-server', async () => {
+  expect((await run({ names: ['geo'], commands: 3_000, seed: 1 })).differences).toBe(0);
 });

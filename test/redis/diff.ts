@@ -204,7 +204,7 @@ export async function main(args: readonly string[]): Promise<number> {
   const options = {
     commands: { type: 'string', default: '100000' },
     seed: { type: 'string', default: '1' },
-    family: { type: 'string', default: known.join(',') },
+    family: { type: 'string', default: known.filter((name) => name !== 'newer').join(',') },
   } as const;
   const { values } = parseArgs({ args: [...args], options });
   const [maximum, seed] = [Number(values.commands), Number(values.seed)];
@@ -223,7 +223,9 @@ export async function run(plan: Plan): Promise<Outcome> {
   const cluster = await Cluster.start({ size: 1 });
   try {
     await newestVersion(cluster.nodes[0]!);
-    return await withRedis(await freePort(), async ({ port }) => {
+    return await withRedis(await freePort(), async ({ port }, version) => {
+      if (plan.names.includes('newer') && Number.parseInt(version, 10) < 8)
+        throw new Error(`the family newer needs Redis 8 as the first redis-server on the PATH, not ${version}`);
       const players = [new Player(port), new Player(cluster.nodes[0]!.port)] as const;
       await players[0].play([{ connection: 'a', words: ['CONFIG', 'SET', 'maxmemory', '0'] }], 2);
       const outcome = await compare(players, plan);

@@ -10,8 +10,11 @@ import { RespConnection } from './play.js';
 import { withRedis } from './redis-server.js';
 import { elementsOf, withoutSentences } from './replies.js';
 
+/** These have changed since Redis 7.0, and are in cases/newer.txt. */
+const newer = ['hgetdel', 'hscan', 'zrank', 'zrevrank'];
+const firstOfFamilies = redisCommands.findIndex(({ name }) => name === 'hset');
 const rows = redisCommands
-  .slice(redisCommands.findIndex(({ name }) => name === 'hset'))
+  .filter(({ name }, at) => (at >= firstOfFamilies && !newer.includes(name)) || name === 'move' || name === 'swapdb')
   .flatMap((row) => (row.subcommands.length > 0 ? row.subcommands : [row]));
 
 /** As nested arrays. Complexities are this program's own, and only keys name their key specification. */
@@ -27,12 +30,14 @@ const withKeys = `
 ZUNIONSTORE d 2 a b WEIGHTS 1 2; ZUNION 3 a b; ZUNION x a; ZUNION 0 a; LMPOP 2 a b LEFT; BLMPOP 0 1 a LEFT; BLPOP a b 0
 XREAD COUNT 1 STREAMS a b 0 0; XREADGROUP GROUP streams c STREAMS a >; XREAD COUNT 1 a; XGROUP CREATE a g $
 XGROUP NO a; OBJECT HELP x; BITOP AND d a b; LCS a b; SORT a; SORT a BY store GET store LIMIT 0 1 STORE d STORE e
-SORT_RO a BY b; PFMERGE d a; LMOVE a b LEFT LEFT; MEMORY USAGE a; EVAL s 0 a; EVAL s 2 a; EVAL s 1 a b`;
+SORT_RO a BY b; PFMERGE d a; LMOVE a b LEFT LEFT; MEMORY USAGE a; EVAL s 0 a; EVAL s 2 a; EVAL s 1 a b
+GEORADIUS a 0 0 1 m; GEORADIUS a 0 0 1 m COUNT 1 STORE d; GEORADIUSBYMEMBER a store 1 m STOREDIST d`;
 
 it('says of each command what Redis says', async () => {
   expect(rows.length).toBeGreaterThan(130);
   const questions = [
     ...rows.flatMap(({ name }) => [`INFO ${name}`, `DOCS ${name}`]),
+    'INFO client|tracking',
     ...withKeys
       .trim()
       .split(/; |\n/)

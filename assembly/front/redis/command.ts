@@ -9,6 +9,7 @@ export class RedisCommand {
   /** The name in lower case, zeros after it. */
   low: u64;
   high: u64;
+  tail: u64;
   /** Number of words, with the name; negative: the minimum. */
   arity: i32;
   /** A `RespCmd`; 0: the host answers the command. */
@@ -31,5 +32,5 @@ export class RedisCommand {
   get help(): usize { return TEXT_BASE + this.helpOffset; }
   /** The reply to HELP begins with a bracket, a quote and the name in upper case. */
   get upperName(): usize { return this.help + 2; }
-  get nameLength(): u32 { return this.high != 0 ? 16 - (<u32>clz(this.high) >> 3) : 8 - (<u32>clz(this.low) >> 3); }
+  get nameLength(): u32 { return 24 - <u32>((clz(this.low) >> 3) + (clz(this.high) >> 3) + (clz(this.tail) >> 3)); }
 }

@@ -2,7 +2,7 @@
  * The names and metadata of the RESP commands. They are in the text blob, behind the texts
  * of RESP replies (resp/texts.ts): u32 number of commands, u32 0, then a RedisCommand for each.
  *
- * A name has only letters and underscores, and at most 16 of them. Setting bit 5 of each byte of a word turns exactly
+ * A name has only letters and underscores, and at most 24 of them. Setting bit 5 of each byte of a word turns exactly
  * the upper-case letters into lower case, and no other byte into a letter. It changes an underscore too, so the few
  * names with one are found at the second attempt. A hash table of 1,024 bytes at F_REDIS_NAMES maps names to
  * commands: each byte is an index into the table plus 1, or 0. At most a quarter is in use, so searches are short.
@@ -69,11 +69,13 @@ function home(low: u64, high: u64): u32 {
 /** The command whose name this word is. */
 export function redisCommand(w: Word): RedisCommand | null {
   const length = w.length;
-  if (length == 0 || length > 16) return null;
+  if (length == 0 || length > 24) return null;
   const low = lowerCase(w.start, length);
   const high = length > 8 ? lowerCase(w.start + 8, length - 8) : 0;
-  const command = find(low, high);
-  return command != null ? command : find(underscores(low, w.start), underscores(high, w.start + 8));
+  const tail = length > 16 ? lowerCase(w.start + 16, length - 16) : 0;
+  const command = find(low, high, tail);
+  if (command != null) return command;
+  return find(underscores(low, w.start), underscores(high, w.start + 8), underscores(tail, w.start + 16));
 }
 
 /** Restores the underscores of `text`, which bit 5 has made 0x7f in `word`. */
@@ -86,13 +88,13 @@ function underscores(word: u64, text: usize): u64 {
 
 // @ts-ignore: decorator
 @inline
-function find(low: u64, high: u64): RedisCommand | null {
+function find(low: u64, high: u64, tail: u64): RedisCommand | null {
   let slot = home(low, high);
   while (true) {
     const entry: u32 = load<u8>(OWN + F_REDIS_NAMES + slot);
     if (entry == 0) return null;
     const command = commandAtIndex(entry - 1);
-    if (command.low == low && command.high == high) return command;
+    if (command.low == low && command.high == high && command.tail == tail) return command;
     slot = (slot + 1) & MASK;
   }
 }

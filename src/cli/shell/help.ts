@@ -17,6 +17,7 @@ const families: Readonly<Record<string, string>> = {
   lists: 'list',
   sets: 'set',
   'sorted-sets': 'sorted-set',
+  geo: 'geo',
   streams: 'stream',
   bitmaps: 'bitmap',
   hyperloglogs: 'hyperloglog',

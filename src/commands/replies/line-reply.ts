@@ -114,7 +114,8 @@ const codes: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Errors that are in the form of the line protocol already. */
-const hasCode = /^(ERR (session|order|unsupported|too-large)|UNKNOWN (timeout|stopping|lost)) /;
+// Redis' "unsupported unit" is a wrong argument, which no upgrade cures.
+const hasCode = /^(ERR (session|order|unsupported(?! unit )|too-large)|UNKNOWN (timeout|stopping|lost)) /;
 
 const oneLine = (error: string): string => error.replace(/[\x00-\x1f\x7f]/g, ' ');
 

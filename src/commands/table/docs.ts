@@ -19,6 +19,7 @@ export function docsOf(names: readonly string[]): Reply {
 
 function commandDocs(row: RedisCommand): Reply {
   const { summary, since, group, complexity, usage, history, successor, subcommands } = row;
+  const specs = row.keys.flatMap(({ place }, index) => (place.kind === 'patterns' ? [] : index));
   return fields({
     summary,
     since,
@@ -30,13 +31,13 @@ function commandDocs(row: RedisCommand): Reply {
       replaced_by: successor[1],
     }),
     history: history && new Elements(history),
-    arguments: argumentDocs(argumentsIn(usage), row.keys.length, []),
+    arguments: argumentDocs(argumentsIn(usage), specs, []),
     subcommands: subcommands.length > 0 ? docsOf(subcommands.map(({ name }) => name)) : undefined,
   });
 }
 
-/** `keys` gathers the arguments that are keys: the first has the first of the `specs`, and a second has the last. */
-function argumentDocs(all: readonly Argument[], specs: number, keys: Argument[]): Reply | undefined {
+/** `keys` gathers the arguments that are keys: each has the next of the `specs`, or else the last. */
+function argumentDocs(all: readonly Argument[], specs: readonly number[], keys: Argument[]): Reply | undefined {
   if (all.length === 0) return undefined;
   return all.map((one) => {
     const flags = [
@@ -47,7 +48,7 @@ function argumentDocs(all: readonly Argument[], specs: number, keys: Argument[])
     return fields({
       name: one.name,
       type: one.type,
-      key_spec_index: one.type === 'key' ? (keys.push(one) === 1 ? 0 : specs - 1) : undefined,
+      key_spec_index: one.type === 'key' ? (specs[keys.push(one) - 1] ?? specs.at(-1)) : undefined,
       token: one.token,
       since: one.since,
       deprecated_since: one.deprecatedSince,

@@ -45,6 +45,9 @@ export const hashRows = [
     .keys(oneKey, 'RW delete')
     .history(['2.4.0', 'Takes several fields'])
     .docs('2.0.0', cost.elements, 'key field...', 'Deletes fields'),
+  hash('hgetdel', -5, 'write fast', 'update')
+    .keys(oneKey, 'RW access delete')
+    .docs('8.0.0', cost.elements, 'key FIELDS fields(numfields field...)', 'Deletes fields, and answers their values'),
   hash('hincrby', 4, 'write denyoom fast', 'update')
     .keys(oneKey, 'RW access update')
     .docs('2.0.0', cost.log, 'key field increment', 'Adds to the integer in a field'),
@@ -61,7 +64,7 @@ export const hashRows = [
     .docs(
       '2.8.0',
       cost.elements,
-      'key cursor [MATCH pattern] [COUNT count]',
+      'key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
       'Answers some fields, and where to go on',
     ),
 ];

@@ -28,12 +28,14 @@ export const sortedSetRows = [
   sorted('zmscore', -3, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
     .docs('6.2.0', cost.elements, 'key member...', 'Answers the scores of members'),
-  sorted('zrank', 3, 'readonly fast', 'read')
+  sorted('zrank', -3, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
-    .docs('2.0.0', cost.log, 'key member', 'Answers the rank of a member, from the lowest score'),
-  sorted('zrevrank', 3, 'readonly fast', 'read')
+    .history(['7.2.0', 'Takes WITHSCORE'])
+    .docs('2.0.0', cost.log, 'key member [WITHSCORE]', 'Answers the rank of a member, from the lowest score'),
+  sorted('zrevrank', -3, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
-    .docs('2.0.0', cost.log, 'key member', 'Answers the rank of a member, from the highest score'),
+    .history(['7.2.0', 'Takes WITHSCORE'])
+    .docs('2.0.0', cost.log, 'key member [WITHSCORE]', 'Answers the rank of a member, from the highest score'),
   sorted('zcount', 4, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
     .docs('2.0.0', cost.log, 'key min<double> max<double>', 'Counts the members in a range of scores'),

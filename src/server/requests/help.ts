@@ -45,6 +45,11 @@ function searchesOf({ kind, first, last, step }: KeyPlace): readonly [begin: Rep
   if (kind === 'range')
     return [index, search('range', { lastkey: last < 0 ? last : last - first, keystep: step, limit: 0 })];
   if (kind === 'counted') return [index, search('keynum', { keynumidx: 0, firstkey: 1, keystep: 1 })];
+  if (kind === 'STORE' || kind === 'STOREDIST')
+    return [
+      search('keyword', { keyword: kind, startfrom: first }),
+      search('range', { lastkey: 0, keystep: 1, limit: 0 }),
+    ];
   if (kind !== 'streams') return [search('unknown'), search('unknown')];
   return [
     search('keyword', { keyword: 'STREAMS', startfrom: first }),

@@ -55,6 +55,7 @@ const handlers: Readonly<Record<string, Handler>> = {
     return [String(Math.floor(now / 1_000)), String((now % 1_000) * 1_000)];
   },
   wait,
+  waitaof: waitForDisks,
   ...Object.fromEntries(
     Object.entries(subcommands).map(([name, table]) => [name, (request: Request) => subcommand(table, request)]),
   ),
@@ -137,4 +138,14 @@ function wait({ node, args }: Request): Reply {
   if (timeout === undefined) return new Failure('ERR timeout is not an integer or out of range');
   if (timeout < 0) return new Failure('ERR timeout is negative');
   return Math.floor((node.replica.raft?.membership.membership.voters.length ?? 1) / 2);
+}
+
+/** WAITAOF. That majority has the write on disk, and one of its members counts as the local one. */
+function waitForDisks(request: Request): Reply {
+  const [, local, replicas = -1] = request.args.map(integerIn);
+  if (local === undefined) return new Failure('ERR value is not an integer or out of range');
+  if (local !== 0 && local !== 1) return new Failure('ERR value is out of range, value must between 0 and 1');
+  if (replicas < 0) return new Failure('ERR value is out of range, must be positive');
+  const others = wait({ ...request, args: request.args.slice(1) });
+  return others instanceof Failure ? others : [1, others];
 }

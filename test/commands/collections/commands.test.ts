@@ -161,3 +161,21 @@ it('lists a hash in the order of insertion up to 128 fields, and by field once i
   for (const command of ['hset h x 1', 'hdel h x 127', 'hset h 127 1']) database.call(command);
   expect(database.call('hkeys h')).toEqual(numbers(128).sort());
 });
+
+it('a geo search reads the pages around its centre, and with ANY only those up to its count', () => {
+  const database = new Database();
+  database.call(
+    'geoadd g',
+    numbers(20_000).flatMap((name, i) => [String((i % 200) / 10), String(Math.floor(i / 200) / 10), name]),
+  );
+  expect(database.call('geosearch g fromlonlat 5 5 byradius 9000 km count 1')).toEqual(['10050']);
+  const all = database.pages;
+  for (const [area, count] of [
+    ['byradius 12 km', 5],
+    ['bybox 24 24 km', 9],
+    ['byradius 9000 km count 3 any', 3],
+  ] as const) {
+    expect(database.call(`geosearch g frommember 10050 ${area}`)).toHaveLength(count);
+    expect(database.pages, area).toBeLessThan(all / 8);
+  }
+});

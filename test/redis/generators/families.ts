@@ -2,8 +2,10 @@ import { blocking } from './blocking.js';
 import { bits, hyperLogLogs, sorting, subsequences } from './computed.js';
 import { databases } from './databases.js';
 import type { Generator } from './generator.js';
+import { geo } from './geo.js';
 import { hashes } from './hashes.js';
 import { lists } from './lists.js';
+import { newer } from './newer.js';
 import { sets } from './sets.js';
 import { sortedSets } from './sorted-sets.js';
 import { streams } from './streams.js';
@@ -18,7 +20,9 @@ export const families: Readonly<Record<string, Generator>> = {
   lists,
   sets,
   'sorted-sets': sortedSets,
+  geo,
   streams,
   blocking,
   databases,
+  newer,
 };

@@ -136,7 +136,9 @@ export const sortedSets: Generator = {
     (dice) => ['zrange', dice.of(...keys, 'lex'), '0', '-1', 'WITHSCORES'],
   ],
   admits: (words) =>
-    !words.some((word) => /lex(count)?$/i.test(word)) || words[/store$/i.test(words[0]!) ? 2 : 1] !== 'a',
+    // The family `newer` has the option of ZRANK.
+    !(/^z(rev)?rank$/i.test(words[0]!) && words.length > 3) &&
+    (!words.some((word) => /lex(count)?$/i.test(word)) || words[/store$/i.test(words[0]!) ? 2 : 1] !== 'a'),
   comparisons: {
     ...Object.fromEntries(Object.keys(commands).map((name) => [name, sameButForZero])),
     zrandmember: sameShape,

@@ -125,6 +125,7 @@ COMMAND COUNT                 RWO
 INFO                          RWO
 TIME                          RWO
 WAIT 0 0                      RWO
+WAITAOF 0 0 0                 RWO
 CLUSTER INFO                  RWO
 READONLY                      RWO
 READWRITE                     RWO
@@ -162,18 +163,22 @@ const families = {
     ZRANGEBYLEX a:k - +; ZREVRANGEBYLEX a:k + -; ZRANDMEMBER a:k; ZSCAN a:k 0; ZUNION 2 a:k a:l WITHSCORES
     ZINTER 2 a:k a:l; ZDIFF 2 a:k a:l; ZINTERCARD 1 a:k; XLEN a:k; XRANGE a:k - +; XREVRANGE a:k + -; XPENDING a:k g
     XREAD COUNT 1 streams a:k a:l 0 0; XINFO STREAM a:k; BITCOUNT a:k; BITPOS a:k 0; BITFIELD_RO a:k; PFCOUNT a:k a:l
-    LCS a:k a:l LEN; SORT_RO a:k; OBJECT ENCODING a:k; MEMORY USAGE a:k`,
+    LCS a:k a:l LEN; SORT_RO a:k; OBJECT ENCODING a:k; MEMORY USAGE a:k
+    GEOPOS a:k m; GEOHASH a:k m; GEODIST a:k m n; GEOSEARCH a:k FROMMEMBER m BYRADIUS 1 m; GEORADIUS_RO a:k 0 0 1 m
+    GEORADIUSBYMEMBER_RO a:k m 1 m`,
   WO: `HSET a:k f v; HSETNX a:k f v; HMSET a:k f v; HDEL a:k f; LPUSH a:k e; RPUSH a:k e; LPUSHX a:k e; RPUSHX a:k e
     LSET a:k 0 e; LINSERT a:k BEFORE e f; LREM a:k 0 e; LTRIM a:k 0 1; SADD a:k m; SREM a:k m; ZADD a:k NX 1 INCR
     ZREM a:k m; ZREMRANGEBYRANK a:k 0 1; ZREMRANGEBYSCORE a:k 0 1; ZREMRANGEBYLEX a:k - +; XADD a:k * f v; XDEL a:k 1
-    XTRIM a:k MAXLEN 1; XSETID a:k 1; XACK a:k g 1; XGROUP CREATE a:k g 0; PFADD a:k e`,
+    XTRIM a:k MAXLEN 1; XSETID a:k 1; XACK a:k g 1; XGROUP CREATE a:k g 0; PFADD a:k e; GEOADD a:k 0 0 m`,
   O: `HINCRBY a:k f 1; HINCRBYFLOAT a:k f 1; LPOP a:k; RPOP a:k; LMPOP 2 a:k a:l LEFT; LMOVE a:k a:l LEFT LEFT
     RPOPLPUSH a:k a:l; BLPOP a:k a:l 0.001; BRPOP a:k 0.001; BLMPOP 0.001 1 a:k LEFT; BRPOPLPUSH a:k a:l 0.001
     BLMOVE a:k a:l LEFT LEFT 0.001; SPOP a:k; SMOVE a:k a:l m; SUNIONSTORE a:d a:k a:l; SINTERSTORE a:d a:k
     SDIFFSTORE a:d a:k; ZADD a:k XX ch incr 0 m; ZINCRBY a:k 1 m; ZRANGESTORE a:d a:k 0 1; ZPOPMIN a:k; ZPOPMAX a:k
     ZMPOP 1 a:k MIN; BZPOPMIN a:k 0.001; BZPOPMAX a:k 0.001; BZMPOP 0.001 1 a:k MIN; ZUNIONSTORE a:d 2 a:k a:l
     ZINTERSTORE a:d 1 a:k; ZDIFFSTORE a:d 1 a:k; XREADGROUP COUNT 1 GROUP g streams STREAMS a:k >; XCLAIM a:k g c 0 1
-    XAUTOCLAIM a:k g c 0 0; BITOP AND a:d a:k a:l; BITFIELD a:k; PFMERGE a:d a:k; SORT a:k STORE by STORE a:d`,
+    XAUTOCLAIM a:k g c 0 0; BITOP AND a:d a:k a:l; BITFIELD a:k; PFMERGE a:d a:k; SORT a:k STORE by STORE a:d
+    HGETDEL a:k FIELDS 1 f; GEOSEARCHSTORE a:d a:k FROMMEMBER m BYRADIUS 1 m; GEORADIUS a:k 0 0 1 m STORE store STORE a:d
+    GEORADIUSBYMEMBER a:k store 1 m STORE a:d COUNT 1 storedist a:e`,
 };
 
 /** Commands of the line protocol. */

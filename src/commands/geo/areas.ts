@@ -1,0 +1,79 @@
+/**
+ * Distances on a sphere, and the cells (grid.ts) that a search reads: that of its centre and up to eight around it.
+ * The choice and order of cells are those of Redis, because they decide the order of a reply that is not sorted.
+ */
+import { cellNumber, edgeOf, finestLevel, indexAt, maxLatitude, maxLongitude, type Point } from './grid.js';
+
+/** A circle or a box. Lengths are in metres. */
+export interface Shape {
+  readonly isBox: boolean;
+  readonly halfWidth: number;
+  readonly halfHeight: number;
+  /** The length of the unit in which the client has given the size, and gets distances. */
+  readonly unit: number;
+}
+
+const earthRadius = 6372797.560856;
+const halfEquator = 20037726.37;
+const degree = Math.PI / 180;
+
+const alongMeridian = (from: number, to: number): number => earthRadius * Math.abs(to * degree - from * degree);
+
+/** In metres, by the haversine formula. */
+export function distanceBetween(from: Point, to: Point): number {
+  const east = Math.sin((to[0] * degree - from[0] * degree) / 2);
+  if (east === 0) return alongMeridian(from[1], to[1]);
+  const north = Math.sin((to[1] * degree - from[1] * degree) / 2);
+  const haversine = north * north + Math.cos(from[1] * degree) * Math.cos(to[1] * degree) * east * east;
+  // Rounding can take antipodes beyond 1.
+  return 2 * earthRadius * Math.asin(Math.sqrt(Math.min(haversine, 1)));
+}
+
+/** The distance of a point from the centre; undefined: it is outside the shape. */
+export function distanceWithin({ isBox, halfWidth, halfHeight }: Shape, centre: Point, point: Point) {
+  if (isBox && alongMeridian(point[1], centre[1]) > halfHeight) return undefined;
+  if (isBox && distanceBetween(point, [centre[0], point[1]]) > halfWidth) return undefined;
+  const distance = distanceBetween(centre, point);
+  return isBox || distance <= halfWidth ? distance : undefined;
+}
+
+/** The level whose cells are about as large as a shape. They get narrower towards the poles. */
+function levelFor({ isBox, halfWidth, halfHeight }: Shape, latitude: number): number {
+  const radius = isBox ? Math.hypot(halfWidth, halfHeight) : halfWidth;
+  if (radius === 0) return finestLevel;
+  let level = -1 - Number(Math.abs(latitude) > 66) - Number(Math.abs(latitude) > 80);
+  for (let size = radius; size < halfEquator && level < finestLevel; size *= 2) level++;
+  return Math.max(level, 1);
+}
+
+/** The columns or rows for `middle` ± `reach` degrees. A neighbour that the search does not touch is undefined. */
+function bandOf(middle: number, reach: number, max: number, level: number) {
+  const count = 2 ** level;
+  const own = indexAt(middle, max, level);
+  const [before, after] = [(own + count - 1) % count, (own + 1) % count];
+  const edge = (index: number): number => edgeOf(index, max, level);
+  return {
+    own,
+    before: level > 1 && edge(own) < middle - reach ? undefined : before,
+    after: level > 1 && edge(own + 1) > middle + reach ? undefined : after,
+    isTooNarrow: edge(before) > middle - reach || edge(after + 1) < middle + reach,
+  };
+}
+
+/** Disjoint ranges `from` ≤ score < `to` that cover a shape. */
+export function scoreRanges(shape: Shape, [longitude, latitude]: Point): (readonly [from: number, to: number])[] {
+  const north = shape.halfHeight / earthRadius / degree;
+  const east = shape.halfWidth / earthRadius / Math.cos((Math.abs(latitude) + north) * degree) / degree;
+  const bandsAt = (level: number) =>
+    [bandOf(longitude, east, maxLongitude, level), bandOf(latitude, north, maxLatitude, level)] as const;
+  let level = levelFor(shape, latitude);
+  if (level > 1 && bandsAt(level).some(({ isTooNarrow }) => isTooNarrow)) level--;
+  const [x, y] = bandsAt(level);
+  const rows = [y.own, y.after, y.before];
+  const cells = [
+    ...rows.map((row) => [x.own, row]),
+    ...rows.flatMap((row) => [x.after, x.before].map((column) => [column, row])),
+  ].flatMap(([column, row]) => (column === undefined || row === undefined ? [] : cellNumber(column, row)));
+  const scores = 4 ** (finestLevel - level);
+  return Array.from(new Set(cells), (cell) => [cell * scores, (cell + 1) * scores]);
+}
