@@ -113,7 +113,7 @@ it('reads large values, counts keys and lists clients by database', async () => 
 it('flushes a large database in one step, beside a writer and expiring keys', async () => {
   const { cluster, zero, one } = await scene('flush');
   await one.ask(`EVAL "for i = 1, 40000 do redis.call('set', i, 1, 'px', 1e7) redis.call('rpush', 'l', i) end" 0`);
-  while (!(await one.ask('INFO keyspace'))!.includes('db1:keys=40004,expires=40000')) await cluster.sleep(100);
+  expect(await one.ask('INFO keyspace')).toContain('db1:keys=40004,expires=40000');
   const flushing = await cluster.block(3, ['SELECT 1', 'FLUSHDB'], 'line');
   do {
     await zero.ask('SET short 1 PX 1');

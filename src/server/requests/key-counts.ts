@@ -19,6 +19,7 @@ export class KeyCounts {
   readonly #node: Node;
   #counts = zeros();
   #isExact = true;
+  #firstCount: Promise<void> | undefined;
   #nextAt = 0;
   /** The store's revision when the last count in the background began. */
   #revision = 0;
@@ -31,7 +32,6 @@ export class KeyCounts {
   get all(): readonly KeyCount[] {
     const { store } = this.#node.replica;
     if (this.#node.executor.limits.databases !== 'on') return [store.stats()];
-    if (!store.loading) this.#refresh();
     return this.#counts;
   }
 
@@ -41,16 +41,23 @@ export class KeyCounts {
     const { store } = replica;
     if (this.#isExact || store.loading || replica.now() < this.#nextAt || store.stats().revision === this.#revision)
       return;
-    this.#refresh();
+    void this.refresh();
   }
 
-  #refresh(): void {
-    const counts = zeros();
+  /** To be called before `all`. Returns a promise while the first count in the background is under way. */
+  refresh(): Promise<void> | undefined {
+    const { replica, executor } = this.#node;
+    if (executor.limits.databases !== 'on' || replica.store.loading) return undefined;
+    const [counts, wasExact] = [zeros(), this.#isExact];
     const next = this.#countSlice(counts, otherDatabases);
     this.#isExact = next === undefined;
     if (next === undefined) this.#publish(counts);
-    // Only a node that stops refuses its reads.
-    else if (this.#node.replica.now() >= this.#nextAt) this.#countRest(counts, next).catch(() => {});
+    else if (wasExact || replica.now() >= this.#nextAt) {
+      // Only a node that stops refuses its reads.
+      const counting = this.#countRest(counts, next).catch(() => {});
+      if (wasExact) this.#firstCount = counting;
+    }
+    return this.#firstCount;
   }
 
   async #countRest(counts: KeyCount[], first: string): Promise<void> {
@@ -60,6 +67,7 @@ export class KeyCounts {
     for (let from: string | undefined = first; from !== undefined; )
       from = await executor.reading.again((): string | undefined => this.#countSlice(counts, from!));
     this.#publish(counts);
+    this.#firstCount = undefined;
     this.#nextAt = began + (replica.now() - began) / maxShare;
   }
 
