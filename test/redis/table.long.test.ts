@@ -10,8 +10,10 @@ import { RespConnection } from './play.js';
 import { withRedis } from './redis-server.js';
 import { elementsOf, withoutSentences } from './replies.js';
 
-/** These have changed since Redis 7.0, and are in cases/newer.txt. */
-const newer = ['hgetdel', 'hscan', 'zrank', 'zrevrank'];
+/** These have a last option that Redis 7.0 lacks. */
+const extended = ['hscan', 'zrank', 'zrevrank'];
+/** Their COMMAND INFO is in cases/newer.txt. */
+const newer = ['hgetdel', ...extended];
 const firstOfFamilies = redisCommands.findIndex(({ name }) => name === 'hset');
 const rows = redisCommands
   .filter(({ name }, at) => (at >= firstOfFamilies && !newer.includes(name)) || name === 'move' || name === 'swapdb')
@@ -50,6 +52,13 @@ it('says of each command what Redis says', async () => {
       connection.send(request(...words));
       const ours = encode(command(fake({ args: words })) as Reply, false);
       expect.soft(treeOf(withoutSentences(ours)), question).toEqual(treeOf(withoutSentences(await connection.reply())));
+    }
+    for (const name of extended) {
+      const args = ['COMMAND', 'DOCS', name];
+      connection.send(request(...args));
+      const replies = [encode(command(fake({ args })) as Reply, false), await connection.reply()];
+      const [ours, theirs] = replies.map((reply) => (treeOf(withoutSentences(reply)) as unknown[][][])[1]!);
+      expect([...ours!.slice(0, 6), 'arguments', ours!.at(-1)!.slice(0, -1)], name).toEqual(theirs);
     }
     connection.close();
   });
