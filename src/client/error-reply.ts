@@ -36,6 +36,18 @@ export function parseError(line: string): ErrorReply {
   return { line, definite: kind === 'ERR', code, text: words.join(' '), subcode: subcodeOf(line) };
 }
 
+/** How the node's own errors with the codes `session`, `order` and `unsupported` begin. */
+const ownBeginnings = Object.values(messages)
+  .filter((message) => /^ERR (session|order|unsupported) /.test(message))
+  .map((message) => message.split(/[:;,\x01\x02]/)[0]!);
+
+/** A script may return `ERR order not found`, which must not pass for a refusal of its sequence. */
+export function parseScriptError(line: string): ErrorReply {
+  const isMistakable =
+    /^ERR (session|order|unsupported) /.test(line) && !ownBeginnings.some((own) => line.startsWith(own));
+  return parseError(isMistakable ? line.replace('ERR ', 'ERR failed ') : line);
+}
+
 /** The reply to a client's own SELECT of a valid number, with the remedy if the node has no such database. */
 export const explainSelect = (reply: string): string =>
   /^ERR (syntax|unsupported|\S+ DB index) /.test(reply) ? `ERR unsupported ${noDatabases}` : reply;

@@ -166,6 +166,16 @@ export class Reader {
     return first === start ? value : -value;
   }
 
+  /** Like `integer`, with a fraction or an exponent if one follows. */
+  decimal(): number | bigint | undefined {
+    const start = this.at;
+    const whole = this.integer();
+    if (whole === undefined || !(this.skip('.') || this.skip('e'))) return whole;
+    const [text] = /^-?\d+(\.\d+)?(e[+-]?\d+)?/.exec(this.#line.toString('latin1', start, start + 32))!;
+    this.at = start + text.length;
+    return Number(text);
+  }
+
   /** Reads the string at the current position into memory of its own. Returns undefined if there is none. */
   string(): Buffer | undefined {
     const from = this.at + 1;

@@ -29,6 +29,7 @@ import { Calls } from './workloads/calls.js';
 import { Coordination } from './workloads/coordination.js';
 import { Databases } from './workloads/databases.js';
 import { Deadlines } from './workloads/deadlines.js';
+import { Elements } from './workloads/elements.js';
 import { Freshness } from './workloads/freshness.js';
 import { Large } from './workloads/large.js';
 import { Lists } from './workloads/lists.js';
@@ -102,6 +103,7 @@ class SeedRun {
   readonly #deadlines: Deadlines;
   readonly #retries: Retries;
   readonly #calls: Calls;
+  readonly #elements: Elements | undefined;
   readonly #freshness: Freshness;
   readonly #backups: Backups;
   readonly #bulk: Bulk;
@@ -157,6 +159,7 @@ class SeedRun {
     this.#deadlines = new Deadlines(this.#works);
     this.#retries = new Retries(this.#works);
     this.#calls = new Calls(this.#works);
+    if (plan.hasQueues && !plan.stores.includes('js')) this.#elements = new Elements(this.#works);
     this.#freshness = new Freshness(this.#works);
     this.#backups = new Backups(this.#works, plan.seed);
     this.#bulk = new Bulk(this.#works);
@@ -184,6 +187,8 @@ class SeedRun {
     this.#retries.start(retriers);
     this.#backups.start();
     this.#calls.start(callers);
+    // With tiny thresholds, each long element would be a slow long request.
+    this.#elements?.start(options.thresholds ? 0 : 0.3);
     for (const fault of faults) this.#schedule(fault);
     if (upgrade) this.#cluster.world.schedule(upgrade.at, undefined, 'upgrade', () => this.#upgrade(this.#stage.nodes));
     await this.#go(ms);
@@ -349,8 +354,13 @@ class SeedRun {
     await this.#agree(deadline);
     await this.#judge();
     for (const node of stage.members) await this.#endLongRequests(node);
-    const strings = [...this.#lists.keys, ...this.#large.keys, ...this.#caches.cacheKeys];
-    await this.#queues.finish(strings, (condition, what) => this.#goUntil(condition, world.now + calmMs, what));
+    const paged = [
+      ...this.#lists.keys,
+      ...this.#large.keys,
+      ...this.#caches.cacheKeys,
+      ...(this.#elements?.keys ?? []),
+    ];
+    await this.#queues.finish(paged, (condition, what) => this.#goUntil(condition, world.now + calmMs, what));
   }
 
   /** With tiny pieces on a slow network, clients that have given up leave a backlog of minutes. It has to shrink. */
@@ -435,6 +445,7 @@ class SeedRun {
     for (const workload of [this.#registers, this.#singles, this.#retries, this.#calls, this.#caches])
       for (const [key, value] of await this.#read(workload.keys)) workload.final(key, value);
     this.#registers.judge();
+    this.#elements?.judge((await this.#ask(this.#stage.members[0]!, [this.#elements.finalRead]))[0]);
     this.#scripts.endSequenced();
     this.#lists.judge(await this.#read(this.#lists.keys));
   }
@@ -475,6 +486,7 @@ class SeedRun {
         ...this.#queues.counts,
         ...this.#retries.outcomes,
         ...this.#calls.counts,
+        ...this.#elements?.counts,
         ...this.#raft.counts,
         ...this.#backups.counts,
         ...this.#bulk.counts,

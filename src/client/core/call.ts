@@ -7,10 +7,11 @@ import type { Answer } from './reply.js';
  * - `read` changes nothing, and is sent again as it is.
  * - `idempotent` may be carried out twice, so it is sent again as it is, and needs no session.
  * - `write` gets a sequence, and is sent again with it. So do `commit`, and `fence`, which only shuts out others.
+ * - `unrepeatable` has an effect but takes no sequence, so it is sent again only after a definite refusal.
  * - `begin` is a read that needs the session first, because a node refuses SESSION in a transaction.
  * - `bound` belongs to the state of its connection, such as a transaction, and fails with it.
  */
-export type Kind = 'read' | 'idempotent' | 'write' | 'commit' | 'fence' | 'begin' | 'bound';
+export type Kind = 'read' | 'idempotent' | 'write' | 'commit' | 'fence' | 'unrepeatable' | 'begin' | 'bound';
 
 /** Returns a line with its newline. It is called for each sending, so the line may state a time that is left. */
 export type Encoder = () => string | Buffer;
@@ -18,6 +19,7 @@ export type Encoder = () => string | Buffer;
 export class Call {
   readonly kind: Kind;
   readonly isWrite: boolean;
+  readonly isScript: boolean;
   /** With its newline. It is a copy, so the caller may change its bytes. Empty if the call has `encode`. */
   readonly line: string | Buffer;
   readonly encode: Encoder | undefined;
@@ -36,6 +38,7 @@ export class Call {
   constructor(kind: Kind, words: readonly Word[] | Encoder, deadlineMs: number) {
     this.kind = kind;
     this.isWrite = kind === 'write' || kind === 'commit' || kind === 'fence';
+    this.isScript = typeof words !== 'function' && typeof words[0] === 'string' && words[0].startsWith('EVAL');
     this.line = typeof words === 'function' ? '' : (encodeText(words) ?? encodeLine(words));
     this.encode = typeof words === 'function' ? words : undefined;
     this.deadlineMs = deadlineMs;
@@ -47,7 +50,7 @@ export class Call {
 
   /** Whether the cluster may have carried out this write, or may still do so. */
   get isInDoubt(): boolean {
-    return this.isWrite && this.kind !== 'fence' && this.sendings > 0;
+    return (this.isWrite || this.kind === 'unrepeatable') && this.kind !== 'fence' && this.sendings > 0;
   }
 
   resolve(answer: Answer): void {

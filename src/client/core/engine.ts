@@ -136,6 +136,11 @@ export class Engine implements Core {
     return this.#ended ? Promise.reject(this.#ended) : this.#main.call('write', words, options);
   }
 
+  /** Sends a command that has an effect but takes no sequence, such as PUBLISH. It happens at most once. */
+  sendOnce(words: readonly Word[], options?: CallOptions): Promise<Answer> {
+    return this.#ended ? Promise.reject(this.#ended) : this.#main.call('unrepeatable', words, options);
+  }
+
   renew(words: readonly Word[], timeoutMs: number, isWanted: () => boolean): Promise<Answer> {
     const deadlineMs = this.now() + timeoutMs;
     const bypass = () => this.#writeOnBypass(words, { timeoutMs: deadlineMs - this.now() });

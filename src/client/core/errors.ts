@@ -19,6 +19,9 @@ export type ErrorCode =
   | 'aborted'
   | 'compacted'
   | 'session'
+  | 'lost'
+  | 'failed'
+  | 'no-script'
   | 'syntax'
   | 'too-large'
   | 'not-an-integer'
@@ -73,8 +76,8 @@ export function withUnknownOutcome(error: DistributedError): DistributedError {
   return causedBy(replyOf(error), new DistributedError(code, `${reason}; the write may have taken effect`, options));
 }
 
-/** The error for a line `ERR code message`. */
+/** The error for a line `ERR code message` or `UNKNOWN code message`. */
 export function refusalOf(line: string): DistributedError {
   const reply = parseError(line);
-  return causedBy(reply, new DistributedError(reply.code as ErrorCode, reply.text));
+  return causedBy(reply, new DistributedError(reply.code as ErrorCode, reply.text, { definite: reply.definite }));
 }

@@ -18,7 +18,7 @@
  * - Without open calls, the pipeline has no timer, and begins no search for a node.
  */
 import { type Address, formatAddress } from '../address.js';
-import { type ErrorReply, isErrorReply, parseError } from '../error-reply.js';
+import { type ErrorReply, isErrorReply, parseError, parseScriptError } from '../error-reply.js';
 import { saysNothingOfEarlier } from '../sequences.js';
 import type { Word } from '../words.js';
 import { onAbort } from './abort.js';
@@ -66,9 +66,14 @@ const verdictMs = 1_000;
 const unorderedMs = 10_000;
 const maxTimerMs = 3_600_000;
 
+/** The command has run, and no node has a better reply: a script failed after a write, or the reply was too long. */
+const hasRun = ({ definite, code, subcode }: ErrorReply): boolean =>
+  !definite && (subcode === 'not-kept' || code === 'failed' || code === 'too-large');
 /** Replies that another node, or a later moment, may not give. */
-const isTransient = ({ definite, code, subcode }: ErrorReply): boolean =>
-  !definite || subcode === 'closing' || ['no-leader', 'timeout', 'stopping', 'lost'].includes(code);
+const isTransient = (reply: ErrorReply): boolean =>
+  reply.definite
+    ? reply.subcode === 'closing' || ['no-leader', 'timeout', 'stopping', 'lost'].includes(reply.code)
+    : !hasRun(reply);
 /** The first byte decides for all results, so that these are not decoded twice. */
 const isError = (line: Buffer): boolean => (line[0] === 0x45 || line[0] === 0x55) && isErrorReply(line.toString());
 
@@ -227,6 +232,7 @@ export class Pipeline {
     for (; this.#next < this.#calls.length && this.#session.state !== 'asked'; this.#next++) {
       const call = this.#calls[this.#next]!;
       if (call.kind === 'bound' && !this.#isBound) this.#fail(call, this.#unbound());
+      if (call.kind === 'unrepeatable' && call.isInDoubt) this.#fail(call, this.#unrepeatable());
       if (call.isSettled) continue;
       if (packet.length >= maxPacketBytes) this.wake();
       if (packet.length >= maxPacketBytes || !this.#add(call, packet, isOrdered)) break;
@@ -238,6 +244,8 @@ export class Pipeline {
   /** Returns false if the call has to wait, and all after it. */
   #add(call: Call, packet: Packet, isOrdered: boolean): boolean {
     const session = this.#session;
+    // An earlier write may have to be sent again, and this call could not follow it a second time.
+    if (call.kind === 'unrepeatable' && this.#writesUnderWay > 0) return false;
     if (this.#needsSession(call)) {
       packet.add(`${session.ask()}\n`);
       this.#owed.push('session');
@@ -324,7 +332,8 @@ export class Pipeline {
     if (call === undefined || call === 'ping') return;
     this.wake();
     if (call === 'session') this.#onSession(line.toString());
-    else if (isError(line)) this.#onError(call, parseError(line.toString()), isDropped);
+    else if (isError(line))
+      this.#onError(call, (call.isScript ? parseScriptError : parseError)(line.toString()), isDropped);
     else if (!isDropped) this.#onResult(call, line);
     if (this.#leavesFor && this.#owed.length === 0) this.leave(this.#leavesFor.line, this.#leavesFor);
   }
@@ -342,7 +351,7 @@ export class Pipeline {
 
   #onError(call: Call, reply: ErrorReply, isDropped: boolean): void {
     const { line, definite, code } = reply;
-    const isStored = definite && !saysNothingOfEarlier(line);
+    const isStored = definite ? !saysNothingOfEarlier(line) : hasRun(reply);
     if (definite && reply.subcode !== 'closing') call.sendings--;
     if (isDropped) return;
     // Only a node that has fallen behind refuses a read for its full disk, so another one can answer.
@@ -417,6 +426,13 @@ export class Pipeline {
     return new DistributedError(
       'unsupported',
       `${name} runs an earlier release, which lacks this; upgrade all members`,
+    );
+  }
+
+  #unrepeatable(): DistributedError {
+    return new DistributedError(
+      'unreachable',
+      `the command is not safe to send again (${this.#trouble ?? 'no reply'})`,
     );
   }
 

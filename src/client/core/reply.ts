@@ -3,20 +3,27 @@ import { Reader } from '../strings.js';
 import { DistributedError } from './errors.js';
 
 /**
- * A reply as JSON would give it, but each string is a Buffer. `OK` and `PONG` are true, `(nil)` is null, and
- * `(integer) n` is a number, or a bigint if a number cannot hold it.
+ * A reply as JSON would give it, but each string is a Buffer. `OK` is true, any other status is a string, `(nil)` is
+ * null, and `(integer) n` is a number, or a bigint if a number cannot hold it.
  */
-export type Answer = Buffer | number | bigint | true | null | readonly Answer[] | { readonly [name: string]: Answer };
+export type Answer =
+  | Buffer
+  | number
+  | bigint
+  | boolean
+  | null
+  | readonly Answer[]
+  | { readonly [name: string]: Answer };
 
 /** Throws a DistributedError of code `protocol` for a line that is no such reply. */
 export function parseAnswer(line: Buffer): Answer {
-  if (line.length === 2 && line[0] === 0x4f) return true;
+  if (line.length === 2 && line[0] === 0x4f && line[1] === 0x4b) return true;
   const reader = new Reader(line);
   if (reader.skip('(nil)')) return null;
-  if (reader.skip('PONG')) return true;
   reader.skip('(integer) ');
   const answer = read(reader);
   if (answer !== undefined && reader.isAtEnd) return answer;
+  if (/^[A-Z]+$/.test(line.toString('latin1'))) return Buffer.from(line);
   throw new DistributedError('protocol', `not a reply of Distributed: ${JSON.stringify(line.toString('utf8', 0, 60))}`);
 }
 
@@ -24,7 +31,9 @@ function read(reader: Reader): Answer | undefined {
   if (reader.skip('[')) return readList(reader);
   if (reader.skip('{')) return readFields(reader);
   if (reader.skip('null')) return null;
-  return reader.string() ?? reader.integer();
+  if (reader.skip('true')) return true;
+  if (reader.skip('false')) return false;
+  return reader.string() ?? reader.decimal();
 }
 
 function readList(reader: Reader): Answer | undefined {
@@ -38,12 +47,14 @@ function readList(reader: Reader): Answer | undefined {
 }
 
 function readFields(reader: Reader): Answer | undefined {
-  const fields: Record<string, Answer> = {};
+  if (reader.skip('}')) return {};
+  // An assignment would drop a field of a hash that is named __proto__.
+  const fields: [string, Answer][] = [];
   do {
     const name = reader.string();
     const value = name && reader.skip(':') ? read(reader) : undefined;
     if (name === undefined || value === undefined) return undefined;
-    fields[name.toString()] = value;
+    fields.push([name.toString(), value]);
   } while (reader.skip(','));
-  return reader.skip('}') ? fields : undefined;
+  return reader.skip('}') ? Object.fromEntries(fields) : undefined;
 }

@@ -3,6 +3,7 @@ import { Engine, type EngineOptions } from '../core/engine.js';
 import { loginOf } from '../login.js';
 import { checkDatabase, checkInteger, checkNames, checkString, checkTimeout } from './arguments.js';
 import { bytesCodec, jsonCodec, textCodec } from './codecs.js';
+import { type CommandArguments, type CommandReply, command } from './command.js';
 import { Space } from './space.js';
 import { type Transaction, type TransactionOptions, transact } from './transaction.js';
 
@@ -64,6 +65,14 @@ export class Db extends Space<string> {
    */
   transaction<R>(body: (tx: Transaction) => R | PromiseLike<R>, options?: TransactionOptions): Promise<R> {
     return transact(this.#engine, body, options);
+  }
+
+  /**
+   * Sends any command that neither blocks nor changes the state of a connection; options may follow its arguments.
+   * A write to keys happens once, and so does a script. Nothing checks that the reply is an `R`.
+   */
+  command<R = CommandReply>(name: string, ...args: CommandArguments): Promise<R> {
+    return command(this.#engine, name, args) as Promise<R>;
   }
 
   /** Stops the work of `withLock` and waits for it, refuses new calls, waits for those under way, and disconnects. */

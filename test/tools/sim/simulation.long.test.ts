@@ -79,6 +79,7 @@ describe('a cluster under faults', () => {
       'backups',
       'backups from the log',
       'calls answered',
+      'elements popped by connect',
       'calls of unknown outcome',
       'deadlines passed',
       'exclusive entries',

@@ -1,0 +1,308 @@
+/**
+ * Hashes, lists, sets and sorted sets, under the names of their commands in Redis.
+ *
+ * Values, elements and members go through the codec of the space; fields are strings. Several of them are always passed
+ * as an array, because in a JSON space a single value could be taken for an array of values, or for the options.
+ */
+import type { CallOptions } from '../core/core.js';
+import { DistributedError } from '../core/errors.js';
+import type { Answer } from '../core/reply.js';
+import type { Word } from '../words.js';
+import { checkInteger, checkOptions, checkString, checkTtl, wrong } from './arguments.js';
+import type { Scope } from './codecs.js';
+import { isSet, Keys, type ListOptions } from './keys.js';
+
+export interface Scored<T> {
+  readonly member: T;
+  readonly score: number;
+}
+
+export interface RankOptions extends CallOptions {
+  /** Counts from the highest score. */
+  readonly reverse?: boolean | undefined;
+}
+
+export type ListEnd = 'left' | 'right';
+
+export class Collections<T, In = T> extends Keys<T, In> {
+  protected readonly scope: Scope<T, In>;
+
+  constructor(scope: Scope<T, In>) {
+    super(scope.core, scope.prefix, scope.codec);
+    this.scope = scope;
+  }
+
+  /** Gives a key of any type a lifetime. Resolves with false if there is no such key. */
+  expire(key: string, options: CallOptions & { readonly ttlMs: number }): Promise<boolean> {
+    checkOptions('expire', options, 'ttlMs');
+    return this.#write('pexpire', key, [String(checkTtl(options?.ttlMs))], options, 'ttlMs').then(Boolean);
+  }
+
+  /** Sets fields of a hash. Resolves with the number of new ones. */
+  hset(key: string, fields: Readonly<Record<string, In>>, options?: CallOptions): Promise<number> {
+    if (Object.prototype.toString.call(fields) !== '[object Object]')
+      throw wrong('fields', 'a plain object, such as { name: value }', fields);
+    const words = Object.entries(fields).flatMap(([field, value]) => [field, this.#encode(value)]);
+    return this.#change('hset', key, words, options);
+  }
+
+  hget(key: string, field: string, options?: CallOptions): Promise<T | undefined> {
+    return this.#read('hget', key, [checkString('field', field)], options).then(this.#optional(key));
+  }
+
+  /** All fields of a hash; none if there is no such key. */
+  hgetall(key: string, options?: CallOptions): Promise<Record<string, T>> {
+    return this.#read('hgetall', key, [], options).then((fields) =>
+      Object.fromEntries(Object.entries(fields as object).map(([field, value]) => [field, this.#decode(value, key)])),
+    );
+  }
+
+  /** Resolves with the number of fields that existed. */
+  hdel(key: string, fields: readonly string[], options?: CallOptions): Promise<number> {
+    const words = arrayOf('fields', fields).map((field) => checkString('field', field));
+    return this.#change('hdel', key, words, options);
+  }
+
+  /** Adds to the integer in a field, which counts as 0 if it is absent. Resolves with the sum. */
+  hincrby(key: string, field: string, by = 1, options?: CallOptions): Promise<number> {
+    return this.#write('hincrby', key, [checkString('field', field), integerWord('by', by)], options).then((sum) => {
+      if (typeof sum === 'number') return sum;
+      const message = `${JSON.stringify(field)} was incremented to ${sum}, which a number cannot hold; read it with hget`;
+      throw new DistributedError('bad-value', message, { definite: false });
+    });
+  }
+
+  hlen(key: string, options?: CallOptions): Promise<number> {
+    return this.#read('hlen', key, [], options).then(Number);
+  }
+
+  /** Prepends each element in turn. Resolves with the length of the list. */
+  lpush(key: string, elements: readonly In[], options?: CallOptions): Promise<number> {
+    return this.#push('lpush', key, elements, options);
+  }
+
+  /** Appends elements. Resolves with the length of the list. */
+  rpush(key: string, elements: readonly In[], options?: CallOptions): Promise<number> {
+    return this.#push('rpush', key, elements, options);
+  }
+
+  /** Removes the first element. A rejection with `definite: false` may have lost it; `lmove` loses none. */
+  lpop(key: string, options?: CallOptions): Promise<T | undefined> {
+    return this.#write('lpop', key, [], options).then(afterRemoval(this.#optional(key)));
+  }
+
+  /** Like `lpop`, for the last element. */
+  rpop(key: string, options?: CallOptions): Promise<T | undefined> {
+    return this.#write('rpop', key, [], options).then(afterRemoval(this.#optional(key)));
+  }
+
+  /** Moves an element to another list atomically, and resolves with the element. */
+  lmove(key: string, destination: string, from: ListEnd, to: ListEnd, options?: CallOptions): Promise<T | undefined> {
+    const words = [
+      this.scope.prefix + checkString('destination', destination),
+      endWord('from', from),
+      endWord('to', to),
+    ];
+    return this.#write('lmove', key, words, options).then(afterRemoval(this.#optional(key)));
+  }
+
+  /** The elements from `start` to `stop`, both included. A negative index counts from the end. */
+  lrange(key: string, start = 0, stop = -1, options?: CallOptions): Promise<T[]> {
+    return this.#read('lrange', key, rangeWords(start, stop), options).then(this.#all(key));
+  }
+
+  /** Removes `count` occurrences (0: all; negative: from the end). Resolves with the number removed. */
+  lrem(key: string, count: number, element: In, options?: CallOptions): Promise<number> {
+    return this.#change('lrem', key, [integerWord('count', count), this.#encode(element)], options);
+  }
+
+  /** Keeps only the elements that `lrange` would return. */
+  ltrim(key: string, start: number, stop: number, options?: CallOptions): Promise<void> {
+    return this.#write('ltrim', key, rangeWords(start, stop), options).then(() => {});
+  }
+
+  llen(key: string, options?: CallOptions): Promise<number> {
+    return this.#read('llen', key, [], options).then(Number);
+  }
+
+  /** Resolves with the number of new members. */
+  sadd(key: string, members: readonly In[], options?: CallOptions): Promise<number> {
+    return this.#change('sadd', key, this.#encodeAll('members', members), options);
+  }
+
+  /** Resolves with the number of members that existed. */
+  srem(key: string, members: readonly In[], options?: CallOptions): Promise<number> {
+    return this.#change('srem', key, this.#encodeAll('members', members), options);
+  }
+
+  /** Like `lpop`, for a random member of a set. */
+  spop(key: string, options?: CallOptions): Promise<T | undefined> {
+    return this.#write('spop', key, [], options).then(afterRemoval(this.#optional(key)));
+  }
+
+  sismember(key: string, member: In, options?: CallOptions): Promise<boolean> {
+    return this.#read('sismember', key, [this.#encode(member)], options).then(Boolean);
+  }
+
+  smembers(key: string, options?: CallOptions): Promise<T[]> {
+    return this.#read('smembers', key, [], options).then(this.#all(key));
+  }
+
+  scard(key: string, options?: CallOptions): Promise<number> {
+    return this.#read('scard', key, [], options).then(Number);
+  }
+
+  /** Adds members, or changes their scores. Resolves with the number of new ones. */
+  zadd(key: string, entries: readonly Scored<In>[], options?: CallOptions): Promise<number> {
+    const words = arrayOf('entries', entries).flatMap((one) => [
+      scoreWord('score', one?.score),
+      this.#encode(one.member),
+    ]);
+    return this.#change('zadd', key, words, options);
+  }
+
+  /** Resolves with the new score. */
+  zincrby(key: string, by: number, member: In, options?: CallOptions): Promise<number> {
+    return this.#write('zincrby', key, [scoreWord('by', by), this.#encode(member)], options).then(scoreOf);
+  }
+
+  /** Resolves with the number of members that existed. */
+  zrem(key: string, members: readonly In[], options?: CallOptions): Promise<number> {
+    return this.#change('zrem', key, this.#encodeAll('members', members), options);
+  }
+
+  zscore(key: string, member: In, options?: CallOptions): Promise<number | undefined> {
+    const call = this.#read('zscore', key, [this.#encode(member)], options);
+    return call.then((score) => (score === null ? undefined : scoreOf(score)));
+  }
+
+  /** The position of a member, from 0. */
+  zrank(key: string, member: In, options?: RankOptions): Promise<number | undefined> {
+    checkOptions('zrank', options, 'reverse');
+    const name = isSet('reverse', options?.reverse) ? 'zrevrank' : 'zrank';
+    const call = this.#read(name, key, [this.#encode(member)], options, 'reverse');
+    return call.then((rank) => (rank === null ? undefined : Number(rank)));
+  }
+
+  /** The members with ranks from `start` to `stop`, counted as in `lrange`. */
+  zrange(key: string, start = 0, stop = -1, options?: RankOptions): Promise<Scored<T>[]> {
+    const words = [...rangeWords(start, stop), 'WITHSCORES'];
+    if (isSet('reverse', options?.reverse)) words.push('REV');
+    return this.#read('zrange', key, words, options, 'reverse').then(this.#scored(key));
+  }
+
+  /** The members with scores from `min` to `max`, both included. Either may be infinite. */
+  zrangebyscore(key: string, min: number, max: number, options?: ListOptions): Promise<Scored<T>[]> {
+    checkOptions('zrangebyscore', options, 'limit', 'reverse');
+    const words = [scoreWord('min', min), scoreWord('max', max)];
+    if (isSet('reverse', options?.reverse)) words.reverse().push('REV');
+    words.push('BYSCORE', 'WITHSCORES');
+    if (options?.limit !== undefined) words.push('LIMIT', '0', String(checkInteger('limit', options.limit, 0)));
+    return this.#read('zrange', key, words, options, 'limit', 'reverse').then(this.#scored(key));
+  }
+
+  /** Like `lpop`, for the member with the lowest score. */
+  zpopmin(key: string, options?: CallOptions): Promise<Scored<T> | undefined> {
+    return this.#write('zpopmin', key, [], options).then(afterRemoval((pair) => this.#scored(key)(pair)[0]));
+  }
+
+  /** Like `lpop`, for the member with the highest score. */
+  zpopmax(key: string, options?: CallOptions): Promise<Scored<T> | undefined> {
+    return this.#write('zpopmax', key, [], options).then(afterRemoval((pair) => this.#scored(key)(pair)[0]));
+  }
+
+  zcard(key: string, options?: CallOptions): Promise<number> {
+    return this.#read('zcard', key, [], options).then(Number);
+  }
+
+  #read(name: string, key: string, words: readonly Word[], options?: CallOptions, ...optionNames: string[]) {
+    checkOptions(name, options, ...optionNames);
+    return this.scope.core.read(this.#line(name, key, words), options);
+  }
+
+  #write(name: string, key: string, words: readonly Word[], options?: CallOptions, ...optionNames: string[]) {
+    checkOptions(name, options, ...optionNames);
+    return this.scope.core.write(this.#line(name, key, words), options);
+  }
+
+  #line(name: string, key: string, words: readonly Word[]): Word[] {
+    return [name.toUpperCase(), this.scope.prefix + checkString('key', key), ...words];
+  }
+
+  /** A write that counts its changes. An empty array changes nothing, where the command would be a syntax error. */
+  #change(name: string, key: string, words: readonly Word[], options?: CallOptions): Promise<number> {
+    if (words.length > 0) return this.#write(name, key, words, options).then(Number);
+    checkString('key', key);
+    checkOptions(name, options);
+    return Promise.resolve(0);
+  }
+
+  #push(name: string, key: string, elements: readonly In[], options?: CallOptions): Promise<number> {
+    const words = this.#encodeAll('elements', elements);
+    return words.length === 0 ? this.llen(key, options) : this.#write(name, key, words, options).then(Number);
+  }
+
+  #encode(value: In): Word {
+    return this.scope.codec.encode(value);
+  }
+
+  #encodeAll(name: string, values: readonly In[]): Word[] {
+    return arrayOf(name, values).map((value) => this.#encode(value));
+  }
+
+  #decode(value: Answer, key: string): T {
+    return this.scope.codec.decode(value as Buffer, key);
+  }
+
+  #optional(key: string): (answer: Answer) => T | undefined {
+    return (value) => (value === null ? undefined : this.#decode(value, key));
+  }
+
+  #all(key: string): (answer: Answer) => T[] {
+    return (values) => (values as Answer[]).map((value) => this.#decode(value, key));
+  }
+
+  /** A range is a list of pairs, and a pop is one pair or none. */
+  #scored(key: string): (answer: Answer) => Scored<T>[] {
+    return (answer) => {
+      const flat = (answer as (Buffer | Buffer[])[]).flat();
+      return Array.from({ length: flat.length / 2 }, (_, at) => ({
+        member: this.#decode(flat[2 * at]!, key),
+        score: scoreOf(flat[2 * at + 1]!),
+      }));
+    };
+  }
+}
+
+/** An element that cannot be decoded has left its collection all the same, so the error is not definite. */
+const afterRemoval =
+  <R>(decode: (answer: Answer) => R) =>
+  (answer: Answer): R => {
+    try {
+      return decode(answer);
+    } catch (error) {
+      const message = `${(error as Error).message}; the element was removed, and the cause of this error has its bytes`;
+      throw new DistributedError('bad-value', message, { definite: false, cause: [answer].flat()[0] });
+    }
+  };
+
+/** The copy has undefined for each hole, which the checks of the elements then refuse. */
+function arrayOf<V>(name: string, values: readonly V[]): V[] {
+  if (!Array.isArray(values)) throw wrong(name, 'an array', values);
+  return Array.from(values);
+}
+
+const integerWord = (name: string, value: number): string => String(checkInteger(name, value, Number.MIN_SAFE_INTEGER));
+const rangeWords = (start: number, stop: number): string[] => [integerWord('start', start), integerWord('stop', stop)];
+
+function endWord(name: string, end: ListEnd): string {
+  if (end !== 'left' && end !== 'right') throw new TypeError(`${name} must be 'left' or 'right'`);
+  return end;
+}
+
+function scoreWord(name: string, score: number): string {
+  if (typeof score !== 'number' || Number.isNaN(score)) throw wrong(name, 'a number', score);
+  return String(score).replace('Infinity', 'inf');
+}
+
+const scoreOf = (score: Answer): number => Number(String(score).replace('inf', 'Infinity'));

@@ -1,0 +1,111 @@
+/**
+ * `db.command`: any command that can share the client's pipeline, and move with it to another node. The table of
+ * commands decides how a command is sent again after a failure.
+ */
+import { isUint8Array } from 'node:util/types';
+import { CommandClass } from '../../protocol/commands.js';
+import { lineCommands } from '../../protocol/line-commands.js';
+import { redisRows } from '../../protocol/redis-commands.js';
+import type { CallOptions } from '../core/core.js';
+import type { Engine } from '../core/engine.js';
+import type { Answer } from '../core/reply.js';
+import type { Word } from '../words.js';
+import { checkOptions, checkString, wrong } from './arguments.js';
+import { isSet } from './keys.js';
+
+export interface CommandOptions extends CallOptions {
+  /** Returns the strings of the reply as Buffers. */
+  readonly bytes?: boolean | undefined;
+}
+
+type Argument = Word | number | bigint;
+export type CommandArguments = Argument[] | [...Argument[], CommandOptions];
+
+/** An integer is a bigint only if a number cannot hold it. Scores are strings, and maps are objects. */
+export type CommandReply =
+  | string
+  | Buffer
+  | number
+  | bigint
+  | boolean
+  | null
+  | CommandReply[]
+  | { [name: string]: CommandReply };
+
+const known = new Map(lineCommands.map((row) => [row.name, row]));
+
+const stateful = 'changes the state of a connection';
+/** Each pattern is matched against the name and the first argument, each followed by a blank. */
+const refusals: readonly (readonly [RegExp, string])[] = [
+  [/^SELECT /, `${stateful}; use connect(addresses, { database })`],
+  [/^(AUTH|HELLO) /, `${stateful}; use connect(addresses, { user, password })`],
+  [/^(MULTI|EXEC|DISCARD|(UN)?WATCH|BEGIN|COMMIT|ROLLBACK) /, `${stateful}; use db.transaction, db.atomic or EVAL`],
+  [/^([PS]?(UN)?SUBSCRIBE|MONITOR) /, `${stateful}; use db.watch, or a client of Redis`],
+  [/^(QUIT|RESET) /, `${stateful}; use db.close`],
+  [/^(SESSION|SEQ|REPLIES) /, `${stateful}, which db manages itself; use Client`],
+  [/^(READONLY|READWRITE|ASKING|CLIENT (SET\w+|NO-\w+|TRACKING|REPLY)) /, `${stateful}; use a client of Redis`],
+  [/^KEYS /, 'takes a prefix on the line protocol, not a pattern; use db.list, or SCAN with MATCH'],
+  [/^CHANGES /, 'can block later calls; use db.watch'],
+  [/^WAIT(AOF)? /, 'can block later calls; leave it out, because a write that resolves is on the disks of a majority'],
+];
+
+/** Subcommands that are safe to repeat, although others of their command are not. */
+const repeatable = /^(SCRIPT (LOAD|EXISTS)|CONFIG GET|ACL (WHOAMI|LIST|USERS|GETUSER|CAT)|CLIENT LIST) /;
+
+export function command(engine: Engine, given: string, args: CommandArguments): Promise<CommandReply> {
+  const name = checkString('the name of the command', given).toUpperCase();
+  const hasOptions = Object.prototype.toString.call(args.at(-1)) === '[object Object]';
+  const options = hasOptions ? (args.at(-1) as CommandOptions) : undefined;
+  checkOptions('command', options, 'bytes');
+  const isBytes = isSet('bytes', options?.bytes);
+  const words = [name, ...(hasOptions ? args.slice(0, -1) : args).map(wordOf)];
+  const call = engine[routeOf(name, words)](words, options);
+  return call.then((answer) => toReply(answer === true ? Buffer.from('OK') : answer, isBytes));
+}
+
+/** Throws a TypeError for a command that cannot share the pipeline. */
+function routeOf(name: string, words: readonly Word[]): 'read' | 'write' | 'sendOnce' {
+  const head = `${name} ${keyword(words[1])} `;
+  for (const [pattern, reason] of refusals) {
+    const refused = pattern.exec(head)?.[0];
+    if (refused) throw new TypeError(refused + reason);
+  }
+  const row = known.get(name);
+  if (!row) {
+    // The rest may be a value, which may be a secret.
+    const [first, rest] = name.slice(0, 64).split(' ');
+    const remedy = rest === undefined ? "command('HELP') lists all" : 'pass each word as an argument of its own';
+    throw new TypeError(`unknown command '${first}${rest === undefined ? '' : ' …'}'; ${remedy}`);
+  }
+  const alternative = nonBlockingForm(name, words);
+  if (alternative) throw new TypeError(`${name} would block later calls; use ${alternative}, or a client of Redis`);
+  if (row.class !== CommandClass.write || repeatable.test(head)) return 'read';
+  return row.takesSequence ? 'write' : 'sendOnce';
+}
+
+/** Undefined if the command does not block. */
+function nonBlockingForm(name: string, words: readonly Word[]): string | undefined {
+  if (!redisRows.get(name.toLowerCase())?.flags.includes('blocking')) return undefined;
+  if (!name.startsWith('XREAD')) return name.slice(1);
+  // A group, a consumer or a stream may be named BLOCK.
+  for (let at = 1; at < words.length && keyword(words[at]) !== 'STREAMS'; at++) {
+    if (keyword(words[at]) === 'BLOCK') return `${name} without BLOCK`;
+    if (keyword(words[at]) === 'GROUP') at += 2;
+  }
+  return undefined;
+}
+
+const keyword = (word: Word = ''): string => Buffer.from(word.slice(0, 32)).toString().toUpperCase();
+
+function wordOf(value: unknown, at: number): Word {
+  if (typeof value === 'string' || isUint8Array(value)) return value;
+  if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isNaN(value))) return String(value);
+  throw wrong(`argument ${at + 1} of the command`, 'a string, a number or a Uint8Array', value);
+}
+
+function toReply(answer: Answer, isBytes: boolean): CommandReply {
+  if (answer === null || typeof answer !== 'object') return answer;
+  if (Buffer.isBuffer(answer)) return isBytes ? answer : answer.toString();
+  if (Array.isArray(answer)) return answer.map((item) => toReply(item, isBytes));
+  return Object.fromEntries(Object.entries(answer).map(([name, value]) => [name, toReply(value, isBytes)]));
+}
