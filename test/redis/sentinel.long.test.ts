@@ -32,7 +32,7 @@ describe('three nodes', () => {
 
   it.each(faults)('the documented connections go on after the leader is %s, and make no write twice', async (fault) => {
     const titles = await expectFailover(cluster, fault, (nodes) => [...javaScript(fault, nodes), redisPy(nodes)]);
-    const pages = ['client', 'collections', 'coordination', 'redis'].map((name) => `docs/${name}.md`);
+    const pages = ['client', 'coordination', 'guides/job-queue', 'redis'].map((name) => `docs/${name}.md`);
     const files = ['README.md', ...pages, ...filesUnder('examples', '.mjs')];
     expect(titles.map((title) => title.split(' ')[0])).toEqual(expect.arrayContaining(files));
   });

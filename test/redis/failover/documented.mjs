@@ -112,7 +112,7 @@ const kinds = [
 
 /** A call that connects, in a block of any language or in prose. `connect(addresses, options)` is a signature. */
 const connecting =
-  /(new (Redis\S*?|Cluster|Queue|Bull|Bee)|create(Client|Cluster|Sentinel))\(.+|\b(Worker|connect)\(['[].+/g;
+  /(new (Redis(?!Store)\S*?|Cluster|Queue|Bull|Bee)|create(Client|Cluster|Sentinel))\(.+|\b(Worker|connect)\(['[].+/g;
 
 /** The calls in the docs that no snippet runs. */
 function untested() {

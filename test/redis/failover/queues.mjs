@@ -1,5 +1,5 @@
 /**
- * Adds and processes jobs with a package, set up as docs/collections.md says:  queues.mjs PACKAGE ADDRESS…
+ * Adds and processes jobs with a package, set up as docs/guides/job-queue.md says:  queues.mjs PACKAGE ADDRESS…
  *
  * For each line of input it prints one, once a job has been added and completed since. At the end of its input it waits
  * for the remaining jobs, and prints what it has seen, as JSON.
@@ -10,7 +10,7 @@ import { run as evaluate } from './snippets.mjs';
 
 const [name, ...addresses] = process.argv.slice(2);
 const ports = addresses.map((address) => address.split(':')[1]);
-const documented = (variable, options) => evaluate('docs/collections.md', variable, { ports, ...options });
+const documented = (variable, options) => evaluate('docs/guides/job-queue.md', variable, { ports, ...options });
 const connection = await documented('connection');
 /** BullMQ and Bull count an error of the command that completes a job, such as TRYAGAIN, as a failed attempt. */
 const defaultJobOptions = { attempts: 100 };

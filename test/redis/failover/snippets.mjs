@@ -15,7 +15,12 @@ export const read = (file) =>
   );
 const filesIn = (folder, ending) =>
   readdirSync(new URL(folder, root)).flatMap((name) => (name.endsWith(ending) ? [folder + name] : []));
-export const files = ['README.md', ...filesIn('docs/', '.md'), ...filesIn('examples/', '.mjs')];
+export const files = [
+  'README.md',
+  ...filesIn('docs/', '.md'),
+  ...filesIn('docs/guides/', '.md'),
+  ...filesIn('examples/', '.mjs'),
+];
 
 /** A statement ends with its line, or else with the next line that has its indentation and ends in a semicolon. */
 const statement = /^( *)((?:import|const|let|await) (?:.*;(?= \/\/|$)|.*\n(?:\1 .*\n)*\1\S.*;$))/gm;
@@ -71,7 +76,7 @@ export async function run(file, name, { ports, version = '', edit = (code) => co
     .replace('certs/ca.pem', ca);
   const load = (from) => library(version.startsWith(from) ? version : from);
   process.env.DISTRIBUTED_ADDRESSES = ports.map((port) => `127.0.0.1:${port}`).join();
-  const scope = { load, password, sendMail() {}, console: { log() {}, error() {} } };
+  const scope = { load, password, console: { log() {}, error() {} } };
   const make = new AsyncFunction(...Object.keys(scope), `${code}\nreturn ${name};`);
   const made = await make(...Object.values(scope));
   // As docs/redis.md says, an announcement may end a client of this version.

@@ -1,0 +1,81 @@
+/** The programs of docs/guides/ as a user runs them, against three nodes. */
+import { execFile } from 'node:child_process';
+import { symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../src/client/client.js';
+import { newestVersion } from '../redis/server.js';
+import { Cluster, freePort, Program, removeFolder, temporaryFolder, until } from '../support/cluster.js';
+import { read, root } from '../support/sources.js';
+
+let cluster: Cluster;
+beforeAll(async () => {
+  await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  cluster = await Cluster.start();
+  await Promise.all(cluster.nodes.map(newestVersion));
+});
+afterAll(() => cluster?.stop());
+
+function start(guide: string, edit = (code: string) => code): Program {
+  const folder = temporaryFolder();
+  onTestFinished(() => removeFolder(folder));
+  const program = join(folder, 'app.mjs');
+  const source = edit(/```js\n(.*?)```/s.exec(read(`docs/guides/${guide}.md`))![1]!)
+    .replace('distributed/client', String(pathToFileURL(join(root, 'dist/client/client.js'))))
+    .replace(/127\.0\.0\.1:808(\d)/g, (_, at) => cluster.nodes[at]!.address);
+  writeFileSync(program, source);
+  symlinkSync(join(root, 'test/redis/node_modules'), join(folder, 'node_modules'));
+  const run = new Program([], { program, env: { SESSION_SECRET: 'secret', FORCE_COLOR: '0' } });
+  onTestFinished(() => run.signal('SIGKILL'));
+  return run;
+}
+
+async function prints(run: Program, text: string): Promise<void> {
+  await until(text, 60_000, () => run.stdout.includes(text) || run.exit !== undefined);
+  expect(run.stdout, run.stderr).toContain(text);
+}
+
+it('sessions: two servers share a session', async () => {
+  const serve = async (): Promise<string> => {
+    const port = await freePort();
+    await prints(
+      start('sessions', (code) => code.replace('3000', `${port}, '127.0.0.1'`)),
+      'listening',
+    );
+    return `http://127.0.0.1:${port}/`;
+  };
+  const visit = async (url: string, cookie = ''): Promise<Response> => {
+    let response!: Response;
+    // A busy machine may change its leader at any time.
+    await until('a response', 60_000, async () => {
+      response = await fetch(url, { headers: { cookie } });
+      return response.ok;
+    });
+    return response;
+  };
+  const first = await visit(await serve());
+  expect(await first.text()).toBe('visit 1');
+  const second = await visit(await serve(), first.headers.get('set-cookie')!.split(';')[0]);
+  expect(Number((await second.text()).split(' ')[1])).toBeGreaterThan(1);
+});
+
+it('job queue: the worker does the job', () => prints(start('job-queue'), 'welcome, ann'));
+
+it('locks and cron: one of three runs writes the report', async () => {
+  const runs = [1, 2, 3].map(() => start('locks-and-cron', (code) => code.replace('Date()', 'Date(0)')));
+  for (const run of runs) expect(await run.finish(60_000), run.stderr).toMatchObject({ code: 0 });
+  expect(runs.map(({ stdout }) => stdout).sort()).toEqual(['already done\n', 'already done\n', 'report written\n']);
+});
+
+it('live configuration: the program follows changes, and survives a bad value', async () => {
+  const run = start('live-configuration');
+  const db = connect(cluster.node(1).address, { timeoutMs: 60_000 });
+  onTestFinished(() => db.close());
+  await prints(run, 'page size: 20');
+  await db.set('config/pageSize', '50');
+  await prints(run, 'page size: 50');
+  await db.set('config/pageSize', 'fifty');
+  await prints(run, 'page size: 20\nignored: pageSize');
+});
