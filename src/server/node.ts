@@ -147,7 +147,10 @@ export class Node implements Application, Server {
   // For the executor
 
   carryOut(client: Client, args: readonly string[]): Reply | Promise<Reply> {
-    return carryOut({ node: this, client, args });
+    const wasTracking = client.isTracking;
+    const reply = carryOut({ node: this, client, args });
+    if (client.isTracking && !wasTracking) this.tracking.beganInExec(client);
+    return reply;
   }
 
   resolveServerCalls(serverCalls: readonly string[], earlier: Answers | undefined): Promise<Answers> {

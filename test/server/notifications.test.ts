@@ -129,6 +129,19 @@ describe('tracking', () => {
     expect(client.cache.has('0'.padEnd(16_000, 'k'))).toBe(false);
   });
 
+  it('drops the replies of the EXEC that switches it on', async () => {
+    const client = await connected(
+      await Queues.start('exec'),
+      1,
+      'MULTI',
+      'CLIENT TRACKING ON',
+      'GET a',
+      'EXEC',
+      'PING',
+    );
+    expect(client.pushes).toEqual([['invalidate', null]]);
+  });
+
   it('names what it refuses', async () => {
     const cluster = await Queues.start('refusals');
     expect(await cluster.run('CLIENT TRACKING ON')).toContain('needs RESP3');
@@ -163,7 +176,7 @@ describe('events', () => {
     await cluster.sleep(8_000);
     expect(texts(all)).toEqual(['__keyevent@0__:expired secret', '__keyevent@2__:expired a']);
     expect(texts(restricted)).toEqual(['__keyspace@2__:a expired']);
-    const other = await connected(cluster, 2, 'SUBSCRIBE news');
+    const other = await connected(cluster, 2, 'CONFIG SET notify-keyspace-events Ex', 'PSUBSCRIBE *:chat');
     cluster.partition(cluster.node(2));
     await cluster.sleep(5_000);
     expect([all.isClosed, other.isClosed]).toEqual([true, false]);

@@ -6,9 +6,10 @@
  * overrun of the ring, or without a majority, tracking clients drop everything and subscribers of events are closed.
  */
 
+import { Glob, globOf } from '../../commands/listing/glob.js';
 import { mayRead } from '../../commands/listing/scan.js';
 import type { Client } from '../../executor/client.js';
-import { clientKey, databaseOf } from '../../protocol/databases.js';
+import { clientKey, DATABASE_COUNT, databaseOf } from '../../protocol/databases.js';
 import { settingsIn } from '../../replica/settings.js';
 import { ChangeType, type RingReader } from '../../store/ring-reader.js';
 import { isConfig } from '../../store/rounds.js';
@@ -18,8 +19,11 @@ import { Tracking } from './tracking.js';
 /** Longer than an election. With a look each second, a node that is cut off says so within 4 s. */
 const maxUnconfirmedMs = 3_000;
 const allTypes = -1;
-/** Channels of events, and the patterns that can match one. */
-const forEvents = /^(__key|(_|__|__k|__ke)?[*?[\\])/;
+const eventChannels = ['expired', 'evicted'].flatMap((event) =>
+  Array.from({ length: DATABASE_COUNT }, (_, database) => `__keyevent@${database}__:${event}`),
+);
+/** The channels of the class K end with any key, so every pattern that begins like one may match. */
+const forKeys = /^(__key|(_|__|__k|__ke)?[*?[\\])/;
 
 export class Notifications {
   readonly tracking: Tracking;
@@ -88,7 +92,14 @@ export class Notifications {
   #missed(): void {
     this.tracking.invalidateAll();
     if (this.#eventTypes === 0) return;
-    this.#node.pubsub.disconnectSubscribers('this node may have missed events of keys', (name) => forEvents.test(name));
+    this.#node.pubsub.disconnectSubscribers('this node may have missed events of keys', (name) => this.#mayHear(name));
+  }
+
+  /** Whether a subscription to a channel or pattern may get events. */
+  #mayHear(name: string): boolean {
+    if (!forKeys.test(name)) return false;
+    const glob = this.classes.includes('K') ? undefined : globOf(name);
+    return !(glob instanceof Glob) || eventChannels.some((channel) => glob.matches(channel));
   }
 
   /** Every second. With `--read stale` the barrier passes without a leader. */

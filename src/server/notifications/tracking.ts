@@ -137,6 +137,11 @@ export class Tracking {
     this.send();
   }
 
+  /** A client has begun to track in an EXEC, whose reads came first. */
+  beganInExec(client: Client): void {
+    this.#trackers.get(client)!.outdated = 'all';
+  }
+
   #add(tracker: Tracker, key: string): void {
     tracker.reading.add(key);
     if (tracker.prefixes || tracker.keys.has(key)) return;

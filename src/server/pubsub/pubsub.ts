@@ -131,7 +131,7 @@ export class PubSub {
     for (const byName of Object.values(this.#subscribers))
       for (const [name, of] of byName) if (isConcerned(name)) for (const client of of) clients.add(client);
     if (clients.size === 0) return;
-    this.#node.options.log('warn', `${cause}: disconnects all subscribers (${clients.size})`, {
+    this.#node.options.log('warn', `${cause}: disconnects subscribers (${clients.size})`, {
       event: 'pubsub.subscribers-disconnected',
       count: clients.size,
     });
