@@ -22,6 +22,7 @@ import { lcsCommands } from './lcs.js';
 import { type Limits, valueTooLarge } from './limits.js';
 import { listCommands } from './lists.js';
 import { objectCommands } from './objects.js';
+import { dumpCommands } from './rdb/dump.js';
 import { Failure, type Reply } from './replies/reply.js';
 import { serverCommands } from './server.js';
 import { setCommands } from './sets.js';
@@ -45,6 +46,7 @@ const functions: Family = {
   ...sortCommands,
   ...keyCommands,
   ...objectCommands,
+  ...dumpCommands,
   ...databaseCommands,
   ...serverCommands,
   ...blockingCommands(callCommand),

@@ -14,8 +14,8 @@ export type FieldLifetimes = (key: string, fields: Words) => Promise<readonly nu
 type Rows = readonly [section: Section, rows: readonly Row[]];
 
 /** A part has at most this many rows, and ends with the row that brings it to this many bytes. */
-const partRows = 1_000;
-const partBytes = 256 * 1024;
+export const partRows = 1_000;
+export const partBytes = 256 * 1024;
 /** The first page of a collection is short, because its elements may be large. */
 const firstCount = 32;
 

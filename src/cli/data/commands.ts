@@ -31,6 +31,7 @@ Bytes that are not UTF-8 are in keyBase64 and valueBase64. Only administrators m
 Examples:
   distributed export > all.jsonl
   distributed export config: > config.jsonl
+  distributed export --rdb > dump.rdb
 
 Exit codes: 0 done; 1 error, and the output is incomplete; 2 wrong usage.`;
 
@@ -39,7 +40,7 @@ Keys of the same name are overwritten, and others stay, so an import can be repe
 count what was copied and overwritten, and what was skipped and why.
 
 Examples:
-  distributed import all.jsonl
+  distributed import dump.rdb
   distributed import all.jsonl --dry-run --strict
   REDISCLI_AUTH=password distributed import redis://127.0.0.1:6379/0
   etcdctl get --prefix "" -w json > etcd.json && distributed import --etcd etcd.json
@@ -90,20 +91,21 @@ export function addBackup(program: Command, usual: UsualNodes): Command {
 
 export function addMigration(program: Command, usual: UsualNodes): void {
   connecting(program.command('export'))
-    .summary('write keys as JSON Lines')
-    .description('Writes the keys of one moment to standard output, as JSON Lines.')
+    .summary('write keys as JSON Lines or RDB')
+    .description('Writes the keys of one moment to standard output, as JSON Lines or RDB.')
     .argument('[prefix]', 'only keys that begin with this (no pattern)', '')
     .addOption(dbFlag('only this database (default: all)'))
+    .option('--rdb', 'write an RDB file, for Redis 7.0 or later')
     .addHelpText('after', exportHelp)
-    .action(async (prefix: string, { at, db }: AtFlags) =>
-      (await import('./export.js')).exportKeys(at ?? usual(), prefix, db),
+    .action(async (prefix: string, { at, db, rdb }: AtFlags & { readonly rdb?: boolean }) =>
+      (await import('./export.js')).exportKeys(at ?? usual(), prefix, db, rdb),
     );
   connecting(program.command('import'))
-    .summary('copy keys from JSON Lines, Redis or etcd')
+    .summary('copy keys from RDB, JSON Lines, Redis or etcd')
     .description('Copies keys into a cluster, with their lifetimes.')
     .argument('<source>', 'a file; - for standard input; or redis[s]://[user@]host[:port][/database]', values.file)
     .option('--etcd', 'the file is the output of: etcdctl get --prefix "" -w json')
-    .addOption(dbFlag('the database to write to (default: the "db" of each line, else 0)'))
+    .addOption(dbFlag('the database to write to (default: as in the file, else 0)'))
     .option('--all-databases', 'copy each database of Redis to the same number')
     .option('--dry-run', 'read the source and print the counts, but write nothing')
     .option('--strict', 'exit with 1 if a key is skipped, or a collection is not copied exactly')
@@ -137,10 +139,21 @@ async function openFile(path: string, { etcd: isEtcd, db }: ImportFlags): Promis
   const exists = existsSync(path);
   // A mistyped address may hold a password.
   if (!exists && /^rediss?:|:.*@|:\d+(\/\d*)?$/i.test(path)) throw noSource(path);
-  const { etcdKeys, jsonLines } = await import('./files.js');
+  const { etcdKeys, fileKeys } = await import('./files.js');
   const isPipe = path === '-' || (exists && !statSync(path).isFile());
-  if (!isPipe) for await (const _ of isEtcd ? etcdKeys(path, tell) : jsonLines(path, db !== undefined));
-  return isEtcd ? etcdKeys(path, isPipe ? tell : undefined) : jsonLines(path, db !== undefined);
+  const read = (warn?: typeof tell): Source =>
+    isEtcd ? etcdKeys(path, warn) : fileKeys(path, { hasOneTarget: db !== undefined, warn });
+  if (isPipe) return read(tell);
+  const { counted, withProgress } = await import('./streams.js');
+  const warnings: string[] = [];
+  let keys = 0;
+  const check = async (): Promise<void> => {
+    for await (const piece of read((text) => void warnings.push(text)))
+      for (const item of piece) if (!('rows' in item) || item.isLast) keys++;
+  };
+  await withProgress(() => `checking: ${counted(keys, 'key')}`, check);
+  for (const text of warnings) tell(text);
+  return read();
 }
 
 async function redisTls({ redisCa, redisCert, redisKey }: ImportFlags): Promise<TlsOptions> {

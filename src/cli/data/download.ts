@@ -20,6 +20,8 @@ const patienceMs = 10_000;
 const pauseMs = 200;
 
 export interface Download extends Backup {
+  /** False: only the settings among the records tell. */
+  readonly promisesDatabases: boolean;
   /** Tells the node that the backup is stored, for its metrics and its log. */
   confirm(): Promise<void>;
 }
@@ -56,7 +58,12 @@ async function ask(address: Address): Promise<Download | Refusal> {
     const refusal = refusalIn(line);
     if (refusal === undefined) {
       const backup = await receiveBackup(remainder(rest, read, name), name, makeStore);
-      return { ...backup, confirm: () => new Promise((resolve) => void socket.write(SAVED, () => resolve())) };
+      const promisesDatabases = (JSON.parse(line) as { readonly databases?: unknown }).databases === true;
+      return {
+        ...backup,
+        promisesDatabases,
+        confirm: () => new Promise((resolve) => void socket.write(SAVED, () => resolve())),
+      };
     }
     socket.destroy();
     return { ...refusal, reason: `${name}: ${refusal.reason}` };

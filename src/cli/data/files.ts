@@ -1,9 +1,10 @@
-/** The files that `distributed import` reads: JSON Lines (docs/migrating.md), and the output of etcdctl. */
+/** The files that `distributed import` reads: JSON Lines (docs/migrating.md), RDB, and the output of etcdctl. */
 
 import { databaseForm, isDatabase } from '../../protocol/databases.js';
 import { CliError } from '../report.js';
 import { split } from './collections.js';
 import { BadObject, type JsonFields, readObjects } from './json-objects.js';
+import { type RdbOptions, rdbKeys } from './rdb.js';
 import {
   type Item,
   isCollectionType,
@@ -15,7 +16,7 @@ import {
   type Source,
   sections,
 } from './source.js';
-import { nameOf } from './streams.js';
+import { contentOf, nameOf } from './streams.js';
 
 /** The longest key and value fit, with every byte escaped. */
 const maxLineBytes = 400 * 1024 ** 2;
@@ -24,8 +25,17 @@ const maxEtcdBytes = 500 * 1024 ** 2;
 const knownOfAll = ['key', 'keyBase64', 'expires', 'ttlMs', 'type', 'db'];
 const known = [...knownOfAll, 'value', 'valueBase64'];
 
+/** RDB or JSON Lines, by the content. */
+export async function* fileKeys(path: string, options: RdbOptions): Source {
+  const { start, bytes } = await contentOf(path);
+  if (/^(REDIS|VALKEY)/.test(start)) yield* rdbKeys(nameOf(path), bytes, options);
+  else if (start === '' && /\.rdb(\.gz)?$/.test(path))
+    throw new CliError(`${path}, offset 0: it is empty; copy it again`);
+  else yield* jsonLines(path, options.hasOneTarget, bytes);
+}
+
 /** `hasOneTarget`: keys of several databases would overwrite each other. */
-export async function* jsonLines(path: string, hasOneTarget = false): Source {
+export async function* jsonLines(path: string, hasOneTarget = false, content?: AsyncGenerator<Buffer>): Source {
   let previous: number | undefined;
   /** The last part, if its line has promised more. */
   let open: Part | undefined;
@@ -43,7 +53,7 @@ export async function* jsonLines(path: string, hasOneTarget = false): Source {
     open = 'rows' in last && !last.isLast ? last : undefined;
     return database === 0 ? items : items.map((item) => ({ ...item, database }));
   };
-  for await (const lines of readObjects(path, maxLineBytes, convert)) yield lines.flat();
+  for await (const lines of readObjects(path, maxLineBytes, convert, content)) yield lines.flat();
   if (open) throw new CliError(`${nameOf(path)} is cut short: its last line has "more", but no line follows`);
 }
 

@@ -19,7 +19,7 @@ const separators = new Set(Buffer.from(' \t\r\n,\ufeff\x1e\x1a'));
 
 const otherFiles: readonly (readonly [string, string])[] = [
   ['DISTRIBUTED\n', 'is a backup; "distributed backup restore" reads it'],
-  ['REDIS0', 'is a dump of Redis; start redis-server on it, and import redis://HOST:PORT'],
+  ['REDIS0', 'is a dump of Redis; leave out --etcd'],
   ['\x1f\x8b', 'is compressed; unpack it with gunzip, which can write to "distributed import -"'],
 ];
 
@@ -28,13 +28,14 @@ export async function* readObjects<T>(
   path: string,
   maxBytes: number,
   convert: (fields: JsonFields) => T,
+  content = bytesOf(path),
 ): AsyncGenerator<T[]> {
   const text = new Utf8();
   let found: T[] = [];
   const splitter = new Splitter(maxBytes, (bytes) => found.push(convert(parse(bytes))));
   let isFirst = true;
   try {
-    for await (const bytes of bytesOf(path)) {
+    for await (const bytes of content) {
       const other = isFirst && otherFiles.find(([start]) => bytes.toString('latin1', 0, start.length) === start);
       if (other) throw new CliError(`${nameOf(path)} ${other[1]}`);
       isFirst = false;

@@ -26,7 +26,7 @@ export interface Part extends Omit<Item, 'value'> {
   readonly rows: readonly Row[];
   readonly isFirst: boolean;
   readonly isLast: boolean;
-  /** In the last part of a collection that was read by commands. */
+  /** In the last part of a collection from Redis. */
   readonly flaws?: Flaws;
 }
 
@@ -51,6 +51,7 @@ export type Source = AsyncIterable<readonly (Item | Part | Skip)[]>;
 export const reasons = {
   type: (type: string): string => `of type ${type}, which Distributed does not have`,
   expired: 'expired',
+  empty: 'without elements',
   longKey: 'with a key above 64 KiB',
   longValue: (maxBytes: number): string => `with a value above ${maxBytes / 1024 ** 2} MiB`,
   longElement: (maxBytes: number): string => `with an element above ${maxBytes / 1024 ** 2} MiB`,

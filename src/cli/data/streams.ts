@@ -1,6 +1,8 @@
 /** Input, output, progress and interruption of the commands that move data. */
 import { createReadStream } from 'node:fs';
 import { constants } from 'node:os';
+import { pipeline } from 'node:stream';
+import { createGunzip } from 'node:zlib';
 import { CliError, cannotWrite, tell } from '../report.js';
 import { onSignals } from '../signals.js';
 
@@ -26,6 +28,52 @@ export async function* bytesOf(path: string): AsyncGenerator<Buffer> {
     yield* path === '-' ? process.stdin : createReadStream(path, { highWaterMark: 1024 ** 2 });
   } catch (error) {
     throw new CliError(`cannot read ${nameOf(path)}: ${whyNoFile(error as Error)}`);
+  }
+}
+
+export interface Content {
+  /** At least the first 6 bytes, if there are so many, as Latin-1 text. */
+  readonly start: string;
+  /** All bytes. */
+  readonly bytes: AsyncGenerator<Buffer>;
+}
+
+/** The content of a file, unpacked if it is gzipped. */
+export async function contentOf(path: string): Promise<Content> {
+  const content = await peek(bytesOf(path));
+  return content.start.startsWith('\x1f\x8b') ? peek(gunzip(content.bytes, path)) : content;
+}
+
+async function peek(rest: AsyncGenerator<Buffer>): Promise<Content> {
+  let first = Buffer.alloc(0);
+  while (first.length < 6) {
+    const next = await rest.next();
+    if (next.done) break;
+    first = Buffer.concat([first, next.value]);
+  }
+  async function* all(): AsyncGenerator<Buffer> {
+    yield first;
+    yield* rest;
+  }
+  return { start: first.toString('latin1', 0, 6), bytes: all() };
+}
+
+export class BadGzip extends CliError {
+  readonly reason: string;
+
+  constructor(path: string, { message }: Error) {
+    const reason = `its gzip data is cut short or damaged (${message}); copy it again`;
+    super(`${nameOf(path)}: ${reason}`);
+    this.reason = reason;
+  }
+}
+
+async function* gunzip(bytes: AsyncIterable<Buffer>, path: string): AsyncGenerator<Buffer> {
+  try {
+    // An error of either stream ends the iteration.
+    yield* pipeline(bytes, createGunzip({ chunkSize: 256 * 1024 }), () => {});
+  } catch (error) {
+    throw error instanceof CliError ? error : new BadGzip(path, error as Error);
   }
 }
 

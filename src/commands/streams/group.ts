@@ -82,9 +82,14 @@ export class Group {
       yield new Group(stream, key.slice(1), value);
   }
 
+  /** The caller saves the stream. */
+  put(): void {
+    this.#update(`g${this.name}`, this.lastId + u64(this.entriesRead));
+  }
+
   /** Saves the stream too. */
   save(): void {
-    this.#update(`g${this.name}`, this.lastId + u64(this.entriesRead));
+    this.put();
     this.stream.save();
   }
 

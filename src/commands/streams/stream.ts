@@ -43,7 +43,7 @@ export function packFields(args: readonly string[], from: number, limits = maxLi
   return packed;
 }
 
-function unpackFields(packed: string): readonly string[] {
+export function unpackFields(packed: string): readonly string[] {
   const args: string[] = [];
   for (let at = 0; at < packed.length; ) {
     let length = packed.charCodeAt(at++);

@@ -1,10 +1,11 @@
-/** The rows of LCS, SORT, OBJECT and MEMORY. */
+/** The rows of LCS, SORT, OBJECT, MEMORY, DUMP and RESTORE. */
 import { keyRange, oneKey, secondKey, sortPatterns, sortStore } from '../redis-keys.js';
 import { cost, groupOf, help, sub, varying } from '../redis-row.js';
 
 const string = groupOf('string', 'string');
 const sorts = groupOf('generic', 'set', 'sortedset', 'list', 'dangerous');
 const generic = groupOf('generic', 'keyspace');
+const dangerous = groupOf('generic', 'keyspace', 'dangerous');
 const server = groupOf('server');
 
 const sortUsage = `key [BY pattern] [LIMIT offset_count(offset count)] [GET pattern+] [order(ASC|DESC)]
@@ -67,4 +68,18 @@ export const otherRows = [
       help('4.0.0'),
     )
     .docs('4.0.0', cost.varies, '', 'Reports the use of memory'),
+  generic('dump', 2, 'readonly', 'read')
+    .keys(oneKey, 'RO access')
+    .tips(varying)
+    .docs('2.6.0', cost.elements, 'key', 'Serializes a value in the format of Redis'),
+  dangerous('restore', -4, 'write denyoom', 'write')
+    .keys(oneKey, 'OW update')
+    .history(['3.0.0', 'Takes REPLACE'], ['5.0.0', 'Takes ABSTTL'], ['5.0.0', 'Takes IDLETIME and FREQ'])
+    .docs(
+      '2.6.0',
+      cost.sorting,
+      `key ttl<integer> serialized-value<string> [REPLACE@3.0.0] [ABSTTL@5.0.0] [IDLETIME seconds@5.0.0]
+        [FREQ frequency<integer>@5.0.0]`,
+      'Creates a key from the reply of DUMP',
+    ),
 ];

@@ -24,6 +24,7 @@ import type { SnapshotState } from '../../store/snapshot.js';
 import { versionIn } from '../membership/versions.js';
 import { NodeError } from '../options.js';
 import type { Replica } from '../replica.js';
+import { settingsIn } from '../settings.js';
 import { decodeSnapshotMeta } from '../snapshots/snapshot-meta.js';
 import { FrameEncoder, FrameKind } from './file.js';
 import { SAVED } from './transfer.js';
@@ -204,9 +205,11 @@ class Transfer {
   }
 
   *#run(): Steps {
+    // Databases stay enabled, and the backup is no older than this state.
+    const databases = settingsIn(this.#replica.store).databases === 'on';
     const barrier = yield* this.#catchUp();
     this.#phase = 'frames';
-    yield lineOf({ done: true });
+    yield lineOf({ done: true, databases });
     yield* this.#awaitSnapshot(barrier.index);
     this.#reader = this.#replica.log.openSnapshot();
     const contents = this.#reader && decodeSnapshotMeta(this.#reader.info);

@@ -10,7 +10,7 @@
  * Here `records` are pieces of a snapshot's content that may end inside an entry. `snapshot` is `{"base":…}`, the state
  * of those records, without `base` if there are none. `entry` is a record of the log. `header` always describes the
  * final state. `failure` may replace any frame, and says why the node gives up. A client that has stored the backup
- * durably sends `SAVED`.
+ * durably sends `SAVED`. With `"databases":true`, the answer promises a state whose keys are mapped to databases.
  */
 import { type SnapshotState, wholeEntries } from '../../store/snapshot.js';
 import type { Store } from '../../store/store.js';

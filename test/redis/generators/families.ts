@@ -1,6 +1,7 @@
 import { blocking } from './blocking.js';
 import { bits, hyperLogLogs, sorting, subsequences } from './computed.js';
 import { databases } from './databases.js';
+import { dumps } from './dumps.js';
 import type { Generator } from './generator.js';
 import { geo } from './geo.js';
 import { hashes } from './hashes.js';
@@ -24,5 +25,6 @@ export const families: Readonly<Record<string, Generator>> = {
   streams,
   blocking,
   databases,
+  dumps,
   newer,
 };

@@ -163,13 +163,14 @@ const families = {
     ZRANGEBYLEX a:k - +; ZREVRANGEBYLEX a:k + -; ZRANDMEMBER a:k; ZSCAN a:k 0; ZUNION 2 a:k a:l WITHSCORES
     ZINTER 2 a:k a:l; ZDIFF 2 a:k a:l; ZINTERCARD 1 a:k; XLEN a:k; XRANGE a:k - +; XREVRANGE a:k + -; XPENDING a:k g
     XREAD COUNT 1 streams a:k a:l 0 0; XINFO STREAM a:k; BITCOUNT a:k; BITPOS a:k 0; BITFIELD_RO a:k; PFCOUNT a:k a:l
-    LCS a:k a:l LEN; SORT_RO a:k; OBJECT ENCODING a:k; MEMORY USAGE a:k
+    LCS a:k a:l LEN; SORT_RO a:k; OBJECT ENCODING a:k; MEMORY USAGE a:k; DUMP a:k
     GEOPOS a:k m; GEOHASH a:k m; GEODIST a:k m n; GEOSEARCH a:k FROMMEMBER m BYRADIUS 1 m; GEORADIUS_RO a:k 0 0 1 m
     GEORADIUSBYMEMBER_RO a:k m 1 m`,
   WO: `HSET a:k f v; HSETNX a:k f v; HMSET a:k f v; HDEL a:k f; LPUSH a:k e; RPUSH a:k e; LPUSHX a:k e; RPUSHX a:k e
     LSET a:k 0 e; LINSERT a:k BEFORE e f; LREM a:k 0 e; LTRIM a:k 0 1; SADD a:k m; SREM a:k m; ZADD a:k NX 1 INCR
     ZREM a:k m; ZREMRANGEBYRANK a:k 0 1; ZREMRANGEBYSCORE a:k 0 1; ZREMRANGEBYLEX a:k - +; XADD a:k * f v; XDEL a:k 1
-    XTRIM a:k MAXLEN 1; XSETID a:k 1; XACK a:k g 1; XGROUP CREATE a:k g 0; PFADD a:k e; GEOADD a:k 0 0 m`,
+    XTRIM a:k MAXLEN 1; XSETID a:k 1; XACK a:k g 1; XGROUP CREATE a:k g 0; PFADD a:k e
+    RESTORE a:k 0 x; GEOADD a:k 0 0 m`,
   O: `HINCRBY a:k f 1; HINCRBYFLOAT a:k f 1; LPOP a:k; RPOP a:k; LMPOP 2 a:k a:l LEFT; LMOVE a:k a:l LEFT LEFT
     RPOPLPUSH a:k a:l; BLPOP a:k a:l 0.001; BRPOP a:k 0.001; BLMPOP 0.001 1 a:k LEFT; BRPOPLPUSH a:k a:l 0.001
     BLMOVE a:k a:l LEFT LEFT 0.001; SPOP a:k; SMOVE a:k a:l m; SUNIONSTORE a:d a:k a:l; SINTERSTORE a:d a:k

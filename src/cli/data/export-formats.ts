@@ -1,0 +1,108 @@
+/** What `distributed export` writes: JSON Lines (docs/migrating.md) or RDB (src/commands/rdb/format.ts). */
+import { isUtf8 } from 'node:buffer';
+import { callCommand } from '../../commands/commands.js';
+import type { Keyspace } from '../../commands/keyspace.js';
+import { Crc64, Encoding, Opcode, WRITTEN_VERSION } from '../../commands/rdb/format.js';
+import { encodeValue, littleEndian, rdbString } from '../../commands/rdb/writer.js';
+import { encode } from '../../commands/replies/reply.js';
+import { dateText } from '../../env/date-text.js';
+import { Failure, respValue } from '../../protocol/resp-client.js';
+import { typeNames } from '../../store/collections.js';
+import { defaultLimits } from '../../store/store.js';
+import { CliError, printable } from '../report.js';
+import { type Ask, partsOf } from './collections.js';
+import type { Part } from './source.js';
+
+export interface ExportedKey {
+  readonly database: number;
+  readonly key: Buffer;
+  readonly expiresMs: number | undefined;
+}
+
+/** Makes texts, all of which then pass through `output`, in their order. */
+export interface ExportFormat {
+  readonly start: string;
+  string(about: ExportedKey, value: Buffer): string;
+  /** `open` gives a keyspace in which the key's database is selected. */
+  collection(about: ExportedKey, open: () => Keyspace): AsyncIterable<string> | Iterable<string>;
+  output(text: string, isLast: boolean): Buffer | string;
+}
+
+export class RdbFormat implements ExportFormat {
+  readonly start = `REDIS00${WRITTEN_VERSION}`;
+  readonly #crc = new Crc64();
+  #database: number | undefined;
+
+  string(about: ExportedKey, value: Buffer): string {
+    return this.#record(about, Encoding.string) + rdbString(value.toString('latin1'));
+  }
+
+  *collection(about: ExportedKey, open: () => Keyspace): Generator<string> {
+    const [keyspace, key] = [open(), about.key.toString('latin1')];
+    const [encoding, pieces] = encodeValue(keyspace, key, keyspace.get(key)!);
+    yield this.#record(about, encoding);
+    yield* pieces;
+  }
+
+  output(text: string, isLast: boolean): Buffer {
+    const bytes = bytesOf(isLast ? text + String.fromCharCode(Opcode.end) : text);
+    this.#crc.add(bytes);
+    return isLast ? Buffer.concat([bytes, this.#crc.bytes]) : bytes;
+  }
+
+  /** A file may return to a database any number of times, so keys need no sorting. */
+  #record({ database, key, expiresMs }: ExportedKey, encoding: number): string {
+    let text = database === this.#database ? '' : String.fromCharCode(Opcode.select, database);
+    this.#database = database;
+    if (expiresMs !== undefined) text += String.fromCharCode(Opcode.expiresMs) + littleEndian(expiresMs);
+    return text + String.fromCharCode(encoding) + rdbString(key.toString('latin1'));
+  }
+}
+
+export const jsonFormat: ExportFormat = {
+  start: '',
+  string: (about, value) => `{${keyFields(about)},${field('value', value)}${expires(about.expiresMs)}}\n`,
+  async *collection(about, open) {
+    const key = about.key.toString('latin1');
+    const type = typeNames[open().get(key)!.type] as Part['type'];
+    const ask: Ask = async (words) => respValue(encode(callCommand(open(), words, true), false))!.value;
+    const unreadable = (why: string) => new CliError(`cannot export ${word(key)}: ${why}`);
+    try {
+      for await (const part of partsOf(ask, { key, type, expiresMs: about.expiresMs })) {
+        if ('skipped' in part) throw unreadable('it has no elements');
+        yield lineOf(keyFields(about), part);
+      }
+    } catch (error) {
+      throw error instanceof Failure ? unreadable(printable(error.text)) : error;
+    }
+  },
+  output: (text) => text,
+};
+
+const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
+
+const keyFields = ({ database, key }: ExportedKey): string =>
+  (database === 0 ? '' : `"db":${database},`) + field('key', key);
+
+/** Escapes would make a large value with control characters, such as a bitmap, six times as long. */
+const isText = (bytes: Buffer): boolean =>
+  isUtf8(bytes) && (bytes.length <= defaultLimits.maxValue || !/[\0-\x08\x0e-\x1f\x7f]/.test(bytes.toString('latin1')));
+
+function lineOf(start: string, { type, section, rows, isLast, expiresMs }: Part): string {
+  const isBare = type === 'list' || type === 'set';
+  const list = rows.map((row) => (isBare ? word(row[0]!) : `[${row.map(word)}]`));
+  return `{${start},"type":"${type}","${section}":[${list}]${expires(expiresMs)}${isLast ? '' : ',"more":true'}}\n`;
+}
+
+function word(text: string): string {
+  const bytes = bytesOf(text);
+  return isText(bytes) ? printable(JSON.stringify(bytes.toString())) : `{"base64":"${bytes.toString('base64')}"}`;
+}
+
+const expires = (dateMs: number | undefined): string =>
+  dateMs === undefined ? '' : `,"expires":"${dateText(dateMs)}"`;
+
+const field = (name: string, bytes: Buffer): string =>
+  isText(bytes)
+    ? `"${name}":${printable(JSON.stringify(bytes.toString()))}`
+    : `"${name}Base64":"${bytes.toString('base64')}"`;

@@ -1,0 +1,229 @@
+/** An RDB file as a source of `distributed import`. src/commands/rdb/format.ts has the layout. */
+import { maxLimits } from '../../commands/limits.js';
+import {
+  BadRdb,
+  damaged,
+  Encoding,
+  isKnownVersion,
+  MAX_REDIS_VERSION,
+  Opcode,
+  VALKEY_VERSION,
+} from '../../commands/rdb/format.js';
+import { Input, type Parser } from '../../commands/rdb/input.js';
+import type { Element } from '../../commands/rdb/streams.js';
+import { type CollectionFormat, collectionFormat } from '../../commands/rdb/values.js';
+import { isDatabase } from '../../protocol/databases.js';
+import { CliError } from '../report.js';
+import { bytesIn, partBytes, partRows } from './collections.js';
+import { type Item, type Part, type Row, reasons, type Section, type Skip, type Source } from './source.js';
+import { BadGzip } from './streams.js';
+import { shown } from './tally.js';
+
+type Found = Item | Part | Skip;
+
+export interface RdbOptions {
+  /** Keys of several databases would overwrite each other. */
+  readonly hasOneTarget?: boolean;
+  /** Hears of contents that are no keys, and are left out. */
+  readonly warn?: ((text: string) => void) | undefined;
+}
+
+const { valueBytes } = maxLimits;
+/** A piece fills about one batch of the import. */
+const [pieceRows, pieceBytes] = [4_096, 1024 ** 2];
+const useServer = 'load it into its server, and import redis://HOST:PORT';
+
+export async function* rdbKeys(name: string, bytes: AsyncIterator<Buffer>, options: RdbOptions = {}): Source {
+  const input = new Input(valueBytes);
+  const file = new RdbFile(input, options);
+  let piece: Found[] = [];
+  let [rows, size] = [0, 0];
+  try {
+    for (const found of file.read()) {
+      if (found) {
+        piece.push(found);
+        rows += 'rows' in found ? found.rows.length : 1;
+        size += sizeOf(found);
+        if (rows < pieceRows && size < pieceBytes) continue;
+        yield piece;
+        [piece, rows, size] = [[], 0, 0];
+      } else {
+        const next = await bytes.next();
+        if (next.done) input.end();
+        else input.push(next.value);
+      }
+    }
+  } catch (error) {
+    if (!(error instanceof BadRdb || error instanceof BadGzip)) throw error;
+    yield piece;
+    const place = `offset ${input.offset}${file.key === undefined ? '' : `, key ${shown(file.key)}`}`;
+    throw new CliError(`${name}, ${place}: ${error instanceof BadGzip ? error.reason : error.message}`);
+  }
+  yield piece;
+}
+
+function sizeOf(found: Found): number {
+  if ('rows' in found) return found.rows.reduce((sum, row) => sum + bytesIn(row), found.key.length);
+  return found.key.length + ('value' in found ? found.value.length : 0);
+}
+
+/** Records that do not tell where they end, so that nothing after them can be read. */
+const unreadable: Readonly<Record<number, string>> = {
+  6: "a module's value from a release candidate of Redis 4.0",
+  22: 'a hash from a release candidate of Redis 7.4',
+  23: 'a hash from a release candidate of Redis 7.4',
+  243: "a module's metadata of a key, or a slot that is being migrated",
+  246: 'functions from a release candidate of Redis 7.0',
+};
+
+class RdbFile {
+  /** Whose value is being read. */
+  key: string | undefined;
+  readonly #input: Input;
+  readonly #options: RdbOptions;
+  #version = 0;
+  #database = 0;
+  #firstDatabase: number | undefined;
+  #expiresMs: number | undefined;
+
+  constructor(input: Input, options: RdbOptions) {
+    this.#input = input;
+    this.#options = options;
+  }
+
+  *read(): Parser<void, Found> {
+    const input = this.#input;
+    yield* this.#header();
+    for (let code = yield* input.byte(); code !== Opcode.end; code = yield* input.byte())
+      yield* code >= Opcode.slotSizes ? this.#operation(code) : this.#record(code);
+    const expected = input.checksum();
+    const checksum = this.#version < 5 ? expected : yield* input.bytes(8);
+    if (checksum.some(Boolean) && !checksum.equals(expected)) throw damaged('its checksum is wrong');
+    // `redis-cli --rdb -` leaves the mark with which a server ends a transfer.
+    if (!/^([0-9a-f]{40})?$/.test(yield* input.peek(41)))
+      throw new BadRdb(`more follows the end of the dump; if this is an append-only file, ${useServer}`);
+  }
+
+  *#header(): Parser<void> {
+    const digits = /^(?:REDIS|VALKEY)(\d+)$/.exec((yield* this.#input.bytes(9)).toString('latin1'))?.[1];
+    if (digits === undefined) throw damaged('it has no version');
+    this.#version = Number(digits);
+    if (isKnownVersion(this.#version)) return;
+    const known = `this program reads up to ${MAX_REDIS_VERSION}, and Valkey's ${VALKEY_VERSION}`;
+    throw new BadRdb(`RDB version ${this.#version} is too new: ${known}; ${useServer}`);
+  }
+
+  *#operation(code: number): Parser<void> {
+    const input = this.#input;
+    if (code === Opcode.expiresMs) this.#expiresMs = yield* input.time();
+    else if (code === Opcode.expiresSeconds) this.#expiresMs = (yield* input.bytes(4)).readInt32LE() * 1_000;
+    else if (code === Opcode.select) this.#database = yield* input.length();
+    else if (code === Opcode.idleTime) yield* input.length();
+    else if (code === Opcode.frequency) yield* input.byte();
+    else if (code === Opcode.tableSizes) yield* input.skipLengths(2);
+    else if (code === Opcode.slotSizes) yield* input.skipLengths(3);
+    else if (code === Opcode.moduleData) yield* skipModule(input);
+    else if (code === Opcode.auxiliary) for (let i = 0; i < 2; i++) yield* input.blob();
+    else if (code === Opcode.functions) {
+      const library = /name=(\w*)/.exec(yield* input.string())?.[1] ?? '';
+      this.#options.warn?.(`the function library ${shown(library)} is left out: Distributed has only scripts`);
+    } else throw unknownRecord(code);
+  }
+
+  *#record(encoding: number): Parser<void, Found> {
+    const input = this.#input;
+    const format = collectionFormat(encoding, this.#version);
+    const skip = encoding === Encoding.module ? skipModule : encoding === Encoding.array ? skipArray : undefined;
+    if (encoding !== Encoding.string && !format && !skip) throw unknownRecord(encoding);
+    input.hasSkipped = false;
+    const [database, key, expiresMs] = [this.#checkedDatabase(), yield* input.string(), this.#expiresMs];
+    this.key = key;
+    if (format) yield* partsIn(input, format, { database, key, expiresMs });
+    else if (skip) yield { database, key, skipped: reasons.type(yield* skip(input)) };
+    else {
+      const value = yield* input.string();
+      if (input.hasSkipped) yield { database, key, skipped: reasons.longValue(valueBytes) };
+      else yield { database, key, value, expiresMs };
+    }
+    this.key = this.#expiresMs = undefined;
+  }
+
+  #checkedDatabase(): number {
+    const database = this.#database;
+    this.#firstDatabase ??= database;
+    if (this.#options.hasOneTarget && database !== this.#firstDatabase)
+      throw new BadRdb(
+        `it has keys in databases ${this.#firstDatabase} and ${database}; import without a target database`,
+      );
+    if (!this.#options.hasOneTarget && !isDatabase(database))
+      throw new BadRdb(`it has keys in database ${database}, and a cluster has 0 to 15; ${useServer}/N with --db`);
+    return database;
+  }
+}
+
+const unknownRecord = (code: number): BadRdb =>
+  code in unreadable
+    ? new BadRdb(`it has ${unreadable[code]}, which cannot be skipped; ${useServer}`)
+    : damaged(`a record has the unknown type ${code}`);
+
+function* partsIn(
+  input: Input,
+  [type, read]: CollectionFormat,
+  about: Required<Omit<Item, 'value'>>,
+): Parser<void, Found> {
+  const { database, key, expiresMs } = about;
+  const nowMs = Date.now();
+  const flaws = { expiringFields: 0, hasChanged: false };
+  let section: Section = 'value';
+  let rows: Row[] = [];
+  let [bytes, isFirst, hasExpired] = [0, true, false];
+  const part = (isLast: boolean): Part => ({ database, key, expiresMs, type, section, rows, isFirst, isLast, flaws });
+  for (const element of read(input)) {
+    if (!element) yield;
+    else if ((element.expiresMs ?? Infinity) <= nowMs) hasExpired = true;
+    else if (!input.hasSkipped) {
+      if (rows.length > 0 && (section !== element.section || rows.length === partRows || bytes >= partBytes)) {
+        yield part(false);
+        [rows, bytes, isFirst] = [[], 0, false];
+      }
+      if (element.expiresMs !== undefined) flaws.expiringFields++;
+      section = element.section;
+      rows.push(rowOf(element, nowMs));
+      bytes += bytesIn(element.row);
+    }
+  }
+  if (input.hasSkipped) yield { database, key, skipped: reasons.longElement(valueBytes) };
+  else yield rows.length > 0 ? part(true) : { database, key, skipped: hasExpired ? reasons.expired : reasons.empty };
+}
+
+function rowOf({ section, row }: Element, nowMs: number): Row {
+  if (section === 'consumers') return row.slice(0, 2);
+  return section === 'pending' ? row.with(3, String(Math.max(nowMs - Number(row[3]), 0))) : row;
+}
+
+// Types that Distributed lacks. Each function returns the name of the type.
+
+/** An id, whose first 54 bits are the name in base64url; then tagged integers, floats, doubles and strings. */
+function* skipModule(input: Input): Parser<string> {
+  const id = Buffer.alloc(8);
+  id.writeBigUInt64BE(yield* input.u64());
+  for (let tag = yield* input.length(); tag !== 0; tag = yield* input.length()) {
+    if (tag <= 2) yield* input.length();
+    else if (tag <= 4) yield* input.bytes(tag === 3 ? 4 : 8);
+    else if (tag === 5) yield* input.blob();
+    else throw damaged("a module's value has an unknown form");
+  }
+  return id.toString('base64url').slice(0, 9);
+}
+
+/** A count, an optional index for inserts; then each element's index, its tag, and 8 bytes or a string. */
+function* skipArray(input: Input): Parser<string> {
+  const count = yield* input.length();
+  if ((yield* input.length()) !== 0) yield* input.length();
+  for (let i = 0; i < count; i++) {
+    yield* input.length();
+    const tag = yield* input.length();
+    yield* tag === 1 || tag === 2 ? input.bytes(8) : input.blob();
+  }
+  return 'array';
+}

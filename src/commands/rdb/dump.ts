@@ -1,0 +1,174 @@
+/**
+ * DUMP and RESTORE. A payload is a client's input, so RESTORE pays for each byte before it unpacks or stores it, stops
+ * at what one request may commit, and changes nothing unless the whole payload is valid.
+ */
+import { addCost, read } from '../../lua/deferred-cost.js';
+import { deadlineOf, type Family, syntaxError, timeUnits } from '../arguments.js';
+import { putString } from '../collections/large-strings.js';
+import { integer } from '../elements.js';
+import { hashCommands } from '../hashes.js';
+import type { Keyspace } from '../keyspace.js';
+import { valueTooLarge } from '../limits.js';
+import { listCommands } from '../lists.js';
+import { replyFits, replyTooLong } from '../replies/limit.js';
+import { Failure, ok, type Reply } from '../replies/reply.js';
+import { setCommands } from '../sets.js';
+import { sortedSetCommands } from '../sorted-sets.js';
+import { Group } from '../streams/group.js';
+import { idOf } from '../streams/ids.js';
+import { packFields, Stream } from '../streams/stream.js';
+import { BadRdb, Crc64, Encoding, isKnownVersion, WRITTEN_VERSION } from './format.js';
+import { Input } from './input.js';
+import type { Element } from './streams.js';
+import { collectionFormat } from './values.js';
+import { encodeValue, littleEndian } from './writer.js';
+
+const footerBytes = 10;
+const badFooter = new Failure('ERR DUMP payload version or checksum are wrong');
+const badFormat = new Failure('ERR Bad data format');
+const fieldLifetimes = new Failure('ERR hash fields cannot have lifetimes here; remove them with HPERSIST before DUMP');
+
+const chargeBytes = (bytes: number): void => addCost(4 + (bytes >> 2));
+
+function dump(keyspace: Keyspace, [, key]: readonly string[]): Reply {
+  const item = keyspace.get(key!);
+  if (!item) return null;
+  const [encoding, pieces] = encodeValue(keyspace, key!, item);
+  // Joined in blocks: an object for each element would take several times the memory of the payload.
+  let [payload, block, bytes] = ['', [String.fromCharCode(encoding)], footerBytes];
+  for (const piece of pieces) {
+    bytes += piece.length;
+    if (!replyFits(bytes, true)) return replyTooLong('use distributed export --rdb');
+    chargeBytes(piece.length);
+    if (block.push(piece) === 1_000) [payload, block] = [payload + block.join(''), []];
+  }
+  payload += block.join('') + littleEndian(WRITTEN_VERSION, 2);
+  return payload + new Crc64().add(Buffer.from(payload, 'latin1')).bytes.toString('latin1');
+}
+
+/** IDLETIME and FREQ exclude each other, and are only checked. */
+function optionsOf(args: readonly string[]): ReadonlySet<string> {
+  const options = new Set<string>();
+  for (let i = 4; i < args.length; i++) {
+    const option = args[i]!.toUpperCase();
+    const hasValue = i + 1 < args.length;
+    if (option === 'IDLETIME' && hasValue && !options.has('FREQ')) {
+      if (integer(args[++i]!) < 0) throw new Failure('ERR Invalid IDLETIME value, must be >= 0');
+    } else if (option === 'FREQ' && hasValue && !options.has('IDLETIME')) {
+      const frequency = integer(args[++i]!);
+      if (frequency < 0 || frequency > 255) throw new Failure('ERR Invalid FREQ value, must be >= 0 and <= 255');
+    } else if (option !== 'REPLACE' && option !== 'ABSTTL') throw syntaxError;
+    options.add(option);
+  }
+  return options;
+}
+
+function restore(keyspace: Keyspace, args: readonly string[]): Reply {
+  const [key, ttl, text] = [args[1]!, args[2]!, args[3]!];
+  const options = optionsOf(args);
+  if (!options.has('REPLACE') && keyspace.has(key)) return new Failure('BUSYKEY Target key name already exists.');
+  if (integer(ttl) < 0) return new Failure('ERR Invalid TTL value, must be >= 0');
+  if (text.length < footerBytes) return badFooter;
+  chargeBytes(text.length);
+  const payload = Buffer.from(read(text), 'latin1');
+  const version = payload.readUInt16LE(payload.length - footerBytes);
+  const checksum = new Crc64().add(payload.subarray(0, -8)).bytes;
+  if (!isKnownVersion(version) || !checksum.equals(payload.subarray(-8))) return badFooter;
+  const unit = options.has('ABSTTL') ? timeUnits.PXAT : timeUnits.PX;
+  const deadline = ttl === '0' ? 0 : deadlineOf(keyspace, ttl, unit, 'restore', true);
+  if (deadline instanceof Failure) return deadline;
+  try {
+    keyspace.atomically(() => load(keyspace, key, payload.subarray(0, -footerBytes), version));
+  } catch (error) {
+    throw error instanceof BadRdb ? badFormat : error;
+  }
+  if (deadline !== 0) keyspace.expire(key, deadline);
+  return ok;
+}
+
+/** Counts bytes, up to what one request may commit. */
+function meter({ limits }: Keyspace): (bytes: number) => void {
+  let total = 0;
+  return (bytes) => {
+    total += bytes;
+    if (total > limits.commitBytes) throw badFormat;
+    chargeBytes(bytes);
+  };
+}
+
+/** What a word counts besides its bytes, so that empty ones are bounded too. */
+const wordBytes = 16;
+
+function load(keyspace: Keyspace, key: string, body: Buffer, version: number): void {
+  const { limits } = keyspace;
+  const input = new Input(limits.valueBytes, meter(keyspace));
+  // With all of its input, a parser never waits.
+  input.push(body.subarray(1));
+  input.end();
+  // The entries of a stream can share their fields, so more may be stored than was unpacked.
+  const store = meter(keyspace);
+  const admit = (word: string): string => {
+    if (word.length > limits.valueBytes) throw valueTooLarge(word.length, limits);
+    store(wordBytes + word.length);
+    return word;
+  };
+  function* admitted(elements: Iterable<Element | undefined>): Generator<Element> {
+    for (const element of elements) {
+      if (element!.expiresMs !== undefined) throw fieldLifetimes;
+      element!.row.forEach(admit);
+      yield element!;
+    }
+  }
+  const format = collectionFormat(body[0]!, version);
+  keyspace.delete(key);
+  if (body[0] === Encoding.string) putString(keyspace, key, admit(input.string().next().value!), 0);
+  else if (format?.[0] === 'stream') loadStream(keyspace, key, admitted(format[1](input)));
+  else if (format) loadElements(keyspace, key, format[0], admitted(format[1](input)));
+  if (input.hasSkipped || !keyspace.has(key)) throw badFormat;
+}
+
+const adders = {
+  hash: hashCommands.hset!,
+  list: listCommands.rpush!,
+  set: setCommands.sadd!,
+  zset: sortedSetCommands.zadd!,
+};
+/** Each batch of unsorted members rewrites most leaves, so batches are large. */
+const batchRows = 100_000;
+
+function loadElements(keyspace: Keyspace, key: string, type: keyof typeof adders, elements: Iterable<Element>): void {
+  let [args, rows] = [['restore', key], 0];
+  const flush = (): void => {
+    const added = adders[type](keyspace, args, true);
+    if (type !== 'list' && added !== rows) throw badFormat;
+    [args, rows] = [['restore', key], 0];
+  };
+  for (const { row } of elements) {
+    args.push(...(type === 'zset' ? row.toReversed() : row));
+    if (++rows === batchRows) flush();
+  }
+  if (rows > 0) flush();
+}
+
+function loadStream(keyspace: Keyspace, key: string, elements: Iterable<Element>): void {
+  const stream = new Stream(keyspace, key);
+  let group: Group | undefined;
+  for (const { section, row } of elements) {
+    const [first, second, third] = row as readonly [string, string, string];
+    if (section === 'value') stream.append(idOf(first), packFields(row, 1, keyspace.limits));
+    else if (section === 'ids') {
+      stream.lastId = idOf(first);
+      stream.added = BigInt(second);
+      stream.maxDeletedId = idOf(third);
+    } else if (section === 'groups') {
+      group = new Group(stream, first);
+      group.lastId = idOf(second);
+      group.entriesRead = BigInt(third);
+      group.put();
+    } else if (section === 'consumers') group!.touch(second, Number(third));
+    else group!.assign({ consumer: second, id: idOf(third), time: Number(row[3]), deliveries: BigInt(row[4]!) });
+  }
+  stream.save();
+}
+
+export const dumpCommands: Family = { dump, restore };

@@ -1,0 +1,175 @@
+/**
+ * The lengths and strings of RDB, from bytes that may arrive in pieces. Parsers are generators, which yield undefined
+ * when they need more input. So one parser serves a payload in memory and a file of any size.
+ *
+ * Invariant: a length alone allocates nothing. Its bytes must have arrived, and it must be within the limit.
+ */
+import { BadRdb, Crc64, damaged } from './format.js';
+
+export type Parser<Result, Yielded = never> = Generator<Yielded | undefined, Result, void>;
+
+/** What the densest LZF gives for a byte: a reference of 3 bytes repeats 264. */
+const maxExpansion = 88;
+const [length32, length64, firstInteger, compressed] = [0x80, 0x81, 0xc0, 0xc3];
+/** A packed node is somewhat longer than the one value of full size in it. */
+const packingBytes = 64 * 1024;
+
+export class Input {
+  /** A string above the limit was skipped, and read as an empty one. The caller resets this. */
+  hasSkipped = false;
+  readonly #maxBytes: number;
+  readonly #charge: (bytes: number) => void;
+  readonly #crc = new Crc64();
+  #bytes: Buffer = Buffer.alloc(0);
+  #at = 0;
+  /** Of the bytes before `#bytes`, which `#crc` covers. */
+  #passed = 0;
+  #arrived: Buffer[] = [];
+  #arrivedBytes = 0;
+  #isEnded = false;
+
+  /** `charge` hears the length of each string before it is unpacked, and may throw. */
+  constructor(valueBytes: number, charge: (bytes: number) => void = () => {}) {
+    this.#maxBytes = valueBytes + packingBytes;
+    this.#charge = charge;
+  }
+
+  push(bytes: Buffer): void {
+    this.#arrived.push(bytes);
+    this.#arrivedBytes += bytes.length;
+  }
+
+  end(): void {
+    this.#isEnded = true;
+  }
+
+  get offset(): number {
+    return this.#passed + this.#at;
+  }
+
+  /** Of all that was read. */
+  checksum(): Buffer {
+    this.#compact();
+    return this.#crc.bytes;
+  }
+
+  *byte(): Parser<number> {
+    if (this.#left < 1) yield* this.#need(1);
+    return this.#bytes[this.#at++]!;
+  }
+
+  *bytes(count: number): Parser<Buffer> {
+    if (this.#left < count) yield* this.#need(count);
+    this.#at += count;
+    return this.#bytes.subarray(this.#at - count, this.#at);
+  }
+
+  /** The next bytes, which are fewer only at the end of the input. They stay unread. */
+  *peek(count: number): Parser<string> {
+    yield* this.#fill(count);
+    return this.#bytes.toString('latin1', this.#at, this.#at + count);
+  }
+
+  /** In ms since the Unix epoch. */
+  *time(): Parser<number> {
+    return Number((yield* this.bytes(8)).readBigInt64LE());
+  }
+
+  /** Rounded beyond 2^53, which no true count reaches. */
+  *length(): Parser<number> {
+    return Number(yield* this.#lengthAfter(yield* this.byte()));
+  }
+
+  *u64(): Parser<bigint> {
+    return BigInt(yield* this.#lengthAfter(yield* this.byte()));
+  }
+
+  *skipLengths(count: number): Parser<void> {
+    for (let i = 0; i < count; i++) yield* this.length();
+  }
+
+  /** As Latin-1 text. */
+  *string(): Parser<string> {
+    const length = this.#bytes[this.#at] ?? compressed;
+    if (length >= 64 || length >= this.#left) return (yield* this.blob()).toString('latin1');
+    this.#charge(length);
+    this.#at += 1 + length;
+    return this.#bytes.toString('latin1', this.#at - length, this.#at);
+  }
+
+  *blob(): Parser<Buffer> {
+    const first = yield* this.byte();
+    if (first >= firstInteger && first < compressed) {
+      const width = 1 << (first - firstInteger);
+      return Buffer.from(String((yield* this.bytes(width)).readIntLE(0, width)));
+    }
+    const stored = Number(yield* this.#lengthAfter(first === compressed ? yield* this.byte() : first));
+    const length = first === compressed ? yield* this.length() : stored;
+    if (length > stored * maxExpansion) throw damaged('a compressed string has an impossible length');
+    if (Math.max(length, stored) > this.#maxBytes) return yield* this.#skip(stored);
+    const bytes = yield* this.bytes(stored);
+    this.#charge(length);
+    return first === compressed ? decompress(bytes, length) : bytes;
+  }
+
+  *#lengthAfter(first: number): Parser<number | bigint> {
+    if (first < 64) return first;
+    if (first < length32) return ((first & 63) << 8) | (yield* this.byte());
+    if (first === length32) return (yield* this.bytes(4)).readUInt32BE();
+    if (first === length64) return (yield* this.bytes(8)).readBigUInt64BE();
+    throw damaged('a length has an unknown form');
+  }
+
+  *#skip(count: number): Parser<Buffer> {
+    for (let left = count; left > 0; ) left -= (yield* this.bytes(Math.min(left, this.#left || 1))).length;
+    this.hasSkipped = true;
+    return Buffer.alloc(0);
+  }
+
+  get #left(): number {
+    return this.#bytes.length - this.#at;
+  }
+
+  *#need(count: number): Parser<void> {
+    yield* this.#fill(count);
+    if (this.#left < count) throw new BadRdb('it is cut short, or a length in it is wrong; copy it again');
+  }
+
+  /** Joins the pieces only when there are enough, so that a long string is copied once. */
+  *#fill(count: number): Parser<void> {
+    while (this.#left + this.#arrivedBytes < count && !this.#isEnded) yield;
+    this.#compact();
+    const pieces = this.#left > 0 ? [this.#bytes, ...this.#arrived] : this.#arrived;
+    this.#bytes = pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces);
+    this.#arrived = [];
+    this.#arrivedBytes = 0;
+  }
+
+  #compact(): void {
+    this.#crc.add(this.#bytes.subarray(0, this.#at));
+    this.#bytes = this.#bytes.subarray(this.#at);
+    this.#passed += this.#at;
+    this.#at = 0;
+  }
+}
+
+/** LZF. A control byte below 32 precedes literal bytes; any other begins the length and distance of a repetition. */
+function decompress(packed: Buffer, length: number): Buffer {
+  const wrong = () => damaged('a compressed string does not unpack');
+  const bytes = Buffer.allocUnsafe(length);
+  let to = 0;
+  for (let at = 0; at < packed.length; ) {
+    const control = packed[at++]!;
+    if (control < 32) {
+      if (at + control >= packed.length || to + control >= length) throw wrong();
+      for (let i = 0; i <= control; i++) bytes[to++] = packed[at++]!;
+      continue;
+    }
+    const end = to + 2 + (control >> 5) + (control >> 5 === 7 ? packed[at++]! : 0);
+    let from = to - 1 - ((control & 31) << 8) - packed[at++]!;
+    if (at > packed.length || from < 0 || end > length) throw wrong();
+    while (to < end) bytes[to++] = bytes[from++]!;
+  }
+  if (to !== length) throw wrong();
+  return bytes;
+}

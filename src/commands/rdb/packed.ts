@@ -1,0 +1,135 @@
+/** The forms in which Redis packs small collections into one string. Each yields its elements one by one, as text. */
+import { damaged } from './format.js';
+
+export type Unpack = (bytes: Buffer) => Generator<string, undefined>;
+
+const endMark = 255;
+/** The header has this count if the true one does not fit. */
+export const unknownCount = 65_535;
+
+class Cursor {
+  at = 0;
+  readonly #bytes: Buffer;
+  readonly #name: string;
+
+  constructor(bytes: Buffer, name: string) {
+    this.#bytes = bytes;
+    this.#name = name;
+  }
+
+  check(condition: boolean): void {
+    if (!condition) throw damaged(`${this.#name} is malformed`);
+  }
+
+  /** Returns where the bytes begin. */
+  skip(count: number): number {
+    this.at += count;
+    this.check(this.at <= this.#bytes.length);
+    return this.at - count;
+  }
+
+  unsigned(width = 1): number {
+    return this.#bytes.readUIntLE(this.skip(width), width);
+  }
+
+  integer(width: number): string {
+    const at = this.skip(width);
+    return String(width === 8 ? this.#bytes.readBigInt64LE(at) : this.#bytes.readIntLE(at, width));
+  }
+
+  text(length: number): string {
+    return this.#bytes.toString('latin1', this.skip(length), this.at);
+  }
+
+  /** A byte, or 254 and a u32. */
+  shortLength(): number {
+    const first = this.unsigned();
+    return first === 254 ? this.unsigned(4) : first;
+  }
+
+  get isAtEnd(): boolean {
+    if (this.#bytes[this.at] !== endMark) return false;
+    this.check(this.at === this.#bytes.length - 1);
+    return true;
+  }
+}
+
+/** The bytes in which an element of a listpack repeats its size, for reading backwards. */
+export const trailerBytes = (size: number): number =>
+  size < 128 ? 1 : size < 2 ** 14 - 1 ? 2 : size < 2 ** 21 - 1 ? 3 : size < 2 ** 28 - 1 ? 4 : 5;
+
+/** Size (u32), count (u16), elements with their trailers, and the end mark. */
+export function* listpack(bytes: Buffer): ReturnType<Unpack> {
+  const cursor = new Cursor(bytes, 'a listpack');
+  cursor.check(cursor.unsigned(4) === bytes.length);
+  const count = cursor.unsigned(2);
+  let found = 0;
+  for (; !cursor.isAtEnd; found++) {
+    const start = cursor.at;
+    yield listpackElement(cursor);
+    skipTrailer(cursor, cursor.at - start);
+  }
+  cursor.check(count === found || count === unknownCount);
+}
+
+/** Groups of 7 bits, the highest first. It goes by their value, since a size of 2^14 - 1 may have a leading zero. */
+function skipTrailer(cursor: Cursor, size: number): void {
+  let value = cursor.unsigned();
+  for (let i = 1; i < trailerBytes(size) && value < size; i++) value = value * 128 + (cursor.unsigned() & 127);
+  cursor.check(value === size);
+}
+
+function listpackElement(cursor: Cursor): string {
+  const first = cursor.unsigned();
+  if (first < 0x80) return String(first);
+  if (first < 0xc0) return cursor.text(first & 63);
+  if (first < 0xe0) return String((((first << 8) | cursor.unsigned()) << 19) >> 19);
+  if (first < 0xf0) return cursor.text(((first & 15) << 8) | cursor.unsigned());
+  if (first === 0xf0) return cursor.text(cursor.unsigned(4));
+  cursor.check(first <= 0xf4);
+  return cursor.integer(first === 0xf4 ? 8 : first - 0xef);
+}
+
+const ziplistWidths: Readonly<Record<number, number>> = { 192: 2, 208: 4, 224: 8, 240: 3, 254: 1 };
+
+/** Size (u32), offset of the tail (u32), count (u16), elements after the size of the one before, and the end mark. */
+export function* ziplist(bytes: Buffer): ReturnType<Unpack> {
+  const cursor = new Cursor(bytes, 'a ziplist');
+  cursor.check(cursor.unsigned(4) === bytes.length);
+  cursor.skip(4);
+  const count = cursor.unsigned(2);
+  let found = 0;
+  for (; !cursor.isAtEnd; found++) {
+    cursor.shortLength();
+    const first = cursor.unsigned();
+    if (first < 0x40) yield cursor.text(first);
+    else if (first < 0x80) yield cursor.text(((first & 63) << 8) | cursor.unsigned());
+    else if (first < 0xc0) yield cursor.text(bytes.readUInt32BE(cursor.skip(4)));
+    else if (first > 0xf0 && first < 0xfe) yield String(first - 0xf1);
+    else {
+      cursor.check(first in ziplistWidths);
+      yield cursor.integer(ziplistWidths[first]!);
+    }
+  }
+  cursor.check(count === found || count === unknownCount);
+}
+
+/** A count that may be too low (u8), fields and values with their lengths and padding, and the end mark. */
+export function* zipmap(bytes: Buffer): ReturnType<Unpack> {
+  const cursor = new Cursor(bytes, 'a zipmap');
+  cursor.skip(1);
+  while (!cursor.isAtEnd) {
+    yield cursor.text(cursor.shortLength());
+    const [length, padding] = [cursor.shortLength(), cursor.unsigned()];
+    yield cursor.text(length);
+    cursor.skip(padding);
+  }
+}
+
+/** Width (u32), count (u32), and integers. */
+export function* intset(bytes: Buffer): ReturnType<Unpack> {
+  const cursor = new Cursor(bytes, 'an intset');
+  const [width, count] = [cursor.unsigned(4), cursor.unsigned(4)];
+  cursor.check([2, 4, 8].includes(width) && cursor.at + width * count === bytes.length);
+  for (let i = 0; i < count; i++) yield cursor.integer(width);
+}

@@ -1,0 +1,152 @@
+/**
+ * Reads a stream: nodes of entries, its ids, and its groups. A node is a base id and a listpack:
+ *
+ *     live entries   deleted entries   n   n fields   0
+ *     for each entry:   flags   ms - base   sequence - base   n values, or m and m pairs   its number of elements
+ *
+ * Revision 2 (Redis 7.0) adds counters, 3 a second time to consumers, 4 the ids of idempotent producers, and 5 pending
+ * entries without a consumer.
+ */
+import { integerOf } from '../arguments.js';
+import { damaged, EntryFlag } from './format.js';
+import type { Input, Parser } from './input.js';
+import { listpack } from './packed.js';
+
+/**
+ * A row of a collection, as in docs/migrating.md, "Collections". But a consumer also has the time when it was seen, and
+ * a pending entry has the time of its delivery in place of its idle time.
+ */
+export interface Element {
+  readonly section: 'value' | 'ids' | 'groups' | 'consumers' | 'pending';
+  readonly row: readonly string[];
+  /** Of a field of a hash. */
+  readonly expiresMs?: number | undefined;
+}
+
+/** Bounds the array of one entry, which a few compressed bytes can describe. */
+const maxFields = 2 ** 21;
+
+const idOf = (ms: bigint, sequence: bigint): bigint => (BigInt.asUintN(64, ms) << 64n) | BigInt.asUintN(64, sequence);
+const textOf = (id: bigint): string => `${id >> 64n}-${BigInt.asUintN(64, id)}`;
+
+function check(condition: boolean, what: string): asserts condition {
+  if (!condition) throw damaged(`a stream has inconsistent ${what}`);
+}
+
+function* readId(input: Input): Parser<bigint> {
+  return idOf(yield* input.u64(), yield* input.u64());
+}
+
+function* readRawId(input: Input): Parser<string> {
+  const bytes = yield* input.bytes(16);
+  return `${bytes.readBigUInt64BE()}-${bytes.readBigUInt64BE(8)}`;
+}
+
+export function* readStream(input: Input, revision: number): Parser<void, Element> {
+  let [count, topId] = [0n, 0n];
+  for (let nodes = yield* input.length(); nodes > 0; nodes--) {
+    const [base, node] = [yield* input.blob(), yield* input.blob()];
+    if (input.hasSkipped) continue;
+    for (const [id, row] of entriesIn(base, node)) {
+      check(id > topId && row.length > 1, 'entries');
+      [count, topId] = [count + 1n, id];
+      yield { section: 'value', row };
+    }
+  }
+  // Old releases of Redis have saved wrong lengths, which later ones load and pass on. So the entries decide.
+  yield* input.length();
+  const lastId = yield* readId(input);
+  const [, deletedId, added] =
+    revision < 2 ? [0n, 0n, count] : [yield* readId(input), yield* readId(input), yield* input.u64()];
+  check(lastId >= topId && added < 2n ** 63n, 'counters');
+  yield { section: 'ids', row: [textOf(lastId), `${added > count ? added : count}`, textOf(deletedId)] };
+  const names = new Set<string>();
+  for (let groups = yield* input.length(); groups > 0; groups--) {
+    const name = yield* input.string();
+    check(!names.has(name), 'groups');
+    names.add(name);
+    yield* readGroup(input, name, revision);
+  }
+  if (revision >= 4) yield* skipProducers(input);
+}
+
+function* entriesIn(base: Buffer, node: Buffer): Generator<readonly [id: bigint, row: string[]]> {
+  check(base.length === 16, 'nodes');
+  const elements = listpack(node);
+  const text = (): string => {
+    const { value } = elements.next();
+    check(value !== undefined, 'nodes');
+    return value;
+  };
+  const integer = (): bigint => {
+    const value = integerOf(text());
+    check(value !== undefined, 'nodes');
+    return BigInt(value);
+  };
+  const fieldCount = (): number => {
+    const count = Number(integer());
+    check(count >= 0 && count <= Math.min(maxFields, node.length), 'numbers of fields');
+    return count;
+  };
+  const entries = integer() + integer();
+  const shared = Array.from({ length: fieldCount() }, text);
+  text();
+  for (let i = 0; i < entries; i++) {
+    const flags = Number(integer());
+    const id = idOf(base.readBigUInt64BE() + integer(), base.readBigUInt64BE(8) + integer());
+    const row = [textOf(id)];
+    if (flags & EntryFlag.sameFields) for (const field of shared) row.push(field, text());
+    else for (let left = fieldCount(); left > 0; left--) row.push(text(), text());
+    text();
+    if (!(flags & EntryFlag.deleted)) yield [id, row];
+  }
+  check(elements.next().done === true, 'nodes');
+}
+
+/** The pending entries come first, and then each consumer names its own. */
+function* readGroup(input: Input, group: string, revision: number): Parser<void, Element> {
+  const lastId = yield* readId(input);
+  const entriesRead = revision < 2 ? -1n : BigInt.asIntN(64, yield* input.u64());
+  check(entriesRead >= -1n, 'groups');
+  yield { section: 'groups', row: [group, textOf(lastId), `${entriesRead}`] };
+  const unowned = new Map<string, readonly [timeMs: number, deliveries: bigint]>();
+  for (let left = yield* input.length(); left > 0; left--) {
+    const id = yield* readRawId(input);
+    check(!unowned.has(id), 'pending entries');
+    unowned.set(id, [yield* input.time(), BigInt.asIntN(64, yield* input.u64())]);
+  }
+  function* owned(consumer: string, seenMs: number, count: number): Parser<void, Element> {
+    yield { section: 'consumers', row: [group, consumer, timeText(seenMs)] };
+    for (let left = count; left > 0; left--) {
+      const id = yield* readRawId(input);
+      const pending = unowned.get(id);
+      check(pending !== undefined, 'pending entries');
+      unowned.delete(id);
+      yield { section: 'pending', row: [group, consumer, id, timeText(pending[0]), `${pending[1]}`] };
+    }
+  }
+  for (let left = yield* input.length(); left > 0; left--) {
+    const [name, seenMs] = [yield* input.string(), yield* input.time()];
+    if (revision >= 3) yield* input.time();
+    yield* owned(name, seenMs, yield* input.length());
+  }
+  // XPENDING of Redis shows the entries that XNACK has released under the empty name too.
+  const released = revision >= 5 ? yield* input.length() : 0;
+  if (released > 0) yield* owned('', 0, released);
+  check(unowned.size === 0, 'pending entries');
+}
+
+const timeText = (ms: number): string => String(Math.min(Math.max(ms, 0), Number.MAX_SAFE_INTEGER));
+
+/** Two settings, each producer with its recent ids, and two counters. */
+function* skipProducers(input: Input): Parser<void> {
+  yield* input.skipLengths(2);
+  for (let producers = yield* input.length(); producers > 0; producers--) {
+    yield* input.blob();
+    for (let ids = yield* input.length(); ids > 0; ids--) {
+      yield* input.blob();
+      yield* readId(input);
+    }
+  }
+  yield* input.skipLengths(2);
+}

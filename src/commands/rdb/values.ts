@@ -1,0 +1,115 @@
+/** Reads the collections of RDB in all their encodings, element by element. */
+import { scoreOf } from '../numbers/scores.js';
+import { damaged, VALKEY_VERSION } from './format.js';
+import type { Input, Parser } from './input.js';
+import { intset, listpack, type Unpack, ziplist, zipmap } from './packed.js';
+import { type Element, readStream } from './streams.js';
+
+type Read = (input: Input) => Parser<void, Element>;
+export type CollectionFormat = readonly [type: 'hash' | 'list' | 'set' | 'zset' | 'stream', read: Read];
+
+const element = (row: readonly string[], expiresMs?: number): Element => ({ section: 'value', row, expiresMs });
+
+function scored(member: string, score: number): Element {
+  if (Number.isNaN(score)) throw damaged('a score is not a number');
+  return element([member, String(score).replace('Infinity', 'inf')]);
+}
+
+const scoredByText = ([member, score]: readonly string[]): Element => scored(member!, scoreOf(score!));
+
+const repeated = (read: Read): Read =>
+  function* (input) {
+    for (let left = yield* input.length(); left > 0; left--) yield* read(input);
+  };
+
+/** One string, whose elements make rows of this width. */
+const packed = (unpack: Unpack, width: number, convert: (row: readonly string[]) => Element = element): Read =>
+  function* (input) {
+    const bytes = yield* input.blob();
+    if (input.hasSkipped) return;
+    let row: string[] = [];
+    for (const text of unpack(bytes)) {
+      if (row.push(text) < width) continue;
+      yield convert(row);
+      row = [];
+    }
+    if (row.length > 0) throw damaged('a packed collection lacks its last value');
+  };
+
+function* single(input: Input): ReturnType<Read> {
+  yield element([yield* input.string()]);
+}
+
+function* pair(input: Input): ReturnType<Read> {
+  yield element([yield* input.string(), yield* input.string()]);
+}
+
+function* withTextScore(input: Input): ReturnType<Read> {
+  const [member, length] = [yield* input.string(), yield* input.byte()];
+  const text = ['nan', 'inf', '-inf'][length - 253] ?? (yield* input.bytes(length)).toString('latin1');
+  yield scoredByText([member, text]);
+}
+
+function* withBinaryScore(input: Input): ReturnType<Read> {
+  yield scored(yield* input.string(), (yield* input.bytes(8)).readDoubleLE());
+}
+
+const packedSingles = packed(listpack, 1);
+
+function* listNode(input: Input): ReturnType<Read> {
+  const read = [undefined, single, packedSingles][yield* input.length()];
+  if (!read) throw damaged('a node of a list has an unknown form');
+  yield* read(input);
+}
+
+// Hashes whose fields have lifetimes. Those of Redis begin with the earliest deadline.
+
+function* expiringHash(input: Input): ReturnType<Read> {
+  const earliestMs = yield* input.time();
+  for (let left = yield* input.length(); left > 0; left--) {
+    const later = yield* input.length();
+    yield element([yield* input.string(), yield* input.string()], later === 0 ? undefined : earliestMs + later - 1);
+  }
+}
+
+const packedTriples = packed(listpack, 3, (row) => element(row.slice(0, 2), Number(row[2]) || undefined));
+
+function* packedExpiringHash(input: Input): ReturnType<Read> {
+  yield* input.time();
+  yield* packedTriples(input);
+}
+
+function* valkeyField(input: Input): ReturnType<Read> {
+  const [field, value, expiresMs] = [yield* input.string(), yield* input.string(), yield* input.time()];
+  yield element([field, value], expiresMs < 0 ? undefined : expiresMs);
+}
+
+const stream = (revision: number): CollectionFormat => ['stream', (input) => readStream(input, revision)];
+
+type Formats = Readonly<Record<number, CollectionFormat>>;
+
+const common: Formats = {
+  1: ['list', repeated(single)],
+  2: ['set', repeated(single)],
+  3: ['zset', repeated(withTextScore)],
+  4: ['hash', repeated(pair)],
+  5: ['zset', repeated(withBinaryScore)],
+  9: ['hash', packed(zipmap, 2)],
+  10: ['list', packed(ziplist, 1)],
+  11: ['set', packed(intset, 1)],
+  12: ['zset', packed(ziplist, 2, scoredByText)],
+  13: ['hash', packed(ziplist, 2)],
+  14: ['list', repeated(packed(ziplist, 1))],
+  15: stream(1),
+  16: ['hash', packed(listpack, 2)],
+  17: ['zset', packed(listpack, 2, scoredByText)],
+  18: ['list', repeated(listNode)],
+  19: stream(2),
+  20: ['set', packedSingles],
+  21: stream(3),
+};
+const ofRedis: Formats = { 24: ['hash', expiringHash], 25: ['hash', packedExpiringHash], 26: stream(4), 27: stream(5) };
+const ofValkey: Formats = { 22: ['hash', repeated(valkeyField)] };
+
+export const collectionFormat = (encoding: number, version: number): CollectionFormat | undefined =>
+  common[encoding] ?? (version === VALKEY_VERSION ? ofValkey : ofRedis)[encoding];

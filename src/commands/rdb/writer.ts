@@ -1,0 +1,131 @@
+/** Writes values for Redis 7.0, as Latin-1 text: in the plain encodings, which Redis packs when it loads them. */
+import { addCost } from '../../lua/deferred-cost.js';
+import { ValueType } from '../../store/collections.js';
+import { Contents } from '../collections/collection.js';
+import { textOf } from '../collections/large-strings.js';
+import type { TreeItem } from '../collections/tree.js';
+import type { Item, Keyspace } from '../keyspace.js';
+import { SCORE_BYTES, scoreIn } from '../numbers/scores.js';
+import { Group } from '../streams/group.js';
+import { type Id, i64At, u64 } from '../streams/ids.js';
+import { Stream, unpackFields } from '../streams/stream.js';
+import { Encoding, EntryFlag } from './format.js';
+import { trailerBytes, unknownCount } from './packed.js';
+
+const char = String.fromCharCode;
+const scratch = Buffer.alloc(8);
+
+export function littleEndian(value: number | bigint, width = 8): string {
+  scratch.writeBigInt64LE(BigInt.asIntN(64, BigInt(value)));
+  return scratch.toString('latin1', 0, width);
+}
+
+/** A negative number stands for its two's complement. */
+function rdbLength(value: number | bigint): string {
+  if (value < 0 || value >= 2 ** 32) return `\x81${u64(value)}`;
+  const n = Number(value);
+  return n < 64 ? char(n) : n < 2 ** 14 ? char(64 | (n >> 8), n & 255) : `\x80${u64(n).slice(4)}`;
+}
+
+export const rdbString = (text: string): string => rdbLength(text.length) + text;
+
+/** The encoding of a key's value, and the value in pieces. */
+export function encodeValue(keyspace: Keyspace, key: string, item: Item): readonly [number, Iterable<string>] {
+  const each = (show: (entry: TreeItem) => string) => elements(new Contents(keyspace, item.value), show);
+  switch (item.type) {
+    case ValueType.list:
+      return [Encoding.list, each(({ value }) => rdbString(value))];
+    case ValueType.set:
+      return [Encoding.set, each((entry) => rdbString(entry.key))];
+    case ValueType.hash:
+      return [Encoding.hash, each((entry) => rdbString(entry.key) + rdbString(entry.value))];
+    case ValueType.zset:
+      return [Encoding.zset, each(scoredMember)];
+    case ValueType.stream:
+      return [Encoding.stream, streamPieces(new Stream(keyspace, key))];
+    default:
+      return [Encoding.string, [rdbString(textOf(keyspace, item))]];
+  }
+}
+
+/** A small hash has the order of its fields in `meta` (hashes.ts). */
+function* elements({ main, meta }: Contents, show: (entry: TreeItem) => string): Generator<string> {
+  yield rdbLength(main.size);
+  if (meta === '') for (const entry of main.entries(0, main.size)) yield show(entry);
+  for (let place = 0; place < meta.length; place++) yield show(main.at(meta.indexOf(char(place))));
+}
+
+function scoredMember({ key }: TreeItem): string {
+  scratch.writeDoubleLE(scoreIn(key));
+  return rdbString(key.slice(SCORE_BYTES)) + scratch.toString('latin1');
+}
+
+// Streams (streams.ts has the layout)
+
+/** Redis' defaults for a node. */
+const [nodeEntries, nodeBytes] = [100, 4_096];
+
+const rdbId = (id: Id): string => rdbLength(i64At(id, 0)) + rdbLength(i64At(id, 8));
+
+function* streamPieces(stream: Stream): Generator<string> {
+  let nodes = 0;
+  for (const _ of nodesOf(stream)) nodes++;
+  yield rdbLength(nodes);
+  for (const node of nodesOf(stream)) yield rdbString(node[0]!.key) + rdbString(packNode(node));
+  yield rdbLength(stream.entries.size) + [stream.lastId, stream.firstId, stream.maxDeletedId].map(rdbId).join('');
+  yield rdbLength(stream.added) + rdbLength(Group.count(stream));
+  for (const group of Group.all(stream)) {
+    yield rdbString(group.name) + rdbId(group.lastId) + rdbLength(group.entriesRead) + rdbLength(group.pendingCount());
+    for (const { id, time, deliveries } of group.pending(undefined, Infinity))
+      yield id + littleEndian(time) + rdbLength(deliveries);
+    yield rdbLength(group.consumerCount);
+    for (const { name, seenTime } of group.consumers()) {
+      yield rdbString(name) + littleEndian(seenTime) + rdbLength(group.pendingCount(name));
+      for (const { id } of group.pending(name, Infinity)) yield id;
+    }
+  }
+}
+
+function* nodesOf({ entries }: Stream): Generator<readonly TreeItem[]> {
+  let node: TreeItem[] = [];
+  let bytes = 0;
+  for (const entry of entries.entries(0, entries.size)) {
+    if (node.length === nodeEntries || (node.length > 0 && bytes + entry.value.length > nodeBytes)) {
+      yield node;
+      [node, bytes] = [[], 0];
+    }
+    node.push(entry);
+    bytes += entry.value.length;
+  }
+  if (node.length > 0) yield node;
+}
+
+type Packable = string | number | bigint;
+
+function packNode(node: readonly TreeItem[]): string {
+  const base = node[0]!;
+  const shared = unpackFields(base.value).filter((_, i) => i % 2 === 0);
+  const entries = node.flatMap(({ key, value }): Packable[] => {
+    const words = unpackFields(value);
+    const isSame = words.length === 2 * shared.length && shared.every((field, i) => field === words[2 * i]);
+    const rest = isSame ? words.filter((_, i) => i % 2 === 1) : [words.length / 2, ...words];
+    const distances = [0, 8].map((at) => i64At(key, at) - i64At(base.key, at));
+    return [isSame ? EntryFlag.sameFields : 0, ...distances, ...rest, rest.length + 3];
+  });
+  const all = [node.length, 0, shared.length, ...shared, 0, ...entries];
+  addCost(4 * all.length);
+  const body = all.map(packElement).join('');
+  return `${littleEndian(body.length + 7, 4)}${littleEndian(Math.min(all.length, unknownCount), 2)}${body}\xff`;
+}
+
+function packElement(value: Packable): string {
+  let text: string;
+  if (typeof value === 'string')
+    text = (value.length < 64 ? char(0x80 | value.length) : `\xf0${littleEndian(value.length, 4)}`) + value;
+  else if (value >= 0 && value < 128) text = char(Number(value));
+  else text = Math.abs(Number(value)) < 2 ** 23 ? `\xf2${littleEndian(value, 3)}` : `\xf4${littleEndian(value)}`;
+  const { length } = text;
+  const last = trailerBytes(length) - 1;
+  for (let i = last; i >= 0; i--) text += char(((length >> (7 * i)) & 127) | (i < last ? 128 : 0));
+  return text;
+}

@@ -1,0 +1,218 @@
+/**
+ * RDB files and payloads between a node and real servers. Redis 7.0 runs here. The files beside this one were written
+ * by newer servers: start an empty one, and run this test with RDB_RECORD=name:port.
+ */
+import { execFile, spawn } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { gzipSync } from 'node:zlib';
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { download } from '../../../src/cli/data/download.js';
+import { Exporter } from '../../../src/cli/data/export.js';
+import { jsonFormat } from '../../../src/cli/data/export-formats.js';
+import { parseAddress } from '../../../src/client/client.js';
+import { type RespValue, respValue } from '../../../src/protocol/resp-client.js';
+import { startTestServer, type TestServer } from '../../../src/test-server/test-server.js';
+import { request } from '../../redis/fixtures.js';
+import { RespConnection } from '../../redis/play.js';
+import { freePort, removeFolder, runProgram, temporaryFolder, until, watchOver } from '../../support/cluster.js';
+
+type Words = readonly string[];
+const beside = (name: string) => fileURLToPath(new URL(name, import.meta.url));
+const folder = temporaryFolder();
+const dumpFile = join(folder, 'dump.rdb');
+const lines = (text: string) => text.split(/;\s*/).map((line) => line.split(' '));
+const many = (count: number, make: (i: number) => Words) => Array.from({ length: count }, (_, i) => make(i));
+const integers = [0n, 7n, 12n, 15n, 23n, 31n, 63n].flatMap((bits) => [`${2n ** bits - 1n}`, `${-(2n ** bits)}`]);
+const texts = ['', '\0\xff\r\n', '007', ...integers];
+/** Around the sizes at which a listpack changes the form of a length. */
+const long = [63, 64, 126, 4_095, 4_096, 16_377, 16_378, 16_379].map((length) => 'x'.repeat(length));
+
+const data: readonly Words[] = [
+  ...[...texts, ...long, 'y'.repeat(1_100_000)].map((text, i) => ['SET', texts[i] ?? `s${i}`, text]),
+  ...[texts, [...long, ...many(1_100, (i) => [`m${i}`]).flat()]].flatMap((all, size) => [
+    ['RPUSH', `list${size}`, ...all],
+    ['SADD', `set${size}`, ...all],
+    ['HSET', `hash${size}`, ...all.flatMap((one) => [one, one])],
+    ['ZADD', `zset${size}`, ...all.flatMap((one, i) => [['inf', '-inf', '0.1', '1e300'][i] ?? `${i / 2}`, one])],
+    ...all.map((one, i) => ['XADD', `stream${size}`, `${i + 1}-${9 - (i % 3)}`, i % 7 < 5 ? 'f' : 'g', one]),
+  ]),
+  ...[8, 12, 14].map((count) => ['SADD', `integers${count}`, ...integers.slice(0, count)]),
+  ...lines(`XGROUP CREATE stream1 g 0; XREADGROUP GROUP g ada COUNT 150 STREAMS stream1 >; XDEL stream1 301-9;
+    XCLAIM stream1 g bob 0 1-9; XGROUP CREATECONSUMER stream1 g idle; XGROUP CREATE empty g $ MKSTREAM;
+    XADD stream0 18446744073709551615-18446744073709551615 a b a c; EXPIREAT list1 4102444800;
+    SELECT 15; SET other v EXAT 4102444800; RPUSH list0 other`),
+];
+/** Each server refuses some of these. */
+const newer = [
+  ['SELECT', '1'],
+  ['HSET', 'large', 'a', long[2]!, 'b', '2'],
+  ...lines(`HSET small a 1 b 2; HEXPIREAT small 4102444800 FIELDS 1 a; HEXPIREAT large 4102444800 FIELDS 1 a;
+    XADD s 1-1 a b; XGROUP CREATE s g 0; XREADGROUP GROUP g c STREAMS s >; XNACK s g FAIL IDS 1 1-1;
+    XADD s IDMP producer id * a b; ARSET array 5 a-longer-text 7 1.5 ab; VADD vectors VALUES 2 1 2 e`),
+  ['FUNCTION', 'LOAD', "#!lua name=lib\nredis.register_function('f', function() end)"],
+];
+
+async function ask(port: number, commands: readonly Words[], database = '0'): Promise<RespValue[]> {
+  const connection = new RespConnection(port);
+  connection.send(Buffer.concat([['SELECT', database], ...commands].map((words) => request(...words))));
+  const replies: RespValue[] = [];
+  while (replies.length <= commands.length) replies.push(respValue(await connection.reply())!.value);
+  connection.close();
+  return replies.slice(1);
+}
+
+/** All that a key holds, without the times of streams' groups. */
+const show = `local key, call = KEYS[1], redis.call
+local kind, all = call('type', key).ok, {}
+if kind == 'string' then all = call('get', key)
+elseif kind == 'list' then all = call('lrange', key, 0, -1)
+elseif kind == 'zset' then all = call('zrange', key, 0, -1, 'withscores')
+elseif kind == 'stream' then
+  all = {call('xrange', key, '-', '+'), call('xinfo', 'groups', key), {unpack(call('xinfo', 'stream', key), 7)}}
+  for _, one in ipairs(redis.pcall('xpending', key, 'g', '-', '+', 999)) do all[#all + 1] = {one[1], one[2], one[4]} end
+else
+  for i, name in ipairs(call(kind == 'set' and 'smembers' or 'hkeys', key)) do
+    all[i] = redis.sha1hex(name) .. (kind == 'set' and '' or call('hget', key, name))
+  end
+  table.sort(all)
+end
+return {key, kind, math.floor(call('expiretime', key) / 200 + 0.5), all}`;
+
+const keysAt = async (port: number, database = '0') =>
+  ((await ask(port, [['KEYS', '*']], database))[0] as Words).toSorted();
+const contents = (port: number) =>
+  Promise.all(
+    ['0', '15'].map(async (db) =>
+      ask(
+        port,
+        (await keysAt(port, db)).map((key) => ['EVAL', show, '1', key]),
+        db,
+      ),
+    ),
+  );
+
+let node: TestServer;
+let [ours, redis] = [0, 0];
+let stopRedis: () => void;
+let expected: RespValue[][];
+const importFile = (file: string) => runProgram(['import', file, '--at', node.address], { deadlineMs: 60_000 });
+
+function shell(line: string) {
+  const program = `distributed() { "$0" "${beside('../../../dist/cli/main.js')}" "$@" --at ${node.address}; }`;
+  return promisify(execFile)('sh', ['-c', `${program}; ${line}`, process.execPath], { cwd: folder });
+}
+
+beforeAll(async () => {
+  node = await startTestServer();
+  [ours, redis] = [parseAddress(node.address).port, await freePort()];
+  const flags = '--enable-debug-command yes --sanitize-dump-payload yes --repl-diskless-sync-delay 0';
+  const server = spawn('redis-server', [...`--bind 127.0.0.1 --port ${redis} ${flags} --save`.split(' '), ''], {
+    cwd: folder,
+  });
+  watchOver(server);
+  stopRedis = () => server.kill();
+  let log = '';
+  server.stdout.on('data', (text) => {
+    log += text;
+  });
+  await until('Redis is ready', 30_000, () => log.includes('Ready to accept'));
+  const [name, port] = process.env.RDB_RECORD?.split(':') ?? [];
+  if (!port) return;
+  await ask(Number(port), [...data, ...newer]);
+  const [directory] = (await ask(Number(port), lines('CONFIG GET dir; SAVE'))) as Words[];
+  writeFileSync(beside(`${name}.rdb.gz`), gzipSync(readFileSync(join(directory![1]!, 'dump.rdb'))));
+});
+beforeEach(async () => {
+  await node.reset();
+  await ask(redis, [['FLUSHALL'], ...data, ['SAVE']]);
+  expected = await contents(redis);
+  expect(expected.flat().filter(Array.isArray)).toHaveLength(42);
+});
+afterAll(async () => {
+  stopRedis();
+  await node.stop();
+  removeFolder(folder);
+});
+
+it('imports from Redis 7.0 through a pipe, and exports a file that it loads', async () => {
+  expect((await shell(`redis-cli -p ${redis} --rdb - | distributed import -`)).stdout).toBe(
+    'copied 42 keys, skipped 0\n',
+  );
+  expect(await contents(ours)).toEqual(expected);
+  await shell('distributed export --rdb > dump.rdb');
+  expect(await ask(redis, lines('DEBUG RELOAD NOSAVE'))).toEqual(['OK']);
+  expect(await contents(redis)).toEqual(expected);
+  await node.reset();
+  await importFile(dumpFile);
+  expect(await contents(ours)).toEqual(expected);
+});
+
+it.each([
+  ['redis-8.8', ['skipped 2', '1 of type array', '1 of type vectorset']],
+  ['valkey-9.1', ['skipped 0']],
+])('imports the gzipped file of %s', async (name, reports) => {
+  const { stdout, stderr } = await importFile(beside(`${name}.rdb.gz`));
+  expect(stderr).toMatch(/^distributed: the function library "lib" is left out.*\n$/);
+  for (const text of [...reports, 'copied 45 keys', 'lifetime of 2 hash fields in 2 keys'])
+    expect(stdout).toContain(text);
+  expect(await contents(ours)).toEqual(expected);
+  expect(await ask(ours, lines('HMGET small a b; HMGET large a b; XACK s g 1-1'), '1')).toEqual([
+    ['1', '2'],
+    [long[2], '2'],
+    1,
+  ]);
+});
+
+it('exchanges payloads with Redis, with the times of groups and deleted pending entries', async () => {
+  const keys = await keysAt(redis);
+  const groups = async (port: number) => ((await ask(port, lines('XINFO STREAM stream1 FULL')))[0] as Words).at(-1);
+  await ask(redis, lines('PERSIST list1; XDEL stream1 2-8'));
+  const before = [(await contents(redis))[0], await groups(redis)];
+  for (const [from, to] of [
+    [redis, ours],
+    [ours, redis],
+  ] as const) {
+    const payloads = await ask(
+      from,
+      keys.map((key) => ['DUMP', key]),
+    );
+    const restores = keys.map((key, i) => ['RESTORE', key, '0', payloads[i] as string]);
+    expect(new Set(await ask(to, [['FLUSHALL'], ...restores]))).toEqual(new Set(['OK']));
+    expect([(await contents(to))[0], await groups(to)]).toEqual(before);
+  }
+});
+
+it('changes nothing for a cut file, and keeps the earlier keys of a pipe', async () => {
+  const whole = readFileSync(dumpFile);
+  for (const bytes of [Buffer.of(), gzipSync(whole), whole]) {
+    writeFileSync(dumpFile, bytes.subarray(0, -5));
+    const stderr = expect.stringMatching(/^distributed: .*dump.rdb, offset \d+.*(cut short|empty).*\n$/);
+    expect(await importFile(dumpFile)).toMatchObject({ code: 1, stderr });
+  }
+  expect(await keysAt(ours)).toEqual([]);
+  await expect(shell('distributed import - < dump.rdb')).rejects.toThrow(/cut short.*42 keys were copied/);
+});
+
+it.each([
+  true,
+  false,
+])('exports strings of other databases; as they arrive, if the node promises: %s', async (keeps) => {
+  await ask(
+    ours,
+    many(3_000, (i) => ['SET', `${i}`, 'v'.repeat(1_000)]),
+    '3',
+  );
+  const backup = await download([parseAddress(node.address)]);
+  async function* chunks() {
+    yield* backup.chunks;
+    if (keeps) expect(exporter.keys).toBe(3_000);
+  }
+  const source = { ...backup, chunks: chunks(), promisesDatabases: keeps && backup.promisesDatabases };
+  const exporter: Exporter = new Exporter(source, jsonFormat, { prefix: Buffer.of(), database: 3 });
+  let all = '';
+  for await (const text of exporter.texts()) all += text;
+  expect(all.match(/^\{"db":3,"key":"\d+"/gm)).toHaveLength(3_000);
+});
