@@ -66,7 +66,7 @@ describe('the reader', () => {
   });
 
   it('finds a row for each data version', () => {
-    const section = /### Data versions\n[\s\S]*?\n## /.exec(read('docs/operating.md'))![0];
+    const section = /# Data versions\n[\s\S]*?\n## /.exec(read('docs/internals/data-versions.md'))![0];
     const listed = [...section.matchAll(/^\| (\d+) \|/gm)].map(([, version]) => Number(version));
     expect(listed).toEqual(Array.from({ length: versions.newest }, (_, i) => i + 1));
   });

@@ -67,7 +67,7 @@ async function commandsOf(port: number): Promise<Map<string, readonly string[]>>
   );
 }
 
-it('a user may run the commands that Redis allows it, but for the differences in docs/security.md', async () => {
+it('a user may run the commands that Redis allows it, but for the differences in the docs', async () => {
   const cluster = await Cluster.start({ size: 1 });
   const { port } = cluster.node(1);
   const differences: Record<string, string> = {};
