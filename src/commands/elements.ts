@@ -98,7 +98,7 @@ export class ReplyLimit {
 
 export const smallerCount = 'use a smaller count';
 
-/** What `show` makes of each entry of a span. It passes the texts of the reply through the limit. */
+/** Maps the entries of a span with `show`, and passes the texts of the reply through the limit. */
 export function collect<T>(
   tree: Tree,
   [from, to]: Span,

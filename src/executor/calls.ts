@@ -1,4 +1,4 @@
-/** Makes calls of the words that a client has sent. */
+/** Parses arguments into executor calls. */
 
 import { databaseIn } from '../commands/arguments.js';
 import { hasFunction } from '../commands/commands.js';

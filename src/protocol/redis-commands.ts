@@ -67,8 +67,8 @@ const filterUsage = '[FILTERBY filterby(MODULE module-name|ACLCAT category|PATTE
 const ofKernel = [
   connection('ping', -1, 'fast', 'connection')
     .tips('request_policy:all_shards response_policy:all_succeeded')
-    .docs('1.0.0', fixed, '[message]', 'Answers PONG, or the message'),
-  connection('echo', 2, 'loading stale fast', 'connection').docs('1.0.0', fixed, 'message', 'Answers the message'),
+    .docs('1.0.0', fixed, '[message]', 'Returns PONG, or the message'),
+  connection('echo', 2, 'loading stale fast', 'connection').docs('1.0.0', fixed, 'message', 'Returns the message'),
   connection('quit', -1, beforeLogin, 'nothing').docs('1.0.0', fixed, '', 'Ends the connection'),
   connection('reset', 1, beforeLogin, 'nothing')
     .with({ forSubscribers: true })
@@ -76,7 +76,7 @@ const ofKernel = [
   connection('select', 2, 'loading stale fast', 'connection').docs('1.0.0', fixed, 'index', 'Selects a database'),
   string('get', 2, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
-    .docs('1.0.0', fixed, 'key', 'Answers the value of a key'),
+    .docs('1.0.0', fixed, 'key', 'Returns the value of a key'),
   string('set', -3, 'write denyoom', 'set')
     .keys(oneKey, 'RW access update variable_flags', 'With GET it reads the key too')
     .history(
@@ -105,11 +105,11 @@ const ofKernel = [
     .docs('6.2.0', fixed, 'key', 'Deletes a key, and answers its value'),
   string('getex', -2, 'write fast', 'update')
     .keys(oneKey, 'RW access update', 'It may change when the key expires')
-    .docs('6.2.0', fixed, `key ${getExpiration}`, 'Answers the value of a key, and sets when it expires'),
+    .docs('6.2.0', fixed, `key ${getExpiration}`, 'Returns the value of a key, and sets when it expires'),
   string('mget', -2, 'readonly fast', 'read')
     .keys(allKeys, 'RO access')
     .tips('request_policy:multi_shard')
-    .docs('1.0.0', keys, 'key...', 'Answers the values of keys, of one moment'),
+    .docs('1.0.0', keys, 'key...', 'Returns the values of keys, of one moment'),
   string('mset', -3, 'write denyoom', 'write')
     .keys(pairs, 'OW update')
     .tips('request_policy:multi_shard response_policy:all_succeeded')
@@ -123,14 +123,14 @@ const ofKernel = [
     .docs('2.0.0', bytes, 'key value', 'Appends to the value of a key'),
   string('strlen', 2, 'readonly fast', 'read')
     .keys(oneKey, 'RO')
-    .docs('2.2.0', fixed, 'key', 'Answers the length of a value'),
+    .docs('2.2.0', fixed, 'key', 'Returns the length of a value'),
   string('getrange', 4, 'readonly', 'read')
     .keys(oneKey, 'RO access')
-    .docs('2.4.0', bytes, 'key start end', 'Answers a part of a value'),
+    .docs('2.4.0', bytes, 'key start end', 'Returns a part of a value'),
   string('substr', 4, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .with({ successor: ['2.0.0', '`GETRANGE`'] })
-    .docs('1.0.0', bytes, 'key start end', 'Answers a part of a value'),
+    .docs('1.0.0', bytes, 'key start end', 'Returns a part of a value'),
   string('setrange', 4, 'write denyoom', 'write')
     .keys(oneKey, 'RW update')
     .docs('2.2.0', bytes, 'key offset value', 'Overwrites a part of a value'),
@@ -168,17 +168,17 @@ const ofKernel = [
     .docs('3.2.1', keys, 'key...', 'Counts which of the keys exist'),
   generic('type', 2, 'readonly fast', 'read')
     .keys(oneKey, 'RO')
-    .docs('1.0.0', fixed, 'key', 'Answers the type of a key'),
+    .docs('1.0.0', fixed, 'key', 'Returns the type of a key'),
   generic('ttl', 2, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
     .tips('nondeterministic_output')
-    .history(['2.8.0', 'Answers -2 for an absent key'])
-    .docs('1.0.0', fixed, 'key', 'Answers the seconds after which a key expires'),
+    .history(['2.8.0', 'Returns -2 for an absent key'])
+    .docs('1.0.0', fixed, 'key', 'Returns the seconds after which a key expires'),
   generic('pttl', 2, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
     .tips('nondeterministic_output')
-    .history(['2.8.0', 'Answers -2 for an absent key'])
-    .docs('2.6.0', fixed, 'key', 'Answers the milliseconds after which a key expires'),
+    .history(['2.8.0', 'Returns -2 for an absent key'])
+    .docs('2.6.0', fixed, 'key', 'Returns the milliseconds after which a key expires'),
   generic('persist', 2, 'write fast', 'write')
     .keys(oneKey, 'RW update')
     .docs('2.2.0', fixed, 'key', 'Makes a key stay'),
@@ -216,10 +216,10 @@ const ofKernel = [
   transactions('unwatch', 1, ofMulti, 'transaction').docs('2.2.0', fixed, '', 'Forgets the watched keys'),
   generic('expiretime', 2, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
-    .docs('7.0.0', fixed, 'key', 'Answers when a key expires, in seconds since 1970'),
+    .docs('7.0.0', fixed, 'key', 'Returns when a key expires, in seconds since 1970'),
   generic('pexpiretime', 2, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
-    .docs('7.0.0', fixed, 'key', 'Answers when a key expires, in milliseconds since 1970'),
+    .docs('7.0.0', fixed, 'key', 'Returns when a key expires, in milliseconds since 1970'),
   server('flushdb', -1, 'write', 'flush')
     .with({ categories: ['keyspace', 'dangerous'] })
     .tips('request_policy:all_shards response_policy:all_succeeded')
@@ -236,7 +236,7 @@ const ofKernel = [
       '7.0.0',
       'O(N) for N changes of any key after the revision',
       'AFTER revision<string> [SKIP n<integer>] [WAIT milliseconds<integer>] prefix<string>...',
-      'Answers the changes of keys with these prefixes; Redis has no such command',
+      'Returns the changes of keys with these prefixes; Redis has no such command',
     ),
 ];
 
@@ -272,16 +272,16 @@ const ofNode = [
   generic('keys', 2, 'readonly', 'find')
     .with({ categories: ['keyspace', 'dangerous'], runs: 'executor' })
     .tips('request_policy:all_shards nondeterministic_output_order')
-    .docs('1.0.0', keys, 'pattern', 'Answers all keys that match'),
+    .docs('1.0.0', keys, 'pattern', 'Returns all keys that match'),
   generic('scan', -2, 'readonly', 'find')
     .with({ runs: 'executor' })
     .tips('nondeterministic_output request_policy:special')
     .history(['6.0.0', 'Takes TYPE'])
-    .docs('2.8.0', keys, scanUsage, 'Answers some keys, and where to go on'),
+    .docs('2.8.0', keys, scanUsage, 'Returns some keys, and where to go on'),
   generic('randomkey', 1, 'readonly', 'find')
     .with({ runs: 'executor' })
     .tips('request_policy:all_shards nondeterministic_output')
-    .docs('1.0.0', fixed, '', 'Answers any key'),
+    .docs('1.0.0', fixed, '', 'Returns any key'),
   pubsub('subscribe', -2, ofSubscribers, 'subscribe')
     .with({ forSubscribers: true })
     .docs('2.0.0', names, 'channel...', 'Receives the messages of channels'),
@@ -313,14 +313,14 @@ const ofNode = [
     .docs('7.0.0', clients, 'shardchannel message', 'Sends a message to the subscribers on all nodes'),
   pubsub('pubsub', -2, ofPubsub, 'pubsub')
     .subcommands(
-      sub('channels', -2, ofPubsub).docs('2.8.0', names, '[pattern]', 'Answers the channels that have subscribers'),
+      sub('channels', -2, ofPubsub).docs('2.8.0', names, '[pattern]', 'Returns the channels that have subscribers'),
       sub('numsub', -2, ofPubsub).docs('2.8.0', names, '[channel...]', 'Counts the subscribers of channels'),
       sub('numpat', 2, ofPubsub).docs('2.8.0', fixed, '', 'Counts the patterns that have subscribers'),
       sub('shardchannels', -2, ofPubsub).docs(
         '7.0.0',
         names,
         '[pattern]',
-        'Answers the shard channels that have subscribers',
+        'Returns the shard channels that have subscribers',
       ),
       sub('shardnumsub', -2, ofPubsub).docs(
         '7.0.0',
@@ -330,7 +330,7 @@ const ofNode = [
       ),
       help('6.2.0'),
     )
-    .docs('2.8.0', varies, '', 'Tells of the subscriptions on all nodes'),
+    .docs('2.8.0', varies, '', 'Describes the subscriptions on all nodes'),
   scripting('eval', -3, ofScripts, 'script')
     .keys(countedKeys(2), 'RW access update', 'A script may read and write each key')
     .with({ runs: 'executor' })
@@ -351,10 +351,10 @@ const ofNode = [
     .subcommands(
       sub('load', 3, 'noscript stale')
         .tips('request_policy:all_nodes response_policy:all_succeeded')
-        .docs('2.6.0', bytes, 'script', 'Tells all nodes of a script'),
+        .docs('2.6.0', bytes, 'script', 'Loads a script on all nodes'),
       sub('exists', -3, 'noscript')
         .tips('request_policy:all_shards response_policy:agg_logical_and')
-        .docs('2.6.0', names, 'sha1...', 'Answers which of the scripts the cluster knows'),
+        .docs('2.6.0', names, 'sha1...', 'Returns which of the scripts the cluster knows'),
       sub('flush', -2, 'noscript')
         .tips('request_policy:all_nodes response_policy:all_succeeded')
         .history(['6.2.0', 'Takes ASYNC and SYNC'])
@@ -364,7 +364,7 @@ const ofNode = [
         .docs('2.6.0', fixed, '', 'Ends the long scripts of all nodes'),
       help('5.0.0'),
     )
-    .docs('2.6.0', varies, '', 'Tells all nodes of a script, or to forget all'),
+    .docs('2.6.0', varies, '', 'Manages the scripts of the cluster'),
   connection('hello', -1, beforeLogin, 'nothing')
     .history(['6.2.0', 'Needs no argument'])
     .docs('6.0.0', fixed, helloUsage, 'Selects the version of the protocol'),
@@ -373,12 +373,12 @@ const ofNode = [
     .docs('1.0.0', fixed, '[username@6.0.0] password', 'Logs in on this connection'),
   server('acl', -2, admin, 'connection')
     .subcommands(
-      sub('whoami', 2, unscripted).docs('6.0.0', fixed, '', 'Answers the user of this connection'),
-      sub('list', 2, admin, 'admin').docs('6.0.0', users, '', 'Answers all users with their rules'),
-      sub('users', 2, admin, 'admin').docs('6.0.0', users, '', 'Answers the names of all users'),
+      sub('whoami', 2, unscripted).docs('6.0.0', fixed, '', 'Returns the user of this connection'),
+      sub('list', 2, admin, 'admin').docs('6.0.0', users, '', 'Returns all users with their rules'),
+      sub('users', 2, admin, 'admin').docs('6.0.0', users, '', 'Returns the names of all users'),
       sub('getuser', 3, admin, 'admin')
         .history(['6.2.0', 'Shows channels'], ['7.0.0', 'Shows keys and channels as rules'])
-        .docs('6.0.0', users, 'username', 'Tells of the rights of a user'),
+        .docs('6.0.0', users, 'username', 'Describes the permissions of a user'),
       sub('setuser', -3, admin, 'admin')
         .history(['6.2.0', 'Takes channels'], ['7.0.0', 'Takes keys to read or to write only'])
         .docs('6.0.0', users, 'username [rule...]', 'Adds or changes a user'),
@@ -387,23 +387,21 @@ const ofNode = [
         '6.0.0',
         fixed,
         '[categoryname]',
-        'Answers the categories, or the commands of one',
+        'Returns the categories, or the commands of one',
       ),
-      sub('genpass', -2, unscripted).docs('6.0.0', fixed, '[bits]', 'Answers a random password'),
+      sub('genpass', -2, unscripted).docs('6.0.0', fixed, '[bits]', 'Returns a random password'),
       help('6.0.0'),
     )
-    .docs('6.0.0', varies, '', 'Tells of users and their rights, and changes them'),
+    .docs('6.0.0', varies, '', 'Describes users and their permissions, and changes them'),
   connection('client', -2, unscripted, 'connection')
     .subcommands(
-      sub('id', 2, unscripted).docs('5.0.0', fixed, '', 'Answers the number of this connection'),
-      sub('getname', 2, unscripted).docs('2.6.9', fixed, '', 'Answers the name of this connection'),
+      sub('id', 2, unscripted).docs('5.0.0', fixed, '', 'Returns the number of this connection'),
+      sub('getname', 2, unscripted).docs('2.6.9', fixed, '', 'Returns the name of this connection'),
       sub('setname', 3, unscripted).docs('2.6.9', fixed, 'connection-name', 'Names this connection'),
       sub('setinfo', 4, unscripted)
         .tips('request_policy:all_nodes response_policy:all_succeeded')
         .docs('7.2.0', fixed, 'attr(LIB-NAME libname|LIB-VER libver)', 'Notes the library of the client'),
-      sub('info', 2, unscripted)
-        .tips('nondeterministic_output')
-        .docs('6.2.0', fixed, '', 'Tells about this connection'),
+      sub('info', 2, unscripted).tips('nondeterministic_output').docs('6.2.0', fixed, '', 'Describes this connection'),
       sub('list', -2, admin, 'admin')
         .tips('nondeterministic_output')
         .history(
@@ -414,7 +412,7 @@ const ofNode = [
           ['7.0.0', 'Shows resp'],
           ['7.0.3', 'Shows ssub'],
         )
-        .docs('2.4.0', clients, listUsage, 'Tells about the connections of this node, and the named ones of others'),
+        .docs('2.4.0', clients, listUsage, 'Describes the connections of this node, and the named ones of others'),
       sub('kill', -3, admin, 'admin')
         .history(
           ['2.8.12', 'Takes filters'],
@@ -441,7 +439,7 @@ const ofNode = [
       sub('reply', 3, unscripted).docs('3.2.0', fixed, 'ON', 'Has no effect: replies are always on'),
       help('5.0.0'),
     )
-    .docs('2.4.0', varies, '', 'Tells about connections, and ends them'),
+    .docs('2.4.0', varies, '', 'Describes connections, and ends them'),
   server('command', -1, anytime, 'connection')
     .with({ categories: ['connection'] })
     .tips('nondeterministic_output_order')
@@ -449,28 +447,28 @@ const ofNode = [
       sub('count', 2, anytime).docs('2.8.13', fixed, '', 'Counts the commands'),
       sub('list', -2, anytime)
         .tips('nondeterministic_output_order')
-        .docs('7.0.0', names, filterUsage, 'Answers the names of commands'),
+        .docs('7.0.0', names, filterUsage, 'Returns the names of commands'),
       sub('info', -2, anytime)
         .tips('nondeterministic_output_order')
         .history(['7.0.0', 'Needs no argument'])
-        .docs('2.8.13', names, '[command-name...]', 'Answers arity, flags and keys of commands'),
+        .docs('2.8.13', names, '[command-name...]', 'Returns arity, flags and keys of commands'),
       sub('docs', -2, anytime)
         .tips('nondeterministic_output_order')
-        .docs('7.0.0', names, '[command-name...]', 'Answers the arguments of commands, and what they do'),
-      sub('getkeys', -4, anytime).docs('2.8.13', names, '', 'Answers the keys in the command that follows'),
+        .docs('7.0.0', names, '[command-name...]', 'Returns the arguments of commands, and what they do'),
+      sub('getkeys', -4, anytime).docs('2.8.13', names, '', 'Returns the keys in the command that follows'),
       help('5.0.0'),
     )
-    .docs('2.8.13', names, '', 'Tells of commands'),
+    .docs('2.8.13', names, '', 'Describes commands'),
   server('info', -1, anytime, 'connection')
     .with({ categories: ['dangerous'] })
     .tips('nondeterministic_output request_policy:all_shards response_policy:special')
     .history(['7.0.0', 'Takes several sections'])
-    .docs('1.0.0', fixed, '[section...]', 'Tells about this node'),
+    .docs('1.0.0', fixed, '[section...]', 'Describes this node'),
   server('config', -2, admin, 'admin')
     .subcommands(
       sub('get', -3, admin)
         .history(['7.0.0', 'Takes several patterns'])
-        .docs('2.0.0', names, 'parameter(parameter)...', 'Answers the settings that match'),
+        .docs('2.0.0', names, 'parameter(parameter)...', 'Returns the settings that match'),
       sub('set', -4, admin)
         .tips(onAllNodes)
         .history(['7.0.0', 'Takes several settings'])
@@ -478,20 +476,20 @@ const ofNode = [
       sub('resetstat', 2, admin).docs('2.0.0', fixed, '', 'Resets the counters of INFO on this node'),
       help('5.0.0'),
     )
-    .docs('2.0.0', varies, '', 'Answers and changes settings'),
+    .docs('2.0.0', varies, '', 'Returns and changes settings'),
   server('slowlog', -2, ofSlowLog, 'admin')
     .subcommands(
       sub('get', -2, ofSlowLog)
         .tips('request_policy:all_nodes nondeterministic_output')
         .history(['4.0.0', 'Shows the address and name of the client'])
-        .docs('2.2.12', cost.elements, '[count]', 'Answers the latest slow requests of this node'),
+        .docs('2.2.12', cost.elements, '[count]', 'Returns the latest slow requests of this node'),
       sub('len', 2, ofSlowLog)
         .tips('request_policy:all_nodes response_policy:agg_sum nondeterministic_output')
         .docs('2.2.12', fixed, '', 'Counts the entries of the slow log'),
       sub('reset', 2, ofSlowLog).tips(onAllNodes).docs('2.2.12', fixed, '', 'Empties the slow log'),
       sub('running', 2, ofSlowLog)
         .tips('nondeterministic_output')
-        .docs('7.0.0', clients, '', 'Answers the long requests under way on all nodes; Redis has no such command'),
+        .docs('7.0.0', clients, '', 'Returns the long requests under way on all nodes; Redis has no such command'),
       help('6.2.0'),
     )
     .docs('2.2.12', varies, '', 'Reports slow requests'),
@@ -499,7 +497,7 @@ const ofNode = [
     .subcommands(
       sub('latest', 2, admin)
         .tips('nondeterministic_output request_policy:all_nodes response_policy:special')
-        .docs('2.8.13', fixed, '', 'Answers the latest and the longest delay of each kind'),
+        .docs('2.8.13', fixed, '', 'Returns the latest and the longest delay of each kind'),
       sub('reset', -2, admin).tips(onAllNodes).docs('2.8.13', fixed, '[event...]', 'Forgets delays'),
       help('2.8.13'),
     )
@@ -507,36 +505,36 @@ const ofNode = [
   server('monitor', 1, admin, 'admin').docs('1.0.0', fixed, '', 'Streams the commands that this node receives'),
   server('time', 1, 'loading stale fast', 'connection')
     .tips('nondeterministic_output')
-    .docs('2.6.0', fixed, '', 'Answers the time of day'),
+    .docs('2.6.0', fixed, '', 'Returns the time of day'),
   generic('wait', 3, 'noscript', 'connection')
     .with({ categories: ['connection'] })
     .tips('request_policy:all_shards response_policy:agg_min')
-    .docs('3.0.0', fixed, 'numreplicas timeout', 'Answers at once: a majority has each acknowledged write'),
+    .docs('3.0.0', fixed, 'numreplicas timeout', 'Returns at once: a majority has each acknowledged write'),
   generic('waitaof', 4, 'noscript', 'connection')
     .with({ categories: ['connection'] })
     .tips('request_policy:all_shards response_policy:agg_min')
-    .docs('7.2.0', fixed, 'numlocal numreplicas timeout', 'Answers at once: acknowledged writes are on disks'),
+    .docs('7.2.0', fixed, 'numlocal numreplicas timeout', 'Returns at once: acknowledged writes are on disks'),
   cluster('cluster', -2, 'stale', 'connection')
     .subcommands(
       sub('info', 2, 'stale')
         .tips('nondeterministic_output')
-        .docs('3.0.0', fixed, '', 'Tells whether the cluster serves'),
+        .docs('3.0.0', fixed, '', 'Returns whether the cluster serves'),
       sub('slots', 2, 'stale')
         .with({ successor: ['7.0.0', '`CLUSTER SHARDS`'] })
         .tips('nondeterministic_output')
         .history(['4.0.0', 'Shows ids'], ['7.0.0', 'Has a place for other names of a member'])
-        .docs('3.0.0', members, '', 'Answers the one range of slots, with all members'),
+        .docs('3.0.0', members, '', 'Returns the one range of slots, with all members'),
       sub('shards', 2, 'stale')
         .tips('nondeterministic_output')
-        .docs('7.0.0', members, '', 'Answers the one shard, with all members'),
+        .docs('7.0.0', members, '', 'Returns the one shard, with all members'),
       sub('nodes', 2, 'stale')
         .tips('nondeterministic_output')
-        .docs('3.0.0', members, '', 'Answers a line for each member'),
-      sub('myid', 2, 'stale').docs('3.0.0', fixed, '', 'Answers the id of this node'),
-      sub('keyslot', 3, 'stale').docs('3.0.0', bytes, 'key<string>', 'Answers the slot that clients compute for a key'),
+        .docs('3.0.0', members, '', 'Returns a line for each member'),
+      sub('myid', 2, 'stale').docs('3.0.0', fixed, '', 'Returns the id of this node'),
+      sub('keyslot', 3, 'stale').docs('3.0.0', bytes, 'key<string>', 'Returns the slot that clients compute for a key'),
       help('5.0.0'),
     )
-    .docs('3.0.0', varies, '', 'Tells clients for Redis Cluster of the members'),
+    .docs('3.0.0', varies, '', 'Describes the members to clients of Redis Cluster'),
   cluster('readonly', 1, 'loading stale fast', 'connection')
     .with({ categories: ['connection'] })
     .docs('3.0.0', fixed, '', 'Allows reads, which every node does'),
@@ -552,22 +550,22 @@ const ofNode = [
         '2.8.4',
         fixed,
         'master-name',
-        'Answers the address of the leader',
+        'Returns the address of the leader',
       ),
-      sub('master', 3, ofSentinel).docs('2.8.4', fixed, 'master-name', 'Tells of the leader'),
-      sub('masters', 2, ofSentinel).docs('2.8.4', fixed, '', 'Tells of the leader, in a list'),
-      sub('replicas', 3, ofSentinel).docs('5.0.0', members, 'master-name', 'Tells of the members that follow'),
-      sub('slaves', 3, ofSentinel).docs('2.8.4', members, 'master-name', 'Tells of the members that follow'),
-      sub('sentinels', 3, ofSentinel).docs('2.8.4', members, 'master-name', 'Tells of members as sentinels'),
-      sub('ping', 2, ofSentinel).docs('2.8.4', fixed, '', 'Answers OK'),
+      sub('master', 3, ofSentinel).docs('2.8.4', fixed, 'master-name', 'Describes the leader'),
+      sub('masters', 2, ofSentinel).docs('2.8.4', fixed, '', 'Describes the leader, in a list'),
+      sub('replicas', 3, ofSentinel).docs('5.0.0', members, 'master-name', 'Describes the members that follow'),
+      sub('slaves', 3, ofSentinel).docs('2.8.4', members, 'master-name', 'Describes the members that follow'),
+      sub('sentinels', 3, ofSentinel).docs('2.8.4', members, 'master-name', 'Describes members as sentinels'),
+      sub('ping', 2, ofSentinel).docs('2.8.4', fixed, '', 'Returns OK'),
       help('6.2.0'),
     )
-    .docs('2.8.4', varies, '', 'Tells clients for Sentinel of the members'),
+    .docs('2.8.4', varies, '', 'Describes the members to clients of Sentinel'),
   server('role', 1, 'noscript loading stale fast', 'connection').docs(
     '2.8.12',
     fixed,
     '',
-    'Tells whether this node leads, and of the other members',
+    'Returns whether this node leads, and the other members',
   ),
 ];
 

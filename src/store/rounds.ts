@@ -450,7 +450,7 @@ export class EffectReader {
     return this.code === EffectCode.deadline ? this.oldLength : 0;
   }
 
-  /** What a splice makes of a value of `oldLength` bytes. */
+  /** Applies a splice to a value of `oldLength` bytes. */
   spliced(old: string): string {
     return old.slice(0, this.#length(1)) + this.value.slice(SPLICE_BYTES) + old.slice(old.length - this.#length(2));
   }

@@ -284,7 +284,7 @@ it('the node keeps only so many answers for a script', async () => {
     ask(
       script(`for i = 1, ${times} do redis.call('info', i .. ('x'):rep(${bytes})) end return redis.call('incr', 'k')`),
     );
-  expect(await asks(30, 1e5)).toMatch(/^ERR a script may use \d+ bytes of questions/);
+  expect(await asks(30, 1e5)).toMatch(/^ERR a script may make \d+ server-state calls/);
   expect(await asks(120, 1)).toBe('(integer) 1');
 });
 
@@ -292,7 +292,10 @@ it('a script that asks the node something new in each run is ended', async () =>
   const { ask } = await started('new questions');
   const asks = "redis.call('info', table.concat(redis.call('time')) .. ('x'):rep(1e5))";
   const reply = await ask(script(`redis.call('incr', 'k') ${asks}`));
-  expect([reply, await ask('GET k')]).toEqual([expect.stringMatching(/^ERR a script may use \d+ bytes of/), '(nil)']);
+  expect([reply, await ask('GET k')]).toEqual([
+    expect.stringMatching(/^ERR a script may make \d+ server-state calls/),
+    '(nil)',
+  ]);
 });
 
 it('a long script publishes if its commit takes effect after the request time-out', async () => {

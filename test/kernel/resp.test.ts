@@ -269,11 +269,11 @@ describe.each(builds)('the encoder of the %s kernel', (build) => {
 
   test.each(replies)('writes %s', (_, from, resp2, resp3 = resp2) => {
     const at = kernel.put(from);
-    for (const [isThree, expected] of [resp2, resp3].entries()) {
+    for (const [isResp3, expected] of [resp2, resp3].entries()) {
       let end = 0;
       expect(
         written(() => {
-          end = kernel.call('respReply', at, isThree) >>> 0;
+          end = kernel.call('respReply', at, isResp3) >>> 0;
         }),
       ).toBe(expected);
       expect(end - at).toBe(from.length);

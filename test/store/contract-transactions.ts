@@ -251,7 +251,7 @@ function commandTests(make: MakeHarness): void {
   test('STATUS, MEMBERS and HELP may be used, and keep the transaction', () => {
     const { h, t } = pair(make);
     expect(h.send(t, 'SET a 1\nSTATUS\nMEMBERS\nHELP PING\nGET a\nCOMMIT\n')).toBe(
-      'OK\nCONTROL 14\nCONTROL 15\n["PING","Answers PONG, from this node alone.","Replies: PONG"]\n"1"\nOK\n',
+      'OK\nCONTROL 14\nCONTROL 15\n["PING","Replies PONG, from this node alone.","Replies: PONG"]\n"1"\nOK\n',
     );
   });
 
@@ -368,7 +368,7 @@ function endTests(make: MakeHarness): void {
       expired.repeat(5) +
         'ERR syntax usage: SET key value [EX s|PX ms|KEEPTTL] [NX|XX|IFEQ old]\n' +
         'ERR syntax unknown command "foo"; HELP lists the commands\n' +
-        'PONG\nCONTROL 14\n["PING","Answers PONG, from this node alone.","Replies: PONG"]\n',
+        'PONG\nCONTROL 14\n["PING","Replies PONG, from this node alone.","Replies: PONG"]\n',
     );
     expect(h.send(t, 'COMMIT\nGET a\nCOMMIT\n')).toBe(`${expired}"1"\nERR no-transaction "COMMIT" without BEGIN\n`);
   });

@@ -1,5 +1,5 @@
 /**
- * Decides what a STEP makes of its key (docs/internals/formats.md, "Steps"), and builds the new record. It writes
+ * Computes the effect of a STEP (docs/internals/formats.md, "Steps"), and builds the new record. It writes
  * nothing to the table: `operate.ts` does that for a single STEP, and `list.ts` for the steps of a COMMIT.
  *
  * Carried bytes are those of new values that the entry does not contain, and those of values that outcomes hold. An
@@ -40,7 +40,7 @@ export const stepState = changetype<StepState>(STEP_STATE);
 /** Offset of the sum as text, 20 bytes. */
 const ST_TEXT = <u32>offsetof<StepState>();
 
-/** What a step makes of its key. */
+/** The effect of a step on its key. */
 export const UNCHANGED: u32 = 0;
 export const DELETED: u32 = 1;
 export const WRITTEN: u32 = 2;
@@ -135,7 +135,7 @@ function deadlineAfter(at: u32, record: RecordHeader): i64 {
 }
 
 /**
- * Decides what the STEP at `at`, whose conditions hold, makes of its key. `record` is the key's live record, or 0.
+ * Computes the effect of the STEP at `at`, whose conditions hold. `record` is the key's live record, or 0.
  * After WRITTEN, `newStepRecord` can build the new one.
  */
 export function decideStep(at: u32, record: RecordHeader): u32 {

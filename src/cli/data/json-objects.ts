@@ -23,7 +23,7 @@ const otherFiles: readonly (readonly [string, string])[] = [
   ['\x1f\x8b', 'is compressed; unpack it with gunzip, which can write to "distributed import -"'],
 ];
 
-/** Yields what `convert` makes of the objects, in pieces. `maxBytes` bounds one object. Throws CliError. */
+/** Yields the converted objects, in pieces. `maxBytes` bounds one object. Throws CliError. */
 export async function* readObjects<T>(
   path: string,
   maxBytes: number,

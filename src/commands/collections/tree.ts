@@ -1,6 +1,6 @@
 /**
  * A counted B+tree, edited in the bytes of its pages (entries.ts). Its entries are in the byte order of their keys; a
- * list has empty keys and goes by rank. The root is part of the collection's head, and smaller than a page.
+ * list has empty keys and is indexed by rank. The root is part of the collection's head, and smaller than a page.
  *
  * Invariants:
  *

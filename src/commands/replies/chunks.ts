@@ -19,30 +19,30 @@ export class ChunkWriter {
   }
 
   /** The same bytes as `encode` makes. */
-  reply(reply: Reply, isThree: boolean): void {
+  reply(reply: Reply, isResp3: boolean): void {
     if (reply instanceof LongReply) for (const chunk of reply.chunks) this.#adopt(chunk);
     else if (typeof reply === 'string' && reply.length > chunkBytes)
       for (const text of [`$${reply.length}\r\n`, reply, '\r\n']) this.text(text);
-    else if (Array.isArray(reply)) this.#list(`*${reply.length}`, reply, isThree);
+    else if (Array.isArray(reply)) this.#list(`*${reply.length}`, reply, isResp3);
     else if (reply instanceof Elements || reply instanceof Push)
-      this.#list(`${!isThree ? '*' : reply instanceof Push ? '>' : '~'}${reply.values.length}`, reply.values, isThree);
-    else if (reply instanceof Fields || reply instanceof Pairs) this.#pairs(reply, isThree);
-    else this.text(encode(reply, isThree));
+      this.#list(`${!isResp3 ? '*' : reply instanceof Push ? '>' : '~'}${reply.values.length}`, reply.values, isResp3);
+    else if (reply instanceof Fields || reply instanceof Pairs) this.#pairs(reply, isResp3);
+    else this.text(encode(reply, isResp3));
   }
 
-  #list(head: string, values: readonly Reply[], isThree: boolean): void {
+  #list(head: string, values: readonly Reply[], isResp3: boolean): void {
     this.text(`${head}\r\n`);
-    for (const value of values) this.reply(value, isThree);
+    for (const value of values) this.reply(value, isResp3);
   }
 
-  #pairs(reply: Fields | Pairs, isThree: boolean): void {
+  #pairs(reply: Fields | Pairs, isResp3: boolean): void {
     const { entries } = reply;
-    if (reply instanceof (isThree ? Pairs : NestedFields)) {
-      this.reply(entries, isThree);
+    if (reply instanceof (isResp3 ? Pairs : NestedFields)) {
+      this.reply(entries, isResp3);
       return;
     }
-    this.text(isThree ? `%${entries.length}\r\n` : `*${2 * entries.length}\r\n`);
-    for (const entry of entries) for (const value of entry) this.reply(value, isThree);
+    this.text(isResp3 ? `%${entries.length}\r\n` : `*${2 * entries.length}\r\n`);
+    for (const entry of entries) for (const value of entry) this.reply(value, isResp3);
   }
 
   /** Adds bytes without a copy. Neighbours in one buffer become one chunk again. */
@@ -68,8 +68,8 @@ export class ChunkWriter {
   }
 }
 
-export function encodeInChunks(reply: Reply, isThree: boolean): string | LongReply {
+export function encodeInChunks(reply: Reply, isResp3: boolean): string | LongReply {
   const writer = new ChunkWriter();
-  writer.reply(reply, isThree);
+  writer.reply(reply, isResp3);
   return writer.finish();
 }

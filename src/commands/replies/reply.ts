@@ -144,22 +144,22 @@ function line(mark: string, text: string): string {
 }
 
 /** The bytes of a reply as Latin-1 text. */
-export function encode(reply: Reply, isThree: boolean): string {
-  if (reply === null) return isThree ? '_\r\n' : '$-1\r\n';
+export function encode(reply: Reply, isResp3: boolean): string {
+  if (reply === null) return isResp3 ? '_\r\n' : '$-1\r\n';
   if (typeof reply === 'number' || typeof reply === 'bigint') return `:${reply}\r\n`;
   if (typeof reply === 'string') return bulk('$', reply);
   if (reply instanceof Status) return line('+', reply.text);
   if (reply instanceof Failure) return line('-', reply.text);
-  if (reply instanceof Prose) return isThree ? bulk('=', `${reply.format}:${reply.text}`) : bulk('$', reply.text);
-  if (reply instanceof Typed) return isThree ? line(reply.mark, reply.text) : encode(reply.plain, false);
-  if (reply instanceof NestedFields && !isThree) return encode(reply.entries, false);
-  if (reply instanceof Fields) return fields(reply, isThree);
-  if (reply instanceof Pairs) return encode(isThree ? reply.entries : reply.entries.flat(), isThree);
-  if (reply instanceof Ready) return isThree ? reply.three || inThree(reply.text) : reply.text;
-  if (reply instanceof Several) return reply.replies.map((one) => encode(one, isThree)).join('');
+  if (reply instanceof Prose) return isResp3 ? bulk('=', `${reply.format}:${reply.text}`) : bulk('$', reply.text);
+  if (reply instanceof Typed) return isResp3 ? line(reply.mark, reply.text) : encode(reply.plain, false);
+  if (reply instanceof NestedFields && !isResp3) return encode(reply.entries, false);
+  if (reply instanceof Fields) return fields(reply, isResp3);
+  if (reply instanceof Pairs) return encode(isResp3 ? reply.entries : reply.entries.flat(), isResp3);
+  if (reply instanceof Ready) return isResp3 ? reply.three || inThree(reply.text) : reply.text;
+  if (reply instanceof Several) return reply.replies.map((one) => encode(one, isResp3)).join('');
   const values = reply instanceof Elements || reply instanceof Push ? reply.values : reply;
-  const mark = !isThree || Array.isArray(reply) ? '*' : reply instanceof Push ? '>' : '~';
-  return `${mark}${values.length}\r\n${values.map((value) => encode(value, isThree)).join('')}`;
+  const mark = !isResp3 || Array.isArray(reply) ? '*' : reply instanceof Push ? '>' : '~';
+  return `${mark}${values.length}\r\n${values.map((value) => encode(value, isResp3)).join('')}`;
 }
 
 /** The same reply in RESP3, where only what is absent differs. */
@@ -187,7 +187,7 @@ export function elementsIn(text: string): readonly string[] {
   return elements;
 }
 
-function fields({ entries }: Fields, isThree: boolean): string {
-  const parts = entries.map(([name, value]) => encode(name, isThree) + encode(value, isThree));
-  return `${isThree ? `%${entries.length}` : `*${entries.length * 2}`}\r\n${parts.join('')}`;
+function fields({ entries }: Fields, isResp3: boolean): string {
+  const parts = entries.map(([name, value]) => encode(name, isResp3) + encode(value, isResp3));
+  return `${isResp3 ? `%${entries.length}` : `*${entries.length * 2}`}\r\n${parts.join('')}`;
 }

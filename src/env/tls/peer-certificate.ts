@@ -35,7 +35,7 @@ export function encryptionOf(socket: TLSSocket, ofNodes: readonly X509Certificat
   return { certificate, fault: undefined };
 }
 
-/** A root is listed as its own issuer. Node.js goes by names here, and checks no signature. */
+/** A root is listed as its own issuer. Node.js compares names here, and checks no signature. */
 function issuersOf<T extends { readonly issuerCertificate?: T | undefined }>(certificate: T | undefined): T[] {
   const issuers = new Set<T>();
   for (let next = certificate?.issuerCertificate; next && !issuers.has(next); next = next.issuerCertificate)

@@ -58,9 +58,9 @@ export interface Replies {
 }
 
 /** The replies to the parts of an EXEC. Short ones are one text with both versions of RESP, for a HELLO among them. */
-export function joinReplies(replies: readonly Reply[], isThree: boolean): string | LongReply {
+export function joinReplies(replies: readonly Reply[], isResp3: boolean): string | LongReply {
   const bytes = sizeOf(replies);
-  if (bytes > shortReplyBytes) return joinLong(replies, isThree);
+  if (bytes > shortReplyBytes) return joinLong(replies, isResp3);
   const writer = new Writer();
   writer.number(bytes);
   for (const reply of replies) {
@@ -71,11 +71,11 @@ export function joinReplies(replies: readonly Reply[], isThree: boolean): string
   return writer.content;
 }
 
-function joinLong(replies: readonly Reply[], isThree: boolean): LongReply {
+function joinLong(replies: readonly Reply[], isResp3: boolean): LongReply {
   const writer = new ChunkWriter();
   const lengths = Uint32Array.from(replies, (reply) => {
     const before = writer.bytes;
-    writer.reply(reply, isThree);
+    writer.reply(reply, isResp3);
     return writer.bytes - before;
   });
   return writer.finish(lengths) as LongReply;

@@ -12,7 +12,7 @@ const bitfieldUsage = `key [operation(GET encoding_offset(encoding offset)|write
 export const bitRows = [
   bitmap('getbit', 3, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
-    .docs('2.2.0', cost.fixed, 'key offset', 'Answers a bit of a value'),
+    .docs('2.2.0', cost.fixed, 'key offset', 'Returns a bit of a value'),
   bitmap('setbit', 4, 'write denyoom', 'update')
     .keys(oneKey, 'RW access update')
     .docs('2.2.0', cost.fixed, 'key offset value<integer>', 'Sets a bit of a value, and answers the old one'),

@@ -27,17 +27,17 @@ export const geoRows = [
     .docs('3.2.0', cost.elements, addUsage, 'Adds members, or sets their positions'),
   geo('geopos', -2, 'readonly', 'read')
     .keys(oneKey, 'RO access')
-    .docs('3.2.0', cost.elements, 'key member...', 'Answers the positions of members'),
+    .docs('3.2.0', cost.elements, 'key member...', 'Returns the positions of members'),
   geo('geohash', -2, 'readonly', 'read')
     .keys(oneKey, 'RO access')
-    .docs('3.2.0', cost.elements, 'key member...', 'Answers the positions of members as geohashes'),
+    .docs('3.2.0', cost.elements, 'key member...', 'Returns the positions of members as geohashes'),
   geo('geodist', -4, 'readonly', 'read')
     .keys(oneKey, 'RO access')
-    .docs('3.2.0', cost.log, `key member1 member2 [${unit}]`, 'Answers the distance between two members'),
+    .docs('3.2.0', cost.log, `key member1 member2 [${unit}]`, 'Returns the distance between two members'),
   geo('geosearch', -7, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .history(takesUpperCase)
-    .docs('6.2.0', nearby, `key ${area} ${details}`, 'Answers the members in a circle or a box'),
+    .docs('6.2.0', nearby, `key ${area} ${details}`, 'Returns the members in a circle or a box'),
   geo('geosearchstore', -8, 'write denyoom', 'store')
     .keys(oneKey, 'OW update')
     .keys(secondKey, 'RO access')
@@ -49,21 +49,21 @@ export const geoRows = [
     .keys(keyAfter('STOREDIST', 6), 'OW update')
     .history(takesAny, takesUpperCase)
     .with({ successor: ['6.2.0', '`GEOSEARCH` or `GEOSEARCHSTORE`'] })
-    .docs('3.2.0', nearby, `${aroundPoint} ${stores}`, 'Answers or stores the members around a position'),
+    .docs('3.2.0', nearby, `${aroundPoint} ${stores}`, 'Returns or stores the members around a position'),
   geo('georadius_ro', -6, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .history(takesAny)
     .with({ successor: ['6.2.0', '`GEOSEARCH FROMLONLAT`'] })
-    .docs('3.2.10', nearby, aroundPoint, 'Answers the members around a position'),
+    .docs('3.2.10', nearby, aroundPoint, 'Returns the members around a position'),
   geo('georadiusbymember', -5, 'write denyoom movablekeys', 'copy')
     .keys(oneKey, 'RO access')
     .keys(keyAfter('STORE', 5), 'OW update')
     .keys(keyAfter('STOREDIST', 5), 'OW update')
     .history(takesUpperCase)
     .with({ successor: ['6.2.0', '`GEOSEARCH` or `GEOSEARCHSTORE`'] })
-    .docs('3.2.0', nearby, `${aroundMember} ${stores}`, 'Answers or stores the members around a member'),
+    .docs('3.2.0', nearby, `${aroundMember} ${stores}`, 'Returns or stores the members around a member'),
   geo('georadiusbymember_ro', -5, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .with({ successor: ['6.2.0', '`GEOSEARCH FROMMEMBER`'] })
-    .docs('3.2.10', nearby, aroundMember, 'Answers the members around a member'),
+    .docs('3.2.10', nearby, aroundMember, 'Returns the members around a member'),
 ];

@@ -18,29 +18,29 @@ export const hashRows = [
     .docs('2.0.0', cost.elements, 'key field_value(field value)...', 'Sets fields of a hash'),
   hash('hget', 3, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
-    .docs('2.0.0', cost.log, 'key field', 'Answers the value of a field'),
+    .docs('2.0.0', cost.log, 'key field', 'Returns the value of a field'),
   hash('hmget', -3, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
-    .docs('2.0.0', cost.elements, 'key field...', 'Answers the values of fields'),
+    .docs('2.0.0', cost.elements, 'key field...', 'Returns the values of fields'),
   hash('hgetall', 2, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .tips(unordered)
-    .docs('2.0.0', cost.elements, 'key', 'Answers all fields with their values'),
+    .docs('2.0.0', cost.elements, 'key', 'Returns all fields with their values'),
   hash('hkeys', 2, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .tips(unordered)
-    .docs('2.0.0', cost.elements, 'key', 'Answers all fields'),
+    .docs('2.0.0', cost.elements, 'key', 'Returns all fields'),
   hash('hvals', 2, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .tips(unordered)
-    .docs('2.0.0', cost.elements, 'key', 'Answers the values of all fields'),
+    .docs('2.0.0', cost.elements, 'key', 'Returns the values of all fields'),
   hash('hlen', 2, 'readonly fast', 'read').keys(oneKey, 'RO').docs('2.0.0', cost.fixed, 'key', 'Counts the fields'),
   hash('hexists', 3, 'readonly fast', 'read')
     .keys(oneKey, 'RO')
-    .docs('2.0.0', cost.log, 'key field', 'Answers whether a field exists'),
+    .docs('2.0.0', cost.log, 'key field', 'Returns whether a field exists'),
   hash('hstrlen', 3, 'readonly fast', 'read')
     .keys(oneKey, 'RO')
-    .docs('3.2.0', cost.log, 'key field', 'Answers the length of the value of a field'),
+    .docs('3.2.0', cost.log, 'key field', 'Returns the length of the value of a field'),
   hash('hdel', -3, 'write fast', 'write')
     .keys(oneKey, 'RW delete')
     .history(['2.4.0', 'Takes several fields'])
@@ -57,7 +57,7 @@ export const hashRows = [
   hash('hrandfield', -2, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .tips(varying)
-    .docs('6.2.0', cost.elements, 'key [options(count [WITHVALUES])]', 'Answers random fields'),
+    .docs('6.2.0', cost.elements, 'key [options(count [WITHVALUES])]', 'Returns random fields'),
   hash('hscan', -3, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .tips(varying)
@@ -65,6 +65,6 @@ export const hashRows = [
       '2.8.0',
       cost.elements,
       'key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
-      'Answers some fields, and where to go on',
+      'Returns some fields, and where to go on',
     ),
 ];

@@ -54,17 +54,17 @@ export const listRows = [
   list('llen', 2, 'readonly fast', 'read').keys(oneKey, 'RO').docs('1.0.0', cost.fixed, 'key', 'Counts the elements'),
   list('lindex', 3, 'readonly', 'read')
     .keys(oneKey, 'RO access')
-    .docs('1.0.0', cost.log, 'key index', 'Answers the element at an index'),
+    .docs('1.0.0', cost.log, 'key index', 'Returns the element at an index'),
   list('lrange', 4, 'readonly', 'read')
     .keys(oneKey, 'RO access')
-    .docs('1.0.0', cost.elements, 'key start stop<integer>', 'Answers a range of elements'),
+    .docs('1.0.0', cost.elements, 'key start stop<integer>', 'Returns a range of elements'),
   list('lpos', -3, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .docs(
       '6.0.6',
       cost.elements,
       'key element [RANK rank<integer>] [COUNT num-matches] [MAXLEN len<integer>]',
-      'Answers the indexes of an element',
+      'Returns the indexes of an element',
     ),
   list('lset', 4, 'write denyoom', 'write')
     .keys(oneKey, 'RW update')

@@ -40,15 +40,15 @@ export const otherRows = [
       sub('encoding', 3, 'readonly')
         .keys(secondKey, 'RO')
         .tips(varying)
-        .docs('2.2.3', cost.fixed, 'key', 'Answers the name of the encoding'),
+        .docs('2.2.3', cost.fixed, 'key', 'Returns the name of the encoding'),
       sub('refcount', 3, 'readonly')
         .keys(secondKey, 'RO')
         .tips(varying)
-        .docs('2.2.3', cost.fixed, 'key', 'Answers 1: keys share no values'),
+        .docs('2.2.3', cost.fixed, 'key', 'Returns 1: keys share no values'),
       sub('idletime', 3, 'readonly')
         .keys(secondKey, 'RO')
         .tips(varying)
-        .docs('2.2.3', cost.fixed, 'key', 'Answers 0: reads leave no trace'),
+        .docs('2.2.3', cost.fixed, 'key', 'Returns 0: reads leave no trace'),
       sub('freq', 3, 'readonly')
         .keys(secondKey, 'RO')
         .tips(varying)

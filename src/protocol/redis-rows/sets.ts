@@ -25,19 +25,19 @@ export const setRows = [
   set('scard', 2, 'readonly fast', 'read').keys(oneKey, 'RO').docs('1.0.0', cost.fixed, 'key', 'Counts the members'),
   set('sismember', 3, 'readonly fast', 'read')
     .keys(oneKey, 'RO')
-    .docs('1.0.0', cost.log, 'key member', 'Answers whether a set has a member'),
+    .docs('1.0.0', cost.log, 'key member', 'Returns whether a set has a member'),
   set('smismember', -3, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
-    .docs('6.2.0', cost.elements, 'key member...', 'Answers which of the members a set has'),
+    .docs('6.2.0', cost.elements, 'key member...', 'Returns which of the members a set has'),
   set('smembers', 2, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .tips(unordered)
-    .docs('1.0.0', cost.elements, 'key', 'Answers all members'),
+    .docs('1.0.0', cost.elements, 'key', 'Returns all members'),
   set('srandmember', -2, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .tips(varying)
     .history(['2.6.0', 'Takes a count'])
-    .docs('1.0.0', cost.elements, 'key [count@2.6.0]', 'Answers random members'),
+    .docs('1.0.0', cost.elements, 'key [count@2.6.0]', 'Returns random members'),
   set('sscan', -3, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .tips(varying)
@@ -45,20 +45,20 @@ export const setRows = [
       '2.8.0',
       cost.elements,
       'key cursor [MATCH pattern] [COUNT count]',
-      'Answers some members, and where to go on',
+      'Returns some members, and where to go on',
     ),
   set('sunion', -2, 'readonly', 'read')
     .keys(allKeys, 'RO access')
     .tips(unordered)
-    .docs('1.0.0', cost.elements, 'key...', 'Answers the union of sets'),
+    .docs('1.0.0', cost.elements, 'key...', 'Returns the union of sets'),
   set('sinter', -2, 'readonly', 'read')
     .keys(allKeys, 'RO access')
     .tips(unordered)
-    .docs('1.0.0', cost.elements, 'key...', 'Answers the intersection of sets'),
+    .docs('1.0.0', cost.elements, 'key...', 'Returns the intersection of sets'),
   set('sdiff', -2, 'readonly', 'read')
     .keys(allKeys, 'RO access')
     .tips(unordered)
-    .docs('1.0.0', cost.elements, 'key...', 'Answers the members that only the first set has'),
+    .docs('1.0.0', cost.elements, 'key...', 'Returns the members that only the first set has'),
   set('sintercard', -3, 'readonly movablekeys', 'read')
     .keys(countedKeys(1), 'RO access')
     .docs('7.0.0', cost.elements, 'numkeys key... [LIMIT limit<integer>]', 'Counts the members of the intersection'),

@@ -24,18 +24,18 @@ export const sortedSetRows = [
   sorted('zcard', 2, 'readonly fast', 'read').keys(oneKey, 'RO').docs('1.2.0', cost.fixed, 'key', 'Counts the members'),
   sorted('zscore', 3, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
-    .docs('1.2.0', cost.log, 'key member', 'Answers the score of a member'),
+    .docs('1.2.0', cost.log, 'key member', 'Returns the score of a member'),
   sorted('zmscore', -3, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
-    .docs('6.2.0', cost.elements, 'key member...', 'Answers the scores of members'),
+    .docs('6.2.0', cost.elements, 'key member...', 'Returns the scores of members'),
   sorted('zrank', -3, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
     .history(['7.2.0', 'Takes WITHSCORE'])
-    .docs('2.0.0', cost.log, 'key member [WITHSCORE]', 'Answers the rank of a member, from the lowest score'),
+    .docs('2.0.0', cost.log, 'key member [WITHSCORE]', 'Returns the rank of a member, from the lowest score'),
   sorted('zrevrank', -3, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
     .history(['7.2.0', 'Takes WITHSCORE'])
-    .docs('2.0.0', cost.log, 'key member [WITHSCORE]', 'Answers the rank of a member, from the highest score'),
+    .docs('2.0.0', cost.log, 'key member [WITHSCORE]', 'Returns the rank of a member, from the highest score'),
   sorted('zcount', 4, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
     .docs('2.0.0', cost.log, 'key min<double> max<double>', 'Counts the members in a range of scores'),
@@ -45,7 +45,7 @@ export const sortedSetRows = [
   sorted('zrange', -4, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .history(['6.2.0', 'Takes REV, BYSCORE, BYLEX and LIMIT'])
-    .docs('1.2.0', cost.elements, zrangeUsage, 'Answers a range of members'),
+    .docs('1.2.0', cost.elements, zrangeUsage, 'Returns a range of members'),
   sorted('zrangestore', -5, 'write denyoom', 'store')
     .keys(oneKey, 'OW update')
     .keys(secondKey, 'RO access')
@@ -58,7 +58,7 @@ export const sortedSetRows = [
   sorted('zrevrange', -4, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .with({ successor: ['6.2.0', '`ZRANGE REV`'] })
-    .docs('1.2.0', cost.elements, 'key start stop<integer> [WITHSCORES]', 'Answers a range of ranks, in reverse'),
+    .docs('1.2.0', cost.elements, 'key start stop<integer> [WITHSCORES]', 'Returns a range of ranks, in reverse'),
   sorted('zrangebyscore', -4, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .history(['2.0.0', 'Takes WITHSCORES'])
@@ -67,7 +67,7 @@ export const sortedSetRows = [
       '1.0.5',
       cost.elements,
       'key min<double> max<double> [WITHSCORES@2.0.0] [LIMIT offset_count(offset count)]',
-      'Answers a range of scores',
+      'Returns a range of scores',
     ),
   sorted('zrevrangebyscore', -4, 'readonly', 'read')
     .keys(oneKey, 'RO access')
@@ -77,12 +77,12 @@ export const sortedSetRows = [
       '2.2.0',
       cost.elements,
       'key max<double> min<double> [WITHSCORES] [LIMIT offset_count(offset count)]',
-      'Answers a range of scores, in reverse',
+      'Returns a range of scores, in reverse',
     ),
   sorted('zrangebylex', -4, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .with({ successor: ['6.2.0', '`ZRANGE BYLEX`'] })
-    .docs('2.8.9', cost.elements, 'key min max [LIMIT offset_count(offset count)]', 'Answers a range of names'),
+    .docs('2.8.9', cost.elements, 'key min max [LIMIT offset_count(offset count)]', 'Returns a range of names'),
   sorted('zrevrangebylex', -4, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .with({ successor: ['6.2.0', '`ZRANGE BYLEX REV`'] })
@@ -90,7 +90,7 @@ export const sortedSetRows = [
       '2.8.9',
       cost.elements,
       'key max min [LIMIT offset_count(offset count)]',
-      'Answers a range of names, in reverse',
+      'Returns a range of names, in reverse',
     ),
   sorted('zremrangebyrank', 4, 'write', 'write')
     .keys(oneKey, 'RW delete')
@@ -104,7 +104,7 @@ export const sortedSetRows = [
   sorted('zrandmember', -2, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .tips(varying)
-    .docs('6.2.0', cost.elements, 'key [options(count [WITHSCORES])]', 'Answers random members'),
+    .docs('6.2.0', cost.elements, 'key [options(count [WITHSCORES])]', 'Returns random members'),
   sorted('zscan', -3, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .tips(varying)
@@ -112,7 +112,7 @@ export const sortedSetRows = [
       '2.8.0',
       cost.elements,
       'key cursor [MATCH pattern] [COUNT count]',
-      'Answers some members, and where to go on',
+      'Returns some members, and where to go on',
     ),
   sorted('zpopmin', -2, 'write fast', 'update')
     .keys(oneKey, 'RW access delete')
@@ -150,7 +150,7 @@ export const sortedSetRows = [
       '6.2.0',
       cost.elements,
       'numkeys key... [WEIGHTS weight<integer>...] [AGGREGATE aggregate(SUM|MIN|MAX)] [WITHSCORES]',
-      'Answers the union of sorted sets',
+      'Returns the union of sorted sets',
     ),
   sorted('zinter', -3, 'readonly movablekeys', 'read')
     .keys(countedKeys(1), 'RO access')
@@ -158,7 +158,7 @@ export const sortedSetRows = [
       '6.2.0',
       cost.elements,
       'numkeys key... [WEIGHTS weight<integer>...] [AGGREGATE aggregate(SUM|MIN|MAX)] [WITHSCORES]',
-      'Answers the intersection of sorted sets',
+      'Returns the intersection of sorted sets',
     ),
   sorted('zdiff', -3, 'readonly movablekeys', 'read')
     .keys(countedKeys(1), 'RO access')
@@ -166,7 +166,7 @@ export const sortedSetRows = [
       '6.2.0',
       cost.elements,
       'numkeys key... [WITHSCORES]',
-      'Answers the members that only the first sorted set has',
+      'Returns the members that only the first sorted set has',
     ),
   sorted('zintercard', -3, 'readonly movablekeys', 'read')
     .keys(countedKeys(1), 'RO access')

@@ -25,7 +25,7 @@ export const streamRows = [
   stream('xrange', -4, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .history(['6.2.0', 'Takes exclusive bounds'])
-    .docs('5.0.0', cost.elements, 'key start<string> end<string> [COUNT count]', 'Answers a range of entries'),
+    .docs('5.0.0', cost.elements, 'key start<string> end<string> [COUNT count]', 'Returns a range of entries'),
   stream('xrevrange', -4, 'readonly', 'read')
     .keys(oneKey, 'RO access')
     .history(['6.2.0', 'Takes exclusive bounds'])
@@ -33,7 +33,7 @@ export const streamRows = [
       '5.0.0',
       cost.elements,
       'key end<string> start<string> [COUNT count]',
-      'Answers a range of entries, in reverse',
+      'Returns a range of entries, in reverse',
     ),
   stream('xread', -4, 'readonly blocking movablekeys', 'read')
     .keys(streamKeys(1), 'RO access')
@@ -41,7 +41,7 @@ export const streamRows = [
       '5.0.0',
       cost.elements,
       '[COUNT count] [BLOCK milliseconds] STREAMS streams(key... id...)',
-      'Answers the entries after an id, and can wait for them',
+      'Returns the entries after an id, and can wait for them',
     ),
   stream('xdel', -3, 'write fast', 'write')
     .keys(oneKey, 'RW delete')
@@ -69,7 +69,7 @@ export const streamRows = [
       '5.0.0',
       cost.elements,
       'key group [filters([IDLE min-idle-time<integer>@6.2.0] start<string> end<string> count [consumer])]',
-      'Answers the entries that a group has not acknowledged',
+      'Returns the entries that a group has not acknowledged',
     ),
   stream('xclaim', -6, 'write fast', 'update')
     .keys(oneKey, 'RW update')

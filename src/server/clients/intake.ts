@@ -254,7 +254,7 @@ function takesLarge(row: RedisCommand): boolean {
 
 const longValue = (bytes: number): Failure => new Failure(`ERR value of ${bytes} bytes; the limit is ${maxValue}`);
 
-/** The checks that the kernel makes of other requests. The executor checks the permissions for the later words. */
+/** Validates as the kernel does other requests. The executor checks the permissions for the later words. */
 function refusalOf(request: Gathered, { client, permissions }: Connection): Failure | undefined {
   const { words, longest, secondBytes } = request;
   const { blocks, count } = words.packed;

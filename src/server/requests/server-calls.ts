@@ -29,7 +29,7 @@ const maxBytes = 2 * 1024 ** 2;
 /** A server call may cost a run, so this also ends a script that makes a new one in each run. */
 const maxServerCalls = 2_000;
 const tooMany = new Failure(
-  `ERR a script may use ${maxBytes} bytes of questions to the node and their answers, and ${maxServerCalls} questions; nothing was done`,
+  `ERR a script may make ${maxServerCalls} server-state calls, with ${maxBytes >> 20} MiB in all; nothing was done`,
 );
 /** Bytes of server calls that are resolved together. The node serves other clients between such groups. */
 const resolvedTogether = 1_000;

@@ -64,9 +64,9 @@ it('chunks have the bytes of `encode` for every kind of reply', () => {
     new Pairs(entries),
     new Elements([new Push([])]),
   ];
-  for (const isThree of [false, true]) {
-    const { chunks } = encodeInChunks(reply, isThree) as replies.LongReply;
-    expect(Buffer.concat(chunks).toString('latin1') === encode(reply, isThree)).toBe(true);
+  for (const isResp3 of [false, true]) {
+    const { chunks } = encodeInChunks(reply, isResp3) as replies.LongReply;
+    expect(Buffer.concat(chunks).toString('latin1') === encode(reply, isResp3)).toBe(true);
     expect(Math.max(...chunks.map(({ length }) => length))).toBeLessThan(2 * MIB);
   }
   expect(new ChunkWriter().finish()).toBe('');
