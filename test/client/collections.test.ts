@@ -119,6 +119,9 @@ describe('collections', () => {
       expect(() => db.rpush('l', 'a' as never)).toThrow('elements must be an array');
       expect(() => db.hset('h', new Map() as never)).toThrow('fields must be a plain object');
       expect(() => db.zadd('z', [{ member: 'a', score: Number.NaN }])).toThrow('score must be a number');
+      expect(() => db.zadd('z', [{ value: 'a', score: 1 } as never])).toThrow('{ member, score }');
+      expect(() => db.hset('h', { a: 'b' }, { ttlMs: 1 } as never)).toThrow('call expire');
+      expect(() => db.rpush('l', ['a'], ['b'] as never)).toThrow('not an array');
       expect(() => db.lpop('l', { fence: 1 } as never)).toThrow("lpop has no option 'fence'");
     }));
 

@@ -2,7 +2,7 @@
  * Checks arguments at run time, for callers without types. Each check throws a TypeError that names the argument, at
  * the call. A misspelt option could overwrite what another client holds, or keep a key for good that should expire.
  */
-import { isUint8Array } from 'node:util/types';
+import { isMap, isUint8Array } from 'node:util/types';
 import { databaseForm, isDatabase } from '../../protocol/databases.js';
 import type { CallOptions, Fence } from '../core/core.js';
 
@@ -12,7 +12,8 @@ const maxTtlMs = 1e13;
 /** It shows no string, which may be a secret. */
 export function wrong(name: string, expected: string, given: unknown): TypeError {
   const isShown = given === null || ['undefined', 'number', 'boolean'].includes(typeof given);
-  const kind = Array.isArray(given) ? 'an array' : typeof given === 'object' ? 'an object' : `a ${typeof given}`;
+  const object = Array.isArray(given) ? 'an array' : isMap(given) ? 'a Map' : 'an object';
+  const kind = typeof given === 'object' ? object : `a ${typeof given}`;
   return new TypeError(`${name} must be ${expected}, not ${isShown ? String(given) : kind}`);
 }
 
@@ -36,7 +37,8 @@ export function checkTimeout(timeoutMs: unknown): void {
 
 /** Checks that `options` is an object without other fields than `names`. */
 export function checkNames(method: string, options: unknown, names: readonly string[]): void {
-  if (typeof options !== 'object' || options === null) throw wrong(`the options of ${method}`, 'an object', options);
+  if (typeof options !== 'object' || options === null || (Array.isArray(options) && options.length > 0))
+    throw wrong(`the options of ${method}`, 'an object', options);
   for (const name in options)
     if (!names.includes(name)) throw new TypeError(`${method} has no option '${name}'; it has ${names.join(', ')}`);
 }

@@ -53,7 +53,9 @@ export class Collections<T, In = T> extends Keys<T, In> {
   /** All fields of a hash; none if there is no such key. */
   hgetall(key: string, options?: CallOptions): Promise<Record<string, T>> {
     return this.#read('hgetall', key, [], options).then((fields) =>
-      Object.fromEntries(Object.entries(fields as object).map(([field, value]) => [field, this.#decode(value, key)])),
+      Object.fromEntries(
+        Object.entries(fields as object).map(([field, value]) => [field, this.#decode(value, `${key}[${field}]`)]),
+      ),
     );
   }
 
@@ -154,10 +156,10 @@ export class Collections<T, In = T> extends Keys<T, In> {
 
   /** Adds members, or changes their scores. Resolves with the number of new ones. */
   zadd(key: string, entries: readonly Scored<In>[], options?: CallOptions): Promise<number> {
-    const words = arrayOf('entries', entries).flatMap((one) => [
-      scoreWord('score', one?.score),
-      this.#encode(one.member),
-    ]);
+    const words = arrayOf('entries', entries).flatMap((one) => {
+      if (one?.member === undefined) throw new TypeError('each entry must be { member, score }');
+      return [scoreWord('score', one.score), this.#encode(one.member)];
+    });
     return this.#change('zadd', key, words, options);
   }
 
@@ -221,6 +223,8 @@ export class Collections<T, In = T> extends Keys<T, In> {
   }
 
   #write(name: string, key: string, words: readonly Word[], options?: CallOptions, ...optionNames: string[]) {
+    if (Object.hasOwn(options ?? {}, 'ttlMs') && !optionNames.includes('ttlMs'))
+      throw new TypeError(`${name} has no option 'ttlMs'; call expire(key, { ttlMs })`);
     checkOptions(name, options, ...optionNames);
     return this.scope.core.write(this.#line(name, key, words), options);
   }
@@ -301,7 +305,7 @@ function endWord(name: string, end: ListEnd): string {
 }
 
 function scoreWord(name: string, score: number): string {
-  if (typeof score !== 'number' || Number.isNaN(score)) throw wrong(name, 'a number', score);
+  if (typeof score !== 'number' || Number.isNaN(score)) throw wrong(name, 'a number, or ±Infinity', score);
   return String(score).replace('Infinity', 'inf');
 }
 

@@ -56,7 +56,7 @@ export function command(engine: Engine, given: string, args: CommandArguments): 
   const name = checkString('the name of the command', given).toUpperCase();
   const hasOptions = Object.prototype.toString.call(args.at(-1)) === '[object Object]';
   const options = hasOptions ? (args.at(-1) as CommandOptions) : undefined;
-  checkOptions('command', options, 'bytes');
+  checkOptions('command (which takes each word as an argument of its own)', options, 'bytes');
   const isBytes = isSet('bytes', options?.bytes);
   const words = [name, ...(hasOptions ? args.slice(0, -1) : args).map(wordOf)];
   const call = engine[routeOf(name, words)](words, options);
