@@ -13,6 +13,7 @@
  * A lock file lets one process work at a time. A process that has waited for it checks again, and then finds nothing to
  * do.
  */
+import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { withLock } from './lock.mjs';
@@ -31,8 +32,10 @@ function wasJustInstalled() {
 
 const [flag] = process.argv.slice(2);
 const isNeeded = flag === '--runtime' || flag === '--tools' ? needsRuntime : needsAll;
+// A program may have installed this clone by its path, and an old library does not work with a new kernel.
+const library = existsSync(join(root, 'dist', 'cjs')) ? ['commonjs'] : [];
 const buildsByFlag = {
-  '--runtime': runtimeBuilds,
+  '--runtime': [...runtimeBuilds, ...library],
   '--tools': [...runtimeBuilds, 'tools'],
   '--page': ['page'],
   '--package': packageBuilds,

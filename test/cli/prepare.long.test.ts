@@ -181,6 +181,10 @@ describe('prepare', () => {
     expect(await prepare(folder, '--page')).toMatchObject({ code: 0, text: '' });
     await prepare(folder, '--package');
     expect(extras()).toEqual([true, true]);
+    // Once there is a library, it follows the program.
+    appendFileSync(join(folder, 'src/cli/main.ts'), '// changed again\n');
+    await prepare(folder, '--runtime');
+    expect(await prepare(folder, '--package')).toMatchObject({ code: 0, text: '' });
   });
 
   it('builds the tools only on request, outside dist/, and on the modules of dist/', async () => {
