@@ -49,6 +49,8 @@ function levelsOf(limit: number) {
 interface Claim {
   readonly bytes: number;
   setAside: number;
+  /** The largest other write that has had to wait. Rounds evict for it too, because the claimant may be gone. */
+  otherBytes: number;
   askedAt: number;
 }
 
@@ -133,7 +135,8 @@ export class Evictor {
     if (!this.#survey?.resume()) this.#survey = undefined;
     const round = { evictedBytes: 0, trashBytes: trashBytesIn(replica.store), addedBytes: 0, isExhausted: false };
     this.#round = round;
-    const neededBytes = this.#usedBytes - round.trashBytes + (this.#claim?.bytes ?? 0);
+    const neededBytes =
+      this.#usedBytes - round.trashBytes + (this.#claim ? this.#claim.bytes + this.#claim.otherBytes : 0);
     const wantedBytes = neededBytes > this.#levels.mark ? neededBytes - this.#levels.target : 0;
     const chosen = this.#choose(round, Math.min(wantedBytes, maxRoundBytes), logTime, maxBytes);
     if (chosen.keys.length === 0 && this.#usedBytes > this.#levels.mark && round.trashBytes === 0)
@@ -220,9 +223,14 @@ export class Evictor {
   /** Makes or ends the claim of a write. `needsEviction` undefined: it waits for a survey. Returns whether it waits. */
   #decide(growth: number, needsEviction: boolean | undefined): boolean {
     if (needsEviction === undefined) return true;
-    if (growth < (this.#claim?.bytes ?? 0)) return needsEviction;
+    if (this.#claim && growth < this.#claim.bytes) {
+      if (needsEviction) this.#claim.otherBytes = Math.max(this.#claim.otherBytes, growth);
+      return needsEviction;
+    }
     const setAside = this.#claim?.setAside ?? 0;
-    this.#claim = needsEviction ? { bytes: growth, setAside, askedAt: this.#executor.replica.now() } : undefined;
+    this.#claim = needsEviction
+      ? { bytes: growth, setAside, otherBytes: 0, askedAt: this.#executor.replica.now() }
+      : undefined;
     return needsEviction;
   }
 

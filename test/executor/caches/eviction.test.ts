@@ -1,5 +1,7 @@
 /** Eviction on simulated clusters: what goes, what stays, and which writes fail. */
+
 import { describe, expect, it, vi } from 'vitest';
+import { Evictor } from '../../../src/executor/caches/evictor.js';
 import { Raft } from '../../../src/raft/raft.js';
 import { cacheGoal } from '../../../src/replica/membership/changes.js';
 import type { SimClient } from '../../../src/sim/client.js';
@@ -72,6 +74,22 @@ describe('a full cache', () => {
       expect(await send(client, writes, line, together)).toEqual([]);
       expect(await count('durable/')).toBe(1_000);
       expect(stores[0]!.stats().logicalBytes / MIB).toSatisfy((used: number) => used > 3.5 && used <= 4);
+    }));
+
+  it('evicts for a write beside the claim of a larger one that does not come again', () =>
+    withCache(4, async ({ cluster, client }) => {
+      const leader = await cluster.leader();
+      await send(client, 4_500, sets('c/'));
+      const defers = vi.spyOn(Evictor.prototype, 'defers');
+      client.send('SETRANGE c/large 1000000 x', () => {});
+      await cluster.until(() => defers.mock.results.length > 0);
+      cluster.partition(cluster.node((leader.id % 3) + 1));
+      const rounds = vi.spyOn(Evictor.prototype, 'beginRound');
+      expect(await cluster.ask(leader, `SET c/medium ${'v'.repeat(900_000)}`)).toBe('OK');
+      expect(rounds.mock.calls.length).toBeLessThan(20);
+      vi.restoreAllMocks();
+      cluster.heal();
+      await cluster.sleep(5_000);
     }));
 
   it('computes no evictions while its leader hands over, and can append none', () =>
@@ -172,9 +190,9 @@ describe('the victims', () => {
     withCache(4, async ({ cluster, client, count }) => {
       await declare(cluster, 'old/');
       await send(client, 1_000, sets('old/'));
-      await send(client, 6_000, sets('c/'));
+      await send(client, 7_000, sets('c/'));
       expect(await count('old/')).toBeLessThan(50);
-      expect(await count('c/0005')).toBe(1_000);
+      expect(await count('c/0006')).toBe(1_000);
     }));
 
   it.each([
