@@ -76,7 +76,11 @@ const loads = named(
 );
 /** Each of these files takes the whole machine. */
 const endurance = named('cluster', 'endurance');
-const alone = [...endurance, ...named('executor', 'borders.long', 'flush.long'), ...named('tools/sim', 'simulation.long')];
+const alone = [
+  ...endurance,
+  ...named('executor', 'borders.long', 'flush.long'),
+  ...named('tools/sim', 'simulation.long'),
+];
 
 /**
  * The tests of clusters run a second time, with TLS between the nodes and for their clients. Not so these: the first

@@ -4,16 +4,24 @@ import type { StoreOptions } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 
 it('refuses the writes that an older leader lacks, and runs the commands around them', async () => {
-  const makeStore = (options: StoreOptions) => Object.assign(new WasmStore(options), { versions: { oldest: 1, newest: 8 } });
+  const makeStore = (options: StoreOptions) =>
+    Object.assign(new WasmStore(options), { versions: { oldest: 1, newest: 8 } });
   const cluster = new SimCluster('newer', ['wasm', 'wasm', 'wasm'], { makeStore });
   cluster.startAll();
   const node = await cluster.leader();
   await cluster.ask(node, 'HSET h f v');
-  const refusal = expect.stringMatching(/^ERR unsupported this [A-Z]+ needs data version 10; nothing was done, upgrade/);
+  const refusal = expect.stringMatching(
+    /^ERR unsupported this [A-Z]+ needs data version 10; nothing was done, upgrade/,
+  );
   const client = cluster.client(node, 'line');
   for (const write of ['GEOADD g 1 1 m', 'HGETDEL h FIELDS 1 f', 'MOVE h 1', 'SWAPDB 0 1']) {
     const lines = ['ZADD g 1 m', write, 'GEODIST g m m', 'ZREM g m'];
-    expect(await Promise.all(lines.map((line) => client.ask(line)))).toEqual(['(integer) 1', refusal, '"0.0000"', '(integer) 1']);
+    expect(await Promise.all(lines.map((line) => client.ask(line)))).toEqual([
+      '(integer) 1',
+      refusal,
+      '"0.0000"',
+      '(integer) 1',
+    ]);
   }
   const resp = cluster.client(node, 'resp');
   for (const line of ['MULTI', 'DEL h', 'GEOPOS g m']) await resp.ask(line);
