@@ -19,6 +19,8 @@ const minCommands = 8;
 const waitShare = 0.85;
 const minWaitMs = 1;
 const maxWaitMs = 10;
+/** A timer for less may fire without moving a simulated clock. */
+const roundingMs = 1e-6;
 /** Nothing waits for a cycle that has taken this long. */
 const stalledMs = 50;
 /** A wait has failed if more commands are missing: a quarter of those answered, less what chance could bring. */
@@ -83,7 +85,7 @@ export class Gathering {
   }
 
   #awaitsMore(now: number, missing: number): boolean {
-    if (missing > 0 && now < this.#until) {
+    if (missing > 0 && this.#until - now > roundingMs) {
       this.#timer ??= this.#timers.after(this.#until - now, this.#timedOut);
       return true;
     }
