@@ -16,8 +16,8 @@ const watchedMs = 5_000;
 /** Writes that make the logs grow while the node is down: the interval, the size of each value, and the keys. */
 const fillEveryMs = 100;
 const little = { bytes: 6_000, keys: ['junk'] };
-/** Enough data for a snapshot with several chunks. */
-const much = { bytes: 60_000, keys: Array.from({ length: 12 }, (_, n) => `junk-${n}`) };
+/** Enough data for a snapshot with several chunks. It takes most of a cache run's memory limit, so it is evictable. */
+const much = { bytes: 60_000, keys: Array.from({ length: 12 }, (_, n) => `cache/junk-${n}`) };
 const modes: readonly CrashMode[] = ['kill', 'tear', 'drop'];
 
 function files(node: SimNode, pattern: RegExp): string[] {
