@@ -121,7 +121,7 @@ describe('a write with a sequence', () => {
     await cluster.leader();
     // A slow network, so that most faults hit a message on its way.
     for (const node of cluster.nodes) node.diskDelayMs = [4, 20];
-    const [each, many] = [250, 4_000];
+    const [each, many] = [500, 8_000];
     const incr = (key: string, times: number) => Array.from({ length: times }, () => `INCR ${key}`);
     const clients = [
       // One line at a time, so that the answers are 1, 2, 3 …
