@@ -41,7 +41,7 @@ const ownBeginnings = Object.values(messages)
   .filter((message) => /^ERR (session|order|unsupported) /.test(message))
   .map((message) => message.split(/[:;,\x01\x02]/)[0]!);
 
-/** A script may return `ERR order not found`, which must not pass for a refusal of its sequence. */
+/** Older nodes pass on a script's `ERR order not found`, which must not pass for a refusal of its sequence. */
 export function parseScriptError(line: string): ErrorReply {
   const isMistakable =
     /^ERR (session|order|unsupported) /.test(line) && !ownBeginnings.some((own) => line.startsWith(own));

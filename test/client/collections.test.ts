@@ -164,6 +164,12 @@ describe('command', () => {
           definite: true,
           message: text,
         });
+      for (const message of ['TRYAGAIN later', 'UNKNOWN user'])
+        await expect(run(`return {err='${message}'}`)).rejects.toMatchObject({
+          code: 'failed',
+          definite: true,
+          message,
+        });
       await expect(db.command('EVALSHA', '0'.repeat(40), 0)).rejects.toMatchObject({ code: 'no-script' });
       loseReply();
       await expect(run("redis.call('INCR', KEYS[1]) error('x')")).rejects.toMatchObject({

@@ -18,6 +18,7 @@ import {
   ReadyLine,
   type Reply,
   readyValue,
+  ScriptFailure,
   Several,
   Status,
   shortReplyBytes,
@@ -58,6 +59,7 @@ function topLevel(reply: Reply, string: Quote): string {
   if (reply === null) return '(nil)';
   if (typeof reply === 'number' || typeof reply === 'bigint') return `(integer) ${reply}`;
   if (reply instanceof FailureAfterEffects) return failedAfterEffects(reply.text);
+  if (reply instanceof ScriptFailure) return scriptError(reply.text);
   if (reply instanceof Failure) return lineError(reply.text);
   if (reply instanceof Typed) return topLevel(reply.plain, string);
   if (reply instanceof Ready) return topLevel(readyValue(reply), string);
@@ -118,10 +120,20 @@ const codes: readonly (readonly [RegExp, string])[] = [
 const hasCode = /^(ERR (session|order|unsupported(?! unit )|too-large)|UNKNOWN (timeout|stopping|lost)) /;
 
 const oneLine = (error: string): string => error.replace(/[\x00-\x1f\x7f]/g, ' ');
+const textOf = (error: string): string => oneLine(error).replace(/^ERR /, '');
 
 /** Not ERR, which would say that nothing has happened; and never a code that makes a client send it again. */
 const failedAfterEffects = (error: string): string =>
-  `UNKNOWN failed the script's earlier writes and messages stay: ${oneLine(error).replace(/^ERR /, '')}`;
+  `UNKNOWN failed the script's earlier writes and messages stay: ${textOf(error)}`;
+
+/** These codes describe the node or the session, and make a client send the command again. */
+const isRetried = /^(UNKNOWN|ERR (no-leader|timeout|stopping|lost|disk-full|session|order)) /;
+
+/** A script may pass on the code of a command, such as `wrong-type`. But it has run, so its error is final. */
+function scriptError(error: string): string {
+  const line = lineError(error);
+  return isRetried.test(line) ? `ERR failed ${textOf(error)}` : line;
+}
 
 /** Makes `ERR code …` or `UNKNOWN code …` of an error of RESP. */
 function lineError(error: string): string {

@@ -12,6 +12,7 @@ import {
   Ready,
   ReadyLine,
   type Reply,
+  ScriptFailure,
   Several,
   Status,
   Typed,
@@ -21,6 +22,7 @@ import {
 const classes = [
   Elements,
   FailureAfterEffects,
+  ScriptFailure,
   Failure,
   NestedFields,
   Fields,

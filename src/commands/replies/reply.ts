@@ -8,8 +8,10 @@ import { Failure, respValue } from '../../protocol/resp-client.js';
 
 export { Failure };
 
-/** The error of a script whose earlier writes and messages stay. Only the line protocol tells it from other errors. */
-export class FailureAfterEffects extends Failure {}
+/** An error whose text a script has chosen. Only the line protocol tells it from other errors. */
+export class ScriptFailure extends Failure {}
+/** The error of a script whose earlier writes and messages stay. */
+export class FailureAfterEffects extends ScriptFailure {}
 /** A short text that is no data: `+OK`. */
 export class Status {
   readonly text: string;

@@ -10,7 +10,7 @@ import { Machine } from '../../lua/machine.js';
 import { isText, LuaError, type LuaFunction, LuaTable, toText } from '../../lua/values.js';
 import type { Permissions } from '../../protocol/permissions.js';
 import { Quarters } from '../../store/reserve.js';
-import { Failure, type Reply } from '../replies/reply.js';
+import { Failure, type Reply, ScriptFailure } from '../replies/reply.js';
 import { headOf } from './head.js';
 import { type Caller, redisLibrary } from './library.js';
 import { toReply } from './values.js';
@@ -130,7 +130,7 @@ function failureOf(error: LuaError, source: string, line: number): Failure {
   const { value } = error;
   const known = value instanceof LuaTable ? value.get('err') : `ERR ${toText(value)}`;
   const text = isText(known) ? toText(known) : 'ERR unknown error';
-  return new Failure(`${text} script: ${sha1(source)}, on @${chunk}:${line}.`);
+  return new ScriptFailure(`${text} script: ${sha1(source)}, on @${chunk}:${line}.`);
 }
 
 /**

@@ -13,6 +13,7 @@ import {
   Ready,
   type Reply,
   readyValue,
+  ScriptFailure,
   Status,
   sizeOf,
   Typed,
@@ -105,7 +106,7 @@ function replyOf(value: Value, resp: number, depth: number, count: (value: Value
   if (value === true) return 1;
   if (!(value instanceof LuaTable)) return null;
   const [status, failure] = [value.get('ok'), value.get('err')];
-  if (typeof failure === 'string') return new Failure(failure);
+  if (typeof failure === 'string') return new ScriptFailure(failure);
   if (typeof status === 'string') return status === 'OK' ? ok : new Status(status);
   const inner = (one: Value) => replyOf(one, resp, depth + 1, count);
   const elements: Reply[] = [];

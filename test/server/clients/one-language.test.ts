@@ -64,12 +64,28 @@ it.each([
   const thrown = `EVAL "${delay} redis.call('DEL', 'f') error('no')" 0`;
   const calls = ["'GET', 'f'", "'PUBLISH', 'f', 1", "'SET', 'f', 1"];
   expect(await send(2, ...calls.map(failing), 'GET f', thrown, thrown)).toEqual([
-    'ERR timeout no',
+    'ERR failed TRYAGAIN no',
     `${stays} TRYAGAIN no`,
     `${stays} TRYAGAIN no`,
     '"1"',
     expect.stringContaining(`${stays} user_script:1: no`),
     expect.stringMatching(/^ERR failed user_script:1: no/),
+  ]);
+});
+
+it.each([
+  ['CLUSTERDOWN no', 'failed CLUSTERDOWN no'],
+  ['TRYAGAIN this node is stopping', 'failed TRYAGAIN this node is stopping'],
+  ['MISCONF no', 'failed MISCONF no'],
+  ['UNKNOWN user', 'failed UNKNOWN user'],
+  ['UNKNOWN lost parcel', 'failed UNKNOWN lost parcel'],
+  ['ERR session expired', 'failed session expired'],
+  ['ERR order not found', 'failed order not found'],
+  ['WRONGTYPE no', 'wrong-type no'],
+])("gives a script's own error %s a code that no client retries", async (error, expected) => {
+  expect(await send(2, `EVAL "return {err='${error}'}" 0`, `EVAL "error({err='${error}'})" 0`)).toEqual([
+    `ERR ${expected}`,
+    expect.stringMatching(/^ERR failed /),
   ]);
 });
 
