@@ -198,6 +198,6 @@ it('a node that is cut off lists no master, so that redis-py asks the next one',
 });
 
 it('the docs name each reserved channel', () => {
-  const page = read('docs/redis.md');
+  const page = read('docs/internals/protocol.md');
   expect([...sentinelChannels].filter((channel) => !page.includes(`\`${channel}\``))).toEqual([]);
 });

@@ -60,7 +60,7 @@ function colourVariables(scheme: 0 | 1): string {
 
 export function htmlPage(report: Report): string {
   const { machine, rounds, seconds } = report;
-  const about = `${machineLine(machine)}; ${versionsText(report)}; ${rounds} measurements of ${seconds} s for each figure`;
+  const about = `${machineLine(machine)}; ${versionsText(report)}; ${rounds} measurement${rounds === 1 ? '' : 's'} of ${seconds} s for each figure`;
   const notes = notesOf(report).map((note) => `<li>${escapeHtml(note)}</li>`);
   return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width">

@@ -104,7 +104,7 @@ export function markdown(report: Report): string {
   const { machine, rounds, seconds } = report;
   const notes = notesOf(report);
   return [
-    `${machineLine(machine)}; ${versionsText(report)}. Each figure comes from ${rounds} measurements of ${seconds} s.\n`,
+    `${machineLine(machine)}; ${versionsText(report)}. Each figure comes from ${rounds} measurement${rounds === 1 ? '' : 's'} of ${seconds} s.\n`,
     ...report.sections.map((section) => `\n## ${section.title}\n\n${markdownTable(section)}`),
     ...measuredScenarios(report).map(({ title, tables }) => `\n## ${title}\n\n${tables.map(markdownOf).join('\n')}`),
     notes.length > 0 ? `\n${notes.map((note) => `- ${escapeCell(note)}\n`).join('')}` : '',
