@@ -82,7 +82,7 @@ export class Reading {
       const progress = noProgress();
       for (const call of calls) {
         if (call.sequenced) return { ...progress, stop: 'writes' };
-        const ran = runCall(call, permissions, keyspace, slice);
+        const ran = runCall(call, permissions, keyspace, slice, encoding);
         if ('stop' in ran) return { ...progress, ...ran };
         if (ran.changes.wipes || ran.changes.effects.length > 0) return { ...progress, stop: 'writes' };
         const reply = encoding ? encodeFor(encoding, ran.reply, ran.changes.messages.length === 0) : ran.reply;

@@ -204,7 +204,8 @@ export class Round {
     const earlier = sequenced && repliedTo(this.#session(sequenced), sequenced);
     if (earlier !== undefined) return this.#reply(progress, run.encoding ? `${earlier}\n` : earlier);
     if ('program' in task && task.needsSources) return 'needs-sources';
-    const outcome = 'checks' in task ? this.#commit(task) : runCall(task, permissions, this.#keyspace, this.#slice);
+    const outcome =
+      'checks' in task ? this.#commit(task) : runCall(task, permissions, this.#keyspace, this.#slice, run.encoding);
     if (outcome === undefined) return this.#reply(progress, null);
     if ('stop' in outcome) {
       progress.details = outcome.details;

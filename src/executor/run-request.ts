@@ -10,6 +10,7 @@ import type { Allowed, Answers, Blocked, Changes, Keyspace } from '../commands/k
 import { commitRemedy, type Limits } from '../commands/limits.js';
 import { tooManyLong } from '../commands/long-names.js';
 import { execTooLong, limitReply, replyFits, replyTooLong } from '../commands/replies/limit.js';
+import { type Encoding, exceedsLine, lineExceeded } from '../commands/replies/line-reply.js';
 import { Failure, FailureAfterEffects, type Reply, sizeOf } from '../commands/replies/reply.js';
 import { isOverrun, runLua, type Script } from '../commands/scripts/run.js';
 import { keysOf } from '../commands/table/lookup.js';
@@ -39,6 +40,8 @@ export interface Request {
   readonly watched?: Watched | undefined;
   /** To the server calls of its earlier runs. */
   readonly answers?: Answers | undefined;
+  /** Of its client. It has no effects if its reply cannot be sent, because a pop would lose its elements. */
+  readonly encoding?: Encoding | undefined;
 }
 
 export type Outcome =
@@ -157,7 +160,7 @@ export const noChanges: Changes = {
 
 /** The scripts of an EXEC share the budget. */
 export function runRequest(request: Request, keyspace: Keyspace, budget: Budget): Outcome {
-  const { program, permissions, watched, answers } = request;
+  const { program, permissions, watched, answers, encoding } = request;
   keyspace.begin(permissions, answers, request.database);
   forgetCost();
   limitReply(keyspace.limits, budget.thread !== undefined);
@@ -173,6 +176,7 @@ export function runRequest(request: Request, keyspace: Keyspace, budget: Budget)
     // It reads the old values of keys that were only written, which may be long.
     const changes = byClock(budget, () => keyspace.finish());
     if (changes.bytes > keyspace.limits.commitBytes) throw tooLarge(keyspace.limits);
+    if (encoding && hasEffects(changes) && exceedsLine(encoding, reply)) throw new Refused(lineExceeded);
     outcome = { kind: 'done', reply: marked(reply, changes), changes };
   } catch (error) {
     keyspace.undo();
@@ -186,10 +190,11 @@ export function runRequest(request: Request, keyspace: Keyspace, budget: Budget)
   return { kind: 'asks', serverCalls };
 }
 
+const hasEffects = ({ wipes, effects, messages }: Changes): boolean => wipes || effects.length + messages.length > 0;
+
 /** An error must not pass for a refusal if the request has had effects. */
-function marked(reply: Reply, { wipes, effects, messages }: Changes): Reply {
-  const hasEffects = wipes || effects.length + messages.length > 0;
-  return hasEffects && reply instanceof Failure ? new FailureAfterEffects(reply.text) : reply;
+function marked(reply: Reply, changes: Changes): Reply {
+  return reply instanceof Failure && hasEffects(changes) ? new FailureAfterEffects(reply.text) : reply;
 }
 
 function failureOf(error: unknown): Failure {

@@ -2,6 +2,7 @@
 
 import { refusalInScript } from '../commands/commands.js';
 import type { Allowed, Changes, Keyspace } from '../commands/keyspace.js';
+import type { Encoding } from '../commands/replies/line-reply.js';
 import { Failure, type Reply } from '../commands/replies/reply.js';
 import { maxWords } from '../store/packed-words.js';
 import { blockedAsTexts, type Call, type Cost, noReplies, partsOf, type Stop } from './request.js';
@@ -55,7 +56,13 @@ export type CallResult =
   | { readonly stop: Stop; readonly details: readonly string[] };
 
 /** Runs a call. Until the next one begins, `keyspace.undo()` takes its changes back. */
-export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, slice: Slice): CallResult {
+export function runCall(
+  call: Call,
+  permissions: Allowed,
+  keyspace: Keyspace,
+  slice: Slice,
+  encoding?: Encoding,
+): CallResult {
   const { program, watched, answers, database } = call;
   // Only a member with an older program sends so many.
   if (wordsIn(program) > maxWords) return { stop: 'overrun', details: [] };
@@ -65,7 +72,7 @@ export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, sl
     return { reply: revoked, changes: noChanges };
   }
   const budget = shortBudget(slice.clock, slice.allowance);
-  const outcome = runRequest({ program, permissions, watched, answers, database }, keyspace, budget);
+  const outcome = runRequest({ program, permissions, watched, answers, database, encoding }, keyspace, budget);
   slice.count(budget.steps);
   if (outcome.kind === 'done') {
     const micros = Math.round(1_000 * (slice.clock.monotonic() - budget.began));

@@ -73,7 +73,7 @@ describe.each([MIB - 200, MIB + 200, 8 * MIB - 200, 8 * MIB + 200, 64 * MIB - 20
     for (const before of [[], ['INCR n'], ['BEGIN']]) {
       const reply = outline((await client.askAll([...before, command])).at(-1)!);
       if (before[0] === 'BEGIN' && /STALE|GETRANGE|GETEX/.test(command)) expect(reply).toMatch(/^ERR .*transaction/);
-      else if (bytes > 8 * MIB) expect(reply).toMatch(/GETEX/.test(command) ? /^UNKNOWN too-large/ : /^ERR too-large/);
+      else if (bytes > 8 * MIB) expect(reply).toMatch(/^ERR too-large/);
       else expect(reply.split(`"<${bytes / values}>"`), reply).toHaveLength(values + 1);
     }
     client.close();

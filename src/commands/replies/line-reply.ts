@@ -50,6 +50,17 @@ export function lineReply(reply: Reply, isRaw: boolean, hasOnlyRead = false): st
   return line.length > shortReplyBytes ? tooLong : line;
 }
 
+/** Escapes, digits and error codes make a line at most so many times as long as `sizeOf` says. */
+const maxExpansion = 16;
+
+/** Whether the client would get an error in place of this reply. Only a long reply is encoded to find out. */
+export const exceedsLine = ({ protocol, isRaw }: Encoding, reply: Reply): boolean =>
+  protocol === 'line' && maxExpansion * sizeOf(reply) > shortReplyBytes && lineReply(reply, isRaw) === writeTooLong;
+
+export const lineExceeded = new Failure(
+  `ERR reply of more than ${shortReplyBytes} bytes; nothing was done: ask for less at a time, or use a client of Redis`,
+);
+
 type Quote = (bytes: string) => string;
 
 const rawEscapes: Readonly<Record<string, string>> = { '"': '\\"', '\\': '\\\\', '\n': '\\n', '\r': '\\r' };
@@ -58,9 +69,7 @@ const quoteRaw: Quote = (bytes) => `"${bytes.replace(/["\\\n\r]/g, (byte) => raw
 function topLevel(reply: Reply, string: Quote): string {
   if (reply === null) return '(nil)';
   if (typeof reply === 'number' || typeof reply === 'bigint') return `(integer) ${reply}`;
-  if (reply instanceof FailureAfterEffects) return failedAfterEffects(reply.text);
-  if (reply instanceof ScriptFailure) return scriptError(reply.text);
-  if (reply instanceof Failure) return lineError(reply.text);
+  if (reply instanceof Failure) return failureLine(reply);
   if (reply instanceof Typed) return topLevel(reply.plain, string);
   if (reply instanceof Ready) return topLevel(readyValue(reply), string);
   // Clients know a status by its capital letters.
@@ -71,7 +80,7 @@ function topLevel(reply: Reply, string: Quote): string {
 function json(reply: Reply, string: Quote): string {
   if (typeof reply === 'string') return string(reply);
   if (reply === null || typeof reply !== 'object') return String(reply);
-  if (reply instanceof Failure) return `{"error":${string(lineError(reply.text))}}`;
+  if (reply instanceof Failure) return `{"error":${string(failureLine(reply))}}`;
   if (reply instanceof Status || reply instanceof Prose) return string(reply.text);
   if (reply instanceof Typed) return json(reply.plain, string);
   if (reply instanceof Ready) return json(readyValue(reply), string);
@@ -133,6 +142,11 @@ const isRetried = /^(UNKNOWN|ERR (no-leader|timeout|stopping|lost|disk-full|sess
 function scriptError(error: string): string {
   const line = lineError(error);
   return isRetried.test(line) ? `ERR failed ${textOf(error)}` : line;
+}
+
+function failureLine(failure: Failure): string {
+  if (failure instanceof FailureAfterEffects) return failedAfterEffects(failure.text);
+  return failure instanceof ScriptFailure ? scriptError(failure.text) : lineError(failure.text);
 }
 
 /** Makes `ERR code …` or `UNKNOWN code …` of an error of RESP. */

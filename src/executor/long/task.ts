@@ -78,11 +78,13 @@ function sourceOf({ state, slot, count }: Pinned): Source {
 function runOrder(order: Order, budget: Budget, context: ThreadContext): Output {
   const answers = new Map(order.answers.map(([serverCall, answer]) => [serverCall, unpack(answer)]));
   const { bulk, program, permissions } = order.attempt.request;
-  const request = { ...order.attempt.request, answers, program: bulk ? programOf(bulk) : program };
+  const { encoding } = order;
+  const request = { ...order.attempt.request, answers, encoding, program: bulk ? programOf(bulk) : program };
   if (isRefused(request.program, permissions)) return { kind: 'done', reply: pack(revoked), messages: [], cursors: [] };
   const cursors = new Cursors();
-  const { encoding } = order;
-  const limits = { ...order.attempt.limits, ...(encoding.protocol === 'line' && { replyBytes: shortReplyBytes }) };
+  // A command stops early if no line can hold its reply. A script may read more than it returns.
+  const isLineCommand = encoding.protocol === 'line' && !('source' in program);
+  const limits = { ...order.attempt.limits, ...(isLineCommand && { replyBytes: shortReplyBytes }) };
   const [one, source] = [{ ...order.attempt, limits, request }, sourceOf(order)];
   const keep = (reads: ReadSet): void => {
     context.kept.value = reads;
