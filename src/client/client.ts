@@ -36,7 +36,7 @@ export type { CallOptions, Fence } from './core/core.js';
 export { DistributedError, type ErrorCode } from './core/errors.js';
 export type { Atomic, AtomicResult, Condition } from './db/atomic.js';
 export type { ListEnd, RankOptions, Scored } from './db/collections.js';
-export type { CommandOptions, CommandReply } from './db/command.js';
+export type { CommandArguments, CommandOptions, CommandReply } from './db/command.js';
 export { type ConnectOptions, connect } from './db/connect.js';
 export type { Db, DbOptions } from './db/db.js';
 export type { IncrementOptions, Keys, ListOptions } from './db/keys.js';

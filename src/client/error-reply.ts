@@ -26,7 +26,7 @@ const begins = (line: string, message: string): boolean => line.startsWith(messa
 function subcodeOf(line: string): Subcode | undefined {
   if (begins(line, messages.notLoggedIn)) return 'no-login';
   if (begins(line, messages.replyLost)) return 'not-kept';
-  return line.endsWith('; closing the connection') ? 'closing' : undefined;
+  return /^ERR (too-large line|out-of-memory this node) .*; closing the connection$/.test(line) ? 'closing' : undefined;
 }
 
 export const isErrorReply = (line: string): boolean => line.startsWith('ERR ') || line.startsWith('UNKNOWN ');

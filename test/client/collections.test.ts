@@ -155,10 +155,56 @@ describe('command', () => {
       for (const name of ['STATUS', 'METRICS', 'INFO', 'COMMAND', 'HELP']) expect(await db.command(name)).toBeTruthy();
     }));
 
+  it.each([
+    ['of the escapes of few elements', '"'.repeat(2 ** 19), 9],
+    ['of the escapes of many', '"'.repeat(2 ** 11), 3_000],
+    ['of one element', 'x'.repeat(9 * 2 ** 20), 1],
+  ])('pops nothing if the reply would be too long because %s', (_, element, count) =>
+    withDb(async (db) => {
+      const fill = "local one = ARGV[1]:rep(ARGV[2]) for _ = 1, ARGV[3] do redis.call('RPUSH', 'l', one) end";
+      await db.command('EVAL', fill, 0, element[0]!, element.length, count);
+      const refusal = { code: 'too-large', definite: true };
+      await expect(count === 1 ? db.lpop('l') : db.command('LPOP', 'l', count)).rejects.toMatchObject(refusal);
+      const pop = `redis.call('LPOP', 'l', ${count})`;
+      for (const delay of ['', 'for i = 1, 3e6 do end'])
+        await expect(db.command('EVAL', `${delay} return ${pop}`, 0)).rejects.toMatchObject(refusal);
+      // The limit of a line does not apply inside a script.
+      expect(await db.command('EVAL', `return #${pop}`, 0)).toBe(count);
+    }));
+
+  it('keeps fields apart whose names are not UTF-8', () =>
+    withDb(async (db) => {
+      interface User {
+        é: string;
+      }
+      const user: User = { é: '0' };
+      await db.hset('h', user);
+      await db.command('HSET', 'h', Buffer.of(255), 1, Buffer.of(254), 2);
+      expect(await db.hgetall('h')).toEqual({ é: '0', '\udcff': '1', '\udcfe': '2' });
+    }));
+
+  it('says where an element is that lmove cannot decode', () =>
+    withDb(async (db) => {
+      await db.rpush('a', ['{']);
+      await expect(db.json.lmove('a', 'b', 'left', 'left')).rejects.toThrow('the element was moved to "b"');
+    }));
+
+  it('says that a script may be the cause of a missed deadline', () =>
+    withDb(async (db) => {
+      await db.set('a', 'b');
+      await expect(db.command('EVAL', 'for i = 1, 1e7 do end', 0, { timeoutMs: 100 })).rejects.toThrow('SCRIPT KILL');
+    }));
+
   it('runs a script once, and reports its errors', () =>
     withDb(async (db, loseReply) => {
       const run = (source: string) => db.command('EVAL', source, 1, 'n');
-      for (const text of ['no', 'order not found', 'session expired', 'unsupported currency'])
+      for (const text of [
+        'no',
+        'order not found',
+        'session expired',
+        'unsupported currency',
+        'no; closing the connection',
+      ])
         await expect(run(`return {err='ERR ${text}'}`)).rejects.toMatchObject({
           code: 'failed',
           definite: true,
@@ -170,6 +216,7 @@ describe('command', () => {
           definite: true,
           message,
         });
+      expect(await run("return {{err='UNKNOWN user'}}")).toEqual([{ error: 'ERR failed UNKNOWN user' }]);
       await expect(db.command('EVALSHA', '0'.repeat(40), 0)).rejects.toMatchObject({ code: 'no-script' });
       loseReply();
       await expect(run("redis.call('INCR', KEYS[1]) error('x')")).rejects.toMatchObject({

@@ -77,6 +77,8 @@ const isTransient = (reply: ErrorReply): boolean =>
 /** The first byte decides for all results, so that these are not decoded twice. */
 const isError = (line: Buffer): boolean => (line[0] === 0x45 || line[0] === 0x55) && isErrorReply(line.toString());
 
+const silentState = 'is silent, or reaches no majority';
+const scriptState = `${silentState}, or still runs a script: raise timeoutMs, or end it with SCRIPT KILL`;
 const heldState = 'holds a write back for the keys of a long script; a longer time-out outlasts that';
 
 export class Pipeline {
@@ -208,7 +210,7 @@ export class Pipeline {
     if (line.length * 3 > longestLine && Buffer.byteLength(line) > longestLine)
       return new DistributedError(
         'too-large',
-        `a request of more than ${longestLine} bytes; send less at a time, or use a client of Redis`,
+        `a request of more than ${longestLine} bytes, escapes included; send less at a time, or use a client of Redis`,
       );
     return this.#verdict && nowMs < this.#verdict.untilMs ? this.#verdict.error : undefined;
   }
@@ -514,7 +516,9 @@ export class Pipeline {
     // A timer that fires a little early must not be set again and again.
     const nowMs = this.#platform.now() + 0.5;
     const { wire } = this.#link;
-    const state = this.isHeld ? heldState : 'is silent, or reaches no majority';
+    const [first] = this.#owed;
+    const awaitsScript = typeof first === 'object' && first.isScript;
+    const state = this.isHeld ? heldState : awaitsScript ? scriptState : silentState;
     const reason = wire ? `${formatAddress(wire.address)} ${state}` : this.#trouble;
     let error: DistributedError | undefined;
     let earliestMs = Number.POSITIVE_INFINITY;

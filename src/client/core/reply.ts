@@ -1,4 +1,5 @@
 /** Parses the replies that are no errors, in either mode of REPLIES. */
+import { isUtf8 } from 'node:buffer';
 import { Reader } from '../strings.js';
 import { DistributedError } from './errors.js';
 
@@ -46,6 +47,12 @@ function readList(reader: Reader): Answer | undefined {
   return list;
 }
 
+/** A binary name has the protocol's lone surrogates. With U+FFFD, different names would replace each other. */
+const nameOf = (bytes: Buffer): string =>
+  isUtf8(bytes)
+    ? bytes.toString()
+    : bytes.toString('latin1').replace(/[\x80-\xff]/g, (byte) => String.fromCharCode(0xdc00 + byte.charCodeAt(0)));
+
 function readFields(reader: Reader): Answer | undefined {
   if (reader.skip('}')) return {};
   // An assignment would drop a field of a hash that is named __proto__.
@@ -54,7 +61,7 @@ function readFields(reader: Reader): Answer | undefined {
     const name = reader.string();
     const value = name && reader.skip(':') ? read(reader) : undefined;
     if (name === undefined || value === undefined) return undefined;
-    fields.push([name.toString(), value]);
+    fields.push([nameOf(name), value]);
   } while (reader.skip(','));
   return reader.skip('}') ? Object.fromEntries(fields) : undefined;
 }

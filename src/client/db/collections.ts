@@ -39,10 +39,14 @@ export class Collections<T, In = T> extends Keys<T, In> {
   }
 
   /** Sets fields of a hash. Resolves with the number of new ones. */
-  hset(key: string, fields: Readonly<Record<string, In>>, options?: CallOptions): Promise<number> {
+  hset<F extends object & { readonly [Name in keyof F]: In }>(
+    key: string,
+    fields: F,
+    options?: CallOptions,
+  ): Promise<number> {
     if (Object.prototype.toString.call(fields) !== '[object Object]')
       throw wrong('fields', 'a plain object, such as { name: value }', fields);
-    const words = Object.entries(fields).flatMap(([field, value]) => [field, this.#encode(value)]);
+    const words = Object.entries(fields).flatMap(([field, value]) => [field, this.#encode(value as In)]);
     return this.#change('hset', key, words, options);
   }
 
@@ -105,7 +109,8 @@ export class Collections<T, In = T> extends Keys<T, In> {
       endWord('from', from),
       endWord('to', to),
     ];
-    return this.#write('lmove', key, words, options).then(afterRemoval(this.#optional(key)));
+    const decode = afterRemoval(this.#optional(key), `moved to ${JSON.stringify(destination)}`);
+    return this.#write('lmove', key, words, options).then(decode);
   }
 
   /** The elements from `start` to `stop`, both included. A negative index counts from the end. */
@@ -280,12 +285,12 @@ export class Collections<T, In = T> extends Keys<T, In> {
 
 /** An element that cannot be decoded has left its collection all the same, so the error is not definite. */
 const afterRemoval =
-  <R>(decode: (answer: Answer) => R) =>
+  <R>(decode: (answer: Answer) => R, outcome = 'removed') =>
   (answer: Answer): R => {
     try {
       return decode(answer);
     } catch (error) {
-      const message = `${(error as Error).message}; the element was removed, and the cause of this error has its bytes`;
+      const message = `${(error as Error).message}; the element was ${outcome}, and the cause of this error has its bytes`;
       throw new DistributedError('bad-value', message, { definite: false, cause: [answer].flat()[0] });
     }
   };
