@@ -54,6 +54,24 @@ async function start(options: Partial<EmbeddedOptions> = {}): Promise<EmbeddedNo
 }
 
 describe('an embedded node', () => {
+  test('has readers whose getMany sees one revision, although a write arrives meanwhile', async () => {
+    const node = await start();
+    const client = node.client();
+    await client.set('n', '0');
+    const reader = new Reader(await node.reader());
+    // So many that this thread is mostly inside getMany when the node's thread applies a write.
+    const keys = Array<string>(5_000).fill('n');
+    for (let n = 1; n <= 100; n++) {
+      const write = client.set('n', `${n}`);
+      for (let seen = ''; seen !== `${n}`; await new Promise(setImmediate)) {
+        const values = reader.getMany(keys);
+        seen = String(values[0]);
+        expect(String(values.at(-1))).toBe(seen);
+      }
+      await write;
+    }
+  });
+
   test('has readers that see what its client wrote', async () => {
     const node = await start();
     const client = node.client();
