@@ -260,7 +260,8 @@ export class Round {
     const usedBytes = (changes.wipes ? 0 : this.#usedBytes) + growth;
     if (!changes.onlyDeletes && growth > 0) {
       if (this.#executor.evictor.defers(usedBytes, growth)) return 'later';
-      if (!this.#fits(usedBytes, changes)) return failure('outOfMemory');
+      if (!this.#fits(usedBytes, changes))
+        return failure(this.#executor.evictor.lacksDisk ? 'diskFull' : 'outOfMemory');
     }
     let messageBytes = 0;
     for (const { channel, text } of changes.messages) messageBytes += framingBytes + channel.length + text.length;

@@ -96,6 +96,12 @@ export class Evictor {
     return false;
   }
 
+  /** Whether full disks prevent evictions. Then they are the cause of a refusal, not the memory limit. */
+  get lacksDisk(): boolean {
+    const { caches, replica } = this.#executor;
+    return caches.list.length > 0 && replica.freeSpace.refuses !== undefined;
+  }
+
   /** False: there is no memory limit. */
   #measure(): boolean {
     const { store } = this.#executor.replica;

@@ -92,6 +92,25 @@ describe('a full cache', () => {
       await cluster.sleep(5_000);
     }));
 
+  it('names the full disk that keeps it from evicting', () =>
+    withCache(
+      2,
+      async ({ cluster, client }) => {
+        const { disk } = cluster.node(1);
+        await send(client, 2_500, sets('c/'));
+        // Deletions still have space, so requests reach a round.
+        disk.capacity = 2 ** 40;
+        disk.capacity -= disk.free('/data') - MIB;
+        while ((await client.ask(`SET c/same ${value}`)) === 'OK');
+        const write = `HSET c/large f ${'v'.repeat(300_000)}`;
+        expect(await client.ask(write)).toContain('MISCONF');
+        disk.capacity = Number.POSITIVE_INFINITY;
+        await cluster.sleep(60_000);
+        expect(await client.ask(write)).toBe('(integer) 1');
+      },
+      1,
+    ));
+
   it('computes no evictions while its leader hands over, and can append none', () =>
     withCache(2, async ({ cluster, client }) => {
       const successor = ((await cluster.leader()).id % 3) + 1;
