@@ -86,6 +86,9 @@ export function checkSerializable(
   judge.run();
 }
 
+const mayNotHaveBegun = ({ outcome, began }: Transaction): boolean =>
+  outcome === 'unknown' && began === Number.POSITIVE_INFINITY;
+
 class Judge {
   readonly #history: readonly Transaction[];
   readonly #final: ReadonlyMap<string, readonly number[]>;
@@ -94,6 +97,8 @@ class Judge {
   /** For each key: all appended values, in order. */
   readonly #orders = new Map<string, readonly number[]>();
   readonly #vertices = new Map<Transaction, Vertex>();
+  /** Reads after WATCH may differ. That is an anomaly only if the EXEC took effect. */
+  readonly #inconsistent = new Map<Transaction, string>();
 
   constructor(history: readonly Transaction[], final: ReadonlyMap<string, readonly number[]>) {
     this.#history = history;
@@ -135,8 +140,11 @@ class Judge {
       }
       const split = step.list.length - mine.length;
       const outside = step.list.slice(0, Math.max(0, split));
-      if (split < 0 || !equal(step.list.slice(split), mine) || !equal(seen.get(step.key) ?? outside, outside))
-        fail('internal', `${describe(transaction)}\nread ${step.key} as [${step.list}] after its own [${mine}]`);
+      if (split < 0 || !equal(step.list.slice(split), mine) || !equal(seen.get(step.key) ?? outside, outside)) {
+        const story = `${describe(transaction)}\nread ${step.key} as [${step.list}] after its own [${mine}]`;
+        if (!mayNotHaveBegun(transaction)) fail('internal', story);
+        this.#inconsistent.set(transaction, story);
+      }
       if (!seen.has(step.key)) reads.push({ key: step.key, list: outside });
       seen.set(step.key, outside);
     }
@@ -212,8 +220,8 @@ class Judge {
     const seen = new Set<Transaction>();
     for (const [key, order] of this.#orders) for (const value of order) seen.add(this.#writers.get(`${key} ${value}`)!);
     for (const [transaction] of this.#vertices) {
-      if (transaction.outcome === 'unknown' && !seen.has(transaction) && transaction.began === Number.POSITIVE_INFINITY)
-        this.#vertices.delete(transaction);
+      if (mayNotHaveBegun(transaction) && !seen.has(transaction)) this.#vertices.delete(transaction);
+      else if (this.#inconsistent.has(transaction)) fail('internal', this.#inconsistent.get(transaction)!);
     }
   }
 

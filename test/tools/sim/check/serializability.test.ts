@@ -128,6 +128,13 @@ describe('a history of transactions', () => {
     expect(anomaly([...writers, txn([read('x', 1), read('x', 1, 2)])])).toBe('internal');
   });
 
+  it('of unknown outcome, whose watched key changed between two reads, must not have taken effect', () => {
+    const unknown = { outcome: 'unknown', returned: undefined, began: Number.POSITIVE_INFINITY } as const;
+    const history = [txn([append('x', 1)]), txn([read('x'), read('x', 1), append('x', 2)], unknown)];
+    expect(anomaly(history, lists({ x: [1] }))).toBe('none');
+    expect(anomaly(history, lists({ x: [1, 2] }))).toBe('internal');
+  });
+
   it('of unknown outcome may have taken effect or not', () => {
     const unknown = txn([read('x'), append('x', 1)], { outcome: 'unknown', returned: undefined, began: 1 });
     expect(anomaly([unknown], lists({ x: [] }))).toBe('none');
