@@ -26,7 +26,7 @@ describe('the package', () => {
     expect(firstStep('start')).toBe('node scripts/prepare.mjs --runtime');
     for (const script of ['sim', 'bench:compare'])
       expect(firstStep(script), script).toBe('node scripts/prepare.mjs --tools');
-    for (const script of ['test', 'test:all', 'soak', 'faults', 'mutants'])
+    for (const script of ['test', 'test:all', 'test:kubernetes', 'test:redis-diff', 'soak', 'faults', 'mutants'])
       expect(firstStep(script), script).toBe('node scripts/prepare.mjs');
   });
 
