@@ -70,8 +70,9 @@ export const subsequences: Generator = {
   },
 };
 
+/** No number overflows: Redis 7.0 does not reset errno after one, and then refuses the next valid SORT too. */
 const element = (dice: Dice): string =>
-  dice.once(25) ? dice.of('x', '', ' 1', '1e400', '0x10', '-inf', '1.0') : small(dice, 4);
+  dice.once(25) ? dice.of('x', '', ' 1', '1e300', '0x10', '-inf', '1.0') : small(dice, 4);
 
 function sortOptions(dice: Dice, name: string): Words {
   const order = dice.of([], ['ALPHA'], ['BY', 'w*'], ['by', 'h*->f'], ['BY', 'nosort']);
