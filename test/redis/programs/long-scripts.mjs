@@ -23,13 +23,17 @@ function clientOf(port) {
 
 const clients = new Map(process.argv.slice(2).map((port) => [port, clientOf(port)]));
 
-/** Repeats an action after the errors of contention and of a change of leader. */
+/** Contention, a change of leader, or the fixed time limits of release 1a0d523, which a busy machine reaches. */
+const transient =
+  /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN) |took more than (5000 ms|\d+ ms in all of its runs); nothing was done/;
+
+/** Repeats an action after transient errors. */
 async function surely(action, onError = ignore) {
   for (; ; await sleep(50)) {
     try {
       return await action();
     } catch (error) {
-      if (!/^(TRYAGAIN|CLUSTERDOWN|UNKNOWN) /.test(error.message)) throw error;
+      if (!transient.test(error.message)) throw error;
       onError();
     }
   }
