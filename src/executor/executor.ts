@@ -104,10 +104,10 @@ export class Executor {
   /** Undefined: the settings may have changed. */
   #limits: Limits | undefined;
 
-  constructor(replica: Replica, server: Server) {
+  constructor(replica: Replica, server: Server, cachesIndex: number) {
     this.replica = replica;
     this.server = server;
-    this.caches = new Caches(replica.store);
+    this.caches = new Caches(replica.store, cachesIndex);
     this.hits = new Hits(replica, this.caches);
     this.activity = new Activity(replica);
     this.matcher = new Matcher(replica.env.timers);

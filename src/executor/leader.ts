@@ -78,7 +78,9 @@ export class Leader {
 
   /** Whether an entry has to go through `add`. The caller proposes any other one. */
   wants(record: Uint8Array): boolean {
-    return this.#expectsBatch || this.isWaiting || isBatch(record) || this.#hasTrash || this.#executor.evictor.isActive;
+    const { evictor, caches } = this.#executor;
+    if (this.#expectsBatch || this.isWaiting || isBatch(record)) return true;
+    return this.#hasTrash || evictor.isActive || caches.arePending;
   }
 
   /** Takes a batch or a plain entry of the present term. It may fill in the header of the record. */
@@ -91,9 +93,11 @@ export class Leader {
   /** Appends a round, and the plain entries that have waited, if it is time for that. */
   proceed(): void {
     this.#expectsBatch = false;
-    const { evictor } = this.#executor;
+    const { evictor, caches } = this.#executor;
     if (!this.isWaiting && !this.#freesMemory) return;
     if (this.#hasLostTerm) [this.#waiting, this.#precheck] = [[], undefined];
+    // An entry that passed now would meet a full cache, without evictions before it.
+    if (this.isWaiting && caches.arePending && !this.#isApplied) return;
     if (evictor.isActive)
       evictor.expect(
         this.#waiting.filter(({ record }) => !isBatch(record)),

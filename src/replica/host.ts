@@ -34,5 +34,7 @@ export interface ReplicaHost extends BaseHost {
   /** Undefined without `--moved`. */
   readonly arrival: Arrival | undefined;
   readonly loggedUsers: LoggedUsers | undefined;
+  /** The newest entry that declared caches in the log at the start; 0: none. */
+  readonly cachesIndex: number;
   readonly replica: Replica;
 }

@@ -18,7 +18,10 @@ export interface ClusterSettings {
 
 /** As of the last applied entry. */
 export function settingsIn(store: Pick<Store, 'system'>): ClusterSettings {
-  const value = store.system(SETTINGS_KEY);
+  return parseSettings(store.system(SETTINGS_KEY));
+}
+
+export function parseSettings(value: Uint8Array | undefined): ClusterSettings {
   return value ? (JSON.parse(Buffer.from(value).toString()) as ClusterSettings) : {};
 }
 

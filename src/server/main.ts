@@ -92,8 +92,8 @@ export async function startRuntime(env: Env, options: NodeOptions): Promise<Node
     });
     checksum = store.crc32c;
     await restoreAll(store, log, env.timers);
-    const { settings, users } = await scanMembers(log, env.timers);
-    const run = new NodeRuntime({ env, options: withJoin(options, log), log, store, nonce, listener, settings, users });
+    const scan = await scanMembers(log, env.timers);
+    const run = new NodeRuntime({ env, options: withJoin(options, log), log, store, nonce, listener, ...scan });
     accept = (socket) => run.accept(socket);
     for (const socket of waiting) {
       run.accept(socket);
@@ -140,12 +140,8 @@ async function listen(env: Env, options: NodeOptions, accept: (socket: Socket) =
   }
 }
 
-interface RuntimeParts extends Pick<NodeRuntime, 'env' | 'options' | 'log' | 'store' | 'nonce'> {
+interface RuntimeParts extends Scan, Pick<NodeRuntime, 'env' | 'options' | 'log' | 'store' | 'nonce'> {
   readonly listener: Listener;
-  /** The entries of the log that set the members. */
-  readonly settings: Scan['settings'];
-  /** The newest record of the users in the log. */
-  readonly users: LoggedUsers | undefined;
 }
 
 export class NodeRuntime implements ReplicaHost {
@@ -168,13 +164,14 @@ export class NodeRuntime implements ReplicaHost {
   /** Undefined without `--moved`. */
   readonly arrival: Arrival | undefined;
   readonly loggedUsers: LoggedUsers | undefined;
+  readonly cachesIndex: number;
   readonly node: Node;
   readonly replica: Replica;
   readonly #listener: Listener;
   #stopping: Promise<void> | undefined;
   #reportFailure: (error: Error) => void = () => {};
 
-  constructor({ env, options, log, store, nonce, listener, settings, users }: RuntimeParts) {
+  constructor({ env, options, log, store, nonce, listener, settings, users, cachesIndex }: RuntimeParts) {
     this.env = env;
     this.options = options;
     this.log = log;
@@ -194,6 +191,7 @@ export class NodeRuntime implements ReplicaHost {
     this.moves = new Moves(this);
     this.links = new Links(this);
     this.loggedUsers = users;
+    this.cachesIndex = cachesIndex;
     this.node = new Node(this, this.listens, (error) => this.#fail(error));
     this.replica = this.node.replica;
     this.node.localAdmin.begin();

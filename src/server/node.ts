@@ -79,7 +79,7 @@ export class Node implements Application, Server {
     this.listens = listens;
     this.#onFailure = onFailure;
     this.replica = new Replica(host, this);
-    this.executor = new Executor(this.replica, this);
+    this.executor = new Executor(this.replica, this, host.cachesIndex);
     this.forwarder = this.executor.forwarder;
     this.rounds = this.executor.rounds;
     this.lease = this.executor.lease;

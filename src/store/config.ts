@@ -137,6 +137,11 @@ export function usersOfConfig(payload: Uint8Array): Uint8Array | undefined {
   return lastOf(payload, USERS_KEY);
 }
 
+/** Returns a view of the last `settings` value in a config entry's payload; undefined as in `membersOfConfig`. */
+export function settingsOfConfig(payload: Uint8Array): Uint8Array | undefined {
+  return lastOf(payload, SETTINGS_KEY);
+}
+
 /** Returns the last `version` in a config entry's payload; undefined as in `membersOfConfig`. */
 export function versionOfConfig(payload: Uint8Array): number | undefined {
   const value = lastOf(payload, VERSION_KEY);

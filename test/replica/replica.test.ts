@@ -38,6 +38,7 @@ class Member {
   readonly stopping = false;
   readonly arrival = undefined;
   readonly loggedUsers = undefined;
+  readonly cachesIndex = 0;
   readonly payloads: string[] = [];
   failure: Error | undefined;
 

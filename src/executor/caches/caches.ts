@@ -31,10 +31,18 @@ export class Caches {
   /** Of all caches, also of removed ones. */
   evictions = 0;
   readonly #store: Store;
+  readonly #declaredAt: number;
 
-  constructor(store: Store) {
+  /** `declaredAt`: the index of a declaration in the log that the node replays; 0: none. */
+  constructor(store: Store, declaredAt: number) {
+    this.#declaredAt = declaredAt;
     this.#store = store;
     this.refresh();
+  }
+
+  /** Whether the node has restarted, and has not replayed the declarations yet. */
+  get arePending(): boolean {
+    return this.#declaredAt > 0 && this.#store.applied < this.#declaredAt;
   }
 
   /** The settings may have changed. */

@@ -23,12 +23,13 @@ import type { Log } from '../../log/log.js';
 import { RecordOffset } from '../../log/record.js';
 import type { Founding } from '../../log/types.js';
 import type { Entry, Membership, MembershipAt, NodeId } from '../../raft/types.js';
-import { MEMBERS_KEY, membersOfConfig, usersOfConfig } from '../../store/config.js';
+import { MEMBERS_KEY, membersOfConfig, settingsOfConfig, usersOfConfig } from '../../store/config.js';
 import { EntryType, type Store } from '../../store/store.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
 import type { Hello, PeerMessage } from '../../transport/types.js';
 import type { ReplicaHost } from '../host.js';
 import type { PeerAddress } from '../options.js';
+import { parseSettings } from '../settings.js';
 import {
   describeMembers,
   findMember,
@@ -73,6 +74,11 @@ function usersOf({ bytes }: Entry): Uint8Array | undefined {
   return bytes[RecordOffset.type] === EntryType.config ? usersOfConfig(bytes.subarray(HEADER_BYTES)) : undefined;
 }
 
+function declaresCaches({ bytes }: Entry): boolean {
+  if (bytes[RecordOffset.type] !== EntryType.config) return false;
+  return Boolean(parseSettings(settingsOfConfig(bytes.subarray(HEADER_BYTES))).caches?.length);
+}
+
 /** Whether the record lists a node with this folder as a voter, an outgoing voter or a learner. */
 function lists(members: Members, { id, identity }: { readonly id: number; readonly identity: Uint8Array }): boolean {
   const member = findMember(members, id);
@@ -85,12 +91,15 @@ export interface Scan {
   readonly settings: readonly Setting[];
   /** The newest one that sets the users. */
   readonly users: { readonly index: number; readonly term: number; readonly value: Uint8Array } | undefined;
+  /** Index of the newest one that declares caches; 0: none. */
+  readonly cachesIndex: number;
 }
 
 /** Looks through the log. It yields to the event loop between steps. */
 export async function scanMembers(log: Log, timers: Timers): Promise<Scan> {
   const settings: Setting[] = [];
   let users: Scan['users'];
+  let cachesIndex = 0;
   for (let next = log.firstIndex(); next <= log.lastIndex(); ) {
     const entries = log.entries(next, log.lastIndex(), scanBytes);
     for (const entry of entries) {
@@ -98,11 +107,12 @@ export async function scanMembers(log: Log, timers: Timers): Promise<Scan> {
       if (members) settings.push({ index: entry.index, members });
       const value = usersOf(entry);
       if (value) users = { index: entry.index, term: entry.term, value: value.slice() };
+      if (declaresCaches(entry)) cachesIndex = entry.index;
     }
     next += entries.length;
     await new Promise<void>((resolve) => timers.defer(resolve));
   }
-  return { settings, users };
+  return { settings, users, cachesIndex };
 }
 
 /** The members as of the last applied entry, or of a loaded snapshot; undefined if the store is empty. */

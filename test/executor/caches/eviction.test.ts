@@ -111,6 +111,23 @@ describe('a full cache', () => {
       1,
     ));
 
+  it('evicts for a write that arrives before a restarted node has replayed the declaration', () =>
+    inCluster(
+      async (cluster) => {
+        const node = cluster.node(1);
+        await declare(cluster, 'c/');
+        await send(cluster.client(node), 2_500, sets('c/'));
+        cluster.crash(node, 'kill');
+        node.slowDisk(100, 100);
+        cluster.restart(node);
+        let reply: string | undefined;
+        for (; reply === undefined; await cluster.sleep(5))
+          reply = await cluster.client(node).ask(`SET c/large ${'v'.repeat(200_000)}`);
+        expect(reply).toBe('OK');
+      },
+      { nodes: 1, options: { memoryLimitBytes: 2 * MIB, snapshotLogBytes: 64 * MIB } },
+    ));
+
   it('computes no evictions while its leader hands over, and can append none', () =>
     withCache(2, async ({ cluster, client }) => {
       const successor = ((await cluster.leader()).id % 3) + 1;
