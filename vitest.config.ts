@@ -27,7 +27,7 @@ const first = [
   ...named('store', 'changes', 'rounds', 'wasm-commands', 'wasm-release'),
   // Nodes, in the simulation.
   ...named(node, 'replica', 'founding', 'members', 'memory-limit', 'reads', 'restart', 'snapshots', 'expiry', 'file'),
-  ...named(node, 'logins', 'permissions', 'tls', 'sentinel', 'lua', 'messages', 'scripts'),
+  ...named(node, 'logins', 'permissions', 'tls', 'sentinel', 'lua', 'messages', 'packed', 'scripts'),
   ...named('redis', 'commands', 'transactions', 'runs'),
   ...named('commands/collections', 'commands', 'streams'),
   ...named('protocol', 'cluster', 'sniff'),

@@ -1,4 +1,4 @@
-/** Replies on their way between threads, where objects lose their classes. */
+/** Replies on their way between threads and members, where objects lose their classes. */
 import {
   Elements,
   Failure,
@@ -12,17 +12,15 @@ import {
   Ready,
   ReadyLine,
   type Reply,
-  ScriptFailure,
   Several,
   Status,
   Typed,
 } from './reply.js';
 
-/** A class comes before the one that it extends. */
+/** A class comes before the one that it extends. The positions are a format: batches and rounds hold them. */
 const classes = [
   Elements,
   FailureAfterEffects,
-  ScriptFailure,
   Failure,
   NestedFields,
   Fields,

@@ -11,7 +11,7 @@ export { Failure };
 /** An error whose text a script has chosen. Only the line protocol tells it from other errors. */
 export class ScriptFailure extends Failure {}
 /** The error of a script whose earlier writes and messages stay. */
-export class FailureAfterEffects extends ScriptFailure {}
+export class FailureAfterEffects extends Failure {}
 /** A short text that is no data: `+OK`. */
 export class Status {
   readonly text: string;

@@ -9,7 +9,15 @@ import { type CursorList, Cursors } from '../../commands/listing/cursors.js';
 import { encodeInChunks } from '../../commands/replies/chunks.js';
 import { type Encoding, lineReply } from '../../commands/replies/line-reply.js';
 import { type Crossing, type Packed, pack, unpack } from '../../commands/replies/packed.js';
-import { Failure, LongReply, Ready, ReadyLine, type Reply, shortReplyBytes } from '../../commands/replies/reply.js';
+import {
+  Failure,
+  LongReply,
+  Ready,
+  ReadyLine,
+  type Reply,
+  ScriptFailure,
+  shortReplyBytes,
+} from '../../commands/replies/reply.js';
 import { problemOf } from '../../commands/scripts/run.js';
 import type { ThreadContext, ThreadTask } from '../../env/env.js';
 import { Budget } from '../../lua/budget.js';
@@ -53,7 +61,8 @@ const maxDepth = 20_000;
 const depthPerMb = 1_000;
 
 function encoded(reply: Reply, { protocol, version, isRaw }: Encoding, hasOnlyRead: boolean): Reply {
-  if (reply instanceof Failure) return reply;
+  // Packing makes a plain Failure of a script's, so its line is made here.
+  if (reply instanceof Failure && !(protocol === 'line' && reply instanceof ScriptFailure)) return reply;
   if (protocol === 'line') return new ReadyLine(lineReply(reply, isRaw, hasOnlyRead));
   const bytes = encodeInChunks(reply, version === 3);
   if (bytes instanceof LongReply) return bytes;

@@ -1,0 +1,13 @@
+/** Packed replies travel between members of different releases, and are in their logs. */
+import { expect, it } from 'vitest';
+import { pack, unpack } from '../../src/commands/replies/packed.js';
+import { Failure, ScriptFailure } from '../../src/commands/replies/reply.js';
+
+it('keeps the numbers that released programs give to the kinds of replies', () => {
+  const released =
+    'Elements FailureAfterEffects Failure NestedFields Fields Prose Push Ready ReadyLine Several Status Typed Pairs'.split(
+      ' ',
+    );
+  expect(released.map((_, kind) => unpack({ kind, fields: [] })!.constructor.name)).toEqual(released);
+  expect(pack(new ScriptFailure('no'))).toEqual(pack(new Failure('no')));
+});
