@@ -40,7 +40,7 @@ export interface Request {
   readonly watched?: Watched | undefined;
   /** To the server calls of its earlier runs. */
   readonly answers?: Answers | undefined;
-  /** Of its client. It has no effects if its reply cannot be sent, because a pop would lose its elements. */
+  /** The client's encoding. A request whose reply is too long for it is undone, so that a pop loses nothing. */
   readonly encoding?: Encoding | undefined;
 }
 

@@ -4,10 +4,21 @@ import { pack, unpack } from '../../src/commands/replies/packed.js';
 import { Failure, ScriptFailure } from '../../src/commands/replies/reply.js';
 
 it('keeps the numbers that released programs give to the kinds of replies', () => {
-  const released =
-    'Elements FailureAfterEffects Failure NestedFields Fields Prose Push Ready ReadyLine Several Status Typed Pairs'.split(
-      ' ',
-    );
+  const released = [
+    'Elements',
+    'FailureAfterEffects',
+    'Failure',
+    'NestedFields',
+    'Fields',
+    'Prose',
+    'Push',
+    'Ready',
+    'ReadyLine',
+    'Several',
+    'Status',
+    'Typed',
+    'Pairs',
+  ];
   expect(released.map((_, kind) => unpack({ kind, fields: [] })!.constructor.name)).toEqual(released);
   expect(pack(new ScriptFailure('no'))).toEqual(pack(new Failure('no')));
 });

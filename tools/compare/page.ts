@@ -13,7 +13,7 @@ import {
   type Summary,
   summaryOf,
 } from './results.js';
-import { figure, figuresOf, measuredScenarios, notesOf, speedText, versionsText } from './text.js';
+import { figure, figuresOf, measuredScenarios, methodText, notesOf, speedText, versionsText } from './text.js';
 
 /** Colours that differ in brightness too, on light and on dark. */
 const colours: Readonly<Record<ServiceName, readonly [light: string, dark: string]>> = {
@@ -59,8 +59,8 @@ function colourVariables(scheme: 0 | 1): string {
 }
 
 export function htmlPage(report: Report): string {
-  const { machine, rounds, seconds } = report;
-  const about = `${machineLine(machine)}; ${versionsText(report)}; ${rounds} measurement${rounds === 1 ? '' : 's'} of ${seconds} s for each figure`;
+  const { machine } = report;
+  const about = `${machineLine(machine)}; ${versionsText(report)}; ${methodText(report)} for each figure`;
   const notes = notesOf(report).map((note) => `<li>${escapeHtml(note)}</li>`);
   return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width">

@@ -100,11 +100,14 @@ export function intoPage(page: string, text: string): string {
   return `${page.slice(0, start + marks[0].length)}\n${text}${page.slice(end)}`;
 }
 
+export const methodText = ({ rounds, seconds }: Report): string =>
+  `${rounds} measurement${rounds === 1 ? '' : 's'} of ${seconds} s`;
+
 export function markdown(report: Report): string {
-  const { machine, rounds, seconds } = report;
+  const { machine } = report;
   const notes = notesOf(report);
   return [
-    `${machineLine(machine)}; ${versionsText(report)}. Each figure comes from ${rounds} measurement${rounds === 1 ? '' : 's'} of ${seconds} s.\n`,
+    `${machineLine(machine)}; ${versionsText(report)}. Each figure comes from ${methodText(report)}.\n`,
     ...report.sections.map((section) => `\n## ${section.title}\n\n${markdownTable(section)}`),
     ...measuredScenarios(report).map(({ title, tables }) => `\n## ${title}\n\n${tables.map(markdownOf).join('\n')}`),
     notes.length > 0 ? `\n${notes.map((note) => `- ${escapeCell(note)}\n`).join('')}` : '',

@@ -290,7 +290,7 @@ const afterRemoval =
     try {
       return decode(answer);
     } catch (error) {
-      const message = `${(error as Error).message}; the element was ${outcome}, and the cause of this error has its bytes`;
+      const message = `${(error as Error).message}; the element was ${outcome}, and this error's cause has its bytes`;
       throw new DistributedError('bad-value', message, { definite: false, cause: [answer].flat()[0] });
     }
   };

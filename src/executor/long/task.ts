@@ -61,7 +61,7 @@ const maxDepth = 20_000;
 const depthPerMb = 1_000;
 
 function encoded(reply: Reply, { protocol, version, isRaw }: Encoding, hasOnlyRead: boolean): Reply {
-  // Packing makes a plain Failure of a script's, so its line is made here.
+  // `pack` turns a ScriptFailure into a plain Failure, so its line is encoded first.
   if (reply instanceof Failure && !(protocol === 'line' && reply instanceof ScriptFailure)) return reply;
   if (protocol === 'line') return new ReadyLine(lineReply(reply, isRaw, hasOnlyRead));
   const bytes = encodeInChunks(reply, version === 3);
