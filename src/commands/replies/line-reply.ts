@@ -77,24 +77,30 @@ function topLevel(reply: Reply, string: Quote): string {
   return json(reply, string);
 }
 
-function json(reply: Reply, string: Quote): string {
+function json(reply: Reply, string: Quote, isInName = false): string {
   if (typeof reply === 'string') return string(reply);
   if (reply === null || typeof reply !== 'object') return String(reply);
   if (reply instanceof Failure) return `{"error":${string(failureLine(reply))}}`;
   if (reply instanceof Status || reply instanceof Prose) return string(reply.text);
-  if (reply instanceof Typed) return json(reply.plain, string);
-  if (reply instanceof Ready) return json(readyValue(reply), string);
-  if (reply instanceof Pairs) return json(reply.entries, string);
-  if (reply instanceof Fields)
-    return `{${reply.entries.map(([name, value]) => `${nameOf(name, string)}:${json(value, string)}`).join(',')}}`;
-  if (reply instanceof Several) return json(reply.replies, string);
+  if (reply instanceof Typed) return json(reply.plain, string, isInName);
+  if (reply instanceof Ready) return json(readyValue(reply), string, isInName);
+  if (reply instanceof Pairs) return json(reply.entries, string, isInName);
+  if (reply instanceof Fields) {
+    const fields = reply.entries.map(
+      ([name, value]) => `${nameOf(name, string, isInName)}:${json(value, string, isInName)}`,
+    );
+    return `{${fields.join(',')}}`;
+  }
+  if (reply instanceof Several) return json(reply.replies, string, isInName);
   const values = reply instanceof Elements || reply instanceof Push ? reply.values : reply;
-  return `[${values.map((value) => json(value, string)).join(',')}]`;
+  return `[${values.map((value) => json(value, string, isInName)).join(',')}]`;
 }
 
 /** JSON has only strings as names, while a script may return a map with others. */
-function nameOf(name: Reply, string: Quote): string {
-  const text = json(name, string);
+function nameOf(name: Reply, string: Quote, isInName: boolean): string {
+  const text = json(name, string, true);
+  // Quoting a list or map again at each level would double its escapes each time.
+  if (isInName && /^[[{]/.test(text)) return text;
   return text.startsWith('"') ? text : string(text);
 }
 

@@ -89,6 +89,13 @@ it.each([
   ]);
 });
 
+it('does not double a line with each map that a script nests in the name of another', async () => {
+  const nested = (depth: number) => `EVAL "local m = 1 for _ = 1, ${depth} do m = {map={[m]=1}} end return m" 0`;
+  const [shallow, deep] = await send(1, nested(2), nested(20));
+  expect(JSON.parse(shallow!)).toEqual({ '{"1":1}': 1 });
+  expect(deep!.length).toBeLessThan(1_000);
+});
+
 it('follows REPLIES', async () => {
   const replies = await send(1, 'ECHO "\\t"', 'REPLIES RAW', 'EVAL "return {{ARGV[1]}}" 0 "\\t\\n"');
   expect(replies).toEqual(['"\\t"', 'OK', '[["\t\\n"]]']);
