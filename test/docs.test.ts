@@ -7,7 +7,7 @@ import { filesUnder, read, root } from './support/sources.js';
 import { transcript } from './support/transcript.js';
 
 describe('the reader', () => {
-  const pages = ['README.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', ...filesUnder('docs', '.md')];
+  const pages = ['README.md', 'ARCHITECTURE.md', 'CHANGELOG.md', 'CONTRIBUTING.md', ...filesUnder('docs', '.md')];
 
   it('finds every file that a page names', () => {
     const named = pages.flatMap((page) =>

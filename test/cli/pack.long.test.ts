@@ -105,7 +105,7 @@ async function makeTarball(): Promise<string> {
   expect(
     paths.filter(
       (path) =>
-        !/^(dist\/|docs\/|deploy\/(helm|monitoring)\/|deploy\/haproxy\.cfg$|(ARCHITECTURE|CONTRIBUTING)\.md$|build\/release\.wasm$|scripts\/(distributed|node-version)\.mjs$|README\.md$|LICENSE$|package\.json$)/.test(
+        !/^(dist\/|docs\/|deploy\/(helm|monitoring)\/|deploy\/haproxy\.cfg$|(ARCHITECTURE|CHANGELOG|CONTRIBUTING)\.md$|build\/release\.wasm$|scripts\/(distributed|node-version)\.mjs$|README\.md$|LICENSE$|package\.json$)/.test(
           path,
         ),
     ),
@@ -118,7 +118,7 @@ function brokenLinks(installed: string): string[] {
   const docs = readdirSync(join(installed, 'docs'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.md'))
     .map((name) => join('docs', name));
-  return ['README.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', ...docs].flatMap((page) =>
+  return ['README.md', 'ARCHITECTURE.md', 'CHANGELOG.md', 'CONTRIBUTING.md', ...docs].flatMap((page) =>
     [...readFileSync(join(installed, page), 'utf8').matchAll(/\]\(([^)#:]+)(?:#[^)]*)?\)/g)]
       .map(([, path]) => join(dirname(page), path!))
       .filter((path) => !existsSync(join(installed, path))),
