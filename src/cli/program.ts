@@ -5,7 +5,6 @@
  * The flags of a node and of `up` can also be set by environment variables. An error is one line on standard error. The
  * exit code is 2 for wrong usage, else 1.
  */
-import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Command, CommanderError, InvalidArgumentError } from 'commander';
@@ -16,6 +15,7 @@ import { type Address, formatAddress, isLoopback, isWildcard, withoutLogin } fro
 import { connectionLimit } from '../env/descriptors.js';
 import { memoryOfProcess } from '../env/memory.js';
 import type { ClusterRequest } from '../protocol/cluster.js';
+import { RELEASE } from '../protocol/release.js';
 import { launchOptionTable, nodeOptionTable, optionTable } from '../replica/option-table.js';
 import { addressConflict, defaultNodeOptions, type LogLevel } from '../replica/options.js';
 import { addCache } from './admin/cache-commands.js';
@@ -95,11 +95,6 @@ export async function run(argv: readonly string[]): Promise<number> {
   }
 }
 
-function version(): string {
-  const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'));
-  return String(version);
-}
-
 /** Shortens the error messages of commander, and hides a password in the value that they repeat. */
 function shortenError(text: string): string {
   return text
@@ -113,7 +108,7 @@ function makeProgram(finish: (code: number) => void): Command {
   program
     .description('A strongly consistent, transactional key-value store. Without a command, it starts a node.')
     .usage('[options]  or  distributed COMMAND …')
-    .version(version())
+    .version(RELEASE)
     .enablePositionalOptions()
     .exitOverride()
     .configureOutput({

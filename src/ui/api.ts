@@ -35,6 +35,8 @@ export interface MemberStatus {
   readonly keys: number;
   /** Equal on members with equal `applied`. */
   readonly stateHash: string;
+  /** The version of the member's program. */
+  readonly release: string;
 }
 
 export type ProcessState = 'running' | 'frozen' | 'killed';

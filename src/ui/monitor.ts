@@ -6,6 +6,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress, parseAddress } from '../client/address.js';
+import { releaseOf } from '../protocol/release.js';
 import { shortagesOf } from '../protocol/shortage.js';
 import type { NodeStatus } from '../server/clients/status.js';
 import type { Cluster, Election, Member, NodeSample, ProcessState, Sample, ServerEvent } from './api.js';
@@ -126,7 +127,8 @@ export class Monitor {
       const probe = this.#probes.get(address)!;
       if (!found) return { ...member, problem: probe.status ? 'Another node has this address.' : probe.error.message };
       const { role, term, leader, applied, keys, stateHash } = found.status;
-      return { ...member, status: { role, term, leader, applied, lag: highest - applied, keys, stateHash } };
+      const release = releaseOf(found.status);
+      return { ...member, status: { role, term, leader, applied, lag: highest - applied, keys, stateHash, release } };
     });
     const leader = leaderOf(answering)?.status.id ?? null;
     if (answering.length === 0) return { members, leader, problem: this.#whyNone().message };

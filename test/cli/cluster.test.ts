@@ -77,6 +77,17 @@ describe('distributed cluster', () => {
     });
   });
 
+  it('status shows the release of each member that answers, and says when they differ', async () => {
+    const all = await cluster(['voter', 'voter', 'voter'], 1);
+    for (const [i, own] of [{ release: '0.6.0' }, { version: { newest: 10 } }].entries()) {
+      const { script } = all[i]!;
+      all[i]!.script = (line) => (line === 'STATUS' ? JSON.stringify({ id: i + 1, ...own }) : script(line));
+    }
+    all[2]!.kill();
+    const { out } = await show(all, { request: 'status' });
+    expect(out).toMatch(/yes +0\.6\.0\n.*voter +0\.5\n.*voter\n\nthe members run different releases/);
+  });
+
   it('add tells the new node to ask the voters, not removed or invited nodes', async () => {
     const all = await cluster(['voter', 'removed', 'voter', 'invited'], 3);
     const { out } = await show(all, { request: 'add', id: 5, address: '127.0.0.1:8085' });

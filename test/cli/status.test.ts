@@ -19,6 +19,7 @@ const status = (id: number, stateHash = '00000000000000aa', applied = 42, leader
     keys: 17,
     stateHash,
     store: 'wasm',
+    release: '0.6.0',
     memory: { logical: 1_000, limit: 2_147_483_648, used: 1_572_864 },
   });
 
@@ -57,9 +58,9 @@ describe('distributed status', () => {
     const { code, out, told } = await show([members[0]!]);
     const width = Math.max(...members.map((node) => node.address.length));
     expect(out.split('\n')).toEqual([
-      `id  ${'address'.padEnd(width)}  role         term  leader  commit  applied  keys  state hash        store               data   memory`,
-      ` 1  ${members[0]!.address.padEnd(width)}  leader          3       1      42       42    17  00000000000000aa  wasm   1000 B of 2.0 GiB  1.5 MiB`,
-      ` 2  ${members[1]!.address.padEnd(width)}  follower        3       1      42       42    17  00000000000000aa  wasm   1000 B of 2.0 GiB  1.5 MiB`,
+      `id  ${'address'.padEnd(width)}  role         term  leader  commit  applied  keys  state hash        store               data   memory  release`,
+      ` 1  ${members[0]!.address.padEnd(width)}  leader          3       1      42       42    17  00000000000000aa  wasm   1000 B of 2.0 GiB  1.5 MiB  0.6.0`,
+      ` 2  ${members[1]!.address.padEnd(width)}  follower        3       1      42       42    17  00000000000000aa  wasm   1000 B of 2.0 GiB  1.5 MiB  0.6.0`,
       ` 3  ${members[2]!.address.padEnd(width)}  unreachable`,
       '',
     ]);
@@ -85,6 +86,12 @@ describe('distributed status', () => {
   ])('warns of a shortage, once for the cluster: %j', async (fields, warning) => {
     const members = await cluster(fields.map((own, i) => JSON.stringify({ ...JSON.parse(status(i + 1)), ...own })));
     expect(await show(members)).toMatchObject({ code: 0, told: [expect.stringMatching(warning)] });
+  });
+
+  it('says when members run different releases', async () => {
+    const members = await cluster([status(1), status(2).replace('"release":"0.6.0"', '"version":{"newest":8}')]);
+    const told = [expect.stringContaining('different releases (node 1: 0.6.0, node 2: 0.4)')];
+    expect(await show(members)).toMatchObject({ code: 0, told });
   });
 
   it('prints all answers as JSON', async () => {

@@ -279,7 +279,7 @@ describe('distributed cluster', () => {
     });
     expect(listed).toMatchObject({ code: 0, stderr: '' });
     expect(listed.stdout).toMatch(new RegExp(`^ ${gone.id}  ${gone.address}  removed$`, 'm'));
-    expect(listed.stdout).toMatch(new RegExp(`^ ${leading.id}  ${leading.address}  voter    yes$`, 'm'));
+    expect(listed.stdout).toMatch(new RegExp(`^ ${leading.id}  ${leading.address}  voter    yes +[0-9.]+$`, 'm'));
     const added = await cluster(rest[1]!, 'add', `${gone.id}`, gone.address);
     expect(added.code).toBe(0);
     expect(added.stdout).toMatch(new RegExp(`/main\\.js --id ${gone.id} --port ${gone.port} .*--join `));

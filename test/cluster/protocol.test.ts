@@ -89,6 +89,7 @@ it('STATUS, MEMBERS and HELP are one line of JSON, from every node', async () =>
       cluster: expect.stringMatching(/^[0-9a-f]{32}$/),
       lastIndex: expect.any(Number),
       dataVersion: expect.any(Number),
+      release: expect.stringMatching(/^\d+\.\d+\.\d+$/),
     });
     const names = (JSON.parse(help!) as string[]).map((line) => line.split(' ')[0]);
     expect(names).toEqual(expect.arrayContaining(commands.map((command) => command.name)));

@@ -3,10 +3,12 @@ import { type Address, formatAddress, isLoopback, parseAddress } from '../../cli
 import { askCluster } from '../../client/cluster.js';
 import { tlsFor } from '../../client/tls.js';
 import { type ClusterRequest, type ClusterStatus, type Fields, readStatus } from '../../protocol/cluster.js';
+import { mixedReleases, releaseOf } from '../../protocol/release.js';
 import { flagsToListenAt } from '../../replica/options.js';
 import { asCalled } from '../call.js';
 import { printable, table, tell } from '../report.js';
 import { inUnits } from '../values.js';
+import { reportOf } from './status.js';
 
 /** How long to retry while the cluster cannot answer, for example during an election. */
 const patienceMs = 10_000;
@@ -19,7 +21,7 @@ export async function runCluster(
 ): Promise<number> {
   try {
     if (request.request === 'status') {
-      const status = await leadersStatus(addresses);
+      const status = await withReleases(await leadersStatus(addresses), addresses[0]!);
       process.stdout.write(json ? `${JSON.stringify(status)}\n` : describeStatus(status));
       return status.leader === null ? 1 : 0;
     }
@@ -42,6 +44,17 @@ async function leadersStatus(addresses: readonly Address[]): Promise<ClusterStat
   if (informed.leader === informed.id || !leader) return informed;
   return statusAt(parseAddress(leader.address)).catch(() => informed);
 }
+
+/** Asks each member for its release; null: it does not answer, or takes no part. */
+async function withReleases(cluster: ClusterStatus, via: Address) {
+  const members = cluster.members.map(async (member) => {
+    const takesPart = member.kind !== 'invited' && member.kind !== 'removed';
+    const report = takesPart ? await reportOf({ ...member, voter: member.kind !== 'learner' }, via) : undefined;
+    return { ...member, release: report?.status?.id === member.id ? releaseOf(report.status) : null };
+  });
+  return { ...cluster, members: await Promise.all(members) };
+}
+type StatusWithReleases = Awaited<ReturnType<typeof withReleases>>;
 
 const statusAt = (address: Address): Promise<ClusterStatus> =>
   askCluster([address], { request: 'status' }, 0).then(readStatus);
@@ -117,14 +130,22 @@ function describeEnabling(refused: readonly string[]): string {
   ].join('\n');
 }
 
-const headings = ['id', 'address', 'kind', 'leader'];
+const headings = ['id', 'address', 'kind', 'leader', 'release'];
 
-function describeStatus({ id, members, leader, version, newestVersion }: ClusterStatus): string {
+function describeStatus({ id, members, leader, version, newestVersion }: StatusWithReleases): string {
   const rows = [
     headings,
-    ...members.map(({ id, address, kind }) => [`${id}`, address, kind, id === leader ? 'yes' : '']),
+    ...members.map(({ id, address, kind, release }) => [
+      `${id}`,
+      address,
+      kind,
+      id === leader ? 'yes' : '',
+      release ?? '',
+    ]),
   ];
   const waiting = newestVersion > version ? `, ${newestVersion} once the programs of all members know it` : '';
   const alone = leader === null ? `no leader: these are the members as node ${id} knows them\n` : '';
-  return `${table(rows, (heading) => heading !== 'id')}\n${alone}version ${version} is in force${waiting}\n`;
+  const mixed = mixedReleases(members.flatMap(({ id, release }) => (release === null ? [] : { id, release })));
+  const notes = `${alone}${mixed ? `${mixed}\n` : ''}version ${version} is in force${waiting}`;
+  return `${table(rows, (heading) => heading !== 'id')}\n${notes}\n`;
 }

@@ -10,6 +10,7 @@ import type { Failure } from '../../client/core/greeting.js';
 import { parseError } from '../../client/error-reply.js';
 import { loginFor, loginMs } from '../../client/login.js';
 import { encodeRequest } from '../../protocol/cluster.js';
+import { mixedReleases, releaseOf } from '../../protocol/release.js';
 import { formatBytes, shortagesOf } from '../../protocol/shortage.js';
 import type { MemberHere, NodeStatus } from '../../server/clients/status.js';
 import { noteCluster } from '../call.js';
@@ -47,8 +48,10 @@ export async function runStatus(
   out(json ? `${JSON.stringify({ members: reports })}\n` : table(rows, (heading) => textColumns.has(heading)));
   for (const { id, reason } of reports) if (reason) tell(`node ${id} does not answer: ${reason}`);
   noteCluster([formatAddress(via)]);
-  const shortages = shortagesOf(reports.flatMap(({ status }) => status ?? [])).map(({ text }) => text);
-  for (const text of [...oldLeaders(reports), ...shortages, ...tooSmall(reports)]) tell(text);
+  const statuses = reports.flatMap(({ status }) => status ?? []);
+  const shortages = shortagesOf(statuses).map(({ text }) => text);
+  for (const text of [...oldLeaders(reports), ...shortages, ...tooSmall(reports), mixedReleases(statuses)])
+    if (text) tell(text);
   const faults = [findDivergence(reports), lackOfLeader(reports)].filter((fault) => fault !== undefined);
   for (const fault of faults) tell(fault);
   return faults.length === 0 ? 0 : 1;
@@ -78,7 +81,7 @@ async function findMembers(
 }
 
 /** A member that does not know the user, or is not known by its certificate, is asked through the node `via`. */
-async function reportOf({ id, address, voter }: MemberHere, via: Address): Promise<MemberReport> {
+export async function reportOf({ id, address, voter }: MemberHere, via: Address): Promise<MemberReport> {
   try {
     const status = (await ask(parseAddress(address), 'STATUS')) as NodeStatus;
     return { id, address, voter, reachable: true, status };
@@ -129,15 +132,17 @@ const headings = [
   'store',
   'data',
   'memory',
+  'release',
 ];
 /** Columns with text. All others have numbers and are aligned to the right. */
-const textColumns = new Set(['address', 'role', 'state hash', 'store']);
+const textColumns = new Set(['address', 'role', 'state hash', 'store', 'release']);
 
 function cells({ id, address, status }: MemberReport): string[] {
   if (!status) return [String(id), address, 'unreachable'];
   const { role, term, leader, commit, applied, keys, stateHash, store, memory } = status;
   const numbers = [term, leader ?? '-', commit, applied, keys].map(String);
-  return [String(id), address, role, ...numbers, stateHash, store, dataOf(memory), formatBytes(memory.used)];
+  const sizes = [dataOf(memory), formatBytes(memory.used)];
+  return [String(id), address, role, ...numbers, stateHash, store, ...sizes, releaseOf(status)];
 }
 
 /**

@@ -3,6 +3,7 @@
 import { dateText } from '../../env/date-text.js';
 import { toHex } from '../../log/bytes.js';
 import { commands } from '../../protocol/commands.js';
+import { RELEASE } from '../../protocol/release.js';
 import { isOutgoing, isVoter, takesPart } from '../../replica/membership/members.js';
 import { readMetrics } from '../../replica/metrics/table.js';
 import type { Node } from '../node.js';
@@ -94,5 +95,6 @@ function status(node: Node) {
     /** By these two, a client tells a late reply from a lost one. */
     longRequests: node.executor.longRequests.count,
     reservedMs: node.executor.reservations.ageMs ?? null,
+    release: RELEASE,
   };
 }

@@ -85,6 +85,7 @@ function MemberRow({ member, cluster }: { readonly member: Member; readonly clus
               {status.stateHash.slice(0, 8)}
             </code>
           </Figure>
+          <Figure label="Release">{status.release}</Figure>
         </dl>
       ) : (
         <p class="silence">{silence[process ?? 'running']}</p>

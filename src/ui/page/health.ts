@@ -67,6 +67,11 @@ export function healthOf({ connection, cluster }: Live): Health {
     const detail = say(`${present} of ${voters.length} voters are a majority, so the cluster serves.`);
     return { tone: 'warn', word: 'Degraded', headline, detail };
   }
+  const releases = new Set(cluster.members.map(({ status }) => status?.release));
+  if (releases.size > 1) {
+    const detail = `The members run different releases: ${[...releases].join(', ')}. Upgrade the older ones.`;
+    return { tone: 'warn', word: 'Upgrading', headline, detail };
+  }
   const spare = present - majority;
   const margin = spare === 0 ? 'needs every voter' : `survives the loss of ${counted(spare, 'node')}`;
   return { tone: 'good', word: 'Healthy', headline, detail: `Every member answers. The cluster ${margin}.` };

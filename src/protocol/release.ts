@@ -1,0 +1,29 @@
+/** The version of the program, called its release to tell it from the data version. */
+
+/** As in package.json, which a bundled node cannot read. */
+export const RELEASE = '0.6.0';
+
+/** Releases up to 0.5 do not report their name. These are the highest data versions of the earlier ones. */
+const unnamed = [
+  ['0.1', 1],
+  ['0.2', 5],
+  ['0.3', 6],
+  ['0.4', 8],
+] as const;
+
+interface Reported {
+  readonly id: number;
+  readonly release?: string;
+  readonly version?: { readonly newest: number };
+}
+
+/** The release of the node that has sent this STATUS. */
+export const releaseOf = ({ release, version }: Reported): string =>
+  release ?? unnamed.find(([, highest]) => (version?.newest ?? 1) <= highest)?.[0] ?? '0.5';
+
+/** A sentence for operators, if these members run more than one release. */
+export function mixedReleases(members: readonly Reported[]): string | undefined {
+  if (new Set(members.map(releaseOf)).size <= 1) return undefined;
+  const each = members.map((member) => `node ${member.id}: ${releaseOf(member)}`);
+  return `the members run different releases (${each.join(', ')}); upgrade the older ones, one at a time`;
+}
