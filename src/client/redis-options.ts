@@ -21,9 +21,22 @@ export interface IoredisClientOptions extends RedisClientOptions {
 }
 
 const optionNames = ['tls', 'user', 'password', 'token', 'masterName', 'database'];
-/** Allows for two runs of the longest script, with the default `--script-timeout`. */
-const commandTimeoutMs = 130_000;
 const reconnectMs = (): number => 100;
+
+/**
+ * ioredis 5 never settles a command that has lost its connection and is not resent. A `commandTimeout` would, but it
+ * also abandons a waiting BLPOP, whose element is then lost. ioredis calls this function on its options, and
+ * then rejects all commands if `maxRetriesPerRequest` is 0. Version 6, which has the option `protocol`, needs no help.
+ */
+function rejectUnanswered(this: unknown, attempt: number): number {
+  const options = this as { maxRetriesPerRequest: unknown } | undefined;
+  if (attempt === 1 && options && !('protocol' in options)) {
+    const configured = options.maxRetriesPerRequest;
+    options.maxRetriesPerRequest = 0;
+    void Promise.resolve().then(() => (options.maxRetriesPerRequest = configured));
+  }
+  return Math.min(25 * 2 ** attempt, 2_000);
+}
 
 /** The options for `new Redis(…)` of ioredis, or for the `connection` of BullMQ. `addresses`: as for `connect`. */
 export function ioredisOptions(addresses?: Addresses, options: IoredisClientOptions = {}) {
@@ -38,7 +51,7 @@ export function ioredisOptions(addresses?: Addresses, options: IoredisClientOpti
     failoverDetector: true,
     sentinelCommandTimeout: 1_000,
     ...(queue && { retryStrategy: reconnectMs, sentinelRetryStrategy: reconnectMs, maxRetriesPerRequest: null }),
-    ...(!queue && { autoResendUnfulfilledCommands: false, commandTimeout: commandTimeoutMs }),
+    ...(!queue && { autoResendUnfulfilledCommands: false, retryStrategy: rejectUnanswered }),
     ...(tls && { tls, sentinelTLS: tls, enableTLSForSentinelMode: true }),
     ...(login && { ...login, sentinelUsername: login.username, sentinelPassword: login.password }),
   };

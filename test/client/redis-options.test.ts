@@ -26,12 +26,20 @@ it('gives addresses, name, TLS and log-in to the connections with sentinels and 
   });
 });
 
-it("gives a queue's commands no time-out, and lets ioredis send them again", () => {
-  const { commandTimeout, autoResendUnfulfilledCommands, maxRetriesPerRequest } = ioredisOptions('a:1', {
-    queue: true,
-  });
-  expect([commandTimeout, autoResendUnfulfilledCommands, maxRetriesPerRequest]).toEqual([undefined, undefined, null]);
-  expect(ioredisOptions('a:1')).toMatchObject({ commandTimeout: 130_000, autoResendUnfulfilledCommands: false });
+it("sets no time-out, which would abandon a BLPOP, and lets ioredis resend only a queue's commands", () => {
+  const [plain, queue] = [ioredisOptions('a:1'), ioredisOptions('a:1', { queue: true })];
+  for (const options of [plain, queue]) expect(options).not.toHaveProperty('commandTimeout');
+  expect([queue.autoResendUnfulfilledCommands, queue.maxRetriesPerRequest]).toEqual([undefined, null]);
+  expect(plain.autoResendUnfulfilledCommands).toBe(false);
+});
+
+it("makes ioredis 5 reject commands at the first attempt only, and keeps the program's own limit", async () => {
+  const options = { ...ioredisOptions('a:1'), maxRetriesPerRequest: 7 };
+  options.retryStrategy!(1);
+  expect(options.maxRetriesPerRequest).toBe(0);
+  await Promise.resolve();
+  options.retryStrategy!(2);
+  expect(options.maxRetriesPerRequest).toBe(7);
 });
 
 it('reads the environment only without addresses', () => {

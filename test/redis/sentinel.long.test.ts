@@ -56,7 +56,8 @@ describe('one node', () => {
     const failed = expect.not.stringMatching(/^resent$/);
     expect(JSON.parse(stdout)).toEqual({
       'ioredis redis': [...refused, 'Command aborted due to connection close'],
-      'ioredis-5 redis': [...refused, 'Command timed out'],
+      'ioredis-5 redis': [...refused, expect.stringContaining('max retries per request')],
+      'ioredis-5 one': [...refused, failed],
       'ioredis cluster': [...resent, failed],
       'redis sentinel': [...refused, failed],
       'redis redisCluster': [...refused, failed],

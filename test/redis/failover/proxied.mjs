@@ -11,7 +11,7 @@ const url = `redis://127.0.0.1:${process.argv[2]}`;
 const ignore = () => {};
 const clients = {
   'ioredis, bare': new Redis(url).on('error', ignore),
-  ioredis: new Redis(url, { autoResendUnfulfilledCommands: false, commandTimeout: 130_000 }).on('error', ignore),
+  ioredis: new Redis(url, { autoResendUnfulfilledCommands: false }).on('error', ignore),
   'node-redis': await createClient({ url }).on('error', ignore).connect(),
 };
 const heard = new Set();

@@ -38,7 +38,7 @@ async function outcomes(version, name) {
 }
 
 const titles = [
-  ...['ioredis redis', 'ioredis-5 redis', 'ioredis cluster', 'redis sentinel', 'redis redisCluster'],
+  ...['ioredis redis', 'ioredis-5 redis', 'ioredis-5 one', 'ioredis cluster', 'redis sentinel', 'redis redisCluster'],
   ...['@valkey/valkey-glide glide', '@valkey/valkey-glide glideOne'],
 ];
 const results = {};

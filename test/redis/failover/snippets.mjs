@@ -54,9 +54,7 @@ async function library(name) {
   const loaded = await import(name === 'distributed/client' ? new URL('dist/client/client.js', root) : name);
   // GLIDE would log to standard output, which is for the answers of the programs.
   if (name === '@valkey/valkey-glide') loaded.Logger.init('off');
-  if (name !== 'distributed/client') return loaded;
-  const shortened = (options) => ({ ...options, ...(options.commandTimeout && { commandTimeout: 10_000 }) });
-  return { ...loaded, ioredisOptions: (...args) => shortened(loaded.ioredisOptions(...args)) };
+  return loaded;
 }
 
 const AsyncFunction = (async () => {}).constructor;
