@@ -2,6 +2,7 @@
  * The settings with which ioredis and node-redis leave a killed or frozen leader. Both ask the nodes as sentinels.
  * docs/redis.md gives the reason for each setting. This file imports neither package.
  */
+import type { checkServerIdentity } from 'node:tls';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import { checkNames, wrong } from './db/arguments.js';
 import { type Addresses, type ConnectOptions, resolveCluster } from './db/connect.js';
@@ -20,6 +21,48 @@ export interface IoredisClientOptions extends RedisClientOptions {
   readonly queue?: boolean | undefined;
 }
 
+// The results have declared types: an inferred one adds `undefined` to each optional property, which the clients'
+// types refuse under `exactOptionalPropertyTypes`.
+
+type Nodes = { host: string; port: number }[];
+type Login = { username?: string; password?: string };
+type Tls = {
+  ca?: string;
+  cert?: string;
+  key?: string;
+  servername?: string;
+  checkServerIdentity?: typeof checkServerIdentity;
+};
+type Socket = (Tls & { tls: true }) | { tls: false };
+
+type IoredisSettings = Login & {
+  sentinels: Nodes;
+  name: string;
+  db?: number;
+  failoverDetector: boolean;
+  sentinelCommandTimeout: number;
+  retryStrategy?: (attempt?: number) => number;
+  sentinelRetryStrategy?: () => number;
+  maxRetriesPerRequest?: null;
+  autoResendUnfulfilledCommands?: boolean;
+  /** Never set. A program may add it for a connection that does not block. */
+  commandTimeout?: number;
+  tls?: Tls;
+  sentinelTLS?: Tls;
+  enableTLSForSentinelMode?: boolean;
+  sentinelUsername?: string;
+  sentinelPassword?: string;
+};
+
+type NodeRedisSettings = {
+  name: string;
+  sentinelRootNodes: Nodes;
+  maxCommandRediscovers: number;
+  scanInterval: number;
+  nodeClientOptions: Login & { socket: Socket; database?: number };
+  sentinelClientOptions: Login & { pingInterval: number; socket: Socket & { socketTimeout: number } };
+};
+
 const optionNames = ['tls', 'user', 'password', 'token', 'masterName', 'database'];
 const reconnectMs = (): number => 100;
 
@@ -28,7 +71,7 @@ const reconnectMs = (): number => 100;
  * also abandons a waiting BLPOP, whose element is then lost. ioredis calls this function on its options, and
  * then rejects all commands if `maxRetriesPerRequest` is 0. Version 6, which has the option `protocol`, needs no help.
  */
-function rejectUnanswered(this: unknown, attempt: number): number {
+function rejectUnanswered(this: unknown, attempt = 0): number {
   const options = this as { maxRetriesPerRequest: unknown } | undefined;
   if (attempt === 1 && options && !('protocol' in options)) {
     const configured = options.maxRetriesPerRequest;
@@ -39,7 +82,7 @@ function rejectUnanswered(this: unknown, attempt: number): number {
 }
 
 /** The options for `new Redis(…)` of ioredis, or for the `connection` of BullMQ. `addresses`: as for `connect`. */
-export function ioredisOptions(addresses?: Addresses, options: IoredisClientOptions = {}) {
+export function ioredisOptions(addresses?: Addresses, options: IoredisClientOptions = {}): IoredisSettings {
   checkNames('ioredisOptions', options, [...optionNames, 'queue']);
   const { queue = false } = options;
   if (typeof queue !== 'boolean') throw wrong('queue', 'true or false', queue);
@@ -58,7 +101,7 @@ export function ioredisOptions(addresses?: Addresses, options: IoredisClientOpti
 }
 
 /** The options for `createSentinel(…)` of node-redis 5 or newer. `addresses`: as for `connect`. */
-export function nodeRedisOptions(addresses?: Addresses, options: RedisClientOptions = {}) {
+export function nodeRedisOptions(addresses?: Addresses, options: RedisClientOptions = {}): NodeRedisSettings {
   if ((options as IoredisClientOptions | null)?.queue)
     throw new TypeError(
       "BullMQ cannot use node-redis' client for sentinels; use ioredisOptions(addresses, { queue: true })",

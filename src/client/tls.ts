@@ -11,14 +11,14 @@ import {
 /** Texts or bytes of PEM files. */
 export interface TlsOptions {
   /** The authorities that may have signed a node's certificate. Default: those that Node.js knows. */
-  readonly ca?: string | Uint8Array;
+  readonly ca?: string | Uint8Array | undefined;
   /** The client's own certificate and its key, for nodes that ask for one. */
-  readonly cert?: string | Uint8Array;
-  readonly key?: string | Uint8Array;
+  readonly cert?: string | Uint8Array | undefined;
+  readonly key?: string | Uint8Array | undefined;
   /** The name for which the node's certificate was issued, if that is not the host in its address. */
-  readonly serverName?: string;
+  readonly serverName?: string | undefined;
   /** SHA-256 of the node's certificate, as `AB:CD:…`. With it, no authority need be known. */
-  readonly fingerprint?: string;
+  readonly fingerprint?: string | undefined;
 }
 
 let usual: TlsOptions | undefined;

@@ -1,0 +1,49 @@
+/** The built declarations and the programs of the docs, under the tsconfig.json that `tsc --init` writes. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { afterAll, expect, it } from 'vitest';
+import { removeFolder, temporaryFolder } from '../support/cluster.js';
+import { filesUnder, read, root } from '../support/sources.js';
+
+const folder = temporaryFolder();
+afterAll(() => removeFolder(folder));
+const cwd = join(folder, 'app');
+
+function tsc(...args: readonly string[]): string {
+  return spawnSync(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), ...args], {
+    cwd,
+    encoding: 'utf8',
+  }).stdout;
+}
+
+const placesOfErrors = (...flags: readonly string[]): string[] =>
+  tsc('--noEmit', '--types', 'node', ...flags).match(/^\S+(?=: error)/gm) ?? [];
+
+const whole = `import { ioredisOptions, nodeRedisOptions } from 'distributed/client';
+  import { Redis } from 'ioredis';
+  import { Redis as Redis5 } from 'ioredis-5';
+  import { createSentinel } from 'redis';
+  export const options = ioredisOptions('a:1', { token: process.env.TOKEN, tls: { ca: process.env.CA } });
+  new Redis(options);
+  new Redis5(options);
+  createSentinel(nodeRedisOptions());`;
+
+it('exactOptionalPropertyTypes causes no error', () => {
+  execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
+  mkdirSync(join(cwd, 'node_modules'), { recursive: true });
+  symlinkSync(join(root, 'test/redis/node_modules'), join(folder, 'node_modules'));
+  symlinkSync(root, join(cwd, 'node_modules/distributed'));
+  writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }');
+  writeFileSync(join(cwd, 'whole.ts'), whole);
+  writeFileSync(join(cwd, 'db.d.ts'), "declare const db: ReturnType<typeof import('distributed/client').connect>;");
+  for (const page of ['README.md', ...filesUnder('docs', '.md')]) {
+    const blocks = [...read(page).matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, code]) => code);
+    if (blocks.length > 0) writeFileSync(join(cwd, `${basename(page)}.ts`), blocks.join(''));
+  }
+  writeFileSync(join(cwd, 'planted.ts'), 'export const planted: { a?: 1 } = { a: undefined };');
+  tsc('--init');
+  // The blocks of a page are fragments, and many are JavaScript, so they have errors under any options.
+  const usual = placesOfErrors('--exactOptionalPropertyTypes', 'false').filter((place) => place.includes('.md.ts'));
+  expect(placesOfErrors().filter((place) => !usual.includes(place))).toEqual(['planted.ts(1,14)']);
+});
