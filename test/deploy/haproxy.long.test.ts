@@ -1,7 +1,9 @@
 /** Clients with one URL, through HAProxy with deploy/haproxy.cfg, on real processes. */
 import { execFile } from 'node:child_process';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { faults, started } from '../redis/failover/documented.js';
 import { Cluster, freePort, type NodePlace, runProgram, until } from '../support/cluster.js';
 import { LineClient } from '../support/line-client.js';
@@ -52,6 +54,43 @@ it('sends new connections to the leader, and keeps open ones when another node l
   client.close();
 });
 
+/** Another proxy, which knows the nodes by a name from /etc/hosts. Returns a function that waits until it serves. */
+async function proxyByName(edit: (config: string) => string): Promise<() => Promise<unknown>> {
+  const own = await freePort();
+  const backends = cluster.nodes.map((node, at) => ({
+    address: `ipv4@localhost:${node.port}`,
+    httpPort: httpPorts[at]!,
+  }));
+  const other = await startProxy(cluster.folder, own, backends, edit);
+  onTestFinished(async () => void (await other.kill()));
+  return () =>
+    until('the proxy serves', 30_000, async () => {
+      const client = await LineClient.connect(own, 5_000);
+      return idOf(client).finally(() => client.close());
+    });
+}
+
+const dnsErrors = { nx: 3, refused: 5, other: 2, timeout: undefined };
+
+it.each(Object.entries(dnsErrors))('keeps serving while DNS fails with the status %s', async (status, code) => {
+  let queries = 0;
+  const dns = createSocket('udp4', (query, from) => {
+    queries++;
+    if (code === undefined) return;
+    query.writeUInt16BE(0x8180 | code, 2);
+    dns.send(query, from.port, from.address);
+  });
+  await once(dns.bind(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void dns.close());
+  // These stand for HAProxy's defaults, such as a hold period of 30 s. The file's own lines follow, and override them.
+  const quick = `timeout resolve 20ms\ntimeout retry 20ms\nhold ${status} 20ms`;
+  const serves = await proxyByName((config) =>
+    config.replace('parse-resolv-conf', `nameserver failing 127.0.0.1:${dns.address().port}\n${quick}`),
+  );
+  await until('several resolutions have failed', 60_000, () => queries > 40);
+  await serves();
+});
+
 it.each(faults)('ioredis and node-redis go on after the leader is %s, and count nothing twice', async (fault) => {
   const leader = await preferredLeader();
   const step = started(process.execPath, ['test/redis/failover/proxied.mjs', String(port)], []);
@@ -68,6 +107,6 @@ it.each(faults)('ioredis and node-redis go on after the leader is %s, and count 
   const back = await leader.connect(60_000);
   await until('the node serves again', 60_000, async () => (await back.ask('SET back 1')) === 'OK');
   back.close();
-  const once = { lost: 0, twice: 0 };
-  expect(await step('count')).toMatchObject({ 'ioredis, bare': { lost: 0 }, ioredis: once, 'node-redis': once });
+  const exact = { lost: 0, twice: 0 };
+  expect(await step('count')).toMatchObject({ 'ioredis, bare': { lost: 0 }, ioredis: exact, 'node-redis': exact });
 });

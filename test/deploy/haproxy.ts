@@ -10,8 +10,13 @@ export interface Backend {
   readonly httpPort: number;
 }
 
-export async function startProxy(folder: string, port: number, nodes: readonly Backend[]): Promise<Process> {
-  const config = read('deploy/haproxy.cfg')
+export async function startProxy(
+  folder: string,
+  port: number,
+  nodes: readonly Backend[],
+  edit = (config: string) => config,
+): Promise<Process> {
+  const config = edit(read('deploy/haproxy.cfg'))
     .replace('bind :6379', `bind 127.0.0.1:${port}`)
     // No name is left to look up, and the test holds this UDP port.
     .replace('parse-resolv-conf', `nameserver unused 127.0.0.1:${await freePort()}`)
