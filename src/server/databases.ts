@@ -49,7 +49,7 @@ export class Databases {
     if (executor.limits.databases === this.#mode) return;
     this.#mode = executor.limits.databases;
     replica.store.setDatabaseMode(this.#mode);
-    if (this.#mode === 'on') for (const client of this.#refused.keys()) connections.disconnect(client);
+    if (this.#mode === 'on') for (const client of this.#refused.keys()) connections.closeWhenAnswered(client);
   }
 
   forget(client: Client): void {
@@ -167,7 +167,9 @@ export class Databases {
     const holds = (condition: () => boolean) =>
       replica.conditions.until(condition, options.requestTimeoutMs).then(condition);
     if (!(await holds(() => replica.store.applied >= index && this.#mode === 'enabling'))) return [];
-    connections.endPredatingDatabases();
+    const predating = connections.predatingDatabases();
+    for (const client of predating) connections.closeWhenAnswered(client);
+    if (!(await holds(() => predating.every((client) => connections.isGone(client))))) return [];
     const [since, older] = [replica.now(), [...executor.activity.long]];
     const isQuiet = () =>
       !replica.outbox.hasWritesSince(since) && !older.some((one) => executor.activity.long.has(one));

@@ -159,6 +159,33 @@ describe('an upgraded cluster', () => {
     expect(await one.ask('GET a')).toBe('"new"');
   });
 
+  it.each([
+    ['resp', 'SELECT 1'],
+    ['line', 'SELECT 1'],
+    ['line', `GET ${alias}`],
+  ] as const)('answers each write that took effect before it closes a client: %s, %s', async (protocol, first) => {
+    const cluster = await upgraded('answers');
+    const answered = new Map<string, number>();
+    const clients = cluster.nodes.flatMap((node) =>
+      [`INCR n${node.id}`, `RPUSH l${node.id} x`].map((line) => {
+        const client = cluster.client(node, protocol);
+        const write = (reply: string | undefined): void => {
+          if (reply?.startsWith('(integer)')) answered.set(line, Number(reply.slice(10)));
+          if (reply !== undefined) client.send(line, write);
+        };
+        for (let n = 0; n < 10; n++) client.send(first, write);
+        return client;
+      }),
+    );
+    const blocked = cluster.client(cluster.node(2), protocol);
+    for (const line of [first, 'BLPOP jobs 0']) blocked.send(line, () => {});
+    await cluster.until(() => answered.size === clients.length);
+    expect(await enable(cluster)).toMatch(/^{"refused"/);
+    await cluster.until(() => [blocked, ...clients].every(({ closed }) => closed));
+    for (const [line, count] of answered)
+      expect(await cluster.ask(cluster.node(1), line), line).toBe(`(integer) ${count + 1}`);
+  });
+
   it('names a key with the mark, or a missing member, and stays as it was', async () => {
     const cluster = await upgraded('obstacles');
     const leader = await cluster.leader();

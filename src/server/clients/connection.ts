@@ -28,6 +28,8 @@ export interface Connection {
   waiting: number;
   /** When the client last took some of that output, or when it began to wait; undefined: not known yet. */
   takenMs: number | undefined;
+  /** The node ignores further input, and ends the connection once the earlier commands are answered. */
+  isClosing: boolean;
   ended: boolean;
   /** The TLS handshake is under way. The node may only destroy the socket. */
   isSecuring: boolean;
@@ -66,6 +68,7 @@ export function newConnection(socket: Socket, excess: boolean, isEmbedded = fals
     awaitsMemory: false,
     waiting: 0,
     takenMs: undefined,
+    isClosing: false,
     ended: false,
     isSecuring: false,
     linger: undefined,

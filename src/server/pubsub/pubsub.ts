@@ -135,7 +135,7 @@ export class PubSub {
       event: 'pubsub.subscribers-disconnected',
       count: clients.size,
     });
-    for (const client of clients) this.#node.connections.disconnect(client);
+    for (const client of clients) this.#node.connections.closeWhenAnswered(client);
   }
 
   // Messages
