@@ -1,6 +1,7 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { cacheRequest, encodeRequest } from '../../src/protocol/cluster.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../src/protocol/resp-client.js';
+import { Users } from '../../src/replica/users/users.js';
 import type { SimCluster } from '../../src/sim/cluster.js';
 import { Queues } from '../commands/collections/queues.js';
 
@@ -127,6 +128,40 @@ describe('tracking', () => {
     expect(client.cache.size).toBeGreaterThan(900);
     expect(await cluster.run('INFO')).toContain(`tracking_total_keys:${client.cache.size}\\r`);
     expect(client.cache.has('0'.padEnd(16_000, 'k'))).toBe(false);
+  });
+
+  it.each([2_000, 12_000])('tells 100 clients of BCAST of %i keys without work for each pair', async (count) => {
+    const cluster = await Queues.start('broadcast');
+    const clients: Caching[] = [];
+    for (let n = 0; n < 100; n++)
+      clients.push(await connected(cluster, 2, `CLIENT TRACKING ON BCAST PREFIX own${n}: PREFIX k`));
+    const other = await connected(cluster, 2, 'CLIENT TRACKING ON BCAST PREFIX k1999 PREFIX x');
+    const lookups = vi.spyOn(Users.prototype, 'permissionsOf');
+    onTestFinished(() => lookups.mockRestore());
+    await cluster.run(`EVAL for\ti=1,${count}\tdo\tredis.call('set','k'..i,1)end 0`);
+    await cluster.until(() => [other, ...clients].every(({ pushes }) => pushes.length > 0));
+    expect(lookups.mock.calls.length).toBeLessThan(1_000);
+    expect(other.pushes).toEqual([['invalidate', ['k1999']]]);
+    const told = clients.map(({ pushes }) => (pushes[0]![1] as string[] | null)?.length ?? 'all');
+    expect(new Set(told)).toEqual(new Set([count > 10_000 ? 'all' : count]));
+  });
+
+  it('names a key once to each client with a matching prefix, however prefixes nest', async () => {
+    const cluster = await Queues.start('prefixes');
+    const names = ['a', 'b'].flatMap((first) => ['', 'a', 'b', 'aa', 'ab', 'ba', 'bb'].map((rest) => first + rest));
+    const clients = new Map<Caching, string[]>();
+    for (let n = 0; n < 20; n++) {
+      const prefixes = [1, 2, 3].map(() => cluster.random.pick(names));
+      const client = await connected(cluster, 2, ...prefixes.map((one) => `CLIENT TRACKING ON BCAST PREFIX ${one}`));
+      if (n % 3 === 0) await client.ask('CLIENT TRACKING OFF');
+      clients.set(client, n % 3 === 0 ? [] : prefixes);
+    }
+    await cluster.run(`MSET ${names.join(' 1 ')} 1`);
+    await cluster.sleep(500);
+    for (const [{ pushes }, prefixes] of clients)
+      expect(pushes.flatMap(([, keys]) => keys as string[]).sort()).toEqual(
+        names.filter((name) => prefixes.some((prefix) => name.startsWith(prefix))).sort(),
+      );
   });
 
   it('drops the replies of the EXEC that switches it on', async () => {

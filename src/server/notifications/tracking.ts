@@ -6,19 +6,19 @@
  * is invalidated at once, and again after the reply.
  */
 
+import type { Allowed } from '../../commands/keyspace.js';
 import { mayRead } from '../../commands/listing/scan.js';
 import { isLong } from '../../commands/long-names.js';
-import { encode, Failure, ok, Push, type Reply } from '../../commands/replies/reply.js';
+import { encode, Failure, ok, Push, type Reply, Several } from '../../commands/replies/reply.js';
 import { commandNamed, keysOf } from '../../commands/table/lookup.js';
 import type { Client } from '../../executor/client.js';
 import { type Call, partsOf } from '../../executor/request.js';
 import type { Node } from '../node.js';
+import { Broadcast, type Changed, maxPendingKeys } from './broadcast.js';
 
 /** What a tracked key takes of the heap beside its bytes. */
 const entryBytes = 300;
 const maxPrefixes = 1_000;
-/** More changed keys at once are sent as one invalidation of everything. */
-const maxPendingKeys = 10_000;
 
 interface Tracker {
   readonly client: Client;
@@ -31,6 +31,13 @@ interface Tracker {
   outdated: Set<string> | 'all' | undefined;
 }
 
+/** Keys as the elements of an array of RESP. */
+interface EncodedKeys {
+  readonly count: number;
+  readonly text: string;
+}
+
+const invalidationHead = '>2\r\n$10\r\ninvalidate\r\n';
 const syntaxError = new Failure('ERR syntax error');
 const otherMode = new Failure(
   "ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it with a different mode.",
@@ -57,14 +64,21 @@ const keysReadBy = ({ program }: Call): readonly string[] =>
     return commandNamed(part[0]!)!.flags.includes('write') ? [] : keysOf(part);
   });
 
+function outdateRead(tracker: Tracker, key: string): void {
+  if (tracker.reading.has(key) && tracker.outdated !== 'all')
+    tracker.outdated = (tracker.outdated ?? new Set()).add(key);
+}
+
 export class Tracking {
   readonly #node: Node;
   readonly #trackers = new Map<Client, Tracker>();
-  readonly #broadcast = new Set<Tracker>();
+  readonly #broadcast = new Broadcast<Tracker>();
   /** The oldest key first. */
   readonly #table = new Map<string, Set<Tracker>>();
   #bytes = 0;
   readonly #pending = new Map<Tracker, Set<string>>();
+  /** During `send`: clients with the same prefix and permissions share one encoding. */
+  readonly #encoded = new Map<Allowed, Map<Changed, EncodedKeys>>();
 
   constructor(node: Node) {
     this.#node = node;
@@ -102,7 +116,7 @@ export class Tracking {
     if (prefixes && (prefixes.length + tracker.prefixes!.length > maxPrefixes || prefixes.some(isLong)))
       return new Failure(`ERR a client may track ${maxPrefixes} prefixes of less than 16 KiB; use shorter ones`);
     tracker.prefixes?.push(...prefixes!);
-    if (prefixes) this.#broadcast.add(tracker);
+    if (tracker.prefixes) this.#broadcast.set(tracker, tracker.prefixes);
     this.#trackers.set(client, tracker);
     client.isTracking = true;
     this.#node.notifications.listen();
@@ -176,23 +190,51 @@ export class Tracking {
   invalidate(key: string): void {
     const trackers = this.#table.get(key);
     if (trackers) for (const tracker of trackers) this.#outdate(tracker, key);
-    for (const tracker of this.#broadcast)
-      if (tracker.prefixes!.some((prefix) => key.startsWith(prefix)) && this.#mayRead(tracker, key))
-        this.#outdate(tracker, key);
+    this.#broadcast.add(key);
   }
 
   #outdate(tracker: Tracker, key: string): void {
     this.#remove(tracker, key);
-    if (tracker.reading.has(key) && tracker.outdated !== 'all')
-      tracker.outdated = (tracker.outdated ?? new Set()).add(key);
+    outdateRead(tracker, key);
     const pending = this.#pending.get(tracker) ?? new Set();
     if (pending.size <= maxPendingKeys) this.#pending.set(tracker, pending.add(key));
   }
 
+  /** Sends the noted changes; too many at once as one invalidation of everything. */
   send(): void {
+    this.#broadcast.drain(this.#sendBroadcast);
+    if (this.#encoded.size > 0) this.#encoded.clear();
     if (this.#pending.size === 0) return;
     for (const [tracker, keys] of this.#pending) this.#push(tracker, keys.size > maxPendingKeys ? null : [...keys]);
     this.#pending.clear();
+  }
+
+  readonly #sendBroadcast = (tracker: Tracker, changes: readonly Changed[] | null): void => {
+    const { client, reading } = tracker;
+    if (!changes) {
+      this.invalidateAll(client);
+      return;
+    }
+    const permissions = this.#permissionsOf(tracker);
+    let [count, text] = [0, ''];
+    for (const changed of changes) {
+      if (reading.size > 0) for (const key of changed.keys) outdateRead(tracker, key);
+      const encoded = this.#encode(changed, permissions);
+      count += encoded.count;
+      text += encoded.text;
+    }
+    if (client.version === 3 && count > 0)
+      this.#node.connections.push(client, `${invalidationHead}*${count}\r\n${text}`);
+  };
+
+  #encode(changed: Changed, permissions: Allowed): EncodedKeys {
+    const known = this.#encoded.get(permissions) ?? new Map<Changed, EncodedKeys>();
+    if (!known.has(changed)) {
+      const readable = [...changed.keys].filter((key) => mayRead(permissions, key));
+      known.set(changed, { count: readable.length, text: encode(new Several(readable), true) });
+      this.#encoded.set(permissions, known);
+    }
+    return known.get(changed)!;
   }
 
   /** Tells all clients, or one, to drop everything. Their keys stay in the table, which costs spare invalidations. */
@@ -203,12 +245,13 @@ export class Tracking {
     }
   }
 
-  #mayRead({ client }: Tracker, key: string): boolean {
-    return mayRead(this.#node.replica.users.permissionsOf(client.identity), key);
+  #permissionsOf({ client }: Tracker): Allowed {
+    return this.#node.replica.users.permissionsOf(client.identity);
   }
 
   #push(tracker: Tracker, keys: readonly string[] | null): void {
-    const readable = keys?.filter((key) => this.#mayRead(tracker, key)) ?? null;
+    const permissions = this.#permissionsOf(tracker);
+    const readable = keys?.filter((key) => mayRead(permissions, key)) ?? null;
     if (tracker.client.version !== 3 || readable?.length === 0) return;
     this.#node.connections.push(tracker.client, encode(new Push(['invalidate', readable]), true));
   }

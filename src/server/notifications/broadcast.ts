@@ -1,0 +1,101 @@
+/**
+ * The prefixes of CLIENT TRACKING BCAST, and the keys that have changed under each. A change is noted once for each
+ * matching prefix, however many clients listen to it.
+ *
+ * Invariants: the groups are sorted by prefix, and each has a listener. No prefix of a listener begins with another of
+ * its prefixes, so a key reaches it once.
+ */
+
+/** What a key counts beside its bytes. */
+const keyOverheadBytes = 16;
+/** Bounds of one batch: the keys of a listener, and the bytes of all listeners together. */
+export const maxPendingKeys = 10_000;
+const maxBatchBytes = 8 * 1024 ** 2;
+
+interface Group<Listener> {
+  readonly prefix: string;
+  readonly listeners: Set<Listener>;
+}
+
+/** The changed keys of one prefix. All its listeners get the same object. */
+export interface Changed {
+  readonly keys: Set<string>;
+  bytes: number;
+}
+
+export class Broadcast<Listener> {
+  readonly #groups: Group<Listener>[] = [];
+  readonly #prefixes = new Map<Listener, readonly string[]>();
+  readonly #changed = new Map<Group<Listener>, Changed>();
+
+  /** Replaces the prefixes of a listener. */
+  set(listener: Listener, prefixes: readonly string[]): void {
+    this.delete(listener);
+    const disjoint: string[] = [];
+    for (const prefix of prefixes.toSorted())
+      if (disjoint.length === 0 || !prefix.startsWith(disjoint.at(-1)!)) disjoint.push(prefix);
+    this.#prefixes.set(listener, disjoint);
+    for (const prefix of disjoint) {
+      const at = this.#floor(prefix);
+      if (this.#groups[at]?.prefix === prefix) this.#groups[at].listeners.add(listener);
+      else this.#groups.splice(at + 1, 0, { prefix, listeners: new Set([listener]) });
+    }
+  }
+
+  delete(listener: Listener): void {
+    for (const prefix of this.#prefixes.get(listener) ?? []) {
+      const at = this.#floor(prefix);
+      const { listeners } = this.#groups[at]!;
+      if (listeners.delete(listener) && listeners.size === 0) this.#groups.splice(at, 1);
+    }
+    this.#prefixes.delete(listener);
+  }
+
+  /** The position of the last group before `end` whose prefix is not above `text`, or -1. */
+  #floor(text: string, end = this.#groups.length): number {
+    let low = 0;
+    for (let high = end; low < high; ) {
+      const middle = (low + high) >>> 1;
+      if (this.#groups[middle]!.prefix <= text) low = middle + 1;
+      else high = middle;
+    }
+    return low - 1;
+  }
+
+  /** Notes a changed key. */
+  add(key: string): void {
+    for (let at = this.#floor(key); at >= 0; ) {
+      const group = this.#groups[at]!;
+      let common = 0;
+      while (common < group.prefix.length && group.prefix[common] === key[common]) common++;
+      if (common === group.prefix.length) this.#note(group, key);
+      // An earlier prefix of the key is also one of this group's.
+      at = this.#floor(key.slice(0, common), at);
+    }
+  }
+
+  #note(group: Group<Listener>, key: string): void {
+    const changed = this.#changed.get(group) ?? { keys: new Set<string>(), bytes: 0 };
+    if (changed.keys.size > maxPendingKeys || changed.keys.has(key)) return;
+    changed.keys.add(key);
+    changed.bytes += key.length + keyOverheadBytes;
+    this.#changed.set(group, changed);
+  }
+
+  /** Ends the batch, and visits each listener with changes; null: they exceed its share of the bounds. */
+  drain(visit: (listener: Listener, changes: readonly Changed[] | null) => void): void {
+    if (this.#changed.size === 0) return;
+    const byListener = new Map<Listener, Changed[]>();
+    for (const [{ listeners }, changed] of this.#changed)
+      for (const listener of listeners) {
+        if (!byListener.has(listener)) byListener.set(listener, []);
+        byListener.get(listener)!.push(changed);
+      }
+    this.#changed.clear();
+    for (const [listener, changes] of byListener) {
+      const keys = changes.reduce((sum, one) => sum + one.keys.size, 0);
+      const bytes = changes.reduce((sum, one) => sum + one.bytes, 0);
+      visit(listener, keys > maxPendingKeys || bytes > maxBatchBytes / byListener.size ? null : changes);
+    }
+  }
+}
