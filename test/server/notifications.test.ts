@@ -217,6 +217,42 @@ describe('events', () => {
     expect([all.isClosed, other.isClosed]).toEqual([true, false]);
   });
 
+  /** A timer has fired, and node 2 has restarted. It is cut off, so it has not replayed its log. */
+  async function beforeReplay(read: 'quorum' | 'stale' = 'quorum'): Promise<Queues> {
+    const cluster = await Queues.start('replay', { read });
+    await cluster.run('CONFIG SET notify-keyspace-events Ex');
+    for (let n = 0; n < 12; n++) await cluster.run(`SET filler ${'v'.repeat(500_000)}`);
+    await cluster.run('SET old 1 PX 10');
+    await cluster.sleep(1_000);
+    cluster.kill(cluster.node(2));
+    cluster.partition(cluster.node(2));
+    cluster.restart(cluster.node(2));
+    await cluster.sleep(500);
+    return cluster;
+  }
+
+  it.each(['quorum', 'stale'] as const)('do not come again when a node replays its log: --read %s', async (read) => {
+    const cluster = await beforeReplay(read);
+    const client = await connected(cluster, 2);
+    client.send('SUBSCRIBE __keyevent@0__:expired');
+    await cluster.sleep(100);
+    cluster.heal();
+    await client.ask('SET new 1 PX 10');
+    await cluster.sleep(1_000);
+    expect(texts(client)).toEqual(['__keyevent@0__:expired new']);
+  });
+
+  it('close a subscriber from before the replay, and do not reach it', async () => {
+    const cluster = await beforeReplay();
+    const clients: Caching[] = [];
+    for (const pattern of ['__keyevent@*', '*', '*:chat'])
+      clients.push(await connected(cluster, 2, `PSUBSCRIBE ${pattern}`));
+    cluster.heal();
+    await cluster.sleep(5_000);
+    expect(clients.flatMap(texts)).toEqual([]);
+    expect(clients.map(({ isClosed }) => isClosed)).toEqual([true, true, false]);
+  });
+
   it('include a key that is written again before its expiry was swept', async () => {
     const cluster = await Queues.start('overwritten');
     const client = await connected(cluster, 2, 'CONFIG SET notify-keyspace-events Ex', 'PSUBSCRIBE __key*');

@@ -4,6 +4,7 @@
  *
  * Invariants: no client is told a key that it may not read. No change is missed in silence: after a snapshot, an
  * overrun of the ring, or without a majority, tracking clients drop everything and subscribers of events are closed.
+ * A subscriber hears only of what was committed after it subscribed, however far this node is behind.
  */
 
 import { Glob, globOf } from '../../commands/listing/glob.js';
@@ -36,6 +37,9 @@ export class Notifications {
   #ring: RingReader | undefined;
   /** This node has applied all that was committed before then. */
   #confirmedAt = 0;
+  /** Subscribers for which this node cannot yet tell old events from new ones, numbered by `#admissions`. */
+  readonly #unconfirmed = new Map<Client, number>();
+  #admissions = 0;
 
   constructor(node: Node) {
     this.#node = node;
@@ -61,6 +65,10 @@ export class Notifications {
   /** The store has applied these entries. */
   applied(records: readonly Uint8Array[]): void {
     if (records.some(isConfig)) this.#readSettings();
+    this.#readRing();
+  }
+
+  #readRing(): void {
     if (!this.#ring) return;
     if (!this.#ring.read(this.tracking.size > 0 ? allTypes : this.#eventTypes, this.#changed)) this.#missed();
     this.tracking.send();
@@ -83,8 +91,13 @@ export class Notifications {
   };
 
   #publish(event: string, database: number, key: string): void {
-    const { pubsub, replica } = this.#node;
-    const mayKnow = ({ identity }: Client): boolean => mayRead(replica.users.permissionsOf(identity), key);
+    const { connections, pubsub, replica } = this.#node;
+    const mayKnow = (client: Client): boolean => {
+      if (!mayRead(replica.users.permissionsOf(client.identity), key)) return false;
+      if (!this.#unconfirmed.has(client)) return true;
+      connections.closeWhenAnswered(client);
+      return false;
+    };
     if (this.classes.includes('K')) pubsub.notify(`__keyspace@${database}__:${key}`, event, mayKnow);
     if (this.classes.includes('E')) pubsub.notify(`__keyevent@${database}__:${event}`, key, mayKnow);
   }
@@ -102,16 +115,55 @@ export class Notifications {
     return !(glob instanceof Glob) || eventChannels.some((channel) => glob.matches(channel));
   }
 
-  /** Every second. With `--read stale` the barrier passes without a leader. */
-  look(now: number): void {
-    const { executor, replica } = this.#node;
-    this.listen();
-    if (!this.#ring) return;
-    if (now - this.#confirmedAt > maxUnconfirmedMs) this.#missed();
-    const confirm = (): void => {
-      if (replica.raft?.leader) this.#confirmedAt = Math.max(this.#confirmedAt, now);
+  /**
+   * A client is about to subscribe, and must await the result, if any. A subscription to events begins once this node
+   * has caught up. But Pub/Sub works without a majority, and a node that is behind may not know that events are on. So
+   * in those cases it begins unconfirmed: an event closes the connection, until the node has caught up.
+   */
+  admit(client: Client, names: readonly string[]): Promise<void> | undefined {
+    if (!names.some((name) => forKeys.test(name))) return undefined;
+    const { connections } = this.#node;
+    const begin = (isConfirmed: boolean): void => {
+      if (!isConfirmed && !connections.isGone(client)) this.#unconfirmed.set(client, ++this.#admissions);
     };
-    // A barrier that fails confirms nothing.
-    executor.reading.behindBarrier(confirm, false).catch(() => {});
+    const wantsEvents = this.#eventTypes !== 0 || names.some((name) => name.startsWith('__key'));
+    if (wantsEvents) return this.#catchUp().then(begin);
+    begin(false);
+    void this.#catchUp();
+    return undefined;
+  }
+
+  forget(client: Client): void {
+    this.#unconfirmed.delete(client);
+    this.tracking.forget(client);
+  }
+
+  /**
+   * Resolves with true once clients are told all that was committed before, and with false at the time-out. Unless it
+   * is `forSubscriber`, a node with `--read stale` only checks that it has a leader.
+   */
+  async #catchUp(forSubscriber = true): Promise<boolean> {
+    const { executor, replica, options } = this.#node;
+    const [since, admitted] = [replica.now(), this.#admissions];
+    const hasLeader = (): boolean => Boolean(replica.raft?.leader);
+    // With `--read stale` the barrier asks for an index only if it knows a leader, and the read shows time.
+    const isStale = forSubscriber && options.read === 'stale';
+    if (isStale && !hasLeader()) await replica.conditions.until(hasLeader, options.requestTimeoutMs);
+    const confirm = (): boolean => {
+      if (!hasLeader()) return false;
+      // The barrier may pass in the middle of a batch of entries.
+      replica.guardWith(() => this.#readRing(), undefined);
+      this.#confirmedAt = Math.max(this.#confirmedAt, since);
+      for (const [client, number] of this.#unconfirmed) if (number <= admitted) this.#unconfirmed.delete(client);
+      return true;
+    };
+    return executor.reading.behindBarrier(confirm, isStale).catch(() => false);
+  }
+
+  /** Every second. */
+  look(now: number): void {
+    this.listen();
+    if (this.#ring && now - this.#confirmedAt > maxUnconfirmedMs) this.#missed();
+    if (this.#ring || this.#unconfirmed.size > 0) void this.#catchUp(this.#unconfirmed.size > 0);
   }
 }

@@ -29,7 +29,9 @@ function subscribes(kind: Kind): Handler {
     const { node, client, args } = request;
     const names = args.slice(1);
     const subscribe = (some: readonly string[]) => node.pubsub.subscribe(kind, client, some);
-    return node.pubsub.refusalOf(kind, names) ?? confirmed(request, names, subscribe);
+    const begin = () => node.pubsub.refusalOf(kind, names) ?? confirmed(request, names, subscribe);
+    const admission = kind === 'shard' ? undefined : node.notifications.admit(client, names);
+    return admission ? admission.then(() => (node.connections.isGone(client) ? null : begin())) : begin();
   };
 }
 function unsubscribes(kind: Kind): Handler {
