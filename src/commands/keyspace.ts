@@ -19,14 +19,14 @@ import { addCost } from '../lua/deferred-cost.js';
 import { ScriptEnd } from '../lua/values.js';
 import { clientKey, isMarked, otherDatabases, storedKey, storedRange } from '../protocol/databases.js';
 import type { Permissions } from '../protocol/permissions.js';
-import { ID_BYTES, isString, noPages, PAGE_KEY_BYTES, pageBytesOf, pageKey, ValueType } from '../store/collections.js';
+import { ID_BYTES, isString, noPages, PAGE_KEY_BYTES, pageKey, ValueType } from '../store/collections.js';
 import { Quarters } from '../store/reserve.js';
 import { logicalSize, type OnSkip, SKIPPED_KEYS, type Store } from '../store/store.js';
+import { Layer, Totals } from './layer.js';
 import type { Limits } from './limits.js';
 import type { Cursors } from './listing/cursors.js';
 import type { Glob } from './listing/glob.js';
 import type { RandomKeys } from './listing/random-keys.js';
-import { SortedKeys } from './listing/sorted-keys.js';
 import { isLong } from './long-names.js';
 import { Failure, type Reply } from './replies/reply.js';
 import { Reader } from './replies/wire.js';
@@ -68,6 +68,8 @@ export interface Surroundings {
   /** SCAN looks its cursor up here, and adds the next one. */
   readonly cursors: Pick<Cursors, 'get' | 'add'>;
   readonly limits: Limits;
+  /** Gets an unexpected exception that has ended a request. */
+  readonly reportBug?: ((error: unknown) => void) | undefined;
 }
 
 export type Allowed = Permissions | 'all' | 'none';
@@ -155,102 +157,6 @@ const maxRebalancedBytes = 8 * 1024;
 
 const noTrash: readonly string[] = [];
 
-const bytesOf = (key: string, value: string | null | undefined): number =>
-  typeof value === 'string' ? key.length + value.length : 0;
-
-class Layer {
-  /** null: deleted. */
-  readonly items = new Map<string, Item | null>();
-  /** Most layers have none. */
-  pages: Map<string, string | null> | undefined;
-  trash: string[] | undefined;
-  readonly messages: Message[] = [];
-  /** The layers below, and the source, have no keys any more. */
-  wipes = false;
-  /** Of the keys, values, pages and messages here, without deletions. */
-  bytes = 0;
-  readonly below: Layer | undefined;
-  /** The last listing has found that this layer has written all keys below it from `from` on and before `to`. */
-  hides: { readonly from: string; to: string; readonly pattern: string | undefined } | undefined;
-  /** The keys that have an item, from the first listing on. */
-  #sorted: SortedKeys | undefined;
-  #itemCount = 0;
-  /** From the first count on: how many written keys exist below, and those that are yet to be looked up. */
-  #replaced: { count: number; readonly unknown: string[] } | undefined;
-
-  constructor(below?: Layer) {
-    this.below = below;
-  }
-
-  set(key: string, item: Item | null): void {
-    const old = this.items.get(key);
-    this.bytes += bytesOf(key, item?.value) - bytesOf(key, old?.value);
-    this.items.set(key, item);
-    if (old === undefined) this.#replaced?.unknown.push(key);
-    if (!item === !old) return;
-    this.#itemCount += item ? 1 : -1;
-    if (item) this.#sorted?.add(key);
-    else this.#sorted?.delete(key);
-  }
-
-  get sorted(): SortedKeys {
-    if (this.#sorted) return this.#sorted;
-    addCost(4 * this.items.size + 8 * this.#itemCount);
-    this.#sorted = new SortedKeys([...this.items.keys()].filter((key) => this.items.get(key)));
-    return this.#sorted;
-  }
-
-  /** By how many keys the layer raises their number. Nothing below a layer changes while it lasts. */
-  addedKeys(existsBelow: (key: string) => boolean): number {
-    if (this.wipes) return this.#itemCount;
-    this.#replaced ??= { count: 0, unknown: [...this.items.keys()] };
-    // A look-up may end the request, so a key leaves the list only after it.
-    for (const { unknown } = this.#replaced; unknown.length > 0; unknown.pop()) {
-      addCost(4);
-      if (existsBelow(unknown.at(-1)!)) this.#replaced.count++;
-    }
-    return this.#itemCount - this.#replaced.count;
-  }
-
-  setPage(key: string, value: string | null): void {
-    this.pages ??= new Map();
-    const old = this.pages.get(key);
-    this.bytes += bytesOf(key, value) - bytesOf(key, old);
-    this.pages.set(key, value);
-  }
-
-  addTrash(record: string): void {
-    this.trash ??= [];
-    this.trash.push(record);
-    this.bytes += record.length;
-  }
-
-  wipe(): void {
-    for (const record of this.trash ?? []) this.bytes -= record.length;
-    this.trash = undefined;
-    for (const [key, value] of this.pages ?? []) this.bytes -= bytesOf(key, value);
-    this.pages = undefined;
-    for (const [key, item] of this.items) this.bytes -= bytesOf(key, item?.value);
-    this.items.clear();
-    this.#sorted = this.#replaced = undefined;
-    this.#itemCount = 0;
-    this.wipes = true;
-  }
-
-  publish(message: Message): void {
-    this.messages.push(message);
-    this.bytes += message.channel.length + message.text.length;
-  }
-
-  /** Takes over the writes of the layer above. */
-  absorb({ wipes, items, pages, trash }: Layer): void {
-    if (wipes) this.wipe();
-    for (const [key, item] of items) this.set(key, item);
-    if (pages) for (const [key, value] of pages) this.setPage(key, value);
-    if (trash) for (const record of trash) this.addTrash(record);
-  }
-}
-
 /** The id of an item's pages; undefined: it has none. */
 function idOf(item: Item | null): string | undefined {
   if (!item || item.type === ValueType.string || item.value.startsWith(noPages)) return undefined;
@@ -263,52 +169,13 @@ const chargeSkipped: OnSkip = () => {
   return false;
 };
 
-/** The sums of a request's effects. */
-class Totals {
-  bytes = 0;
-  growth = 0;
-  /** As `growth`, without the rounding to sizes of blocks, which hides small changes. */
-  exactGrowth = 0;
-  /** Of the records that did not exist, which the log takes whole. */
-  newBytes = 0;
-  /** Logical bytes that the request leaves to the trash; infinite if unknown. */
-  trashBytes = 0;
-  #recordGrowth = 0;
-  #valueGrowth = 0;
-
-  /** Whether the request frees memory once its trash is gone, or only moves data, perhaps under longer names. */
-  get addsNoData(): boolean {
-    return this.growth <= this.trashBytes || (this.#recordGrowth <= 0 && this.#valueGrowth <= 0);
-  }
-
-  /** A head that becomes trash frees nothing yet. */
-  drop(key: string, head: string): void {
-    const bytes = logicalSize(key.length, head.length);
-    this.growth += bytes;
-    this.trashBytes += bytes + pageBytesOf(head);
-  }
-
-  add(key: string, value: string | undefined, oldLength: number | undefined): void {
-    this.bytes += bytesOf(key, value);
-    if (value !== undefined) this.#count(1, key, value.length);
-    if (oldLength !== undefined) this.#count(-1, key, oldLength);
-    else this.newBytes += value?.length ?? 0;
-  }
-
-  #count(sign: number, key: string, length: number): void {
-    this.growth += sign * logicalSize(key.length, length);
-    this.exactGrowth += sign * (key.length + length);
-    this.#recordGrowth += sign;
-    this.#valueGrowth += sign * length;
-  }
-}
-
 export class Keyspace {
   readonly logTime: number;
   readonly wallTime: number;
   readonly random: Surroundings['random'];
   readonly cursors: Surroundings['cursors'];
   readonly limits: Limits;
+  readonly reportBug: Surroundings['reportBug'];
   /** Whether a script has called the running command. */
   isInScript = false;
   verified: Verified | undefined;
@@ -340,13 +207,14 @@ export class Keyspace {
   #counted = 0;
   #blocked: Blocked | undefined;
 
-  constructor(source: Source, { logTime, wallTime, random, cursors, limits }: Surroundings) {
+  constructor(source: Source, { logTime, wallTime, random, cursors, limits, reportBug }: Surroundings) {
     this.#source = source;
     this.logTime = logTime;
     this.wallTime = Math.floor(wallTime);
     this.random = random;
     this.cursors = cursors;
     this.limits = limits;
+    this.reportBug = reportBug;
   }
 
   // For commands

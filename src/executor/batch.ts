@@ -297,12 +297,17 @@ class BatchReader extends Reader {
 }
 
 /** The runs of a batch. A malformed one has none. `sourceOf` finds a script that every node keeps. */
-export function readBatch(record: Uint8Array, sourceOf: (digest: string) => string | undefined): readonly Run[] {
+export function readBatch(
+  record: Uint8Array,
+  sourceOf: (digest: string) => string | undefined,
+  reportBug?: (error: unknown) => void,
+): readonly Run[] {
   const reader = new BatchReader(record, sourceOf);
   const runs: Run[] = [];
   try {
     while (!reader.isDone) runs.push(reader.run());
-  } catch {
+  } catch (error) {
+    reportBug?.(error);
     return [];
   }
   return runs;

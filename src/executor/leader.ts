@@ -13,12 +13,14 @@
 
 import { assert } from '../assert/assert.js';
 import { hasTrash } from '../commands/collections/trash.js';
+import type { Surroundings } from '../commands/keyspace.js';
 import type { Proposal } from '../raft/types.js';
 import { ROUND_VERSION } from '../store/rounds.js';
 import { headOf, isBatch, originOf, readBatch } from './batch.js';
 import type { Executor } from './executor.js';
+import { internalFailure } from './internal-errors.js';
 import { minPrecheckBytes, Precheck } from './precheck.js';
-import { Round } from './round.js';
+import { type Fallback, Round } from './round.js';
 import { Slice } from './slice.js';
 
 export class Leader {
@@ -117,22 +119,21 @@ export class Leader {
 
   /** Works on the first large batch, unless that is a duplicate. False: the round can begin. */
   #advancePrecheck(): boolean {
-    const { scripts } = this.#executor;
+    const { scripts, internalErrors } = this.#executor;
     const { store, workClock } = this.#executor.replica;
     const large = this.#waiting.find(({ record }) => record.length >= minPrecheckBytes && isBatch(record));
     if (!large) return false;
     const { origin, sequence } = headOf(large.record);
     if (sequence <= store.sequenceOf(origin)) return false;
     if (this.#precheck?.record !== large.record) {
-      const runs = readBatch(large.record, (digest) => scripts.kept.source(digest));
+      const runs = readBatch(large.record, (digest) => scripts.kept.source(digest), internalErrors.report);
       this.#precheck = new Precheck(store, large.record, runs);
     }
     return this.#precheck.advance(new Slice(workClock));
   }
 
   #runRound(): void {
-    const { cursors, limits } = this.#executor;
-    const { consensus, env, versions } = this.#executor.replica;
+    const { consensus, versions } = this.#executor.replica;
     assert(this.#executor.replica.raft?.role === 'leader', 'round: a node that does not lead runs a round');
     assert(this.#isApplied, 'round: the leader has not applied its whole log');
     const precheck = this.#precheck;
@@ -140,24 +141,45 @@ export class Leader {
     // No node sends a batch before it has applied this version.
     if (versions.active < ROUND_VERSION) this.#waiting = this.#waiting.filter(({ record }) => !isBatch(record));
     consensus.proposeRound((logTime, wallTime) => {
-      const round = new Round(this.#executor, { logTime, wallTime, random: env.random, cursors, limits });
-      if (this.#hasTrash) round.freeTrash(this.#reportDamage);
-      this.#isTrashDue = false;
-      if (this.#executor.evictor.isActive) round.evict();
+      const entries = this.#compute(this.#executor.surroundingsAt(logTime, wallTime), precheck);
+      assert(this.#isApplied, 'round: the log has grown while the tasks ran');
+      return entries;
+    });
+  }
+
+  /**
+   * The entries of a round. After an internal error in a batch it begins again, and refuses the task that ran last;
+   * after a second one, all tasks. A third one cannot be due to a request, and stops the node.
+   */
+  #compute(surroundings: Surroundings, precheck: Precheck | undefined, fallback?: Fallback): readonly Proposal[] {
+    const round = new Round(this.#executor, surroundings, fallback);
+    if (this.#hasTrash) round.freeTrash(this.#reportDamage);
+    this.#isTrashDue = false;
+    if (this.#executor.evictor.isActive) round.evict();
+    const waiting = this.#waiting;
+    try {
       this.#takeInOrder(({ record }) => {
         if (!isBatch(record) || !round.takesBatch) return false;
         round.add(record, record === precheck?.record ? precheck : undefined);
         return true;
       });
-      assert(this.#isApplied, 'round: the log has grown while the tasks ran');
       return round.finish();
-    });
+    } catch (error) {
+      if (fallback?.task === 'all') throw error;
+      this.#executor.internalErrors.report(error);
+      this.#waiting = waiting;
+      const task = fallback ? 'all' : round.tasks;
+      return this.#compute(surroundings, precheck, { failure: internalFailure(error), task });
+    }
   }
 
-  readonly #reportDamage = ({ message }: Error): void =>
-    this.#executor.replica.options.log('warn', `the memory of a deleted collection cannot be freed: ${message}`, {
+  readonly #reportDamage = ({ message }: Error): void => {
+    const { meters, options } = this.#executor.replica;
+    meters.internalErrors++;
+    options.log('warn', `the memory of a deleted collection cannot be freed: ${message}`, {
       event: 'collection.damaged',
     });
+  };
 
   /** Offers each waiting entry, unless an earlier one of its origin was left. */
   #takeInOrder(take: (entry: Proposal) => boolean): void {

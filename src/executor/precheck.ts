@@ -65,7 +65,7 @@ export class Precheck {
         slice.spend(20 + (key.length >> 4));
       }
     } catch {
-      // The round refuses malformed checks.
+      // The round meets the same error, and reports it.
       this.#isOver = true;
     }
     return true;

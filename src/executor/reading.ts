@@ -54,11 +54,8 @@ export class Reading {
   /** Runs a slice of the reads that are due. Returns false if there were none. */
   proceed(): boolean {
     if (this.#ready.length === 0) return false;
-    const { cursors, limits } = this.#executor;
-    const { env, store, consensus, workClock } = this.#executor.replica;
-    const { applied, logTime } = store;
-    const wallTime = consensus.logTime.wallAt(applied);
-    const surroundings = { logTime, wallTime, random: env.random, cursors, limits };
+    const { store, consensus, workClock } = this.#executor.replica;
+    const surroundings = this.#executor.surroundingsAt(store.logTime, consensus.logTime.wallAt(store.applied));
     const slice = new Slice(workClock, this.#executor.thresholds);
     let done = 0;
     for (; done < this.#ready.length && !slice.isOver; done++) {

@@ -11,6 +11,7 @@
  * - No entry of a round is larger than a store can stage.
  * - No task but its holder's commit writes a key that is reserved (long/reservations.ts).
  * - No task follows the eviction of a reserved key.
+ * - A round that has thrown may hold part of a task, so the leader drops it, and makes another with a `Fallback`.
  */
 
 import { assert } from '../assert/assert.js';
@@ -18,7 +19,7 @@ import { freeTrash } from '../commands/collections/trash.js';
 import { type Allowed, type Changes, Keyspace, type Surroundings } from '../commands/keyspace.js';
 import { encodeFor, lineReply } from '../commands/replies/line-reply.js';
 import { packedValues } from '../commands/replies/packed.js';
-import { ok, type Reply, sizeOf } from '../commands/replies/reply.js';
+import { type Failure, ok, type Reply, sizeOf } from '../commands/replies/reply.js';
 import type { Proposal } from '../raft/types.js';
 import { ceilingOf, excessIn, Quarters, RESERVE_VERSION } from '../store/reserve.js';
 import { type Effect, effectBytes, RoundWriter } from '../store/rounds.js';
@@ -74,7 +75,17 @@ interface Noted {
   readonly growth: number;
 }
 
+/** How a round avoids the internal error for which the leader has dropped the round before it. */
+export interface Fallback {
+  readonly failure: Failure;
+  /** The task to refuse, counted from 1, with which the round ends. */
+  readonly task: number | 'all';
+}
+
 export class Round {
+  /** The number of tasks that have begun. */
+  tasks = 0;
+  readonly #fallback: Fallback | undefined;
   readonly #executor: Executor;
   readonly #keyspace: Keyspace;
   readonly #slice: Slice;
@@ -94,10 +105,11 @@ export class Round {
   #usedBytes: number;
   readonly #limitBytes: number;
 
-  constructor(executor: Executor, surroundings: Surroundings) {
+  constructor(executor: Executor, surroundings: Surroundings, fallback?: Fallback) {
     const { store } = executor.replica;
     const { logicalBytes, limitBytes } = store.stats();
     this.#executor = executor;
+    this.#fallback = fallback;
     this.#keyspace = new Keyspace(executor.hits.source, surroundings);
     this.#slice = new Slice(executor.replica.workClock, executor.thresholds);
     this.#writer = new RoundWriter(store.applied, store.crc32c);
@@ -159,7 +171,7 @@ export class Round {
     this.#sequences.set(name, sequence);
     this.#writer.origin(origin, sequence);
     const { kept } = scripts;
-    const runs = precheck?.runs ?? readBatch(record, (digest) => kept.source(digest));
+    const runs = precheck?.runs ?? readBatch(record, (digest) => kept.source(digest), this.#keyspace.reportBug);
     this.#keyspace.verified = precheck?.verifiedAt(this.#keyspace.logTime);
     this.#results.batch(runs.map((run) => this.#run(run)));
   }
@@ -179,7 +191,7 @@ export class Round {
     const progress = noProgress();
     const permissions = this.#executor.replica.users.permissionsOf(run.identity);
     for (const task of run.tasks) {
-      const stop = this.#isFull ? 'later' : this.#decideOrRefuse(task, run, permissions, progress);
+      const stop = this.#isFull ? 'later' : this.#decide(task, run, permissions, progress);
       if (stop === undefined) continue;
       progress.stop = stop;
       break;
@@ -187,22 +199,17 @@ export class Round {
     return progress;
   }
 
-  /** Only what a malformed batch has brought along can throw, and it does so before the round keeps anything of it. */
-  #decideOrRefuse(task: Task, run: Run, permissions: Allowed, progress: Progress): Stop | undefined {
-    this.#keyspace.begin(permissions);
-    try {
-      return this.#decide(task, run, permissions, progress);
-    } catch {
-      this.#keyspace.undo();
-      return this.#reply(progress, encodeReply(run, malformed));
-    }
-  }
-
   /** Adds the task's reply to `progress`, or says why the task is returned. */
   #decide(task: Task, run: Run, permissions: Allowed, progress: Progress): Stop | undefined {
     const { sequenced } = task;
+    this.tasks++;
+    this.#keyspace.begin(permissions);
     const earlier = sequenced && repliedTo(this.#session(sequenced), sequenced);
     if (earlier !== undefined) return this.#reply(progress, run.encoding ? `${earlier}\n` : earlier);
+    if (this.#fallback?.task === this.tasks || this.#fallback?.task === 'all') {
+      this.#isClosed = this.#fallback.task !== 'all';
+      return this.#reply(progress, encodeReply(run, this.#fallback.failure));
+    }
     if ('program' in task && task.needsSources) return 'needs-sources';
     const outcome =
       'checks' in task ? this.#commit(task) : runCall(task, permissions, this.#keyspace, this.#slice, run.encoding);
@@ -240,9 +247,15 @@ export class Round {
       return pieces === 'early' ? { stop: 'reserved', details: [] } : pieces && { reply: ok, changes, pieces };
     }
     this.#slice.count(ranges.reduce((steps, { count }) => steps + 10 * count, checks.length));
-    if (!readsHold(commit, this.#keyspace)) return undefined;
-    if (commit.effects === '') return { reply: ok, changes: noChanges };
-    return { reply: ok, changes, encoded: effectsAt(commit, this.#keyspace.logTime) };
+    try {
+      if (!readsHold(commit, this.#keyspace)) return undefined;
+      if (commit.effects === '') return { reply: ok, changes: noChanges };
+      return { reply: ok, changes, encoded: effectsAt(commit, this.#keyspace.logTime) };
+    } catch (error) {
+      // Checks and effects are decoded only here, and decoding changes nothing.
+      this.#keyspace.reportBug?.(error);
+      return { reply: malformed, changes: noChanges };
+    }
   }
 
   #isReserved({ changes, encoded, pieces }: TaskResult): boolean {

@@ -18,6 +18,7 @@ import type { Clock } from '../env/env.js';
 import { Budget, Overrun } from '../lua/budget.js';
 import { forgetCost, paidBy, takeDeferredCost } from '../lua/deferred-cost.js';
 import { ScriptEnd } from '../lua/values.js';
+import { internalFailure } from './internal-errors.js';
 
 /** The words of a command, whose permissions the front has checked; or a script. */
 export type Part = readonly string[] | Script;
@@ -182,7 +183,7 @@ export function runRequest(request: Request, keyspace: Keyspace, budget: Budget)
     keyspace.undo();
     outcome = isOverrun(error, budget)
       ? { kind: 'overrun' }
-      : { kind: 'done', reply: failureOf(error), changes: noChanges };
+      : { kind: 'done', reply: failureOf(error, keyspace), changes: noChanges };
   }
   const { serverCalls } = keyspace;
   if (!serverCalls) return outcome;
@@ -197,9 +198,17 @@ function marked(reply: Reply, changes: Changes): Reply {
   return reply instanceof Failure && hasEffects(changes) ? new FailureAfterEffects(reply.text) : reply;
 }
 
-function failureOf(error: unknown): Failure {
+/** V8's errors for a full stack and for sizes that it cannot allocate, which a script can cause. */
+const engineLimit =
+  /^(Maximum call stack|Invalid (string|array|typed array) length|Array buffer alloc|\w+ maximum size)/;
+
+function failureOf(error: unknown, { reportBug }: Keyspace): Failure {
   if (error instanceof DeclaredKeyRefused) return noPermission;
-  return error instanceof Refused ? error.failure : new Failure(`ERR ${(error as Error).message}`);
+  if (error instanceof Refused) return error.failure;
+  if (error instanceof ScriptEnd || (error instanceof RangeError && engineLimit.test(error.message)))
+    return new Failure(`ERR ${error.message}`);
+  reportBug?.(error);
+  return internalFailure(error);
 }
 
 function runProgram(program: Program, keyspace: Keyspace, budget: Budget): Reply {
@@ -254,7 +263,7 @@ function evaluateQueued(script: Script, keyspace: Keyspace, budget: Budget): Rep
     return keyspace.atomically(() => evaluate(script, keyspace, budget, 'EXECABORT'));
   } catch (error) {
     if (error instanceof Refused || isOverrun(error, budget)) throw error;
-    return failureOf(error);
+    return failureOf(error, keyspace);
   }
 }
 

@@ -125,7 +125,7 @@ class Preview {
       if (this.#opened?.key !== key) this.#opened = { key, stream: new Stream(this.#keyspace, clientKey(key)) };
       return answersRead(this.#opened.stream, group, after);
     } catch {
-      // The stream is damaged, which the attempt tells the client.
+      // The stream is damaged, which the attempt reports.
       return true;
     }
   }
@@ -354,7 +354,7 @@ export class Waiters {
     this.#isConfirming = true;
     const isConfirmed = await executor.reading
       .behindBarrier(() => Boolean(executor.replica.raft?.leader), false)
-      .catch(() => false);
+      .catch(executor.internalErrors.ignoreFailure);
     if (isConfirmed) this.#confirmedAt = executor.replica.now();
     this.#isConfirming = false;
   }

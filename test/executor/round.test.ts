@@ -9,9 +9,10 @@ import { Cursors } from '../../src/commands/listing/cursors.js';
 import { Fields } from '../../src/commands/replies/reply.js';
 import { seeded } from '../../src/commands/scripts/seeded.js';
 import { BatchWriter, readBatch, readResults, splitResults } from '../../src/executor/batch.js';
+import { malformed } from '../../src/executor/errors.js';
 import { attempt, type Completion } from '../../src/executor/long/attempt.js';
 import type { Commit, Run, Task } from '../../src/executor/request.js';
-import { Round } from '../../src/executor/round.js';
+import { type Fallback, Round } from '../../src/executor/round.js';
 import { HEADER_BYTES } from '../../src/format/format.js';
 import { Budget } from '../../src/lua/budget.js';
 import type { Identity } from '../../src/replica/users/users.js';
@@ -47,7 +48,7 @@ function commitOf(source: string): Commit {
   const done = attempt(
     { ...one, limits: maxLimits, format: 'round' },
     emptyStore(),
-    new Cursors(),
+    { cursors: new Cursors() },
     new Budget(1e9),
   ) as Completion;
   return { ...done.commit!, line: '' };
@@ -58,6 +59,7 @@ function roundWith({
   limitBytes = 0,
   entryBytes = 1e6,
   logTime = 1,
+  fallback = undefined as Fallback | undefined,
   store = emptyStore(),
   random = { float: (): number => 0.5 },
 } = {}): Round {
@@ -88,6 +90,7 @@ function roundWith({
       cursors: new Cursors(),
       limits: maxLimits,
     },
+    fallback,
   );
 }
 
@@ -170,11 +173,14 @@ describe('a round', () => {
     expect(replies).toEqual([`${':600001 '.repeat(14)}later`, 'later']);
   });
 
-  it('refuses a task whose answers are no replies, and goes on', () => {
+  it('refuses a task whose answers are no replies after a dropped round, and returns the rest', () => {
     const asks = { program: ['info'], answers: new Map([['["info"]', new Fields([])]]) };
     const record = Buffer.from(batchOf(1, runOf([asks]), incr));
     record.write('E', record.indexOf('entries'));
-    expect(outcomes(roundWith(), record)).toEqual(['-ERR later', ':1 later']);
+    const dropped = roundWith();
+    expect(() => dropped.add(record)).toThrow(TypeError);
+    const fallback = { failure: malformed, task: dropped.tasks };
+    expect(outcomes(roundWith({ fallback }), record)).toEqual(['-ERR later', 'later']);
   });
 });
 

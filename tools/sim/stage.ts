@@ -78,6 +78,7 @@ export class Stage {
     cluster.onFailure = (node) => this.#failed(node);
     cluster.onLine = (node, level, text) => {
       this.#note(node, text);
+      if (text.startsWith('internal error')) fail(new Error(`${this.nameOf(node)} logged an ${text}`));
       if (level !== 'debug') tell(this.nameOf(node), `${level === 'info' ? '' : `${level}: `}${text}`);
     };
   }

@@ -63,7 +63,7 @@ export class LegacyWrites implements WritePath {
     const { replica, cursors } = this.#executor;
     // The data version may have risen meanwhile, and only a thread can run under a reservation.
     const runner = (one: Attempt): RunResult =>
-      one.reserving ? { kind: 'overrun' } : attempt(one, replica.store, cursors, shortBudget(replica.workClock));
+      one.reserving ? { kind: 'overrun' } : attempt(one, replica.store, { cursors }, shortBudget(replica.workClock));
     const once = () => tryOnce(runner);
     return this.#admission.run(keys, async () => {
       let result = await once();

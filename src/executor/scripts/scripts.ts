@@ -84,7 +84,10 @@ export class Scripts {
     if (this.#shared.has(digest)) return;
     if (this.#shared.size >= maxShared) this.#shared.clear();
     this.#shared.add(digest);
-    this.keep(source).catch(() => this.#shared.delete(digest));
+    this.keep(source).catch((error) => {
+      this.#executor.internalErrors.ignoreFailure(error);
+      this.#shared.delete(digest);
+    });
   }
 
   /** Resolves when all nodes know a script, or have forgotten every script (`source`: undefined). */

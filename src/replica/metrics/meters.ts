@@ -72,6 +72,7 @@ export class Meters {
   hits = 0;
   misses = 0;
   slowRequests = 0;
+  internalErrors = 0;
   leaderChanges = 0;
   snapshotsTaken = 0;
   snapshotsInstalled = 0;

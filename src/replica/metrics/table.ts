@@ -107,6 +107,11 @@ export const metricTable: readonly MetricRow[] = [
 
   labelled('commands_total', 'command', 'Commands of clients, in both protocols.', (_, { tally }) => tally?.commands),
   labelled('errors_total', 'kind', 'Errors in replies.', errors),
+  metric(
+    'internal_errors_total',
+    'Bugs that ended a request; the log has them.',
+    ({ meters }) => meters.internalErrors,
+  ),
   metric('connections', 'Connected clients.', ({ application }) => application.connections.connected),
   metric(
     'connections_limit',

@@ -157,7 +157,7 @@ export class Notifications {
       for (const [client, number] of this.#unconfirmed) if (number <= admitted) this.#unconfirmed.delete(client);
       return true;
     };
-    return executor.reading.behindBarrier(confirm, isStale).catch(() => false);
+    return executor.reading.behindBarrier(confirm, isStale).catch(executor.internalErrors.ignoreFailure).then(Boolean);
   }
 
   /** Every second. */

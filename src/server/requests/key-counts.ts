@@ -54,7 +54,7 @@ export class KeyCounts {
     if (next === undefined) this.#publish(counts);
     else if (wasExact || replica.now() >= this.#nextAt) {
       // Only a node that stops refuses its reads.
-      const counting = this.#countRest(counts, next).catch(() => {});
+      const counting = this.#countRest(counts, next).catch(executor.internalErrors.ignoreFailure);
       if (wasExact) this.#firstCount = counting;
     }
     return this.#firstCount;

@@ -217,7 +217,9 @@ describe('a failed assertion of the tree', () => {
   ])('ends %s with an error, and without effects', (_, program) => {
     const outcome = runRequest({ program, permissions: 'all' }, keyspaceOver(damaged()), new Budget(1e6));
     expect(outcome).toMatchObject({
-      reply: { text: 'ERR collection: the count of a page disagrees with its entries' },
+      reply: {
+        text: expect.stringMatching(/^ERR internal error \(collection: the count of a page disagrees with its entries/),
+      },
       changes: { effects: [], pages: [] },
     });
   });

@@ -1,0 +1,53 @@
+/**
+ * Bugs that show while a request runs: failed assertions and unexpected exceptions. They end the request and not the
+ * node, because the request would go on to the next leader, or its client to the next node, and stop that one too.
+ *
+ * Invariants: each is counted and logged on the node where it happened. The reply says "nothing was done" only if the
+ * request's write buffer or its whole round was dropped.
+ */
+
+import { Failure } from '../commands/replies/reply.js';
+import type { Replica } from '../replica/replica.js';
+import { Undecided } from './errors.js';
+
+/** Clients may repeat a failing request thousands of times a second. */
+const repeatMs = 1_000;
+
+const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+
+export const internalFailure = (error: unknown): Failure =>
+  new Failure(`ERR internal error (${messageOf(error)}); nothing was done, please report this bug`);
+
+export class InternalErrors {
+  readonly #replica: Replica;
+  /** The messages that were logged since `#since`. */
+  readonly #logged = new Set<string>();
+  #since = 0;
+
+  constructor(replica: Replica) {
+    this.#replica = replica;
+  }
+
+  readonly report = (error: unknown): void => {
+    const [message, now] = [messageOf(error), this.#replica.now()];
+    this.#replica.meters.internalErrors++;
+    if (now - this.#since >= repeatMs) {
+      this.#logged.clear();
+      this.#since = now;
+    }
+    if (this.#logged.has(message)) return;
+    this.#logged.add(message);
+    const stack = error instanceof Error ? error.stack : undefined;
+    this.#replica.options.log('error', `internal error in a request: ${message}`, { event: 'request.bug', stack });
+  };
+
+  /** The reply for a rejection: a Failure as it is. After any other error the request may have taken effect. */
+  readonly toReply = (error: unknown): Failure => {
+    if (error instanceof Failure) return error;
+    this.report(error);
+    return new Undecided(`UNKNOWN internal error (${messageOf(error)}); the request may have taken effect`);
+  };
+
+  /** For background work that is tried again after a Failure. */
+  readonly ignoreFailure = (error: unknown): undefined => void this.toReply(error);
+}
