@@ -12,7 +12,7 @@ import { HEADER_BYTES } from '../format/format.js';
 import { writeRecordHeader } from '../log/record.js';
 import { DATABASE_VERSION } from '../protocol/databases.js';
 import { Raft } from '../raft/raft.js';
-import type { Membership, MembershipRefusal, NodeId, Proposal, Ready } from '../raft/types.js';
+import type { Membership, MembershipRefusal, NodeId, Proposal, Ready, TransferRefusal } from '../raft/types.js';
 import { type Config, USERS_VERSION } from '../store/config.js';
 import { EntryType } from '../store/store.js';
 import type { PeerMessage } from '../transport/types.js';
@@ -135,6 +135,12 @@ export class Consensus {
     const index = this.propose(emptyEntry());
     if (index !== undefined) this.#replica.wake();
     return index;
+  }
+
+  /** Begins to hand over the leadership. The successor gets the present log time with the rest of the log. */
+  transfer(to: NodeId): TransferRefusal | undefined {
+    this.#replica.passingTime.record();
+    return this.raftForInput()?.transfer(to);
   }
 
   /** Appends an entry that sets these members, and what else `config` has. Returns its index, or why there is none. */

@@ -12,6 +12,7 @@ import type { Node } from './node.js';
 const handOverMs = 1_000;
 /** How long a stopping node waits for the executor to answer what it has given up. */
 const lastRepliesMs = 50;
+const recordTimeMs = 250;
 
 export async function stopGracefully({ replica, executor, connections }: Node): Promise<void> {
   if (replica.isStopped) return;
@@ -24,6 +25,7 @@ export async function stopGracefully({ replica, executor, connections }: Node): 
   connections.stop();
   const deadline = replica.now() + graceMs;
   replica.wake();
+  await recordTime(replica);
   await until(replica, () => replica.isStopped || (replica.isIdle && replica.store.aside === 0), deadline);
   replica.guard(() => {
     for (const part of [replica.outbox, replica.reads, executor.forwarder, executor.reading]) part.stop();
@@ -36,6 +38,15 @@ export async function stopGracefully({ replica, executor, connections }: Node): 
   replica.halt();
   await until(replica, () => connections.size === 0, deadline + graceMs);
   connections.destroy();
+}
+
+/** A node that still leads commits the time, from which lifetimes go on after its restart. */
+async function recordTime(replica: Replica): Promise<void> {
+  let index = 0;
+  replica.guard(() => {
+    index = replica.passingTime.record() ?? 0;
+  });
+  if (index > 0) await until(replica, () => replica.raft!.commit >= index, replica.now() + recordTimeMs);
 }
 
 /** Resolves when the condition holds, or at the deadline. Looks for the first time after the scheduled iteration. */

@@ -26,11 +26,11 @@ type Handover = { readonly ok: true; readonly leader: NodeId } | { readonly ok: 
  * Hands over to `to`, or to the most suitable voter if that is 0. Waits up to `patienceMs` for another node to lead.
  */
 export async function handOver(replica: Replica, to: NodeId, patienceMs: number): Promise<Handover> {
-  const raft = replica.consensus.raftForInput();
+  const { raft } = replica;
   if (raft?.role !== 'leader') return { ok: false, error: 'this node does not lead' };
   const successor = to === 0 ? raft.chooseSuccessor() : to;
   if (successor === 0) return { ok: false, error: 'there is no other voter that could lead' };
-  if (raft.transfer(successor) === 'not-eligible')
+  if (replica.consensus.transfer(successor) === 'not-eligible')
     return { ok: false, error: `node ${successor} is no voter that could lead; see: distributed cluster status` };
   replica.wake();
   for (let waited = 0; waited < patienceMs; waited += lookMs) {
@@ -62,7 +62,7 @@ export function checkDiskSpeed(replica: Replica, disk: SlowDisk, now: number): v
   const latency = replica.log.writeLatency();
   if (!raft || !disk.look(raft.role === 'leader', latency, now)) return;
   const to = raft.chooseSuccessor();
-  if (to === 0 || replica.consensus.raftForInput()?.transfer(to) !== undefined) return;
+  if (to === 0 || replica.consensus.transfer(to) !== undefined) return;
   const ms = Math.max(latency.medianMs, latency.inFlightMs).toFixed(0);
   replica.options.log('warn', `the disk takes ${ms} ms for a write: hands leadership over to node ${to}`, {
     event: 'disk.slow',

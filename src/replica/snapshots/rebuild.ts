@@ -161,8 +161,7 @@ export class Rebuild {
       return;
     }
     // Tries one after another, because some may be down.
-    if (leader === id && majority.length > 0)
-      consensus.raftForInput()?.transfer(majority[this.#asked++ % majority.length]!);
+    if (leader === id && majority.length > 0) consensus.transfer(majority[this.#asked++ % majority.length]!);
     // Asks all members for the state hash of their last checkpoint.
     for (const to of memberIds(consensus.membership)) if (to !== id) consensus.tell(to, { type: 'rebuild', least: 0 });
   }

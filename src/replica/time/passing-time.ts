@@ -7,9 +7,12 @@
  * entry is older than `maxAgeMs`, the read waits for an empty entry. This node asks its leader for one, by forwarding
  * an entry without a payload.
  *
- * Invariants: the leader appends an empty entry only on request. It appends none while its last entry is younger than
- * `maxAgeMs` or not committed, however many requests come. That entry then serves the request too, or the node that
- * asked asks again.
+ * A node that restarts knows only the time of its last entry, so the time since then would be added to all lifetimes.
+ * While users' keys have deadlines, the leader therefore records the time every few seconds, and before it stops or
+ * hands over.
+ *
+ * Invariant: the leader appends no empty entry while its last entry is younger than `maxAgeMs` or not committed,
+ * however many requests come. That entry then serves the request too, or the node that asked asks again.
  */
 
 import { emptyEntry } from '../consensus.js';
@@ -18,6 +21,8 @@ import type { Replica } from '../replica.js';
 const maxAgeMs = 100;
 /** While the disks are full, the log keeps its remaining space for more important entries. */
 const maxAgeOnFullDisksMs = 10_000;
+/** With one tick a second, a crash prolongs lifetimes by at most 4 s. */
+const recordEveryMs = 3_000;
 
 export class PassingTime {
   readonly #replica: Replica;
@@ -39,9 +44,27 @@ export class PassingTime {
   /** A read on this node, or on one that has asked this node, waits for an entry younger than `maxAgeMs`. */
   wanted(): void {
     const { consensus } = this.#replica;
-    const { raft, logTime } = consensus;
+    const { raft } = consensus;
     if (raft === undefined || raft.leader === 0) return;
     if (raft.role !== 'leader') consensus.tell(raft.leader, { type: 'forward', sequence: 1, ...emptyEntry() });
-    else if (raft.commit === raft.lastIndex && logTime.age(raft.term) > this.maxAgeMs) consensus.proposeEmpty();
+    else if (this.#isOlderThan(this.maxAgeMs)) consensus.proposeEmpty();
+  }
+
+  /** To be called every second. */
+  tick(): void {
+    this.record(recordEveryMs);
+  }
+
+  /** Appends the time if lifetimes depend on it, and the last entry is older than `ageMs`. Returns the new index. */
+  record(ageMs = maxAgeMs): number | undefined {
+    const { consensus, store, freeSpace, rejoining } = this.#replica;
+    if (!this.#isOlderThan(ageMs) || freeSpace.refuses || rejoining.withholds || store.loading) return undefined;
+    return store.stats().expiringKeys > 0 ? consensus.proposeEmpty() : undefined;
+  }
+
+  /** Whether this node leads, and its last entry is committed and older than `ageMs`. */
+  #isOlderThan(ageMs: number): boolean {
+    const { raft, logTime } = this.#replica.consensus;
+    return raft?.role === 'leader' && raft.commit === raft.lastIndex && logTime.age(raft.term) > ageMs;
   }
 }

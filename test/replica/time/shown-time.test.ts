@@ -72,15 +72,15 @@ describe('the time to live that a client sees', () => {
 });
 
 describe('empty entries that let log time pass', () => {
-  it('are written when a client asks for the time, and not otherwise', async () => {
+  it('are written when a client asks for the time, and otherwise only every 4 s', async () => {
     const cluster = await start('idle');
     expect(await cluster.ask(cluster.node(1), 'SET lock a PX 3600000')).toBe('OK');
     const before = await appliedBy(cluster);
     await cluster.sleep(60_000);
     expect(await cluster.ask(cluster.node(2), 'GET lock')).toBe('"a"');
-    expect(await appliedBy(cluster)).toBe(before);
+    expect(await appliedBy(cluster)).toBe(before + 15);
     await left(cluster, cluster.node(2));
-    expect(await appliedBy(cluster)).toBe(before + 1);
+    expect(await appliedBy(cluster)).toBe(before + 16);
   });
 
   it('are about ten a second when many clients ask all nodes again and again', async () => {
