@@ -78,7 +78,10 @@ const printed = (value: RespValue): string => (Array.isArray(value) ? value.map(
 async function expectCollections({ port }: NodePlace, { replies = {} }: Expected): Promise<void> {
   const redis = new RespConnection(port);
   for (const [command, digest] of Object.entries(replies)) {
-    redis.send(request(...command.split(' ')));
+    const words = command.split(' ');
+    redis.send(request('SELECT', words[0] === '-n' ? words.splice(0, 2)[1]! : '0'));
+    expect(await redis.reply()).toBe('+OK\r\n');
+    redis.send(request(...words));
     const text = printed(respValue(await redis.reply())!.value).trim();
     expect(sha1(Buffer.from(text, 'latin1')), command).toBe(digest);
   }
