@@ -33,7 +33,6 @@
  *
  * Invariant: an outcome never extends over two blocks, a list with its elements included.
  */
-import { Err } from './errors';
 import { ARGS_BASE, OUTCOMES_STATE } from '../layout';
 import {
   asStream, BLOCK_HEADER, blockEnd, chainAt, chainBytes, chainFirst, chainReserve, chainWrote, clearLast, dropFirst,
@@ -257,16 +256,10 @@ export function outcomesRead(o: usize, at: usize): void {
   asStream(o).read = <u32>at;
 }
 
-/** The events of the host, and what it learns of its own commands (src/store/store.ts). */
+/** The events of the host (src/store/store.ts). */
 const EVENT_APPLIED: u32 = 5;
 const EVENT_GAP: u32 = 6;
 const EVENT_ROUND: u32 = 8;
-const EVENT_OUTCOME: u32 = 9;
-const COMMAND_DONE: u32 = 0;
-const COMMAND_NIL: u32 = 1;
-const COMMAND_CONFLICT: u32 = 2;
-const COMMAND_OUT_OF_MEMORY: u32 = 3;
-const COMMAND_REFUSED: u32 = 4;
 
 /**
  * For the host: its next event, whose argument is at ARGS as f64; 0: there is no more. By then, fronts have usually
@@ -280,16 +273,8 @@ export function nextNote(): u32 {
   }
   outcomesRead(FOR_HOST, afterOutcome(at));
   const kind = outcomeKind(at);
-  const event = kind == APPLIED ? EVENT_APPLIED : kind == GAP ? EVENT_GAP : kind == ROUND ? EVENT_ROUND : EVENT_OUTCOME;
-  store<f64>(ARGS_BASE, event == EVENT_OUTCOME ? <f64>commandOutcome(at) : <f64>load<u64>(at, 4));
-  return event;
-}
-
-function commandOutcome(at: usize): u32 {
-  const kind = outcomeKind(at);
-  if (kind != ERROR && kind != ERROR_WORD && kind != ERROR_NUMBER) return kind == NIL ? COMMAND_NIL : COMMAND_DONE;
-  if (outcomeError(at) == Err.CONFLICT) return COMMAND_CONFLICT;
-  return outcomeError(at) == Err.OUT_OF_MEMORY ? COMMAND_OUT_OF_MEMORY : COMMAND_REFUSED;
+  store<f64>(ARGS_BASE, <f64>load<u64>(at, 4));
+  return kind == APPLIED ? EVENT_APPLIED : kind == GAP ? EVENT_GAP : EVENT_ROUND;
 }
 
 // ---- streams, for the state half

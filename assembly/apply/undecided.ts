@@ -6,7 +6,7 @@
  * A list that is given up gets its outcomes only after the lists before it, which keeps the replies of each connection
  * in order. It stays in the queue, because its entry, or the empty one in its place, can still take effect.
  *
- * A sequence that the host has taken for a batch, or for a command of its own, has no list.
+ * A sequence that the host has taken for a batch has no list.
  *
  * A list is in the memory of its front, which gets it back when the entry is decided.
  */

@@ -51,7 +51,7 @@ export interface Listed {
 }
 
 /** What an optimistic run has read and written (long/commit.ts). It takes effect if its reads still hold. */
-export interface Encoded extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes' | 'quarters'> {
+export interface OptimisticCommit extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes' | 'quarters'> {
   /** A key and its revision for each check, as in a batch. */
   readonly checks: string;
   /** Other pages need no check: the revision of a head covers its pages. */
@@ -59,7 +59,7 @@ export interface Encoded extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes
   readonly ranges: readonly Listed[];
   /** The number of all keys, if it was read. */
   readonly count: number | undefined;
-  /** As a round has them. */
+  /** In the round's wire encoding. */
   readonly effects: string;
   /** For each effect with a deadline: `1` if that is a time to live from `logTime` on, else `0`. */
   readonly lifetimes: string;
@@ -83,7 +83,7 @@ export interface ChainReference extends Rechecked {
   readonly pieces: number;
 }
 
-export const noWrites: Encoded = {
+export const noWrites: OptimisticCommit = {
   checks: '',
   absentPages: [],
   ranges: [],
@@ -97,7 +97,7 @@ export const noWrites: Encoded = {
   quarters: 0,
 };
 
-export interface Commit extends Encoded {
+export interface Commit extends OptimisticCommit {
   readonly sequenced?: Sequenced | undefined;
   /** With a sequence: the reply that the session keeps, as a line without its end. */
   readonly line: string;

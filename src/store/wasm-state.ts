@@ -26,19 +26,19 @@ import {
   SnapshotGuard,
   type SnapshotState,
 } from './snapshot.js';
-import {
-  type Batch,
-  type Found,
-  type GiveUp,
-  type KeyRange,
-  type OnSkip,
-  type SampledKey,
-  type SealedEntry,
+import type {
+  Batch,
+  Found,
+  GiveUp,
+  KeyRange,
+  OnSkip,
+  SampledKey,
+  SealedEntry,
   StoreEvent,
-  type StoreLimits,
-  type StoreOptions,
-  type StoreSink,
-  type StoreStats,
+  StoreLimits,
+  StoreOptions,
+  StoreSink,
+  StoreStats,
 } from './store.js';
 import { textBlob } from './text-blob.js';
 import { giveUpReasons, WasmFront } from './wasm-front.js';
@@ -256,14 +256,8 @@ export class WasmState {
 
   /** Tells the sink what has become of own entries and batches. */
   report(sink: StoreSink): void {
-    let outcome: number | undefined;
-    for (let event = this.exports.nextNote!(); event !== 0; event = this.exports.nextNote!()) {
-      const arg = this.f64[this.argsAt / 8]!;
-      // An outcome has no sequence of its own, but `applied` follows it.
-      if (outcome !== undefined && event === StoreEvent.applied) sink.event(StoreEvent.outcome, outcome, arg);
-      outcome = event === StoreEvent.outcome ? arg : undefined;
-      if (outcome === undefined) sink.event(event as StoreEvent, 0, arg);
-    }
+    for (let event = this.exports.nextNote!(); event !== 0; event = this.exports.nextNote!())
+      sink.event(event as StoreEvent, 0, this.f64[this.argsAt / 8]!);
   }
 
   /** Applies a batch of operations at once. False when a front must first free memory (`WasmFront.answer`). */

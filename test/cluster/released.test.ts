@@ -72,6 +72,14 @@ async function expectUserAndScript({ port }: NodePlace, { user, script }: Expect
   expect(replies).toEqual(['$1\r\n1\r\n', '+OK\r\n', '$1\r\n1\r\n', expect.stringMatching(/^-NOPERM /)]);
 }
 
+/** It has to wait for the data version to rise. */
+async function expectWritingScript({ port }: NodePlace): Promise<void> {
+  const redis = new RespConnection(port);
+  redis.send(request('EVAL', "return redis.call('rpush', 'first script', 1)", '0'));
+  expect(await redis.reply()).toBe(':1\r\n');
+  redis.close();
+}
+
 /** As `redis-cli` prints a reply into a pipe. */
 const printed = (value: RespValue): string => (Array.isArray(value) ? value.map(printed).join('\n') : `${value ?? ''}`);
 
@@ -95,6 +103,7 @@ it.each(
   const { node, status } = await open(commit, store, expected.version);
   try {
     expect(status).toMatchObject({ keys: expected.keys, stateHash: expected.stateHash });
+    if (store === 'wasm') await expectWritingScript(node);
     const client = await Client.connect(node.address);
     const keys = Object.keys(expected.values);
     const values = await client.mget(...keys.map((key) => Buffer.from(key, 'base64')));

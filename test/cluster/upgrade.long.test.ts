@@ -113,20 +113,22 @@ it.each(
   const work = Promise.all([...writers, ...scripters].map((client) => gate.loop(() => client.step())));
   work.catch(() => gate.stop());
   const acknowledged = () => writers.reduce((sum, writer) => sum + writer.acknowledged, 0);
-  const allWrite = async () => {
+  const allWrite = async (isUpgraded = false) => {
     const [before, scripts] = [acknowledged(), scripters.map(({ cycles }) => cycles)];
-    const haveRun = () => scripters.every(({ cycles }, i) => cycles >= scripts[i]! + 2);
+    const haveRun = () =>
+      scripters.every(({ cycles, mayPause }, i) => (mayPause && !isUpgraded) || cycles >= scripts[i]! + 2);
     await until('the clients write', 30_000, () => gate.stopped || (acknowledged() > before + 100 && haveRun()));
   };
 
   for (const node of started.nodes) {
     await allWrite();
     expect(numberOf(await node.status())).toBe(version);
+    for (const [i, scripter] of scripters.entries()) scripter.mayPause ||= version < 6 && i % 3 === node.id - 1;
     await upgrade(started, node);
     if (node.id === 1 && version > 1 && version < 6) await askNewCommands(node);
   }
   await reach(started, versions.newest);
-  await allWrite();
+  await allWrite(true);
   gate.stop();
   await work;
   for (const client of [...writers, ...scripters]) client.close();

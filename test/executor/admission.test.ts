@@ -3,23 +3,25 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { Admission } from '../../src/executor/long/admission.js';
 
-const admissionOf = (capacity: number) => new Admission({ after: () => ({ cancel() {} }) }, capacity);
-
-it('later work on one of its keys does not overtake it', async () => {
-  const admission = admissionOf(4);
+it('later work does not overtake heavy work', async () => {
+  const admission = new Admission(2);
   const begun: string[] = [];
   const ends = new Map<string, () => void>();
-  const run = (name: string, keys: readonly string[]) =>
-    admission.run(keys, () => {
-      begun.push(name);
-      return new Promise<void>((resolve) => ends.set(name, resolve));
-    });
-  const [first, second] = [run('a', ['a']), run('b', ['b'])];
-  void run('both', ['a', 'b']);
-  void run('a, queued', ['a']);
+  const run = (name: string, weight = 1) =>
+    admission.run(
+      () => {
+        begun.push(name);
+        return new Promise<void>((resolve) => ends.set(name, resolve));
+      },
+      undefined,
+      weight,
+    );
+  const [first, second] = [run('a'), run('b')];
+  void run('both', 2);
+  void run('a, queued');
   ends.get('a')!();
   await first;
-  void run('a, new', ['a']);
+  void run('a, new');
   ends.get('b')!();
   await second;
   await sleep(0);
@@ -27,7 +29,7 @@ it('later work on one of its keys does not overtake it', async () => {
 });
 
 it('gets its turn, however many wait', async () => {
-  const admission = admissionOf(1);
-  const order = await Promise.all(Array.from({ length: 5_000 }, (_, at) => admission.run([], async () => at)));
+  const admission = new Admission(1);
+  const order = await Promise.all(Array.from({ length: 5_000 }, (_, at) => admission.run(async () => at)));
   expect(order).toEqual([...order.keys()]);
 });

@@ -1,4 +1,4 @@
-/** Scripts that run on threads, and all scripts below data version 6, in simulated clusters. */
+/** Scripts that run on threads, in simulated clusters. */
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sha1 } from '../../src/env/sha1.js';
@@ -7,6 +7,7 @@ import { scriptTask } from '../../src/executor/long/task.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { versions } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
+import { change } from '../support/sim-clusters.js';
 
 async function started(seed: string, version = versions.newest, scriptTimeoutMs = 5_000) {
   const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm'], {
@@ -96,15 +97,13 @@ it('scripts without an end change nothing, and hold up neither short nor medium 
 it.each([
   ['commands', 'INCR k'],
   ['scripts', incr(0)],
-])('at data version 7, beside %s that write its key, only a medium script gets through', async (name, line) => {
-  const { cluster, leader, ask } = await started(name, 7);
+])('at data version 7, beside %s that write its key, a long script is refused', async (name, line) => {
+  const { cluster, ask } = await started(name, 7);
   const stops = cluster.nodes.map((node) => repeat(cluster, node, line));
-  expect(await ask(incr(200))).toMatch(/^\(integer\)/);
-  expect(await cluster.client(leader, 'resp').ask(incr(200))).toMatch(/^\(integer\)/);
-  expect(await ask(incr(300))).toMatch(/TRYAGAIN keys of the script changed/);
+  expect(await ask(incr(200))).toMatch(/TRYAGAIN keys of the script changed.*version 8.*node 3 runs an older program/);
   const writers = await Promise.all(stops.map((stop) => stop()));
-  expect(await ask('GET k')).toBe(`"${writers.reduce((sum, { count }) => sum + count, 2)}"`);
-  for (const { longestMs } of writers) expect(longestMs).toBeLessThan(400);
+  expect(await ask('GET k')).toBe(`"${writers.reduce((sum, { count }) => sum + count, 0)}"`);
+  for (const { longestMs } of writers) expect(longestMs).toBeLessThan(100);
 });
 
 it('a long script that only reads sees one moment beside writers', async () => {
@@ -216,7 +215,6 @@ it('SCRIPT KILL ends a long script, also one that has written', async () => {
 it.each([
   versions.newest,
   7,
-  5,
 ])('SCRIPT KILL ends running and waiting scripts of other members at version %i', async (version) => {
   const { cluster, leader, follower, ask } = await started('kill all', version);
   const replies = Array.from({ length: 8 }, () => ask(incr(1e9)));
@@ -342,7 +340,7 @@ it('a long script with SEQ runs once, also if it is sent again while it runs', a
   expect(await ask('GET k')).toBe('"1"');
 });
 
-describe.each([5, 7, versions.newest])('under data version %i, a long script', (version) => {
+describe.each([7, versions.newest])('under data version %i, a long script', (version) => {
   it.each([
     ['a value', "redis.call('get', 'p1')", 'SET p1 new', 'new'],
     ['a deadline', "redis.call('ttl', 'p1') > 0 and 'new' or 'old'", 'EXPIRE p1 100', 'new'],
@@ -452,10 +450,24 @@ describe('a long script on collections of many pages', () => {
   });
 });
 
-it('below data version 6, short scripts of all nodes on one key take effect once each', async () => {
-  const { cluster, ask } = await started('older', 5);
-  const clients = cluster.nodes.flatMap((node) => Array.from({ length: 10 }, () => cluster.client(node, 'resp')));
-  const replies = await Promise.all(clients.flatMap((client) => [client.ask(incr(0)), client.ask(incr(0))]));
-  expect(new Set(replies)).toEqual(new Set(replies.map((_, i) => `(integer) ${i + 1}`)));
-  expect(await ask('GET k')).toBe('"60"');
+describe('below data version 6, a script that writes', () => {
+  it('waits for the last member to be upgraded, while one that reads is answered', async () => {
+    const { cluster, ask } = await started('older', 5);
+    expect(await ask('SET k 1', script("return redis.call('get', 'k')"))).toBe('"1"');
+    const replies = Promise.all([0, 200].map((ms) => cluster.client(cluster.node(1), 'resp').ask(incr(ms))));
+    await cluster.sleep(500);
+    cluster.optionsOf = () => ({});
+    cluster.kill(cluster.node(3));
+    cluster.restart(cluster.node(3));
+    expect((await replies).sort()).toEqual(['(integer) 2', '(integer) 3']);
+  });
+
+  it('names a dead member, and succeeds once that is removed', async () => {
+    const { cluster } = await started('dead', 5);
+    cluster.kill(cluster.node(3));
+    const client = cluster.client(await cluster.leader(), 'resp');
+    expect(await client.ask(incr(0))).toMatch(/nothing was done: node 3 is not reachable.*cluster remove 3$/);
+    expect(await change(cluster, { request: 'remove', id: 3 })).toMatchObject({ ok: true });
+    expect(await client.ask(incr(0))).toBe('(integer) 1');
+  });
 });

@@ -46,7 +46,7 @@ const emptyStore = () => new JsStore({ identity: new Uint8Array(16), starts: 1, 
 function commitOf(source: string): Commit {
   const one = { request: { ...lua(source), permissions: 'all' as const }, seed: 0.5, logTime: 1, wallTime: 1 };
   const done = attempt(
-    { ...one, limits: maxLimits, format: 'round' },
+    { ...one, limits: maxLimits },
     emptyStore(),
     { cursors: new Cursors() },
     new Budget(1e9),

@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import type { Env, Socket } from '../../src/env/env.js';
-import { HEAD_BYTES, Op, pad4 } from '../../src/format/format.js';
+import { HEADER_BYTES } from '../../src/format/format.js';
 import type { Log } from '../../src/log/log.js';
 import type { Application } from '../../src/replica/application.js';
 import { openFolder } from '../../src/replica/folder.js';
@@ -17,6 +17,7 @@ import { World } from '../../src/sim/world.js';
 import { crc32c } from '../../src/store/crc32c.js';
 import { type Store, StoreEvent, versions } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
+import { del, join, u32, u64 } from '../store/payloads.js';
 import { fake } from '../support/fake.js';
 
 const peers = [1, 2, 3].map((id) => ({ id, address: `node${id}:8080` }));
@@ -80,7 +81,6 @@ class Member {
       },
       forwarder: { canSeal: false, waitingRuns: 0, fillsRound: false, seal: () => 0, refuse: nothing },
       rounds: { isWaiting: false, canProceed: false, expectBatch: nothing, wants: no, add: nothing, proceed: nothing },
-      lease: { pausesWrites: false, admit: (_, accept) => accept() },
       caches: { list: [], evictions: 0 },
       evictingHelps: false,
       isIdle: true,
@@ -112,11 +112,10 @@ class Member {
 
   /** Proposes bytes that the replica does not look at. The store takes them as the key of a deletion. */
   propose(payload: string): void {
-    const operation = Buffer.alloc(HEAD_BYTES + pad4(payload.length));
-    operation[0] = Op.del;
-    operation.writeUInt32LE(payload.length, 4);
-    operation.write(payload, HEAD_BYTES, 'latin1');
-    this.replica.outbox.add(this.store.sealOperations(operation), this.replica.now());
+    const { origin, sequence } = this.store.sealBatch();
+    const data = join(origin, u64(BigInt(sequence)), u32(1, 0), del(payload));
+    const record = join(new Uint8Array(HEADER_BYTES), data);
+    this.replica.outbox.add({ sequence, record, payloadCrc: this.store.crc32c(data) }, this.replica.now());
     this.replica.wake();
   }
 }

@@ -5,10 +5,10 @@ import { messages } from '../../src/protocol/commands.js';
 import { pageKey, trashEndKey, trashId } from '../../src/store/collections.js';
 import { type Effect, EffectCode, firstRevision, LARGE_VERSION } from '../../src/store/rounds.js';
 import { Outcome, repliedTo, sessionKey, withAnswer, withReply } from '../../src/store/session-record.js';
-import { CommandOutcome, EntryType, MAX_RECORD_BYTES, StoreEvent } from '../../src/store/store.js';
+import { EntryType, MAX_RECORD_BYTES, StoreEvent } from '../../src/store/store.js';
 import type { MakeHarness } from './contract.js';
 import type { Harness } from './harness.js';
-import { commit, incr, join, operation, set, u32, u64 } from './payloads.js';
+import { join, operation, u32, u64 } from './payloads.js';
 import { chainOf, foreign, play, put, remove, retime, roundOf, withRounds } from './rounds.js';
 import { load, take } from './snapshots.js';
 
@@ -262,27 +262,6 @@ function batches(make: MakeHarness, makePlain: MakeHarness): void {
     h.store.loadBegin();
     expect(h.store.loading).toBe(true);
     expect(() => h.store.read('a', 2)).toThrow(/load/);
-  });
-
-  it('tells the outcome of a command that the node has encoded', () => {
-    const h = makePlain();
-    const outcomeOf = (operations: Uint8Array) => {
-      const entry = h.store.sealOperations(operations);
-      h.commit(entry);
-      h.applyAll();
-      const [outcome, applied] = h.takeEvents();
-      expect([outcome, applied]).toMatchObject([
-        { kind: StoreEvent.outcome, arg: entry.sequence },
-        { kind: StoreEvent.applied, arg: entry.sequence },
-      ]);
-      return outcome!.slot;
-    };
-    const create = commit([{ key: 'a', revision: 0 }], set('a', 'x'));
-    expect(() => h.store.sealOperations(new Uint8Array(MAX_RECORD_BYTES))).toThrow(RangeError);
-    const { done, conflict, nil, refused, outOfMemory } = CommandOutcome;
-    expect([create, create, set('a', '', 1), incr('a', 1n)].map(outcomeOf)).toEqual([done, conflict, nil, refused]);
-    h.commitLimit(1);
-    expect(outcomeOf(commit([], set('b', 'x')))).toBe(outOfMemory);
   });
 }
 

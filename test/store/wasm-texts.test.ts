@@ -95,7 +95,7 @@ describe('constants of the kernel', () => {
 
   test('the numbers of events that concern a connection are those of the store', async () => {
     const { StoreEvent } = await import('../../src/store/store.js');
-    const ofEntries: number[] = [StoreEvent.applied, StoreEvent.gap, StoreEvent.round, StoreEvent.outcome];
+    const ofEntries: number[] = [StoreEvent.applied, StoreEvent.gap, StoreEvent.round];
     const expected = Object.entries(StoreEvent)
       .filter(([, value]) => !ofEntries.includes(value))
       .map(([name, value]) => [name.toUpperCase(), value]);

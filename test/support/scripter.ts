@@ -24,6 +24,8 @@ const kinds = Object.keys(scripts) as (keyof typeof scripts)[];
 const unavailable = /^(CLUSTERDOWN|LOADING|TRYAGAIN (?!keys of the script))/;
 
 export class Scripter {
+  /** Its node is upgraded, and the cluster's data version may have no rounds yet. */
+  mayPause = false;
   readonly #succeeded = kinds.map(() => 0);
   #unknown = 0;
   /** The last value of its counter that it has seen. */
@@ -59,6 +61,7 @@ export class Scripter {
   }
 
   #mayFail(kind: keyof typeof scripts, error: string): boolean {
+    if (error.startsWith('ERR unsupported')) return this.mayPause;
     // After an unknown outcome, the script may meet its own earlier run.
     if (error.startsWith('TRYAGAIN')) return kind === 'shared' || this.#unknown > 0;
     // The limit of an earlier release counts real time, and on a busy machine the start of a thread takes that long.

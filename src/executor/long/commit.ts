@@ -14,7 +14,7 @@ import type { ValueType } from '../../store/collections.js';
 import { type Effect, EffectReader, RoundWriter, readRound, requestBytes } from '../../store/rounds.js';
 import { effectsOf } from '../effects.js';
 import { tooLarge } from '../errors.js';
-import type { Check, Commit, Encoded } from '../request.js';
+import type { Check, Commit, OptimisticCommit } from '../request.js';
 import { Refused } from '../run-request.js';
 import { listingsHold, type ReadSet } from './read-set.js';
 
@@ -83,7 +83,7 @@ function encodeChecks(checks: readonly Check[]): string {
 /** Effects as the entry of a chain. */
 export interface Piece {
   readonly record: Uint8Array;
-  /** As `Encoded` has them. */
+  /** As `OptimisticCommit` has them. */
   readonly lifetimes: string;
 }
 
@@ -123,7 +123,7 @@ export function chainOf(run: WritingRun, pieceBytes: number): Chain {
 }
 
 /** The commit of a run in one task, with all of its checks. */
-export function roundWrites(run: WritingRun): { readonly commit: Encoded } | Failure {
+export function roundWrites(run: WritingRun): { readonly commit: OptimisticCommit } | Failure {
   const { changes, reads, keyspace } = run;
   const read = reads.finish();
   if (read instanceof Failure) return read;
@@ -132,7 +132,7 @@ export function roundWrites(run: WritingRun): { readonly commit: Encoded } | Fai
   const { record, lifetimes } = pieceOf(writer!, run);
   const { effects } = readRound(record)!;
   const { wipes, growth, onlyDeletes, quarters } = changes;
-  const commit: Encoded = {
+  const commit: OptimisticCommit = {
     ...read,
     checks: encodeChecks(read.checks),
     effects: Buffer.from(effects.buffer, effects.byteOffset, effects.length).toString('latin1'),

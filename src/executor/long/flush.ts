@@ -12,7 +12,7 @@ import type { Budget } from '../../lua/budget.js';
 import { storedRange } from '../../protocol/databases.js';
 import { Quarters } from '../../store/reserve.js';
 import type { Effect } from '../../store/rounds.js';
-import type { Attempt, RunResult } from './attempt.js';
+import type { Attempt, AttemptResult } from './attempt.js';
 import { writersOf } from './commit.js';
 import { anyKey } from './footprint.js';
 
@@ -21,10 +21,10 @@ const pageKeys = 1_000;
 export const isFlush = ({ request: { program }, limits }: Attempt): boolean =>
   limits.databases === 'on' && Array.isArray(program) && /^flushdb$/i.test(program[0]) && !flushProblem(program);
 
-export function flush({ request, reserving, logTime }: Attempt, source: Source, budget: Budget): RunResult {
+export function flush({ request, reserving, logTime }: Attempt, source: Source, budget: Budget): AttemptResult {
   const [from, to] = storedRange(request.database ?? 0);
   const footprint = { seed: 0, hashes: new Float64Array(0), ranges: [[from, to, anyKey] as const] };
-  const readScope = { footprint, earliestDeadline: Number.POSITIVE_INFINITY, isReservedFirst: true };
+  const readScope = { footprint, earliestDeadline: Number.POSITIVE_INFINITY, hasFixedFootprint: true };
   if (!reserving!.isReserved) return { kind: 'large', readScope };
   const touched = { keys: 0, hits: 0, misses: 0 };
   function* deletions(): Generator<Effect> {

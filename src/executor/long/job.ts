@@ -1,69 +1,210 @@
-/** A long request on the node that was asked, and the states through which it goes. */
+/**
+ * A long request that has a thread: one loop over the states of `Step`. It does not fail for contention:
+ *
+ * 1. Its first attempt is optimistic, and commits in one task with all of its checks. An attempt that only reads ends
+ *    here, and one that loops holds up no writer.
+ * 2. After a conflict, or once it has written many keys, it reserves what it has declared and read, and runs again.
+ * 3. An attempt under a reservation, or with a large read set or many bytes, reserves its own footprint. Its thread
+ *    checks its reads on a later state, the leader's watch answers for all that came after that state, and the effects
+ *    are committed as a chain.
+ * 4. If keys that it reads expire meanwhile, it reads at the time of its commit. If it reads other keys each time, it
+ *    reserves all.
+ *
+ * Invariant: only a conflict leads to another commit, so a request takes effect at most once. Only the attempt that
+ * took effect has its messages in the result.
+ */
 
 import { assert } from '../../assert/assert.js';
-import type { Sequenced } from '../../store/store.js';
+import type { Surroundings } from '../../commands/keyspace.js';
+import { Failure } from '../../commands/replies/reply.js';
+import { LARGE_VERSION } from '../../store/rounds.js';
 import type { Trace } from '../activity/trace.js';
-import type { Client } from '../client.js';
-import type { LongRequest, Rechecked } from '../request.js';
-import type { ReadScope } from './attempt.js';
-import type { Holder } from './holder.js';
+import type { Executor } from '../executor.js';
+import { type LongRequest, noReplies, noWrites, type Rechecked, type Result } from '../request.js';
+import { awaitVersion } from '../versions.js';
+import type { Attempt, Completion, ReadScope } from './attempt.js';
+import { anyButLocks, type Footprint } from './footprint.js';
+import { Holder } from './holder.js';
+import { attemptOnThread, callPinned } from './pinned-calls.js';
+import { contended } from './run-failure.js';
+import { outOfMemory, type Worker } from './worker-pool.js';
 
-/** What may follow each state. A conflict leads back to `reserving` or `running`, and a failure ends any state. */
-const successors = {
-  /** For admission to a thread. */
-  waiting: ['running'],
-  running: ['running', 'reserving', 'committing', 'publishing'],
-  reserving: ['reserving', 'running', 'checking'],
-  /** Its thread repeats its reads, on a state that the leader watches. */
-  checking: ['reserving', 'running', 'uploading'],
-  uploading: ['reserving', 'committing'],
-  committing: ['reserving', 'running', 'publishing'],
-  /** It has its result, and sends its messages. */
-  publishing: [],
-} as const;
-export type JobState = keyof typeof successors;
+type Step =
+  /** `conflict`: what it has read has changed, or its state, reservation or leader was lost. */
+  | { readonly state: 'running' | 'conflict' }
+  /** `done`: the attempt whose chain follows. Without one, it runs again. */
+  | { readonly state: 'reserving'; readonly done?: Completion }
+  | { readonly state: 'checking' | 'committing'; readonly done: Completion }
+  | { readonly state: 'uploading'; readonly done: Completion; readonly checked: Rechecked }
+  | { readonly state: 'finished'; readonly result: Result };
+
+const running: Step = { state: 'running' };
+const conflict: Step = { state: 'conflict' };
+const finished = (result: Result): Step => ({ state: 'finished', result });
+
+const conflictsBeforeAllKeys = 5;
+/** Only lost leaders, lost snapshots and nodes whose front holds nothing back cause so many. */
+const maxConflicts = 20;
+/** An attempt, its check and its upload take about this many times as long as the attempt alone. */
+const leadShare = 1.3;
+
+/** Locks can still be renewed. A request that has read one reserves it with its own footprint. */
+const everything: Footprint = { seed: 0, hashes: new Float64Array(0), ranges: [['', '', anyButLocks]] };
+
+const revoked = new Failure('NOPERM the permissions of this user changed while the request ran; nothing was done');
 
 export class Job {
-  state: JobState = 'waiting';
-  /** With the answers that its runs have asked for. */
-  request: LongRequest;
-  readonly client: Client;
-  readonly sequenced: Sequenced | undefined;
-  readonly trace: Trace;
-  /** The same for each run, so that each run makes the same server calls. */
-  readonly seed: number;
-  /** When it came here (a bulk request: got its thread), and when its last run began: ms of the monotonic clock. */
-  since: number;
-  runSince: number;
-  /** The log time of that run, and how long it took, ms. */
-  runTime = 0;
-  runMs = 0;
-  /** The last entry of the state that it has read. */
-  runIndex = 0;
-  /** Of the last run that has written. */
-  readScope: ReadScope | undefined;
-  /** Its reservation, which ends with it. */
-  holder: Holder | undefined;
-  /** Checks the reads of a run whose result is a chain, on the present state. Undefined: a conflict. */
-  recheck: (() => Promise<Rechecked | undefined>) | undefined;
+  readonly #executor: Executor;
+  readonly #trace: Trace;
+  readonly #worker: Worker;
+  /** The same for each attempt, so that each makes the same server calls. */
+  readonly #seed: number;
+  /** With the answers that its attempts have asked for. */
+  #request: LongRequest;
+  /** The last attempt: its start on the monotonic clock, its duration, and the log time and index that it read at. */
+  #last = { since: 0, ms: 0, logTime: 0, index: 0 };
+  /** Of the last attempt that has written. */
+  #readScope: ReadScope | undefined;
+  #holder: Holder | undefined;
+  #conflicts = 0;
 
-  constructor(request: LongRequest, trace: Trace, seed: number, now: number) {
-    this.request = request;
-    this.client = trace.client;
-    this.sequenced = trace.call.sequenced;
-    this.trace = trace;
-    this.seed = seed;
-    this.since = this.runSince = now;
+  constructor(executor: Executor, request: LongRequest, trace: Trace, worker: Worker) {
+    this.#executor = executor;
+    this.#request = request;
+    this.#trace = trace;
+    this.#worker = worker;
+    this.#seed = executor.replica.env.random.float();
   }
 
-  /** Ends its reservation. One that waits for a thread must have none, or the two would wait for each other. */
-  release(): void {
-    this.holder?.end();
-    this.holder = undefined;
+  /** Rejects with a Failure if the request is refused. */
+  async complete(): Promise<Result> {
+    try {
+      for (let step = running; ; ) {
+        if (step.state === 'finished') return step.result;
+        if (step.state === 'running') step = await this.#run();
+        else if (step.state === 'reserving') step = await this.#reserve(step.done);
+        else if (step.state === 'checking') step = await this.#check(step.done);
+        else if (step.state === 'uploading') step = await this.#upload(step.done, step.checked);
+        else if (step.state === 'committing') step = await this.#commit(step.done);
+        else step = await this.#prepareRetry();
+      }
+    } finally {
+      this.#holder?.end();
+    }
   }
 
-  enter(state: JobState): void {
-    assert((successors[this.state] as readonly JobState[]).includes(state), 'long request: a state is skipped');
-    this.state = state;
+  async #run(): Promise<Step> {
+    const { reading, replica, server } = this.#executor;
+    const { client } = this.#trace;
+    const ran = await reading.behindBarrier((now) =>
+      this.#trace.running(attemptOnThread(this.#executor, this.#worker, client, this.#beginAttempt(now))),
+    );
+    this.#last.ms = replica.now() - this.#last.since;
+    // As for a transaction: an ACL change completes once every node enforces it.
+    if (replica.users.permissionsOf(client.identity) !== this.#request.permissions) throw revoked;
+    if (ran.kind === 'lost') return conflict;
+    if (ran.kind === 'overrun') throw outOfMemory;
+    // What an attempt has seen ahead of the log time is true only from then on.
+    if (ran.kind === 'blocks' || ran.kind === 'conflict') await this.#holder?.reachTime();
+    if (ran.kind === 'blocks') return finished({ reply: null, messages: [], blocked: ran.blocked });
+    if (ran.kind === 'conflict') return finished({ reply: noReplies, messages: [] });
+    if (ran.kind === 'asks') {
+      const answers = await server.resolveServerCalls(ran.serverCalls, this.#request.answers);
+      this.#request = { ...this.#request, answers };
+      return running;
+    }
+    if (!this.#readScope?.hasFixedFootprint) this.#readScope = ran.readScope;
+    if (ran.kind === 'large') return { state: 'reserving' };
+    this.#trace.touched = ran.touched;
+    return { state: ran.chain ? 'reserving' : 'committing', done: ran };
+  }
+
+  #beginAttempt(now: Surroundings): Attempt {
+    const { replica, limits, thresholds } = this.#executor;
+    const holder = this.#holder;
+    const isReserved = holder !== undefined;
+    const logTime = Math.max(now.logTime, isReserved && !holder.isLost ? holder.heldTime : 0);
+    const aheadMs = logTime - now.logTime;
+    this.#last = { since: replica.now(), ms: 0, logTime, index: replica.store.applied };
+    const reserving = limits.hasLargeVersion ? { ...thresholds, isReserved, isAhead: aheadMs > 0 } : undefined;
+    return { request: this.#request, seed: this.#seed, logTime, wallTime: now.wallTime + aheadMs, limits, reserving };
+  }
+
+  async #reserve(done: Completion | undefined): Promise<Step> {
+    await awaitVersion(this.#executor, LARGE_VERSION);
+    const isHeld = await this.#hold(this.#readScope!.footprint);
+    if (!done) return running;
+    return isHeld ? { state: 'checking', done } : conflict;
+  }
+
+  /** False: the leader has not accepted the footprint. */
+  async #hold(footprint: Footprint): Promise<boolean> {
+    if (!this.#holder || this.#holder.isLost) {
+      this.#holder?.end();
+      this.#holder = new Holder(this.#executor, this.#trace);
+      await this.#holder.take();
+    }
+    return this.#holder.add(footprint);
+  }
+
+  /** Repeats the reads of the last attempt, on a state that the leader watches. */
+  async #check(done: Completion): Promise<Step> {
+    const { store, applier, conditions } = this.#executor.replica;
+    const { footprint, hasFixedFootprint } = this.#readScope!;
+    const { index, logTime } = this.#last;
+    assert(this.#holder!.footprints.has(footprint), 'reservation: reads are checked before they are watched');
+    if (hasFixedFootprint)
+      return { state: 'uploading', done, checked: { index, fromTime: logTime, untilTime: Number.MAX_SAFE_INTEGER } };
+    return this.#executor.reading.again(async (now): Promise<Step> => {
+      // Inside an entry, the store's earliest deadline lacks the keys that this entry has removed as expired.
+      if (applier.isBusy && footprint.ranges.length > 0) {
+        await conditions.until(() => !applier.isBusy, 1_000);
+        return { state: 'checking', done };
+      }
+      const fromTime = Math.max(now.logTime, logTime);
+      const checked = { index: store.applied, fromTime, untilTime: Math.max(this.#earliestDeadline, fromTime + 1) };
+      const { kind } = await callPinned(this.#executor, this.#worker, fromTime);
+      return kind === 'done' ? { state: 'uploading', done, checked } : conflict;
+    });
+  }
+
+  async #upload(done: Completion, checked: Rechecked): Promise<Step> {
+    const [holder, { logTime }, { pieces, ...sums }] = [this.#holder!, this.#last, done.chain!];
+    assert(checked.fromTime >= logTime, 'reservation: an attempt would commit before the time at which it has read');
+    const chain = { ...checked, reservation: holder.id, footprints: holder.footprints.size, pieces: pieces.length };
+    if (!(await holder.upload(pieces, logTime))) return conflict;
+    await holder.reachTime();
+    return { state: 'committing', done: { ...done, commit: { ...noWrites, ...sums, chain } } };
+  }
+
+  async #commit({ reply, messages, commit }: Completion): Promise<Step> {
+    const { client, call } = this.#trace;
+    if (!commit && !call.sequenced) return finished({ reply, messages });
+    const task = { ...(commit ?? noWrites), sequenced: call.sequenced, messages };
+    const answer = await this.#executor.forwarder.commit(task, reply, client);
+    return answer === undefined ? conflict : finished({ reply: answer, messages: answer === reply ? messages : [] });
+  }
+
+  /** Reserves keys, and perhaps the log time, so that the next attempt meets no conflict. */
+  async #prepareRetry(): Promise<Step> {
+    const { replica, limits } = this.#executor;
+    if (++this.#conflicts >= maxConflicts) throw contended;
+    const isPersistent = this.#conflicts >= conflictsBeforeAllKeys;
+    if (!limits.hasLargeVersion && !isPersistent) return running;
+    await awaitVersion(this.#executor, LARGE_VERSION, 'TRYAGAIN keys of the script changed each time; reserving them');
+    const scope = this.#readScope;
+    const footprint = isPersistent && !scope?.hasFixedFootprint ? everything : scope?.footprint;
+    if (!footprint || !(await this.#hold(footprint)) || !scope || scope.hasFixedFootprint) return running;
+    const leadMs = Math.ceil(leadShare * this.#last.ms) + 20;
+    const commitTime = this.#last.logTime + (replica.now() - this.#last.since) + leadMs;
+    if (this.#holder!.heldTime !== 0 || this.#earliestDeadline <= commitTime) await this.#holder!.holdTime(leadMs);
+    return running;
+  }
+
+  /** A log time before which no key that the last attempt has read or listed expires. */
+  get #earliestDeadline(): number {
+    const { footprint, earliestDeadline } = this.#readScope!;
+    const ofListed = footprint.ranges.length > 0 ? this.#executor.replica.store.earliestDeadline : undefined;
+    return Math.min(earliestDeadline, ofListed ?? Number.MAX_SAFE_INTEGER);
   }
 }

@@ -180,6 +180,16 @@ export class Versions {
     });
   }
 
+  /** The member that keeps the cluster below a version, and the remedy. Undefined: this node knows of none. */
+  obstacleTo(version: number): string | undefined {
+    const members = memberIds(this.#replica.consensus.membership);
+    const old = members.find((member) => (this.#highest([member]) ?? version) < version);
+    if (old !== undefined) return `node ${old} runs an older program; upgrade all members first`;
+    const missing = members.find((member) => this.#highest([member]) === undefined);
+    if (missing === undefined) return undefined;
+    return `node ${missing} is not reachable; start it, or remove it with: distributed cluster remove ${missing}`;
+  }
+
   /** The highest version that all these members support; undefined if one of them has no link. */
   #highest(members: readonly NodeId[]): number | undefined {
     let highest = this.known.newest;

@@ -7,7 +7,7 @@
  */
 
 import type { Origin } from '../../store.js';
-import { CommandOutcome, type GiveUp, type SealedEntry, StoreEvent } from '../../store.js';
+import { type GiveUp, type SealedEntry, StoreEvent } from '../../store.js';
 import type { Texts } from '../../texts.js';
 import type { OwnEntries } from '../apply.js';
 import { type CommandSink, ignoreReplies } from '../operations.js';
@@ -30,7 +30,6 @@ interface Deferred {
   /** A reply, or the number of the entry to which the event refers. */
   readonly line: string | number;
   readonly event: StoreEvent | 0;
-  readonly outcome?: CommandOutcome;
 }
 
 export class Entries implements OwnEntries, CommandSink {
@@ -153,23 +152,12 @@ export class Entries implements OwnEntries, CommandSink {
       if (first.givenUp !== undefined) this.deferGivenUp(first, first.givenUp);
       this.sealed.shift();
     }
-    if (sequence > this.lastSequence) return ignoreReplies;
-    if (first?.sequence !== sequence) return { ...ignoreReplies, reply: (line) => this.noteOutcome(sequence, line) };
+    if (first?.sequence !== sequence) return ignoreReplies;
     if (first.givenUp !== undefined) this.deferGivenUp(first, first.givenUp);
     this.sealed.shift();
     this.applying = first.items;
     this.at = 0;
     return this;
-  }
-
-  /** Queues the outcome of a command that the node has encoded. */
-  private noteOutcome(sequence: number, line: string): void {
-    const { fixed } = this.texts;
-    let outcome: CommandOutcome = /^(ERR|UNKNOWN) /.test(line) ? CommandOutcome.refused : CommandOutcome.done;
-    if (line === fixed.nil) outcome = CommandOutcome.nil;
-    else if (line === fixed.outOfMemory) outcome = CommandOutcome.outOfMemory;
-    else if (line.startsWith('ERR conflict ')) outcome = CommandOutcome.conflict;
-    this.deferred.push({ connection: undefined, line: sequence, event: StoreEvent.outcome, outcome });
   }
 
   /** Answers the reads and constants before the next command. */
@@ -222,9 +210,9 @@ export class Entries implements OwnEntries, CommandSink {
   private handOut(): void {
     const { deferred } = this;
     this.deferred = [];
-    for (const { connection, line, event, outcome } of deferred) {
+    for (const { connection, line, event } of deferred) {
       if (connection !== undefined) this.replies.answer(connection, line as string);
-      else this.replies.output.event(event as StoreEvent, undefined, line as number, outcome);
+      else this.replies.output.event(event as StoreEvent, undefined, line as number);
     }
   }
 }

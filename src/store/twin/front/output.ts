@@ -25,7 +25,6 @@ interface Queued {
   readonly event: StoreEvent | 0;
   text: string;
   readonly arg: number;
-  readonly outcome?: number | undefined;
 }
 
 export class Output {
@@ -46,9 +45,8 @@ export class Output {
     else this.queue.push({ connection, event: 0, text: `${line}\n`, arg: 0 });
   }
 
-  /** `outcome` takes the place of the slot. */
-  event(event: StoreEvent, connection: Connection | undefined, arg = 0, outcome?: number): void {
-    this.queue.push({ connection, event, text: '', arg, outcome });
+  event(event: StoreEvent, connection: Connection | undefined, arg = 0): void {
+    this.queue.push({ connection, event, text: '', arg });
   }
 
   /**
@@ -60,9 +58,9 @@ export class Output {
     if (queue.length === 0) return;
     this.queue = [];
     this.waiting = 0;
-    for (const { connection, event, text, arg, outcome } of queue) {
+    for (const { connection, event, text, arg } of queue) {
       if (connection?.closed) continue;
-      const slot = connection?.slot ?? outcome ?? NO_SLOT;
+      const slot = connection?.slot ?? NO_SLOT;
       if (event !== 0) sink.event(event, slot, arg);
       else sink.output(slot, this.encode(text), 0, text.length);
     }

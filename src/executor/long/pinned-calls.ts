@@ -1,0 +1,54 @@
+/** Calls of a thread (task.ts) on the store's present state, which stays pinned meanwhile. */
+
+import { arrived, pack } from '../../commands/replies/packed.js';
+import type { Reply } from '../../commands/replies/reply.js';
+import type { WasmStore } from '../../store/wasm-store.js';
+import { unpackMessages } from '../batch.js';
+import type { Client } from '../client.js';
+import type { Executor } from '../executor.js';
+import type { Attempt, AttemptResult } from './attempt.js';
+import type { Order, Output, Pinned } from './task.js';
+import { outOfMemory, type Worker } from './worker-pool.js';
+
+/** The store gave up the state during the call, so the output means nothing. */
+const lost = { kind: 'lost' } as const;
+
+/** Without an order, the thread checks the reads of its last attempt. */
+export async function callPinned(
+  { replica }: Executor,
+  worker: Worker,
+  logTime: number,
+  order?: Omit<Order, keyof Pinned>,
+): Promise<Output | typeof lost> {
+  // Only the kernel hands requests to the executor.
+  const store = replica.store as WasmStore;
+  worker.slot ||= store.newReaderSlot();
+  if (worker.slot === 0) throw outOfMemory;
+  const count = store.count(logTime);
+  const pin = store.pin(logTime);
+  try {
+    const output = await worker.call({ ...order, state: pin.state, slot: worker.slot, count });
+    return pin.release() ? output : lost;
+  } finally {
+    pin.release();
+  }
+}
+
+export async function attemptOnThread(
+  executor: Executor,
+  worker: Worker,
+  { protocol, version, isRaw }: Client,
+  attempt: Attempt,
+): Promise<AttemptResult | typeof lost> {
+  const { answers = new Map<string, Reply>(), ...request } = attempt.request;
+  const output = await callPinned(executor, worker, attempt.logTime, {
+    attempt: { ...attempt, request },
+    answers: Array.from(answers, ([serverCall, answer]) => [serverCall, pack(answer)]),
+    encoding: { protocol, version, isRaw },
+  });
+  if (output.kind === 'lost') return output;
+  for (const bug of output.bugs ?? []) executor.internalErrors.report(bug);
+  executor.cursors.addAll(output.cursors);
+  if (output.kind !== 'done') return output;
+  return { ...output, reply: arrived(output.reply), messages: unpackMessages(output.published ?? []) };
+}

@@ -1,0 +1,23 @@
+/** Requests that need a later data version than the cluster has, as during an upgrade. */
+
+import { Failure } from '../commands/replies/reply.js';
+import { refusedFor } from './errors.js';
+import type { Executor } from './executor.js';
+
+/** Released clients tell this error from a script's own by its beginning. */
+const unsupported = 'ERR unsupported a member of the cluster runs an older program or is down; this request';
+
+/** Waits for a version until the request time-out. Then rejects with a Failure that begins with `subject`. */
+export async function awaitVersion(
+  { replica, reservations }: Executor,
+  version: number,
+  subject = unsupported,
+): Promise<void> {
+  const { versions, conditions, options } = replica;
+  await conditions.until(() => versions.active >= version || reservations.isStopped, options.requestTimeoutMs);
+  if (versions.active >= version) return;
+  if (reservations.isStopped) throw refusedFor('stopping');
+  const obstacle = versions.obstacleTo(version);
+  if (obstacle === undefined || versions.isCatchingUp) throw refusedFor('no-leader');
+  throw new Failure(`${subject} needs data version ${version}, so nothing was done: ${obstacle}`);
+}
