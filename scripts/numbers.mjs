@@ -29,19 +29,44 @@ const namespace = (name, pairs) => `export namespace ${name} {\n${pairs.map(cons
 
 const formatTables = ['Op', 'OpFlag', 'Condition', 'DeadlineCondition', 'Effect', 'DeadlineEffect', 'Outcome'];
 
+/** The key specifications that the kernel can map, as `first last step`. */
+const positionsBySpec = { '': 'none', '1 1 1': 'first', '2 2 1': 'second', '1 -1 1': 'all', '1 -1 2': 'pairs' };
+
+function positionsOf({ name, keys }) {
+  if (typeof keys === 'string') return keys;
+  const spec = keys.map(({ place }) => `${place.first} ${place.last} ${place.step}`).join();
+  if (!(spec in positionsBySpec)) throw new Error(`assembly/front/key-mapping.ts cannot find the keys of ${name}`);
+  return positionsBySpec[spec];
+}
+
+/** A function from the code of a command to its constant of `Keys`. */
+function keysFunction(name, rows, keyPositions) {
+  const cases = rows
+    .filter(({ code }) => code > 0)
+    .map((row) => `    case ${row.code}: return ${keyPositions.indexOf(positionsOf(row))};\n`);
+  return `export function ${name}(code: u32): u32 {\n  switch (code) {\n${cases.join('')}  }\n  return 0;\n}\n`;
+}
+
 /** The namespaces of each generated module. */
 function modulesOf(tables) {
-  const { commands, messages, messageNames, redisCommands, respMessageNames, FIRST_RESP_MESSAGE } = tables;
+  const { commands, messages, messageNames, redisCommands, respMessageNames, FIRST_RESP_MESSAGE, keyPositions } =
+    tables;
   const numbered = (names, first) => names.map((name, i) => [name, first + i]);
   const codesOf = (rows) => rows.filter(({ code }) => code > 0).map(({ name, code }) => [name, code]);
   const errors = numbered(messageNames, 0).filter(([name]) => /^(ERR|UNKNOWN) /.test(messages[name]));
   return {
     errors: [namespace('Err', errors)],
     format: formatTables.map((name) => namespace(name, Object.entries(tables[name]))),
-    line: [namespace('Msg', numbered(messageNames, 0)), namespace('Cmd', codesOf(commands))],
+    line: [
+      namespace('Msg', numbered(messageNames, 0)),
+      namespace('Cmd', codesOf(commands)),
+      namespace('Keys', numbered(keyPositions, 0)),
+      keysFunction('keysOfLine', commands, keyPositions),
+    ],
     resp: [
       namespace('RespMsg', numbered(respMessageNames, FIRST_RESP_MESSAGE)),
       namespace('RespCmd', codesOf(redisCommands)),
+      keysFunction('keysOfRequest', redisCommands, keyPositions),
     ],
   };
 }

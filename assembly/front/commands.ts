@@ -6,7 +6,7 @@
  * Functions that return a cause return Cause.NONE when the command is finished, and otherwise the cause for which it
  * must wait. In the second case nothing has changed, and the input will be split again later.
  */
-import { keysOfLine, mapKeys, MAPPING_REFUSED, mayNeedMapping } from './key-mapping';
+import { mapKeys, MAPPING_REFUSED, mayNeedMapping } from './key-mapping';
 import {
   beginsWith, EX, errorWord, isIfeq, isNumber, isOption, keyError, numberIn, PX, timeToLive, tooLong, twoLetters,
   valueError,
@@ -24,7 +24,7 @@ import { pad4 } from '../memory/memory';
 import { isUnloaded } from '../apply/origins';
 import { Err } from '../apply/errors';
 import { BEGIN, ENTRY, EXISTS, GET, MGET, PTTL, TTL } from '../apply/requests';
-import { Cmd, Msg } from './messages';
+import { Cmd, Msg, keysOfLine } from './messages';
 import { EVENT_CONTROL, emit, emitWords } from './output';
 import {
   atomicInForce, replyWith, replyDone, replyWithNumber, replyText, replyWithWord, deletionsOnly, joinRequest,

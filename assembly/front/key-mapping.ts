@@ -12,58 +12,15 @@ import { isOption } from './input/arguments';
 import { Word } from './input/word';
 import { putWord, word, wordCount } from './input/words';
 import { clauseWords } from './line/atomic';
-import { Cmd, Msg } from './messages';
+import { Keys, Msg } from './messages';
 import { versionCause } from './place';
-import { RespCmd } from './resp/messages';
 import { databases, isMarked, Mode, PREFIX_BYTES, prefixOf } from './stored-keys';
 import { F_STORED_KEYS, F_STORED_KEYS_SIZE, OWN } from '../layout';
 
 /** Words are copied 16 bytes at a time. */
 const SLACK: u32 = 16;
 
-// ---- which words are keys
-
-namespace Keys {
-  export const NONE: u32 = 0;
-  export const FIRST: u32 = 1;
-  export const SECOND: u32 = 2;
-  export const ALL: u32 = 3;
-  export const PAIRS: u32 = 4;
-  export const CLAUSES: u32 = 5;
-  export const BOUNDS: u32 = 6;
-  export const PREFIX_AND_AFTER: u32 = 7;
-}
-
-/** CHANGES keeps the client's prefixes, and strips the keys of changes instead. */
-export function keysOfRequest(code: u32): u32 {
-  switch (code) {
-    case 0: case RespCmd.PING: case RespCmd.ECHO: case RespCmd.QUIT: case RespCmd.SELECT: case RespCmd.CHANGES:
-    case RespCmd.FLUSHDB: case RespCmd.FLUSHALL:
-      return Keys.NONE;
-    case RespCmd.MGET: case RespCmd.DEL: case RespCmd.UNLINK: case RespCmd.EXISTS: case RespCmd.TOUCH:
-    case RespCmd.WATCH:
-      return Keys.ALL;
-    default:
-      return code == RespCmd.MSET || code == RespCmd.MSETNX ? Keys.PAIRS : Keys.FIRST;
-  }
-}
-
-export function keysOfLine(code: u32): u32 {
-  switch (code) {
-    case Cmd.HELP: case Cmd.SESSION: case Cmd.AUTH: case Cmd.REPLIES: case Cmd.CHANGES:
-      return Keys.NONE;
-    case Cmd.DEL: case Cmd.EXISTS: case Cmd.MGET: case Cmd.ENTRY:
-      return Keys.ALL;
-    case Cmd.COMMIT:
-      return Keys.SECOND;
-    case Cmd.ATOMIC:
-      return Keys.CLAUSES;
-    case Cmd.RANGE:
-      return Keys.BOUNDS;
-    default:
-      return code == Cmd.KEYS ? Keys.PREFIX_AND_AFTER : Keys.FIRST;
-  }
-}
+// ---- which words are keys: the build generates `keysOfLine` and `keysOfRequest` from the rows
 
 /** The position of the key after that at `i` (0: of the first key); `wordCount` or more if there is none. */
 function nextKey(keys: u32, i: u32): u32 {

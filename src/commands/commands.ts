@@ -54,32 +54,17 @@ const functions: Family = {
 
 const isForScripts = ({ flags }: RedisCommand): boolean => !flags.includes('noscript');
 
-/** The commands with which workers take a job from a queue or complete it, on their own or in a script. */
-const consumers: ReadonlySet<string> = new Set([
-  ...['xreadgroup', 'xack'],
-  ...['lmove', 'blmove', 'rpoplpush', 'brpoplpush', 'lpop', 'rpop', 'lmpop', 'lrem'],
-  ...['spop', 'smove', 'srem', 'zrem', 'zpopmin', 'zpopmax', 'zmpop'],
-]);
-
-/** These add no pending entry, and rescue those of consumers that have used up their share. */
-const claims: ReadonlySet<string> = new Set(['xautoclaim', 'xclaim']);
-
 /** Under both usual spellings, which saves most calls a change of case. */
 const byName = new Map(
   redisCommands.flatMap((row, place) => {
     const writes = row.flags.includes('write') || row.needs === 'publish';
-    const quarters = claims.has(row.name)
-      ? Quarters.claims
-      : consumers.has(row.name)
-        ? Quarters.consumers
-        : Quarters.none;
     const countsLookups = row.flags.includes('readonly') && row.name !== 'memory';
     const entry = {
       row,
       place,
       writes,
       countsLookups,
-      quarters,
+      quarters: Quarters[row.reserve],
       run: functions[row.name],
       isForScripts: isForScripts(row),
     };

@@ -93,16 +93,13 @@ function isReading(part: Part): boolean {
   return head instanceof Failure || head.isReadOnly === true;
 }
 
-/** The reads and blocking commands whose result depends on the time, beyond the expiry of keys. */
-const timeReaders = new Set(['ttl', 'pttl', 'expiretime', 'pexpiretime', 'time', 'xinfo', 'xpending', 'xreadgroup']);
-
 /** Whether a call needs a recent log time, which costs a quiet cluster an entry (src/replica/time/passing-time.ts). */
 export const showsTime = ({ program }: Call): boolean => partsOf(program).some(usesTime);
 
 function usesTime(part: Part): boolean {
   if ('source' in part) return true;
-  const { name, flags } = commandNamed(part[0]!)!;
-  return timeReaders.has(name) || (flags.includes('write') && !flags.includes('blocking'));
+  const { showsTime, flags } = commandNamed(part[0]!)!;
+  return showsTime || (flags.includes('write') && !flags.includes('blocking'));
 }
 
 /** The keys of a blocking command on its own; undefined for any other call. */

@@ -1,8 +1,25 @@
 /** Requests that need a later data version than the cluster has, as during an upgrade. */
 
 import { Failure } from '../commands/replies/reply.js';
+import { commandNamed } from '../commands/table/lookup.js';
 import { refusedFor } from './errors.js';
 import type { Executor } from './executor.js';
+import { type Call, partsOf } from './request.js';
+
+/**
+ * Why a call cannot go to a leader at the data version `active`; undefined: it can. A leader trusts the node that was
+ * asked to have checked each name. A script gets its leader's own error.
+ */
+export function refusalAt(active: number, { program }: Call): Failure | undefined {
+  for (const part of partsOf(program)) {
+    if ('source' in part) continue;
+    const { dataVersion, isNewerForm } = commandNamed(part[0]!)!;
+    if (dataVersion <= active || isNewerForm?.(part) === false) continue;
+    const cause = `this ${part[0]!.toUpperCase()} needs data version ${dataVersion}`;
+    return new Failure(`ERR unsupported ${cause}; nothing was done, upgrade all members first`);
+  }
+  return undefined;
+}
 
 /** Released clients tell this error from a script's own by its beginning. */
 const unsupported = 'ERR unsupported a member of the cluster runs an older program or is down; this request';

@@ -35,6 +35,7 @@ export interface Command {
   readonly takesSequence: boolean;
   /** The permission that the user needs (needs.ts). */
   readonly needs: Need;
+  readonly keys: (typeof keyPositions)[number];
   /** Whether only the kernel has the command. A node with `--store js` refuses it. */
   readonly kernelOnly?: true;
   /** The arguments as HELP shows them. */
@@ -44,6 +45,9 @@ export interface Command {
   /** The forms that the reply can have. */
   readonly replies: string;
 }
+
+/** Which arguments are keys, and so get the prefix of their database (assembly/front/key-mapping.ts). */
+export const keyPositions = ['none', 'first', 'second', 'all', 'pairs', 'clauses', 'bounds', 'prefixAndAfter'] as const;
 
 export const many = 0xffff;
 const { write, read, constant, barrier } = CommandClass;
@@ -74,6 +78,7 @@ const clauseUsage = `Conditions: ${atomicClauses.conditions.join(', ')}. Then ef
 const rows: readonly Row[] = [
   {
     name: 'PING',
+    keys: 'none',
     needs: 'connection',
     class: constant,
     summary: 'Replies PONG, from this node alone.',
@@ -81,6 +86,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'SET',
+    keys: 'first',
     needs: 'set',
     usage: 'key value [EX s|PX ms|KEEPTTL] [NX|XX|IFEQ old]',
     summary:
@@ -90,6 +96,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'GET',
+    keys: 'first',
     needs: 'read',
     usage: 'key [STALE]',
     summary: 'Reads a key; with STALE as this node has it now, which may be old, even without a leader.',
@@ -97,6 +104,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'DEL',
+    keys: 'all',
     needs: 'write',
     usage: 'key [key ...]',
     summary: 'Deletes keys, all in one step.',
@@ -104,6 +112,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'EXISTS',
+    keys: 'all',
     needs: 'read',
     usage: 'key [key ...]',
     summary: 'Counts which of the keys exist.',
@@ -111,6 +120,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'MGET',
+    keys: 'all',
     needs: 'read',
     usage: 'key [key ...]',
     summary: 'Reads several keys at one moment.',
@@ -118,6 +128,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'INCR',
+    keys: 'first',
     needs: 'update',
     usage: 'key [by] [PX ms]',
     summary: 'Adds to a 64-bit integer; an absent key counts as 0, and with PX gets a deadline. An existing one stays.',
@@ -125,6 +136,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'CAS',
+    keys: 'first',
     needs: 'update',
     usage: 'key expected new',
     summary: 'Sets a key if it exists and has the expected value; a deadline stays.',
@@ -132,6 +144,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'KEYS',
+    keys: 'prefixAndAfter',
     needs: 'list',
     class: barrier,
     usage: '[prefix] [AFTER key] [LIMIT n]',
@@ -141,6 +154,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'COUNT',
+    keys: 'first',
     needs: 'list',
     class: read,
     usage: '[prefix]',
@@ -149,6 +163,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'BEGIN',
+    keys: 'none',
     needs: 'transaction',
     class: barrier,
     inTransaction: false,
@@ -157,6 +172,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'COMMIT',
+    keys: 'second',
     needs: 'commit',
     class: write,
     usage: '[IFVALUE key value]',
@@ -165,6 +181,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'ROLLBACK',
+    keys: 'none',
     needs: 'transaction',
     class: constant,
     summary: 'Drops the transaction.',
@@ -172,6 +189,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'STATUS',
+    keys: 'none',
     needs: 'connection',
     class: barrier,
     summary: "Returns this node's status.",
@@ -179,6 +197,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'MEMBERS',
+    keys: 'none',
     needs: 'connection',
     class: barrier,
     summary: 'Lists the members of the cluster.',
@@ -186,6 +205,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'HELP',
+    keys: 'none',
     needs: 'nothing',
     class: constant,
     usage: '[command]',
@@ -194,6 +214,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'QUIT',
+    keys: 'none',
     needs: 'nothing',
     class: barrier,
     summary: 'Replies OK, then closes the connection.',
@@ -201,6 +222,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'TTL',
+    keys: 'first',
     needs: 'read',
     usage: 'key',
     summary: 'Returns the time to live of a key, in seconds, rounded up.',
@@ -208,6 +230,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'PTTL',
+    keys: 'first',
     needs: 'read',
     usage: 'key',
     summary: 'Returns the time to live of a key, in milliseconds.',
@@ -215,6 +238,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'PERSIST',
+    keys: 'first',
     needs: 'write',
     usage: 'key',
     summary: 'Removes the deadline of a key.',
@@ -222,6 +246,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'SESSION',
+    keys: 'none',
     needs: 'connection',
     class: write,
     inTransaction: false,
@@ -232,6 +257,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'SEQ',
+    keys: 'none',
     needs: 'connection',
     class: write,
     usage: 'n [FROM m] [ORDERED] command ...',
@@ -241,6 +267,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'METRICS',
+    keys: 'none',
     needs: 'connection',
     class: barrier,
     summary: 'Returns the metrics of this node, as Prometheus gets them.',
@@ -248,6 +275,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'EXPIRE',
+    keys: 'first',
     needs: 'write',
     kernelOnly: true,
     usage: 'key seconds [NX|XX] [GT|LT]',
@@ -258,6 +286,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'PEXPIRE',
+    keys: 'first',
     needs: 'write',
     kernelOnly: true,
     usage: 'key milliseconds [NX|XX] [GT|LT]',
@@ -266,6 +295,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'DELEX',
+    keys: 'first',
     needs: 'update',
     kernelOnly: true,
     usage: 'key [IFEQ value]',
@@ -274,6 +304,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'RANGE',
+    keys: 'bounds',
     needs: 'range',
     class: barrier,
     kernelOnly: true,
@@ -285,6 +316,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'AUTH',
+    keys: 'none',
     needs: 'nothing',
     class: barrier,
     inTransaction: false,
@@ -295,6 +327,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'ENTRY',
+    keys: 'all',
     needs: 'read',
     kernelOnly: true,
     usage: 'key [key ...]',
@@ -303,6 +336,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'ATOMIC',
+    keys: 'clauses',
     needs: 'atomic',
     inTransaction: false,
     kernelOnly: true,
@@ -312,6 +346,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'REPLIES',
+    keys: 'none',
     needs: 'nothing',
     class: barrier,
     kernelOnly: true,
@@ -321,6 +356,8 @@ const rows: readonly Row[] = [
   },
   {
     name: 'CHANGES',
+    // It keeps the client's prefixes, and strips the keys of changes instead.
+    keys: 'none',
     needs: 'changes',
     class: barrier,
     inTransaction: false,

@@ -38,6 +38,8 @@ function asCommand(row: RedisCommand): Command {
     inTransaction: false,
     takesSequence: isExecutable(row),
     needs: row.needs,
+    // The executor maps its keys.
+    keys: 'none',
     kernelOnly: true,
     usage: usageOf(row),
     summary: `${row.summary}.`,

@@ -170,11 +170,13 @@ const ofKernel = [
     .keys(oneKey, 'RO')
     .docs('1.0.0', fixed, 'key', 'Returns the type of a key'),
   generic('ttl', 2, 'readonly fast', 'read')
+    .with({ showsTime: true })
     .keys(oneKey, 'RO access')
     .tips('nondeterministic_output')
     .history(['2.8.0', 'Returns -2 for an absent key'])
     .docs('1.0.0', fixed, 'key', 'Returns the seconds after which a key expires'),
   generic('pttl', 2, 'readonly fast', 'read')
+    .with({ showsTime: true })
     .keys(oneKey, 'RO access')
     .tips('nondeterministic_output')
     .history(['2.8.0', 'Returns -2 for an absent key'])
@@ -215,9 +217,11 @@ const ofKernel = [
     .docs('2.2.0', keys, 'key...', 'Lets EXEC do nothing if one of the keys changes before it'),
   transactions('unwatch', 1, ofMulti, 'transaction').docs('2.2.0', fixed, '', 'Forgets the watched keys'),
   generic('expiretime', 2, 'readonly fast', 'read')
+    .with({ showsTime: true })
     .keys(oneKey, 'RO access')
     .docs('7.0.0', fixed, 'key', 'Returns when a key expires, in seconds since 1970'),
   generic('pexpiretime', 2, 'readonly fast', 'read')
+    .with({ showsTime: true })
     .keys(oneKey, 'RO access')
     .docs('7.0.0', fixed, 'key', 'Returns when a key expires, in milliseconds since 1970'),
   server('flushdb', -1, 'write', 'flush')
@@ -263,10 +267,12 @@ const ofNode = [
     .with({ runs: 'executor' })
     .docs('6.2.0', bytes, 'source destination [DB destination-db] [REPLACE]', 'Copies a key'),
   generic('move', 3, 'write fast', 'update')
+    .needsVersion(10)
     .keys(oneKey, 'RW access update')
     .with({ runs: 'executor' })
     .docs('1.0.0', fixed, 'key db<integer>', 'Moves a key to another database'),
   server('swapdb', 3, 'write fast', 'flush')
+    .needsVersion(10)
     .with({ categories: ['keyspace', 'dangerous'], runs: 'executor' })
     .docs('4.0.0', keys, 'index1<integer> index2<integer>', 'Swaps the keys of two databases'),
   generic('keys', 2, 'readonly', 'find')
@@ -504,6 +510,7 @@ const ofNode = [
     .docs('2.8.13', varies, '', 'Reports latency spikes of this node'),
   server('monitor', 1, admin, 'admin').docs('1.0.0', fixed, '', 'Streams the commands that this node receives'),
   server('time', 1, 'loading stale fast', 'connection')
+    .with({ showsTime: true })
     .tips('nondeterministic_output')
     .docs('2.6.0', fixed, '', 'Returns the time of day'),
   generic('wait', 3, 'noscript', 'connection')
@@ -581,3 +588,6 @@ export const redisCommands: readonly RedisCommand[] = [
 export const redisRows: ReadonlyMap<string, RedisCommand> = new Map(
   redisCommands.flatMap((row) => [row, ...row.subcommands]).map((row) => [row.name, row]),
 );
+
+/** From this data version on, every leader has every command. */
+export const newestCommandVersion = Math.max(...redisCommands.map(({ dataVersion }) => dataVersion));

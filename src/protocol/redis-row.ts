@@ -29,6 +29,17 @@ export interface RedisCommand {
   readonly categories: readonly string[];
   /** A client of RESP2 may send the command while it has subscriptions. */
   readonly forSubscribers: boolean;
+  /** The data version from which every leader can run the command; 0: any. */
+  readonly dataVersion: number;
+  /** Tells the arguments that need `dataVersion`; undefined: all do. */
+  readonly isNewerForm: ((args: readonly string[]) => boolean) | undefined;
+  /** It reads or blocks, and its result depends on the time, beyond the expiry of keys. */
+  readonly showsTime: boolean;
+  /**
+   * Its share of the reserve above the memory limit. `consumers` take a job from a queue or complete it. `claims` add
+   * no pending entry, and rescue those of consumers that have used up their share.
+   */
+  readonly reserve: 'none' | 'consumers' | 'claims';
   readonly group: string;
   /** The version of Redis that brought the command. */
   readonly since: string;
@@ -63,6 +74,10 @@ class Row {
     return this.with({ keys: [...this.#columns.keys, { place, flags, note }] });
   }
 
+  needsVersion(dataVersion: number, isNewerForm?: RedisCommand['isNewerForm']): Row {
+    return this.with({ dataVersion, isNewerForm });
+  }
+
   tips(tips: string): Row {
     return this.with({ tips: wordsIn(tips) });
   }
@@ -89,6 +104,10 @@ const defaults = {
   keys: [],
   tips: [],
   forSubscribers: false,
+  dataVersion: 0,
+  isNewerForm: undefined,
+  showsTime: false,
+  reserve: 'none',
   history: undefined,
   successor: undefined,
   subcommands: [],

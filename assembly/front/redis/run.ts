@@ -8,7 +8,7 @@
  * The most frequent commands run here. The other commands have no code: the host answers them (src/server/),
  * in order, alone or in runs (runs.ts).
  */
-import { keysOfRequest, mapKeys, MAPPING_REFUSED, mayNeedMapping } from '../key-mapping';
+import { mapKeys, MAPPING_REFUSED, mayNeedMapping } from '../key-mapping';
 import { selected } from '../databases';
 import { isNumber, numberIn } from '../input/arguments';
 import { Cause, Connection, connIdle, connSlot, Flag } from '../conn';
@@ -19,7 +19,7 @@ import { listBytes } from '../lists';
 import { Msg } from '../messages';
 import { putText, replyBegin, replyEnd, reserve, wrote } from '../output';
 import { leaveToHost, replyWith, replyDone, replyWithWord } from '../place';
-import { RespCmd, RespMsg } from '../resp/messages';
+import { RespCmd, RespMsg, keysOfRequest } from '../resp/messages';
 import { respText, respTextLength } from '../resp/texts';
 import { RESP_BASE, refusalOf, refuseFor } from '../permissions';
 import { noteCommand, tallied } from '../tally';

@@ -2,7 +2,8 @@
 import { keyAfter, oneKey, secondKey } from '../redis-keys.js';
 import { cost, groupOf } from '../redis-row.js';
 
-const geo = groupOf('geo', 'geo');
+const inGroup = groupOf('geo', 'geo');
+const geo: typeof inGroup = (...columns) => inGroup(...columns).needsVersion(10);
 
 const nearby = 'O(N log N) for N elements in and around the area';
 

@@ -46,6 +46,7 @@ export const hashRows = [
     .history(['2.4.0', 'Takes several fields'])
     .docs('2.0.0', cost.elements, 'key field...', 'Deletes fields'),
   hash('hgetdel', -5, 'write fast', 'update')
+    .needsVersion(10)
     .keys(oneKey, 'RW access delete')
     .docs('8.0.0', cost.elements, 'key FIELDS fields(numfields field...)', 'Deletes fields, and answers their values'),
   hash('hincrby', 4, 'write denyoom fast', 'update')
@@ -59,6 +60,7 @@ export const hashRows = [
     .tips(varying)
     .docs('6.2.0', cost.elements, 'key [options(count [WITHVALUES])]', 'Returns random fields'),
   hash('hscan', -3, 'readonly', 'read')
+    .needsVersion(10, (args) => args.length % 2 === 0)
     .keys(oneKey, 'RO access')
     .tips(varying)
     .docs(

@@ -22,14 +22,17 @@ export const listRows = [
     .history(['4.0.0', 'Takes several elements'])
     .docs('2.2.0', cost.elements, 'key element...', 'Adds elements at the tail of a list that exists'),
   list('lpop', -2, 'write fast', 'update')
+    .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW access delete')
     .history(['6.2.0', 'Takes a count'])
     .docs('1.0.0', cost.elements, 'key [count@6.2.0]', 'Removes and answers the first elements'),
   list('rpop', -2, 'write fast', 'update')
+    .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW access delete')
     .history(['6.2.0', 'Takes a count'])
     .docs('1.0.0', cost.elements, 'key [count@6.2.0]', 'Removes and answers the last elements'),
   list('lmpop', -4, 'write movablekeys', 'update')
+    .with({ reserve: 'consumers' })
     .keys(countedKeys(1), 'RW access delete')
     .docs(
       '7.0.0',
@@ -38,6 +41,7 @@ export const listRows = [
       'Pops from the first list that has elements',
     ),
   list('lmove', 5, 'write denyoom', 'move')
+    .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW access delete')
     .keys(secondKey, 'RW insert')
     .docs(
@@ -47,6 +51,7 @@ export const listRows = [
       'Moves an element from one list to another',
     ),
   list('rpoplpush', 3, 'write denyoom', 'move')
+    .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW access delete')
     .keys(secondKey, 'RW insert')
     .with({ successor: ['6.2.0', '`LMOVE RIGHT LEFT`'] })
@@ -73,6 +78,7 @@ export const listRows = [
     .keys(oneKey, 'RW insert')
     .docs('2.2.0', cost.elements, 'key where(BEFORE|AFTER) pivot element', 'Inserts an element beside another'),
   list('lrem', 4, 'write', 'write')
+    .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW delete')
     .docs('1.0.0', cost.elements, 'key count element', 'Removes elements that have a value'),
   list('ltrim', 4, 'write', 'write')
@@ -95,6 +101,7 @@ export const listRows = [
       'As LMPOP, but waits for an element',
     ),
   list('blmove', 6, 'write denyoom noscript blocking', 'move')
+    .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW access delete')
     .keys(secondKey, 'RW insert')
     .docs(
@@ -104,6 +111,7 @@ export const listRows = [
       'As LMOVE, but waits for an element',
     ),
   list('brpoplpush', 4, 'write denyoom noscript blocking', 'move')
+    .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW access delete')
     .keys(secondKey, 'RW insert')
     .history(['6.0.0', 'Takes fractions of a second'])

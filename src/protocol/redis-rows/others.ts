@@ -69,10 +69,12 @@ export const otherRows = [
     )
     .docs('4.0.0', cost.varies, '', 'Reports the use of memory'),
   generic('dump', 2, 'readonly', 'read')
+    .needsVersion(10)
     .keys(oneKey, 'RO access')
     .tips(varying)
     .docs('2.6.0', cost.elements, 'key', 'Serializes a value in the format of Redis'),
   dangerous('restore', -4, 'write denyoom', 'write')
+    .needsVersion(10)
     .keys(oneKey, 'OW update')
     .history(['3.0.0', 'Takes REPLACE'], ['5.0.0', 'Takes ABSTTL'], ['5.0.0', 'Takes IDLETIME and FREQ'])
     .docs(

@@ -10,15 +10,18 @@ export const setRows = [
     .history(['2.4.0', 'Takes several members'])
     .docs('1.0.0', cost.elements, 'key member...', 'Adds members to a set'),
   set('srem', -3, 'write fast', 'write')
+    .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW delete')
     .history(['2.4.0', 'Takes several members'])
     .docs('1.0.0', cost.elements, 'key member...', 'Removes members'),
   set('spop', -2, 'write fast', 'update')
+    .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW access delete')
     .tips(varying)
     .history(['3.2.0', 'Takes a count'])
     .docs('1.0.0', cost.elements, 'key [count@3.2.0]', 'Removes and answers random members'),
   set('smove', 4, 'write fast', 'move')
+    .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW access delete')
     .keys(secondKey, 'RW insert')
     .docs('1.0.0', cost.log, 'source destination member', 'Moves a member from one set to another'),

@@ -18,6 +18,7 @@ export const sortedSetRows = [
     .keys(oneKey, 'RW access update')
     .docs('1.2.0', cost.log, 'key increment member', 'Adds to the score of a member'),
   sorted('zrem', -3, 'write fast', 'write')
+    .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW delete')
     .history(['2.4.0', 'Takes several members'])
     .docs('1.2.0', cost.elements, 'key member...', 'Removes members'),
@@ -29,10 +30,12 @@ export const sortedSetRows = [
     .keys(oneKey, 'RO access')
     .docs('6.2.0', cost.elements, 'key member...', 'Returns the scores of members'),
   sorted('zrank', -3, 'readonly fast', 'read')
+    .needsVersion(10, (args) => args.length > 3)
     .keys(oneKey, 'RO access')
     .history(['7.2.0', 'Takes WITHSCORE'])
     .docs('2.0.0', cost.log, 'key member [WITHSCORE]', 'Returns the rank of a member, from the lowest score'),
   sorted('zrevrank', -3, 'readonly fast', 'read')
+    .needsVersion(10, (args) => args.length > 3)
     .keys(oneKey, 'RO access')
     .history(['7.2.0', 'Takes WITHSCORE'])
     .docs('2.0.0', cost.log, 'key member [WITHSCORE]', 'Returns the rank of a member, from the highest score'),
@@ -115,12 +118,15 @@ export const sortedSetRows = [
       'Returns some members, and where to go on',
     ),
   sorted('zpopmin', -2, 'write fast', 'update')
+    .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW access delete')
     .docs('5.0.0', cost.elements, 'key [count]', 'Removes and answers the members with the lowest scores'),
   sorted('zpopmax', -2, 'write fast', 'update')
+    .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW access delete')
     .docs('5.0.0', cost.elements, 'key [count]', 'Removes and answers the members with the highest scores'),
   sorted('zmpop', -4, 'write movablekeys', 'update')
+    .with({ reserve: 'consumers' })
     .keys(countedKeys(1), 'RW access delete')
     .docs(
       '7.0.0',

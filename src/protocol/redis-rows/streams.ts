@@ -56,12 +56,15 @@ export const streamRows = [
     .history(['7.0.0', 'Takes ENTRIESADDED and MAXDELETEDID'])
     .docs('5.0.0', cost.fixed, xsetidUsage, 'Sets the last id of a stream'),
   stream('xreadgroup', -7, 'write blocking movablekeys', 'update')
+    .with({ showsTime: true, reserve: 'consumers' })
     .keys(streamKeys(4), 'RO access')
     .docs('5.0.0', cost.elements, xreadgroupUsage, 'As XREAD, for a consumer of a group'),
   stream('xack', -4, 'write fast', 'write')
+    .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW update')
     .docs('5.0.0', cost.elements, 'key group id...', 'Acknowledges pending entries'),
   stream('xpending', -3, 'readonly', 'read')
+    .with({ showsTime: true })
     .keys(oneKey, 'RO access')
     .tips(varying)
     .history(['6.2.0', 'Takes IDLE and exclusive bounds'])
@@ -72,10 +75,12 @@ export const streamRows = [
       'Returns the entries that a group has not acknowledged',
     ),
   stream('xclaim', -6, 'write fast', 'update')
+    .with({ reserve: 'claims' })
     .keys(oneKey, 'RW update')
     .tips(varying)
     .docs('5.0.0', cost.elements, xclaimUsage, 'Gives pending entries to another consumer'),
   stream('xautoclaim', -6, 'write fast', 'update')
+    .with({ reserve: 'claims' })
     .keys(oneKey, 'RW delete')
     .tips(varying)
     .history(['7.0.0', 'Shows deleted entries'])
@@ -119,6 +124,7 @@ export const streamRows = [
     )
     .docs('5.0.0', cost.varies, '', 'Changes the consumer groups of a stream'),
   stream('xinfo', -2, 'readonly', 'read')
+    .with({ showsTime: true })
     .keys(secondKey, 'RO')
     .subcommands(
       sub('stream', -3, 'readonly')
