@@ -4,7 +4,8 @@
  * Plants the faults of mutants.json one at a time in a copy of the tree, and runs seeds of the simulation on it until a
  * checker finds something, or until the time for that mutant is over. Two copies work side by side. Prints a table:
  * mutant, the checker that caught it, the seed, the time. If a mutant is not caught, a checker is missing, or the
- * simulated clients do too little.
+ * simulated clients do too little. A mutant with a `test` needs a coincidence that few seeds have, so that file of
+ * tests has to catch it.
  *
  *     npm run mutants                     all
  *     npm run mutants -- vote quorum      those whose names contain one of the words
@@ -17,7 +18,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import ts from 'typescript6';
-import { build, copyTree, inKernel, plant, printTable, root } from './plant.mjs';
+import { build, copyTree, inKernel, plant, printTable, root, run } from './plant.mjs';
 
 const copies = 2;
 /** The first seed, and the last one if nothing is found before. */
@@ -79,12 +80,21 @@ function simulate(copy, mutant, seconds) {
   });
 }
 
+/** Runs the mutant's file of tests. Returns the first that fails. */
+function runTests(copy, { name, test }) {
+  const { status, stdout, stderr } = run(copy, ['node_modules/vitest/vitest.mjs', 'run', test, '--reporter=json']);
+  if (status === 0) return undefined;
+  const failed = JSON.parse(stdout).testResults[0]?.assertionResults.find((one) => one.status === 'failed');
+  if (!failed) throw new Error(`${name} does not run: ${stdout}${stderr}`);
+  return { seed: '-', what: `${test}: ${failed.title}` };
+}
+
 async function tryMutant(copy, mutant, seconds) {
   const started = performance.now();
   const takeOut = plant(copy, mutant);
   try {
     compile(copy, mutant);
-    const found = await simulate(copy, mutant, seconds);
+    const found = mutant.test ? runTests(copy, mutant) : await simulate(copy, mutant, seconds);
     return { mutant, found, seconds: (performance.now() - started) / 1000 };
   } finally {
     takeOut();
