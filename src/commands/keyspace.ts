@@ -22,7 +22,7 @@ import type { Permissions } from '../protocol/permissions.js';
 import { ID_BYTES, isString, noPages, PAGE_KEY_BYTES, pageKey, ValueType } from '../store/collections.js';
 import { Quarters } from '../store/reserve.js';
 import { logicalSize, type OnSkip, SKIPPED_KEYS, type Store } from '../store/store.js';
-import { Layer, Totals } from './layer.js';
+import { type Item, Layer, type Message, Totals } from './layer.js';
 import type { Limits } from './limits.js';
 import type { Cursors } from './listing/cursors.js';
 import type { Glob } from './listing/glob.js';
@@ -31,16 +31,9 @@ import { isLong } from './long-names.js';
 import { Failure, type Reply } from './replies/reply.js';
 import { Reader } from './replies/wire.js';
 
-export const wrongType = new Failure('WRONGTYPE Operation against a key holding the wrong kind of value');
+export type { Item, Message };
 
-export interface Item {
-  /** A string, or the head of a collection or of a large string. */
-  readonly value: string;
-  readonly type: ValueType;
-  readonly deadline: number;
-  /** The same bytes as `value`, from the first edit of a string on (collections/large-strings.ts). */
-  rope?: Rope | undefined;
-}
+export const wrongType = new Failure('WRONGTYPE Operation against a key holding the wrong kind of value');
 
 export interface Stored extends Item {
   readonly revision: number;
@@ -76,12 +69,6 @@ export type Allowed = Permissions | 'all' | 'none';
 
 /** The node's answers to server calls (answers.ts), by the JSON of each call's words. */
 export type Answers = ReadonlyMap<string, Reply>;
-
-export interface Message {
-  readonly kind: 'channel' | 'shard';
-  readonly channel: string;
-  readonly text: string;
-}
 
 export interface Effect {
   readonly key: string;

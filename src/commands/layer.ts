@@ -1,10 +1,25 @@
 /** One layer of the write buffer (keyspace.ts), and the sums of its effects. */
 
+import type { Rope } from '../format/rope.js';
 import { addCost } from '../lua/deferred-cost.js';
-import { pageBytesOf } from '../store/collections.js';
+import { pageBytesOf, type ValueType } from '../store/collections.js';
 import { logicalSize } from '../store/store.js';
-import type { Item, Message } from './keyspace.js';
 import { SortedKeys } from './listing/sorted-keys.js';
+
+export interface Item {
+  /** A string, or the head of a collection or of a large string. */
+  readonly value: string;
+  readonly type: ValueType;
+  readonly deadline: number;
+  /** The same bytes as `value`, from the first edit of a string on (collections/large-strings.ts). */
+  rope?: Rope | undefined;
+}
+
+export interface Message {
+  readonly kind: 'channel' | 'shard';
+  readonly channel: string;
+  readonly text: string;
+}
 
 const bytesOf = (key: string, value: string | null | undefined): number =>
   typeof value === 'string' ? key.length + value.length : 0;

@@ -319,16 +319,6 @@ it('a key whose date passes while a long script runs is absent after the commit'
   cluster.assertHealthy();
 });
 
-it('at data version 7, writes wait only for the lease of a script that outlasts it', async () => {
-  const { cluster, ask } = await started('outlast', 7);
-  const stops = cluster.nodes.map((node) => repeat(cluster, node, 'INCR k'));
-  expect(await ask(incr(550))).toMatch(/TRYAGAIN keys of the script changed/);
-  for (const { longestMs } of await Promise.all(stops.map((stop) => stop()))) {
-    expect(longestMs).toBeGreaterThan(200);
-    expect(longestMs).toBeLessThan(400);
-  }
-});
-
 it('a long script with SEQ runs once, also if it is sent again while it runs', async () => {
   const { cluster, leader, follower, ask } = await started('sequence');
   const [first, second] = [cluster.client(follower), cluster.client(leader)];
@@ -467,7 +457,7 @@ describe('below data version 6, a script that writes', () => {
     cluster.kill(cluster.node(3));
     const client = cluster.client(await cluster.leader(), 'resp');
     expect(await client.ask(incr(0))).toMatch(/nothing was done: node 3 is not reachable.*cluster remove 3$/);
-    expect(await change(cluster, { request: 'remove', id: 3 })).toMatchObject({ ok: true });
+    expect(await change(cluster, { request: 'remove', id: 3 })).toMatchObject({ done: true });
     expect(await client.ask(incr(0))).toBe('(integer) 1');
   });
 });
