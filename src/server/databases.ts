@@ -83,7 +83,8 @@ export class Databases {
     const { executor, replica, options, foundingSettings } = this.#node;
     const isSettled = () =>
       this.#mode === 'on' || (this.#mode === 'off' && !replica.versions.isCatchingUp && !foundingSettings.isPending);
-    if (!(await executor.reading.behindBarrier(() => true, false).catch(() => false))) return false;
+    if (!(await executor.reading.behindBarrier(() => true, false).catch(executor.internalErrors.ignoreFailure)))
+      return false;
     await replica.conditions.until(isSettled, options.requestTimeoutMs);
     return isSettled();
   }
