@@ -176,6 +176,22 @@ describe('a write that ends as unknown', () => {
     transaction: (db, value, options) => db.transaction((tx) => tx.set('a', value), options),
   };
 
+  it('is not reported as the conflict of an earlier attempt', async () => {
+    await simulate({ nodes: 1 }, async (cluster) => {
+      let attempts = 0;
+      const { db } = observed(cluster, (packet) => attempts === 2 && packet.includes('COMMIT'));
+      await db.set('n', '0');
+      const late = db.transaction(
+        async (tx) => {
+          await tx.increment('n', 1);
+          if (++attempts === 1) await db.set('n', '5');
+        },
+        { timeoutMs: 900 },
+      );
+      await expect(late).rejects.toMatchObject({ code: 'unreachable', definite: false });
+    });
+  });
+
   it('happens at most once, and not after a later one', async () => {
     for (const first of Object.values(writes))
       for (const second of Object.values(writes))

@@ -41,6 +41,8 @@ export class Transaction extends Keys<string> {
 
 type Body<R> = (tx: Transaction) => R | PromiseLike<R>;
 
+const unanswered = () => new DistributedError('unreachable', 'the transaction got no answer before its deadline');
+
 export function transact<R>(engine: Engine, body: Body<R>, options: TransactionOptions | undefined): Promise<R> {
   if (typeof body !== 'function') throw wrong('the first argument of transaction', 'a function', body);
   checkOptions('transaction', options, 'fence');
@@ -74,7 +76,8 @@ class TransactionCall<R> {
     } catch (error) {
       if (!own.signal.aborted || !hasCode(error, 'cancelled') || error.cause !== own.signal.reason) throw error;
       const reason = own.signal.reason as DistributedError;
-      throw error.definite ? reason : withUnknownOutcome(reason);
+      // A conflict says that nothing was written, which holds only for the earlier attempt.
+      throw error.definite ? reason : withUnknownOutcome(reason === this.#conflict ? unanswered() : reason);
     } finally {
       timer?.cancel();
       stopListening?.();
@@ -85,7 +88,7 @@ class TransactionCall<R> {
     if (this.#conflict) return this.#conflict;
     return this.#attempt?.isInBody
       ? new DistributedError('timeout', 'the function of the transaction has not returned in time; raise timeoutMs')
-      : new DistributedError('unreachable', 'the transaction got no answer before its deadline');
+      : unanswered();
   }
 
   async #repeat(pipeline: Pipeline): Promise<R> {
