@@ -2,6 +2,7 @@
  * Collections in parts of bounded size: how commands of Redis read them, and how commands write them. `export` and the
  * import from Redis read with the same commands, so no code here knows how a node stores a collection.
  */
+import { entriesUpTo } from '../../commands/rdb/streams.js';
 import { Failure, type RespValue } from '../../protocol/resp-client.js';
 import { type Flaws, type Part, type Row, reasons, type Section, type Skip, type Words } from './source.js';
 
@@ -205,9 +206,10 @@ class CollectionReader {
   /** The entries come first: the ids that are read after them cover them, even if the stream grows meanwhile. */
   async *#stream(): AsyncGenerator<Rows> {
     const key = this.#key;
-    let [entries, lastId] = [0, '0-0'];
+    let [entries, firstId, lastId] = [0, 0n, '0-0'];
     for await (const page of this.#byId<[string, Words]>((from, n) => ['XRANGE', key, from, '+', 'COUNT', `${n}`])) {
       entries += page.length;
+      firstId ||= numberOf(page[0]?.[0] ?? '0-0');
       lastId = page.at(-1)?.[0] ?? lastId;
       yield ['value', page.map(([id, fields]) => [id, ...fields])];
     }
@@ -218,7 +220,8 @@ class CollectionReader {
     yield ['ids', [ids]];
     const infos = await this.#call<RespValue[][]>('XINFO', 'GROUPS', key);
     const groups = infos.map((group) => valuesOf(group, 'name', 'last-delivered-id', 'entries-read'));
-    yield ['groups', groups];
+    const extent = { count: BigInt(entries), firstId, lastId: numberOf(ids[0]!) };
+    yield ['groups', groups.map(([name, id, read]) => [name!, id!, read ?? `${entriesUpTo(numberOf(id!), extent)}`])];
     for (const [name] of groups) yield* this.#group(name!);
   }
 
@@ -240,10 +243,19 @@ export function commandsOf(part: Part): Words[] {
   if (type === 'stream') {
     // Only an entry creates a stream, so an empty one gets an entry that is trimmed at once.
     if (isFirst && section !== 'value') commands.push(['XADD', key, 'MAXLEN', '0', '0-1', '', '']);
-    return [...commands, ...rows.map((row) => streamCommand(key, section, row))];
+    return [
+      ...commands,
+      ...(section === 'ids' ? rows.flatMap(settableIds) : rows).map((row) => streamCommand(key, section, row)),
+    ];
   }
   const name = { hash: 'HSET', list: 'RPUSH', set: 'SADD', zset: 'ZADD' }[type];
   return [...commands, [name, key, ...rows.flatMap((row) => (type === 'zset' ? row.toReversed() : row))]];
+}
+
+/** XSETID can lower the last id below a deleted one, but not in the call that names the deleted one. */
+function settableIds(row: Row): Row[] {
+  const [lastId, , deletedId = '0-0'] = row;
+  return numberOf(lastId!) < numberOf(deletedId) ? [row.with(0, deletedId), [lastId!]] : [row];
 }
 
 function streamCommand(key: string, section: Section, row: Row): Words {

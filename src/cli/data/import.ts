@@ -82,7 +82,8 @@ class Batch {
 function exceeds(item: Item | Part | Skip, maxBytes: number): boolean {
   if (!('rows' in item)) return 'value' in item && item.value.length > maxBytes;
   // An entry of a stream is stored without its id, and may have a short field beside a value of full size.
-  const isLong = (row: Words) => item.type === 'stream' && bytesIn(row.slice(1)) + 4 * row.length > maxBytes + 64;
+  const isLong = (row: Words) =>
+    item.type === 'stream' && item.section === 'value' && bytesIn(row.slice(1)) + 4 * row.length > maxBytes + 64;
   return item.rows.some((row) => isLong(row) || row.some(({ length }) => length > maxBytes));
 }
 
@@ -92,6 +93,7 @@ const isLarge = (item: Item | Part | Skip): boolean => exceeds(item, defaultLimi
 function problemOf(item: Item | Part | Skip, maxBytes: number): string | undefined {
   if ('skipped' in item) return item.skipped;
   if (item.key.length > defaultLimits.maxKey) return reasons.longKey;
+  if ('rows' in item && item.section !== 'value' && exceeds(item, defaultLimits.maxKey)) return reasons.longName;
   if (exceeds(item, maxBytes)) return 'value' in item ? reasons.longValue(maxBytes) : reasons.longElement(maxBytes);
   return item.expiresMs !== undefined && item.expiresMs <= Date.now() ? reasons.expired : undefined;
 }

@@ -72,6 +72,7 @@ const unreadable: Readonly<Record<number, string>> = {
   6: "a module's value from a release candidate of Redis 4.0",
   22: 'a hash from a release candidate of Redis 7.4',
   23: 'a hash from a release candidate of Redis 7.4',
+  ...Object.fromEntries([29, 30, 31, 32, 242].map((code) => [code, 'hash templates of Redis 8.10'])),
   243: "a module's metadata of a key, or a slot that is being migrated",
   246: 'functions from a release candidate of Redis 7.0',
 };
@@ -95,13 +96,22 @@ class RdbFile {
     const input = this.#input;
     yield* this.#header();
     for (let code = yield* input.byte(); code !== Opcode.end; code = yield* input.byte())
-      yield* code >= Opcode.slotSizes ? this.#operation(code) : this.#record(code);
+      yield* code >= Opcode.ramIdleTime ? this.#operation(code) : this.#record(code);
     const expected = input.checksum();
     const checksum = this.#version < 5 ? expected : yield* input.bytes(8);
     if (checksum.some(Boolean) && !checksum.equals(expected)) throw damaged('its checksum is wrong');
-    // `redis-cli --rdb -` leaves the mark with which a server ends a transfer.
-    if (!/^([0-9a-f]{40})?$/.test(yield* input.peek(41)))
-      throw new BadRdb(`more follows the end of the dump; if this is an append-only file, ${useServer}`);
+    yield* this.#trailer();
+  }
+
+  /** `redis-cli --rdb -` leaves the mark with which a server ends a transfer, and block storage pads with zeros. */
+  *#trailer(): Parser<void> {
+    const input = this.#input;
+    if (/^[0-9a-f]{40}/.test(yield* input.peek(40))) yield* input.bytes(40);
+    for (let rest = yield* input.peek(pieceBytes); rest !== ''; rest = yield* input.peek(pieceBytes)) {
+      if (/[^\0]/.test(rest))
+        throw new BadRdb(`more follows the end of the dump; if this is an append-only file, ${useServer}`);
+      yield* input.bytes(rest.length);
+    }
   }
 
   *#header(): Parser<void> {
@@ -119,6 +129,7 @@ class RdbFile {
     else if (code === Opcode.expiresSeconds) this.#expiresMs = (yield* input.bytes(4)).readInt32LE() * 1_000;
     else if (code === Opcode.select) this.#database = yield* input.length();
     else if (code === Opcode.idleTime) yield* input.length();
+    else if (code === Opcode.ramIdleTime || code === Opcode.slotNumber) yield* input.length();
     else if (code === Opcode.frequency) yield* input.byte();
     else if (code === Opcode.tableSizes) yield* input.skipLengths(2);
     else if (code === Opcode.slotSizes) yield* input.skipLengths(3);

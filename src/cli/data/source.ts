@@ -53,6 +53,7 @@ export const reasons = {
   expired: 'expired',
   empty: 'without elements',
   longKey: 'with a key above 64 KiB',
+  longName: 'with the name of a group or consumer above 64 KiB',
   longValue: (maxBytes: number): string => `with a value above ${maxBytes / 1024 ** 2} MiB`,
   longElement: (maxBytes: number): string => `with an element above ${maxBytes / 1024 ** 2} MiB`,
   gone: 'deleted, expired or replaced during the import',

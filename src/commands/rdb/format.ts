@@ -12,8 +12,8 @@
 
 /** That of Redis 7.0. */
 export const WRITTEN_VERSION = 10;
-/** That of Redis 8.8. */
-export const MAX_REDIS_VERSION = 14;
+/** That of Redis 8.10. */
+export const MAX_REDIS_VERSION = 15;
 /** That of Valkey 9. Earlier releases write version 11. */
 export const VALKEY_VERSION = 80;
 
@@ -23,6 +23,9 @@ export const isKnownVersion = (version: number): boolean => version <= MAX_REDIS
 export const Encoding = { string: 0, list: 1, set: 2, hash: 4, zset: 5, module: 7, stream: 19, array: 28 } as const;
 
 export const Opcode = {
+  // Only Redis Enterprise writes these two, each with one length.
+  ramIdleTime: 107,
+  slotNumber: 121,
   slotSizes: 244,
   functions: 245,
   moduleData: 247,

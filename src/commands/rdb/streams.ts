@@ -43,12 +43,13 @@ function* readRawId(input: Input): Parser<string> {
 }
 
 export function* readStream(input: Input, revision: number): Parser<void, Element> {
-  let [count, topId] = [0n, 0n];
+  let [count, firstId, topId] = [0n, 0n, 0n];
   for (let nodes = yield* input.length(); nodes > 0; nodes--) {
     const [base, node] = [yield* input.blob(), yield* input.blob()];
     if (input.hasSkipped) continue;
     for (const [id, row] of entriesIn(base, node)) {
       check(id > topId && row.length > 1, 'entries');
+      firstId ||= id;
       [count, topId] = [count + 1n, id];
       yield { section: 'value', row };
     }
@@ -65,7 +66,7 @@ export function* readStream(input: Input, revision: number): Parser<void, Elemen
     const name = yield* input.string();
     check(!names.has(name), 'groups');
     names.add(name);
-    yield* readGroup(input, name, revision);
+    yield* readGroup(input, name, revision, { count, firstId, lastId });
   }
   if (revision >= 4) yield* skipProducers(input);
 }
@@ -103,10 +104,23 @@ function* entriesIn(base: Buffer, node: Buffer): Generator<readonly [id: bigint,
   check(elements.next().done === true, 'nodes');
 }
 
+interface Extent {
+  readonly count: bigint;
+  readonly firstId: bigint;
+  readonly lastId: bigint;
+}
+
+/** The `entries-read` that Redis 7 gives a group from Redis 6. It is known only at the ends of the stream, else -1. */
+export function entriesUpTo(id: bigint, { count, firstId, lastId }: Extent): bigint {
+  if (count === 0n || id === lastId) return count;
+  if (id > firstId) return -1n;
+  return id === firstId ? 1n : 0n;
+}
+
 /** The pending entries come first, and then each consumer names its own. */
-function* readGroup(input: Input, group: string, revision: number): Parser<void, Element> {
+function* readGroup(input: Input, group: string, revision: number, extent: Extent): Parser<void, Element> {
   const lastId = yield* readId(input);
-  const entriesRead = revision < 2 ? -1n : BigInt.asIntN(64, yield* input.u64());
+  const entriesRead = revision < 2 ? entriesUpTo(lastId, extent) : BigInt.asIntN(64, yield* input.u64());
   check(entriesRead >= -1n, 'groups');
   yield { section: 'groups', row: [group, textOf(lastId), `${entriesRead}`] };
   const unowned = new Map<string, readonly [timeMs: number, deliveries: bigint]>();

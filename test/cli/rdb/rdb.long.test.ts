@@ -185,6 +185,20 @@ it('exchanges payloads with Redis, with the times of groups and deleted pending 
   }
 });
 
+it('imports a stream whose last id is below a deleted one, and skips one with too long a name', async () => {
+  await ask(
+    redis,
+    lines(`FLUSHALL; XADD s 1-1 a b; XADD s 9-9 a b; XDEL s 9-9; XSETID s 5-5;
+    XGROUP CREATE named ${'g'.repeat(65_537)} $ MKSTREAM; SAVE`),
+  );
+  expect((await importFile(dumpFile)).stdout).toMatch(/^copied 1 key, skipped 1\n.* group or consumer above 64 KiB/);
+  const [payload] = await ask(redis, lines('DUMP named; DEL named'));
+  expect(await ask(ours, [['RESTORE', 'named', '0', payload as string]])).toMatchObject([
+    { text: 'ERR group name of 65537 bytes; the limit is 65536' },
+  ]);
+  expect(await contents(ours)).toEqual(await contents(redis));
+});
+
 it('changes nothing for a cut file, and keeps the earlier keys of a pipe', async () => {
   const whole = readFileSync(dumpFile);
   for (const bytes of [Buffer.of(), gzipSync(whole), whole]) {

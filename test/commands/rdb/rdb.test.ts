@@ -38,6 +38,24 @@ describe('a file', () => {
       expect(await rowsIn(file)).toBe('v');
   });
 
+  it.each([
+    ['is padded with zeros', fileOf(record) + '\0'.repeat(2 ** 21 + 1)],
+    ['has the opcodes of Redis Enterprise', fileOf(`\x79\x7f\xff\x6b\x05${record}`)],
+    ['has version 15', fileOf(record, 15)],
+  ])('is read if it %s', async (_, file) => expect(await rowsIn(file, 9_999)).toBe('v'));
+
+  it.each([
+    [0, 0],
+    [1, 1],
+    [2, -1],
+    [3, 1],
+    [4, -1],
+  ])('of Redis 6 gives a group at 1-%i the entries-read %i', async (sequence, read) => {
+    const [body] = samples.find(([one]) => one[0] === '\x0f')!;
+    const moved = body.replace('\x01\x01\x01g\x01\x01', `\x03\x01\x01g\x01${String.fromCharCode(sequence)}`);
+    expect(await rowsIn(fileOf(recordOf(moved), 9))).toContain(` g,1-${sequence},${read} `);
+  });
+
   it('may have a stream whose length Redis has miscounted', async () => {
     const [body, rows] = samples.find(([one]) => one[0] === '\x0f')!;
     expect(await rowsIn(fileOf(recordOf(body.replace('\xff\x01', '\xff\x03'))))).toBe(rows);
@@ -52,7 +70,9 @@ describe('a file', () => {
   });
 
   it.each([
-    ['offset 9: RDB version 15 is too new', fileOf('', 15)],
+    ['offset 9: RDB version 16 is too new', fileOf('', 16)],
+    ['hash templates of Redis 8.10', fileOf('\xf2', 15)],
+    ['more follows', `${fileOf(record)}${'\0'.repeat(2 ** 21)}x`],
     ['offset 23: it is damaged: its checksum is wrong', fileOf(record).replace('v', 'w')],
     ['the unknown type 99', fileOf('\x63')],
     ["a module's value from a release candidate", fileOf('\x06')],

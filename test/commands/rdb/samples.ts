@@ -60,7 +60,7 @@ export const samples: readonly (readonly [body: string, rows: string, version?: 
   [`\x0c${ziplist('\x01a', '\x030.5')}`, 'a,0.5'],
   [`\x0d${ziplist('\x40\x01a', '\x80\0\0\0\x01b')}`, 'a,b'],
   [`\x0e\x02${ziplist('\x01a')}${ziplist('\xd0\x01\0\0\0')}`, 'a 1'],
-  [`\x0f${entries}\x01\x01g\x01\x01${pending}\x01${id}`, streamRows.replace('g,1-1,1', 'g,1-1,-1')],
+  [`\x0f${entries}\x01\x01g\x01\x01${pending}\x01${id}`, streamRows],
   [`\x10${listpack('\x81a', '\xdf\xff')}`, 'a,-1'],
   [`\x11${listpack('\xe0\x01a', '\xf1\0\x80')}`, 'a,-32768'],
   [`\x12\x02\x01\x01a\x02${listpack('\xf0\x01\0\0\0b')}`, 'a b'],
