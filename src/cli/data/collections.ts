@@ -90,7 +90,7 @@ function valuesOf(list: readonly RespValue[], ...names: Words): Row {
   return places.filter((place) => place >= 0).map((place) => String(list[place + 1] ?? -1));
 }
 
-function numberOf(id: string): bigint {
+export function numberOf(id: string): bigint {
   const [ms, sequence] = id.split('-').map(BigInt);
   return (ms! << 64n) + sequence!;
 }

@@ -4,7 +4,7 @@ import { databaseForm, isDatabase } from '../../protocol/databases.js';
 import { CliError } from '../report.js';
 import { split } from './collections.js';
 import { BadObject, type JsonFields, readObjects } from './json-objects.js';
-import { type RdbOptions, rdbKeys } from './rdb.js';
+import { type RdbOptions, rdbKeys, useAofServer } from './rdb.js';
 import {
   type Item,
   isCollectionType,
@@ -31,6 +31,8 @@ export async function* fileKeys(path: string, options: RdbOptions): Source {
   if (/^(REDIS|VALKEY)/.test(start)) yield* rdbKeys(nameOf(path), bytes, options);
   else if (start === '' && /\.rdb(\.gz)?$/.test(path))
     throw new CliError(`${path}, offset 0: it is empty; copy it again`);
+  else if (/^(\*\d|#TS:|file )/.test(start) || (start === '' && /\.aof(\.gz)?$/.test(path)))
+    throw new CliError(`${nameOf(path)} belongs to an append-only log of Redis, and is no dump; ${useAofServer}`);
   else yield* jsonLines(path, options.hasOneTarget, bytes);
 }
 

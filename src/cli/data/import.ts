@@ -11,7 +11,7 @@
  *
  * A command with a large value goes alone (large-writes.ts), after those before it.
  *
- * An EXISTS before each batch counts the keys that it overwrites. A dry run sends nothing else.
+ * An EXISTS before each batch counts the keys that it overwrites. A dry run sends only that, and a STATUS.
  */
 import type { Address } from '../../client/address.js';
 import { Connection } from '../../client/connection.js';
@@ -27,7 +27,8 @@ import { defaultLimits } from '../../store/store.js';
 import { CliError, printable, reasonOf, refusal } from '../report.js';
 import { bytesIn, commandsOf } from './collections.js';
 import { valueLimitOf, writeLarge } from './large-writes.js';
-import { type Item, type Part, reasons, type Skip, type Source, type Words } from './source.js';
+import { type MemoryStatus, storedBytes, whyNoFit } from './memory-estimate.js';
+import { type Item, type Part, type ReportProblem, reasons, type Skip, type Source, type Words } from './source.js';
 import { interruptible, print, withProgress } from './streams.js';
 import { shown, Tally } from './tally.js';
 
@@ -119,18 +120,21 @@ export interface ImportOptions {
 
 export async function importKeys(
   addresses: readonly Address[],
-  open: () => Promise<Source>,
+  open: (reportProblem: ReportProblem) => Promise<Source>,
   options: ImportOptions,
 ): Promise<void> {
   const importer = new Importer(addresses, options);
   const { tally } = importer;
   const work = async (): Promise<void> => {
-    const source = await open();
-    await importer.target();
+    const source = await open(tally.reportProblem);
+    const target = await importer.target();
+    const status = options.dryRun ? await target.status() : {};
     await withProgress(
       () => `importing: ${tally.counts}`,
       () => importer.copy(source),
     );
+    const excess = whyNoFit(tally.storedBytes, status, tally.overwritten > 0 || !tally.knowsOverwritten);
+    if (excess) tally.reportProblem('the keys do not fit', excess);
   };
   const interrupted = (): string => `interrupted${importer.remains || '; nothing was copied'}`;
   await interruptible(work, interrupted, () => importer.settle()).catch((error: Error) => {
@@ -229,6 +233,7 @@ class Importer {
         if (earlier !== 'skipped') {
           if (skipped === undefined) batch.add(item);
           else this.tally.skip({ key: item.key, skipped });
+          if (skipped === undefined && 'rows' in item) this.tally.inspect(item);
           if (skipped !== undefined && earlier === 'written') batch.add({ key: item.key, skipped });
         }
         if (!('rows' in item) || item.isLast) earlier = undefined;
@@ -277,6 +282,16 @@ class Target {
     await this.#send(() => 'PING').catch(refusalIn);
   }
 
+  /** Empty if the user may not ask. */
+  async status(): Promise<MemoryStatus> {
+    try {
+      return (await this.#send(() => 'STATUS')) as MemoryStatus;
+    } catch (error) {
+      refusalIn(error as DistributedError);
+      return {};
+    }
+  }
+
   /** At the start, only a node that is starting, or too busy to check a password in time, is asked again. */
   #giveUp(setback: Failure | readonly Failure[]): DistributedError | undefined {
     this.#deadlineMs ??= performance.now() + patienceMs;
@@ -305,6 +320,7 @@ class Target {
     const overwritten = await this.#countExisting(replaced);
     if (this.#isDryRun) {
       this.#tally.copied += strings.length;
+      for (const one of [...strings, ...writes]) if (!('skipped' in one)) this.#tally.storedBytes += storedBytes(one);
       for (const part of writes) if ('rows' in part && part.isLast) this.#tally.complete(part);
     } else {
       await this.#writeStrings(strings.filter((item) => !isLarge(item)));

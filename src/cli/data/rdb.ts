@@ -15,7 +15,16 @@ import { type CollectionFormat, collectionFormat } from '../../commands/rdb/valu
 import { isDatabase } from '../../protocol/databases.js';
 import { CliError } from '../report.js';
 import { bytesIn, partBytes, partRows } from './collections.js';
-import { type Item, type Part, type Row, reasons, type Section, type Skip, type Source } from './source.js';
+import {
+  type Item,
+  type Part,
+  type ReportProblem,
+  type Row,
+  reasons,
+  type Section,
+  type Skip,
+  type Source,
+} from './source.js';
 import { BadGzip } from './streams.js';
 import { shown } from './tally.js';
 
@@ -26,11 +35,13 @@ export interface RdbOptions {
   readonly hasOneTarget?: boolean;
   /** Hears of contents that are no keys, and are left out. */
   readonly warn?: ((text: string) => void) | undefined;
+  readonly reportProblem?: ReportProblem;
 }
 
 const { valueBytes } = maxLimits;
 /** A piece fills about one batch of the import. */
 const [pieceRows, pieceBytes] = [4_096, 1024 ** 2];
+export const useAofServer = 'start Redis on its append-only files, and import redis://HOST:PORT';
 const useServer = 'load it into its server, and import redis://HOST:PORT';
 
 export async function* rdbKeys(name: string, bytes: AsyncIterator<Buffer>, options: RdbOptions = {}): Source {
@@ -134,11 +145,17 @@ class RdbFile {
     else if (code === Opcode.tableSizes) yield* input.skipLengths(2);
     else if (code === Opcode.slotSizes) yield* input.skipLengths(3);
     else if (code === Opcode.moduleData) yield* skipModule(input);
-    else if (code === Opcode.auxiliary) for (let i = 0; i < 2; i++) yield* input.blob();
+    else if (code === Opcode.auxiliary) this.#auxiliary(yield* input.string(), yield* input.string());
     else if (code === Opcode.functions) {
       const library = /name=(\w*)/.exec(yield* input.string())?.[1] ?? '';
       this.#options.warn?.(`the function library ${shown(library)} is left out: Distributed has only scripts`);
     } else throw unknownRecord(code);
+  }
+
+  #auxiliary(name: string, value: string): void {
+    if (name !== 'aof-base' || value === '0') return;
+    const details = `it lacks the writes in the .incr.aof files; ${useAofServer}`;
+    this.#options.reportProblem?.('the file is only the base of an appendonlydir', details);
   }
 
   *#record(encoding: number): Parser<void, Found> {

@@ -48,6 +48,9 @@ export interface Skip extends Pick<Item, 'database' | 'key'> {
 /** Yields the keys in pieces of bounded size. Throws CliError. */
 export type Source = AsyncIterable<readonly (Item | Part | Skip)[]>;
 
+/** Hears of a problem of the import as a whole, which `--strict` makes an error. */
+export type ReportProblem = (problem: string, details: string) => void;
+
 export const reasons = {
   type: (type: string): string => `of type ${type}, which Distributed does not have`,
   expired: 'expired',

@@ -1,6 +1,9 @@
 /** What an import has copied, skipped and overwritten, and the lines that report it. */
+
+import { asCalled } from '../call.js';
 import { printable } from '../report.js';
-import type { Part, Skip } from './source.js';
+import type { Part, ReportProblem, Skip } from './source.js';
+import { StreamIds } from './stream-ids.js';
 import { counted } from './streams.js';
 
 /** Counts keys, and remembers the first. */
@@ -21,6 +24,8 @@ class Keys {
 export class Tally {
   copied = 0;
   overwritten = 0;
+  /** Of the keys that a dry run would copy. */
+  storedBytes = 0;
   /** False if the user may not read some of the keys that it writes. */
   knowsOverwritten = true;
   readonly #isDryRun: boolean;
@@ -28,6 +33,10 @@ export class Tally {
   readonly #changed = new Keys();
   readonly #expiringHashes = new Keys();
   #expiringFields = 0;
+  #streamIds = new StreamIds();
+  /** Counts pending entries whose entry was deleted, by the key of their stream. */
+  readonly #droppedPending = new Keys();
+  readonly #problems = new Map<string, string>();
 
   constructor(isDryRun: boolean) {
     this.#isDryRun = isDryRun;
@@ -36,6 +45,17 @@ export class Tally {
   skip({ key, skipped }: Skip): void {
     this.#skipped.set(skipped, this.#skipped.get(skipped) ?? new Keys());
     this.#skipped.get(skipped)!.add(key);
+  }
+
+  readonly reportProblem: ReportProblem = (problem, details) => void this.#problems.set(problem, details);
+
+  /** Takes each part that is to be written, in the order of the source. */
+  inspect({ key, type, section, rows, isFirst }: Part): void {
+    if (type !== 'stream') return;
+    if (isFirst) this.#streamIds = new StreamIds();
+    if (section === 'value') this.#streamIds.add(rows);
+    if (section === 'pending')
+      for (const [, , id] of rows) if (!this.#streamIds.has(id!)) this.#droppedPending.add(key);
   }
 
   /** Counts a collection as copied, by its last part. */
@@ -52,9 +72,9 @@ export class Tally {
 
   /** Why the copy is not exact; undefined: it is. */
   get shortfall(): string | undefined {
-    const inexact = this.#changed.count + this.#expiringHashes.count;
+    const inexact = this.#changed.count + this.#expiringHashes.count + this.#droppedPending.count;
     if (this.#skippedCount > 0) return `${counted(this.#skippedCount, 'key')} cannot be copied`;
-    return inexact > 0 ? 'some collections cannot be copied exactly' : undefined;
+    return inexact > 0 ? 'some collections cannot be copied exactly' : [...this.#problems.keys()][0];
   }
 
   get counts(): string {
@@ -66,6 +86,7 @@ export class Tally {
   get report(): string {
     const [overwrote, dropped] = this.#isDryRun ? ['would overwrite', 'would drop'] : ['overwrote', 'dropped'];
     const fields = `${counted(this.#expiringFields, 'hash field')} in ${counted(this.#expiringHashes.count, 'key')}`;
+    const pending = counted(this.#droppedPending.count, 'pending id');
     return [
       `${this.counts}\n`,
       ...[...this.#skipped].map(([reason, keys]) => keys.line(`  ${keys.count.toLocaleString('en')} ${reason}`)),
@@ -73,6 +94,8 @@ export class Tally {
       this.knowsOverwritten ? '' : 'cannot count all overwritten keys: the user may not read them\n',
       this.#expiringHashes.line(`${dropped} the lifetime of ${fields}: fields never expire in Distributed`),
       this.#changed.line(`${counted(this.#changed.count, 'collection')} changed while being read, and may be inexact`),
+      this.#droppedPending.line(`${dropped} ${pending} of entries that were deleted from their streams`),
+      ...[...this.#problems].map(([problem, details]) => `${problem}: ${asCalled(details)}\n`),
     ].join('');
   }
 

@@ -8,13 +8,14 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
-import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { download } from '../../../src/cli/data/download.js';
 import { Exporter } from '../../../src/cli/data/export.js';
 import { jsonFormat } from '../../../src/cli/data/export-formats.js';
 import { parseAddress } from '../../../src/client/client.js';
 import { type RespValue, respValue } from '../../../src/protocol/resp-client.js';
 import { startTestServer, type TestServer } from '../../../src/test-server/test-server.js';
+import { fileOf, recordOf } from '../../commands/rdb/samples.js';
 import { request } from '../../redis/fixtures.js';
 import { RespConnection } from '../../redis/play.js';
 import { freePort, removeFolder, runProgram, temporaryFolder, until, watchOver } from '../../support/cluster.js';
@@ -98,7 +99,8 @@ let node: TestServer;
 let [ours, redis] = [0, 0];
 let stopRedis: () => void;
 let expected: RespValue[][];
-const importFile = (file: string) => runProgram(['import', file, '--at', node.address], { deadlineMs: 60_000 });
+const importFile = (file: string, ...flags: string[]) =>
+  runProgram(['import', file, ...flags, '--at', node.address], { deadlineMs: 60_000 });
 
 function shell(line: string) {
   const program = `distributed() { "$0" "${beside('../../../dist/cli/main.js')}" "$@" --at ${node.address}; }`;
@@ -197,6 +199,33 @@ it('imports a stream whose last id is below a deleted one, and skips one with to
     { text: 'ERR group name of 65537 bytes; the limit is 65536' },
   ]);
   expect(await contents(ours)).toEqual(await contents(redis));
+});
+
+const failing = (pattern: RegExp) => ({ code: 1, stdout: expect.stringMatching(pattern) });
+
+it('reports the pending ids that it drops', async () => {
+  await ask(redis, lines('XREADGROUP GROUP g ada STREAMS stream1 >; XDEL stream1 1-9 1102-9; SAVE'));
+  expect(await importFile(dumpFile, '--strict', '--dry-run')).toMatchObject(failing(/would drop 2 pending ids/));
+  expect(await importFile(`redis://127.0.0.1:${redis}`, '--strict')).toMatchObject(failing(/dropped 2 pending ids/));
+});
+
+it('reports the files of an appendonlydir', async () => {
+  writeFileSync(dumpFile, fileOf(`\xfa\x08aof-base\xc0\x01${recordOf('\0\x01v')}`), 'latin1');
+  expect.soft(await importFile(dumpFile, '--strict')).toMatchObject(failing(/^copied 1 key.*\n.*only the base/));
+  writeFileSync(dumpFile, request('SELECT', '0'));
+  expect((await importFile(dumpFile)).stderr).toContain('append-only log of Redis');
+});
+
+it('reports in a dry run that the keys cannot fit', async () => {
+  const small = await startTestServer();
+  onTestFinished(() => small.stop());
+  const run = (...args: string[]) => runProgram([...args, '--at', small.address], { deadlineMs: 60_000 });
+  expect(await run('cluster', 'memory-limit', '1MiB')).toMatchObject({ code: 0 });
+  const value = 'v'.repeat(1_000);
+  await ask(redis, [['FLUSHALL'], ...many(600, (i) => ['SET', `${i}`, value]), ['SAVE']]);
+  expect(await run('import', dumpFile, '--dry-run', '--strict')).toMatchObject({ code: 0 });
+  await ask(redis, [...many(600, () => ['RPUSH', 'list', value]), ['SAVE']]);
+  expect(await run('import', dumpFile, '--dry-run', '--strict')).toMatchObject(failing(/do not fit: .*memory-limit/));
 });
 
 it('changes nothing for a cut file, and keeps the earlier keys of a pipe', async () => {

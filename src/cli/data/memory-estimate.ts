@@ -1,0 +1,39 @@
+/** Whether the keys of a dry run can fit the cluster's memory limit. Sizes are estimated from below. */
+import { formatBytes } from '../../protocol/shortage.js';
+import { logicalSize } from '../../store/store.js';
+import { bytesIn } from './collections.js';
+import type { Item, Part, Row } from './source.js';
+
+/** A collection's pages count as full (src/commands/collections/entries.ts). */
+function rowBytes(type: Part['type'], row: Row): number {
+  // A member is in two trees, with a score of 8 bytes. An id takes 16.
+  if (type === 'zset') return 2 * (2 + 8 + row[0]!.length);
+  return 2 + bytesIn(row) + (type === 'stream' ? 16 - row[0]!.length : 0);
+}
+
+/** Longer strings are stored in pages, which round their size up less than one record would. */
+const maxRoundedBytes = 16 * 1024;
+
+export function storedBytes(item: Item | Part): number {
+  if ('value' in item) {
+    const bytes = item.key.length + item.value.length;
+    return bytes > maxRoundedBytes ? bytes : logicalSize(item.key.length, item.value.length);
+  }
+  const head = item.isFirst ? item.key.length + logicalSize(0, 0) : 0;
+  return item.section === 'value' ? item.rows.reduce((sum, row) => sum + rowBytes(item.type, row), head) : head;
+}
+
+/** Of the reply to STATUS. Only a cluster with caches has `evictions`. */
+export interface MemoryStatus {
+  readonly memory?: { readonly logical: number; readonly limit: number };
+  readonly evictions?: number;
+}
+
+/** Why so many bytes cannot fit; undefined: they may. Present data counts unless it can be overwritten or evicted. */
+export function whyNoFit(bytes: number, { memory, evictions }: MemoryStatus, overwrites: boolean): string | undefined {
+  if (!memory?.limit) return undefined;
+  const free = Math.max(0, memory.limit - (overwrites || evictions !== undefined ? 0 : memory.logical));
+  if (bytes <= free) return undefined;
+  const sizes = `they need ${formatBytes(bytes)} or more, and the memory limit leaves ${formatBytes(free)}`;
+  return `${sizes}; raise it with: distributed cluster memory-limit SIZE`;
+}

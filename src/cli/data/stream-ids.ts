@@ -1,0 +1,24 @@
+/** The ids of the stream that is being imported. XCLAIM cannot make any other id pending. */
+import { numberOf } from './collections.js';
+import type { Row } from './source.js';
+
+export class StreamIds {
+  /** In ascending order. Each holds the ids of one part as text, outside the heap: a stream can have many millions. */
+  readonly #blocks: { readonly first: bigint; readonly ids: Buffer }[] = [];
+
+  add(entries: readonly Row[]): void {
+    const ids = entries.map(([id]) => id!);
+    this.#blocks.push({ first: numberOf(ids[0]!), ids: Buffer.from(` ${ids.join(' ')} `) });
+  }
+
+  has(id: string): boolean {
+    const number = numberOf(id);
+    let [low, high] = [0, this.#blocks.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.#blocks[middle]!.first <= number) low = middle + 1;
+      else high = middle;
+    }
+    return low > 0 && this.#blocks[low - 1]!.ids.includes(` ${id} `);
+  }
+}
