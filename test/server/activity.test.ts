@@ -1,7 +1,8 @@
 /** INFO, SLOWLOG, LATENCY, MONITOR and CLIENT LIST against known loads. Node 2, which is asked, follows. */
-import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { sha1 } from '../../src/env/sha1.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../src/protocol/resp-client.js';
+import { WasmStore } from '../../src/store/wasm-store.js';
 import { Queues } from '../commands/collections/queues.js';
 import { withSteps } from '../redis/harness.js';
 
@@ -256,6 +257,14 @@ describe('MONITOR', () => {
     const client = connect();
     for (let i = 0; i < 160; i++) await client.ask(['EXISTS', ...times(63, '\0'.repeat(1_000))]);
     expect(await isAttached()).toBe(false);
+  });
+
+  it('gives a host and a port to the line for dropped commands', async () => {
+    const { take } = await monitor();
+    const overflow = vi.spyOn(WasmStore.prototype, 'takeMonitored').mockReturnValueOnce(7);
+    await ask('PING');
+    overflow.mockRestore();
+    expect((await take(1))[0]).toMatch(/ \[0 [\d.]+:\d+\] "\(dropped\)" "7"$/);
   });
 
   it("counts the commands that overflow the store's buffer", () => {

@@ -84,7 +84,8 @@ export class Monitors {
   collect(): void {
     if (this.#all.size === 0) return;
     const dropped = this.#replica.store.takeMonitored!(this.#add);
-    if (dropped > 0) this.#lines.push(`[0 node] "(dropped)" "${dropped}"`);
+    // Clients such as redis-py parse a host and a port in every line.
+    if (dropped > 0) this.#lines.push(`[0 0.0.0.0:0] "(dropped)" "${dropped}"`);
   }
 
   /** Adds a command that was too large for the store. */
