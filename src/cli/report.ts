@@ -140,7 +140,8 @@ export async function withOutput(exitCode: number): Promise<number> {
 }
 
 /** Formats a table whose first row has the headings. `isText`: the columns aligned to the left, not to the right. */
-export function table(rows: readonly (readonly string[])[], isText: (heading: string) => boolean): string {
+export function table(cells: readonly (readonly string[])[], isText: (heading: string) => boolean): string {
+  const rows = cells.map((row) => row.map(printable));
   const [headings = []] = rows;
   const widths = headings.map((_, at) => Math.max(...rows.map((row) => row[at]?.length ?? 0)));
   const pad = (cell: string, at: number): string =>

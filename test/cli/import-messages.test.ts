@@ -1,4 +1,4 @@
-/** What `distributed import` and `export` say of ordinary mistakes, and of keys that a terminal would obey. */
+/** What `import`, `export` and `cache` say of ordinary mistakes, and of keys that a terminal would obey. */
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -49,4 +49,12 @@ it('escapes control characters in keys and values, and says that a prefix is no 
   const [all, none] = await Promise.all([run('export'), run('export', 'a*')]);
   expect.soft(all.stdout).toBe(line);
   expect(none.stderr).toContain('a prefix is no pattern');
+});
+
+it('escapes control characters in the prefix of a cache', async () => {
+  const node = new NodePlace({ id: 1, port, directory: join(folder, 'cache'), args: [] });
+  onTestFinished(() => node.kill());
+  await node.start();
+  for (const args of [['add', 'a\x9b\u202e', '--yes'], ['list'], ['list', '--json']])
+    expect((await run('cache', ...args)).stdout).toContain('"a\\u009b\\u202e"');
 });

@@ -6,12 +6,12 @@ import { explainSelect } from '../../client/error-reply.js';
 import { type ClusterRequest, cacheRequest } from '../../protocol/cluster.js';
 import { clientKey, DATABASE_COUNT, databaseOf, noDatabases } from '../../protocol/databases.js';
 import { isConfirmed } from '../confirm.js';
-import { CliError, table, tell } from '../report.js';
+import { CliError, printable, table, tell } from '../report.js';
 
 /** How long to retry while the cluster cannot answer, for example during an election. */
 const patienceMs = 10_000;
 
-const say = (text: string): void => void process.stdout.write(`${text}\n`);
+const say = (text: string): void => void process.stdout.write(`${printable(text)}\n`);
 
 /** Without `db`, a prefix is in database 0, and the empty prefix stands for all keys of all databases. */
 interface Keys {
