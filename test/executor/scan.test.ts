@@ -164,8 +164,22 @@ it('the scans of one user evict its own cursors, not those of another', () => {
   let count = 0;
   const random = { float: () => ++count / 2 ** 20 };
   const [kept, evicted] = [cursors.add('quiet', 'k', random), cursors.add('busy', 'k', random)];
-  for (let i = 0; i < 40_000; i++) cursors.add('busy', 'k', random);
+  for (let i = 0; i < 40_000; i++) cursors.add('busy', `k${i}`, random);
   expect([cursors.get('quiet', kept), cursors.get('busy', evicted)]).toEqual(['k', undefined]);
+});
+
+it.each(['whole scans', 'first pages', 'a script'])('a slow scan keeps its cursor beside %s', (load) => {
+  const [cursors, thread] = [new Cursors(), new Cursors()];
+  let count = 0;
+  const random = { float: () => ++count / 2 ** 20 };
+  const slow = cursors.add('', 'k7', random);
+  const busy = load === 'a script' ? thread : cursors;
+  for (let i = 0; i < 34_000; i++)
+    if (load === 'first pages') busy.add('', 'k', random);
+    else busy.get('', busy.add('', `k${i}`, random));
+  cursors.addAll(thread.all);
+  // The second time as a retry.
+  expect([cursors.get('', slow), cursors.get('', slow)]).toEqual(['k7', 'k7']);
 });
 
 describe('a listing past very many keys that are deleted but not freed', () => {

@@ -3,70 +3,108 @@
  * it, and other nodes ask for it. If no reachable node has a cursor, the scan begins again: the client gets keys twice,
  * but misses none.
  *
+ * A cursor is *open* while a scan that got it has not come back with it, and *spent* after that. Only a retry needs a
+ * spent one, so these are evicted first. Scans that wait at the same key share a cursor. So a slow scan keeps its place
+ * however many pages others read, or how often they ask for a first page.
+ *
  * Invariant: a cursor resolves only within its *scope*, the set of keys that its user may read. In any other scope it
  * is unknown, so it tells nothing about keys there.
  */
 
 import type { Random } from '../../env/env.js';
 
-export type CursorList = readonly (readonly [scope: string, cursor: string, key: string])[];
+export type CursorList = readonly (readonly [scope: string, cursor: string, key: string, holders: number])[];
 
 const maxBytes = 32 * 1024 ** 2;
 /** What a cursor counts beside its key. */
 const cursorBytes = 1_024;
+/** Abandoned scans stay open, and must leave this share of a scope to the retries of others. */
+const minSpentShare = 0.25;
+/** V8 hashes very long strings by their length alone. */
+const maxSharedKeyBytes = 4_096;
 
-interface Scope {
-  /** The oldest first. */
-  readonly keys: Map<string, string>;
-  bytes: number;
+interface Position {
+  readonly key: string;
+  /** The scans that have got the cursor, and have not used it. */
+  readonly holders: number;
+  readonly isShareable?: boolean;
 }
 
-/** The newest cursors. The largest scope gives way, so one user's scans cannot evict the cursors of the others. */
+class Scope {
+  /** Both have the least recently used first. */
+  readonly open = new Map<string, Position>();
+  readonly spent = new Map<string, Position>();
+  readonly openByKey = new Map<string, string>();
+  bytes = 0;
+
+  find(cursor: string): Position | undefined {
+    return this.open.get(cursor) ?? this.spent.get(cursor);
+  }
+
+  get victim(): string {
+    const { open, spent } = this;
+    return (spent.size > minSpentShare * (open.size + spent.size) ? spent : open).keys().next().value!;
+  }
+}
+
+/** The largest scope gives way, so one user's scans cannot evict the cursors of the others. */
 export class Cursors {
   readonly #scopes = new Map<string, Scope>();
   #bytes = 0;
 
+  /** The key of a cursor, for a scan that goes on from it. */
   get(scope: string, cursor: string): string | undefined {
-    return this.#scopes.get(scope)?.keys.get(cursor);
+    const position = this.#scopes.get(scope)?.find(cursor);
+    if (position) this.#set(scope, cursor, { ...position, holders: Math.max(position.holders - 1, 0) });
+    return position?.key;
   }
 
   get all(): CursorList {
-    return [...this.#scopes].flatMap(([scope, { keys }]) => [...keys].map((entry) => [scope, ...entry] as const));
+    return [...this.#scopes].flatMap(([scope, { open, spent }]) =>
+      [...spent, ...open].map(([cursor, { key, holders }]) => [scope, cursor, key, holders] as const),
+    );
   }
 
-  /** Takes over cursors from another thread. */
+  /** Takes over cursors from another thread. They are not shared: a script's next run may give them other keys. */
   addAll(cursors: CursorList): void {
-    for (const entry of cursors) this.#set(...entry);
+    for (const [scope, cursor, key, holders] of cursors) this.#set(scope, cursor, { key, holders });
   }
 
   /** A cursor for the keys after this one. Clients take it as a number, which must be exact in JavaScript. */
-  add(scope: string, key: string, random: Pick<Random, 'float'>): string {
-    const cursor = String(1 + Math.floor(random.float() * 2 ** 52));
-    this.#set(scope, cursor, key);
+  add(name: string, key: string, random: Pick<Random, 'float'>): string {
+    // Drawn in any case, so that the later random numbers of a script do not depend on other scans.
+    const drawn = String(1 + Math.floor(random.float() * 2 ** 52));
+    const scope = this.#scopes.get(name);
+    const cursor = scope?.openByKey.get(key) ?? drawn;
+    const holders = (scope?.find(cursor)?.holders ?? 0) + 1;
+    this.#set(name, cursor, { key, holders, isShareable: key.length <= maxSharedKeyBytes });
     return cursor;
   }
 
-  #set(name: string, cursor: string, key: string): void {
-    // Each run of a script draws the same cursors.
+  #set(name: string, cursor: string, position: Position): void {
+    const { key, holders, isShareable } = position;
     this.#delete(name, cursor);
-    const scope = this.#scopes.get(name) ?? { keys: new Map(), bytes: 0 };
+    const scope = this.#scopes.get(name) ?? new Scope();
     this.#scopes.set(name, scope);
-    scope.keys.set(cursor, key);
+    (holders > 0 ? scope.open : scope.spent).set(cursor, position);
+    if (holders > 0 && isShareable) scope.openByKey.set(key, cursor);
     scope.bytes += cursorBytes + key.length;
     this.#bytes += cursorBytes + key.length;
     while (this.#bytes > maxBytes) {
-      const [largest, { keys }] = [...this.#scopes].reduce((a, b) => (b[1].bytes > a[1].bytes ? b : a));
-      this.#delete(largest, keys.keys().next().value!);
+      const [largest, { victim }] = [...this.#scopes].reduce((a, b) => (b[1].bytes > a[1].bytes ? b : a));
+      this.#delete(largest, victim);
     }
   }
 
   #delete(name: string, cursor: string): void {
     const scope = this.#scopes.get(name);
-    const key = scope?.keys.get(cursor);
+    const key = scope?.find(cursor)?.key;
     if (!scope || key === undefined) return;
-    scope.keys.delete(cursor);
+    scope.open.delete(cursor);
+    scope.spent.delete(cursor);
+    if (scope.openByKey.get(key) === cursor) scope.openByKey.delete(key);
     scope.bytes -= cursorBytes + key.length;
     this.#bytes -= cursorBytes + key.length;
-    if (scope.keys.size === 0) this.#scopes.delete(name);
+    if (scope.bytes === 0) this.#scopes.delete(name);
   }
 }
