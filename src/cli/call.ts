@@ -77,7 +77,7 @@ const command =
   /(?<![\w./-])distributed(?= --[a-z]| (?:backup|bench|cache|cert|cli|cluster|del|export|get|help|import|list|lock|recover|set|status|ui|up|user|watch)\b| COMMAND| \[options\]| {3})/g;
 
 const clusterCommand =
-  /\bdistributed cluster (?:add|databases enable|memory-limit|remove|status|transfer)\b(?! --at )/g;
+  /\bdistributed (?:cache add|cluster (?:add|databases enable|memory-limit|remove|status|transfer))\b(?! --at )/g;
 
 /** Completes the commands of a text, so that the user can paste them. */
 export const asCalled = (text: string): string =>

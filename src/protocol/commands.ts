@@ -424,7 +424,8 @@ export const messages = {
   conflict: 'ERR conflict key \x01 has changed since BEGIN; nothing was written',
   transactionExpired: 'ERR aborted the transaction was idle for too long and was rolled back; begin it again',
   outOfMemory:
-    'ERR out-of-memory the memory limit is reached; delete keys, or raise it with: distributed cluster memory-limit SIZE',
+    'ERR out-of-memory the memory limit is reached; delete keys, or raise it with: ' +
+    'distributed cluster memory-limit SIZE; or let keys be evicted: distributed cache add PREFIX',
   noLeader: 'ERR no-leader no leader answered within the time-out; nothing was done',
   readTimeout: 'ERR timeout no majority answered within the time-out; nothing was done',
   writeTimeout: 'UNKNOWN timeout no majority answered within the time-out; the write may still take effect',

@@ -27,7 +27,8 @@ const shared: Partial<Record<MessageName, string>> = {
   notInteger: '-ERR value is not an integer or out of range',
   overflow: '-ERR increment or decrement would overflow',
   wrongType: '-WRONGTYPE Operation against a key holding the wrong kind of value',
-  outOfMemory: "-OOM command not allowed when used memory > 'maxmemory'.",
+  outOfMemory:
+    "-OOM command not allowed when used memory > 'maxmemory'. To let keys be evicted: distributed cache add PREFIX",
   noLeader: '-CLUSTERDOWN no leader answered within the time-out; nothing was done',
   readTimeout: '-CLUSTERDOWN no majority answered within the time-out; nothing was done',
   overloaded: '-TRYAGAIN this node has more to do than it can do in time; nothing was done',

@@ -6,7 +6,8 @@ import type { Harness } from './harness.js';
 import { cas, commit, dataPayload, del, incr, peer, referenceSize, set } from './payloads.js';
 
 const outOfMemory =
-  'ERR out-of-memory the memory limit is reached; delete keys, or raise it with: distributed cluster memory-limit SIZE\n';
+  'ERR out-of-memory the memory limit is reached; delete keys, or raise it with: ' +
+  'distributed cluster memory-limit SIZE; or let keys be evicted: distributed cache add PREFIX\n';
 
 export function limitContract(make: MakeHarness): void {
   describe('lengths', () => lengthTests(make));

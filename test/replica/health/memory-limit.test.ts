@@ -15,7 +15,9 @@ async function fill(cluster: SimCluster, from: number): Promise<number> {
   for (let at = from; ; at++) {
     const reply = await client.ask(`SET key${at} ${value}`);
     if (reply === 'OK') continue;
-    expect(reply).toMatch(/^ERR out-of-memory .*distributed cluster memory-limit/);
+    expect(reply).toMatch(/^ERR out-of-memory .*distributed cluster memory-limit.*cache add/);
+    const resp = cluster.client(cluster.node(1), 'resp');
+    expect(await resp.ask(`SET key${at} ${value}`)).toMatch(/OOM command not allowed .*'maxmemory'\. .*cache add/);
     return at;
   }
 }
