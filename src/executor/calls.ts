@@ -33,6 +33,8 @@ type Pause = () => Promise<void>;
 /** A command as the executor runs it, or why it cannot. It has `length` words, of which `args` are the first. */
 function partOf(args: Args, scripts: Scripts, length = args.length): Part | Failure {
   const { name, needs } = commandNamed(args[0]!)!;
+  // The leader may run release 0.5, which knows this command only as RESTORE.
+  if (name === 'restore-asking') return args.with(0, 'RESTORE');
   return needs === 'script' ? scriptOf(name, args, length, scripts) : args;
 }
 

@@ -135,7 +135,7 @@ function runOf(command: RedisCommand): number {
 
 function putRedisCommand(head: DataView, at: number, command: RedisCommand, texts: Texts): void {
   const { name, arity, code, subcommands } = command;
-  if (!/^[a-z_]{1,24}$/.test(name)) throw new Error(`text blob: ${name} is not 1 to 24 letters`);
+  if (!/^([a-z_]{1,24}|[a-z]{7}-[a-z]{1,16})$/.test(name)) throw new Error(`text blob: ${name} is not 1 to 24 letters`);
   for (let i = 0; i < REDIS_NAME_BYTES; i++) head.setUint8(at + i, name.charCodeAt(i) || 0);
   head.setInt32(at + 24, arity, true);
   head.setUint16(at + 28, code, true);

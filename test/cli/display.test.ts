@@ -84,7 +84,7 @@ it('HELP has each command in one family, and no family hides a command', () => {
   const listed = localHelp([], view(80))!
     .join('\n')
     .split('\n\n')[0]!
-    .match(/\b[A-Z_]+\b/g)!;
+    .match(/\b[A-Z][A-Z_-]*\b/g)!;
   expect(listed.toSorted()).toEqual(names.toSorted());
   expect(familyNames.filter((family) => names.includes(family.toUpperCase()))).toEqual([]);
   for (const words of [[], ...familyNames.map((family) => [family])])

@@ -30,8 +30,8 @@ const documented = {
   '+@all -@connection does not allow': `${harmlessAcl} ${aboutUsers} ${aboutNodes}`,
   '+@admin does not allow': `${aboutUsers} client|list client|kill client|unblock client|no-evict role`,
   '+@all -@admin also allows': 'client|no-evict role',
-  '+@dangerous does not allow': `keys ${aboutUsers} client|list client|kill client|unblock client|no-evict info role sort sort_ro restore`,
-  '+@all -@dangerous also allows': 'keys client|no-evict info role sort sort_ro restore',
+  '+@dangerous does not allow': `keys ${aboutUsers} client|list client|kill client|unblock client|no-evict info role sort sort_ro restore restore-asking`,
+  '+@all -@dangerous also allows': 'keys client|no-evict info role sort sort_ro restore restore-asking',
 };
 
 type Commands = readonly (readonly string[])[];

@@ -6,6 +6,8 @@
  * the upper-case letters into lower case, and no other byte into a letter. It changes an underscore too, so the few
  * names with one are found at the second attempt. A hash table of 1,024 bytes at F_REDIS_NAMES maps names to
  * commands: each byte is an index into the table plus 1, or 0. At most a quarter is in use, so searches are short.
+ *
+ * The eighth byte may also be a hyphen, as in RESTORE-ASKING. Bit 5 would make one of a CR, so that is refused first.
  */
 import { FAIL_TEXTS } from '../front';
 import { wordCount } from '../input/words';
@@ -70,6 +72,7 @@ function home(low: u64, high: u64): u32 {
 export function redisCommand(w: Word): RedisCommand | null {
   const length = w.length;
   if (length == 0 || length > 24) return null;
+  if (length >= 8 && load<u8>(w.start, 7) == 0x0d) return null;
   const low = lowerCase(w.start, length);
   const high = length > 8 ? lowerCase(w.start + 8, length - 8) : 0;
   const tail = length > 16 ? lowerCase(w.start + 16, length - 16) : 0;

@@ -171,4 +171,4 @@ function loadStream(keyspace: Keyspace, key: string, elements: Iterable<Element>
   stream.save();
 }
 
-export const dumpCommands: Family = { dump, restore };
+export const dumpCommands: Family = { dump, restore, 'restore-asking': restore };

@@ -25,6 +25,7 @@ function commandDocs(row: RedisCommand): Reply {
     since,
     group,
     complexity,
+    ...(row.flags.includes('asking') && { doc_flags: statusSet(['syscmd']) }),
     ...(successor && {
       doc_flags: statusSet(['deprecated']),
       deprecated_since: successor[0],

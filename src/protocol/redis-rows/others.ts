@@ -11,6 +11,19 @@ const server = groupOf('server');
 const sortUsage = `key [BY pattern] [LIMIT offset_count(offset count)] [GET pattern+] [order(ASC|DESC)]
   [ALPHA#sorting] [STORE destination]`;
 
+const restoring = (row: ReturnType<typeof dangerous>, since: string, summary: string) =>
+  row
+    .needsVersion(10)
+    .keys(oneKey, 'OW update')
+    .history(['3.0.0', 'Takes REPLACE'], ['5.0.0', 'Takes ABSTTL'], ['5.0.0', 'Takes IDLETIME and FREQ'])
+    .docs(
+      since,
+      cost.sorting,
+      `key ttl<integer> serialized-value<string> [REPLACE@3.0.0] [ABSTTL@5.0.0] [IDLETIME seconds@5.0.0]
+        [FREQ frequency<integer>@5.0.0]`,
+      summary,
+    );
+
 export const otherRows = [
   string('lcs', -3, 'readonly', 'read')
     .keys(keyRange(1, 2), 'RO access')
@@ -73,15 +86,10 @@ export const otherRows = [
     .keys(oneKey, 'RO access')
     .tips(varying)
     .docs('2.6.0', cost.elements, 'key', 'Serializes a value in the format of Redis'),
-  dangerous('restore', -4, 'write denyoom', 'write')
-    .needsVersion(10)
-    .keys(oneKey, 'OW update')
-    .history(['3.0.0', 'Takes REPLACE'], ['5.0.0', 'Takes ABSTTL'], ['5.0.0', 'Takes IDLETIME and FREQ'])
-    .docs(
-      '2.6.0',
-      cost.sorting,
-      `key ttl<integer> serialized-value<string> [REPLACE@3.0.0] [ABSTTL@5.0.0] [IDLETIME seconds@5.0.0]
-        [FREQ frequency<integer>@5.0.0]`,
-      'Creates a key from the reply of DUMP',
-    ),
+  restoring(dangerous('restore', -4, 'write denyoom', 'write'), '2.6.0', 'Creates a key from the reply of DUMP'),
+  restoring(
+    groupOf('server', 'keyspace', 'dangerous')('restore-asking', -4, 'write denyoom asking', 'write'),
+    '3.0.0',
+    'RESTORE, as the MIGRATE of a Redis Cluster sends it',
+  ),
 ];

@@ -160,7 +160,7 @@ const LONGEST_NAME = 16;
 /** Returns the command of that name, in upper or lower case. */
 export function commandNamed(word: string): Command | undefined {
   const exact = byName.get(word);
-  if (exact || word.length > LONGEST_NAME || !/^[A-Za-z_]+$/.test(word)) return exact;
+  if (exact || word.length > LONGEST_NAME || !/^[A-Za-z_-]+$/.test(word)) return exact;
   return byName.get(word.toUpperCase());
 }
 

@@ -201,6 +201,22 @@ it('imports a stream whose last id is below a deleted one, and skips one with to
   expect(await contents(ours)).toEqual(await contents(redis));
 });
 
+it('takes RESTORE-ASKING, short or long, and in MULTI', async () => {
+  const [short, large] = (await ask(redis, lines('DUMP list0; DUMP s25'))) as [string, string];
+  const restore = (key: string, payload: string, name = 'RESTORE-ASKING') => [name, key, '0', payload];
+  const commands = [
+    restore('a', large),
+    ['MULTI'],
+    restore('b', short),
+    ['EXEC'],
+    restore('c', short, 'RESTORE\rASKING'),
+  ];
+  const unknown = { text: expect.stringContaining('unknown command') };
+  expect(await ask(ours, commands)).toMatchObject(['OK', 'OK', 'QUEUED', ['OK'], unknown]);
+  const [unpacked] = await ask(ours, lines('DUMP a'));
+  expect(await ask(ours, [restore('d', unpacked as string), ['STRLEN', 'd']])).toEqual(['OK', 1_100_000]);
+});
+
 const failing = (pattern: RegExp) => ({ code: 1, stdout: expect.stringMatching(pattern) });
 
 it('reports the pending ids that it drops', async () => {
