@@ -30,9 +30,12 @@ async function outputOf(file: string, code: string, program = file, ...args: rea
   return ended.stdout + ended.stderr;
 }
 
-const underFakeTimers = (runner: string, options: string): string => `
+/** The argument of `useFakeTimers` that the page advises. */
+const advised = (option: string): string => new RegExp(`${option}: \\[.*?\\]`).exec(read('docs/test-server.md'))![0];
+
+const underFakeTimers = (runner: string, option: string): string => `
   test('fake timers', async () => {
-    ${runner}.useFakeTimers(${options});
+    ${runner}.useFakeTimers({ ${advised(option)} });
     await (await startTestServer()).stop();
     await redis.set('a', '1', 'EX', 3000);
     await server.advanceTime(3_000_000);
@@ -45,7 +48,7 @@ it('passes under node:test', async () => {
 });
 
 it('passes under Vitest, as an ES module', async () => {
-  const code = `import { vi } from 'vitest';\n${guideFor('vitest')}${underFakeTimers('vi', '')}`;
+  const code = `import { vi } from 'vitest';\n${guideFor('vitest')}${underFakeTimers('vi', 'toFake')}`;
   const args = ['run', 'vitest.test.mjs', '--testTimeout=120000', '--hookTimeout=120000'];
   const output = await outputOf('vitest.test.mjs', code, 'node_modules/vitest/vitest.mjs', ...args);
   expect(output).toContain('4 passed (4)');
@@ -54,11 +57,27 @@ it('passes under Vitest, as an ES module', async () => {
 
 it('passes under Jest, as CommonJS', async () => {
   const required = guideFor('@jest/globals').replace(/^import (.*) from (.*);/gm, 'const $1 = require($2);');
-  const code = required + underFakeTimers('jest', "{ doNotFake: ['nextTick'] }");
+  const code = required + underFakeTimers('jest', 'doNotFake');
   const args = ['jest.test.js', '--testTimeout=120000', '--detectOpenHandles', '--cacheDirectory=.cache'];
   const output = await outputOf('jest.test.js', code, 'node_modules/jest/bin/jest.js', ...args);
   expect(output).toContain('4 passed, 4 total');
   expect(output).not.toContain('open handle');
+});
+
+// Apart from the guide, because Jest reports an open handle as soon as node-redis is loaded.
+it.each([
+  ['jest', 'doNotFake', ['node_modules/jest/bin/jest.js', '--cacheDirectory=.cache']],
+  ['vi', 'toFake', ['node_modules/vitest/vitest.mjs', 'run', '--globals']],
+])('node-redis works under the advised fake timers of %s', async (runner, option, [program, ...args]) => {
+  const code = `test('fake timers', async () => {
+    const server = await require('distributed/test').startTestServer();
+    ${runner}.useFakeTimers({ ${advised(option)} });
+    const client = await require('redis').createClient({ url: server.url }).connect();
+    await client.ping();
+    client.destroy();
+    await server.stop();
+  }, 120_000);`;
+  expect(await outputOf('timers.test.js', code, program, ...args, 'timers.test.js')).toContain('1 passed');
 });
 
 it("runs the README's lines", async () => {
