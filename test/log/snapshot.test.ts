@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import type { DiskFile } from '../../src/env/env.js';
 import type { Log } from '../../src/log/log.js';
 import { fillPattern } from '../../src/log/segments/sector.js';
 import { BLOCK_BYTES, BLOCK_CONTENT } from '../../src/log/snapshots/snapshot-file.js';
@@ -69,6 +70,20 @@ describe('a snapshot', () => {
       expect(Buffer.compare(snapshotContent(again)!, content)).toBe(0);
       expect([again.firstIndex(), again.lastIndex()]).toEqual([1, 3]);
     }
+  });
+
+  it('writes up to 16 blocks at a time', async () => {
+    const disk = simDisk();
+    const log = await filled(disk, 2);
+    const opened = vi.spyOn(disk, 'open');
+    const info = snapshotOf(log, 2);
+    const writer = log.beginSnapshot(info);
+    const write = vi.spyOn(opened.mock.results[0]!.value as DiskFile, 'write');
+    const parts = [100, 3 * BLOCK_CONTENT, 18 * BLOCK_CONTENT].map((length) => randomBytes(length));
+    for (const part of parts) await done((then) => writer.write(part, then));
+    expect(write.mock.calls.map(([bytes]) => bytes.length / BLOCK_BYTES)).toEqual([3, 16, 2]);
+    await done((then) => writer.finish({ count: 7, stateHash: info.stateHash }, then));
+    expect(Buffer.compare(snapshotContent(log)!, Buffer.concat(parts))).toBe(0);
   });
 
   it('can be read from any offset, in pieces of any length', async () => {
@@ -145,7 +160,7 @@ describe('a snapshot', () => {
       if (step === 'sync') throw new Error(`a sync of ${path}`);
     };
     let over = false;
-    writer.write(randomBytes(3 * BLOCK_CONTENT), () => {
+    writer.write(randomBytes(33 * BLOCK_CONTENT), () => {
       over = true;
     });
     expect([over, writes.length]).toEqual([false, 1]);

@@ -63,11 +63,13 @@ export const SNAPSHOT_MAGIC = 0x314e4c44;
 export const BLOCK_MAGIC = 0x314b4c44;
 export const TRAILER_MAGIC = 0x31544c44;
 const SNAPSHOT_FORMAT = 1;
-/** Size of a block on disk in bytes. One write makes a block durable, and one read verifies it. */
+/** Size of a block on disk in bytes. One read verifies a block. */
 export const BLOCK_BYTES = 256 * 1024;
 export const BLOCK_HEADER_BYTES = 16;
 /** Bytes of content in every block except the last. */
 export const BLOCK_CONTENT = BLOCK_BYTES - BLOCK_HEADER_BYTES;
+/** A write takes up to so many blocks. It costs a loop iteration, and a busy node has few of those. */
+export const MAX_WRITE_BLOCKS = 16;
 export const TRAILER_BYTES = SECTOR;
 const FLAG_BEGINS = 1;
 const MAX_META_BYTES = 16 * 1024 * 1024;
@@ -283,8 +285,11 @@ export class SnapshotBody {
   readonly #seed: number;
   /** Offset of the first block. */
   readonly #firstBlock: number;
-  readonly #block = new Uint8Array(BLOCK_BYTES);
-  /** Bytes of content in `#block`, which will be block `#number`. */
+  /** Grows to the largest write. */
+  #buffer = new Uint8Array(BLOCK_BYTES);
+  /** The sealed blocks at the start of the buffer, which are not written yet. None between two calls. */
+  #sealed = 0;
+  /** Bytes of content in the block after them, which will be block `#number`. */
   #filled = 0;
   #number: number;
   /** Bytes of content so far. */
@@ -304,13 +309,16 @@ export class SnapshotBody {
   /** Appends content. The caller must not change `bytes` before the promise resolves. Rejects with DiskError. */
   append(bytes: Uint8Array): Promise<void> {
     return this.#exclusively(async () => {
+      this.#reserve(Math.min(Math.floor((this.#filled + bytes.length) / BLOCK_CONTENT), MAX_WRITE_BLOCKS));
       for (let at = 0; at < bytes.length; ) {
         const part = bytes.subarray(at, at + BLOCK_CONTENT - this.#filled);
-        this.#block.set(part, BLOCK_HEADER_BYTES + this.#filled);
+        this.#buffer.set(part, this.#sealed * BLOCK_BYTES + BLOCK_HEADER_BYTES + this.#filled);
         this.#filled += part.length;
         this.size += part.length;
         at += part.length;
-        if (this.#filled === BLOCK_CONTENT) await this.#flush();
+        if (this.#filled < BLOCK_CONTENT) break;
+        const end = this.#seal();
+        if (end === this.#buffer.length || bytes.length - at < BLOCK_CONTENT) await this.#flush(end);
       }
     });
   }
@@ -318,7 +326,7 @@ export class SnapshotBody {
   /** Writes the last block and the trailer. Rejects with DiskError. */
   end({ count, stateHash }: SnapshotTrailer): Promise<void> {
     return this.#exclusively(async () => {
-      if (this.#filled > 0) await this.#flush();
+      if (this.#filled > 0) await this.#flush(this.#seal());
       const trailer = encodeTrailer({ size: this.size, count, stateHash }, this.#seed, this.#folder.crc32c);
       await write(this.#file, trailer, this.#firstBlock + bodyBytes(this.size));
     });
@@ -336,18 +344,33 @@ export class SnapshotBody {
     this.#file.close();
   }
 
-  async #flush(): Promise<void> {
-    const block = this.#block.subarray(0, blockBytes(this.#filled));
-    sealBlock(block, this.#number, this.#filled, this.#seed, this.#folder.crc32c);
-    await write(this.#file, block, this.#firstBlock + this.#number * BLOCK_BYTES);
-    this.#number++;
+  #reserve(blocks: number): void {
+    if (this.#buffer.length >= blocks * BLOCK_BYTES) return;
+    const begun = this.#buffer.subarray(0, BLOCK_HEADER_BYTES + this.#filled);
+    this.#buffer = new Uint8Array(blocks * BLOCK_BYTES);
+    this.#buffer.set(begun);
+  }
+
+  /** Ends the block that is being filled. Returns its end in the buffer. */
+  #seal(): number {
+    const start = this.#sealed++ * BLOCK_BYTES;
+    const end = start + blockBytes(this.#filled);
+    sealBlock(this.#buffer.subarray(start, end), this.#number++, this.#filled, this.#seed, this.#folder.crc32c);
     this.#filled = 0;
+    return end;
+  }
+
+  async #flush(end: number): Promise<void> {
+    const position = this.#firstBlock + (this.#number - this.#sealed) * BLOCK_BYTES;
+    await write(this.#file, this.#buffer.subarray(0, end), position);
+    this.#sealed = 0;
   }
 
   async #exclusively(work: () => Promise<void>): Promise<void> {
     assert(!this.#busy, 'log: two writes to a snapshot at once');
     this.#busy = true;
     await work();
+    assert(this.#sealed === 0, 'log: a whole block of a snapshot is left unwritten');
     this.#busy = false;
   }
 }

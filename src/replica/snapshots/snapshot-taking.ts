@@ -11,7 +11,8 @@
  *
  * The log may grow to `logBytes`, or to half of the newest snapshot if that is more: so a node does not write a
  * large state again and again for a little log. On a small disk the log gets less (src/log/space/space.ts). If it finds
- * no space for its next segment, the node takes a snapshot at once.
+ * no space for its next segment, the node takes a snapshot at once. Otherwise a node that has restarted replays its
+ * log first, because an earlier snapshot would let it drop little of that log.
  *
  * ## Invariants
  *
@@ -29,15 +30,19 @@
  * shorten its log, and so free space. When space becomes free, the node tries again soon, before the log takes it.
  */
 
+import { BLOCK_CONTENT, MAX_WRITE_BLOCKS } from '../../log/snapshots/snapshot-file.js';
 import { LogError, type NewSnapshot, type SnapshotWriter } from '../../log/types.js';
 import { versionIn } from '../membership/versions.js';
 import type { Replica } from '../replica.js';
 import { encodeSnapshotMeta, NONCE_BYTES } from './snapshot-meta.js';
 
-/** Bytes of a chunk on a quiet node. */
-const chunkBytes = 65_536;
+/** Bytes of a step on a quiet node, and at most. */
+const minStepBytes = 65_536;
+const maxStepBytes = MAX_WRITE_BLOCKS * BLOCK_CONTENT;
+/** Bounds the time of a step. The store ends a chunk after a few thousand records, however small. */
+const maxStepChunks = 16;
 /**
- * A chunk grows by so many bytes for each byte of entries since the last one, up to the store's largest chunk. A busy
+ * A snapshot writes so many bytes for each byte of entries, and later steps make up for what one could not. A busy
  * node has few loop iterations, and its log and its pinned versions grow until the snapshot ends.
  */
 const pace = 4;
@@ -67,13 +72,15 @@ interface Taking {
   readonly keys: number;
   readonly since: number;
   pinned: boolean;
-  /** Bytes of entries that the store received since the last chunk. */
-  stagedBytes: number;
+  /** Bytes by which the snapshot is behind its pace. */
+  behindBytes: number;
 }
 
 export class SnapshotTaking {
   readonly #replica: Replica;
   readonly #needed: () => number;
+  /** The last entry of the log when the node started. */
+  readonly #replayEnd: number;
   /** Bytes of entries that the store received since the last `look`. */
   #bytesSinceCheck = 0;
   #taking: Taking | undefined;
@@ -89,6 +96,7 @@ export class SnapshotTaking {
   constructor(replica: Replica, needed: () => number) {
     this.#replica = replica;
     this.#needed = needed;
+    this.#replayEnd = replica.log.lastIndex();
   }
 
   get isUnderWay(): boolean {
@@ -103,7 +111,7 @@ export class SnapshotTaking {
   /** The store receives this many bytes of entries. */
   stages(bytes: number): void {
     this.#bytesSinceCheck += bytes;
-    if (this.#taking) this.#taking.stagedBytes += bytes;
+    if (this.#taking) this.#taking.behindBytes += pace * bytes;
   }
 
   /** Enough entries have been applied since the last `look` for another one. */
@@ -126,7 +134,9 @@ export class SnapshotTaking {
       Math.max(options.snapshotLogBytes, (log.snapshot?.size ?? 0) * logShare),
       freeSpace.logBytes,
     );
-    const isDue = log.logBytes > allowed || freeSpace.pressed;
+    // A new leader may have truncated the log.
+    const hasReplayed = store.applied >= Math.min(this.#replayEnd, log.lastIndex());
+    const isDue = (hasReplayed && log.logBytes > allowed) || freeSpace.pressed;
     if (isDue && store.applied > (log.snapshot?.index ?? 0)) this.take();
   }
 
@@ -147,7 +157,7 @@ export class SnapshotTaking {
     const info = { index, term: log.term(index), logTime, stateHash, meta };
     try {
       const writer = log.beginSnapshot(info);
-      this.#taking = { info, writer, keys: state.keys, since: now, pinned: true, stagedBytes: 0 };
+      this.#taking = { info, writer, keys: state.keys, since: now, pinned: true, behindBytes: 0 };
     } catch (error) {
       store.snapshotEnd();
       this.#failed(error);
@@ -193,11 +203,24 @@ export class SnapshotTaking {
   }
 
   #step(taking: Taking): void {
-    const chunk = this.#replica.store.snapshotNext(chunkBytes + pace * taking.stagedBytes);
-    taking.stagedBytes = 0;
+    const chunk = this.#read(taking);
     if (chunk === undefined) this.#finish(taking);
     else if (chunk.length === 0) this.#next(taking);
     else taking.writer.write(chunk, (error) => this.#done(taking, error, () => this.#next(taking)));
+  }
+
+  /** The content of one step. Undefined: the snapshot has all records. */
+  #read(taking: Taking): Uint8Array | undefined {
+    const chunks: Uint8Array[] = [];
+    let freeBytes = Math.min(minStepBytes + taking.behindBytes, maxStepBytes);
+    do {
+      const chunk = this.#replica.store.snapshotNext(freeBytes);
+      if (chunk === undefined) break;
+      chunks.push(chunk);
+      freeBytes -= chunk.length;
+      taking.behindBytes = Math.max(taking.behindBytes - chunk.length, 0);
+    } while (freeBytes > minStepBytes && chunks.length < maxStepChunks);
+    return chunks.length > 1 ? Buffer.concat(chunks) : chunks[0];
   }
 
   #finish(taking: Taking): void {

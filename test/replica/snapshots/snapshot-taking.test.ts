@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { LogError } from '../../../src/log/types.js';
 import type { Replica } from '../../../src/replica/replica.js';
 import { minShare, SnapshotTaking } from '../../../src/replica/snapshots/snapshot-taking.js';
-import { SnapshotEntry } from '../../../src/store/snapshot.js';
+import { LARGEST_CHUNK, SnapshotEntry } from '../../../src/store/snapshot.js';
 import { logicalSize } from '../../../src/store/store.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
 import { fake } from '../../support/fake.js';
@@ -14,6 +14,7 @@ function taking(hasSpace: boolean) {
   const log = {
     snapshot: { index: 100, size: 1_000 },
     logBytes: 10,
+    lastIndex: () => 120,
     hasSpace,
     freeSpace: { entryBytes: hasSpace ? 1 : 0, logBytes: 10_000, pressed: false },
     reserve: () => {},
@@ -35,19 +36,22 @@ it.each([
   expect(compacted).toEqual([50, 100]);
 });
 
-it('a snapshot begins when the log has half the size of the last one, and advances faster than the log', () => {
+/** A node that has started with entries up to `lastIndex`, and applied 5. Its store has records without end. */
+function started(lastIndex: number) {
   const store = new JsStore({ identity: new Uint8Array(16), starts: 1, nonce: 1, seed: new Uint8Array(16) });
   Object.defineProperty(store, 'applied', { value: 5 });
-  const next = vi.spyOn(store, 'snapshotNext').mockReturnValue(new Uint8Array(0));
+  vi.spyOn(store, 'snapshotNext').mockImplementation((bytes) => new Uint8Array(Math.min(bytes, LARGEST_CHUNK)));
+  const write = vi.fn((_: Uint8Array, done: () => void) => done());
   const log = {
     folder: { identity: new Uint8Array(16) },
     snapshot: { index: 1, size: 1_000_000 },
     logBytes: 500_000,
-    freeSpace: { logBytes: 1e9 },
+    freeSpace: { logBytes: 1e9, pressed: false },
+    lastIndex: () => lastIndex,
     term: () => 1,
     reserve: () => {},
     compact: () => {},
-    beginSnapshot: () => ({}),
+    beginSnapshot: () => ({ write }),
   };
   const deferred: (() => void)[] = [];
   const env = {
@@ -59,15 +63,34 @@ it('a snapshot begins when the log has half the size of the last one, and advanc
   const guard = (work: () => void) => work();
   const host = { env, options: { snapshotLogBytes: 10_000 }, store, log, roster: { applied: [] }, guard };
   const taking = new SnapshotTaking(fake(host), () => 0);
+  /** The bytes that the snapshot writes after so many bytes of entries. */
+  const step = (entryBytes: number): number => {
+    taking.stages(entryBytes);
+    deferred.shift()!();
+    return write.mock.lastCall![0].length;
+  };
+  return { taking, log, step };
+}
+
+it('a snapshot begins when the log has half the size of the last one, and advances four times as fast', () => {
+  const { taking, log, step } = started(5);
   taking.look();
   expect(taking.isUnderWay).toBe(false);
   log.logBytes++;
   taking.look();
-  for (const bytes of [0, 100_000, 0]) {
-    taking.stages(bytes);
-    deferred.shift()!();
-  }
-  expect(next.mock.calls.flat()).toEqual([65_536, 465_536, 65_536]);
+  expect([0, 100_000, 0].map(step)).toEqual([65_536, 465_536, 65_536]);
+  expect([2_500_000, 0, 0, 0].map(step)).toEqual([4_194_048, 4_194_048, 1_677_440, 65_536]);
+});
+
+it.each(['the rest is truncated', 'the disk is full'])('no snapshot begins during the replay, until %s', (event) => {
+  const { taking, log } = started(1_000);
+  log.logBytes++;
+  taking.look();
+  expect(taking.isUnderWay).toBe(false);
+  if (event === 'the disk is full') log.freeSpace.pressed = true;
+  else log.lastIndex = () => 5;
+  taking.look();
+  expect(taking.isUnderWay).toBe(true);
 });
 
 describe('On a disk with little free space', () => {
@@ -90,6 +113,7 @@ describe('On a disk with little free space', () => {
     const log = {
       folder: { identity: new Uint8Array(16) },
       snapshot: undefined,
+      lastIndex: () => 5,
       term: () => 1,
       beginSnapshot: () => {
         begun++;
