@@ -136,14 +136,21 @@ function delex(keyspace: Keyspace, args: readonly string[]): Reply {
   return holds(keyspace, key!, condition, operand) && keyspace.delete(key!) ? 1 : 0;
 }
 
+/** A long reply leaves the node's thread before the value is copied. A script may read more than it returns. */
+function get(keyspace: Keyspace, args: readonly string[]): Reply {
+  const item = keyspace.string(args[1]!);
+  if (!item) return null;
+  return keyspace.isInScript || replyFits(lengthOf(keyspace, item), true) ? textOf(keyspace, item) : replyTooLong();
+}
+
 function mget(keyspace: Keyspace, args: readonly string[]): Reply {
   const values: (string | null)[] = [];
   for (let i = 1, bytes = 0; i < args.length; i++) {
     const item = keyspace.get(args[i]!);
-    const value = item && isString(item.type) ? textOf(keyspace, item) : null;
-    bytes += value?.length ?? 0;
+    const string = item && isString(item.type) ? item : undefined;
+    bytes += lengthOf(keyspace, string);
     if (!replyFits(bytes, true)) return replyTooLong();
-    values.push(value);
+    values.push(string ? textOf(keyspace, string) : null);
   }
   return values;
 }
@@ -228,7 +235,7 @@ function append(keyspace: Keyspace, [, key, bytes]: readonly string[]): Reply {
 }
 
 export const stringCommands: Family = {
-  get: (keyspace, args) => valueAt(keyspace, args[1]!),
+  get,
   set,
   setex: setex(timeUnits.EX),
   psetex: setex(timeUnits.PX),

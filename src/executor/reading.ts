@@ -5,7 +5,9 @@
  */
 
 import { type Allowed, Keyspace, type Surroundings } from '../commands/keyspace.js';
+import { budgetedBytes } from '../commands/replies/chunks.js';
 import { encodeFor } from '../commands/replies/line-reply.js';
+import { sizeOf } from '../commands/replies/reply.js';
 import { showsTime } from './calls.js';
 import { refusedFor } from './errors.js';
 import type { Executor } from './executor.js';
@@ -71,27 +73,39 @@ export class Reading {
     return true;
   }
 
-  /** Runs the first calls of a run, up to one that writes. */
-  run({ encoding, tasks }: Run, permissions: Allowed): Promise<Progress> {
-    const calls = tasks as readonly Call[];
-    return this.behindBarrier((surroundings, slice) => {
-      const keyspace = new Keyspace(this.#executor.hits.source, surroundings);
-      const progress = noProgress();
-      for (const call of calls) {
-        if (call.sequenced) return { ...progress, stop: 'writes' };
-        const ran = runCall(call, permissions, keyspace, slice, encoding);
-        if ('stop' in ran) return { ...progress, ...ran };
-        if (ran.changes.wipes || ran.changes.effects.length > 0) return { ...progress, stop: 'writes' };
-        const reply = encoding ? encodeFor(encoding, ran.reply, ran.changes.messages.length === 0) : ran.reply;
-        noteCost(progress, ran.cost);
-        progress.replies.push(reply);
-        for (const message of ran.changes.messages) progress.messages.push(message);
-        // Long replies wait in memory until the end of the slice.
-        if (typeof reply === 'string') slice.count(reply.length >> 2);
-        if (slice.isOver) break;
-      }
-      return progress;
-    }, calls.some(showsTime));
+  /** Runs the first calls of a run, up to one that writes. A long reply is made again when there is memory for it. */
+  async run(run: Run, permissions: Allowed): Promise<Progress> {
+    const { connections } = this.#executor.server;
+    const read: Read<Progress | undefined> = (now, slice) => this.#runCalls(run, permissions, now, slice);
+    let progress = await this.behindBarrier(read, (run.tasks as readonly Call[]).some(showsTime));
+    while (!progress) {
+      await connections.spaceForLong();
+      progress = await this.again((now, slice) => (connections.hasSpaceForLong ? read(now, slice) : undefined));
+    }
+    return progress;
+  }
+
+  /** Undefined: the first reply has to wait for the budget of long output. */
+  #runCalls({ encoding, tasks }: Run, permissions: Allowed, now: Surroundings, slice: Slice): Progress | undefined {
+    const { hasSpaceForLong } = this.#executor.server.connections;
+    const keyspace = new Keyspace(this.#executor.hits.source, now);
+    const progress = noProgress();
+    for (const call of tasks as readonly Call[]) {
+      if (call.sequenced) return { ...progress, stop: 'writes' };
+      const ran = runCall(call, permissions, keyspace, slice, encoding);
+      if ('stop' in ran) return { ...progress, ...ran };
+      if (ran.changes.wipes || ran.changes.effects.length > 0) return { ...progress, stop: 'writes' };
+      const reply = encoding ? encodeFor(encoding, ran.reply, ran.changes.messages.length === 0) : ran.reply;
+      const bytes = typeof reply === 'string' ? reply.length : sizeOf(reply);
+      // Long replies wait in memory until the end of the slice.
+      slice.count(bytes >> 2);
+      if (bytes >= budgetedBytes && !hasSpaceForLong) return progress.replies.length > 0 ? progress : undefined;
+      noteCost(progress, ran.cost);
+      progress.replies.push(reply);
+      for (const message of ran.changes.messages) progress.messages.push(message);
+      if (slice.isOver) break;
+    }
+    return progress;
   }
 
   stop(): void {

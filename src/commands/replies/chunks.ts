@@ -4,6 +4,11 @@ import { Elements, encode, Fields, LongReply, NestedFields, Pairs, Push, type Re
 
 export const chunkBytes = 1024 ** 2;
 
+/** From this size on, a reply of the executor counts for the budget of long output, and may have to wait for it. */
+export const budgetedBytes = 128 * 1024;
+
+export const asLongReply = (text: string): LongReply => new LongReply([Buffer.from(text, 'latin1')]);
+
 export class ChunkWriter {
   /** So far. */
   bytes = 0;

@@ -3,8 +3,9 @@
  * nothing is copied or encrypted ahead, and subscribers share the chunks of a message.
  *
  * The unsent chunks of all connections have one budget, apart from short replies (unsent.ts). While it is used up, no
- * thread begins a request, and publishers of long messages wait. Then the node soon closes slow subscribers
- * (delay-limit.ts). A reply may be the only copy of what a write has removed, so its client gets more time.
+ * thread begins a request, and streamed reads, reads with long replies and publishers of long messages wait. Then the
+ * node soon closes slow subscribers (delay-limit.ts). A reply may be the only copy of what a write has removed, so its
+ * client gets more time.
  */
 
 import type { Timers } from '../../env/env.js';
@@ -16,6 +17,8 @@ import { type LongKind, PacedSocket } from './paced-socket.js';
 /** While requests wait, a client may take nothing for so long; and they wait for so long for clients that do read. */
 const maxIdleSeconds = 5;
 const maxWaitSeconds = 15;
+/** So many waiters go on in one loop iteration. All at once would overrun the budget, and hold up heartbeats. */
+const admittedTogether = 4;
 
 interface LongOutputEvents {
   /** The socket of a connection takes more. */
@@ -36,6 +39,7 @@ export class LongOutput {
   readonly #busy = new Set<Connection>();
   readonly #deferred = new Set<Connection>();
   readonly #waiting: (() => void)[] = [];
+  #isAdmitting = false;
   #waitSeconds = 0;
   readonly #delayLimit: DelayLimit;
 
@@ -44,7 +48,7 @@ export class LongOutput {
     this.#timers = executor.replica.env.timers;
     this.#events = events;
     this.#delayLimit = new DelayLimit(executor.replica, {
-      isAwaited: () => this.#waiting.length > 0,
+      isAwaited: () => this.#isAwaited,
       holders: () => this.#laggingSubscribers(),
       evict: events.slowSubscriber,
     });
@@ -59,16 +63,29 @@ export class LongOutput {
     return busy.filter((one) => lag(one) > 0 && one.paced!.isBlocked).sort((a, b) => lag(b) - lag(a));
   }
 
-  get #isFull(): boolean {
+  get isFull(): boolean {
     return this.#bytes >= this.#executor.limits.replyBytes;
   }
 
-  /** Resolves when the budget has space. A reply that a thread has just made counts already. */
-  async space(): Promise<void> {
-    await new Promise<void>((resolve) => this.#timers.defer(resolve));
-    if (!this.#isFull) return;
-    this.#delayLimit.watch();
-    await new Promise<void>((resolve) => this.#waiting.push(resolve));
+  get #isAwaited(): boolean {
+    return this.#waiting.length > 0 && this.isFull;
+  }
+
+  /** Resolves in order, when the budget has space. Never at once, so a reply that has just been made counts. */
+  space(): Promise<void> {
+    this.#admitSoon();
+    return new Promise((resolve) => this.#waiting.push(resolve));
+  }
+
+  #admitSoon(): void {
+    if (this.#isAdmitting) return;
+    this.#isAdmitting = true;
+    this.#timers.defer(() => {
+      this.#isAdmitting = false;
+      if (this.isFull) return this.#delayLimit.watch();
+      for (const resolve of this.#waiting.splice(0, admittedTogether)) resolve();
+      if (this.#waiting.length > 0) this.#admitSoon();
+    });
   }
 
   write(connection: Connection, chunks: readonly Uint8Array[], kind: LongKind): void {
@@ -92,9 +109,9 @@ export class LongOutput {
     }
     this.#readers.delete(chunk);
     this.#bytes -= chunk.length;
-    if (this.#isFull) return;
+    if (this.isFull) return;
     this.#waitSeconds = 0;
-    for (const resolve of this.#waiting.splice(0)) resolve();
+    if (this.#waiting.length > 0) this.#admitSoon();
   };
 
   /** Goes on with the output of a connection. Returns whether the socket has taken all of it. */
@@ -123,12 +140,11 @@ export class LongOutput {
 
   /** To be called every second. */
   look(): void {
-    if (this.#waiting.length > 0) this.#waitSeconds++;
+    if (this.#isAwaited) this.#waitSeconds++;
     for (const { paced } of this.#busy) paced!.idleSeconds++;
     const closeIf = (isSlow: (paced: PacedSocket) => boolean): void => {
       for (const connection of this.#busy)
-        if (this.#waiting.length > 0 && connection.paced!.isBusy && isSlow(connection.paced!))
-          this.#events.tooSlow(connection);
+        if (this.#isAwaited && connection.paced!.isBusy && isSlow(connection.paced!)) this.#events.tooSlow(connection);
     };
     closeIf(({ idleSeconds }) => idleSeconds > maxIdleSeconds);
     closeIf(() => this.#waitSeconds > maxWaitSeconds);

@@ -131,6 +131,27 @@ describe('a long reply', () => {
   });
 });
 
+it.each([
+  ['a streamed read', 'MGET k k k k k k k k k', 24],
+  ['a read', 'GET k', 24],
+  ['a script in a round', "EVAL return\tredis.call('get','k') 0", 16],
+])('%s waits while unread replies fill the budget', async (_, line, count) => {
+  const cluster = await Queues.start('crowd', small);
+  await cluster.run(`SETRANGE k ${MIB} x`);
+  const clients = Array.from({ length: count + 1 }, () => connect(cluster));
+  for (const { socket } of clients) socket.pause();
+  clients[0]!.send(repeated(15));
+  await cluster.sleep(1_000);
+  for (const client of clients.slice(1)) client.send(line);
+  await cluster.sleep(2_000);
+  const made = /total_net_output_bytes:(\d+)/.exec(await connect(cluster).ask('INFO stats'))![1];
+  expect(Number(made) / MIB).toBeLessThan(24);
+  for (const { socket } of clients.slice(0, -1)) socket.destroy();
+  clients.at(-1)!.socket.resume();
+  const value = bulk(`${'\0'.repeat(MIB)}x`);
+  await clients.at(-1)!.gets(line.startsWith('MGET') ? `*9\r\n${value.repeat(9)}` : value);
+});
+
 it('long messages reach the subscribers of every node in order, from PUBLISH and from scripts', async () => {
   const cluster = await Queues.start('messages');
   const subscribers = [1, 2, 3].map((id) => connect(cluster, id));
