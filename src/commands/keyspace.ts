@@ -128,7 +128,7 @@ export interface Changes {
 }
 
 /** A request keeps the records that it has read last, up to so many bytes and keys. */
-export const maxReadBytes = 64 * 1024 ** 2;
+const maxReadBytes = ({ commitBytes }: Limits): number => commitBytes / 8;
 const maxReadRecords = 16_384;
 /** Up to so many of those bytes stay for the next request: the upper pages of trees, or the longest inline string. */
 const maxSharedBytes = 2 * 1024 ** 2;
@@ -575,7 +575,8 @@ export class Keyspace {
 
   #countRead(bytes: number): void {
     addCost(10 + (bytes >> 8));
-    if (this.#readBytes > maxReadBytes || this.#read.size + this.#readPages.size >= maxReadRecords) this.#forgetReads();
+    if (this.#readBytes > maxReadBytes(this.limits) || this.#read.size + this.#readPages.size >= maxReadRecords)
+      this.#forgetReads();
     this.#readBytes += bytes;
   }
 

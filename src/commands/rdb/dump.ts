@@ -2,7 +2,8 @@
  * DUMP and RESTORE. A payload is a client's input, so RESTORE pays for each byte before it unpacks or stores it, stops
  * at what one request may commit, and changes nothing unless the whole payload is valid.
  */
-import { addCost, read } from '../../lua/deferred-cost.js';
+import { latin1View } from '../../format/latin1.js';
+import { addCost, noteJoined, read } from '../../lua/deferred-cost.js';
 import { deadlineOf, type Family, syntaxError, timeUnits } from '../arguments.js';
 import { putString } from '../collections/large-strings.js';
 import { integer } from '../elements.js';
@@ -10,8 +11,9 @@ import { hashCommands } from '../hashes.js';
 import type { Keyspace } from '../keyspace.js';
 import { valueTooLarge } from '../limits.js';
 import { listCommands } from '../lists.js';
-import { replyFits, replyTooLong } from '../replies/limit.js';
-import { Failure, ok, type Reply } from '../replies/reply.js';
+import { ChunkWriter } from '../replies/chunks.js';
+import { replyFits, replyTooLong, takesLongReplies } from '../replies/limit.js';
+import { Failure, LongReply, ok, type Reply, shortReplyBytes } from '../replies/reply.js';
 import { setCommands } from '../sets.js';
 import { sortedSetCommands } from '../sorted-sets.js';
 import { Group } from '../streams/group.js';
@@ -34,16 +36,22 @@ function dump(keyspace: Keyspace, [, key]: readonly string[]): Reply {
   const item = keyspace.get(key!);
   if (!item) return null;
   const [encoding, pieces] = encodeValue(keyspace, key!, item);
-  // Joined in blocks: an object for each element would take several times the memory of the payload.
-  let [payload, block, bytes] = ['', [String.fromCharCode(encoding)], footerBytes];
+  const writer = new ChunkWriter();
+  writer.text(String.fromCharCode(encoding));
   for (const piece of pieces) {
-    bytes += piece.length;
-    if (!replyFits(bytes, true)) return replyTooLong('use distributed export --rdb');
+    if (!replyFits(writer.bytes + piece.length + footerBytes, true))
+      return replyTooLong('use distributed export --rdb');
     chargeBytes(piece.length);
-    if (block.push(piece) === 1_000) [payload, block] = [payload + block.join(''), []];
+    writer.text(piece);
   }
-  payload += block.join('') + littleEndian(WRITTEN_VERSION, 2);
-  return payload + new Crc64().add(Buffer.from(payload, 'latin1')).bytes.toString('latin1');
+  writer.text(littleEndian(WRITTEN_VERSION, 2));
+  const checksum = writer.chunks.reduce((crc, chunk) => crc.add(chunk), new Crc64()).bytes;
+  const [payload, bytes] = [[...writer.chunks, checksum], writer.bytes + checksum.length];
+  // These bytes go to the socket as they are. As a string, they would take their memory three times.
+  if (bytes > shortReplyBytes && takesLongReplies() && !keyspace.isInScript)
+    return new LongReply([Buffer.from(`$${bytes}\r\n`), ...payload, Buffer.from('\r\n')]);
+  noteJoined(bytes);
+  return payload.reduce((text, chunk) => text + read(latin1View(chunk).latin1Slice()), '');
 }
 
 /** IDLETIME and FREQ exclude each other, and are only checked. */

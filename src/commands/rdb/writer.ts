@@ -2,10 +2,11 @@
 import { addCost } from '../../lua/deferred-cost.js';
 import { ValueType } from '../../store/collections.js';
 import { Contents } from '../collections/collection.js';
-import { textOf } from '../collections/large-strings.js';
+import { lengthOf, sliceOf } from '../collections/large-strings.js';
 import type { TreeItem } from '../collections/tree.js';
 import type { Item, Keyspace } from '../keyspace.js';
 import { SCORE_BYTES, scoreIn } from '../numbers/scores.js';
+import { chunkBytes } from '../replies/chunks.js';
 import { Group } from '../streams/group.js';
 import { type Id, i64At, u64 } from '../streams/ids.js';
 import { Stream, unpackFields } from '../streams/stream.js';
@@ -44,8 +45,14 @@ export function encodeValue(keyspace: Keyspace, key: string, item: Item): readon
     case ValueType.stream:
       return [Encoding.stream, streamPieces(new Stream(keyspace, key))];
     default:
-      return [Encoding.string, [rdbString(textOf(keyspace, item))]];
+      return [Encoding.string, stringPieces(keyspace, item)];
   }
+}
+
+function* stringPieces(keyspace: Keyspace, item: Item): Generator<string> {
+  const length = lengthOf(keyspace, item);
+  yield rdbLength(length);
+  for (let at = 0; at < length; at += chunkBytes) yield sliceOf(keyspace, item, at, at + chunkBytes);
 }
 
 /** A small hash has the order of its fields in `meta` (hashes.ts). */

@@ -1,5 +1,6 @@
 /** Encodes replies of RESP that may be long, as chunks of bytes: no string ever holds all of one. */
 
+import { read } from '../../lua/deferred-cost.js';
 import { Elements, encode, Fields, LongReply, NestedFields, Pairs, Push, type Reply } from './reply.js';
 
 export const chunkBytes = 1024 ** 2;
@@ -61,8 +62,14 @@ export class ChunkWriter {
   }
 
   #flush(): void {
-    if (this.#text !== '') this.#chunks.push(Buffer.from(this.#text, 'latin1'));
+    if (this.#text !== '') this.#chunks.push(Buffer.from(read(this.#text), 'latin1'));
     this.#text = '';
+  }
+
+  /** All bytes so far. */
+  get chunks(): readonly Uint8Array[] {
+    this.#flush();
+    return this.#chunks;
   }
 
   /** Latin-1 text, if all is shorter than a chunk. `lengths`: see `LongReply`. */

@@ -129,6 +129,7 @@ export const shortReplyBytes = 8 * 1024 ** 2;
 export function sizeOf(reply: Reply): number {
   if (typeof reply === 'string') return 6 + reply.length;
   if (reply === null || typeof reply !== 'object') return 3;
+  if (reply instanceof LongReply) return reply.chunks.reduce((sum, { length }) => sum + length, 0);
   if ('text' in reply) return 3 + reply.text.length;
   if (reply instanceof Fields || reply instanceof Pairs) return sizeOf(reply.entries);
   if (reply instanceof Several) return sizeOf(reply.replies);

@@ -1,5 +1,6 @@
 /** Replies and messages that are too long for the node's own thread. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { Crc64 } from '../../../src/commands/rdb/format.js';
 import { ChunkWriter, encodeInChunks } from '../../../src/commands/replies/chunks.js';
 import * as replies from '../../../src/commands/replies/reply.js';
 import { scriptTask } from '../../../src/executor/long/task.js';
@@ -83,6 +84,19 @@ describe('a long reply', () => {
     await client.ask('HELLO 3 SETNAME c');
     client.send('MULTI', 'GET none', 'LRANGE l 0 -1', 'CLIENT GETNAME', 'LPOP l 18', 'INCR n', 'EXEC', 'LLEN l');
     await client.gets(`+OK\r\n${'+QUEUED\r\n'.repeat(5)}*5\r\n_\r\n${list}${bulk('c')}${list}:2\r\n:0\r\n`);
+  });
+
+  it('of DUMP is the same alone, in an EXEC and in a script', async () => {
+    const cluster = await Queues.start('dump');
+    await cluster.run(`SETRANGE k ${8 * MIB} x`);
+    const body = `\0\x80\0\x80\0\x01${'\0'.repeat(8 * MIB)}x\x0a\0`;
+    const payload = bulk(body + new Crc64().add(Buffer.from(body, 'latin1')).bytes.toString('latin1'));
+    const client = connect(cluster);
+    client.send('DUMP k', "EVAL return\tredis.call('dump','k') 0");
+    await client.gets(payload.repeat(2));
+    expect(await cluster.ask(cluster.node(2), 'DUMP k')).toMatch(/^ERR too-large reply of more than 8388608 /);
+    client.send('MULTI', 'DUMP k', 'DEL k', 'EXEC');
+    await client.gets(`+OK\r\n${'+QUEUED\r\n'.repeat(2)}*2\r\n${payload}:1\r\n`);
   });
 
   it('changes nothing past the limit, which is lower for a line', async () => {
