@@ -5,8 +5,8 @@
  *     caches.ts    on every node: the declarations, and the evictions that the node has applied
  *     hits.ts      on every node: reports reads to the leader, which keeps them in usage.ts
  *     evictor.ts   on the leader: when to evict, how much, and which writes wait for it
- *     coverage.ts  on every node: whether a full memory is a cause for a warning
- *     victims.ts   which keys go; survey.ts: whether evicting can free enough
+ *     headroom.ts  on every node: whether a full memory is a cause for a warning
+ *     victims.ts   which keys go; evictable.ts: whether evicting can free enough
  *
  * Invariant: only the declarations are replicated. Losing anything else here costs hit rate, and never data.
  */

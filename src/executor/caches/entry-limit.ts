@@ -4,7 +4,7 @@
  */
 
 import type { Executor } from '../executor.js';
-import { Survey } from './survey.js';
+import { EvictableScan } from './evictable.js';
 
 const MIB = 1024 ** 2;
 /** A command takes up to this multiple of its bytes of the memory limit. */
@@ -14,7 +14,7 @@ const ampleBytes = maxExpansion * MIB;
 const minEntryBytes = 8 * 1024;
 const lookMs = 250;
 /** Every node pays for them at each look. */
-const maxSurveyedKeys = 1_024;
+const maxScannedKeys = 1_024;
 
 export class EntryLimit {
   readonly #executor: Executor;
@@ -41,8 +41,8 @@ export class EntryLimit {
     const { limitBytes, logicalBytes } = replica.store.stats();
     if (caches.list.length === 0 || limitBytes === 0) return ampleBytes;
     const freeBytes = Math.max(limitBytes - logicalBytes, 0);
-    const survey = new Survey(replica.store, caches.ranges, maxSurveyedKeys);
-    survey.finds(ampleBytes - freeBytes);
-    return freeBytes + survey.bytes;
+    const scan = new EvictableScan(replica.store, caches.ranges, maxScannedKeys);
+    scan.hasAtLeast(ampleBytes - freeBytes);
+    return freeBytes + scan.bytes;
   }
 }

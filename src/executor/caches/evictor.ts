@@ -11,21 +11,31 @@
  * The largest write that waits has the *claim*: the target is lower by its size, and half of all that is evicted is
  * *set aside* for it. So small writes neither starve a large one, nor wait for all of its evictions.
  *
+ * In each loop iteration the leader calls:
+ *
+ *     expect ─▶ beginRound ─▶ defers, for each task ─▶ endRound ─▶ admits, for each plain entry
+ *        └────────────────────── no round is due ───────────────────────▲
+ *
  * Invariants:
  *
  * - A write waits only while evicting or the trash can make space for it. Otherwise it is judged as without caches,
  *   and nothing is evicted for it.
- * - Victims are chosen on the state of their round, with its declarations.
+ * - Victims are chosen before the tasks of their round, and on the state after the last entry of the log.
+ * - A victim exists in that state, lies in a cache that it declares, and is no key of a lock.
+ * - Each plain entry is expected before it is admitted, and is admitted once.
+ * - No more is set aside than the claim needs.
  *
  * Caveat: no write waits for the evictions that follow a much lower limit, because renewals of locks would wait too.
  */
 
+import { assert } from '../../assert/assert.js';
 import { HEAD_BYTES, pad4 } from '../../format/format.js';
+import { isLockKey } from '../../protocol/lock-keys.js';
 import type { Proposal } from '../../raft/types.js';
 import { growthOf } from '../../store/entry-operations.js';
 import { logicalSize } from '../../store/store.js';
 import type { Executor } from '../executor.js';
-import { hasPages, Survey, trashBytesIn, trashBytesOf } from './survey.js';
+import { EvictableScan, hasPages, trashBytesIn, trashBytesOf } from './evictable.js';
 import { victims } from './victims.js';
 
 const MIB = 1024 ** 2;
@@ -79,7 +89,7 @@ export class Evictor {
   #expectedBytes = 0;
   #claim: Claim | undefined;
   #round: RoundState | undefined;
-  #survey: Survey | undefined;
+  #scan: EvictableScan | undefined;
   #pausedUntil = Number.NEGATIVE_INFINITY;
 
   constructor(executor: Executor) {
@@ -123,7 +133,7 @@ export class Evictor {
   /** These plain entries wait. `isApplied`: the store has applied the whole log. */
   expect(entries: readonly Proposal[], isApplied: boolean): void {
     const { replica } = this.#executor;
-    if (this.#term !== replica.raft!.term) [this.#bound, this.#survey] = [Number.POSITIVE_INFINITY, undefined];
+    if (this.#term !== replica.raft!.term) [this.#bound, this.#scan] = [Number.POSITIVE_INFINITY, undefined];
     this.#term = replica.raft!.term;
     if (isApplied) this.#bound = this.#usedBytes;
     if (this.#claim && replica.now() - this.#claim.askedAt > claimMs) this.#claim = undefined;
@@ -138,7 +148,8 @@ export class Evictor {
   /** Chooses the victims of a round, whose effects may take `maxBytes`. `freedBytes`: without their trash. */
   beginRound(logTime: number, maxBytes: number): { readonly keys: readonly string[]; readonly freedBytes: number } {
     const { replica } = this.#executor;
-    if (!this.#survey?.resume()) this.#survey = undefined;
+    assert(this.#measuredAt === replica.raft!.lastIndex, 'evictor: victims are chosen on an old state');
+    if (!this.#scan?.resume()) this.#scan = undefined;
     const round = { evictedBytes: 0, trashBytes: trashBytesIn(replica.store), addedBytes: 0, isExhausted: false };
     this.#round = round;
     const neededBytes =
@@ -162,7 +173,9 @@ export class Evictor {
         round.isExhausted = done || keys.length === 0;
         break;
       }
-      const found = this.#executor.replica.store.read(key, logTime)!;
+      const found = this.#executor.replica.store.read(key, logTime);
+      assert(found !== undefined, 'evictor: a victim does not exist');
+      assert(this.#isEvictable(key), 'evictor: a victim is outside the caches, or the key of a lock');
       const bytes = hasPages(found) ? trashBytesOf(found.value) : logicalSize(key.length, found.value.length);
       if (hasPages(found)) round.trashBytes += bytes;
       else freedBytes += bytes;
@@ -170,6 +183,10 @@ export class Evictor {
       keys.push(key);
     }
     return { keys, freedBytes };
+  }
+
+  #isEvictable(key: string): boolean {
+    return this.#executor.caches.list.some(({ prefix }) => key.startsWith(prefix)) && !isLockKey(key);
   }
 
   /** The round is appended, and leaves at most so many logical bytes. */
@@ -180,25 +197,29 @@ export class Evictor {
   /** Whether a task that would leave `usedBytes`, by adding `growth`, has to come again in a later round. */
   defers(usedBytes: number, growth: number): boolean {
     if (!this.isActive) return false;
+    assert(this.#round !== undefined, 'evictor: a task is judged before the victims are chosen');
     const lack = usedBytes + this.#setAsideFor(growth) - this.#levels.limit;
     const waits = this.#decide(growth, lack > 0 && this.#canFree(lack));
-    if (lack <= 0) this.#round!.addedBytes += growth;
+    if (lack <= 0) this.#round.addedBytes += growth;
     return waits;
   }
 
   /** Whether a plain entry may be appended now. */
   admits(entry: Proposal): boolean {
     if (!this.isActive) return true;
-    const { total, largest } = this.#growths.get(entry)!;
+    const growth = this.#growths.get(entry);
+    assert(growth !== undefined, 'evictor: an entry was not expected');
+    const { total, largest } = growth;
     const space = this.#levels.ceiling - this.#bound - this.#setAsideFor(total);
     if (total > 0 && (total <= space ? this.#decide(total, false) : this.#holds(total, largest, space))) return false;
     if (this.#round && total <= space) this.#round.addedBytes += total;
     this.#bound += total;
     this.#expectedBytes -= total;
+    assert(this.#expectedBytes >= 0, 'evictor: more was admitted than expected');
     return true;
   }
 
-  /** Whether an entry waits that may need more than `space`. Its commands are judged one by one. */
+  /** True if an entry that may need more than `space` must wait for eviction. Its commands are judged one by one. */
   #holds(total: number, largest: number, space: number): boolean {
     // Only a round knows the caches and the trash.
     if (!this.#round) return true;
@@ -220,13 +241,13 @@ export class Evictor {
     // A claim that has found nothing to evict does not wait for the additions of one round after the other.
     const rest = bytes - trashBytes - (this.#claim && isExhausted && evictedBytes === 0 ? 0 : addedBytes);
     if (rest <= 0) return true;
-    // A claim has had its survey. Without one, reserved keys may be left.
+    // A claim has had its scan. Without one, reserved keys may be left.
     if (this.#claim && (isExhausted || bytes <= this.#claim.bytes)) return !isExhausted;
-    this.#survey ??= new Survey(replica.store, caches.ranges);
-    return this.#survey.finds(rest + evictedBytes);
+    this.#scan ??= new EvictableScan(replica.store, caches.ranges);
+    return this.#scan.hasAtLeast(rest + evictedBytes);
   }
 
-  /** Makes or ends the claim of a write. `needsEviction` undefined: it waits for a survey. Returns whether it waits. */
+  /** Makes or ends the claim of a write. `needsEviction` undefined: it waits for a scan. Returns whether it waits. */
   #decide(growth: number, needsEviction: boolean | undefined): boolean {
     if (needsEviction === undefined) return true;
     if (this.#claim && growth < this.#claim.bytes) {
@@ -234,6 +255,7 @@ export class Evictor {
       return needsEviction;
     }
     const setAside = this.#claim?.setAside ?? 0;
+    assert(!this.#claim || setAside <= growth, 'evictor: more is set aside than the claim needs');
     this.#claim = needsEviction
       ? { bytes: growth, setAside, otherBytes: 0, askedAt: this.#executor.replica.now() }
       : undefined;

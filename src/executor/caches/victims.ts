@@ -8,7 +8,7 @@
 import { isLockKey } from '../../protocol/lock-keys.js';
 import type { SampledKey } from '../../store/store.js';
 import type { Executor } from '../executor.js';
-import { evictableKeys } from './survey.js';
+import { evictableKeys } from './evictable.js';
 
 const sampleSize = 256;
 /** One in so many keys of a sample is evicted. */

@@ -1,4 +1,4 @@
-/** How much memory evicting can free. No index knows the size of a cache, so a survey walks as far as it has to. */
+/** How much memory evicting can free. No index knows the size of a cache, so a scan walks as far as it has to. */
 
 import { trashHeads } from '../../commands/collections/trash.js';
 import { isLockKey } from '../../protocol/lock-keys.js';
@@ -43,7 +43,7 @@ export function* evictableKeys(store: Store, ranges: readonly KeyRange[]): Gener
 }
 
 /** Adds up the evictable keys, over several rounds if there are many. */
-export class Survey {
+export class EvictableScan {
   readonly #store: Store;
   readonly #keys: Iterator<string, undefined>;
   /** Found so far. */
@@ -56,7 +56,7 @@ export class Survey {
     this.#keys = evictableKeys(store, ranges);
   }
 
-  /** A round begins. True if the survey goes on in it, because the last one has cut it short. */
+  /** A round begins. True if the scan goes on in it, because the last one has cut it short. */
   resume(): boolean {
     const wasCutShort = this.#keysLeft <= 0;
     this.#keysLeft = maxKeysPerRound;
@@ -64,7 +64,7 @@ export class Survey {
   }
 
   /** Whether the caches hold so many logical bytes. Undefined: ask again in the next round. */
-  finds(bytes: number): boolean | undefined {
+  hasAtLeast(bytes: number): boolean | undefined {
     for (; this.bytes < bytes; this.#keysLeft--) {
       if (this.#keysLeft <= 0) return undefined;
       const key = this.#keys.next().value;

@@ -1,0 +1,34 @@
+/**
+ * A cache that fills the memory is healthy. So each node keeps scanning, a step each second, whether evicting could
+ * bring the data below the level at which it warns. Until a scan has ended, it assumes so.
+ */
+
+import { nearShare } from '../../protocol/shortage.js';
+import type { Executor } from '../executor.js';
+import { EvictableScan } from './evictable.js';
+
+export class EvictionHeadroom {
+  readonly #executor: Executor;
+  #scan: EvictableScan | undefined;
+  /** The applied index at which the last scan began. */
+  #scannedAt = 0;
+  #isTooSmall = false;
+
+  constructor(executor: Executor) {
+    this.#executor = executor;
+  }
+
+  get evictingHelps(): boolean {
+    return this.#executor.caches.list.length > 0 && !this.#isTooSmall;
+  }
+
+  tick(): void {
+    const { caches, replica } = this.#executor;
+    const { store } = replica;
+    if (caches.list.length === 0 || store.loading || (!this.#scan && this.#scannedAt === store.applied)) return;
+    if (!this.#scan?.resume()) [this.#scan, this.#scannedAt] = [new EvictableScan(store, caches.ranges), store.applied];
+    const { logicalBytes, limitBytes } = store.stats();
+    const isEnough = limitBytes === 0 || this.#scan.hasAtLeast(logicalBytes - nearShare * limitBytes);
+    if (isEnough !== undefined) [this.#isTooSmall, this.#scan] = [!isEnough, undefined];
+  }
+}
