@@ -20,9 +20,9 @@
 import { isJudgingSteps, stepsAhead } from './operations/commit';
 import { carriedPages, classPages, recordPages, trashPages, trashRecords, validation } from './validate';
 import { SPACE_STATE } from '../layout';
-import { compacting, compactOnly, DONE, makeFreeRun, MORE, NO_MEMORY, WAIT } from '../memory/compact';
+import { compacting, compactOnly, DONE, makeFreeRun, MORE, NO_MEMORY, usedPages, WAIT } from '../memory/compact';
 import { check, FAIL_COMPACT } from '../memory/memory';
-import { pageBudget, raiseLimit, reserve, SPARE_PAGES } from '../memory/pages';
+import { heap, pageBudget, raiseLimit, reserve, SPARE_PAGES, totalPages } from '../memory/pages';
 import { nodePages } from '../order/tree';
 import { askPending, awaitGrants, requestRelease } from '../table/holders';
 import { markPending } from '../table/pending';
@@ -38,7 +38,8 @@ class SpaceState {
   isExclusive: u32;
   exclusiveEntries: u32; // entries that have become exclusive so far
   awaitsSnapshot: u32; // 1: the last attempt could only wait for the snapshot that is being written
-  cannotCompact: u32; // 1: compaction has failed to free the pages for the whole of the next entry
+  cannotCompact: u16; // 1: compaction has failed to free the pages for the whole of the next entry
+  mustGrow: u16; // 1: it has failed within `compactLimit`
 }
 const state = changetype<SpaceState>(SPACE_STATE);
 
@@ -127,10 +128,43 @@ export function reserveAtOnce(need: u32): bool {
 }
 
 /**
+ * The pages up to which the heap grows for an entry before compaction is tried. Memory never shrinks, and values that
+ * change their size leave gaps. So those must not take the last quarter of the soft limit, which clients may need.
+ */
+function compactLimit(need: u32): u32 {
+  const soft = pageBudget.softLimit;
+  if (soft == 0 || state.mustGrow != 0 || need > MAX_RUN) return heap.limit;
+  const used = usedPages();
+  return min(heap.limit, max(max(totalPages(), soft - (soft >> 2)), used + (used >> 3) + need));
+}
+
+/** As `reserveAtOnce`, within `compactLimit`. */
+export function reserveCompactly(need: u32): bool {
+  const limit = heap.limit;
+  heap.limit = compactLimit(need);
+  const isReserved = reserveAtOnce(need);
+  heap.limit = limit;
+  return isReserved;
+}
+
+/** Does a slice of compaction within `compactLimit`. DONE or MORE. */
+function compactBeforeGrowth(need: u32): u32 {
+  const limit = heap.limit;
+  heap.limit = compactLimit(need);
+  const outcome = compactOnly(need);
+  heap.limit = limit;
+  if (outcome == DONE) pageBudget.owed = need;
+  if (outcome == NO_MEMORY) state.mustGrow = 1;
+  return outcome == DONE ? DONE : MORE;
+}
+
+/**
  * Does a slice of the work that lets an entry of up to `need` pages begin. All entries before it must be published.
  * DONE, MORE, WAIT or NO_MEMORY, as for `makeFreeRun`.
  */
 export function makeEntrySpace(need: u32): u32 {
+  if (compactLimit(need) < heap.limit) return compactBeforeGrowth(need);
+  state.mustGrow = 1;
   const unit = unitPages();
   let pages = min(need, MAX_RUN);
   let outcome = need > unit && pages >= unit && state.cannotCompact == 0 ? compactOnly(pages) : NO_MEMORY;
@@ -196,5 +230,6 @@ export function releaseSpace(): bool {
   pageBudget.isPerUnit = 0;
   state.isExclusive = 0;
   state.cannotCompact = 0;
+  state.mustGrow = 0;
   return wasExclusive;
 }

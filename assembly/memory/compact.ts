@@ -110,8 +110,12 @@ export function makeFreeRun(need: u32): u32 {
 export function compactOnly(need: u32): u32 {
   const outcome = freeSome(need);
   if (outcome != NO_MEMORY) return outcome;
-  const used = firstHeapPage() + pageBudget.regions + <u32>((alloc.allocator().bytes + tableBytes()) >> 16);
-  return used + need <= heap.limit && beginWindow(need) ? MORE : endSearch(NO_MEMORY);
+  return usedPages() + need <= heap.limit && beginWindow(need) ? MORE : endSearch(NO_MEMORY);
+}
+
+/** The pages that memory would have without any gap. */
+export function usedPages(): u32 {
+  return firstHeapPage() + pageBudget.regions + <u32>((alloc.allocator().bytes + tableBytes()) >> 16);
 }
 
 /** Frees what no reader sees, and goes on with the current window. DONE, MORE, or NO_MEMORY when that is not enough. */

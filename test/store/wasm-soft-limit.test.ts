@@ -38,3 +38,19 @@ test('a long reply is made although clients have filled the heap', () => {
   crowd(1);
   expect(h.take(client)).toHaveLength(JSON.stringify(Array(8).fill(value)).length + 1);
 });
+
+test('gaps are compacted before the heap takes its last quarter, and data may take that too', () => {
+  const h = new Harness(new WasmStore({ ...testOptions(), heapBytes: 128 * MIB }));
+  const client = h.open();
+  const send = (count: number, line: (i: number) => string): void => {
+    for (let from = 0; from < count; from += 10)
+      expect(h.send(client, Array.from({ length: 10 }, (_, i) => line(from + i)).join(''))).not.toContain('ERR');
+  };
+  send(8_000, (i) => `SET small${i} ${value.slice(0, 8_000)}\n`);
+  // Each page keeps a record.
+  send(8_000, (i) => (i % 7 === 0 ? 'PING\n' : `DEL small${i}\n`));
+  send(800, (i) => `SET large${i} ${value.slice(0, 64_000)}\n`);
+  expect(h.store.stats().reservedBytes).toBeLessThan(100 * MIB);
+  send(800, (i) => `SET more${i} ${value.slice(0, 64_000)}\n`);
+  expect(h.store.stats().reservedBytes).toBeGreaterThan(100 * MIB);
+});
