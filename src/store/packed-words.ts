@@ -9,7 +9,9 @@ import { pad4 } from '../format/format.js';
 export const maxWords = 132_000;
 /** A few milliseconds. */
 const wordsInRow = 16_384;
-const minBlockBytes = 256 * 1024;
+/** Blocks for short words grow with their request. */
+const firstBlockBytes = 4 * 1024;
+const fullBlockBytes = 256 * 1024;
 const noBytes: Buffer = Buffer.alloc(0);
 
 export interface Packed {
@@ -79,9 +81,16 @@ export class PackedWords implements WordStream {
 
 /**
  * V8 does not count shared memory when it decides to collect garbage. So each block keeps an ordinary buffer of its
- * size alive, which counts, and takes no memory because nothing writes to it.
+ * size alive, which counts, and takes no memory because nothing writes to it. That buffer is resizable, so V8 maps it
+ * apart: `malloc` would give it resident memory, which other buffers then lack.
  */
-const ballast = new WeakMap<SharedArrayBuffer, Buffer>();
+const ballast = new WeakMap<SharedArrayBuffer, ArrayBuffer>();
+
+function sharedBlock(bytes: number): Buffer {
+  const memory = new SharedArrayBuffer(bytes);
+  ballast.set(memory, Reflect.construct(ArrayBuffer, [bytes, { maxByteLength: bytes }]));
+  return Buffer.from(memory);
+}
 
 /** Packs words as they arrive. The blocks are shared memory, so a thread reads them without a copy. */
 export class WordBlocks {
@@ -92,13 +101,19 @@ export class WordBlocks {
   /** The end of the last word, and the place of its next byte. */
   #end = 0;
   #at = 0;
+  readonly #privateBytes: number;
+
+  /** The first `privateBytes` are ordinary memory, which needs no ballast: so short a request takes no thread. */
+  constructor(privateBytes = 0) {
+    this.#privateBytes = privateBytes;
+  }
 
   get packed(): Packed {
     this.#close();
     return { blocks: this.#blocks, count: this.count };
   }
 
-  /** Adds a word, whose bytes come with `write`. The system gives memory to a block only when it is written. */
+  /** Adds a word, whose bytes come with `write`. */
   begin(length: number): void {
     this.#reserve(4 + pad4(length), 1);
     this.#at = this.#block.writeUInt32LE(length, this.#at);
@@ -137,9 +152,8 @@ export class WordBlocks {
   #reserve(bytes: number, count: number): void {
     if (this.#end + bytes > this.#block.length) {
       this.#close();
-      const memory = new SharedArrayBuffer(Math.max(bytes, minBlockBytes));
-      ballast.set(memory, Buffer.allocUnsafeSlow(memory.byteLength));
-      this.#block = Buffer.from(memory);
+      const size = Math.max(bytes, firstBlockBytes, Math.min(this.bytes, fullBlockBytes));
+      this.#block = this.bytes + size <= this.#privateBytes ? Buffer.alloc(size) : sharedBlock(size);
     }
     this.#at = this.#end;
     this.#end += bytes;

@@ -8,6 +8,8 @@ const worthwhileBytes = 16_777_216;
 /** The process is quiet if the size of its buffers changes by less than this between two looks. */
 const quietBytes = 1_048_576;
 const sampleMs = 10_000;
+/** Large strings outside the heap start no collection, so a busy process also checks at this interval. */
+const busySampleMs = 20;
 /** The space for young objects, once it has grown as far as V8 lets it on a large machine. */
 const youngBytes = 33_554_432;
 
@@ -27,16 +29,23 @@ function usage() {
  * after one large request. So each collection, mostly of young objects, adjusts the multiple, and an idle node does
  * nothing. This suits only a small heap, so not the store in JavaScript. A version of V8 without the flag prints a
  * warning and continues.
+ *
+ * V8 marks in small steps, while large requests leave megabytes in each. So close to `memoryBytes`, all that the
+ * process may use, the node collects at once, and earlier.
  */
-export function boundGarbage(budgetBytes: number): void {
+export function boundGarbage(budgetBytes: number, memoryBytes = Number.POSITIVE_INFINITY): void {
   /** What the last full collection has left. Only such a collection makes the old objects fewer. */
   let live = usage();
   let last = live;
   let percent = 0;
+  const isTight = (garbage: number): boolean =>
+    garbage > Math.max(budgetBytes, live.objects) / 2 &&
+    process.memoryUsage.rss() + budgetBytes + garbage > memoryBytes;
   const adjust = (): void => {
     const now = usage();
     if (now.objects < last.objects) live = now;
     live = { objects: live.objects, buffers: Math.min(live.buffers, now.buffers) };
+    if (Math.abs(now.buffers - last.buffers) >= quietBytes) timer.refresh();
     last = now;
     const objects = now.objects - live.objects;
     // Objects take more memory than their bytes, and arise so slowly that half of the budget costs little time.
@@ -46,8 +55,12 @@ export function boundGarbage(budgetBytes: number): void {
     // The space for young objects must not outgrow a small budget. V8 resets this flag whenever a thread starts.
     if (budgetBytes < youngBytes) setFlagsFromString('--semi-space-growth-factor=1');
     // V8 has set its limit in the middle of a large request. A forced collection discards compiled code, so it is rare.
-    if (objects + now.buffers - live.buffers > 2 * Math.max(budgetBytes, live.objects / 2)) collectGarbage();
+    const garbage = objects + now.buffers - live.buffers;
+    if (garbage <= 2 * Math.max(budgetBytes, live.objects / 2) && !isTight(garbage)) return;
+    collectGarbage();
+    live = last = usage();
   };
+  const timer = setTimeout(adjust, busySampleMs).unref();
   adjust();
   new PerformanceObserver(adjust).observe({ entryTypes: ['gc'] });
 }

@@ -67,7 +67,7 @@ async function serve(options: NodeCommandOptions, monitor: Monitor | undefined):
   if (found) log('info', found, { event: 'folder.has-cluster' });
   exitOnBugs(logLevel === 'debug');
   if (options.store !== 'js') {
-    boundGarbage(garbageBytes(options));
+    boundGarbage(garbageBytes(options), options.memoryBytes);
     collectWhenQuiet();
   }
   const stopRequested = untilStopRequested();

@@ -52,6 +52,9 @@ export const logCacheBytes = (options: Sized): number => shareOf(options, 1 / 32
 /** Maximum unsent output of all clients together: more than the longest reply, and `ownShare`. */
 export const clientBytes = (options: Sized): number => 48 * MIB + shareOf(options, ownShare, 16, 208);
 
+/** Bytes of long input in the store's heap, from which on further senders wait (src/server/clients/throttle.ts). */
+export const inputBytes = (options: Sized): number => shareOf(options, 1 / 64, 4, 64);
+
 /** Threads for long requests: one for each 256 MiB. */
 export const threadCount = (options: Sized): number => Math.floor(shareOf(options, 1 / 256, 1, 4) / MIB);
 

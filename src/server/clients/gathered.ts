@@ -3,8 +3,11 @@
 import type { Failure } from '../../commands/replies/reply.js';
 import { WordBlocks } from '../../store/packed-words.js';
 
+/** Bounds the objects for a word that arrives a few bytes at a time. */
+const maxPieces = 1_024;
+
 export class Gathered {
-  words = new WordBlocks();
+  words: WordBlocks;
   refusal: Failure | undefined;
   /** Received, and not yet given back to the budget. */
   bytes = 0;
@@ -14,4 +17,42 @@ export class Gathered {
   /** Bytes that are left of the current word, with its line end. */
   left = 0;
   isComplete = false;
+  /** The length of the word that is arriving, while it has no block; and its bytes so far. */
+  #unplacedLength: number | undefined;
+  #pieces: Buffer[] = [];
+
+  constructor(words: WordBlocks) {
+    this.words = words;
+  }
+
+  begin(length: number): void {
+    this.left = length + 2;
+    this.#unplacedLength = length;
+  }
+
+  /**
+   * Takes bytes of the word, or of its line end. A word gets its block when it is complete, or if it `mayAllocate`.
+   * Otherwise each client that has only announced megabytes would hold them.
+   */
+  write(bytes: Buffer, start: number, end: number, mayAllocate: boolean): void {
+    const wordEnd = Math.max(start, Math.min(end, start + this.left - 2));
+    this.left -= end - start;
+    if (mayAllocate || this.left <= 2 || this.#pieces.length === maxPieces) this.#place();
+    if (this.#unplacedLength === undefined) this.words.write(bytes, start, wordEnd);
+    else this.#pieces.push(Buffer.from(bytes.subarray(start, wordEnd)));
+  }
+
+  #place(): void {
+    if (this.#unplacedLength === undefined) return;
+    this.words.begin(this.#unplacedLength);
+    this.#unplacedLength = undefined;
+    for (const piece of this.#pieces) this.words.write(piece, 0, piece.length);
+    this.#pieces.length = 0;
+  }
+
+  clear(): void {
+    this.bytes = 0;
+    this.words = new WordBlocks();
+    this.#pieces = [];
+  }
 }

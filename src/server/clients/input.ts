@@ -15,6 +15,7 @@
 import type { Replica } from '../../replica/replica.js';
 import { Backlog, BacklogBudget, maxStallSeconds } from './backlog.js';
 import type { Connection } from './connection.js';
+import { Throttle } from './throttle.js';
 import type { Unsent } from './unsent.js';
 
 /** The store gets this many bytes of a connection with a held slot, plus the rest of the last chunk. */
@@ -36,6 +37,7 @@ export class Input {
   /** The node reads nothing from clients: for a while, or for good. */
   isHolding = false;
   isStopped = false;
+  readonly throttle: Throttle;
   readonly #replica: Replica;
   readonly #unsent: Pick<Unsent, 'bytes'>;
   readonly #events: InputEvents;
@@ -46,6 +48,7 @@ export class Input {
 
   constructor(replica: Replica, unsent: Pick<Unsent, 'bytes' | 'maxBytes'>, events: InputEvents) {
     this.#replica = replica;
+    this.throttle = new Throttle(replica, (connection) => this.read(connection));
     this.#unsent = unsent;
     this.#events = events;
     this.#budget = new BacklogBudget(unsent.maxBytes, replica.options.memoryBytes);
@@ -65,6 +68,7 @@ export class Input {
 
   #feed(connection: Connection, bytes: Uint8Array): void {
     this.#replica.store.feed(connection.slot, bytes);
+    this.throttle.fed(connection, bytes.length);
     if (connection.held) {
       connection.ahead += bytes.length;
       if (hasEnough(connection)) this.read(connection);
@@ -110,7 +114,7 @@ export class Input {
   /** Whether the store may get more input of this connection now. */
   #wantsInput(connection: Connection): boolean {
     const waits = connection.clogged || connection.awaitsMemory || hasEnough(connection);
-    return !waits && !this.isStopped && !this.isHolding;
+    return !waits && !this.throttle.holds(connection) && !this.isStopped && !this.isHolding;
   }
 
   /** Decides where the connection's next input comes from: the socket, the backlog, or neither. */

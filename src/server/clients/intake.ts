@@ -32,6 +32,8 @@ const { maxKey, maxValue, maxLine, maxTransaction } = defaultLimits;
 const wordBytes = 64;
 /** The time that input takes at this rate is no delay, so large requests that arrive together all complete. */
 const fairBytesPerMs = 10_000;
+/** From half of the budget on, only so many inputs grow. Hundreds would overrun it with one chunk each. */
+const readTogether = 4;
 
 const tooSlow = new Failure('TRYAGAIN this large request came too slowly while others waited; nothing was done');
 const queued = new Status('QUEUED');
@@ -62,9 +64,9 @@ export class Intake {
     return this.#executor.limits.replyBytes / 2;
   }
 
-  #begin(connection: Connection): Gathered {
+  #begin(connection: Connection, privateBytes = 0): Gathered {
     if (!growingOf(connection)) this.#delayLimit.credit(connection);
-    const gathered = new Gathered();
+    const gathered = new Gathered(new WordBlocks(privateBytes));
     this.#all.set(gathered, connection);
     // The node cannot hold back a first piece, which may be long.
     const isFull = this.#bytes > 2 * this.#budgetBytes + requestBytesOf(this.#executor.limits);
@@ -83,13 +85,13 @@ export class Intake {
 
   /** Takes the next bytes of a request, as RESP has them. */
   #piece(connection: Connection, bytes: Buffer): void {
-    connection.largeRequest ??= this.#begin(connection);
+    connection.largeRequest ??= this.#begin(connection, connection.largeQueue ? 0 : maxLine);
     const request = connection.largeRequest;
+    const mayAllocate = this.#isAmongOldest(connection, readTogether);
     for (let at = 0; at < bytes.length && !request.refusal; ) {
       if (request.left > 0) {
         const taken = Math.min(request.left, bytes.length - at);
-        request.words.write(bytes, at, at + Math.max(0, Math.min(taken, request.left - 2)));
-        request.left -= taken;
+        request.write(bytes, at, at + taken, mayAllocate);
         at += taken;
         continue;
       }
@@ -106,9 +108,8 @@ export class Intake {
     const { limits } = this.#executor;
     if (length > limits.valueBytes) this.#refuse(request, valueTooLarge(length, limits));
     else if (this.#admits(request, length, 1)) {
-      request.words.begin(length);
-      request.left = length + 2;
-      if (request.words.count === 2) request.secondBytes = length;
+      if (request.words.count === 1) request.secondBytes = length;
+      request.begin(length);
       request.longest = Math.max(request.longest, length);
     }
   }
@@ -188,8 +189,7 @@ export class Intake {
   #release(gathered: Gathered): void {
     this.#all.delete(gathered);
     this.#bytes -= gathered.bytes;
-    gathered.bytes = 0;
-    gathered.words = new WordBlocks();
+    gathered.clear();
     this.#readOn();
   }
 
@@ -213,8 +213,14 @@ export class Intake {
   }
 
   #mustWait(connection: Connection): boolean {
-    const isGrowing = growingOf(connection) !== undefined;
-    return isGrowing && this.#bytes >= this.#budgetBytes && this.#all.values().next().value !== connection;
+    if (!growingOf(connection) || this.#bytes < this.#budgetBytes / 2) return false;
+    return !this.#isAmongOldest(connection, this.#bytes < this.#budgetBytes ? readTogether : 1);
+  }
+
+  #isAmongOldest(connection: Connection, count: number): boolean {
+    const inOrder = this.#all.values();
+    for (let i = 0; i < count; i++) if (inOrder.next().value === connection) return true;
+    return false;
   }
 
   #setWaiting(connection: Connection, waits: boolean): void {

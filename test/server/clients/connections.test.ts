@@ -77,6 +77,7 @@ function setUp(tls?: Tls, sized: { memoryBytes?: number } = {}) {
     store,
     links: { accept() {} },
     outbox: { decided() {}, fillGap() {} },
+    now: () => 0,
     guardWith: (action, argument) => action(argument),
     wake() {},
     users,
