@@ -33,3 +33,15 @@ it('gets its turn, however many wait', async () => {
   const order = await Promise.all(Array.from({ length: 5_000 }, (_, at) => admission.run(async () => at)));
   expect(order).toEqual([...order.keys()]);
 });
+
+it('work that may not overlap runs one after the other', async () => {
+  const admission = new Admission(2, () => false);
+  const steps: string[] = [];
+  const work = async (): Promise<void> => {
+    steps.push('begin');
+    await sleep(0);
+    steps.push('end');
+  };
+  await Promise.all([admission.run(work), admission.run(work)]);
+  expect(steps).toEqual(['begin', 'end', 'begin', 'end']);
+});

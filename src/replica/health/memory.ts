@@ -58,6 +58,10 @@ export const inputBytes = (options: Sized): number => shareOf(options, 1 / 64, 4
 /** Threads for long requests: one for each 256 MiB. */
 export const threadCount = (options: Sized): number => Math.floor(shareOf(options, 1 / 256, 1, 4) / MIB);
 
+/** Whether a thread may begin beside another. Each takes some 80 MiB with its garbage, even for a modest request. */
+export const fitsAnotherThread = ({ memoryBytes = Number.POSITIVE_INFINITY }: Sized, residentBytes = 0): boolean =>
+  memoryBytes - residentBytes >= 192 * MIB;
+
 /** Bytes of objects and buffers that may arise from one full garbage collection to the next. */
 export const garbageBytes = (options: Sized): number => shareOf(options, 1 / 20, 24, 64);
 
