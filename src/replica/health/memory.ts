@@ -8,8 +8,8 @@
  *     recent entries of the log                 8 to 32     `logCacheBytes`
  *     the ring of changes                       2 to 32     `ringBytes`
  *     unread replies and waiting requests       64 to 256   `clientBytes`
- *     long replies and messages                 32 to 256   src/server/clients/long-output.ts
- *     large requests                            16 to 128   src/server/clients/intake.ts
+ *     long replies and messages                 16 to 256   `longOutputBytes`
+ *     large requests                            8 to 128    src/server/clients/intake.ts
  *     threads of long requests                  the rest    `threadCount`, src/env/real-thread-main.ts
  *
  * The lower figures are for 256 MiB. The peaks are not reserved side by side, which would leave a small node no memory
@@ -51,6 +51,13 @@ export const logCacheBytes = (options: Sized): number => shareOf(options, 1 / 32
 
 /** Maximum unsent output of all clients together: more than the longest reply, and `ownShare`. */
 export const clientBytes = (options: Sized): number => 48 * MIB + shareOf(options, ownShare, 16, 208);
+
+/**
+ * Unsent long replies and messages, from which on others wait. Large requests get half as much. Both come out of what
+ * the program and a thread leave, because the allocator keeps the peak of each.
+ */
+export const longOutputBytes = ({ memoryBytes = Number.POSITIVE_INFINITY }: Sized): number =>
+  Math.floor(Math.min(Math.max(memoryBytes - 384 * MIB, 128 * MIB), memoryBytes, 2_048 * MIB) / 8);
 
 /** Bytes of long input in the store's heap, from which on further senders wait (src/server/clients/throttle.ts). */
 export const inputBytes = (options: Sized): number => shareOf(options, 1 / 64, 4, 64);

@@ -20,6 +20,7 @@ import { listings } from '../../executor/listing/listing.js';
 import { Refusal, refusalOfResp, wordsOf } from '../../protocol/permissions.js';
 import { redisCommands } from '../../protocol/redis-commands.js';
 import { isExecutable, type RedisCommand } from '../../protocol/redis-row.js';
+import { longOutputBytes } from '../../replica/health/memory.js';
 import { maxWords, PackedWords, WordBlocks } from '../../store/packed-words.js';
 import { defaultLimits, LargeInput } from '../../store/store.js';
 import type { Connection } from './connection.js';
@@ -61,7 +62,7 @@ export class Intake {
   }
 
   get #budgetBytes(): number {
-    return this.#executor.limits.replyBytes / 2;
+    return longOutputBytes(this.#executor.replica.options) / 2;
   }
 
   #begin(connection: Connection, privateBytes = 0): Gathered {
@@ -69,7 +70,8 @@ export class Intake {
     const gathered = new Gathered(new WordBlocks(privateBytes));
     this.#all.set(gathered, connection);
     // The node cannot hold back a first piece, which may be long.
-    const isFull = this.#bytes > 2 * this.#budgetBytes + requestBytesOf(this.#executor.limits);
+    const { limits } = this.#executor;
+    const isFull = this.#bytes > limits.replyBytes + requestBytesOf(limits);
     if (isFull) this.#refuse(gathered, failure('requestsFull'));
     return gathered;
   }

@@ -10,6 +10,7 @@
 
 import type { Timers } from '../../env/env.js';
 import type { Executor } from '../../executor/executor.js';
+import { longOutputBytes } from '../../replica/health/memory.js';
 import type { Connection } from './connection.js';
 import { DelayLimit } from './delay-limit.js';
 import { type LongKind, PacedSocket } from './paced-socket.js';
@@ -29,7 +30,7 @@ interface LongOutputEvents {
 }
 
 export class LongOutput {
-  readonly #executor: Executor;
+  readonly #maxBytes: number;
   readonly #timers: Timers;
   readonly #events: LongOutputEvents;
   /** For each unsent chunk, the number of connections that still have to write it. */
@@ -44,7 +45,7 @@ export class LongOutput {
   readonly #delayLimit: DelayLimit;
 
   constructor(executor: Executor, events: LongOutputEvents) {
-    this.#executor = executor;
+    this.#maxBytes = longOutputBytes(executor.replica.options);
     this.#timers = executor.replica.env.timers;
     this.#events = events;
     this.#delayLimit = new DelayLimit(executor.replica, {
@@ -58,13 +59,13 @@ export class LongOutput {
   #laggingSubscribers(): readonly Connection[] {
     const busy = [...this.#busy];
     const replyBytes = busy.reduce((sum, { paced }) => sum + paced!.pendingBytes.reply, 0);
-    if (replyBytes >= this.#executor.limits.replyBytes) return [];
+    if (replyBytes >= this.#maxBytes) return [];
     const lag = ({ paced }: Connection): number => paced!.pendingBytes.message;
     return busy.filter((one) => lag(one) > 0 && one.paced!.isBlocked).sort((a, b) => lag(b) - lag(a));
   }
 
   get isFull(): boolean {
-    return this.#bytes >= this.#executor.limits.replyBytes;
+    return this.#bytes >= this.#maxBytes;
   }
 
   get #isAwaited(): boolean {
