@@ -79,6 +79,7 @@ const endurance = named('cluster', 'endurance');
 const alone = [
   ...endurance,
   ...named('executor', 'borders.long', 'flush.long'),
+  ...named('soak', 'applications.long'),
   ...named('tools/sim', 'simulation.long'),
 ];
 

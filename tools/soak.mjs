@@ -7,6 +7,7 @@
  *     npm run soak -- --speed          only the tests that measure time
  *     npm run soak -- --rounds 200     only this many rounds of kills; the other tests grow with it
  *     npm run soak -- --seconds 3600   only the rounds, one pass after another until the time is over
+ *     npm run soak -- --applications 30   only real packages under faults (test/soak), for this many minutes
  *
  * Whole: flips each bit of a log of 64 KiB and of the vote, tries 5,000 states that a crash leaves on a disk, 2 million
  * malformed lines and frames, 5 million operations on both stores, and as many on the index of keys. Threads read the
@@ -52,10 +53,18 @@ function positive(name, text) {
 function options() {
   try {
     const [number, flag] = [{ type: 'string' }, { type: 'boolean' }];
-    const options = { rounds: number, seconds: number, whole: flag, endurance: flag, speed: flag };
+    const options = {
+      rounds: number,
+      seconds: number,
+      applications: number,
+      whole: flag,
+      endurance: flag,
+      speed: flag,
+    };
     return parseArgs({ options }).values;
   } catch (error) {
-    process.stderr.write(`soak: ${error.message}; it takes --whole, --endurance, --speed, --rounds N or --seconds N\n`);
+    const flags = '--whole, --endurance, --speed, --rounds N, --seconds N or --applications MINUTES';
+    process.stderr.write(`soak: ${error.message}; it takes ${flags}\n`);
     process.exit(2);
   }
 }
@@ -69,7 +78,11 @@ function pass(variables, files = clusters) {
   return new Promise((resolve) => child.once('exit', (code) => resolve(code ?? 1)));
 }
 
-const { rounds, seconds, whole, endurance, speed } = options();
+const { rounds, seconds, whole, endurance, speed, applications } = options();
+if (applications !== undefined) {
+  const variables = { SOAK_APPLICATION_MINUTES: String(positive('applications', applications)) };
+  process.exit(await pass(variables, ['test/soak/applications.long.test.ts']));
+}
 const all = ![rounds, seconds, whole, endurance, speed].some((value) => value !== undefined);
 if (all || whole) {
   const code = await pass(Object.assign({}, ...Object.values(sampled)), Object.keys(sampled));
