@@ -12,6 +12,7 @@ import { newestVersion } from '../redis/server.js';
 import { Cluster } from '../support/cluster.js';
 import { soak } from '../support/soak.js';
 import { root } from '../support/sources.js';
+import { causeFaults } from './faults.js';
 import { clusterOptions, Nodes } from './nodes.js';
 import { type Running, type Scene, Task, type Workload } from './task.js';
 
@@ -41,7 +42,7 @@ async function run(driver: Task, workloads: Map<Task, Running>): Promise<void> {
     workloads.set(task, await start(task));
   }
   scene.phase = 'busy';
-  await new Promise((resolve) => setTimeout(resolve, runMs));
+  await causeFaults(driver, nodes, runMs);
   scene.phase = 'last';
   const checks = [...workloads].map(async ([task, { check }]) => {
     await task.eventually('works after the faults', () => task.isIdle);

@@ -1,0 +1,69 @@
+/** The faults of the soak test. They come one at a time, so a majority always keeps its data. */
+import { rmSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseAddress } from '../../src/client/address.js';
+import { askCluster } from '../../src/client/cluster.js';
+import type { NodePlace } from '../support/cluster.js';
+import { limitsMiB, type Nodes } from './nodes.js';
+import { MIB, patienceMs, pick, type Task } from './task.js';
+
+type Fault = readonly [name: string, cause: (victim: NodePlace) => Promise<unknown>];
+
+function faultsOf({ scene }: Task, nodes: Nodes): { repeated: Fault[]; once: Fault } {
+  const all = scene.cluster.nodes;
+  let limitChanges = 0;
+  const kill = async (node: NodePlace, empties = false) => {
+    await nodes.stop(node, 'kill');
+    if (empties) rmSync(node.directory, { recursive: true });
+    await sleep(pick([0, 500, 3_000]));
+    nodes.start(node);
+  };
+  const freeze = async (node: NodePlace) => {
+    node.pause();
+    await sleep(pick([1_000, 3_000, 7_000]));
+    node.resume();
+  };
+  const roll = async (last: NodePlace) => {
+    for (const node of [...all.filter((other) => other !== last), last]) {
+      await nodes.stop(node, 'terminate');
+      nodes.start(node);
+      await nodes.healthy();
+    }
+  };
+  const changeLimit = ({ address }: NodePlace) => {
+    const bytes = limitsMiB[++limitChanges % limitsMiB.length]! * MIB;
+    return askCluster([parseAddress(address)], { request: 'limit', bytes }, patienceMs);
+  };
+  // With the leader last, no process that has seen the quiet time is left to lead.
+  const rollQuietly = async () => {
+    scene.phase = 'quiet';
+    await sleep(30_000);
+    await roll(await scene.cluster.leader(patienceMs));
+    scene.phase = 'busy';
+  };
+  const repeated: Fault[] = [
+    ['kills', kill],
+    ['changes of the memory limit', changeLimit],
+    ['freezes', freeze],
+    ['rolling restarts', roll],
+    ['emptied members', (node) => kill(node, true)],
+  ];
+  return { repeated, once: ['rolling restarts after 30 quiet seconds', rollQuietly] };
+}
+
+/** Causes each fault once on the leader, however long that takes, and then random ones until the time is over. */
+export async function causeFaults(task: Task, nodes: Nodes, ms: number): Promise<void> {
+  const { cluster, log } = task.scene;
+  const { repeated, once } = faultsOf(task, nodes);
+  const due = [...repeated, once];
+  for (const end = performance.now() + ms; due.length > 0 || performance.now() < end; ) {
+    await sleep(pick([3_000, 5_000, 8_000]));
+    const leader = await cluster.leader(patienceMs);
+    const victim = due.length > 0 ? leader : pick([leader, ...cluster.nodes]);
+    const [name, cause] = due.shift() ?? pick(repeated);
+    log(`${task.name}: ${name}: node ${victim.id}, while node ${leader.id} leads`);
+    await cause(victim);
+    await nodes.healthy();
+    task.count(name);
+  }
+}
