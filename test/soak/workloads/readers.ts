@@ -1,0 +1,51 @@
+/** 200 clients that read one large value from one node at once. They are plain sockets, which keep none of it. */
+import { randomBytes } from 'node:crypto';
+import { connect, type Socket } from 'node:net';
+import { respRequest } from '../../../src/protocol/resp-client.js';
+import { until } from '../../support/cluster.js';
+import { ioredis } from '../packages.js';
+import { MIB, patienceMs, pick, type Workload } from '../task.js';
+
+export const start: Workload = async (task) => {
+  const value = randomBytes(9 * MIB);
+  const reply = Buffer.concat([Buffer.from(`$${value.length}\r\n`), value, Buffer.from('\r\n')]);
+  const redis = ioredis(task);
+  await until('the large value is set', patienceMs, () => redis.set('large', value));
+  redis.disconnect();
+
+  /** Resolves once the node has accepted the connection, or it has failed. */
+  function open(port: number): Promise<Socket> {
+    const socket = connect(port, '127.0.0.1').on('error', task.failed);
+    socket.write(respRequest(['PING']));
+    return new Promise((resolve) => socket.once('data', () => resolve(socket)).on('close', () => resolve(socket)));
+  }
+
+  /** Resolves with false if the read was refused or cut short. */
+  async function read(socket: Socket, maxMs: number): Promise<boolean> {
+    if (!socket.writable) return false;
+    let offset = 0;
+    socket.on('data', (chunk) => {
+      const isRight = chunk.equals(reply.subarray(offset, offset + chunk.length));
+      const isError = offset === 0 && chunk.toString('latin1', 0, 1) === '-';
+      offset += chunk.length;
+      if (isRight && offset < reply.length) return;
+      if (isError) task.failed(new Error(chunk.toString('latin1', 1).trim()));
+      else task.expect('each gets the value', isRight, { offset });
+      socket.destroy();
+    });
+    setTimeout(() => socket.destroy(), maxMs).unref();
+    socket.write(respRequest(['GET', 'large']));
+    return new Promise((resolve) => socket.on('close', () => resolve(offset === reply.length)));
+  }
+
+  task.every(90_000, async () => {
+    const { id, port } = pick(task.scene.cluster.nodes);
+    task.scene.log(`${task.name}: begin at node ${id}`);
+    const sockets = await Promise.all(Array.from({ length: 200 }, () => open(port)));
+    // Most of them give up in time, because 1.8 GB take minutes on a busy machine.
+    const results = await Promise.all(sockets.map((socket, n) => read(socket, n < 5 ? patienceMs : 15_000)));
+    task.count('given up, refused or cut short', results.filter((isWhole) => !isWhole).length);
+    if (!results.includes(true)) throw new Error('no reader got the value');
+  });
+  return {};
+};
