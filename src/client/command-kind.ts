@@ -73,7 +73,7 @@ const nameOf = (line: Uint8Array): string | undefined => firstWords(line, 1)[0];
 
 /** Whether a line is `[SEQ n [FROM m] [ORDERED]] COMMIT [IFVALUE key value]`. Any other COMMIT is a usage error. */
 function isCommit(line: Uint8Array): boolean {
-  const words = firstWords(line, 7);
+  const words = firstWords(line, 8);
   let at = words[0] !== 'SEQ' ? 0 : words[2] === 'FROM' ? 4 : 2;
   if (at > 0 && words[at] === 'ORDERED') at++;
   if (words[at] !== 'COMMIT') return false;
@@ -111,7 +111,7 @@ export function isStale(line: Uint8Array): boolean {
 
 /** The time for which a healthy node may hold back its reply: that of a blocking command, or the WAIT of CHANGES. */
 export function waitMsOf(line: Uint8Array): number {
-  const wait = /^CHANGES AFTER \w+ (?:SKIP \d+ )?WAIT (\d+)/.exec(firstWords(line, 7).join(' '));
+  const wait = /^CHANGES (?:NOVALUES )?AFTER \w+ (?:SKIP \d+ )?WAIT (\d+)/.exec(firstWords(line, 7).join(' '));
   return wait ? Number(wait[1]) : blockMsOf(line);
 }
 

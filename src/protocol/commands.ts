@@ -362,7 +362,7 @@ const rows: readonly Row[] = [
     class: barrier,
     inTransaction: false,
     kernelOnly: true,
-    usage: 'AFTER revision [SKIP n] [WAIT ms] prefix ...',
+    usage: '[NOVALUES] AFTER revision [SKIP n] [WAIT ms] prefix ...',
     summary:
       'Lists the changes of keys with these prefixes after a revision, or after NOW; with WAIT it waits for one.',
     replies:

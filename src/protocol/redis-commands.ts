@@ -239,7 +239,7 @@ const ofKernel = [
     .docs(
       '7.0.0',
       'O(N) for N changes of any key after the revision',
-      'AFTER revision<string> [SKIP n<integer>] [WAIT milliseconds<integer>] prefix<string>...',
+      '[NOVALUES] AFTER revision<string> [SKIP n<integer>] [WAIT milliseconds<integer>] prefix<string>...',
       'Returns the changes of keys with these prefixes; Redis has no such command',
     ),
 ];

@@ -46,6 +46,16 @@ describe('CHANGES', () => {
     expect(poll('0 ""').changes).toHaveLength(9);
   });
 
+  it('leaves values out with NOVALUES, and does not count them for the size of a reply', () => {
+    const { write, redis, poll } = started();
+    write(...times(4, (i) => `SET a${i} ${'v'.repeat(100_000)}`));
+    expect(poll('0 a').changes).toHaveLength(2);
+    expect(brief(JSON.parse(write('CHANGES NOVALUES AFTER 0 a')))).toEqual(times(4, (i) => `set a${i} null`));
+    expect(redis('CHANGES novalues AFTER 0 WAIT 0 a3')).toContain('a3\r\n$-1\r\n');
+    expect(JSON.parse(write('CHANGES AFTER 0 a3')).changes[0][2]).toHaveLength(100_000);
+    expect(write('CHANGES NOVALUES AFTER 0')).toMatch(/^ERR syntax/);
+  });
+
   it('gives the writes of a transaction one revision, and has none of one that is rolled back', () => {
     const { write, poll, now } = started();
     write('BEGIN', 'SET a 1', 'ROLLBACK', 'BEGIN', 'SET a 2', 'SET b 3', 'COMMIT');

@@ -25,8 +25,8 @@ export function putChanges(c: Connection, w: Watcher): bool {
   else beginLine();
   for (let change = scan.first, i: u32 = 0; i < scan.count; change = ring.nextChange(change)) {
     if (!isFor(w, change)) continue;
-    if (isResp) putRespChange(change, isResp3);
-    else putLineChange(change, i);
+    if (isResp) putRespChange(change, isResp3, w.hasValues);
+    else putLineChange(change, i, w.hasValues);
     i++;
   }
   if (!isResp) endLine();
@@ -79,7 +79,7 @@ function beginLine(): void {
   put(ascii('['));
 }
 
-function putLineChange(change: ring.Change, i: u32): void {
+function putLineChange(change: ring.Change, i: u32, hasValue: bool): void {
   if (i != 0) putByte(COMMA);
   put(ascii('["'));
   put(nameOf(change.type));
@@ -87,7 +87,7 @@ function putLineChange(change: ring.Change, i: u32): void {
   putJsonString(clientKey(change), clientKeyLength(change));
   putByte(COMMA);
   const message = typeMessage(change);
-  if (change.type == ring.CHANGE_SET) putJsonString(change.key + change.keyLength, change.valueLength);
+  if (change.type == ring.CHANGE_SET && hasValue) putJsonString(change.key + change.keyLength, change.valueLength);
   else if (message != 0) putJsonString(respText(message) + 1, respTextLength(message) - 1);
   else put(ascii('null'));
   putByte(COMMA);
@@ -124,12 +124,12 @@ function beginResp(isResp3: bool): void {
   putHead(STAR, scan.count);
 }
 
-function putRespChange(change: ring.Change, isResp3: bool): void {
+function putRespChange(change: ring.Change, isResp3: bool, hasValue: bool): void {
   putHead(STAR, 4);
   putRespName(nameOf(change.type));
   putBulk(clientKey(change), clientKeyLength(change));
   const message = typeMessage(change);
-  if (change.type == ring.CHANGE_SET) putBulk(change.key + change.keyLength, change.valueLength);
+  if (change.type == ring.CHANGE_SET && hasValue) putBulk(change.key + change.keyLength, change.valueLength);
   else if (message != 0) putBulk(respText(message) + 1, respTextLength(message) - 1);
   else putNull(isResp3);
   putHead(COLON, change.revision);

@@ -76,7 +76,7 @@ export function scanRing(w: Watcher): void {
       scan.count = count;
     }
     const matches = isFor(w, change);
-    if (matches) bytes += change.bytes;
+    if (matches) bytes += w.hasValues ? change.bytes : change.bytes - change.valueLength;
     scan.isCut = ++examined > MAX_EXAMINED || (matches && count != 0 && bytes > maxBytes);
     if (scan.isCut) break;
     scan.skip++;

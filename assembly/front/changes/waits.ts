@@ -31,12 +31,14 @@ export function pollsInit(): void {
   polls.due = Infinity;
 }
 
-/** CHANGES AFTER revision [SKIP n] [WAIT ms] prefix [prefix ...]. */
+/** CHANGES [NOVALUES] AFTER revision [SKIP n] [WAIT ms] prefix [prefix ...]. */
 export function changesCommand(c: Connection): u32 {
-  if (!isOption(word(1), ascii('AFTER'))) return errorWord(c, Msg.CHANGES_OPTION, word(1));
-  const isNow = isOption(word(2), ascii('NOW'));
-  if (!isNow && !isUpTo(word(2), i64.MAX_VALUE)) return errorWord(c, Msg.CHANGES_OPTION, word(2));
-  let first: u32 = 3;
+  const hasValues = !isOption(word(1), ascii('NOVALUES'));
+  let first: u32 = hasValues ? 3 : 4;
+  if (!isOption(word(first - 2), ascii('AFTER'))) return errorWord(c, Msg.CHANGES_OPTION, word(first - 2));
+  const after = word(first - 1);
+  const isNow = isOption(after, ascii('NOW'));
+  if (!isNow && !isUpTo(after, i64.MAX_VALUE)) return errorWord(c, Msg.CHANGES_OPTION, after);
   let skip: u32 = 0;
   let wait: f64 = 0;
   if (hasOption(first, ascii('SKIP'))) {
@@ -52,7 +54,7 @@ export function changesCommand(c: Connection): u32 {
   if (first == wordCount()) return errorWord(c, Msg.CHANGES_OPTION, word(first - 1));
   if (wordCount() - first > MAX_PREFIXES) return replyWith(c, Msg.TOO_MANY_PREFIXES);
   for (let i = first; i < wordCount(); i++) if (tooLong(word(i), front.maxKey)) return keyError(c, word(i));
-  return beginPoll(c, first, isNow ? NOW : <u64>numberIn(word(2)), skip, wait);
+  return beginPoll(c, first, isNow ? NOW : <u64>numberIn(after), skip, wait, hasValues);
 }
 
 function hasOption(i: u32, name: u64): bool {
@@ -64,13 +66,14 @@ function isUpTo(w: Word, maximum: i64): bool {
 }
 
 /** The prefixes are the command's words from `first` on. */
-function beginPoll(c: Connection, first: u32, after: u64, skip: u32, wait: f64): u32 {
+function beginPoll(c: Connection, first: u32, after: u64, skip: u32, wait: f64, hasValues: bool): u32 {
   const cause = barrierCause(c);
   if (cause != Cause.NONE) return cause;
   const w = watcherFor(c, first);
   if (!w) return replyWith(c, Err.REQUESTS_FULL);
   w.after = after;
   w.skip = skip;
+  w.hasValues = hasValues;
   w.deadline = wait == 0 ? 0 : front.now + wait;
   w.isAuthorized = false;
   connJoined(c, Flag.READING | Flag.BARRIER);

@@ -44,6 +44,7 @@ export class Watcher {
   hasChange: bool;
   /** The host has checked the prefixes against the present permissions. */
   isAuthorized: bool;
+  hasValues: bool;
 
   get set(): PrefixSet { return changetype<PrefixSet>(addressOf(this) + WATCHER_BYTES); }
   /** Word 0 is unused, as the name of a command would be. */
