@@ -34,7 +34,7 @@ const first = [
   ...named('sim', 'example'),
   ...named('tools/sim', 'raft', 'serializability'),
   // What users run.
-  ...named('client', 'db', 'locks', 'once', 'watch'),
+  ...named('client', 'cache', 'db', 'locks', 'once', 'watch'),
   ...named('cli', 'display', 'import-files', 'program', 'status', 'typed'),
   ...named('monitor', 'metrics'),
   ...named('test-server', 'time'),

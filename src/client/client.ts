@@ -26,6 +26,7 @@ import type { Page } from './strings.js';
 import { encodeLine, parseReply, type Reply, type Word } from './words.js';
 
 export { type Address, AddressError, defaultAddress, formatAddress, parseAddress } from './address.js';
+export type { Cache, CacheEntryOptions, CacheOptions, CacheStats } from './cache/cache.js';
 export type { Election, Leader } from './coordination/election.js';
 export type { Lease, LeaseKeyOptions, LeaseOptions } from './coordination/lease.js';
 export type { Limit, LimitOptions } from './coordination/limit.js';

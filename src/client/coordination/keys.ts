@@ -24,12 +24,14 @@ export function queueOf(space: string, name: string): string {
 }
 
 /** A key is never used twice: the late deletion of an earlier attempt would release a later one. */
-export function newKey(core: Core, queue: string): string {
+export const newKey = (core: Core, queue: string): string => queue + randomId(core);
+
+export function randomId(core: Core): string {
   const digits = (): string =>
     Math.floor(core.random() * 2 ** 32)
       .toString(16)
       .padStart(8, '0');
-  return queue + digits() + digits() + digits();
+  return digits() + digits() + digits();
 }
 
 export const stamped = (stamp: number, suffix: string): string => `${stamp}`.padStart(stampDigits, '0') + suffix;

@@ -39,11 +39,13 @@ export interface Channel {
    * one. A poll ends the wait of the one before it, which is answered first. So does the probe of a node that was
    * silent for a second. Rejects as `Core.read` does; the channel can be used again after an error reply.
    */
-  poll(words: readonly Word[], options?: CallOptions): Promise<Answer>;
+  poll(words: readonly Word[], options?: RequestOptions): Promise<Answer>;
   /** Goes on at another member, if one answers: for a node that lacks what the polls ask for. */
   move(): void;
   /** The number of addresses that the client knows. */
   readonly nodes: number;
+  /** Whether the node of the last reply runs with `--read stale`. */
+  readonly readsStale: boolean;
   /** Rejects the open polls with the code `closed`. The end of the client does that too. */
   close(): void;
 }
@@ -58,6 +60,11 @@ export interface Core {
   random(): number;
   /** Names this process as the holder of a lock. */
   readonly identity: Identity | undefined;
+  /** Tells the developer of a problem that no call reports. */
+  warn(text: string): void;
+  readonly database: number;
+  /** Whether the node of the last reply to `read` runs with `--read stale`. */
+  readonly readsStale: boolean;
   /** The usual deadline of a call, in milliseconds. */
   readonly timeoutMs: number;
   /**
@@ -75,7 +82,7 @@ export interface Core {
    */
   delayClose(giveUp: () => void): () => void;
   /** Sends a command that changes nothing. It sees all writes that were called before it. */
-  read(words: readonly Word[], options?: CallOptions): Promise<Answer>;
+  read(words: readonly Word[], options?: RequestOptions): Promise<Answer>;
   /** Sends a command that may follow SEQ. It happens once, in the order of the calls. */
   write(words: readonly Word[], options?: RequestOptions): Promise<Answer>;
   /**

@@ -128,7 +128,19 @@ export class Engine implements Core {
     return this.#platform.random();
   }
 
-  read(words: readonly Word[], options?: CallOptions): Promise<Answer> {
+  warn(text: string): void {
+    this.#platform.warn?.(text);
+  }
+
+  get database(): number {
+    return this.#host.members.options.database ?? 0;
+  }
+
+  get readsStale(): boolean {
+    return this.#main.readsStale;
+  }
+
+  read(words: readonly Word[], options?: RequestOptions): Promise<Answer> {
     return this.#ended ? Promise.reject(this.#ended) : this.#main.call('read', words, options);
   }
 
@@ -186,6 +198,9 @@ export class Engine implements Core {
       move: () => pipeline.leave('it lacks what was asked for'),
       get nodes() {
         return members.addresses.length;
+      },
+      get readsStale() {
+        return pipeline.readsStale;
       },
       close: () => {
         this.#channels.delete(pipeline);

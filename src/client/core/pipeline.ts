@@ -143,6 +143,10 @@ export class Pipeline {
     return this.#openWrites > 0;
   }
 
+  get readsStale(): boolean {
+    return this.#node?.stale === true;
+  }
+
   call(kind: Kind, words: readonly Word[] | Encoder, options?: RequestOptions): Promise<Answer> {
     const nowMs = this.#platform.now();
     const signal = options?.signal;

@@ -36,6 +36,7 @@ export interface Platform {
   defer(callback: () => void): void;
   /** A number in [0, 1). */
   random(): number;
+  warn?(text: string): void;
   /** Rejects with an Error that begins with the address. Its `cause` is the error of the socket, if there is one. */
   open(address: Address, timeoutMs: number): Promise<Wire>;
 }

@@ -13,5 +13,6 @@ export const realPlatform = (open: Platform['open']): Platform => ({
   },
   defer: (callback) => process.nextTick(callback),
   random: Math.random,
+  warn: (text) => process.emitWarning(text, 'DistributedWarning'),
   open,
 });

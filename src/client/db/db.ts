@@ -1,4 +1,5 @@
 /** The client that `connect`, `node.db()` and `cluster.db()` return. */
+import { type Cache, type CacheOptions, openCache } from '../cache/cache.js';
 import { Engine, type EngineOptions } from '../core/engine.js';
 import { loginOf } from '../login.js';
 import { checkDatabase, checkInteger, checkNames, checkString, checkTimeout } from './arguments.js';
@@ -57,6 +58,11 @@ export class Db extends Space<string> {
   /** The keys that begin with `prefix`, named without it, with values as JSON. Nothing checks that they are a `T`. */
   space<T>(prefix: string): Space<T> {
     return new Space({ core: this.#engine, prefix: checkString('prefix', prefix), codec: jsonCodec<T>() });
+  }
+
+  /** A cache in the keys that begin with `prefix`, with hot values in this process. Its values are JSON or bytes. */
+  cache<T>(prefix: string, options: CacheOptions): Cache<T> {
+    return openCache(this.#engine, prefix, options);
   }
 
   /**

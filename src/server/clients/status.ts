@@ -81,7 +81,10 @@ function status(node: Node) {
       level,
     },
     disk,
-    ...(node.caches.list.length > 0 && { evictions: node.caches.evictions }),
+    ...(node.caches.list.length > 0 && {
+      evictions: node.caches.evictions,
+      caches: node.caches.list.map(({ prefix }) => btoa(prefix)),
+    }),
     transactions: stats.transactions,
     connections: node.connections.connected,
     ...(tls ? { certificateExpires: dateText(tls.expires) } : {}),

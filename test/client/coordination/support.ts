@@ -22,6 +22,7 @@ export interface Tapped {
   readonly packets: string[];
   /** The connections on which it has polled. */
   readonly polling: Set<object>;
+  readonly warnings: string[];
 }
 
 let hosts = 0;
@@ -42,9 +43,11 @@ export function tapped(cluster: SimCluster, options: DbOptions = {}, nodes = clu
     };
     return wire;
   };
+  const warnings: string[] = [];
+  const warn = (text: string) => warnings.push(text);
   const addresses = nodes.map((node) => ({ host: node.host.name, port: 8080 }));
-  const db = new Db(startEngine('db', { platform: { ...platform, open }, addresses }, options));
-  return { db, host, packets, polling, sent: (command) => packets.join('').split(`${command} `).length - 1 };
+  const db = new Db(startEngine('db', { platform: { ...platform, open, warn }, addresses }, options));
+  return { db, host, packets, polling, warnings, sent: (command) => packets.join('').split(`${command} `).length - 1 };
 }
 
 /** Cuts a machine off from all nodes. */

@@ -1,0 +1,166 @@
+/**
+ * The local copies of a cache, and the reads that make them.
+ *
+ * Invariants:
+ * - A copy is the value of its key at its revision. The feed (invalidations.ts) began no later, and drops the copy at
+ *   any later change. A change may overtake the reply to a read, so a `Watch` remembers it meanwhile.
+ * - A hit needs a confirmation within `maxStaleMs` by the clock itself, because timers are late after a pause.
+ * - The copies take at most `maxBytes`. They are evicted by the CLOCK algorithm, so a hit moves nothing.
+ */
+import { hasCode } from '../core/errors.js';
+import { Invalidations } from './invalidations.js';
+import type { Found, Remote } from './remote.js';
+import { type Payload, payloadIn } from './values.js';
+
+interface Copy {
+  readonly payload: Payload;
+  readonly bytes: number;
+  readonly revision: number;
+  readonly expiresAt: number;
+  touchAt: number;
+  wasHit: boolean;
+}
+
+interface Watch {
+  /** Of the latest change of its key. */
+  revision: number;
+  wake?: () => void;
+}
+
+/** What a copy takes beside its key and value. */
+const overheadBytes = 200;
+/** The server sees no local hit, and would evict the hottest keys first. So a hit reads the key about this often. */
+const touchMs = 5_000;
+/** A cache without calls drops its copies and its connection. */
+const idleMs = 60_000;
+/** The pause after the feed has failed for a reason that may last. */
+const retryMs = 5_000;
+const ownWrite = Number.POSITIVE_INFINITY;
+
+/** V8 stores a text with any character beyond Latin-1 in two bytes for each. */
+const sizeOf = (data: Payload): number => (typeof data === 'string' && /[^\0-\xff]/.test(data) ? 2 : 1) * data.length;
+
+export class Copies {
+  bytes = 0;
+  readonly #remote: Remote;
+  readonly #maxStaleMs: number;
+  readonly #maxBytes: number;
+  readonly #copies = new Map<string, Copy>();
+  readonly #watches = new Map<string, Set<Watch>>();
+  #feed: Invalidations | undefined;
+  #usedAt = 0;
+  #pausedUntil = Number.NEGATIVE_INFINITY;
+
+  constructor(remote: Remote, maxStaleMs: number, maxBytes: number) {
+    this.#remote = remote;
+    this.#maxStaleMs = maxStaleMs;
+    this.#maxBytes = maxBytes;
+  }
+
+  get size(): number {
+    return this.#copies.size;
+  }
+
+  hit(key: string, now: number): Payload | undefined {
+    this.#usedAt = now;
+    const copy = this.#copies.get(key);
+    if (!copy || now >= copy.expiresAt || now - this.#feed!.confirmedAt > this.#maxStaleMs) return undefined;
+    copy.wasHit = true;
+    if (now >= copy.touchAt) {
+      copy.touchAt = this.#nextTouch(now);
+      this.#remote.touch(key);
+    }
+    return copy.payload;
+  }
+
+  /** Reads a key, and keeps a copy. `pauseFor` may then ask to wait so many ms, or until the key changes. */
+  async read(key: string, pauseFor?: (found: Found) => number): Promise<Found & { payload: Payload | undefined }> {
+    const watch: Watch = { revision: 0 };
+    const watches = this.#watches.get(key) ?? new Set();
+    this.#watches.set(key, watches.add(watch));
+    try {
+      const found = await this.#remote.find(key);
+      const payload = found.stored && payloadIn(found.stored);
+      const isCurrent = watch.revision <= found.revision;
+      // This read may be ahead of the feed, and a later hit must not go back behind it.
+      this.#dropBefore(key, found.revision);
+      if (this.#follows(found) && isCurrent && payload !== undefined) this.#keep(key, payload, found);
+      const pauseMs = pauseFor?.(found) ?? 0;
+      if (pauseMs > 0 && isCurrent) await this.#pause(watch, pauseMs);
+      return { ...found, payload };
+    } finally {
+      watches.delete(watch);
+      if (watches.size === 0) this.#watches.delete(key);
+    }
+  }
+
+  invalidate(key: string, revision = ownWrite): void {
+    this.#dropBefore(key, revision);
+    for (const watch of this.#watches.get(key) ?? []) {
+      watch.revision = Math.max(watch.revision, revision);
+      watch.wake?.();
+    }
+  }
+
+  invalidateAll(): void {
+    this.#copies.clear();
+    this.bytes = 0;
+    for (const key of this.#watches.keys()) this.invalidate(key);
+  }
+
+  #pause(watch: Watch, ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#remote.core.after(ms, resolve);
+      watch.wake = () => resolve(timer.cancel());
+    });
+  }
+
+  /** Whether the feed has all changes after a read. Starts it if need be. */
+  #follows(found: Found): boolean {
+    const { core } = this.#remote;
+    if (found.mayBeStale || this.#maxBytes === 0 || found.sentAt < this.#pausedUntil) return false;
+    this.#usedAt = core.now();
+    this.#feed ??= new Invalidations(this.#remote, found, this.#maxStaleMs, {
+      changed: (key, revision) => this.invalidate(key, revision),
+      isIdle: () => core.now() - this.#usedAt > idleMs,
+      ended: (error) => {
+        this.#feed = undefined;
+        this.invalidateAll();
+        if (error === undefined || hasCode(error, 'compacted', 'closed')) return;
+        this.#pausedUntil = core.now() + retryMs;
+        this.#remote.warn('feed', `keeps no local copies: ${(error as Error).message}`);
+      },
+    });
+    return this.#feed.since <= found.revision;
+  }
+
+  #keep(key: string, payload: Payload, { revision, expiresAt, sentAt }: Found): void {
+    const bytes = overheadBytes + sizeOf(key) + sizeOf(payload);
+    if (bytes > this.#maxBytes / 2 || this.#copies.has(key)) return;
+    // In batches, because each new walk of a Map first skips the slots of its deleted entries.
+    if (this.bytes + bytes > this.#maxBytes) this.#evictTo(0.98 * this.#maxBytes - bytes);
+    this.#copies.set(key, { payload, bytes, revision, expiresAt, touchAt: this.#nextTouch(sentAt), wasHit: false });
+    this.bytes += bytes;
+  }
+
+  #evictTo(bytes: number): void {
+    for (const [key, copy] of this.#copies) {
+      if (this.bytes <= bytes) return;
+      this.#copies.delete(key);
+      if (copy.wasHit) this.#copies.set(key, copy);
+      else this.bytes -= copy.bytes;
+      copy.wasHit = false;
+    }
+  }
+
+  #dropBefore(key: string, revision: number): void {
+    const copy = this.#copies.get(key);
+    if (!copy || copy.revision >= revision) return;
+    this.#copies.delete(key);
+    this.bytes -= copy.bytes;
+  }
+
+  #nextTouch(now: number): number {
+    return now + touchMs * (0.5 + this.#remote.core.random());
+  }
+}

@@ -1,0 +1,92 @@
+/**
+ * Follows the changes under a cache's prefix, without values and on a connection of its own.
+ *
+ * Three times in `maxStaleMs` it reads the cluster's revision linearizably. Once it has all changes up to that
+ * revision, the moment at which that read was sent becomes `confirmedAt`.
+ *
+ * Invariant: until `ended`, the listener has got every change after `since` that was committed before `confirmedAt`.
+ */
+import type { Channel } from '../core/core.js';
+import { hasCode } from '../core/errors.js';
+import type { Found, Remote } from './remote.js';
+
+export interface Listener {
+  changed(key: string, revision: number): void;
+  isIdle(): boolean;
+  /** Any key may have changed. `error`: unless the cause is a flush or idleness. */
+  ended(error?: unknown): void;
+}
+
+interface Reply {
+  readonly revision: number;
+  readonly changes: readonly (readonly [type: Buffer, key: Buffer, value: unknown, revision: number])[];
+  readonly skip?: number;
+}
+
+/** Below the time after which the client probes a silent connection. */
+const maxIntervalMs = 900;
+
+export class Invalidations {
+  readonly since: number;
+  confirmedAt: number;
+  readonly #remote: Remote;
+  readonly #channel: Channel;
+  readonly #listener: Listener;
+  readonly #intervalMs: number;
+  #command = ['CHANGES', 'NOVALUES'];
+
+  /** Begins at the state that a linearizable read has seen. */
+  constructor(remote: Remote, { revision, sentAt }: Found, maxStaleMs: number, listener: Listener) {
+    this.since = revision;
+    this.confirmedAt = sentAt;
+    this.#remote = remote;
+    this.#channel = remote.core.channel();
+    this.#listener = listener;
+    this.#intervalMs = Math.min(maxStaleMs / 3, maxIntervalMs);
+    void this.#follow()
+      .then(listener.ended, listener.ended)
+      .then(() => this.#channel.close());
+  }
+
+  async #follow(): Promise<void> {
+    const { core, prefix } = this.#remote;
+    const prefixBytes = Buffer.byteLength(prefix);
+    let goal = { revision: this.since, sentAt: this.confirmedAt };
+    for (let [cursor, skip] = [this.since, 0]; !this.#listener.isIdle(); ) {
+      if (cursor >= goal.revision) this.confirmedAt = goal.sentAt;
+      const waitMs = cursor < goal.revision ? 0 : Math.ceil(goal.sentAt + this.#intervalMs - core.now());
+      if (cursor >= goal.revision && waitMs <= 0) {
+        goal = await this.#readRevision();
+        continue;
+      }
+      const reply = await this.#poll(`${cursor}`, 'SKIP', `${skip}`, 'WAIT', `${waitMs}`);
+      for (const [type, key, , revision] of reply.changes) {
+        if (type.toString() === 'flush') return;
+        this.#listener.changed(key.toString('utf8', prefixBytes), revision);
+      }
+      [cursor, skip] = [reply.revision, reply.skip ?? 0];
+    }
+  }
+
+  async #readRevision(): Promise<{ revision: number; sentAt: number }> {
+    for (let moves = 0; moves < this.#channel.nodes; moves++) {
+      const sentAt = this.#remote.core.now();
+      const { revision } = await this.#poll('NOW', 'WAIT', '0');
+      if (!this.#channel.readsStale) return { revision, sentAt };
+      this.#channel.move();
+    }
+    throw new Error('the nodes that answer run with --read stale');
+  }
+
+  async #poll(...options: readonly string[]): Promise<Reply> {
+    try {
+      const words = [...this.#command, 'AFTER', ...options, this.#remote.prefix];
+      return (await this.#channel.poll(words, { isBackground: true })) as unknown as Reply;
+    } catch (error) {
+      if (!hasCode(error, 'syntax') || this.#command.length === 1) throw error;
+      // A node of an earlier release always sends values.
+      this.#command = ['CHANGES'];
+      return this.#poll(...options);
+    }
+  }
+}

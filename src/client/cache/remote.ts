@@ -1,0 +1,114 @@
+/**
+ * The requests of one cache, behind a circuit breaker: after one time-out they fail at once, until the cluster answers
+ * a probe.
+ */
+import { storedKey } from '../../protocol/databases.js';
+import type { Core } from '../core/core.js';
+import { DistributedError } from '../core/errors.js';
+import type { Answer } from '../core/reply.js';
+import type { Word } from '../words.js';
+
+/** A key as a node has returned it. */
+export interface Found {
+  /** Undefined: the key is absent. */
+  readonly stored: Buffer | undefined;
+  /** That of the whole state. */
+  readonly revision: number;
+  readonly sentAt: number;
+  readonly expiresAt: number;
+  /** The node runs with `--read stale`. */
+  readonly mayBeStale: boolean;
+}
+
+export class Remote {
+  readonly core: Core;
+  readonly prefix: string;
+  readonly counts = { unavailable: 0, refused: 0 };
+  readonly #timeoutMs: number;
+  readonly #warned = new Set<string>();
+  /** The error of all requests while the breaker is open. */
+  #outage: DistributedError | undefined;
+  #hasCheckedDeclaration = false;
+
+  constructor(core: Core, prefix: string, timeoutMs: number) {
+    this.core = core;
+    this.prefix = prefix;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  async find(key: string): Promise<Found> {
+    const { core } = this;
+    const sentAt = core.now();
+    const answer = await this.guard(() => core.read(['ENTRY', this.prefix + key], { timeoutMs: this.#timeoutMs }));
+    const { revision, entries } = answer as { revision: number; entries: ([Buffer, number, number] | null)[] };
+    const [stored, , ttlMs = -1] = entries[0] ?? [];
+    const expiresAt = ttlMs < 0 ? Number.POSITIVE_INFINITY : sentAt + ttlMs;
+    return { stored, revision, sentAt, expiresAt, mayBeStale: core.readsStale };
+  }
+
+  async write(name: string, key: string, ...args: readonly Word[]): Promise<Answer> {
+    const words = [name, this.prefix + key, ...args];
+    const answer = await this.guard(() => this.core.write(words, { timeoutMs: this.#timeoutMs }));
+    if (!this.#hasCheckedDeclaration) void this.#checkDeclaration();
+    return answer;
+  }
+
+  /** Counts as a use of the key on the server. */
+  touch(key: string): void {
+    if (!this.#outage) void this.#readInBackground(['EXISTS', this.prefix + key], this.#timeoutMs);
+  }
+
+  async guard<R>(request: () => Promise<R>): Promise<R> {
+    try {
+      if (this.#outage) throw this.#outage;
+      return await request();
+    } catch (error) {
+      if (error instanceof DistributedError) this.#failed(error);
+      throw error;
+    }
+  }
+
+  #failed({ code, message }: DistributedError): void {
+    if (code !== 'unreachable') {
+      this.counts.refused++;
+      // Callers of `getOrSet` never see the error, which may be a wrong password.
+      if (code !== 'closed') this.warn(code, `had a request refused: ${message}`);
+      return;
+    }
+    this.counts.unavailable++;
+    if (this.#outage) return;
+    this.#outage = new DistributedError(code, 'the cluster has not answered since a time-out; nothing was done');
+    void this.#readInBackground(['EXISTS', this.prefix], Number.POSITIVE_INFINITY).then(() => {
+      this.#outage = undefined;
+    });
+  }
+
+  #readInBackground(words: readonly Word[], timeoutMs: number): Promise<Answer | undefined> {
+    return this.core.read(words, { signal: this.core.signal, timeoutMs, isBackground: true }).catch(withoutCluster);
+  }
+
+  async #checkDeclaration(): Promise<void> {
+    this.#hasCheckedDeclaration = true;
+    const { database, timeoutMs } = this.core;
+    const status = await this.#readInBackground(['STATUS'], timeoutMs);
+    const { evictions, caches } = (status ?? {}) as { evictions?: number; caches?: Buffer[] };
+    // A node of release 0.5 tells only whether there are caches.
+    if (!status || (evictions !== undefined && !caches)) return;
+    const stored = storedKey(database, Buffer.from(this.prefix).toString('latin1'));
+    if (caches?.some((prefix) => stored.startsWith(atob(prefix.toString())))) return;
+    const command = `distributed cache add ${database ? `--db ${database} ` : ''}${JSON.stringify(this.prefix)}`;
+    this.warn('undeclared', `is not declared, so it is never evicted and can fill the store; run: ${command}`);
+  }
+
+  /** Once for each kind. */
+  warn(kind: string, text: string): void {
+    if (this.#warned.has(kind)) return;
+    this.#warned.add(kind);
+    this.core.warn(`the cache ${JSON.stringify(this.prefix)} ${text}`);
+  }
+}
+
+/** For `catch`: a cache goes on after any error of the cluster. */
+export function withoutCluster(error: unknown): undefined {
+  if (!(error instanceof DistributedError)) throw error;
+}

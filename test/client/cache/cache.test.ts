@@ -1,0 +1,261 @@
+/** `db.cache` in simulated clusters. */
+import { describe, expect, it, vi } from 'vitest';
+import { Remote } from '../../../src/client/cache/remote.js';
+import type { CacheOptions } from '../../../src/client/client.js';
+import { cacheRequest } from '../../../src/protocol/cluster.js';
+import type { SimCluster } from '../../../src/sim/sim.js';
+import { change } from '../../support/sim-clusters.js';
+import { inCluster, isolate, keysOf, redis, tapped, track } from '../coordination/support.js';
+
+function app(cluster: SimCluster, options: Partial<CacheOptions> = {}, database = 0) {
+  const client = tapped(cluster, { database });
+  return { ...client, cache: client.db.cache<unknown>('é/', { ttlMs: 600_000, ...options }) };
+}
+type App = ReturnType<typeof app>;
+
+/** A test with two processes. */
+const withTwo = (test: (cluster: SimCluster, a: App, b: App) => Promise<void>) => () =>
+  inCluster((cluster) => test(cluster, app(cluster), app(cluster)));
+
+const slow = (cluster: SimCluster, ms: number, value: unknown) => vi.fn(() => cluster.sleep(ms).then(() => value));
+const hangs = () => new Promise(() => {});
+
+describe('values', () => {
+  it(
+    'are JSON or bytes, and no caller can change those of another',
+    withTwo(async (_, { cache }) => {
+      for (const value of [null, 0, '', '?', { a: ['😀'] }, Buffer.alloc(0), Buffer.from([0, 255]), 'x'.repeat(2e6)]) {
+        await cache.set('k', value);
+        expect([await cache.get('k'), await cache.get('k')]).toEqual([value, value]);
+      }
+      for (const make of [() => [1], () => Buffer.from([1])]) {
+        await cache.delete('k');
+        for (let call = 0; call < 3; call++) ((await cache.getOrSet('k', make)) as number[])[0] = 2;
+        expect(await cache.get('k')).toEqual(make());
+      }
+      await cache.getOrSet('large', () => 'x'.repeat(2e6));
+      expect(await cache.get('large')).toHaveLength(2e6);
+    }),
+  );
+
+  it(
+    'of other programs are misses, and undefined is not stored',
+    withTwo(async (cluster, { db, cache }) => {
+      expect(await cache.getOrSet('k', () => undefined)).toBeUndefined();
+      expect(await keysOf(cluster)).toEqual([]);
+      for (const foreign of ['', '{}', '={', '?']) {
+        await db.set(`é/${foreign}`, foreign);
+        expect([await cache.getOrSet(foreign, () => 1), await cache.get(foreign)]).toEqual([1, 1]);
+      }
+    }),
+  );
+
+  it(
+    'expire, and are cleared without the locks',
+    withTwo(async (cluster, { db, cache }) => {
+      await Promise.all([cache.set('short', 1, { ttlMs: 200 }), cache.set('k', 1), db.lock('é/lock')]);
+      expect([await cache.get('short'), await cache.get('k')]).toEqual([1, 1]);
+      await cluster.sleep(200);
+      expect([await cache.get('short'), await cache.clear(), await cache.get('k')]).toEqual([undefined, 1, undefined]);
+      expect(await keysOf(cluster)).toHaveLength(1);
+    }),
+  );
+
+  it(
+    'and options are checked at the call',
+    withTwo(async (_, { db, cache }) => {
+      expect(() => db.cache('', { ttlMs: 1 })).toThrow(/prefix must not be empty/);
+      expect(() => db.cache('p', {} as never)).toThrow(/ttlMs must be/);
+      expect(() => cache.set('k', 1, { ttl: 1 } as never)).toThrow(/no option 'ttl'/);
+      expect(() => cache.getOrSet('k', 1 as never)).toThrow(/compute must be a function/);
+      await expect(cache.getOrSet('k', () => 1n)).rejects.toThrow(/JSON/);
+      expect(db.cache('é/', { ttlMs: 600_000 })).toBe(cache);
+      await db.close();
+      await expect(cache.get('k')).rejects.toMatchObject({ code: 'closed' });
+    }),
+  );
+});
+
+describe('a miss', () => {
+  it(
+    'computes once in all processes, also for longer than a lease',
+    withTwo(async (cluster, a, b) => {
+      const compute = slow(cluster, 8_000, 'v');
+      const calls: Promise<unknown>[] = [];
+      for (; calls.length < 100; await cluster.sleep(150))
+        for (const { cache } of [a, b]) calls.push(cache.getOrSet('k', compute));
+      expect(new Set(await Promise.all(calls))).toEqual(new Set(['v']));
+      expect(compute).toHaveBeenCalledOnce();
+    }),
+  );
+
+  it(
+    'stores nothing after a delete, and gives no later caller the old value',
+    withTwo(async (cluster, a, b) => {
+      const { cache } = app(cluster, { maxStaleMs: 100 });
+      const first = cache.getOrSet('k', slow(cluster, 800, 'old'));
+      await cluster.sleep(100);
+      await b.cache.delete('k');
+      await cluster.sleep(200);
+      expect([await cache.getOrSet('k', () => 'new'), await first, await a.cache.get('k')]).toEqual([
+        'new',
+        'old',
+        'new',
+      ]);
+    }),
+  );
+
+  it(
+    'passes to the next process when its function throws',
+    withTwo(async (cluster, a, b) => {
+      const failing = track(a.cache.getOrSet('k', () => cluster.sleep(200).then(() => Promise.reject('broken'))));
+      await cluster.sleep(100);
+      const next = track(b.cache.getOrSet('k', () => 'v'));
+      await cluster.sleep(150);
+      expect([failing.error, next.value]).toEqual(['broken', 'v']);
+    }),
+  );
+
+  it.each([0, 1])('is stored despite a hung function (waiter in process %i)', (at) =>
+    withTwo(async (cluster, ...apps) => {
+      void apps[0].cache.getOrSet('k', hangs);
+      await cluster.sleep(100);
+      const waiter = track(apps[at]!.cache.getOrSet('k', () => 'v'));
+      await cluster.sleep(10_100);
+      expect([waiter.value, await apps[1].cache.get('k')]).toEqual(['v', 'v']);
+    })());
+
+  it('is stored if every computation outlasts the wait', () =>
+    inCluster(async (cluster) => {
+      const { cache } = app(cluster, { maxWaitMs: 400 });
+      const compute = slow(cluster, 1_000, 'v');
+      const all = track(Promise.all(Array.from({ length: 50 }, () => cache.getOrSet('k', compute))));
+      await cluster.sleep(2_000);
+      expect([all.isSettled, await cache.get('k'), compute.mock.calls.length]).toEqual([true, 'v', 3]);
+    }));
+});
+
+describe('a local copy', () => {
+  it(
+    'answers without a read, keeps its key in use, and goes when the cache is idle',
+    withTwo(async (cluster, a) => {
+      await a.cache.set('k', 1);
+      for (let call = 0; call < 100; call++, await cluster.sleep(100)) expect(await a.cache.get('k')).toBe(1);
+      expect(a.cache.stats).toMatchObject({ localHits: 99, remoteHits: 1, localKeys: 1 });
+      expect(a.sent('EXISTS')).toBeGreaterThan(0);
+      await cluster.sleep(62_000);
+      const polls = a.sent('CHANGES');
+      await cluster.sleep(2_000);
+      expect([a.cache.stats.localBytes, a.sent('CHANGES')]).toEqual([0, polls]);
+    }),
+  );
+
+  it.each([0, 3])('is dropped by any change of its key in database %i', (database) =>
+    inCluster(
+      async (cluster) => {
+        const [a, b, key] = [app(cluster, {}, database), app(cluster, {}, database), 'k \ud800'];
+        const overrun = () => b.db.set('other', 'x'.repeat(10_000));
+        const flushes = [() => b.db.command('FLUSHDB'), () => redis(cluster, 'FLUSHALL')];
+        for (const write of [() => b.cache.set(key, 2), () => b.cache.delete(key), ...flushes, overrun]) {
+          await b.cache.set(key, 1);
+          expect([await a.cache.get(key), a.cache.stats.localKeys]).toEqual([1, 1]);
+          await write();
+          await cluster.sleep(50);
+          expect(a.cache.stats.localKeys).toBe(0);
+        }
+      },
+      { options: { changeRingBytes: 4_096 } },
+    ));
+
+  it(
+    'is not kept if its invalidation has overtaken the read',
+    withTwo(async (cluster, a, b) => {
+      await Promise.all([a.cache.get('other'), b.cache.set('k', 'old')]);
+      const { find } = Remote.prototype;
+      const late = vi.spyOn(Remote.prototype, 'find').mockImplementation(async function (this: Remote, key) {
+        const found = await find.call(this, key);
+        await b.cache.set('k', 'new');
+        return cluster.sleep(50).then(() => found);
+      });
+      expect(await a.cache.get('k').finally(() => late.mockRestore())).toBe('old');
+      expect(await a.cache.get('k')).toBe('new');
+    }),
+  );
+
+  it(
+    'is dropped at once by a write through another cache of the client',
+    withTwo(async (_, { db, cache }) => {
+      await cache.set('a/k', 1);
+      await cache.get('a/k');
+      void db.cache('é/a/', { ttlMs: 1_000 }).set('k', 2);
+      expect(await cache.get('a/k')).toBe(2);
+    }),
+  );
+
+  it('stays while it is hit, and all stay within their bytes', () =>
+    inCluster(async (cluster) => {
+      const { cache } = app(cluster, { maxLocalBytes: 10_000 });
+      for (let n = 0; n < 50; n++) {
+        await cache.set(`${n}`, 'x'.repeat(1_000));
+        for (const key of [`${n}`, '0']) await cache.get(key);
+        expect(cache.stats.localBytes).toBeLessThanOrEqual(10_000);
+      }
+      expect(cache.stats.localHits).toBe(50);
+    }));
+
+  it('is not taken from a node with --read stale', () =>
+    inCluster(
+      async (cluster) => {
+        const { cache } = app(cluster);
+        await cache.set('k', 1);
+        expect([await cache.get('k'), cache.stats.localKeys]).toEqual([1, 0]);
+      },
+      { options: { read: 'stale' } },
+    ));
+});
+
+describe('in trouble', () => {
+  it(
+    'reads go on after one time-out, writes reject, and the cache recovers',
+    withTwo(async (cluster, { cache, host }) => {
+      await cache.set('k', 'stored');
+      await cache.get('k');
+      isolate(cluster, host);
+      await cluster.sleep(1_001);
+      const began = cluster.now;
+      expect(await cache.get('k')).toBeUndefined();
+      const compute = slow(cluster, 10, 'computed');
+      expect(await Promise.all([1, 2].map(() => cache.getOrSet('k', compute)))).toEqual(['computed', 'computed']);
+      await expect(cache.delete('k')).rejects.toMatchObject({ code: 'unreachable', definite: true });
+      expect(cluster.now - began).toBeLessThan(520);
+      expect(cache.stats).toMatchObject({ unavailable: 3, computations: 1, misses: 3 });
+      cluster.heal();
+      await cluster.sleep(6_000);
+      expect(await cache.getOrSet('k', compute)).toBe('stored');
+      await cache.delete('k');
+    }),
+  );
+
+  it('a value that is refused is returned, and its lease is released', () =>
+    inCluster(
+      async (cluster) => {
+        const { cache } = app(cluster);
+        for (const length of [1_040_000, 9e6]) {
+          expect(await cache.getOrSet('k', () => 'x'.repeat(length))).toHaveLength(length);
+          await expect(cache.set('k', 'x'.repeat(length))).rejects.toMatchObject({ definite: true });
+        }
+        expect([cache.stats.refused, await keysOf(cluster)]).toEqual([4, []]);
+      },
+      { options: { memoryLimitBytes: 1024 ** 2 } },
+    ));
+
+  it(
+    'an undeclared prefix gets one warning',
+    withTwo(async (cluster, a) => {
+      await change(cluster, cacheRequest('é', true, 2));
+      const declared = app(cluster, {}, 2);
+      for (const { cache } of [a, declared, a, declared]) await cache.set('k', 1);
+      expect([a.warnings, declared.warnings]).toEqual([[expect.stringContaining('distributed cache add "é/"')], []]);
+    }),
+  );
+});
