@@ -26,6 +26,7 @@ import { Backups } from './workloads/backups.js';
 import { Bulk } from './workloads/bulk.js';
 import { Caches, cacheLimitBytes } from './workloads/caches.js';
 import { Calls } from './workloads/calls.js';
+import { ClientCaches } from './workloads/client-caches.js';
 import { Coordination } from './workloads/coordination.js';
 import { Databases } from './workloads/databases.js';
 import { Deadlines } from './workloads/deadlines.js';
@@ -95,6 +96,7 @@ class SeedRun {
   readonly #raft: RaftChecker;
   readonly #works: Works;
   readonly #coordination: Coordination;
+  readonly #clientCaches: ClientCaches;
   readonly #registers: Registers;
   readonly #lists: Lists;
   readonly #scripts: Scripts;
@@ -151,6 +153,7 @@ class SeedRun {
       active: 0,
     };
     this.#coordination = new Coordination(this.#works, !plan.faults.some(({ kind }) => kind === 'clock drifts'));
+    this.#clientCaches = new ClientCaches(this.#works);
     this.#registers = new Registers(this.#works);
     this.#lists = new Lists(this.#works);
     this.#scripts = new Scripts(this.#works, this.#lists);
@@ -181,7 +184,8 @@ class SeedRun {
     if (this.#plan.hasDatabases) this.#databases.start();
     this.#singles.start(clients);
     // The store in JavaScript has no changes to watch.
-    if (!this.#plan.stores.includes('js')) this.#coordination.start();
+    if (!this.#plan.stores.includes('js'))
+      for (const workload of [this.#coordination, this.#clientCaches]) workload.start();
     // Each expiry makes the leader write an additional entry, so only some runs have them.
     if (this.#works.random.chance(0.4)) this.#deadlines.start();
     this.#retries.start(retriers);
@@ -480,6 +484,7 @@ class SeedRun {
       counts: {
         ...this.#works.counts,
         ...this.#coordination.counts,
+        ...this.#clientCaches.counts,
         ...this.#deadlines.counts,
         ...this.#lists.outcomes,
         ...this.#scripts.counts,

@@ -80,6 +80,8 @@ describe('a cluster under faults', () => {
       'backups from the log',
       'calls answered',
       'elements popped by connect',
+      'local hits',
+      'misses computed once',
       'calls of unknown outcome',
       'deadlines passed',
       'exclusive entries',
