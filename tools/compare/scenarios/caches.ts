@@ -52,9 +52,9 @@ function pipelineTo(at: Address) {
 }
 
 /** Ranks, by the inverse of the continuous distribution. */
-function zipf(random: SeededRandom): number {
+export function zipf(random: SeededRandom, count = keys): number {
   const power = 1 - zipfExponent;
-  return Math.floor((1 + random.float() * ((keys + 1) ** power - 1)) ** (1 / power));
+  return Math.floor((1 + random.float() * ((count + 1) ** power - 1)) ** (1 / power));
 }
 
 /** The order of the keys says nothing of their rank. */

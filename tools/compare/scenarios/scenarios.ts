@@ -6,6 +6,7 @@ import { backups } from './backups.js';
 import { caches } from './caches.js';
 import { client } from './client.js';
 import { costs } from './costs.js';
+import { localCache } from './local-cache.js';
 import { locks } from './locks.js';
 import { network } from './network.js';
 import { readers } from './readers.js';
@@ -22,6 +23,7 @@ export const scenarios: readonly Scenario[] = [
   backups,
   readers,
   caches,
+  localCache,
 ];
 
 /** A scenario that fails has the reason in place of its tables, and the others go on. */

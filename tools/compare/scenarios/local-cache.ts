@@ -1,0 +1,102 @@
+/**
+ * `db.cache` on three nodes beside cache-manager on a Redis without a disk. One instance reads by Zipf's law, and a
+ * second one, as another process would, writes once for 99 reads. A read is stale if it returns less than was
+ * acknowledged before it began.
+ */
+import { setImmediate as nextIteration } from 'node:timers/promises';
+import { connect } from '../../../src/client/client.js';
+import { SeededRandom } from '../../../src/sim/random.js';
+import { packageOf } from '../programs.js';
+import { rateText } from '../text.js';
+import { zipf } from './caches.js';
+import { alternately, repeat, type Scenario } from './scenario.js';
+
+const keys = 10_000;
+const inFlight = 50;
+const ttlMs = 3_600_000;
+const html = 'x'.repeat(1_000);
+
+interface Page {
+  readonly version: number;
+  readonly html: string;
+}
+
+interface Instance {
+  get(key: string): Promise<Page | undefined>;
+  set(key: string, page: Page): Promise<unknown>;
+}
+
+/** Fills a cache, and returns what measures it. */
+async function sideOf(title: string, reader: Instance, writer: Instance) {
+  const random = new SeededRandom('local cache');
+  const acknowledged = Array.from({ length: keys + 1 }, () => ({ version: 0, at: 0 }));
+  await Promise.all(acknowledged.map((_, key) => reader.set(`${key}`, { version: 0, html })));
+  await Promise.all(acknowledged.map((_, key) => reader.get(`${key}`)));
+  const rates: number[] = [];
+  let calls = 0;
+  async function measure(seconds: number) {
+    let [reads, stale, maxAgeMs] = [0, 0, 0];
+    async function call(): Promise<void> {
+      const [key, version] = [zipf(random, keys), ++calls];
+      // A server returns to its event loop between requests.
+      if (version % 10 === 0) await nextIteration();
+      if (version % 100 === 0) {
+        await writer.set(`${key}`, { version, html });
+        acknowledged[key] = { version, at: performance.now() };
+        return;
+      }
+      const [last, began] = [acknowledged[key]!, performance.now()];
+      reads++;
+      if ((await reader.get(`${key}`))!.version >= last.version) return;
+      stale++;
+      maxAgeMs = Math.max(maxAgeMs, began - last.at);
+    }
+    const { count, rate } = await repeat(Array(inFlight).fill(call), seconds);
+    rates.push((rate * reads) / count);
+    return { rate: rates.at(-1)!, stalePercent: (100 * stale) / reads, maxAgeMs };
+  }
+  return { title, measure, rates };
+}
+
+/** Returns what makes a cache-manager. */
+function managersOn(url: string) {
+  type Manager = Instance & { disconnect(): Promise<unknown> };
+  const { createCache } = packageOf<{ createCache(options: object): Manager }>('test/redis', 'cache-manager');
+  const { Keyv } = packageOf<{ Keyv: new (options: object) => object }>('test/redis', 'keyv');
+  const { default: Store } = packageOf<{ default: new (url: string) => object }>('test/redis', '@keyv/redis');
+  return (namespace: string, hasMemory = false) => {
+    const memory = hasMemory ? [new Keyv({ serialization: false })] : [];
+    return createCache({ ttl: ttlMs, stores: [...memory, new Keyv({ store: new Store(url), namespace })] });
+  };
+}
+
+export const localCache: Scenario = {
+  name: 'local-cache',
+  title: 'A cache in the process',
+  programs: ['redis-server'],
+  async measure(fleet, { rounds, seconds }) {
+    const { host, port } = (await fleet.get('redisMemory')).service.targets[0]!;
+    const { targets } = (await fleet.get('three')).service;
+    const manager = managersOn(`redis://${host}:${port}`);
+    const managers = [manager('plain'), manager('plain'), manager('tiers', true), manager('tiers', true)] as const;
+    const dbs = [connect(targets), connect(targets)];
+    const [reader, writer] = dbs.map((db) => db.cache<Page>('pages/', { ttlMs, timeoutMs: 60_000 }));
+    try {
+      const sides = [
+        await sideOf('db.cache', reader!, writer!),
+        await sideOf('cache-manager, Redis', managers[0], managers[1]),
+        await sideOf('cache-manager, memory and Redis', managers[2], managers[3]),
+      ];
+      await alternately(sides, 2, (side) => side.measure(seconds));
+      const medians = await alternately(sides, rounds, (side) => side.measure(seconds));
+      const rows = medians.map(({ rate, stalePercent, maxAgeMs }, at) => {
+        const { title, rates } = sides[at]!;
+        const range = [Math.min, Math.max].map((end) => rateText(end(...rates.slice(-rounds)))).join(' to ');
+        return [title, rateText(rate), range, `${stalePercent.toFixed(2)} %`, `${maxAgeMs.toFixed()} ms`];
+      });
+      return [[['', 'reads a second', 'range', 'stale reads', 'latest after a write'], ...rows]];
+    } finally {
+      await Promise.all([...dbs.map((db) => db.close()), ...managers.map((one) => one.disconnect())]);
+    }
+  },
+};
