@@ -3,8 +3,8 @@
  * value, waits for another process to store one, or takes the lease and computes it.
  *
  * The lease is the key's own value, so any `set`, `delete` or eviction revokes it. A flight that has waited too long
- * computes under the lease that it has seen. Then the first result is stored, so a hung function blocks nobody, and a
- * slow one is still stored.
+ * computes under the lease that it has seen. Then the first result is stored, so a hung function blocks no caller,
+ * and a slow one is still stored.
  *
  * Invariant: a value is stored only in place of a lease that the key has had since before its computation began.
  */
