@@ -10,6 +10,8 @@ import { newestVersion } from '../redis/server.js';
 import { Cluster, freePort, Program, removeFolder, temporaryFolder, until } from '../support/cluster.js';
 import { read, root } from '../support/sources.js';
 
+const entries = JSON.parse(read('package.json')).exports;
+
 let cluster: Cluster;
 beforeAll(async () => {
   await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
@@ -18,12 +20,12 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stop());
 
-function start(guide: string, edit = (code: string) => code): Program {
+function start(guide: string, edit = (code: string) => code, at = 0): Program {
   const folder = temporaryFolder();
   onTestFinished(() => removeFolder(folder));
   const program = join(folder, 'app.mjs');
-  const source = edit(/```js\n(.*?)```/s.exec(read(`docs/guides/${guide}.md`))![1]!)
-    .replace('distributed/client', String(pathToFileURL(join(root, 'dist/client/client.js'))))
+  const source = edit([...read(`docs/guides/${guide}.md`).matchAll(/```js\n(.*?)```/gs)][at]![1]!)
+    .replace(/(?<=')distributed(\/\w+)/g, (_, name) => String(pathToFileURL(join(root, entries[`.${name}`].default))))
     .replace(/127\.0\.0\.1:808(\d)/g, (_, at) => cluster.nodes[at]!.address);
   writeFileSync(program, source);
   symlinkSync(join(root, 'test/redis/node_modules'), join(folder, 'node_modules'));
@@ -62,6 +64,18 @@ it('sessions: two servers share a session', async () => {
 });
 
 it('job queue: the worker does the job', () => prints(start('job-queue'), 'welcome, ann'));
+
+it.each([
+  ['db.cache', 0],
+  ['cache-manager', 1],
+  ['ioredis', 2],
+])('cache: %s serves the page, also without a cluster', async (_, at) => {
+  const nowhere = `127.0.0.1:${await freePort()}`;
+  for (const address of ['$&', nowhere]) {
+    const edit = (code: string) => code.replace("'keyv'", "'keyv-5'").replace(/127\.0\.0\.1:808\d/g, address);
+    await prints(start('cache', edit, at), '<h1>home</h1>');
+  }
+});
 
 it('locks and cron: one of three runs writes the report', async () => {
   const runs = [1, 2, 3].map(() => start('locks-and-cron', (code) => code.replace('Date()', 'Date(0)')));

@@ -24,6 +24,12 @@ const whole = `import { ioredisOptions, nodeRedisOptions } from 'distributed/cli
   import { Redis } from 'ioredis';
   import { Redis as Redis5 } from 'ioredis-5';
   import { createSentinel } from 'redis';
+  import { KeyvDistributed } from 'distributed/keyv';
+  import { Keyv } from 'keyv';
+  import { Keyv as Keyv5 } from 'keyv-5';
+  const store = new KeyvDistributed(db, 'p/', { ttlMs: 1 });
+  new Keyv({ store });
+  new Keyv5({ store });
   export const options = ioredisOptions('a:1', { token: process.env.TOKEN, tls: { ca: process.env.CA } });
   new Redis(options);
   new Redis5(options);

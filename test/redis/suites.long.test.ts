@@ -20,25 +20,36 @@ beforeAll(async () => {
 });
 
 /** What a program prints. Its cluster keeps its leader and waits long for a majority, so no outcome is unknown. */
-async function printedBy(program: string, slowness = 1): Promise<unknown> {
+async function printedBy(program: string, slowness = 1, variables = {}): Promise<unknown> {
   const imports = (more: string) => (slowness > 1 ? ['--import', `${slowClock}?slowness=${slowness}${more}`] : []);
   const cluster = await Cluster.start({ steady: true, nodeArgs: imports(''), args: ['--request-timeout', '60s'] });
   try {
     await allCommands(cluster.node(1));
     const args = [...imports('&timers'), `test/redis/programs/${program}`, ...cluster.nodes.map((n) => n.address)];
-    return JSON.parse((await run(process.execPath, args, { cwd: root, timeout: 500_000 })).stdout);
+    return JSON.parse(
+      (await run(process.execPath, args, { cwd: root, env: { ...process.env, ...variables }, timeout: 500_000 }))
+        .stdout,
+    );
   } finally {
     await cluster.stop();
   }
 }
 
+// The suite is written for Keyv 5. With Keyv 6 these fail against Redis too.
+const failedOnKeyv6 = [
+  '.deleteMany([keys]) with nonexistent keys resolves to false',
+  'value can be BigInt using other serializer/deserializer',
+];
+
 it.concurrent("Keyv's own tests", async () => {
-  // The suite is written for Keyv 5. With Keyv 6 these fail against Redis too.
-  const failed = [
-    '.deleteMany([keys]) with nonexistent keys resolves to false',
-    'value can be BigInt using other serializer/deserializer',
-  ];
-  expect(await printedBy('keyv-suite.mjs', 5)).toEqual({ count: 42, failed });
+  expect(await printedBy('keyv-suite.mjs', 5)).toEqual({ count: 42, failed: failedOnKeyv6 });
+});
+
+it.each([
+  ['keyv-5', []],
+  ['keyv', failedOnKeyv6.slice(0, 1)],
+])("Keyv's own tests on distributed/keyv, with %s", async (OWN_STORE, failed) => {
+  expect(await printedBy('keyv-suite.mjs', 5, { OWN_STORE })).toEqual({ count: 42, failed });
 });
 
 it.concurrent("redlock's own tests", async () => {

@@ -7,7 +7,7 @@ import { databaseForm, isDatabase } from '../../protocol/databases.js';
 import type { CallOptions, Fence } from '../core/core.js';
 
 /** The longest lifetime that a node accepts. */
-const maxTtlMs = 1e13;
+export const maxTtlMs = 1e13;
 
 /** It shows no string, which may be a secret. */
 export function wrong(name: string, expected: string, given: unknown): TypeError {
