@@ -136,6 +136,8 @@ export class Evictor {
     if (this.#term !== replica.raft!.term) [this.#bound, this.#scan] = [Number.POSITIVE_INFINITY, undefined];
     this.#term = replica.raft!.term;
     if (isApplied) this.#bound = this.#usedBytes;
+    // A config entry that is not applied yet may lower the limit by which the entries after it are judged.
+    else if (replica.raft!.membership.index > replica.store.applied) this.#bound = Number.POSITIVE_INFINITY;
     if (this.#claim && replica.now() - this.#claim.askedAt > claimMs) this.#claim = undefined;
     this.#round = undefined;
     this.#expectedBytes = 0;

@@ -211,6 +211,19 @@ describe('a full cache', () => {
       expect(await cluster.ask(cluster.node(1), `CHANGES AFTER ${revision} c/`)).toContain('[["delete","c/');
     }));
 
+  it.each(['SET c/n', 'RPUSH c/n'])('evicts for a %s that directly follows a lower limit in the log', (command) =>
+    withCache(4, async ({ cluster, client }) => {
+      await send(client, 3_000, sets('c/'));
+      const leader = await cluster.leader();
+      const writer = cluster.client(leader, 'resp');
+      const replies: (string | undefined)[] = [];
+      cluster.client(leader).send(`@cluster {"request":"limit","bytes":${MIB}}`, () => {});
+      await cluster.until(() => leader.lines.some((line) => line.includes('the memory limit becomes')));
+      for (let n = 0; n < 20; n++) writer.send(`${command}${n} ${value}`, (reply) => replies.push(reply));
+      await cluster.until(() => replies.length === 20);
+      expect(replies.filter((reply) => reply !== 'OK' && reply !== '(integer) 1')).toEqual([]);
+    }));
+
   it('is ordinary data once it is removed', () =>
     withCache(1, async ({ cluster, client, count }) => {
       await send(client, 2_000, sets('c/'));
