@@ -3,6 +3,9 @@ import { front } from './front';
 import { heapFree } from './heap';
 import { Word } from './input/word';
 import { F_DATABASES, F_STORED_KEYS, OWN } from '../layout';
+import { isMarked, MARK, markedDatabase, PREFIX_BYTES } from '../table/marked-keys';
+
+export { isMarked, PREFIX_BYTES };
 
 /** As `databaseModes`. */
 export namespace Mode {
@@ -19,8 +22,6 @@ export class Databases {
 }
 export const databases = changetype<Databases>(OWN);
 
-export const PREFIX_BYTES: u32 = 8;
-const MARK: u64 = 0x00ff_ffff_ffff_ffff;
 export function setDatabaseMode(mode: u32): void {
   databases.mode = mode;
 }
@@ -38,19 +39,13 @@ export function prefixOf(database: u32): u64 {
   return MARK | (<u64>database << 56);
 }
 
-// @ts-ignore: decorator
-@inline
-export function isMarked(key: usize, length: u32): bool {
-  return length >= 7 && (load<u64>(key) & MARK) == MARK;
-}
-
 /** The bytes of a stored key that come before the client's key. */
 export function prefixLength(key: usize, length: u32): u32 {
   return length >= PREFIX_BYTES && isMarked(key, length) && hasDatabases() ? PREFIX_BYTES : 0;
 }
 
 export function databaseOf(key: usize, length: u32): u32 {
-  return prefixLength(key, length) == 0 ? 0 : load<u8>(key, 7);
+  return hasDatabases() ? markedDatabase(key, length) : 0;
 }
 
 export function isMapped(w: Word): bool {

@@ -9,9 +9,14 @@
  * Changes lie one behind the other, and none wraps around. The writer reserves a *segment* at a time, and drops the
  * oldest segments whole, so it never reads a change. The list of segments is also the index by revision.
  *
- * Invariant: the ring holds every change whose revision is above `floor`. Those above the published revision belong
- * to an entry that is still being applied, and no client may see them.
+ * A revision that ends with very many deletions in one database, as FLUSHDB does, would push out the changes of all
+ * others. The ring takes such deletions back and *omits* them, so only readers of that database have a gap.
+ *
+ * Invariants: the ring holds every change whose revision is above `floor`, except omitted deletions. No change that it
+ * holds follows an omitted one in the same revision, so omitting shifts no position. Changes above the published
+ * revision belong to an entry that is still being applied, and no client may see them.
  */
+import { DATABASE_COUNT, markedDatabase } from './marked-keys';
 import { RING_STATE } from '../layout';
 import { addressOf, copy, none, pad4 } from '../memory/memory';
 import { allocateRegion, PAGE_BYTES } from '../memory/pages';
@@ -59,6 +64,7 @@ export class Ring {
   limit: u32; // end of the current segment
   last: u64; // revision of the last change
   floor: u64;
+  omitted: u64; // the last revision with omitted deletions
   /** At least a quarter of the ring was written after the changes up to this revision. */
   aged: u64;
   nextAged: u64;
@@ -72,9 +78,31 @@ export class Ring {
   maxSegments: u32;
   first: u32; // index of the oldest segment in that list
   count: u32;
+  opened: u32; // segments so far, modulo 2^32
   isStopped: bool; // a snapshot is being loaded, whose records are no changes
 }
 export const ring = changetype<Ring>(RING_STATE);
+
+/** The latest consecutive deletions of one revision in one database. */
+@unmanaged
+class Deletions {
+  revision: u64;
+  /** These fields of the ring before the first deletion. */
+  last: u64;
+  at: u32;
+  limit: u32;
+  opened: u32;
+  /** `at` and `opened` after the latest one. They show whether another change has followed. */
+  endAt: u32;
+  endOpened: u32;
+  database: u32;
+  bytes: u32;
+  /** Meanwhile `ring.limit` equals `ring.at`, so that any other change passes `openSegment`. */
+  areOmitted: bool;
+}
+const deletions = changetype<Deletions>(RING_STATE + 128);
+/** `ring.omitted` for each database. */
+const OMITTED: u32 = RING_STATE + 256;
 
 /** Allocates a ring of `bytes` bytes, at least 256. The host calls this once. False when there is no memory. */
 export function initRing(bytes: u32): bool {
@@ -97,13 +125,16 @@ export function restartRing(revision: u64): void {
   ring.last = ring.floor = revision;
   ring.aged = ring.nextAged = revision;
   ring.count = ring.lapSegments = ring.lapEnd = ring.quarter = 0;
-  ring.isStopped = false;
+  ring.isStopped = deletions.areOmitted = false;
+  deletions.revision = 0;
 }
 
 /** Records nothing until `restartRing`. */
 export function stopRing(): void {
   restartRing(u64.MAX_VALUE);
   ring.isStopped = true;
+  ring.omitted = 0;
+  memory.fill(OMITTED, 0, DATABASE_COUNT << 3);
 }
 
 // ---- writing
@@ -126,9 +157,61 @@ export function noteChange(type: u32, revision: u64, data: u32, keyLen: u32, val
   }
 }
 
+/** Records the deletion of a live key, unless it is one of so many that they would take three quarters of the ring. */
+export function noteDeletion(revision: u64, key: u32, keyLen: u32): void {
+  if (ring.isStopped) return;
+  const database = markedDatabase(key, keyLen) % DATABASE_COUNT;
+  const isNext = ring.at == deletions.endAt && ring.opened == deletions.endOpened;
+  if (!isNext || revision != deletions.revision || database != deletions.database) beginDeletions(revision, database);
+  if (deletions.areOmitted) return;
+  deletions.bytes += CHANGE_HEAD + pad4(keyLen);
+  if (deletions.bytes > 3 * (ring.capacity >> 2)) omitDeletions(revision);
+  else noteChange(CHANGE_DELETE, revision, key, keyLen, 0);
+  deletions.endAt = ring.at;
+  deletions.endOpened = ring.opened;
+}
+
+function beginDeletions(revision: u64, database: u32): void {
+  if (deletions.areOmitted) endOmitting(revision);
+  deletions.revision = revision;
+  deletions.database = database;
+  deletions.bytes = 0;
+  deletions.last = ring.last;
+  deletions.at = ring.at;
+  deletions.limit = ring.limit;
+  deletions.opened = ring.opened;
+}
+
+/** Rewinds to before the first deletion. The older changes that the deletions have overwritten stay lost. */
+function omitDeletions(revision: u64): void {
+  const segments = ring.opened - deletions.opened;
+  if (segments >= ring.count) {
+    restartRing(deletions.last);
+    beginDeletions(revision, deletions.database);
+  } else {
+    ring.count -= segments;
+    // If the deletions have begun a lap, the previous lap is the current one again.
+    if (ring.count <= ring.lapSegments) ring.lapSegments = ring.lapEnd = 0;
+    ring.at = ring.limit = deletions.at;
+    ring.last = deletions.last;
+  }
+  deletions.areOmitted = true;
+  ring.omitted = revision;
+  store<u64>(OMITTED + (deletions.database << 3), revision);
+}
+
+/** Another change follows omitted deletions. In their revision it would have a wrong position. */
+function endOmitting(revision: u64): void {
+  deletions.areOmitted = false;
+  if (revision == deletions.revision) restartRing(revision);
+  else ring.limit = deletions.limit;
+}
+
 /** Reserves a segment for a change of `bytes` bytes. False: it is not recorded, and the history begins after it. */
 function openSegment(bytes: u32, revision: u64): bool {
   if (ring.isStopped) return false;
+  if (deletions.areOmitted) endOmitting(revision);
+  if (bytes <= ring.limit - ring.at) return true;
   if (bytes > ring.capacity) {
     restartRing(revision);
     return false;
@@ -143,6 +226,7 @@ function openSegment(bytes: u32, revision: u64): bool {
     ring.at = ring.base;
   }
   const segment = segmentAt(ring.count++);
+  ring.opened++;
   segment.before = ring.last;
   segment.start = ring.at;
   ring.limit = ring.at + size;
@@ -180,6 +264,11 @@ function segmentAt(i: u32): Segment {
 }
 
 // ---- reading
+
+/** The last revision with omitted deletions in a database; 0: there is none. */
+export function omittedIn(database: u32): u64 {
+  return load<u64>(OMITTED + (database << 3));
+}
 
 /** The first change with a revision above this one, which must not be below the floor; 0: there is none. */
 export function changeAfter(revision: u64): Change {

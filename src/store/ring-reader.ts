@@ -22,13 +22,16 @@ export class RingReader {
     this.#revision = kernel.exports.publishedRevision!();
   }
 
-  /** Visits the newly published changes whose type has its bit in `types`. False: the ring has lost some of them. */
-  read(types: number, visit: (type: number, storedKey: string) => void): boolean {
+  /**
+   * Visits the newly published changes whose type has its bit in `types`. Returns the databases, a bit each, of which
+   * the ring has omitted deletions; or `overrun` if it has lost any other change.
+   */
+  read(types: number, visit: (type: number, storedKey: string) => void): number | 'overrun' {
     const { exports, u8, u32 } = this.#kernel;
     const after = this.#revision;
     this.#revision = exports.publishedRevision!();
-    if (after === this.#revision) return true;
-    if (after < exports.ringFloor!()) return false;
+    if (after === this.#revision) return 0;
+    if (after < exports.ringFloor!()) return 'overrun';
     const bytes = latin1View(u8);
     for (let at = exports.publishedChange!(0, after) >>> 0; at !== 0; at = exports.publishedChange!(at, 0) >>> 0) {
       const word = u32[at / 4 + 2]!;
@@ -36,6 +39,6 @@ export class RingReader {
       const type = code & AFTER_EXPIRY ? ChangeType.expire : code;
       if (types & (1 << type)) visit(type, bytes.latin1Slice(at + HEAD_BYTES, at + HEAD_BYTES + length));
     }
-    return true;
+    return exports.omittedDatabases!(after);
   }
 }

@@ -51,6 +51,7 @@ describe('a structure', () => {
     expect(constant('F_CHANNEL') + sizeOf('Channel')).toBeLessThanOrEqual(constant('F_STATE'));
     expect(sizeOf('CompactState')).toBeLessThanOrEqual(constant('CO_CLASSES'));
     expect(constant('COMMIT_STATE') + sizeOf('CommitState')).toBeLessThanOrEqual(constant('RANGE_STATE'));
+    expect(Math.max(sizeOf('Ring'), sizeOf('Deletions'))).toBeLessThanOrEqual(128);
     expect(sizeOf('Order')).toBeLessThanOrEqual(constant('OR_PATH'));
     expect(constant('OR_WORK') + sizeOf('OrderWork')).toBeLessThanOrEqual(constant('OR_KEYS'));
     expect(sizeOf('ReaderSlot')).toBeLessThanOrEqual(constant('READER_RECORDS'));

@@ -279,3 +279,41 @@ describe('events', () => {
     expect(await client.ask('DBSIZE')).toBe(200 - client.pushes.length);
   });
 });
+
+describe('FLUSHDB', () => {
+  const fill = (count: number, options = '') => `EVAL for\ti=1,${count}\tdo\tredis.call('set',i,1${options})end 0`;
+
+  it.each([100, 20_000])('of %i keys invalidates only where a client may have read them', async (count) => {
+    const cluster = await Queues.start('flush', { changeRingBytes: 65_536 });
+    const writer = await connected(cluster, 2, 'SELECT 1', fill(count));
+    const clients: Caching[] = [];
+    for (const lines of [
+      ['CLIENT TRACKING ON', 'GET 1'],
+      ['CLIENT TRACKING ON', 'SELECT 1', 'GET 1', 'SELECT 0'],
+      ['CLIENT TRACKING ON', 'MULTI', 'SELECT 1', 'GET 1', 'SELECT 0', 'EXEC'],
+      ['CLIENT TRACKING ON', "EVAL redis.call('select',1)return\tredis.call('get',1) 1 1"],
+      ['CLIENT TRACKING ON BCAST'],
+    ])
+      clients.push(await connected(cluster, 2, ...lines));
+    await writer.ask('FLUSHDB');
+    await cluster.sleep(100);
+    expect(clients.map(({ pushes }) => pushes.length)).toEqual([0, 1, 1, 1, 1]);
+    await clients[0]!.ask('SET 1 x', 'PING');
+    expect(clients[0]!.pushes).toEqual([['invalidate', ['1']]]);
+  });
+
+  it('loses no event or change of another database, where keys expire all the time', async () => {
+    const cluster = await Queues.start('flush', { changeRingBytes: 262_144 });
+    const writer = await connected(cluster, 2, 'SELECT 1', fill(20_000), 'CONFIG SET notify-keyspace-events Ex');
+    const subscriber = await connected(cluster, 2, 'PSUBSCRIBE __keyevent@*');
+    const [own, other] = [cluster.client(cluster.node(2)), cluster.client(cluster.node(2))];
+    await own.ask('SELECT 1');
+    await connected(cluster, 2, fill(900, ",'px',i"));
+    const polls = Promise.all([own, other].map((client) => client.ask('CHANGES AFTER NOW WAIT 3000 k')));
+    await writer.ask('FLUSHDB');
+    await cluster.run('SET k v');
+    expect(await polls).toEqual([expect.stringMatching(/^ERR compacted/), expect.stringContaining('"set","k"')]);
+    await cluster.sleep(2_000);
+    expect([subscriber.isClosed, subscriber.pushes.length]).toEqual([false, 900]);
+  });
+});

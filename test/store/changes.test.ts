@@ -295,6 +295,46 @@ describe('WasmStore, debug: the ring', () => {
     expect(edges).toBeGreaterThan(0);
   });
 
+  it.each([1_024, 4_096])('of %i bytes omits a mass deletion at any place, and keeps other databases', (bytes) => {
+    const { h, store, ask, write, poll, now } = started(bytes);
+    store.setDatabaseMode('on');
+    const other = h.open();
+    store.setDatabase(other, 3);
+    const all: Change[] = [];
+    const set = (key: string) => write(`SET ${key} v`) && all.push(['set', key, 'v', now()]);
+    for (let i = 0; i < 150; i++) {
+      // Long keys waste so much of the ring that they may overwrite the change before them.
+      const length = i % 5 === 4 ? bytes / 3 : 4 + (i % 13);
+      const keys = times(Math.ceil(bytes / (24 + length)), (n) => `${n}`.padEnd(length, 'x'));
+      h.send(other, keys.map((key) => `SET ${key} v\n`).join(''));
+      const before = now();
+      set(`before${i}`);
+      h.send(other, `DEL ${keys.join(' ')}\n`);
+      expect(ask(`${now() - 1} ""`, other)).toMatch(
+        `compacted this node has only the changes after revision ${now()};`,
+      );
+      expect(ask(`${now()} ""`, other)).toContain('"changes":[]');
+      for (let n = 0; n < i % 7; n++) set(`after${i}-${n}`);
+      const floor = Number(/after revision (\d+);/.exec(ask('0 ""'))![1]);
+      expect(poll(`${floor} ""`).changes).toEqual(all.filter((change) => change[3] > floor));
+      if (i % 5 !== 4) expect(floor).toBeLessThanOrEqual(before);
+    }
+  });
+
+  it('begins again if a revision goes on after omitted deletions', () => {
+    const { h, store, ask, poll, write, now } = started(1_024);
+    store.setDatabaseMode('on');
+    const other = h.open('resp');
+    store.setDatabase(other, 3);
+    const keys = times(30, String);
+    h.send(other, `MSET ${keys.join(' v ')} v\r\n`);
+    h.send(other, `MULTI\r\nDEL ${keys.join(' ')}\r\nSET last v\r\nEXEC\r\n`);
+    const floor = now();
+    expect(ask(`${floor - 1} ""`)).toMatch(/^ERR compacted/);
+    write('SET k v');
+    expect(brief(poll(`${floor} ""`))).toEqual(['set k v']);
+  });
+
   it('begins again after a change that is larger than itself', () => {
     const { h, slot, ask, write, poll, now } = started(1024);
     ask('NOW WAIT 5000 k');

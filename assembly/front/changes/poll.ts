@@ -7,18 +7,20 @@
  */
 import { countReply, sendLocalReply } from '../answer';
 import { conn, Connection, connSlot } from '../conn';
+import { selected } from '../databases';
 import { front } from '../front';
 import { localOutcome } from '../local-reply';
 import { mayReadAll } from '../permissions';
 import { joinRequest } from '../place';
 import { clearTransform } from '../redis/transforms';
+import { hasDatabases } from '../stored-keys';
 import { putChanges } from './reply';
 import { scan, scanRing } from './scan';
 import { advance, listen, NOW, POLL_BYTES, PollRequest, polls, stopListening, Watcher, watcherOf } from './watcher';
 import { Err } from '../../apply/errors';
 import { putError, putErrorNumber } from '../../apply/outcomes';
 import { CHANGES, requestSlot } from '../../apply/requests';
-import { ring } from '../../table/ring';
+import { omittedIn, ring } from '../../table/ring';
 import { published } from '../../table/version';
 
 /**
@@ -36,8 +38,9 @@ export function pollSlice(request: usize): bool {
     if (!isConfirmed) return confirm(c, w);
     w.after = published();
   }
-  if (w.after < ring.floor) {
-    putErrorNumber(localOutcome(), 0, Err.COMPACTED, ring.floor);
+  const floor = max(ring.floor, hasDatabases() ? omittedIn(selected(c)) : ring.omitted);
+  if (w.after < floor) {
+    putErrorNumber(localOutcome(), 0, Err.COMPACTED, floor);
     return sendOutcome(c);
   }
   scanRing(w);

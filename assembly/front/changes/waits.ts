@@ -103,7 +103,7 @@ function resume(w: Watcher): void {
 export function noticeChanges(): void {
   const last = published();
   if (!polls.listeners || last == polls.noticed) return;
-  if (ring.floor > polls.noticed) notifyAll(polls.noticed + 1);
+  if (max(ring.floor, ring.omitted) > polls.noticed) notifyAll(polls.noticed + 1);
   else noticeUpTo(last);
   polls.noticed = last;
   if (polls.aged == ring.aged) return;

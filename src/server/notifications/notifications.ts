@@ -15,7 +15,7 @@ import { settingsIn } from '../../replica/settings.js';
 import { ChangeType, type RingReader } from '../../store/ring-reader.js';
 import { isConfig } from '../../store/rounds.js';
 import type { Node } from '../node.js';
-import { Tracking } from './tracking.js';
+import { allDatabases, Tracking } from './tracking.js';
 
 /** Longer than an election. With a look each second, a node that is cut off says so within 4 s. */
 const maxUnconfirmedMs = 3_000;
@@ -70,7 +70,10 @@ export class Notifications {
 
   #readRing(): void {
     if (!this.#ring) return;
-    if (!this.#ring.read(this.tracking.size > 0 ? allTypes : this.#eventTypes, this.#changed)) this.#missed();
+    const omitted = this.#ring.read(this.tracking.size > 0 ? allTypes : this.#eventTypes, this.#changed);
+    if (omitted === 'overrun') this.#missed();
+    // Deletions make no events, so subscribers have missed nothing.
+    else if (omitted !== 0) this.tracking.invalidateDatabases(this.#isMapped ? omitted : allDatabases);
     this.tracking.send();
   }
 
@@ -81,13 +84,17 @@ export class Notifications {
     this.#missed();
   }
 
+  get #isMapped(): boolean {
+    return this.#node.executor.limits.databases === 'on';
+  }
+
   readonly #changed = (type: number, stored: string): void => {
-    const isMapped = this.#node.executor.limits.databases === 'on';
-    const key = isMapped ? clientKey(stored) : stored;
+    const key = this.#isMapped ? clientKey(stored) : stored;
+    const database = this.#isMapped ? databaseOf(stored) : 0;
     if (type === ChangeType.flush) this.tracking.invalidateAll();
-    else if (this.tracking.size > 0) this.tracking.invalidate(key);
+    else if (this.tracking.size > 0) this.tracking.invalidate(key, database);
     if (this.#eventTypes & (1 << type))
-      this.#publish(type === ChangeType.expire ? 'expired' : 'evicted', isMapped ? databaseOf(stored) : 0, key);
+      this.#publish(type === ChangeType.expire ? 'expired' : 'evicted', database, key);
   };
 
   #publish(event: string, database: number, key: string): void {

@@ -1,6 +1,7 @@
 /**
  * CLIENT TRACKING. The front leaves all commands on keys of a tracking client to the executor, which reports their
- * keys before it reads them. As in Redis, a name stands for that key in all databases.
+ * keys before it reads them. A name stands for that key in all databases in which the client may have read. With BCAST
+ * these are all, as in Redis, because such a client may listen on behalf of other connections.
  *
  * Invariant: an invalidation follows each reply that it outdates. So a key that changes while its request is under way
  * is invalidated at once, and again after the reply.
@@ -19,9 +20,12 @@ import { Broadcast, type Changed, maxPendingKeys } from './broadcast.js';
 /** What a tracked key takes of the heap beside its bytes. */
 const entryBytes = 300;
 const maxPrefixes = 1_000;
+export const allDatabases = -1;
 
 interface Tracker {
   readonly client: Client;
+  /** The databases whose changes concern it, a bit each. */
+  databases: number;
   /** With BCAST. */
   readonly prefixes: string[] | undefined;
   /** Its keys in the table. */
@@ -63,6 +67,12 @@ const keysReadBy = ({ program }: Call): readonly string[] =>
     if ('source' in part) return part.keys;
     return commandNamed(part[0]!)!.flags.includes('write') ? [] : keysOf(part);
   });
+
+/** A script or an EXEC may select another database on its way. */
+const databasesReadBy = ({ program, database = 0, bulk }: Call): number =>
+  bulk || partsOf(program).some((part) => 'source' in part || commandNamed(part[0]!)!.name === 'select')
+    ? allDatabases
+    : 1 << database;
 
 function outdateRead(tracker: Tracker, key: string): void {
   if (tracker.reading.has(key) && tracker.outdated !== 'all')
@@ -106,6 +116,7 @@ export class Tracking {
     if (client.version !== 3) return new Failure('ERR CLIENT TRACKING needs RESP3; send HELLO 3 first');
     const fresh: Tracker = {
       client,
+      databases: prefixes ? allDatabases : 0,
       prefixes: prefixes && [],
       keys: new Set(),
       reading: new Set(),
@@ -137,6 +148,7 @@ export class Tracking {
   /** These calls of a tracking client are about to run. */
   willRun(client: Client, calls: readonly Call[]): void {
     const tracker = this.#trackers.get(client)!;
+    for (const call of calls) tracker.databases |= databasesReadBy(call);
     const keys = calls.flatMap(keysReadBy);
     // This thread sees only the first keys of a bulk call, and a Map is slow for long ones.
     if (calls.some(({ bulk }) => bulk) || keys.some(isLong)) tracker.outdated = 'all';
@@ -187,9 +199,9 @@ export class Tracking {
   // Changes
 
   /** Notes a change, for the next `send`. */
-  invalidate(key: string): void {
+  invalidate(key: string, database: number): void {
     const trackers = this.#table.get(key);
-    if (trackers) for (const tracker of trackers) this.#outdate(tracker, key);
+    if (trackers) for (const tracker of trackers) if (tracker.databases & (1 << database)) this.#outdate(tracker, key);
     this.#broadcast.add(key);
   }
 
@@ -243,6 +255,11 @@ export class Tracking {
       if (tracker.reading.size > 0) tracker.outdated = 'all';
       this.#push(tracker, null);
     }
+  }
+
+  /** Any key of these databases, a bit each, may have changed. */
+  invalidateDatabases(bits: number): void {
+    for (const { client, databases } of this.#trackers.values()) if (databases & bits) this.invalidateAll(client);
   }
 
   #permissionsOf({ client }: Tracker): Allowed {

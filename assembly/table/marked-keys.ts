@@ -1,0 +1,16 @@
+/** The prefix that gives a stored key its database (src/protocol/databases.ts). Both halves read it. */
+
+export const DATABASE_COUNT: u32 = 16;
+export const PREFIX_BYTES: u32 = 8;
+export const MARK: u64 = 0x00ff_ffff_ffff_ffff;
+
+// @ts-ignore: decorator
+@inline
+export function isMarked(key: usize, length: u32): bool {
+  return length >= 7 && (load<u64>(key) & MARK) == MARK;
+}
+
+/** The database of a stored key. In a cluster without databases it may be any byte, and means nothing. */
+export function markedDatabase(key: usize, length: u32): u32 {
+  return length >= PREFIX_BYTES && isMarked(key, length) ? load<u8>(key, 7) : 0;
+}
