@@ -8,12 +8,11 @@
  * - A call sees the writes that were called before it, through any cache of the same client.
  */
 import type { Core } from '../core/core.js';
-import { hasCode } from '../core/errors.js';
 import { checkInteger, checkNames, checkString, checkTimeout, checkTtl, wrong } from '../db/arguments.js';
 import { deletePrefix } from '../db/prefixes.js';
 import { Copies } from './copies.js';
 import { Flight, type Miss, type Outcome } from './flight.js';
-import { Remote, withoutCluster } from './remote.js';
+import { Remote } from './remote.js';
 import { type Payload, toPayload, toStored, toValue } from './values.js';
 
 export interface CacheOptions {
@@ -23,7 +22,7 @@ export interface CacheOptions {
   readonly maxStaleMs?: number | undefined;
   /** The memory for local copies; 0: none. Default: 32 MiB. */
   readonly maxLocalBytes?: number | undefined;
-  /** The deadline of each request to the cluster. Default: 500. */
+  /** How long the cluster may answer no request; each may take ten times as long in all. Default: 500. */
   readonly timeoutMs?: number | undefined;
   /** How long `getOrSet` waits for another computation, before it computes too. Default: 10,000. */
   readonly maxWaitMs?: number | undefined;
@@ -134,10 +133,8 @@ export class Cache<T> {
 
   /** The result of a read that needs no request. */
   #local(key: string): Promise<T> | undefined {
-    const { core } = this.#remote;
-    const payload = this.#copies.hit(key, core.now());
-    if (payload !== undefined) return Promise.resolve(this.#answer('localHits', payload));
-    return hasCode(core.signal.reason, 'closed') ? Promise.reject(core.signal.reason) : undefined;
+    const payload = this.#copies.hit(key, this.#remote.core.now());
+    return payload === undefined ? undefined : Promise.resolve(this.#answer('localHits', payload));
   }
 
   #answer(kind: 'localHits' | 'remoteHits' | 'misses', payload: Payload | undefined): T {
@@ -146,7 +143,7 @@ export class Cache<T> {
   }
 
   async #read(key: string): Promise<T | undefined> {
-    const payload = (await this.#copies.read(key).catch(withoutCluster))?.payload;
+    const payload = (await this.#copies.read(key).catch(this.#remote.fallback()))?.payload;
     return this.#answer(payload === undefined ? 'misses' : 'remoteHits', payload);
   }
 

@@ -8,6 +8,8 @@
  *
  * Invariant: a value is stored only in place of a lease that the key has had since before its computation began.
  */
+import { onAbort } from '../core/abort.js';
+import { DistributedError } from '../core/errors.js';
 import type { Timer } from '../core/platform.js';
 import type { Copies } from './copies.js';
 import { type Found, type Remote, withoutCluster } from './remote.js';
@@ -49,16 +51,28 @@ export class Flight {
   readonly #remote: Remote;
   readonly #miss: Miss;
   #lease: string | undefined;
+  /** The latest new lease that it has asked for, which the key may have before the reply arrives. */
+  #requested: string | undefined;
   #validAt = Number.POSITIVE_INFINITY;
   #renewal: Timer | undefined;
 
   constructor(remote: Remote, copies: Copies, miss: Miss) {
     this.#remote = remote;
     this.#miss = miss;
+    const stopListening = onAbort(remote.core.signal, () => void this.#release(this.#lease ?? this.#requested));
+    const fallback = remote.fallback();
     this.outcome = this.#findOrLease(copies)
-      .catch(withoutCluster)
+      .catch((error) => {
+        if (this.#requested && error instanceof DistributedError && !error.definite)
+          remote.releaseInBackground(miss.key, this.#requested, leaseMs);
+        this.#requested = undefined;
+        return fallback(error);
+      })
       .then((outcome) => outcome ?? this.#compute())
-      .finally(miss.detach);
+      .finally(() => {
+        stopListening();
+        miss.detach();
+      });
   }
 
   /** Undefined: the flight has a lease. */
@@ -73,6 +87,7 @@ export class Flight {
       const held = stored && isLease(stored) ? stored.toString() : undefined;
       if (held && sentAt < waitUntil) continue;
       const lease = held ?? newLease(core);
+      this.#requested = held ? undefined : lease;
       if (!(await this.#confirm('SET', lease, 'PX', `${leaseMs}`, ...(stored ? ['IFEQ', stored] : ['NX'])))) continue;
       this.#lease = lease;
       return undefined;
@@ -101,7 +116,12 @@ export class Flight {
       const storing = this.#confirm('SET', toStored(payload), 'PX', `${this.#miss.ttlMs}`, 'IFEQ', lease);
       if ((await storing.catch(withoutCluster)) !== undefined) return;
     }
-    await this.#confirm('DELEX', 'IFEQ', lease).catch(withoutCluster);
+    await this.#release(lease);
+  }
+
+  async #release(lease: string | undefined): Promise<void> {
+    if (lease && (await this.#confirm('DELEX', 'IFEQ', lease).catch(withoutCluster)) === undefined)
+      this.#remote.releaseInBackground(this.#miss.key, lease, leaseMs);
   }
 
   #renewLater(lease: string): void {

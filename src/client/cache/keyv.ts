@@ -5,8 +5,15 @@
 import { EventEmitter } from 'node:events';
 import { maxTtlMs, wrong } from '../db/arguments.js';
 import type { Db } from '../db/db.js';
+import { endOf } from '../db/keys.js';
 import type { Cache, CacheOptions, CacheStats } from './cache.js';
 import { payloadIn, toValue } from './values.js';
+
+interface Page {
+  /** Null: the value is too large for a listing, where `db.list` would throw. */
+  readonly entries: readonly (readonly [key: Buffer, value: Buffer | null])[];
+  readonly next: Buffer | null;
+}
 
 export class KeyvDistributed extends EventEmitter {
   /** Keyv 5 iterates only the stores of dialects that it knows. */
@@ -86,10 +93,15 @@ export class KeyvDistributed extends EventEmitter {
   }
 
   async *iterator<Value>(): AsyncGenerator<[key: string, value: Awaited<Value>], void> {
-    const prefix = this.#keyPrefix;
-    for await (const { key, value } of this.#db.bytes.list(prefix)) {
-      const payload = payloadIn(value);
-      if (payload !== undefined) yield [key.slice(prefix.length), toValue(payload) as Awaited<Value>];
+    const prefix = Buffer.from(this.#keyPrefix);
+    for (let from: Buffer | null = prefix; from !== null; ) {
+      const page: Page = await this.#db.command('RANGE', from, endOf(prefix), 'VALUES', { bytes: true });
+      for (const [key, listed] of page.entries) {
+        const stored = listed ?? (await this.#db.bytes.get(key.toString()));
+        const payload = stored && payloadIn(stored);
+        if (payload !== undefined) yield [key.toString('utf8', prefix.length), toValue(payload) as Awaited<Value>];
+      }
+      from = page.next;
     }
   }
 }

@@ -4,9 +4,10 @@
  */
 import { storedKey } from '../../protocol/databases.js';
 import type { Core } from '../core/core.js';
-import { DistributedError } from '../core/errors.js';
+import { DistributedError, hasCode } from '../core/errors.js';
 import type { Answer } from '../core/reply.js';
 import type { Word } from '../words.js';
+import { IdleTimeout } from './timeout.js';
 
 /** A key as a node has returned it. */
 export interface Found {
@@ -25,6 +26,7 @@ export class Remote {
   readonly prefix: string;
   readonly counts = { unavailable: 0, refused: 0 };
   readonly #timeoutMs: number;
+  readonly #timeout: IdleTimeout;
   readonly #warned = new Set<string>();
   /** The error of all requests while the breaker is open. */
   #outage: DistributedError | undefined;
@@ -34,12 +36,13 @@ export class Remote {
     this.core = core;
     this.prefix = prefix;
     this.#timeoutMs = timeoutMs;
+    this.#timeout = new IdleTimeout(core, timeoutMs);
   }
 
   async find(key: string): Promise<Found> {
     const { core } = this;
     const sentAt = core.now();
-    const answer = await this.guard(() => core.read(['ENTRY', this.prefix + key], { timeoutMs: this.#timeoutMs }));
+    const answer = await this.#send('read', ['ENTRY', this.prefix + key]);
     const { revision, entries } = answer as { revision: number; entries: ([Buffer, number, number] | null)[] };
     const [stored, , ttlMs = -1] = entries[0] ?? [];
     const expiresAt = ttlMs < 0 ? Number.POSITIVE_INFINITY : sentAt + ttlMs;
@@ -47,10 +50,24 @@ export class Remote {
   }
 
   async write(name: string, key: string, ...args: readonly Word[]): Promise<Answer> {
-    const words = [name, this.prefix + key, ...args];
-    const answer = await this.guard(() => this.core.write(words, { timeoutMs: this.#timeoutMs }));
+    const answer = await this.#send('write', [name, this.prefix + key, ...args]);
     if (!this.#hasCheckedDeclaration) void this.#checkDeclaration();
     return answer;
+  }
+
+  #send(kind: 'read' | 'write', words: readonly Word[]): Promise<Answer> {
+    return this.guard(() => this.#timeout.run((options) => this.core[kind](words, options)));
+  }
+
+  /** Passes the breaker: after a short outage, all callers would wait for the end of an unused lease. */
+  releaseInBackground(key: string, lease: string, timeoutMs: number): void {
+    const options = { signal: this.core.signal, timeoutMs, isBackground: true } as const;
+    void this.core.write(['DELEX', this.prefix + key, 'IFEQ', lease], options).catch(withoutCluster);
+  }
+
+  /** For `catch` in a call that begins now. Only a call that begins after `close` may fail for that. */
+  fallback(): (error: unknown) => undefined {
+    return this.core.signal.aborted ? unlessClosed : withoutCluster;
   }
 
   /** Counts as a use of the key on the server. */
@@ -106,6 +123,11 @@ export class Remote {
     this.#warned.add(kind);
     this.core.warn(`the cache ${JSON.stringify(this.prefix)} ${text}`);
   }
+}
+
+function unlessClosed(error: unknown): undefined {
+  if (hasCode(error, 'closed')) throw error;
+  return withoutCluster(error);
 }
 
 /** For `catch`: a cache goes on after any error of the cluster. */

@@ -1,7 +1,9 @@
 /** `db.cache` in simulated clusters. */
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { KeyvDistributed } from '../../../src/client/cache/keyv.js';
 import { Remote } from '../../../src/client/cache/remote.js';
 import type { CacheOptions } from '../../../src/client/client.js';
+import { Engine } from '../../../src/client/core/engine.js';
 import { cacheRequest } from '../../../src/protocol/cluster.js';
 import type { SimCluster } from '../../../src/sim/sim.js';
 import { change } from '../../support/sim-clusters.js';
@@ -37,6 +39,19 @@ describe('values', () => {
       expect(await cache.get('large')).toHaveLength(2e6);
     }),
   );
+
+  it('that are too large for a listing are iterated by the store for Keyv', () =>
+    inCluster(
+      async (cluster) => {
+        const store = new KeyvDistributed(app(cluster).db, 'é/', { ttlMs: 60_000, timeoutMs: 10_000 });
+        const lengths = { a: 1, b: 8 * 1024 ** 2 - 200, c: 2 };
+        for (const [key, length] of Object.entries(lengths)) await store.set(key, Buffer.alloc(length, 'x'));
+        const found: Record<string, number> = {};
+        for await (const [key, value] of store.iterator<Buffer>()) found[key] = value.length;
+        expect(found).toEqual(lengths);
+      },
+      { nodes: 1 },
+    ));
 
   it(
     'of other programs are misses, and undefined is not stored',
@@ -233,6 +248,77 @@ describe('in trouble', () => {
       await cluster.sleep(6_000);
       expect(await cache.getOrSet('k', compute)).toBe('stored');
       await cache.delete('k');
+    }),
+  );
+
+  it('a burst that outlasts the time-out is stored', () =>
+    inCluster(async (cluster) => {
+      const { db, cache } = app(cluster);
+      const { write } = Engine.prototype;
+      let queue: Promise<unknown> = db.get('connected');
+      const busy = vi.spyOn(Engine.prototype, 'write').mockImplementation(function (this: Engine, words, options) {
+        const deadline = cluster.now + options!.timeoutMs!;
+        const send = () => write.call(this, words, { ...options, timeoutMs: Math.max(deadline - cluster.now, 0) });
+        queue = queue.then(() => cluster.sleep(50));
+        return queue.then(send);
+      });
+      onTestFinished(() => busy.mockRestore());
+      const keys = Array.from({ length: 30 }, (_, n) => `${n}`);
+      await Promise.all(keys.map((key) => cache.getOrSet(key, () => key)));
+      expect(await Promise.all(keys.map((key) => cache.get(key)))).toEqual(keys);
+      await expect(Promise.all(Array.from({ length: 110 }, () => cache.delete('k')))).rejects.toThrow(/deadline/);
+    }));
+
+  it(
+    'a pause of the process is no outage',
+    withTwo(async (cluster, { cache, host }) => {
+      const setting = cache.set('k', 1);
+      host.pause();
+      await cluster.sleep(2_000);
+      host.resume();
+      await setting;
+      expect(await cache.get('k')).toBe(1);
+    }),
+  );
+
+  it.each(['requested', 'held'])('a lease that is %s in a short outage is released', (state) =>
+    withTwo(async (cluster, a, b) => {
+      await a.cache.set('other', 1);
+      const freeze = () => cluster.nodes.map(({ host }) => host.pause());
+      const { write } = Remote.prototype;
+      const spy = vi.spyOn(Remote.prototype, 'write').mockImplementation(function (this: Remote, ...args) {
+        spy.mockRestore();
+        if (state === 'requested') freeze();
+        return write.apply(this, args);
+      });
+      await a.cache.getOrSet('k', async () => {
+        if (state === 'held') freeze();
+        return (await a.cache.get('other')) ?? 'unstored';
+      });
+      for (const { host } of cluster.nodes) host.resume();
+      await cluster.sleep(2_500);
+      expect(await b.db.get('é/k')).toBeUndefined();
+    })());
+
+  it(
+    'close releases the leases, and their calls still return',
+    withTwo(async (cluster, { db, cache }) => {
+      const call = cache.getOrSet('k', slow(cluster, 500, 'v'));
+      await cluster.sleep(100);
+      await db.close();
+      expect([await keysOf(cluster), await call]).toEqual([[], 'v']);
+      await expect(cache.getOrSet('k', () => 1)).rejects.toMatchObject({ code: 'closed' });
+    }),
+  );
+
+  it(
+    'work that close waits for can use the cache',
+    withTwo(async (cluster, { db, cache }) => {
+      const use = async () => [await cache.getOrSet('k', () => 1), await cache.get('k')];
+      const work = track(db.withLock('lock', () => cluster.sleep(500).then(use)));
+      await cluster.sleep(200);
+      await db.close();
+      expect(work).toMatchObject({ value: [1, 1] });
     }),
   );
 

@@ -1,0 +1,74 @@
+/**
+ * Times out the requests of a cache when the cluster answers none of them. A deadline for each would fail all of a
+ * burst that a healthy cluster is working through.
+ *
+ * The silence is counted in steps, and a late step counts no more than a punctual one: after a blocked event loop,
+ * timers run before the replies that have long arrived are read.
+ */
+import type { CallOptions, Core } from '../core/core.js';
+import { DistributedError, hasCode, replyOf, withUnknownOutcome } from '../core/errors.js';
+import type { Timer } from '../core/platform.js';
+
+/** A request ends after this many time-outs despite other replies, or an overload would queue without bound. */
+const maxTimeouts = 10;
+const minSteps = 5;
+const maxStepMs = 100;
+
+export class IdleTimeout {
+  readonly #core: Core;
+  readonly #limitMs: number;
+  #controller = new AbortController();
+  #open = 0;
+  #timer: Timer | undefined;
+  #leftMs = 0;
+  #countedAt = 0;
+
+  constructor(core: Core, limitMs: number) {
+    this.#core = core;
+    this.#limitMs = limitMs;
+  }
+
+  async run<R>(request: (options: CallOptions) => Promise<R>): Promise<R> {
+    if (this.#open++ === 0) {
+      this.#reset();
+      this.#step();
+    }
+    try {
+      const result = await request({ signal: this.#controller.signal, timeoutMs: maxTimeouts * this.#limitMs });
+      this.#reset();
+      return result;
+    } catch (error) {
+      if (replyOf(error)) this.#reset();
+      throw hasCode(error, 'cancelled') ? this.#timedOut(error) : error;
+    } finally {
+      if (--this.#open === 0) this.#timer?.cancel();
+    }
+  }
+
+  #reset(): void {
+    this.#leftMs = this.#limitMs;
+    this.#countedAt = this.#core.now();
+  }
+
+  #step(): void {
+    const stepMs = Math.min(this.#limitMs / minSteps, maxStepMs, this.#leftMs);
+    this.#timer = this.#core.after(stepMs, () => {
+      const now = this.#core.now();
+      this.#leftMs -= Math.min(now - this.#countedAt, stepMs);
+      this.#countedAt = now;
+      // Timers may fire a little early.
+      if (this.#leftMs < 0.5) {
+        this.#controller.abort();
+        this.#controller = new AbortController();
+        this.#reset();
+      }
+      this.#step();
+    });
+  }
+
+  #timedOut({ definite }: DistributedError): DistributedError {
+    const reason = this.#core.trouble ?? 'the node is silent, or reaches no majority';
+    const error = new DistributedError('unreachable', `no answer for ${this.#limitMs} ms (${reason})`);
+    return definite ? error : withUnknownOutcome(error);
+  }
+}
