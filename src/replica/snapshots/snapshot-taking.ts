@@ -9,7 +9,7 @@
  *
  *     log grown ─▶ pin ─▶ chunk, write, chunk, write … ─▶ unpin ─▶ finish ─▶ compact
  *
- * The log may grow to `logBytes`, or to half of the newest snapshot if that is more: so a node does not write a
+ * The log may grow to `snapshotLogBytes`, or to twice the newest snapshot if that is more: so a node does not write a
  * large state again and again for a little log. On a small disk the log gets less (src/log/space/space.ts). If it finds
  * no space for its next segment, the node takes a snapshot at once. Otherwise a node that has restarted replays its
  * log first, because an earlier snapshot would let it drop little of that log.
@@ -52,8 +52,14 @@ const pace = 4;
  */
 const checkBytes = 4 * 1024 ** 2;
 const checkShare = 1 / 4;
-/** The log may grow to this share of the newest snapshot. */
-const logShare = 1 / 2;
+/**
+ * The log may grow to between these multiples of the newest snapshot. Each byte of log is written twice, because
+ * segments are filled in advance, and snapshots add the inverse of the multiple. A longer log takes longer to replay.
+ */
+const minLogRatio = 1 / 2;
+const maxLogRatio = 2;
+/** Beyond the lower multiple, the log takes only this share of what the disk allows, which others may use too. */
+const spareShare = 1 / 4;
 /** A snapshot has at least this share of the logical bytes. Exported for its test. */
 export const minShare = 0.43;
 /**
@@ -121,22 +127,26 @@ export class SnapshotTaking {
     return this.#bytesSinceCheck >= Math.min(checkBytes, checkShare * logBytes);
   }
 
+  /** A snapshot is due when the log after the newest one is larger. */
+  get #maxLogBytes(): number {
+    const { log, options } = this.#replica;
+    const [snapshotBytes, diskBytes] = [log.snapshot?.size ?? 0, log.freeSpace.logBytes];
+    // A disk of unknown size may have nothing to spare: that of `--ephemeral` is the node's memory.
+    const spareBytes = Number.isFinite(diskBytes) ? Math.min(maxLogRatio * snapshotBytes, spareShare * diskBytes) : 0;
+    return Math.min(Math.max(options.snapshotLogBytes, minLogRatio * snapshotBytes, spareBytes), diskBytes);
+  }
+
   /** Takes a snapshot if the log has grown enough. The store must not be in the middle of an entry. */
   look(): void {
     this.#bytesSinceCheck = 0;
     if (this.#suspended) return;
-    const { log, store, options } = this.#replica;
+    const { log, store } = this.#replica;
     // Keeps space on the disk for one snapshot, whose size is at most the logical bytes of all records.
     log.reserve(store.stats().logicalBytes);
     this.#compact();
-    const { freeSpace } = log;
-    const allowed = Math.min(
-      Math.max(options.snapshotLogBytes, (log.snapshot?.size ?? 0) * logShare),
-      freeSpace.logBytes,
-    );
     // A new leader may have truncated the log.
     const hasReplayed = store.applied >= Math.min(this.#replayEnd, log.lastIndex());
-    const isDue = (hasReplayed && log.logBytes > allowed) || freeSpace.pressed;
+    const isDue = (hasReplayed && log.logBytes > this.#maxLogBytes) || log.freeSpace.pressed;
     if (isDue && store.applied > (log.snapshot?.index ?? 0)) this.take();
   }
 

@@ -45,7 +45,7 @@ function started(lastIndex: number) {
   const log = {
     folder: { identity: new Uint8Array(16) },
     snapshot: { index: 1, size: 1_000_000 },
-    logBytes: 500_000,
+    logBytes: 2_000_000,
     freeSpace: { logBytes: 1e9, pressed: false },
     lastIndex: () => lastIndex,
     term: () => 1,
@@ -72,10 +72,24 @@ function started(lastIndex: number) {
   return { taking, log, step };
 }
 
-it('a snapshot begins when the log has half the size of the last one, and advances four times as fast', () => {
-  const { taking, log, step } = started(5);
+it.each([
+  [2_000_000, 1e9],
+  [1_000_000, 4_000_000],
+  [500_000, 1_000_000],
+  [300_000, 300_000],
+  [500_000, Number.POSITIVE_INFINITY],
+])('after a snapshot of 1 MB the log grows to %i bytes, if the disk allows %d', (logBytes, diskBytes) => {
+  const { taking, log } = started(5);
+  [log.logBytes, log.freeSpace.logBytes] = [logBytes, diskBytes];
   taking.look();
   expect(taking.isUnderWay).toBe(false);
+  log.logBytes++;
+  taking.look();
+  expect(taking.isUnderWay).toBe(true);
+});
+
+it('a snapshot advances four times as fast as the log', () => {
+  const { taking, log, step } = started(5);
   log.logBytes++;
   taking.look();
   expect([0, 100_000, 0].map(step)).toEqual([65_536, 465_536, 65_536]);
