@@ -68,7 +68,7 @@ export class Input {
 
   #feed(connection: Connection, bytes: Uint8Array): void {
     this.#replica.store.feed(connection.slot, bytes);
-    this.throttle.fed(connection, bytes.length);
+    this.throttle.fed(connection, bytes);
     if (connection.held) {
       connection.ahead += bytes.length;
       if (hasEnough(connection)) this.read(connection);

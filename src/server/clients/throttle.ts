@@ -5,6 +5,8 @@
  *
  * A connection is a *sender* from a long chunk until its request or its EXEC is answered. The node reads the oldest
  * senders, as far as their bytes fit a budget. Large input has its own, once the store has reported it (intake.ts).
+ * Scripts that wait for a thread may hold the budget for minutes, so the node also reads one sender beyond it: the
+ * oldest whose input begins with a *plain* command, which is neither a script nor MULTI.
  *
  * Invariants: short chunks make no connection wait. A sender keeps its place for long only while the executor has its
  * request, so a slow or blocked client cannot hold up the others.
@@ -25,6 +27,9 @@ const minSenderBytes = 256 * 1024;
 const maxPlaceMs = 5_000;
 const maxIdleMs = 200;
 const queued = Buffer.from('+QUEUED\r\n');
+/** The name of a command, in either protocol. A wrong guess changes only the order of senders. */
+const commandHead = /^(?:\*\d+\r\n\$\d+\r\n)?([a-z_]+)[ \r]/i;
+const headBytes = 40;
 
 interface Sender {
   bytes: number;
@@ -39,6 +44,8 @@ export class Throttle {
   readonly #changed: (connection: Connection) => void;
   /** Oldest first. */
   readonly #senders = new Map<Connection, Sender>();
+  /** The connections whose last command, of those that began while the budget was used up, was plain. */
+  readonly #plain = new WeakSet<Connection>();
   #iterationBytes = 0;
   /** The senders had used up the budget at the last `admit`. */
   #isFull = false;
@@ -55,7 +62,9 @@ export class Throttle {
   }
 
   /** The store has got a chunk. */
-  fed(connection: Connection, bytes: number): void {
+  fed(connection: Connection, chunk: Uint8Array): void {
+    if (this.#isFull && !this.#senders.has(connection)) this.#noteCommand(connection, chunk);
+    const bytes = chunk.length;
     if (bytes < longChunkBytes) return;
     const now = this.#replica.now();
     const sender = this.#senders.get(connection) ?? {
@@ -71,6 +80,14 @@ export class Throttle {
     sender.heardAt = now;
     this.#iterationBytes += bytes;
     if (hasNoPlace || this.#iterationBytes >= iterationBytes) this.#setWaiting(connection, sender, true);
+  }
+
+  /** Short chunks count too, because some clients send the head of a command apart from its value. */
+  #noteCommand(connection: Connection, chunk: Uint8Array): void {
+    const name = commandHead.exec(String.fromCharCode(...chunk.subarray(0, headBytes)))?.[1];
+    if (name === undefined) return;
+    if (/^(eval|script|multi)/i.test(name)) this.#plain.delete(connection);
+    else this.#plain.add(connection);
   }
 
   /** The executor has got the requests of a connection, and keeps their bytes until it answers. */
@@ -101,14 +118,17 @@ export class Throttle {
     const { env, options, wake } = this.#replica;
     const now = this.#replica.now();
     let freeBytes = inputBytes(options);
+    let passing: Connection | undefined;
     for (const [connection, sender] of this.#senders) {
       if (connection.ended || isInIntake(connection) || isOverdue(connection, sender, now)) {
         this.release(connection);
         continue;
       }
       if (sender.waits) sender.heardAt = now;
-      if (freeBytes <= 0) sender.admittedAt = now;
-      this.#setWaiting(connection, sender, freeBytes <= 0);
+      if (freeBytes <= 0 && this.#plain.has(connection)) passing ??= connection;
+      const waits = freeBytes <= 0 && connection !== passing;
+      if (waits) sender.admittedAt = now;
+      this.#setWaiting(connection, sender, waits);
       freeBytes -= sender.isSubmitted ? sender.bytes : Math.max(sender.bytes, minSenderBytes);
     }
     this.#isFull = freeBytes <= 0;

@@ -1,0 +1,29 @@
+import { expect, it } from 'vitest';
+import type { Connection } from '../../../src/server/clients/connection.js';
+import { Throttle } from '../../../src/server/clients/throttle.js';
+import { fake } from '../../support/fake.js';
+
+const value = 'v'.repeat(65_536);
+
+it.each([
+  ['RESP', [`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$900000\r\n${value}`]],
+  ['RESP with a chunk for its head', ['*3\r\n$3\r\nset\r\n$1\r\nk\r\n$900000\r\n', value]],
+  ['the line protocol', [`SET k ${value}`]],
+])('plain commands in %s pass slow scripts, one at a time', (_, chunks) => {
+  const replica = { now: () => 0, options: { memoryBytes: 256 * 1024 ** 2 }, env: { timers: { after: () => ({}) } } };
+  const throttle = new Throttle(fake(replica), () => {});
+  function sender(...texts: string[]): Connection {
+    const connection = fake<Connection>({ client: { isBlocked: false } });
+    for (const text of texts) throttle.fed(connection, Buffer.from(text));
+    throttle.admit();
+    return connection;
+  }
+  const script = `*4\r\n$7\r\nEVALSHA\r\n${value}`;
+  for (let n = 0; n < 4; n++) throttle.submitted(sender(script, value.repeat(15)));
+  const later = [sender(script), sender(...chunks), sender(...chunks)];
+  const held = () => later.map((one) => throttle.holds(one));
+  expect(held()).toEqual([true, false, true]);
+  throttle.release(later[1]!);
+  throttle.admit();
+  expect(held()).toEqual([true, false, false]);
+});
