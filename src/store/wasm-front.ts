@@ -130,6 +130,10 @@ export class WasmFront {
     this.exports.setDatabase!(slot, database);
   }
 
+  uncommittedBytes(slot: number): number {
+    return this.exports.uncommittedBytes!(slot);
+  }
+
   predatesDatabases(slot: number): boolean {
     return this.exports.predatesDatabases!(slot) !== 0;
   }

@@ -4,7 +4,7 @@
  * COMMIT of them, so they take effect atomically, and their replies reflect the state at that point of the log.
  */
 import { keyError, tooLong } from '../input/arguments';
-import { Cause, Connection, connIdle, Flag } from '../conn';
+import { Cause, conn, Connection, connIdle, Flag, heldBytes, openTxn } from '../conn';
 import { commandDone, entryCanHold, entryFits, operationsAt } from '../encode';
 import { front } from '../front';
 import { mustWait } from '../txn/gates';
@@ -71,6 +71,13 @@ export function endQueueing(c: Connection, cause: u32, steps: u32, transforms: u
 function queuedBytes(c: Connection): u32 {
   const steps = listBytes(c.queuedHolder) + listBytes(c.queuedTransformsHolder) + listBytes(c.watchedHolder);
   return max(steps, listBytes(c.queuedWordsHolder));
+}
+
+/** The bytes that a connection's open transaction or queue keeps, with its unparsed input. */
+export function uncommittedBytes(slot: u32): u32 {
+  const c = conn(slot);
+  if (c.txn != null) return openTxn(c).bytes + heldBytes(c);
+  return inMulti(c) ? queuedBytes(c) + heldBytes(c) : 0;
 }
 
 // ---- commands

@@ -55,7 +55,8 @@ export class Input {
   }
 
   receive(connection: Connection, bytes: Uint8Array): void {
-    if (!connection.clogged && !connection.backlog && !(connection.client?.isBlocked && hasEnough(connection))) {
+    const waits = connection.clogged || connection.backlog || (connection.client?.isBlocked && hasEnough(connection));
+    if (!waits && !this.throttle.defers(connection, bytes)) {
       this.#feed(connection, bytes);
       return;
     }

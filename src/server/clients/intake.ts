@@ -89,7 +89,7 @@ export class Intake {
   #piece(connection: Connection, bytes: Buffer): void {
     connection.largeRequest ??= this.#begin(connection, connection.largeQueue ? 0 : maxLine);
     const request = connection.largeRequest;
-    const mayAllocate = this.#isAmongOldest(connection, readTogether);
+    const mayAllocate = this.#isAmongOldest(connection, 1);
     for (let at = 0; at < bytes.length && !request.refusal; ) {
       if (request.left > 0) {
         const taken = Math.min(request.left, bytes.length - at);

@@ -3,13 +3,14 @@
  * and the system delivers megabytes of each connection in one loop iteration. So hundreds of clients that send large
  * values at once would fill the heap. Their bytes wait in the sockets instead.
  *
- * A connection is a *sender* from a long chunk until its request or its EXEC is answered. The node reads the oldest
- * senders, as far as their bytes fit a budget. Large input has its own, once the store has reported it (intake.ts).
+ * A connection is a *sender* from a long chunk until its request, its EXEC or its COMMIT is answered. The node reads
+ * the oldest senders, as far as their bytes fit a budget. Large input has its own (intake.ts), and does not wait here,
+ * or the two could wait for each other. But a queue reaches it with megabytes, so it goes on counting here.
  * Scripts that wait for a thread may hold the budget for minutes, so the node also reads one sender beyond it: the
  * oldest whose input begins with a *plain* command, which is neither a script nor MULTI.
  *
- * Invariants: short chunks make no connection wait. A sender keeps its place for long only while the executor has its
- * request, so a slow or blocked client cannot hold up the others.
+ * Invariants: short chunks make no connection wait, and no single sender does. A slow one counts for little after
+ * `maxLagMs`, so it takes many to hold up the others. None is read for longer than `maxPlaceMs` in one turn.
  */
 
 import type { Timer } from '../../env/env.js';
@@ -19,14 +20,18 @@ import type { Connection } from './connection.js';
 
 /** A full record of TLS. */
 const longChunkBytes = 16_384;
+/** What one read of a socket gives at most. */
+const fullChunkBytes = 65_536;
 /** After so many bytes in one loop iteration, each sender gets one chunk. */
 const iterationBytes = 2 * 1024 ** 2;
 /** What a sender counts at least, because more is likely to follow. */
 const minSenderBytes = 256 * 1024;
-/** A sender loses its place when it has been read for so long, or sends nothing although the store would take it. */
-const maxPlaceMs = 5_000;
-const maxIdleMs = 200;
-const queued = Buffer.from('+QUEUED\r\n');
+const maxPlaceMs = 10_000;
+/** How far a sender may fall behind this rate while the node would read it. */
+const maxLagMs = 200;
+const minBytesPerMs = 2_000;
+/** At most so much lag arises in a loop iteration, so that a pause of the node is not blamed on a client. */
+const tickMs = 20;
 /** The name of a command, in either protocol. A wrong guess changes only the order of senders. */
 const commandHead = /^(?:\*\d+\r\n\$\d+\r\n)?([a-z_]+)[ \r]/i;
 const headBytes = 40;
@@ -35,8 +40,9 @@ interface Sender {
   bytes: number;
   waits: boolean;
   isSubmitted: boolean;
+  hasReply: boolean;
   admittedAt: number;
-  heardAt: number;
+  lagMs: number;
 }
 
 export class Throttle {
@@ -49,6 +55,7 @@ export class Throttle {
   #iterationBytes = 0;
   /** The senders had used up the budget at the last `admit`. */
   #isFull = false;
+  #lookedAt = 0;
   #timer: Timer | undefined;
 
   /** `changed`: `holds` has another answer for this connection. */
@@ -61,6 +68,18 @@ export class Throttle {
     return this.#senders.get(connection)?.waits ?? false;
   }
 
+  /**
+   * Whether a connection has to wait before the store gets its first chunk. That would take heap meanwhile, and a BEGIN
+   * in it would pin old versions. A shorter chunk may be a whole request, and passes.
+   */
+  defers(connection: Connection, chunk: Uint8Array): boolean {
+    if (chunk.length < fullChunkBytes || connection.largeRequest || this.#senders.has(connection)) return false;
+    if (!this.#isFull && this.#iterationBytes < iterationBytes) return false;
+    this.fed(connection, chunk);
+    this.#replica.wake();
+    return true;
+  }
+
   /** The store has got a chunk. */
   fed(connection: Connection, chunk: Uint8Array): void {
     if (this.#isFull && !this.#senders.has(connection)) this.#noteCommand(connection, chunk);
@@ -71,13 +90,14 @@ export class Throttle {
       bytes: 0,
       waits: false,
       isSubmitted: false,
+      hasReply: false,
       admittedAt: now,
-      heardAt: now,
+      lagMs: 0,
     };
     const hasNoPlace = this.#isFull && sender.bytes === 0;
     this.#senders.set(connection, sender);
     sender.bytes += bytes;
-    sender.heardAt = now;
+    sender.lagMs = Math.max(sender.lagMs - bytes / minBytesPerMs, 0);
     this.#iterationBytes += bytes;
     if (hasNoPlace || this.#iterationBytes >= iterationBytes) this.#setWaiting(connection, sender, true);
   }
@@ -93,19 +113,29 @@ export class Throttle {
   /** The executor has got the requests of a connection, and keeps their bytes until it answers. */
   submitted(connection: Connection): void {
     const sender = this.#senders.get(connection);
-    if (sender) sender.isSubmitted = true;
+    if (sender) [sender.isSubmitted, sender.hasReply] = [true, false];
   }
 
-  /** The store has replied with these bytes. It still has the commands that it has only queued. */
-  replied(connection: Connection, bytes: Uint8Array, start: number, end: number): void {
-    if (this.#senders.size === 0 || !this.#senders.has(connection)) return;
-    if (queued.compare(bytes, Math.max(start, end - queued.length), end) !== 0) this.release(connection);
+  /** The store has replied. That counts at `admit`, unless it was a QUEUED whose EXEC is submitted by then. */
+  replied(connection: Connection): void {
+    const sender = this.#senders.size > 0 && this.#senders.get(connection);
+    if (sender) sender.hasReply = true;
   }
 
-  /** The connection has a reply, or is no sender for another reason. */
-  release(connection: Connection): void {
+  /** The executor has answered, so only an open transaction still counts. */
+  answered(connection: Connection): void {
     const sender = this.#senders.size > 0 && this.#senders.get(connection);
     if (!sender) return;
+    sender.isSubmitted = false;
+    sender.bytes = this.#uncommittedBytes(connection);
+    if (sender.bytes < longChunkBytes) this.#release(connection, sender);
+  }
+
+  #uncommittedBytes({ slot, largeQueue }: Connection): number {
+    return (this.#replica.store.uncommittedBytes?.(slot) ?? 0) + (largeQueue?.bytes ?? 0);
+  }
+
+  #release(connection: Connection, sender: Sender): void {
     this.#senders.delete(connection);
     if (sender.waits) this.#changed(connection);
   }
@@ -117,23 +147,30 @@ export class Throttle {
     if (this.#senders.size === 0) return;
     const { env, options, wake } = this.#replica;
     const now = this.#replica.now();
-    let freeBytes = inputBytes(options);
+    const elapsedMs = Math.min(now - this.#lookedAt, tickMs);
+    this.#lookedAt = now;
+    const budgetBytes = inputBytes(options);
+    let freeBytes = budgetBytes;
     let passing: Connection | undefined;
     for (const [connection, sender] of this.#senders) {
-      if (connection.ended || isInIntake(connection) || isOverdue(connection, sender, now)) {
-        this.release(connection);
+      const { ended, held, awaitsMemory, largeRequest, largeQueue } = connection;
+      const isAwaited = !sender.waits && !sender.isSubmitted && !held && !awaitsMemory;
+      if (isAwaited) sender.lagMs = Math.min(sender.lagMs + elapsedMs, 2 * maxLagMs);
+      if ((largeRequest || sender.hasReply) && !ended) sender.bytes = this.#uncommittedBytes(connection);
+      sender.hasReply = false;
+      if (ended || sender.bytes < longChunkBytes || isOverdue(connection, sender, now)) {
+        this.#release(connection, sender);
         continue;
       }
-      if (sender.waits) sender.heardAt = now;
-      if (freeBytes <= 0 && this.#plain.has(connection)) passing ??= connection;
-      const waits = freeBytes <= 0 && connection !== passing;
+      if (freeBytes <= 0 && this.#plain.has(connection) && sender.lagMs < maxLagMs) passing ??= connection;
+      const waits = freeBytes <= 0 && connection !== passing && !largeRequest && !largeQueue;
       if (waits) sender.admittedAt = now;
       this.#setWaiting(connection, sender, waits);
-      freeBytes -= sender.isSubmitted ? sender.bytes : Math.max(sender.bytes, minSenderBytes);
+      freeBytes -= chargeOf(sender, budgetBytes / 2);
     }
     this.#isFull = freeBytes <= 0;
     if (!this.#isFull || this.#timer) return;
-    this.#timer = env.timers.after(maxIdleMs, () => {
+    this.#timer = env.timers.after(tickMs, () => {
       this.#timer = undefined;
       wake();
     });
@@ -146,13 +183,11 @@ export class Throttle {
   }
 }
 
-/** A queue reaches the intake with megabytes. While it waits there it keeps its place, so that no more follow. */
-const isInIntake = ({ largeRequest, largeQueue, awaitsMemory }: Connection): boolean =>
-  largeRequest !== undefined || (largeQueue !== undefined && !awaitsMemory);
-
-function isOverdue({ held, awaitsMemory, clogged, client }: Connection, sender: Sender, now: number): boolean {
-  if (clogged) return true;
-  if (sender.isSubmitted) return client!.isBlocked;
-  const isIdle = !held && !awaitsMemory && now - sender.heardAt >= maxIdleMs;
-  return !sender.waits && (isIdle || now - sender.admittedAt >= maxPlaceMs);
+/** Buffers and copies take twice the bytes. Slow senders count too, or enough of them would fill the heap. */
+function chargeOf({ bytes, isSubmitted, lagMs }: Sender, maxBytes: number): number {
+  if (!isSubmitted && lagMs >= maxLagMs) return Math.min(bytes, maxBytes) / 4;
+  return Math.min(Math.max(2 * bytes, isSubmitted ? 0 : minSenderBytes), maxBytes);
 }
+
+const isOverdue = ({ clogged, client }: Connection, sender: Sender, now: number): boolean =>
+  clogged || client?.isBlocked || (!sender.waits && !sender.isSubmitted && now - sender.admittedAt >= maxPlaceMs);

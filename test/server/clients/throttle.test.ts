@@ -11,7 +11,7 @@ it.each([
   ['the line protocol', [`SET k ${value}`]],
 ])('plain commands in %s pass slow scripts, one at a time', (_, chunks) => {
   const replica = { now: () => 0, options: { memoryBytes: 256 * 1024 ** 2 }, env: { timers: { after: () => ({}) } } };
-  const throttle = new Throttle(fake(replica), () => {});
+  const throttle = new Throttle(fake({ ...replica, store: {} }), () => {});
   function sender(...texts: string[]): Connection {
     const connection = fake<Connection>({ client: { isBlocked: false } });
     for (const text of texts) throttle.fed(connection, Buffer.from(text));
@@ -23,7 +23,7 @@ it.each([
   const later = [sender(script), sender(...chunks), sender(...chunks)];
   const held = () => later.map((one) => throttle.holds(one));
   expect(held()).toEqual([true, false, true]);
-  throttle.release(later[1]!);
+  throttle.answered(later[1]!);
   throttle.admit();
   expect(held()).toEqual([true, false, false]);
 });
