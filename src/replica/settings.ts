@@ -14,11 +14,19 @@ export interface ClusterSettings {
   /** `notify-keyspace-events`: some of the letters `xeKE`. */
   readonly events?: string;
   readonly databases?: DatabaseMode;
+  /** The memory limit becomes `to` when the caches have shrunk. Void if an older program has changed it since. */
+  readonly lowering?: { readonly from: number; readonly to: number } | undefined;
 }
 
 /** As of the last applied entry. */
 export function settingsIn(store: Pick<Store, 'system'>): ClusterSettings {
   return parseSettings(store.system(SETTINGS_KEY));
+}
+
+/** The lower memory limit that waits for evictions, if any. */
+export function nextLimitIn(store: Pick<Store, 'system' | 'stats'>): number | undefined {
+  const { lowering } = settingsIn(store);
+  return lowering && lowering.from === store.stats().limitBytes ? lowering.to : undefined;
 }
 
 export function parseSettings(value: Uint8Array | undefined): ClusterSettings {

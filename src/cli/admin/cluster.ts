@@ -112,6 +112,8 @@ async function describeResult(request: ClusterRequest, fields: Fields, asked: re
     case 'databases':
       return describeEnabling(fields.texts('refused'));
     case 'limit':
+      if (fields.has('evicting'))
+        return `the memory limit becomes ${inUnits(request.bytes)} once the caches have shrunk`;
       return request.bytes === 0
         ? 'there is no memory limit any more'
         : `the memory limit is ${inUnits(request.bytes)}`;

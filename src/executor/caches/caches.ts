@@ -3,16 +3,17 @@
  * does not need: the leader evicts its keys in rounds, so an eviction is an ordinary committed deletion.
  *
  *     caches.ts    on every node: the declarations, and the evictions that the node has applied
- *     hits.ts      on every node: reports reads to the leader, which keeps them in usage.ts
+ *     hits.ts      on every node: reports reads to the others, and keeps them in usage.ts
  *     evictor.ts   on the leader: when to evict, how much, and which writes wait for it
+ *     lowering.ts  on the leader: evicts for a lower memory limit before that takes effect
  *     headroom.ts  on every node: whether a full memory is a cause for a warning
  *     victims.ts   which keys go; evictable.ts: whether evicting can free enough
  *
- * Invariant: only the declarations are replicated. Losing anything else here costs hit rate, and never data.
+ * Invariant: only the settings are replicated. Losing anything else here costs hit rate, and never data.
  */
 
 import { endOf } from '../../commands/listing/scan.js';
-import { settingsIn } from '../../replica/settings.js';
+import { nextLimitIn, settingsIn } from '../../replica/settings.js';
 import { EffectCode, EffectFlag, EffectReader, isConfig, isRound, readRound } from '../../store/rounds.js';
 import type { KeyRange, KeyTest, Store } from '../../store/store.js';
 
@@ -30,6 +31,8 @@ export class Caches {
   ranges: readonly KeyRange[] = [];
   /** Of all caches, also of removed ones. */
   evictions = 0;
+  /** A lower memory limit that waits for evictions. */
+  nextLimit: number | undefined;
   readonly #store: Store;
   readonly #declaredAt: number;
 
@@ -47,6 +50,7 @@ export class Caches {
 
   /** The settings may have changed. */
   refresh(): void {
+    this.nextLimit = nextLimitIn(this.#store);
     const prefixes = settingsIn(this.#store).caches ?? [];
     this.list = prefixes.map((prefix) => this.list.find((old) => old.prefix === prefix) ?? { prefix, evictions: 0 });
     const outermost = prefixes.filter((prefix) => prefixes.find((other) => prefix.startsWith(other)) === prefix);

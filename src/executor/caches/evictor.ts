@@ -25,7 +25,9 @@
  * - Each plain entry is expected before it is admitted, and is admitted once.
  * - No more is set aside than the claim needs.
  *
- * Caveat: no write waits for the evictions that follow a much lower limit, because renewals of locks would wait too.
+ * While a lower limit is announced (lowering.ts), target and mark are already those of that limit.
+ *
+ * Caveat: no write waits while the data is far above the limit, because renewals of locks would wait too.
  */
 
 import { assert } from '../../assert/assert.js';
@@ -36,6 +38,7 @@ import { growthOf } from '../../store/entry-operations.js';
 import { logicalSize } from '../../store/store.js';
 import type { Executor } from '../executor.js';
 import { EvictableScan, hasPages, trashBytesIn, trashBytesOf } from './evictable.js';
+import { Lowering } from './lowering.js';
 import { victims } from './victims.js';
 
 const MIB = 1024 ** 2;
@@ -90,6 +93,7 @@ export class Evictor {
   #claim: Claim | undefined;
   #round: RoundState | undefined;
   #scan: EvictableScan | undefined;
+  #lowering: Lowering | undefined;
   #pausedUntil = Number.NEGATIVE_INFINITY;
 
   constructor(executor: Executor) {
@@ -114,12 +118,33 @@ export class Evictor {
 
   /** False: there is no memory limit. */
   #measure(): boolean {
-    const { store } = this.#executor.replica;
-    if (this.#measuredAt !== store.applied) {
-      const { applied, logicalBytes, limitBytes } = store.stats();
-      [this.#measuredAt, this.#usedBytes, this.#levels] = [applied, logicalBytes, levelsOf(limitBytes)];
+    const { replica, caches } = this.#executor;
+    if (this.#measuredAt !== replica.store.applied || this.#lowering?.to !== caches.nextLimit) {
+      const { applied, logicalBytes, limitBytes } = replica.store.stats();
+      const { nextLimit } = caches;
+      if (this.#lowering?.to !== nextLimit) {
+        this.#lowering = nextLimit ? new Lowering(nextLimit, logicalBytes) : undefined;
+        this.#round = undefined;
+      }
+      const { mark, target } = levelsOf(nextLimit ?? limitBytes);
+      this.#levels = { ...levelsOf(Math.min(this.#lowering?.allowedBytes ?? limitBytes, limitBytes)), mark, target };
+      [this.#measuredAt, this.#usedBytes] = [applied, logicalBytes];
     }
     return this.#levels.limit > 0;
+  }
+
+  /** Sets an announced limit once the data is within it, or cannot get there. Called after each loop iteration. */
+  settleLimit(): void {
+    const { replica, caches, reservations } = this.#executor;
+    if (!replica.raft?.takesProposals || replica.snapshots.loading)
+      [this.#lowering, this.#measuredAt] = [undefined, -1];
+    else if (caches.nextLimit && this.#measure() && this.#lowering) {
+      const { to, allowedBytes } = this.#lowering;
+      const isStuck = !this.isActive || (this.#round?.isExhausted && !reservations.keys);
+      if (!isStuck && this.#usedBytes > (allowedBytes === to ? to : this.#levels.mark)) return;
+      this.#levels = levelsOf(to);
+      this.#lowering.finish(replica);
+    }
   }
 
   /** Whether a round has to come before further plain entries. */
@@ -161,6 +186,7 @@ export class Evictor {
     if (chosen.keys.length === 0 && this.#usedBytes > this.#levels.mark && round.trashBytes === 0)
       this.#pausedUntil = replica.now() + pauseMs;
     if (this.#claim) this.#claim.setAside = Math.min(this.#claim.setAside + round.evictedBytes / 2, this.#claim.bytes);
+    this.#lowering?.evicted(round.evictedBytes);
     return chosen;
   }
 

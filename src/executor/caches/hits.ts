@@ -1,6 +1,7 @@
 /**
- * Reads happen on every node, and only the leader evicts. So each node sends it the hashes of the cache keys that it
- * has served, in batches. A key counts once in a batch, and a batch that is lost is not sent again.
+ * Reads happen on every node, and any node may be the next leader, which evicts. So each node sends all others the
+ * hashes of the cache keys that it has served, in batches. A key counts once in a batch, and a batch that is lost is
+ * not sent again.
  */
 
 import type { Source } from '../../commands/keyspace.js';
@@ -12,7 +13,6 @@ const reportMs = 10;
 const maxBatchHashes = 4_096;
 
 export class Hits {
-  /** Filled while this node leads. */
   readonly usage = new Usage();
   readonly #replica: Replica;
   readonly #caches: Caches;
@@ -54,10 +54,8 @@ export class Hits {
     this.#reportedAt = replica.now();
     replica.store.takeHits?.(this.#noteBytes);
     if (this.#batch.size === 0) return;
-    const { leader } = replica.consensus;
-    if (leader === replica.id) this.#count(this.#batch);
-    else
-      void replica.peers.askOne(leader, ['hits', Buffer.from(Int32Array.from(this.#batch).buffer).toString('latin1')]);
+    this.#count(this.#batch);
+    void replica.peers.ask(['hits', Buffer.from(Int32Array.from(this.#batch).buffer).toString('latin1')]);
     this.#batch.clear();
   }
 
@@ -70,6 +68,7 @@ export class Hits {
   }
 
   #count(hashes: Iterable<number>): void {
+    if (this.#replica.store.loading) return;
     const { revision, limitBytes } = this.#replica.store.stats();
     this.usage.add(hashes, revision, limitBytes);
   }

@@ -1,5 +1,5 @@
 /**
- * What the leader knows of the reads of cache keys: for each hash, when the key was read last, and how often. Time is
+ * What a node knows of the reads of cache keys: for each hash, when the key was read last, and how often. Time is
  * counted in revisions, so a write is a use without an entry here.
  *
  * A key's *idleness* is the time since its last use, divided by a weight that grows with its reads. So keys that a scan
@@ -12,7 +12,7 @@
 const bucketWords = 8;
 const maxReads = 7;
 const weightPerRead = 3;
-/** A slot for so many bytes of the memory limit, and at most 16 MiB of slots. */
+/** A slot for about so many bytes of the memory limit, and at most 16 MiB of slots. */
 const dataBytesPerSlot = 256;
 const maxBuckets = 2 ** 19;
 
@@ -36,11 +36,20 @@ export function hashOfText(key: string): number {
 export class Usage {
   #slots = new Int32Array(0);
 
-  /** Notes one read of each hash at revision `now`. Another memory limit starts the table anew. */
+  /** Never shrinks: the evictions for a lower limit need all that is known. */
+  #grow(limitBytes: number): void {
+    const old = this.#slots;
+    const buckets = 2 ** Math.round(Math.log2(1 + limitBytes / dataBytesPerSlot / 4));
+    const words = bucketWords * Math.min(buckets, maxBuckets);
+    if (words <= old.length) return;
+    this.#slots = new Int32Array(words);
+    // A hash finds its slot in one of the copies. The others age out.
+    for (let at = 0; old.length > 0 && at < words; at += old.length) this.#slots.set(old, at);
+  }
+
+  /** Notes one read of each hash at revision `now`. */
   add(hashes: Iterable<number>, now: number, limitBytes: number): void {
-    const words = bucketWords * Math.min(Math.ceil(limitBytes / dataBytesPerSlot / 4), maxBuckets);
-    if (this.#slots.length !== words) this.#slots = new Int32Array(words);
-    if (words === 0) return;
+    this.#grow(limitBytes);
     for (const hash of hashes) {
       const known = this.#find(hash);
       const at = known < 0 ? this.#idlestBeside(hash, now) : known;

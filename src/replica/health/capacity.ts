@@ -29,6 +29,7 @@ import type { SpaceNotice } from '../../transport/types.js';
 import type { Goal } from '../membership/changes.js';
 import { dueExcess, excessGoal, limitGoal } from '../membership/changes.js';
 import type { Replica } from '../replica.js';
+import { nextLimitIn } from '../settings.js';
 import { inMiB, MIB } from './memory.js';
 
 /** From this share of the capacity on, the leader lowers the limit. */
@@ -111,7 +112,7 @@ export class Capacity {
       { event: 'memory.limit-lowered', peer: id, limitBytes: bytes },
     );
     const limit = Math.max(MIB, Math.floor(bytes / MIB) * MIB);
-    this.#change(limitGoal(store, limit));
+    this.#change(limitGoal(store, Math.min(limit, nextLimitIn(store) ?? limit)));
   }
 
   #change(goal: Goal): void {

@@ -23,6 +23,7 @@ import { CACHE_VERSION, USERS_VERSION } from '../../store/config.js';
 import { handOver } from '../health/handover.js';
 import { aloneReason } from '../options.js';
 import type { Replica } from '../replica.js';
+import { nextLimitIn } from '../settings.js';
 import { hasParameters, PARAMETERS_VERSION } from '../users/secrets.js';
 import { askStatus } from './ask.js';
 import {
@@ -30,8 +31,8 @@ import {
   cacheGoal,
   eventsGoal,
   type Goal,
+  gradualLimitGoal,
   joinGoal,
-  limitGoal,
   removeGoal,
   scriptGoal,
   userGoal,
@@ -152,11 +153,19 @@ type Change = Exclude<ClusterRequest, { readonly request: 'status' | 'report' | 
 
 function change(replica: Replica, raft: Raft, request: Change, reply: (value: object) => void): void {
   replica.changes.add(goalOf(replica, raft, request), (outcome) => {
-    if (outcome.ok) reply(answerTo(replica, request));
+    if (outcome.ok && request.request === 'limit') awaitLimit(replica, reply);
+    else if (outcome.ok) reply(answerTo(replica, request));
     else if (replica.raft?.role !== 'leader' && outcome.again) reply(elsewhere(replica));
     else reply(failure(outcome.error, null, outcome.again));
   });
   replica.wake();
+}
+
+/** Answers when a new limit is in force; or after two seconds, that evictions for it go on. */
+function awaitLimit(replica: Replica, reply: (value: object) => void, until = replica.now() + 2_000): void {
+  if (!replica.store.loading && nextLimitIn(replica.store) === undefined) reply({ done: true });
+  else if (replica.now() >= until) reply({ done: true, evicting: true });
+  else replica.env.timers.after(20, () => replica.guardWith(() => awaitLimit(replica, reply, until), undefined));
 }
 
 /**
@@ -177,7 +186,7 @@ function answerTo(replica: Replica, request: Change): object {
 }
 
 function goalOf({ id: own, env, store, users, application }: Replica, raft: Raft, request: Change): Goal {
-  if (request.request === 'limit') return limitGoal(store, request.bytes);
+  if (request.request === 'limit') return gradualLimitGoal(store, request.bytes);
   if (request.request === 'events') return eventsGoal(store, eventClassesIn(request.classes ?? ''));
   // The answer waits until the newest settings are applied.
   if (request.request === 'caches') return () => ({ kind: 'reached' });

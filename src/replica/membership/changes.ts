@@ -23,7 +23,7 @@ import { ceilingOf, excessIn, excessOver, Quarters, RESERVE_VERSION } from '../.
 import type { Store } from '../../store/store.js';
 import { flagsToListenAt, type PeerAddress } from '../options.js';
 import type { Replica } from '../replica.js';
-import { formatSettings, settingsIn } from '../settings.js';
+import { formatSettings, nextLimitIn, settingsIn } from '../settings.js';
 import { findUser, formatUsers, newUser, type UserList, withUser } from '../users/record.js';
 import { applyRules } from '../users/rules.js';
 import {
@@ -285,11 +285,23 @@ export function removeGoal(raft: Raft, own: NodeId, id: number): Goal {
 export function limitGoal(store: Store, limitBytes: number): Goal {
   return (members) => {
     const stats = store.stats();
-    if (stats.limitBytes === limitBytes) return reached;
+    const { lowering, ...others } = settingsIn(store);
+    if (stats.limitBytes === limitBytes && !lowering) return reached;
     const excess = excessOver(limitBytes, stats.logicalBytes);
     const excessBytes = versionIn(store) >= RESERVE_VERSION && excess !== excessIn(store) ? excess : undefined;
-    const settings = { limitBytes, excessBytes };
+    const settings = { limitBytes, excessBytes, settings: lowering && formatSettings(others) };
     return { kind: 'step', next: members, log: `the memory limit becomes ${limitBytes}`, settings };
+  };
+}
+
+/** As `limitGoal`, but with caches a lower limit is only announced (src/executor/caches/lowering.ts). */
+export function gradualLimitGoal(store: Store, to: number): Goal {
+  return (members) => {
+    const [before, from] = [settingsIn(store), store.stats().limitBytes];
+    if (!before.caches?.length || to === 0 || to >= from) return limitGoal(store, to)(members);
+    if (nextLimitIn(store) === to) return reached;
+    const settings = { settings: formatSettings({ ...before, lowering: { from, to } }) };
+    return { kind: 'step', next: members, log: `the caches shrink for a memory limit of ${to}`, settings };
   };
 }
 

@@ -234,6 +234,42 @@ describe('a full cache', () => {
     }));
 });
 
+describe('a lower limit', () => {
+  const limits = (stores: readonly WasmStore[]) => stores.map((store) => store.stats().limitBytes / MIB);
+
+  it('neither refuses nor holds up writes while the cache shrinks', () =>
+    withCache(64, async ({ cluster, client, stores }) => {
+      await send(client, 60_000, sets('c/'), 1_000);
+      const lowered = request(cluster, { request: 'limit', bytes: 4 * MIB });
+      let written = 0;
+      for (; stores[0]!.stats().logicalBytes > 4 * MIB; written++)
+        expect(await client.ask(written % 2 ? `HSET s/${written} f 1` : `SET s/${written} 1`)).not.toMatch(/^ERR/);
+      expect(written).toBeGreaterThan(4);
+      expect(await lowered).toBe('{"done":true}');
+    }));
+
+  it('is reached by the next leader, beside a flood of writes', () =>
+    withCache(32, async ({ cluster, client, stores }) => {
+      await send(client, 30_000, sets('c/'), 1_000);
+      const leader = await cluster.leader();
+      void request(cluster, { request: 'limit', bytes: 4 * MIB });
+      while (stores[0]!.stats().logicalBytes > 28 * MIB) await cluster.sleep(1);
+      cluster.partition(leader);
+      expect(limits(stores)).toEqual([32, 32, 32]);
+      expect(await send(client, 30_000, sets('c/new'), 5_000)).toEqual([]);
+      expect(limits(stores)).toContain(4);
+      cluster.heal();
+      await cluster.sleep(10_000);
+    }));
+
+  it('takes effect although other data exceeds it', () =>
+    withCache(4, async ({ cluster, client, count }) => {
+      await send(client, 3_000, (n) => sets(n % 2 ? 'c/' : 'd/')(n));
+      expect(await request(cluster, { request: 'limit', bytes: MIB })).toBe('{"done":true}');
+      expect([await count('c/'), await client.ask('SET a 1')]).toEqual([0, expect.stringMatching(/^ERR OOM/)]);
+    }));
+});
+
 describe('the victims', () => {
   it('are the oldest writes of all caches', () =>
     withCache(4, async ({ cluster, client, count }) => {
@@ -258,6 +294,23 @@ describe('the victims', () => {
         await send(client, 1_500, sets(`c/scan${lap}/`));
       }
       expect(await count('c/hot')).toBe(50);
+    }));
+
+  it.each([
+    ['a lower limit', { request: 'limit', bytes: 3 * MIB }],
+    ['a higher limit', { request: 'limit', bytes: 6 * MIB }],
+    ['another leader', { request: 'transfer' }],
+  ])('are not the keys that were read before %s', (_, change) =>
+    withCache(5, async ({ cluster, client, count }) => {
+      const reader = cluster.client(await cluster.leader(), 'resp');
+      await send(client, 200, sets('c/hot'));
+      await send(client, 2_500, sets('c/cold'));
+      for (let lap = 0; lap < 3; lap++, await cluster.sleep(200))
+        await send(reader, 200, (n) => `GET c/hot${numbered(n)}`);
+      await request(cluster, change);
+      await client.ask('GET c/hot0000000');
+      await send(client, 5_000, sets('c/new'));
+      expect(await count('c/hot')).toBe(200);
     }));
 
   it('cost the same among a million other keys as among none', async () => {

@@ -1,0 +1,40 @@
+/**
+ * A lower memory limit would refuse writes until the caches have shrunk. So it is first announced in the settings. The
+ * leader evicts for it, while the old limit still judges the writes, and then sets it. A new leader goes on with that.
+ *
+ * Invariant: the evictor holds writes to the new limit before its entry is appended.
+ */
+
+import { MIB } from '../../replica/health/memory.js';
+import { type Goal, limitGoal } from '../../replica/membership/changes.js';
+import type { Replica } from '../../replica/replica.js';
+import { nextLimitIn } from '../../replica/settings.js';
+
+export class Lowering {
+  readonly to: number;
+  /** Writes wait above this. It falls more slowly than rounds evict, so it holds back only a flood. */
+  allowedBytes: number;
+  #isFinishing = false;
+
+  constructor(to: number, usedBytes: number) {
+    this.to = to;
+    this.allowedBytes = Math.max(to, usedBytes + 16 * MIB);
+  }
+
+  /** A round has evicted so much. A large collection frees its bytes only later. */
+  evicted(bytes: number): void {
+    this.allowedBytes = Math.max(this.to, this.allowedBytes - Math.min(bytes, MIB) / 2);
+  }
+
+  /** Sets the limit, unless another one has been asked for by then. */
+  finish({ store, changes, wake }: Replica): void {
+    if (this.#isFinishing) return;
+    [this.#isFinishing, this.allowedBytes] = [true, this.to];
+    const goal: Goal = (members) =>
+      nextLimitIn(store) === this.to ? limitGoal(store, this.to)(members) : { kind: 'reached' };
+    changes.add(goal, () => {
+      this.#isFinishing = false;
+    });
+    wake();
+  }
+}
