@@ -30,3 +30,17 @@ export function recordAt(position: f64): RecordHeader {
   const name = nameAt(node, min(<u32>rest, <u32>node.count - 1));
   return name == 0 ? none<RecordHeader>() : namedRecord(name);
 }
+
+/** The share of all positions that the entry at this one has. */
+export function widthAt(position: f64): f64 {
+  let node = order.root;
+  let rest = position * <f64>node.count;
+  let entries = <f64>node.count;
+  while (node.level != 0) {
+    const at = min(<u32>rest, <u32>node.count - 1);
+    node = childAt(node, at);
+    rest = (rest - <f64>at) * <f64>node.count;
+    entries *= <f64>node.count;
+  }
+  return 1 / entries;
+}

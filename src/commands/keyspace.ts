@@ -48,6 +48,8 @@ export interface Source {
   /** Sorted, from `from` on and before `to` (empty: no end). Fewer than `limit` only if there are no more. */
   keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip, glob?: Glob): readonly string[];
   count(timeMs: number): number;
+  /** A lookup has counted as a hit or a miss. */
+  noteLookup?(key: string, isFound: boolean): void;
   /** A thread's snapshot cannot be sampled. */
   readonly sampleKeys?: Store['sampleKeys'];
 }
@@ -242,6 +244,7 @@ export class Keyspace {
       this.#counted++;
       if (item) this.hits++;
       else this.misses++;
+      this.#source.noteLookup?.(this.storedKey(key), item !== undefined);
     }
     return item;
   }

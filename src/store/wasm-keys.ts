@@ -8,7 +8,15 @@ import { type Latin1Buffer, latin1View } from '../format/latin1.js';
 import type { Kernel } from '../kernel/kernel.js';
 import { MAX_STORED_KEY_BYTES } from '../protocol/databases.js';
 import type { ValueType } from './collections.js';
-import { type Found, type KeyRange, type OnSkip, type SampledKey, SKIPPED_KEYS } from './store.js';
+import {
+  type Found,
+  type KeyRange,
+  type OnLookup,
+  type OnSkip,
+  type RangeSize,
+  type SampledKey,
+  SKIPPED_KEYS,
+} from './store.js';
 
 /** A loop copies such a key in less time than a call into the runtime takes. */
 const SHORT_KEY_BYTES = 32;
@@ -100,12 +108,19 @@ export class WasmKeys {
     return sample;
   }
 
+  /** See `Store.measureKeys`. */
+  measureKeys([from, to]: KeyRange, samples: number): RangeSize {
+    const { keyPosition, measureKeys } = this.kernel.exports;
+    measureKeys!(keyPosition!(this.putKey(from)), to === '' ? 1 : keyPosition!(this.putKey(to)), samples);
+    return { keys: Math.round(this.f64[this.argsAt / 8]!), bytes: Math.round(this.f64[this.argsAt / 8 + 1]!) };
+  }
+
   /** See `Store.takeHits`. */
-  takeHits(visit: (bytes: Uint8Array, start: number, end: number) => void): void {
+  takeHits(visit: OnLookup): void {
     const { bytes, u32, kernel } = this;
     const end = kernel.constant('HITS_BASE') + kernel.constant('HITS_SIZE');
-    for (let at = kernel.exports.takeHits!(); at < end; at += 4 + pad4(u32[at / 4]!))
-      visit(bytes, at + 4, at + 4 + u32[at / 4]!);
+    for (let at = kernel.exports.takeHits!(); at < end; at += 4 + pad4(u32[at / 4]! >> 1))
+      visit(bytes, at + 4, at + 4 + (u32[at / 4]! >> 1), (u32[at / 4]! & 1) === 1);
   }
 
   /** See `Store.typeOf`. */

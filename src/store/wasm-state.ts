@@ -31,7 +31,9 @@ import type {
   Found,
   GiveUp,
   KeyRange,
+  OnLookup,
   OnSkip,
+  RangeSize,
   SampledKey,
   SealedEntry,
   StoreEvent,
@@ -336,7 +338,12 @@ export class WasmState {
     return new RingReader(this.kernel);
   }
 
-  takeHits(visit: (bytes: Uint8Array, start: number, end: number) => void): void {
+  measureKeys(range: KeyRange, samples: number): RangeSize {
+    this.guard.requireNoLoad('measureKeys');
+    return this.published.measureKeys(range, samples);
+  }
+
+  takeHits(visit: OnLookup): void {
     this.published.takeHits(visit);
   }
 

@@ -66,7 +66,19 @@ export interface Cluster {
   readonly problem?: string;
 }
 
+export interface CacheSample {
+  /** `DATABASE:PREFIX`, or `*` for all keys. */
+  readonly label: string;
+  readonly keys: number;
+  readonly bytes: number;
+  /** Since the node started. */
+  readonly hits: number;
+  readonly misses: number;
+  readonly evictions: number;
+}
+
 export interface NodeSample {
+  readonly caches?: readonly CacheSample[];
   readonly commandsPerSecond: number;
   /** The mean since the last sample; null if there was no write, or no read. */
   readonly commitMs: number | null;

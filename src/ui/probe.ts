@@ -1,7 +1,7 @@
 /** What is known of the node at one address. A probe has one request of each kind under way at most. */
 import type { Address } from '../client/address.js';
 import type { NodeStatus } from '../server/clients/status.js';
-import type { NodeSample } from './api.js';
+import type { CacheSample, NodeSample } from './api.js';
 import { Link } from './link.js';
 import { messageOf, UiError } from './problem.js';
 
@@ -16,6 +16,7 @@ interface Histogram {
 }
 
 interface Metrics {
+  readonly [ofCaches: `distributed_cache_${string}`]: Readonly<Record<string, number>> | undefined;
   readonly distributed_commands_total?: Readonly<Record<string, number>>;
   readonly distributed_commit_seconds: Histogram;
   readonly distributed_read_seconds: Histogram;
@@ -115,8 +116,17 @@ function commandsOf({ distributed_commands_total: counts = {} }: Metrics): numbe
 const meanMs = (before: Histogram, now: Histogram): number | null =>
   now.count > before.count ? (1_000 * (now.sum - before.sum)) / (now.count - before.count) : null;
 
+function cachesOf(metrics: Metrics): CacheSample[] {
+  return Object.entries(metrics.distributed_cache_keys ?? {}).map(([label, keys]) => {
+    const of = (name: string): number => metrics[`distributed_cache_${name}`]![label]!;
+    const [hits, misses, evictions] = [of('hits_total'), of('misses_total'), of('evictions_total')];
+    return { label, keys, bytes: of('bytes'), hits, misses, evictions };
+  });
+}
+
 function sampleOf(before: Metrics, now: Metrics, elapsedMs: number): NodeSample {
   return {
+    caches: cachesOf(now),
     commandsPerSecond: Math.round((1_000 * (commandsOf(now) - commandsOf(before))) / elapsedMs),
     commitMs: meanMs(before.distributed_commit_seconds, now.distributed_commit_seconds),
     readMs: meanMs(before.distributed_read_seconds, now.distributed_read_seconds),

@@ -109,7 +109,9 @@ describe('a new cluster', () => {
     expect((await run('cli', `${policy}SELECT 1\n${policy}`)).stdout).toMatch(/noeviction.*allkeys-lru/s);
     expect(await run('cache remove é/')).toMatchObject(failure(1, 'no cache is declared'));
     await run('cache remove --db 1');
-    expect((await run('cache list --json')).stdout).toBe('{"caches":[{"prefix":"é/","db":2,"evictions":0}]}\n');
+    expect((await run('cache list --json')).stdout).toBe(
+      '{"caches":[{"prefix":"é/","db":2,"evictions":0,"keys":0,"bytes":0,"hits":0,"misses":0}]}\n',
+    );
   });
 
   it('keeps every connection in its database when its node dies', async () => {

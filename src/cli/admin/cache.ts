@@ -5,6 +5,7 @@ import { ConnectionError } from '../../client/connection.js';
 import { explainSelect } from '../../client/error-reply.js';
 import { type ClusterRequest, cacheRequest } from '../../protocol/cluster.js';
 import { clientKey, DATABASE_COUNT, databaseOf, noDatabases } from '../../protocol/databases.js';
+import { formatBytes } from '../../protocol/shortage.js';
 import { isConfirmed } from '../confirm.js';
 import { CliError, printable, table, tell } from '../report.js';
 
@@ -38,10 +39,16 @@ function ask(addresses: readonly Address[], request: ClusterRequest) {
 async function cachesOf(addresses: readonly Address[]) {
   return (await ask(addresses, { request: 'caches' })).list('caches', (cache) => {
     const stored = cache.has('prefix') ? atob(cache.text('prefix', 1_024)) : '';
+    // An older leader knows only the evictions.
+    const figure = (name: string) => (cache.has(name) ? cache.integer(name, 0, Number.MAX_SAFE_INTEGER) : undefined);
     return {
       prefix: Buffer.from(clientKey(stored), 'latin1').toString(),
       db: databaseOf(stored) || undefined,
-      evictions: cache.integer('evictions', 0, Number.MAX_SAFE_INTEGER),
+      evictions: figure('evictions'),
+      keys: figure('keys'),
+      bytes: figure('bytes'),
+      hits: figure('hits'),
+      misses: figure('misses'),
     };
   });
 }
@@ -101,11 +108,15 @@ export async function remove(addresses: readonly Address[], keys: Keys): Promise
 
 export async function list(addresses: readonly Address[], json: boolean): Promise<void> {
   const caches = await cachesOf(addresses);
-  const rows = caches.map(({ prefix, db, evictions }) => [
+  const rows = caches.map(({ prefix, db, keys, bytes, hits = 0, misses = 0, evictions }) => [
     (prefix === '' ? '(all keys)' : JSON.stringify(prefix)) + (db ? ` in database ${db}` : ''),
+    String(keys ?? '-'),
+    bytes === undefined ? '-' : formatBytes(bytes),
+    hits + misses === 0 ? '-' : `${((100 * hits) / (hits + misses)).toFixed(1)} %`,
     String(evictions),
   ]);
+  const headings = ['prefix', 'keys', 'size', 'hit rate', 'evictions'];
   if (json) say(JSON.stringify({ caches }));
   else if (caches.length === 0) say('there is no cache, so no key is evicted');
-  else process.stdout.write(table([['prefix', 'evictions'], ...rows], (heading) => heading === 'prefix'));
+  else process.stdout.write(table([headings, ...rows], (heading) => heading === 'prefix'));
 }

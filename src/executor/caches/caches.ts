@@ -2,7 +2,7 @@
  * A *cache* is a range of keys that an administrator has declared by its prefix. It uses the memory that other data
  * does not need: the leader evicts its keys in rounds, so an eviction is an ordinary committed deletion.
  *
- *     caches.ts    on every node: the declarations, and the evictions that the node has applied
+ *     caches.ts    on every node: the declarations, and the figures of each cache
  *     hits.ts      on every node: reports reads to the others, and keeps them in usage.ts
  *     evictor.ts   on the leader: when to evict, how much, and which writes wait for it
  *     lowering.ts  on the leader: evicts for a lower memory limit before that takes effect
@@ -13,16 +13,13 @@
  */
 
 import { endOf } from '../../commands/listing/scan.js';
+import type { Cache } from '../../replica/application.js';
 import { nextLimitIn, settingsIn } from '../../replica/settings.js';
 import { EffectCode, EffectFlag, EffectReader, isConfig, isRound, readRound } from '../../store/rounds.js';
 import type { KeyRange, KeyTest, Store } from '../../store/store.js';
 
-export interface Cache {
-  /** Bytes as Latin-1 text; empty: all keys. */
-  readonly prefix: string;
-  /** Those that this node has applied since it started. In nested caches, the innermost one counts. */
-  evictions: number;
-}
+/** Keys that one measurement of all caches examines: a few milliseconds. */
+const sampledKeys = 8_192;
 
 export class Caches {
   /** Sorted by prefix, as of the last applied entry. */
@@ -35,6 +32,7 @@ export class Caches {
   nextLimit: number | undefined;
   readonly #store: Store;
   readonly #declaredAt: number;
+  #measuredAt = 0;
 
   /** `declaredAt`: the index of a declaration in the log that the node replays; 0: none. */
   constructor(store: Store, declaredAt: number) {
@@ -52,12 +50,36 @@ export class Caches {
   refresh(): void {
     this.nextLimit = nextLimitIn(this.#store);
     const prefixes = settingsIn(this.#store).caches ?? [];
-    this.list = prefixes.map((prefix) => this.list.find((old) => old.prefix === prefix) ?? { prefix, evictions: 0 });
+    this.list = prefixes.map(
+      (prefix) => this.list.find((old) => old.prefix === prefix) ?? { prefix, evictions: 0, hits: 0, misses: 0 },
+    );
     const outermost = prefixes.filter((prefix) => prefixes.find((other) => prefix.startsWith(other)) === prefix);
     this.ranges = outermost.map((prefix) => [prefix, endOf(prefix)]);
   }
 
-  /** The innermost cache that has the key in `bytes`. */
+  /** The list, with present sizes. */
+  measured(): readonly Cache[] {
+    const store = this.#store;
+    if (store.loading || !store.measureKeys || this.#measuredAt === store.applied) return this.list;
+    this.#measuredAt = store.applied;
+    for (const cache of this.list) cache.keys = cache.bytes = 0;
+    const bounds = [...new Set(this.list.flatMap(({ prefix }) => [prefix, endOf(prefix)]))].sort();
+    for (const [i, from] of bounds.entries()) {
+      const cache = this.of(from);
+      if (!cache) continue;
+      const { keys, bytes } = store.measureKeys([from, bounds[i + 1] ?? ''], sampledKeys / this.list.length);
+      cache.keys! += keys;
+      cache.bytes! += bytes;
+    }
+    return this.list;
+  }
+
+  /** The innermost cache that has this key. */
+  of(key: string): Cache | undefined {
+    return this.list.findLast(({ prefix }) => key.startsWith(prefix));
+  }
+
+  /** The same for the key in `bytes`. */
   find(bytes: Uint8Array, start: number, end: number): Cache | undefined {
     for (let i = this.list.length - 1; i >= 0; i--) {
       const { prefix } = this.list[i]!;

@@ -2,10 +2,14 @@
  * Reads happen on every node, and any node may be the next leader, which evicts. So each node sends all others the
  * hashes of the cache keys that it has served, in batches. A key counts once in a batch, and a batch that is lost is
  * not sent again.
+ *
+ *     hits HASHES [PREFIX HITS MISSES]…
  */
 
 import type { Source } from '../../commands/keyspace.js';
+import type { Cache } from '../../replica/application.js';
 import type { Replica } from '../../replica/replica.js';
+import type { OnLookup } from '../../store/store.js';
 import type { Caches } from './caches.js';
 import { hashOfBytes, hashOfText, Usage } from './usage.js';
 
@@ -18,6 +22,7 @@ export class Hits {
   readonly #caches: Caches;
   readonly #notingSource: Required<Source>;
   readonly #batch = new Set<number>();
+  readonly #lookups = new Map<string, { hits: number; misses: number }>();
   #reportedAt = Number.NEGATIVE_INFINITY;
 
   constructor(replica: Replica, caches: Caches) {
@@ -27,17 +32,18 @@ export class Hits {
     this.#notingSource = {
       read: (key, timeMs) => {
         const found = store.read(key, timeMs);
-        if (found && caches.list.some(({ prefix }) => key.startsWith(prefix))) this.#note(hashOfText(key));
+        if (found && caches.of(key)) this.#note(hashOfText(key));
         return found;
       },
+      noteLookup: (key, isFound) => this.#noteLookup(caches.of(key), isFound),
       revisionOf: (key, timeMs) => store.revisionOf(key, timeMs),
       page: (key) => store.page(key),
       keys: (from, to, limit, timeMs, onSkip) => store.keys(from, to, limit, timeMs, onSkip),
       count: (timeMs) => store.count(timeMs),
       sampleKeys: (...given) => store.sampleKeys(...given),
     };
-    peers.on('hits', ([, text = '']) => {
-      this.#count(new Int32Array(new Uint8Array(Buffer.from(text, 'latin1')).buffer, 0, text.length >> 2));
+    peers.on('hits', (report) => {
+      this.#count(report);
       return 0;
     });
   }
@@ -53,23 +59,41 @@ export class Hits {
     if (this.#caches.list.length === 0 || replica.now() - this.#reportedAt < reportMs) return;
     this.#reportedAt = replica.now();
     replica.store.takeHits?.(this.#noteBytes);
-    if (this.#batch.size === 0) return;
-    this.#count(this.#batch);
-    void replica.peers.ask(['hits', Buffer.from(Int32Array.from(this.#batch).buffer).toString('latin1')]);
+    if (this.#batch.size === 0 && this.#lookups.size === 0) return;
+    const report = ['hits', Buffer.from(Int32Array.from(this.#batch).buffer).toString('latin1')];
+    for (const [prefix, { hits, misses }] of this.#lookups) report.push(prefix, String(hits), String(misses));
+    this.#count(report);
+    void replica.peers.ask(report);
     this.#batch.clear();
+    this.#lookups.clear();
   }
 
-  readonly #noteBytes = (bytes: Uint8Array, start: number, end: number): void => {
-    if (this.#caches.find(bytes, start, end)) this.#note(hashOfBytes(bytes, start, end));
+  readonly #noteBytes: OnLookup = (bytes, start, end, isFound) => {
+    const cache = this.#caches.find(bytes, start, end);
+    this.#noteLookup(cache, isFound);
+    if (cache && isFound) this.#note(hashOfBytes(bytes, start, end));
   };
+
+  #noteLookup(cache: Cache | undefined, isFound: boolean): void {
+    if (!cache) return;
+    if (!this.#lookups.has(cache.prefix)) this.#lookups.set(cache.prefix, { hits: 0, misses: 0 });
+    this.#lookups.get(cache.prefix)![isFound ? 'hits' : 'misses']++;
+  }
 
   #note(hash: number): void {
     if (this.#batch.size < maxBatchHashes) this.#batch.add(hash);
   }
 
-  #count(hashes: Iterable<number>): void {
+  #count([, text = '', ...lookups]: readonly string[]): void {
+    for (let at = 0; at + 2 < lookups.length; at += 3) {
+      const cache = this.#caches.of(lookups[at]!);
+      if (!cache) continue;
+      cache.hits += Number(lookups[at + 1]);
+      cache.misses += Number(lookups[at + 2]);
+    }
     if (this.#replica.store.loading) return;
     const { revision, limitBytes } = this.#replica.store.stats();
+    const hashes = new Int32Array(new Uint8Array(Buffer.from(text, 'latin1')).buffer, 0, text.length >> 2);
     this.usage.add(hashes, revision, limitBytes);
   }
 }

@@ -175,8 +175,8 @@ function awaitLimit(replica: Replica, reply: (value: object) => void, until = re
 function answerTo(replica: Replica, request: Change): object {
   if (request.request === 'join') return joinAnswer(replica);
   if (request.request === 'caches') {
-    const { list } = replica.application.caches;
-    return { caches: list.map(({ prefix, evictions }) => ({ prefix: btoa(prefix) || undefined, evictions })) };
+    const list = replica.application.caches.measured();
+    return { caches: list.map((cache) => ({ ...cache, prefix: btoa(cache.prefix) || undefined })) };
   }
   if (request.request === 'user' || request.request === 'script')
     return { done: true, index: replica.raft?.membership.index ?? 0 };

@@ -4,13 +4,15 @@
  *
  * To add a metric, add a row. If the node does not know the figure anyway, count it in meters.ts.
  *
- * Invariant: the values of a label come from a table of the program or are ids of members. No client chooses one, so
- * none is a key or the name of a user, and their number is bounded.
+ * Invariant: the values of a label come from a table of the program, or are ids of members or declared caches. So none
+ * is a key or the name of a user, and their number is bounded.
  */
 
+import { clientKey, databaseOf } from '../../protocol/databases.js';
 import { memberIds } from '../../raft/membership.js';
 import type { StoreStats } from '../../store/store.js';
 import type { Tally } from '../../store/tally.js';
+import type { Cache } from '../application.js';
 import type { Replica } from '../replica.js';
 import type { Distribution } from './meters.js';
 
@@ -53,6 +55,15 @@ const histogram = (name: string, help: string, read: Read<Distribution>): Metric
   help,
   read,
 });
+
+const cacheLabel = (prefix: string): string =>
+  prefix === '' ? '*' : `${databaseOf(prefix)}:${Buffer.from(clientKey(prefix), 'latin1')}`;
+
+const perCache = (name: string, field: Exclude<keyof Cache, 'prefix'>, help: string): MetricRow =>
+  labelled(`cache_${name}`, 'cache', help, ({ application }) => {
+    const caches = application.caches.measured().filter((cache) => field in cache);
+    return Object.fromEntries(caches.map((cache) => [cacheLabel(cache.prefix), cache[field]!]));
+  });
 
 const seconds = (ms: number | undefined): number | undefined => (ms === undefined ? undefined : ms / 1_000);
 const finite = (value: number): number | undefined => (Number.isFinite(value) ? value : undefined);
@@ -177,6 +188,11 @@ export const metricTable: readonly MetricRow[] = [
     'Keys that were evicted from caches. Every node counts all.',
     ({ application }) => application.caches.evictions,
   ),
+  perCache('keys', 'keys', 'Keys of a cache, estimated. The label is `DATABASE:PREFIX`, or `*` for all keys.'),
+  perCache('bytes', 'bytes', 'The size of a cache as the limit counts it, estimated.'),
+  perCache('hits_total', 'hits', 'Reads of a cache that found their key. Every node counts all.'),
+  perCache('misses_total', 'misses', 'Reads of a cache that found no key. Every node counts all.'),
+  perCache('evictions_total', 'evictions', 'Keys that were evicted from a cache. Every node counts all.'),
   metric(
     'memory_capacity_bytes',
     'The logical size of data like the present that this node can hold, if that is known.',

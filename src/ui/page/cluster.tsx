@@ -1,6 +1,7 @@
 /** The Cluster view: the members, the demo load, elections and metrics. */
 import { useState } from 'preact/hooks';
 import type { Cluster, Demo, Election, Member, NodeAction } from '../api.js';
+import { Caches, cachedBytes } from './caches.js';
 import { type Live, request, useAction } from './connection.js';
 import { clock, count, counted, rounded, size } from './format.js';
 import { conditionOf, healthOf, isUp, leaderOf, roleOf } from './health.js';
@@ -36,6 +37,7 @@ export function ClusterView({ live }: { readonly live: Live }) {
             <Elections elections={live.elections} />
           </div>
           <Plots live={live} />
+          <Caches live={live} />
         </div>
       )}
     </>
@@ -194,7 +196,15 @@ function Plots({ live }: { readonly live: Live }) {
         format={(ms) => `${rounded(ms)} ms`}
         aside={toggle}
       />
-      <Plot title="Memory" live={live} metric="memoryBytes" format={size} limit={memoryLimit} aside={limitLabel} />
+      <Plot
+        title="Memory"
+        live={live}
+        metric="memoryBytes"
+        format={size}
+        limit={memoryLimit}
+        part={{ name: 'Caches', of: cachedBytes }}
+        aside={limitLabel}
+      />
       <Plot title="Disk" live={live} metric="diskBytes" format={size} />
     </div>
   );

@@ -12,6 +12,7 @@ interface Props {
   readonly tab: string | undefined;
   readonly listeners: ChangeListeners;
   readonly isShown: boolean;
+  readonly isCached: (prefix: Bytes) => boolean;
 }
 
 const maxRecent = 200;
@@ -103,6 +104,7 @@ export function KeysView(props: Props) {
   const memory = (onClose?: () => void) => (
     <Memory
       {...{ prefix, sums, onClose }}
+      isCached={props.isCached}
       onChoose={(to) => choose(toInput(to))}
       onOpen={(key, button) => open({ key }, button)}
     />

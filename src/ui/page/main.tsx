@@ -12,6 +12,7 @@ import './style.css';
 import './views.css';
 import { DATABASE_COUNT } from '../../protocol/databases.js';
 import { ActivityView, ReservationNotice } from './activity.js';
+import { isCached } from './caches.js';
 import { ClusterView } from './cluster.js';
 import { database, useLive } from './connection.js';
 import { ConsoleView } from './console.js';
@@ -75,7 +76,12 @@ function App() {
         {view === 'Activity' ? <ActivityView /> : <ReservationNotice live={live} />}
         {view === 'Cluster' && <ClusterView live={live} />}
         <div class="view" hidden={view !== 'Keys'}>
-          <KeysView tab={live.tab} listeners={listeners} isShown={view === 'Keys'} />
+          <KeysView
+            tab={live.tab}
+            listeners={listeners}
+            isShown={view === 'Keys'}
+            isCached={(prefix) => isCached(live, prefix)}
+          />
         </div>
         <div class="view" hidden={view !== 'Locks'}>
           <LocksView isShown={view === 'Locks'} />

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
-import type { NodeSample } from '../api.js';
+import type { NodeSample, Sample } from '../api.js';
 import { type Live, plotSeconds } from './connection.js';
 import { clock } from './format.js';
 import { leaderOf } from './health.js';
@@ -11,10 +11,12 @@ import { Card } from './parts.js';
 interface Props {
   readonly title: string;
   readonly live: Live;
-  readonly metric: keyof NodeSample;
+  readonly metric: Exclude<keyof NodeSample, 'caches'>;
   readonly format: (value: number) => string;
   /** Marked by a line once a value reaches a quarter of it. Before that, the values would be too flat to read. */
   readonly limit?: number;
+  /** A part of the metric, which is shaded. */
+  readonly part?: { readonly name: string; of(sample: Sample): number | null };
   readonly aside?: ComponentChildren;
 }
 
@@ -85,6 +87,7 @@ function optionsOf(now: { readonly current: Props }, onCursor: (index: number | 
         // A value between two gaps has no line.
         points: { show: false, size: 3, filter: (plot: uPlot, series: number) => isolated(plot.data[series]!) },
       })),
+      { stroke: () => colour('--good'), fill: () => `${colour('--good')}30`, points: { show: false } },
     ],
     hooks: {
       setCursor: [({ cursor }) => onCursor(cursor.idx ?? null)],
@@ -106,7 +109,7 @@ function isolated(values: ArrayLike<number | null | undefined>): number[] {
 }
 
 export function Plot(props: Props) {
-  const { title, live, metric, format } = props;
+  const { title, live, metric, format, part } = props;
   const ids = live.cluster.members.map(({ id }) => id);
   const leader = leaderOf(live.cluster)?.id;
   const box = useRef<HTMLDivElement>(null);
@@ -127,6 +130,7 @@ export function Plot(props: Props) {
   }, [ids.join()]);
   useEffect(() => {
     const columns = ids.map((id) => live.samples.map(({ nodes }) => nodes[id]?.[metric] ?? null));
+    columns.push(live.samples.map((sample) => part?.of(sample) ?? null));
     for (const [i, id] of ids.entries()) {
       const dash = id === leader ? [] : dashes[i % dashes.length]!;
       plot.current!.series[i + 1]!.dash = dash.map((length) => length * devicePixelRatio);
@@ -134,6 +138,7 @@ export function Plot(props: Props) {
     plot.current!.setData([live.samples.map(({ time }) => time), ...columns]);
   }, [ids.join(), live.samples, metric, leader]);
   const sample = live.samples.at(cursor ?? -1);
+  const partValue = sample && part?.of(sample);
   return (
     <Card title={title} class="plot" aside={props.aside}>
       <div ref={box} class="canvas" aria-hidden="true" />
@@ -147,6 +152,12 @@ export function Plot(props: Props) {
             </li>
           );
         })}
+        {typeof partValue === 'number' && (
+          <li class="part">
+            <span>{part!.name}</span>
+            {format(partValue)}
+          </li>
+        )}
       </ul>
     </Card>
   );

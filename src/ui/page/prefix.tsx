@@ -61,12 +61,13 @@ function Path({ prefix, onChoose }: Pick<MemoryProps, 'prefix' | 'onChoose'>) {
 interface MemoryProps {
   readonly prefix: Bytes;
   readonly sums: Sums;
+  readonly isCached: (prefix: Bytes) => boolean;
   readonly onChoose: (prefix: Bytes) => void;
   readonly onOpen: (key: Bytes, button: HTMLElement) => void;
   readonly onClose?: () => void;
 }
 
-export function Memory({ prefix, sums, onChoose, onOpen, onClose }: MemoryProps) {
+export function Memory({ prefix, sums, isCached, onChoose, onOpen, onClose }: MemoryProps) {
   const { reply, failure } = sums;
   const figures = ({ keys, bytes }: Size) => (
     <>
@@ -84,6 +85,7 @@ export function Memory({ prefix, sums, onChoose, onOpen, onClose }: MemoryProps)
           {reply.prefixes.map((one) => (
             <button key={one.name} type="button" class="share" onClick={() => onChoose(one.name)}>
               <Text bytes={one.name} />
+              {isCached(one.name) && <span class="badge">cache</span>}
               {figures(one)}
             </button>
           ))}

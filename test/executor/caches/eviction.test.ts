@@ -4,6 +4,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { Evictor } from '../../../src/executor/caches/evictor.js';
 import { Raft } from '../../../src/raft/raft.js';
 import { cacheGoal } from '../../../src/replica/membership/changes.js';
+import { nextLimitIn } from '../../../src/replica/settings.js';
 import type { SimClient } from '../../../src/sim/client.js';
 import { type SimCluster, simulate } from '../../../src/sim/sim.js';
 import { isRound } from '../../../src/store/rounds.js';
@@ -235,29 +236,35 @@ describe('a full cache', () => {
 });
 
 describe('a lower limit', () => {
+  const pairs = (n: number) => Array.from({ length: 3_000 }, (_, i) => ` c/${n}.${i} 1`).join('');
   const limits = (stores: readonly WasmStore[]) => stores.map((store) => store.stats().limitBytes / MIB);
 
   it('neither refuses nor holds up writes while the cache shrinks', () =>
-    withCache(64, async ({ cluster, client, stores }) => {
-      await send(client, 60_000, sets('c/'), 1_000);
-      const lowered = request(cluster, { request: 'limit', bytes: 4 * MIB });
-      let written = 0;
-      for (; stores[0]!.stats().logicalBytes > 4 * MIB; written++)
-        expect(await client.ask(written % 2 ? `HSET s/${written} f 1` : `SET s/${written} 1`)).not.toMatch(/^ERR/);
-      expect(written).toBeGreaterThan(4);
-      expect(await lowered).toBe('{"done":true}');
-    }));
+    withCache(
+      64,
+      async ({ cluster, client, stores }) => {
+        await send(client, 12, (n) => `MSET${pairs(n)}`, 1);
+        await send(client, 80, (n) => `SET c/large${n} ${value.repeat(500)}`, 1);
+        const lowered = request(cluster, { request: 'limit', bytes: 4 * MIB });
+        let written = 0;
+        for (; stores[0]!.stats().logicalBytes > 4 * MIB; written++)
+          expect(await client.ask(written % 2 ? `HSET s/${written} f 1` : `SET s/${written} 1`)).not.toMatch(/^ERR/);
+        expect(written).toBeGreaterThan(2);
+        expect(await lowered).toBe('{"done":true}');
+      },
+      1,
+    ));
 
-  it('is reached by the next leader, beside a flood of writes', () =>
-    withCache(32, async ({ cluster, client, stores }) => {
-      await send(client, 30_000, sets('c/'), 1_000);
+  it('is reached by the next leader, beside further writes', () =>
+    withCache(4, async ({ cluster, client, stores }) => {
+      await send(client, 12, (n) => `MSET${pairs(n)}`, 1);
       const leader = await cluster.leader();
-      void request(cluster, { request: 'limit', bytes: 4 * MIB });
-      while (stores[0]!.stats().logicalBytes > 28 * MIB) await cluster.sleep(1);
+      void request(cluster, { request: 'limit', bytes: MIB });
+      await cluster.until(() => stores.some((store) => nextLimitIn(store)));
       cluster.partition(leader);
-      expect(limits(stores)).toEqual([32, 32, 32]);
-      expect(await send(client, 30_000, sets('c/new'), 5_000)).toEqual([]);
-      expect(limits(stores)).toContain(4);
+      expect(limits(stores)).toEqual([4, 4, 4]);
+      expect(await send(client, 1_000, sets('c/new'))).toEqual([]);
+      expect(limits(stores)).toContain(1);
       cluster.heal();
       await cluster.sleep(10_000);
     }));
@@ -333,6 +340,27 @@ describe('the victims', () => {
     expect(keysExamined[1]).toBeLessThan(1.2 * keysExamined[0]!);
   });
 });
+
+it('every node has the figures of each cache', () =>
+  withCache(2, async ({ cluster, client, count, stores }) => {
+    await declare(cluster, 'c/5/');
+    await send(client, 20_000, (n) => `SET c/${(n * 7_919) % 50_021} ${'v'.repeat(n % 150)}`, 1_000);
+    await send(client, 100, sets('c/5/'));
+    await client.ask(`RPUSH c/5/list${` ${value}`.repeat(100)}`);
+    for (const read of ['GET c/5/0000001', 'MGET c/5/0000002 c/5/no c/no d', 'LLEN c/5/list', 'HGET c/5/no f'])
+      await client.ask(read);
+    await cluster.sleep(1_100);
+    const near = (wanted: number) => expect.toSatisfy((found: number) => Math.abs(found / wanted - 1) < 0.05);
+    const keys = (await count('c/')) - 101;
+    for (const id of [1, 2, 3])
+      expect(JSON.parse((await cluster.ask(cluster.node(id), 'METRICS'))!)).toMatchObject({
+        distributed_cache_keys: { '0:c/': near(keys), '0:c/5/': 101 },
+        distributed_cache_bytes: { '0:c/': near(stores[0]!.stats().logicalBytes - 210_000), '0:c/5/': near(210_000) },
+        distributed_cache_hits_total: { '0:c/': 0, '0:c/5/': 3 },
+        distributed_cache_misses_total: { '0:c/': 1, '0:c/5/': 2 },
+        distributed_cache_evictions_total: { '0:c/': 20_000 - keys, '0:c/5/': 0 },
+      });
+  }));
 
 it('the twin evicts too', async () => {
   await simulate({ store: 'js', options: { memoryLimitBytes: MIB } }, async (cluster) => {

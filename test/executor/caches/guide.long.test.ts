@@ -65,7 +65,7 @@ it('asks before existing keys become a cache, and explains wrong commands', asyn
   expect(await cli(node, 'cache', 'add', '--all', '--yes')).toMatchObject({ code: 0 });
   expect(await redis(node, 'CONFIG', 'GET', 'maxmemory-policy')).toContain('allkeys-lru');
   expect(await redis(node, 'CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lfu')).toMatch(/^-ERR .*cache add/);
-  expect((await cli(node, 'cache', 'list')).stdout).toMatch(/\(all keys\) +0\n/);
+  expect((await cli(node, 'cache', 'list')).stdout).toMatch(/\(all keys\) +1 +\d+ ?B +- +0\n/);
 });
 
 it('--cache counts at the first start only, and a backup holds the caches', async () => {
