@@ -89,16 +89,32 @@ it('keeps a cache whose values shift between 2 kB and 4 MB', { timeout }, async 
   await fillCache(10_000, 2_000);
 });
 
+async function sendFromAll(input: () => Input): Promise<void> {
+  const outputs = await Promise.all(times(CLIENTS, () => send(input())));
+  // On a busy machine, this process may be the slow sender that the node is meant to refuse.
+  const served = outputs.filter(({ head }) => !head.includes('came too slowly'));
+  expect(served.length).toBeGreaterThan(0);
+  for (const { head } of served) expect(head).toMatch(/^((\+?OK|\+QUEUED|[*:]\d)\r?\n)+$/);
+}
+
 it.each<[string, () => Input]>([
   ['the kernel', () => resp(`SET ${newKey()}`, 1e6)],
   ['a round', () => resp(`HSET ${newKey()} field`, 1e6)],
   ['a round, as a line', () => [`SET ${newKey()} `, 1.1e6, '\n']],
   ['a round, through the intake', () => resp(`SET ${newKey()}`, 1.5e6)],
   ['PUBLISH', () => resp('PUBLISH channel', 2e6)],
-])('takes large requests for %s', { timeout }, async (_, input) => {
-  const outputs = await Promise.all(times(CLIENTS, () => send(input())));
-  // On a busy machine, this process may be the slow sender that the node is meant to refuse.
-  const served = outputs.filter(({ head }) => !head.includes('came too slowly'));
-  expect(served.length).toBeGreaterThan(0);
-  for (const { head } of served) expect(head).toMatch(/^((\+?OK|\+QUEUED|[*:]\d)\r?\n)+$/);
+])('takes large requests for %s', { timeout }, (_, input) => sendFromAll(input));
+
+// The allocators keep the peaks of all earlier bursts, which leaves these too little margin for a reliable test.
+it.each<[string, () => Input]>([
+  ['a queue of MULTI', () => exec(...times(5, () => resp('SISMEMBER none', 1e6)))],
+  ['a thread', () => resp('SISMEMBER none', 8 * MIB)],
+  // These replace their keys: a transaction that waits would pin all that is evicted meanwhile, and be rolled back.
+  ['a transaction', () => ['BEGIN\n', ...times(3, (i) => [`SET cache:t${i} `, 1e6, '\n']).flat(), 'COMMIT\n']],
+  ['a long line', () => ['SET cache:line ', 4e6, '\n']],
+])('takes requests of several MB for %s, in a new process', { timeout }, async (_, input) => {
+  await cluster.node(1).kill();
+  await cluster.node(1).start();
+  await until('the replay', timeout, async () => (await send(resp('HSET ready a 1'))).head === ':0\r\n');
+  await sendFromAll(input);
 });

@@ -141,25 +141,6 @@ describe('clients that send more than the budget', () => {
     expect(answers).toEqual([`(integer) ${3 * MIB}`]);
   });
 
-  it.each([0, 20_000])('wait little for 20 that send %i bytes of a shorter value every 100 ms', async (bytes) => {
-    const cluster = await Queues.start('uploads', small);
-    const [fast, ...slow] = Array.from({ length: 21 }, () => cluster.client(cluster.node(2), 'resp'));
-    const request = Buffer.from(respRequest(['SET', 'slow', text(1 / 4)]));
-    let sent = 0;
-    const upload = (more: number) => {
-      for (const client of slow) client.sendRaw(request.subarray(sent, sent + more));
-      sent += more;
-      return cluster.sleep(100);
-    };
-    await upload(50_000);
-    const answers: unknown[] = [];
-    fast!.send(`SET fast ${text(1)}`, (answer) => answers.push(answer));
-    for (let lap = 0; lap < 8; lap++) await upload(bytes);
-    expect(answers).toEqual(['OK']);
-    await upload(MIB);
-    for (const client of slow) expect(await client.ask('ECHO OK')).toContain('OK');
-  });
-
   it('do not wait for the queue of one that has stalled in a refused command', async () => {
     const cluster = await Queues.start('refused', small);
     const stalled = cluster.client(cluster.node(2), 'resp');

@@ -27,3 +27,19 @@ it.each([
   throttle.admit();
   expect(held()).toEqual([true, false, false]);
 });
+
+it.each([0, 20_000])('senders of %i bytes every 100 ms soon let another one pass', (bytes) => {
+  let now = 0;
+  const replica = { now: () => now, options: { memoryBytes: 256 * 1024 ** 2 }, env: { timers: { after: () => ({}) } } };
+  const throttle = new Throttle(fake(replica), () => {});
+  const slow = Array.from({ length: 20 }, () => fake<Connection>({}));
+  const fast = fake<Connection>({});
+  for (const one of [...slow, fast]) throttle.fed(one, Buffer.from(value));
+  throttle.admit();
+  expect(throttle.holds(fast)).toBe(true);
+  for (; throttle.holds(fast); now += 20) {
+    for (const one of slow) if (now % 100 === 0 && !throttle.holds(one)) throttle.fed(one, Buffer.alloc(bytes));
+    throttle.admit();
+  }
+  expect(now).toBeLessThan(500);
+});
