@@ -403,7 +403,7 @@ export const messages = {
   cutLine: 'ERR syntax the last line has no newline at its end, so it was not run',
   keyTooLong: 'ERR too-large key of \x02 bytes; the limit is {maxKey}',
   valueTooLong:
-    'ERR too-large value of \x02 bytes; the limit is {maxValue}; only a plain SET takes more (since data version 8)',
+    'ERR too-large value of \x02 bytes; the limit is {maxValue}; only a plain SET takes more, except during an upgrade from 0.3 or older',
   lineTooLong: 'ERR too-large line of more than {maxLine} bytes; closing the connection',
   replyTooLong:
     'ERR too-large reply of more than {maxReply} bytes; read fewer keys at a time, or a long value in parts with GETRANGE',

@@ -24,7 +24,7 @@ function lengthTests(make: MakeHarness): void {
     const [key, longKey, value, longValue] = ['k'.repeat(10), 'k'.repeat(11), 'v'.repeat(20), 'v'.repeat(21)];
     const keyError = 'ERR too-large key of 11 bytes; the limit is 10\n';
     const valueError =
-      'ERR too-large value of 21 bytes; the limit is 20; only a plain SET takes more (since data version 8)\n';
+      'ERR too-large value of 21 bytes; the limit is 20; only a plain SET takes more, except during an upgrade from 0.3 or older\n';
     expect(h.send(c, `SET ${key} ${value}\nGET ${key}\n`)).toBe(`OK\n"${value}"\n`);
     for (const command of ['GET', 'DEL', 'EXISTS', 'MGET', 'INCR'])
       expect(h.send(c, `${command} ${longKey}\n`)).toBe(keyError);
@@ -55,7 +55,7 @@ function lengthTests(make: MakeHarness): void {
     expect(h.send(c, `SET ${'k'.repeat(65_536)} ${'v'.repeat(1_048_576)}\n`)).toBe('OK\n');
     expect(h.send(c, `SET ${'k'.repeat(65_537)} v\nSET k ${'v'.repeat(1_048_577)}\n`)).toBe(
       'ERR too-large key of 65537 bytes; the limit is 65536\n' +
-        'ERR too-large value of 1048577 bytes; the limit is 1048576; only a plain SET takes more (since data version 8)\n',
+        'ERR too-large value of 1048577 bytes; the limit is 1048576; only a plain SET takes more, except during an upgrade from 0.3 or older\n',
     );
     expect(h.send(c, `GET ${'k'.repeat(65_536)}\n`)).toBe(`"${'v'.repeat(1_048_576)}"\n`);
   });

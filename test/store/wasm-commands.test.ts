@@ -49,7 +49,7 @@ describe('SET with IFEQ', () => {
     ).toEqual(['IFEQ', 'IFEQ', 'XX', 'IFEQ', 'IFNE'].map(option));
     const long = 'x'.repeat(1_048_577);
     expect(new Talk().send(`SET k v IFEQ ${long}`)).toEqual([
-      'ERR too-large value of 1048577 bytes; the limit is 1048576; only a plain SET takes more (since data version 8)',
+      'ERR too-large value of 1048577 bytes; the limit is 1048576; only a plain SET takes more, except during an upgrade from 0.3 or older',
     ]);
   });
 });
