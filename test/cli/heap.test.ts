@@ -6,9 +6,13 @@ import { expect, it } from 'vitest';
 const program = `
   import { setTimeout } from 'node:timers/promises';
   import { boundGarbage, collectWhenQuiet } from './dist/cli/serve/heap.js';
+  import { collectGarbage } from './dist/env/memory.js';
   boundGarbage(64 * 2 ** 20);
   if (process.argv[1] === 'quiet') collectWhenQuiet(50);
   let buffers = Array.from({ length: 24 }, () => Buffer.alloc(2 ** 20, 1));
+  // Promotes them, or any collection of young objects would free them.
+  collectGarbage();
+  collectGarbage();
   buffers = undefined;
   const left = () => process.memoryUsage().arrayBuffers / 2 ** 20;
   const end = performance.now() + Number(process.argv[2]);
