@@ -14,11 +14,12 @@ let cluster: Cluster;
 /** Sends a pipeline on a new connection. Returns the last reply. */
 async function send(commands: readonly (readonly string[])[]): Promise<RespValue> {
   const socket = connect(cluster.node(1).port, '127.0.0.1').setEncoding('latin1');
-  socket.end(commands.map(respRequest).join(''));
+  // After a FIN, a script that waits behind one of 5 s would be ended as abandoned.
+  socket.write([...commands, ['QUIT']].map(respRequest).join(''));
   let text = '';
   for await (const chunk of socket) text += chunk;
   let last = respValue(text)!;
-  while (last.end < text.length) last = respValue(text, last.end)!;
+  while (last.end < text.length - '+OK\r\n'.length) last = respValue(text, last.end)!;
   return last.value;
 }
 
