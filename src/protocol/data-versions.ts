@@ -1,0 +1,2 @@
+/** The first data version with lifetimes of hash fields, functions, events of writes, and commands of Redis 8. */
+export const REDIS_7_4_VERSION = 11;
