@@ -96,6 +96,8 @@ const [ioredis, nodeRedis] = [
 const kinds = [
   [/= connect\(/, counter, always],
   [/= await Client\.connect\(/, shortLived, []],
+  // Without its offline queue, a client refuses commands until it has connected.
+  [/= new Redis\(.*enableOfflineQueue: false/s, counter, always, ioredis],
   [/= new Redis\(ioredisOptions/, counterAndSubscriber, always, ioredis],
   [/= new Cluster\(/, counterAndSubscriber, always, ioredis],
   [/= new Redis\(/, counterAndSubscriber, [], ioredis],
