@@ -15,7 +15,7 @@ import type { Crc32c } from '../log/types.js';
 import { formatAddress } from '../protocol/address.js';
 import { ForgottenError } from '../raft/invariant.js';
 import { checkFlags, isInUse, openFolder, ownAddress, whenFree, withJoin } from '../replica/folder.js';
-import { heapBytes, ringBytes } from '../replica/health/memory.js';
+import { ringBytes, softHeapBytes } from '../replica/health/memory.js';
 import type { ReplicaHost } from '../replica/host.js';
 import { Links } from '../replica/links.js';
 import { Arrival } from '../replica/membership/arrival.js';
@@ -87,7 +87,7 @@ export async function startRuntime(env: Env, options: NodeOptions): Promise<Node
       nonce,
       seed: env.random.bytes(16),
       now: () => env.clock.monotonic(),
-      heapBytes: heapBytes(options.memoryBytes),
+      heapBytes: softHeapBytes(options.memoryBytes),
       ringBytes: ringBytes(options),
     });
     checksum = store.crc32c;

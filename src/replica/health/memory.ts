@@ -24,6 +24,8 @@ export const MIB = 1024 ** 2;
  */
 const ownBytes = 192 * MIB;
 const ownShare = 1 / 16;
+/** What a burst of large requests takes beyond that part. */
+const burstBytes = 32 * MIB;
 const minHeapBytes = 64 * MIB;
 /** About the largest store, and a memory limit that fits into it whatever the data is. */
 const largestHeapBytes = 3_998 * MIB;
@@ -34,6 +36,15 @@ export function heapBytes(memoryBytes: number | undefined): number | undefined {
   if (memoryBytes === undefined) return undefined;
   const bytes = Math.floor(Math.max(minHeapBytes, memoryBytes * (1 - ownShare) - ownBytes));
   return bytes < largestHeapBytes ? bytes : undefined;
+}
+
+/**
+ * The heap's soft limit. Only data makes the heap grow beyond it, and old versions for open transactions do not: they
+ * pile up during a burst of large writes, when the rest of the process is at its peak too.
+ */
+export function softHeapBytes(memoryBytes: number | undefined): number | undefined {
+  const bytes = heapBytes(memoryBytes);
+  return bytes && bytes - Math.min(burstBytes, Math.floor((bytes - minHeapBytes) / 7));
 }
 
 type Sized = Pick<NodeOptions, 'memoryBytes'>;

@@ -63,6 +63,7 @@ afterEach(() => {
   const peakMiB = Number(/^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`${folder}/status`, 'utf8'))![1]) / 1024;
   // Resets the peak, so that only the test that has caused it fails.
   writeFileSync(`${folder}/clear_refs`, '5');
+  console.log(`peak: ${Math.round(peakMiB)} MiB`);
   expect(peakMiB).toBeLessThan(512);
 });
 
@@ -109,8 +110,7 @@ it.each<[string, () => Input]>([
 it.each<[string, () => Input]>([
   ['a queue of MULTI', () => exec(...times(5, () => resp('SISMEMBER none', 1e6)))],
   ['a thread', () => resp('SISMEMBER none', 8 * MIB)],
-  // These replace their keys: a transaction that waits would pin all that is evicted meanwhile, and be rolled back.
-  ['a transaction', () => ['BEGIN\n', ...times(3, (i) => [`SET cache:t${i} `, 1e6, '\n']).flat(), 'COMMIT\n']],
+  ['a transaction', () => ['BEGIN\n', ...times(3, () => [`SET ${newKey()} `, 1e6, '\n']).flat(), 'COMMIT\n']],
   ['a long line', () => ['SET cache:line ', 4e6, '\n']],
 ])('takes requests of several MB for %s, in a new process', { timeout }, async (_, input) => {
   await cluster.node(1).kill();
