@@ -109,6 +109,8 @@ export class Front {
   hasReservation: u32;
   /** The buffer for MONITOR (monitor.ts); 0: no monitor is attached. */
   monitored: u32;
+  /** The kind of run that the EXEC which the host has just received begins (redis/runs.ts); 0: it goes alone. */
+  runOfExec: u32;
 
   /** The address of `gathering`, for lists.ts. */
   get gatheringHolder(): usize { return OWN + offsetof<Front>('gathering'); }

@@ -1,5 +1,6 @@
 /** Parses arguments into executor calls. */
 
+import { assert } from '../assert/assert.js';
 import { databaseIn } from '../commands/arguments.js';
 import { hasFunction } from '../commands/commands.js';
 import { Failure, ok, type Status } from '../commands/replies/reply.js';
@@ -123,6 +124,30 @@ export interface Exec {
 }
 
 export type Place = Args | Status | Failure | undefined;
+
+/** Whether a request with this command is a transaction. MULTI stands for a whole one that has joined a run. */
+export const isTransaction = (name: string): boolean => name === 'exec' || name === 'multi';
+
+function queueOf({ args }: Submitted): Args[] {
+  const stream = new ListedWords(args);
+  const commands: Args[] = [];
+  for (stream.skip(2); !stream.isDone; ) commands.push(stream.take(queuedLength(stream)));
+  return commands;
+}
+
+/** The replies to MULTI and the queued commands, if the front has left those to the host. */
+export const queueingReplies = (request: Submitted): string =>
+  request.args[0] === 'MULTI' ? `+OK\r\n${'+QUEUED\r\n'.repeat(queueOf(request).length)}` : '';
+
+/**
+ * The call for a transaction that shares its run, and so is short, unwatched and only about keys. A Failure: one of
+ * its scripts cannot run, so it needs `execOf`.
+ */
+export function pipelinedCallOf(request: Submitted, scripts: Scripts, database: number): Call | Failure {
+  assert(request.args[1] === '', 'calls: a transaction in a run is packed, or watches keys');
+  const parts = queueOf(request).map((command) => partOf(command, scripts));
+  return parts.find((part) => part instanceof Failure) ?? { program: { parts: parts as Part[] }, database };
+}
 
 export async function execOf(
   { args, packed }: Submitted,

@@ -45,6 +45,30 @@ describe('rounds', () => {
     cluster.assertHealthy();
   });
 
+  it.each([1, 2])('take 600 transactions of one connection to node %i in at most 30 entries', async (id) => {
+    const cluster = await start('transactions');
+    const before = await entries(cluster);
+    const lines = Array.from({ length: 600 }, (_, i) => ['MULTI', `SET k${i} v`, `SADD keys k${i}`, 'EXEC']);
+    const replies = await pipeline(cluster, cluster.node(id), lines.flat());
+    expect((await entries(cluster)) - before).toBeLessThanOrEqual(30);
+    expect(replies).toEqual(lines.flatMap(() => replies.slice(0, 4)));
+    const read = await cluster.ask(cluster.node(id), `ENTRY ${lines.map((_, i) => `k${i}`).join(' ')}`);
+    const revisions = (JSON.parse(read!).entries as [string, number][]).map(([, revision]) => revision);
+    expect(revisions.every((revision, i) => revision > (revisions[i - 1] ?? 0))).toBe(true);
+  });
+
+  it('answer pipelined transactions as single ones, also those that abort, fail or need a thread', async () => {
+    const cluster = await start('mixed transactions');
+    const long = script("for i = 1, 3000000 do end return redis.call('incr', KEYS[1])", 'n');
+    const odd = [long, `EVALSHA ${'0'.repeat(40)} 0`, 'GET', 'LPUSH n a', 'BLPOP none 0', 'KEYS n', 'PING'];
+    const queues = odd.flatMap((command) => ['SADD s a', command]);
+    const lines = ['FLUSHALL', ...queues.flatMap((command) => ['MULTI', 'INCR n', command, 'EXEC'])];
+    const client = cluster.client(cluster.node(2), 'resp');
+    const single: unknown[] = [];
+    for (const line of lines) single.push(await client.ask(line));
+    expect(await pipeline(cluster, cluster.node(2), lines)).toEqual(single);
+  });
+
   it('keep the order of a pipeline that takes many of them, beside plain writes of every node', async () => {
     const cluster = await start('order');
     const slow = script("for i = 1, 20000 do end return redis.call('incr', KEYS[1])", 'own');

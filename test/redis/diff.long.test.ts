@@ -12,6 +12,6 @@ it('random commands of large sizes get the replies of a redis-server', async () 
     expect(Math.min(sizes[kind]!.multi, sizes[kind]!.script), `${kind}, in MULTI and in scripts`).toBeGreaterThan(0);
 });
 
-it.each(['geo', 'dumps'])('random commands of %s get the replies of a redis-server', async (name) => {
+it.each(['geo', 'dumps', 'pipelines'])('random commands of %s get the replies of a redis-server', async (name) => {
   expect((await run({ names: [name], commands: 3_000, seed: 1 })).differences).toBe(0);
 });

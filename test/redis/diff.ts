@@ -5,6 +5,7 @@
  *
  *     npm run test:redis-diff -- --commands 100000 --seed 1 --family lists,strings
  */
+import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Dice } from '../store/dice.js';
 import { Cluster, freePort } from '../support/cluster.js';
@@ -14,7 +15,7 @@ import type { Generator, Words } from './generators/generator.js';
 import { largeFamilies } from './generators/large.js';
 import { LargeSizes } from './large-sizes.js';
 import { RespConnection } from './play.js';
-import { familyCase, largeCase, type RandomStep, randomCase, relays } from './random-requests.js';
+import { familyCase, largeCase, pipelineCase, type RandomStep, randomCase, relays } from './random-requests.js';
 import { withRedis } from './redis-server.js';
 import { elementsOf, inAnyOrder } from './replies.js';
 import { newestVersion } from './server.js';
@@ -32,6 +33,20 @@ interface Difference {
   readonly step: number;
   readonly expected: string;
   readonly got: string;
+}
+
+async function sendSplit(client: RespConnection, steps: readonly RandomStep[]): Promise<void> {
+  const unsent: Uint8Array[] = [];
+  for (const { words, splitAt = 0 } of steps) {
+    const bytes = longRequest(words);
+    const at = splitAt % bytes.length;
+    if (splitAt > 0) {
+      client.send(Buffer.concat([...unsent.splice(0), bytes.subarray(0, at)]));
+      await setTimeout(2);
+    }
+    unsent.push(bytes.subarray(at));
+  }
+  client.send(Buffer.concat(unsent));
 }
 
 /** Plays cases to one server, on connections that are used again. */
@@ -54,7 +69,6 @@ class Player {
       connection.send(Buffer.concat([request('RESET'), request('HELLO', String(protocol)), request('FLUSHALL')]));
       for (let i = 0; i < 3; i++) await connection.reply();
     }
-    const requests = steps.map(({ words }) => longRequest(words));
     const replies: string[] = [];
     try {
       for (let at = 0; at < steps.length; ) {
@@ -62,7 +76,7 @@ class Player {
         let end = at;
         while (steps[end]?.connection === connection) end++;
         const client = this.#connections[connection];
-        client.send(Buffer.concat(requests.slice(at, end)));
+        await sendSplit(client, steps.slice(at, end));
         for (; at < end; at++) replies.push(await client.reply());
       }
     } catch (error) {
@@ -200,7 +214,7 @@ export interface Outcome {
 }
 
 export async function main(args: readonly string[]): Promise<number> {
-  const known = ['strings', ...Object.keys(families), ...Object.keys(largeFamilies)];
+  const known = ['strings', 'pipelines', ...Object.keys(families), ...Object.keys(largeFamilies)];
   const options = {
     commands: { type: 'string', default: '100000' },
     seed: { type: 'string', default: '1' },
@@ -241,6 +255,10 @@ const selecting = (database: number): RandomStep[] =>
   (['a', 'b'] as const).map((connection) => ({ connection, words: ['select', String(database)] }));
 
 function caseOf(name: string, dice: Dice): { steps: readonly RandomStep[]; family: Family | undefined } {
+  if (name === 'pipelines') {
+    const family = families[dice.of('hashes', 'lists', 'sets', 'sorted-sets', 'streams')]!;
+    return { steps: pipelineCase(dice, family), family };
+  }
   const [large, family] = [largeFamilies[name], families[name]];
   if (large) return { steps: largeCase(dice, large), family: large };
   return { steps: family ? familyCase(dice, family) : randomCase(dice), family };

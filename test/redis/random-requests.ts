@@ -8,6 +8,8 @@ import { key as familyKey, type Generator, type Make, perhaps, some, type Words 
 import type { LargeGenerator } from './generators/large.js';
 
 export interface RandomStep {
+  /** The client pauses within the request, at this byte modulo its length. */
+  readonly splitAt?: number;
   readonly connection: 'a' | 'b';
   readonly words: readonly string[];
 }
@@ -212,6 +214,20 @@ export function familyCase(dice: Dice, family: Generator): readonly RandomStep[]
   };
   const filling = [['set', 'text', '1'], ...family.fill(dice)];
   return [...inOrder(filling), ...stepsOf(dice, { single, beside })];
+}
+
+/** One pipeline that consists mostly of transactions. */
+export function pipelineCase(dice: Dice, family: Generator): readonly RandomStep[] {
+  const isControl = ([name]: Words) => /^(MULTI|EXEC|DISCARD|WATCH)$/.test(name!);
+  const left = familyCase(dice, family).flatMap(({ words }) => (isControl(words) ? [] : [words]));
+  const all: Words[] = [];
+  while (left.length > 0) {
+    const group = left.splice(0, dice.below(4));
+    if (dice.once(12)) group.push(dice.of<Words>(['ping'], ['get'], ['publish', 'c', 'm'], ['evalsha', 'none', '0']));
+    if (dice.once(12)) all.push(['WATCH', 'text']);
+    all.push(['MULTI'], ...group, [dice.once(12) ? 'DISCARD' : 'EXEC'], ...left.splice(0, dice.once(4) ? 1 : 0));
+  }
+  return inOrder(all).map((step) => (dice.once(20) ? { ...step, splitAt: dice.below(1_000_000) } : step));
 }
 
 /** A short case, since each command takes long. It ends by reading what the commands have left. */

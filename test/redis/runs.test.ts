@@ -89,6 +89,43 @@ it('queues a command of the executor without the node', () => {
   expect(run).toEqual([expect.stringMatching(/^EXEC .*RENAME a b .*TIME$/s)]);
 });
 
+const transaction = (...commands: readonly string[]) => ['MULTI', ...commands, 'EXEC'];
+const names = (run: readonly string[]) => run.map((request) => request.split(' ')[0]).join(' ');
+
+it('takes whole transactions on keys into a run, and leaves an unfinished one to the front', () => {
+  const { runOf, replies } = connect('resp');
+  const run = runOf(...transaction('SADD s a'), ...transaction('SET a 1', 'GET a'), 'GET a', 'MULTI', 'SET b 1');
+  expect(names(run)).toBe('EXEC MULTI GET');
+  expect(replies('EXEC')).toBe('+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n');
+});
+
+it.each([
+  'GET',
+  'NONSENSE',
+  'MULTI',
+  'DISCARD',
+  'SELECT 1',
+  'PUBLISH c m',
+  'XGROUP x',
+])('ends a run before a transaction with %s', (command) =>
+  expect(connect('resp').runOf('COPY a b', ...transaction('SET a 1', command))).toEqual(['COPY a b']));
+
+it.each(['HELLO 3', 'SELECT 1', 'PUBLISH c m'])('begins no run with a transaction with %s', (command) =>
+  expect(names(connect('resp').runOf(...transaction('SADD s a', command), 'COPY a b'))).toBe('EXEC'));
+
+it('keeps a transaction out of runs if it watches keys, or has a command that the user may not run', () => {
+  const { store, slot, runOf, nextRun, replies } = connect('resp');
+  replies('SET a 1', 'WATCH a');
+  expect(runOf('COPY a b', ...transaction('SADD s a'), 'COPY a1 a2', ...transaction('DECR b'))).toEqual(['COPY a b']);
+  store.release(slot);
+  expect(names(nextRun())).toBe('EXEC');
+  const rules = [{ access: Access.read | Access.write, prefix: Buffer.from('a') }];
+  store.allow(slot, { categories: EVERY_CATEGORY, rules });
+  store.release(slot);
+  expect(nextRun()).toEqual(['COPY a1 a2']);
+  expect(replies()).toMatch(/^\+OK\r\n-NOPERM .*\r\n-EXECABORT /);
+});
+
 it('does not count the time of a run against the commands that wait behind it', () => {
   const { harness, store, runOf, nextRun, replies } = connect('resp');
   runOf('COPY a b', 'PING', 'SET a 1');

@@ -3,6 +3,8 @@ import { TEXT_BASE } from '../../layout';
 
 /** The kind of run of the commands that the executor can run. PUBLISH has another kind. */
 export const RUN_OF_EXECUTOR: u32 = 1;
+/** Of the input after the first command of a run, and of the queue of an EXEC that begins one. */
+export const MAX_RUN_BYTES: u32 = 256 << 10;
 
 @unmanaged
 export class RedisCommand {

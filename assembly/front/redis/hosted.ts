@@ -12,6 +12,8 @@
  * ```
  *
  * A long queue is *spilled*: the host gets it ahead, and EXEC has only its first two words.
+ *
+ * A transaction that joins a run (runs.ts) has MULTI as word 0. The host also replies to its MULTI and its commands.
  */
 import { Cause, conn, Connection, connIdle, connSlot, Flag } from '../conn';
 import { front } from '../front';
@@ -19,16 +21,18 @@ import { listBytes, listReserve, listAdvance } from '../lists';
 import { Msg } from '../messages';
 import { requestSpace } from '../output';
 import { replyWith } from '../place';
-import { allWordsBytes, putAllWords, wordCount } from '../input/words';
+import { allWordsBytes, putAllWords, word, wordCount } from '../input/words';
 import { mustSpill, spillQueue } from '../resp/large';
 import { RespMsg } from '../resp/messages';
 import { versionInForce } from '../../apply/apply';
 import { asList, LIST_HEADER } from '../../apply/requests';
 import { ROUND_VERSION } from '../../apply/validate';
 import { pad4 } from '../../memory/memory';
+import { MAX_RUN_BYTES, RUN_OF_EXECUTOR } from './command';
+import { redisCommand } from './names';
 
 const MULTI: u64 = ascii('MULTI');
-const EXEC: u32 = ascii('EXEC');
+const EXEC: u64 = ascii('EXEC');
 
 /**
  * Only the executor writes large strings, and a front cannot know whether a splice will meet or make one. Apply could
@@ -82,21 +86,44 @@ function askHost(c: Connection): u32 {
 export function execHosted(c: Connection): u32 {
   if (!connIdle(c)) return Cause.IDLE;
   if ((c.flags & Flag.SPILLED) != 0) spillQueue(c);
+  emitQueue(c, false);
+  front.runOfExec = mayBeginRun(c) ? RUN_OF_EXECUTOR : 0;
+  // As after a run, the time-out of the next command begins with the reply, however long the request takes.
+  c.flags |= Flag.CONTROL | Flag.IN_RUN;
+  return Cause.NONE;
+}
+
+/** Whether a queue is short, unwatched and only about keys. A command such as AUTH changes how later input is read. */
+function mayBeginRun(c: Connection): bool {
+  const bytes = listBytes(c.queuedWordsHolder);
+  if ((c.flags & Flag.SPILLED) != 0 || bytes > MAX_RUN_BYTES || listBytes(c.watchedHolder) != 0) return false;
+  // EXEC has only one word, so the second is free.
+  const name = word(1);
+  for (let at: usize = c.queuedWords + LIST_HEADER, end = at + bytes; at < end; ) {
+    name.length = load<u32>(at, 8);
+    name.start = at + 12;
+    const command = redisCommand(name);
+    if (command == null || command.run != RUN_OF_EXECUTOR) return false;
+    for (let left = load<u32>(at, 4) + 1; left > 0; left--) at += 4 + pad4(load<u32>(at));
+  }
+  return true;
+}
+
+/** Sends the host the checks and the kept words as one request. */
+export function emitQueue(c: Connection, joinsRun: bool): void {
+  const nameLength: u32 = joinsRun ? 5 : 4;
   const checks = listBytes(c.watchedHolder);
   const words = listBytes(c.queuedWordsHolder);
   const kept: usize = c.queuedWords + LIST_HEADER;
   let n: u32 = 2;
   for (let at = kept; at < kept + words; at += 4 + pad4(load<u32>(at))) n++;
-  let to = requestSpace(connSlot(c), n, 12 + checks + words);
-  store<u32>(to, 4);
-  store<u32>(to, EXEC, 4);
-  store<u32>(to, checks, 8);
-  to += 12;
+  let to = requestSpace(connSlot(c), n, 8 + pad4(nameLength) + checks + words);
+  store<u32>(to, nameLength);
+  store<u64>(to, joinsRun ? MULTI : EXEC, 4);
+  to += 8 + pad4(nameLength);
+  store<u32>(to - 4, checks);
   if (checks != 0) memory.copy(to, c.watched + LIST_HEADER, checks);
   memory.copy(to + checks, kept, words);
-  // As after a run, the time-out of the next command begins with the reply, however long the request takes.
-  c.flags |= Flag.CONTROL | Flag.IN_RUN;
-  return Cause.NONE;
 }
 
 /** The host refuses a command that is being queued: EXEC executes nothing. */

@@ -4,13 +4,15 @@
  * after the last reply.
  *
  * A run begins with a command that an idle connection hands over. The commands after it join as long as they have the
- * same kind of run (command.ts), even those that the kernel could execute itself.
+ * same kind of run (command.ts), even those that the kernel could execute itself. A transaction on keys counts as
+ * one command (hosted.ts), and joins if all of it has arrived.
  *
  * Invariant: a command joins only if the front has no error for it. Any other command ends the run, unchanged, and is
  * parsed again after the release.
  */
 import { Connection, connSlot, Flag } from '../conn';
 import { front } from '../front';
+import { listBytes } from '../lists';
 import { monitorCommand } from '../monitor';
 import { emitWords } from '../output';
 import { RESP_BASE, refusalOf } from '../permissions';
@@ -18,13 +20,15 @@ import { notedCommand, tallyRequest } from '../tally';
 import { endWords, word, wordCount } from '../input/words';
 import { lineInRun } from '../line/redis';
 import { findNewline, splitLine } from '../line/split';
+import { RespCmd } from '../resp/messages';
 import { LAST_MESSAGE, PartialRequest } from '../resp/request';
 import { splitRequest } from '../resp/split';
+import { MAX_RUN_BYTES, RUN_OF_EXECUTOR } from './command';
+import { emitQueue, keepWords } from './hosted';
+import { endMulti } from './multi';
 import { arityFits, commandAtIndex, indexOf, redisCommand } from './names';
 
 const MAX_COMMANDS: u32 = 256;
-/** Bytes of input after the first command. */
-const MAX_BYTES: u32 = 256 << 10;
 
 /**
  * The host has just received the noted command. Sends the host the commands from `first` on that belong to the same
@@ -32,44 +36,91 @@ const MAX_BYTES: u32 = 256 << 10;
  */
 export function extendRun(c: Connection, first: usize, end: usize): usize {
   if (notedCommand() < RESP_BASE || (c.flags & (Flag.MULTI | Flag.SUBSCRIBER)) != 0) return first;
-  const run: u32 = commandAtIndex(notedCommand() - RESP_BASE).run;
+  const command = commandAtIndex(notedCommand() - RESP_BASE);
+  const run: u32 = command.code == RespCmd.EXEC ? front.runOfExec : command.run;
   if (run == 0) return first;
   c.flags |= Flag.IN_RUN;
-  const stop = first + min(<u32>(end - first), MAX_BYTES);
+  const stop = first + min(<u32>(end - first), MAX_RUN_BYTES);
   let p = first;
   for (let n: u32 = 1; n < MAX_COMMANDS && p < stop; n++) {
     const after = (c.flags & Flag.RESP) != 0 ? joinRequest(c, run, p, stop) : joinLine(c, run, p, stop);
-    if (after != 0) monitorCommand(c);
     endWords();
     if (after == 0) break;
-    front.parsed++;
     p = after;
   }
   front.ingested += <u32>(p - first);
   return p;
 }
 
-/** Hands over the request at `p` if it belongs to the run. Returns the address after it, or 0. */
-function joinRequest(c: Connection, run: u32, p: usize, end: usize): usize {
+/** Splits the request at `p`. Returns the address after it; 0: it is not whole, or no command with the right arity. */
+function splitWhole(c: Connection, p: usize, end: usize): usize {
+  endWords();
+  if (p == end) return 0;
   const r = c.request;
   const after = splitRequest(r, p, end);
   const isWhole = after > LAST_MESSAGE && r.skipped == 0 && wordCount() > 0;
   memory.fill(changetype<usize>(r), 0, offsetof<PartialRequest>());
   const command = isWhole ? redisCommand(word(0)) : null;
-  if (command == null || command.run != run || !arityFits(command)) return 0;
-  // Only the kernel's own reads detect that a watched key was created (watch.ts).
-  if (command.code != 0 && (c.flags & Flag.WATCHING) != 0) return 0;
-  if (refusalOf(c, RESP_BASE + indexOf(command)) != 0) return 0;
-  emitWords(connSlot(c));
-  tallyRequest(connSlot(c), RESP_BASE + indexOf(command));
+  if (command == null || !arityFits(command)) return 0;
+  front.command = command;
   return after;
 }
 
-/** The same for a line. */
+function isAllowed(c: Connection): bool {
+  return refusalOf(c, RESP_BASE + indexOf(front.command)) == 0;
+}
+
+/** The command that was just split has joined. */
+function countJoined(c: Connection): void {
+  if ((c.flags & Flag.RESP) != 0) tallyRequest(connSlot(c), RESP_BASE + indexOf(front.command));
+  monitorCommand(c);
+  front.parsed++;
+}
+
+/** Hands over the request at `p` if it belongs to the run. Returns the address after it, or 0. */
+function joinRequest(c: Connection, run: u32, p: usize, end: usize): usize {
+  const after = splitWhole(c, p, end);
+  if (after == 0) return 0;
+  const command = front.command;
+  // Only the kernel's own reads detect that a watched key was created (watch.ts).
+  if (command.code != 0 && (c.flags & Flag.WATCHING) != 0) return 0;
+  if (command.code == RespCmd.MULTI && run == RUN_OF_EXECUTOR) return joinTransaction(c, p, after, end);
+  if (command.run != run || !isAllowed(c)) return 0;
+  emitWords(connSlot(c));
+  countJoined(c);
+  return after;
+}
+
+/** The same for a transaction, whose MULTI is at `p`, and whose first command is at `first`. */
+function joinTransaction(c: Connection, p: usize, first: usize, end: usize): usize {
+  if ((c.flags & Flag.ABORTED) != 0 || listBytes(c.watchedHolder) != 0 || !isAllowed(c)) return 0;
+  const after = keepTransaction(c, first, end);
+  if (after != 0) emitQueue(c, true);
+  endMulti(c);
+  if (after == 0) return 0;
+  // Only now is it certain that these commands will not be parsed again.
+  for (let at = splitWhole(c, p, after); at != 0; at = splitWhole(c, at, after)) countJoined(c);
+  return after;
+}
+
+/** Keeps the words of the commands up to EXEC. Returns the address after EXEC; 0: the transaction cannot join. */
+function keepTransaction(c: Connection, first: usize, end: usize): usize {
+  for (let at = splitWhole(c, first, end); at != 0; at = splitWhole(c, at, end)) {
+    const command = front.command;
+    if (command.code == RespCmd.EXEC) return listBytes(c.queuedWordsHolder) != 0 && isAllowed(c) ? at : 0;
+    // The host checks a subcommand when it is queued.
+    if (command.run != RUN_OF_EXECUTOR || command.hasSubcommands || !isAllowed(c) || !keepWords(c)) break;
+  }
+  return 0;
+}
+
+/** As `joinRequest`, for a line. */
 function joinLine(c: Connection, run: u32, p: usize, end: usize): usize {
   const newline = findNewline(p, end);
   if (newline == end) return 0;
   const stop = newline > p && load<u8>(newline - 1) == 13 ? newline - 1 : newline;
   if (stop - p > front.maxLine || splitLine(p, stop) != 0 || wordCount() == 0) return 0;
-  return lineInRun(c, run) ? newline + 1 : 0;
+  if (!lineInRun(c, run)) return 0;
+  countJoined(c);
+  return newline + 1;
 }
