@@ -22,6 +22,7 @@ import type { Permissions } from '../protocol/permissions.js';
 import { ID_BYTES, isString, noPages, PAGE_KEY_BYTES, pageKey, ValueType } from '../store/collections.js';
 import { Quarters } from '../store/reserve.js';
 import { logicalSize, type OnSkip, SKIPPED_KEYS, type Store } from '../store/store.js';
+import { type EventClass, noEvents, withEvent } from './events.js';
 import { type Item, Layer, type Message, Totals } from './layer.js';
 import type { Limits } from './limits.js';
 import type { Cursors } from './listing/cursors.js';
@@ -119,6 +120,8 @@ export interface Changes {
   /** Records for the trash: subtrees that were cut off. The heads of their collections are among `effects`. */
   readonly trash: readonly string[];
   readonly messages: readonly Message[];
+  /** Encoded (events.ts). A request that deletes what it has created has events, but no effects. */
+  readonly events: string;
   /** Of the keys and values that `effects` and `pages` put. Deletions are bounded by the data. */
   readonly bytes: number;
   /** Logical bytes that the state gains; negative: loses. What a wipe frees is not counted. */
@@ -195,6 +198,7 @@ export class Keyspace {
   #keysToCount: readonly string[] | undefined;
   #counted = 0;
   #blocked: Blocked | undefined;
+  #events = noEvents;
 
   constructor(source: Source, { logTime, wallTime, random, cursors, limits, reportBug }: Surroundings) {
     this.#source = source;
@@ -381,6 +385,24 @@ export class Keyspace {
     if (quarters > this.#quarters) this.#quarters = quarters;
   }
 
+  /** Subscribers get the event if its class is on, and the request takes effect. */
+  notify(eventClass: EventClass, event: string, key: string): void {
+    const { eventClasses } = this.limits;
+    if (eventClasses === '' || !eventClasses.includes(eventClass)) return;
+    addCost(10 + (key.length >> 6));
+    this.#events = withEvent(this.#events, event, this.storedKey(key));
+  }
+
+  /** Drops the events of some work, for a command that is made of others. */
+  silently(work: () => void): void {
+    const events = this.#events;
+    try {
+      work();
+    } finally {
+      this.#events = events;
+    }
+  }
+
   /** The message leaves when the request has taken effect. */
   publish(message: Message): void {
     this.#top.publish(message);
@@ -418,6 +440,7 @@ export class Keyspace {
     this.hits = this.misses = 0;
     this.#longKeys = this.#absentReads = 0;
     this.#blocked = undefined;
+    this.#events = noEvents;
     this.#quarters = Quarters.none;
   }
 
@@ -430,12 +453,16 @@ export class Keyspace {
   atomically<T>(part: () => T): T {
     const outer = this.#top;
     const inner = new Layer(outer);
+    const events = this.#events;
     this.#top = inner;
     try {
       const result = part();
       outer.absorb(inner);
       for (const message of inner.messages) outer.publish(message);
       return result;
+    } catch (error) {
+      this.#events = events;
+      throw error;
     } finally {
       this.#top = outer;
     }
@@ -508,7 +535,8 @@ export class Keyspace {
     const onlyDeletes = !hasPuts || (mayShrink && totals.exactGrowth < 0 && totals.newBytes <= maxRebalancedBytes);
     const { bytes, growth } = totals;
     if (growth > 0 && totals.addsNoData) this.grant(Quarters.consumers);
-    return { wipes, effects, pages, trash, messages, bytes, growth, onlyDeletes, quarters: this.#quarters };
+    const events = this.#events.encoded;
+    return { wipes, effects, pages, trash, messages, events, bytes, growth, onlyDeletes, quarters: this.#quarters };
   }
 
   /** The ids in the heads that the request leaves. */

@@ -14,6 +14,8 @@ export interface Limits {
   /** The cluster's data version has large values, rounds of several entries, and subtrees in the trash. */
   readonly hasLargeVersion: boolean;
   readonly databases: DatabaseMode;
+  /** The classes of writes whose events are on, a letter each. */
+  readonly eventClasses: string;
   /** Of a string, an element, an argument or a message. */
   readonly valueBytes: number;
   /** A longer string or element is stored as a sequence of pages, each of at most this size. */
@@ -37,6 +39,7 @@ export function limitsOf(version: number, limitBytes = 0, memoryBytes = Number.P
   return {
     hasLargeVersion,
     databases: 'off',
+    eventClasses: '',
     valueBytes: hasLargeVersion ? shareOf(dataBytes, 1 / 8, 1, 64) : MIB,
     inlineBytes: MIB,
     trimEntries: hasLargeVersion ? 2_000 : Number.POSITIVE_INFINITY,

@@ -153,6 +153,7 @@ export const noChanges: Changes = {
   pages: [],
   trash: [],
   messages: [],
+  events: '',
   bytes: 0,
   growth: 0,
   onlyDeletes: true,

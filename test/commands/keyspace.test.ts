@@ -45,6 +45,7 @@ describe('the changes of a request', () => {
         { key: 't', value: '1', deadline: keyspace.logTime + 50 },
       ],
       messages: [],
+      events: '',
       bytes: 14,
       growth: logicalSize(3, 1) - logicalSize(3, 100) - logicalSize(4, 1) + logicalSize(1, 1),
       onlyDeletes: false,

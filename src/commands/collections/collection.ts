@@ -15,6 +15,14 @@ import { Tree } from './tree.js';
 export const emptyHead = `${noPages}\0`;
 const maxMetaBytes = 255;
 
+const eventClasses = {
+  [ValueType.hash]: 'h',
+  [ValueType.list]: 'l',
+  [ValueType.set]: 's',
+  [ValueType.zset]: 'z',
+  [ValueType.stream]: 't',
+} as const;
+
 /** What a head holds. */
 export class Contents {
   readonly pages: Pages;
@@ -78,12 +86,29 @@ export class Collection extends Contents {
     this.#deadline = item?.deadline ?? 0;
   }
 
-  /** Writes the changes, if there are any. Only a stream exists without entries. */
-  save(): void {
+  /** An event of this key, in the class of its type. */
+  notify(event: string): void {
+    this.#keyspace.notify(eventClasses[this.#type], event, this.#key);
+  }
+
+  /**
+   * Writes the changes, if there are any, with this event. Only a stream exists without entries: any other collection
+   * is then deleted, with the event `del`. An empty replacement has no other event.
+   */
+  save(event?: string): void {
     if (!this.pages.isChanged) return;
     const head = this.flush();
-    if (this.main.root === '' && this.#type !== ValueType.stream) this.#keyspace.delete(this.#key);
-    else this.#keyspace.put(this.#key, head, this.#deadline, this.#type);
+    if (this.main.root === '' && this.#type !== ValueType.stream) this.drop(event);
+    else {
+      this.#keyspace.put(this.#key, head, this.#deadline, this.#type);
+      if (event) this.notify(event);
+    }
+  }
+
+  /** Deletes the key, with this event and `del`. Its pages are freed in the background. */
+  drop(event?: string): void {
+    if (event && this.exists) this.notify(event);
+    if (this.#keyspace.delete(this.#key)) this.#keyspace.notify('g', 'del', this.#key);
   }
 }
 

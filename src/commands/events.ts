@@ -1,0 +1,40 @@
+/**
+ * The events of one request, with Redis' names and classes. A round logs one net effect for each key, so these travel
+ * beside the effects (src/executor/round-events.ts).
+ *
+ *     events   for each: its name, and its stored key, as texts of wire.ts; or `lostEvents`
+ */
+
+import { Reader, Writer } from './replies/wire.js';
+
+/** Generic, or about a string, list, set, hash, sorted set or stream. */
+export type EventClass = 'g' | '$' | 'l' | 's' | 'h' | 'z' | 't';
+
+const maxEvents = 100_000;
+const maxBytes = 8 * 1024 ** 2;
+
+/** In place of events that are too many, or unknown. Nodes close their subscribers. */
+export const lostEvents = '\0';
+
+/** Immutable, so that going back to an earlier list undoes events. */
+export interface EventList {
+  readonly count: number;
+  readonly encoded: string;
+}
+
+export const noEvents: EventList = { count: 0, encoded: '' };
+const tooMany: EventList = { count: maxEvents, encoded: lostEvents };
+
+export function withEvent({ count, encoded }: EventList, name: string, storedKey: string): EventList {
+  if (count === maxEvents || encoded.length + storedKey.length > maxBytes) return tooMany;
+  const writer = new Writer();
+  writer.text(name);
+  writer.text(storedKey);
+  return { count: count + 1, encoded: encoded + writer.content };
+}
+
+export type KeyEvent = readonly [name: string, storedKey: string];
+
+export function* eventsIn(encoded: string): Generator<KeyEvent> {
+  for (const reader = new Reader(encoded); !reader.isDone; ) yield [reader.text(), reader.text()];
+}
