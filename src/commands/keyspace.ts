@@ -31,6 +31,7 @@ import type { RandomKeys } from './listing/random-keys.js';
 import { isLong } from './long-names.js';
 import { Failure, type Reply } from './replies/reply.js';
 import { Reader } from './replies/wire.js';
+import type { FunctionIndex } from './scripts/library-records.js';
 
 export type { Item, Message };
 
@@ -64,6 +65,8 @@ export interface Surroundings {
   /** SCAN looks its cursor up here, and adds the next one. */
   readonly cursors: Pick<Cursors, 'get' | 'add'>;
   readonly limits: Limits;
+  /** Returns the function libraries of the state that is read. */
+  readonly functions?: (() => FunctionIndex | undefined) | undefined;
   /** Gets an unexpected exception that has ended a request. */
   readonly reportBug?: ((error: unknown) => void) | undefined;
 }
@@ -167,6 +170,7 @@ export class Keyspace {
   readonly random: Surroundings['random'];
   readonly cursors: Surroundings['cursors'];
   readonly limits: Limits;
+  readonly functions: Surroundings['functions'];
   readonly reportBug: Surroundings['reportBug'];
   /** Whether a script has called the running command. */
   isInScript = false;
@@ -200,13 +204,14 @@ export class Keyspace {
   #blocked: Blocked | undefined;
   #events = noEvents;
 
-  constructor(source: Source, { logTime, wallTime, random, cursors, limits, reportBug }: Surroundings) {
+  constructor(source: Source, { logTime, wallTime, random, cursors, limits, functions, reportBug }: Surroundings) {
     this.#source = source;
     this.logTime = logTime;
     this.wallTime = Math.floor(wallTime);
     this.random = random;
     this.cursors = cursors;
     this.limits = limits;
+    this.functions = functions;
     this.reportBug = reportBug;
   }
 

@@ -10,7 +10,7 @@
  *               a commit: checks, absent pages, ranges, count + 1 or 0, effects, lifetimes, log time, wipes,
  *               intent, growth, line
  *               a chain: a commit; reservation, footprints, pieces, index, from time, until time
- *     part      0 and the list of words; or for a script its flags, its source or digest, keys, arguments
+ *     part      0 and the list of words; or for a script its flags, its source, digest or function, keys, arguments
  *     results   a text for each batch of the round. In it, for each run: replies, messages, stop, details
  *               from data version 9 on, the stop may be 64 higher: then a cost follows for each reply
  *     cost      0 for none; or microseconds + 1, hits, misses
@@ -51,7 +51,7 @@ const RUNS_AT = HEADER_BYTES + 40;
 
 const Kind = { end: 0, single: 1, exec: 2, commit: 3, chain: 4 } as const;
 const kinds = 8;
-const ScriptFlag = { script: 1, readOnly: 2, digest: 4 } as const;
+const ScriptFlag = { script: 1, readOnly: 2, digest: 4, function: 8 } as const;
 
 const encodings: readonly (Encoding | undefined)[] = [
   undefined,
@@ -143,7 +143,8 @@ export class BatchWriter extends Writer {
       return;
     }
     const digest = 'digest' in part && !needsSource ? part.digest : undefined;
-    this.number(ScriptFlag.script | (part.isReadOnly ? ScriptFlag.readOnly : 0) | (digest ? ScriptFlag.digest : 0));
+    const kind = ScriptFlag.script | (part.isFunction ? ScriptFlag.function : 0);
+    this.number(kind | (part.isReadOnly ? ScriptFlag.readOnly : 0) | (digest ? ScriptFlag.digest : 0));
     const name = digest ?? part.source;
     const position = this.#sources.get(name);
     this.number(position ?? 0);
@@ -254,7 +255,8 @@ class BatchReader extends Reader {
     const source = flags & ScriptFlag.digest ? this.#sourceOf(name) : name;
     this.#needsSources ||= source === undefined;
     const isReadOnly = (flags & ScriptFlag.readOnly) !== 0;
-    return { source: source ?? '', keys: this.list(readText), args: this.list(readText), isReadOnly };
+    const script = { source: source ?? '', keys: this.list(readText), args: this.list(readText), isReadOnly };
+    return flags & ScriptFlag.function ? { ...script, isFunction: true } : script;
   }
 
   #chain(): ChainReference {

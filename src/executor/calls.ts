@@ -7,7 +7,7 @@ import { Failure, ok, type Status } from '../commands/replies/reply.js';
 import { Writer } from '../commands/replies/wire.js';
 import { headOf } from '../commands/scripts/head.js';
 import type { Script } from '../commands/scripts/run.js';
-import { commandNamed, integerIn, keysOf } from '../commands/table/lookup.js';
+import { commandNamed, integerIn, keysOf, subcommandNamed } from '../commands/table/lookup.js';
 import { pad4 } from '../format/format.js';
 import { isExecutable } from '../protocol/redis-row.js';
 import { ListedWords, PackedWords, takeInSlices, type WordStream } from '../store/packed-words.js';
@@ -41,11 +41,13 @@ function partOf(args: Args, scripts: Scripts, length = args.length): Part | Fail
 
 function scriptOf(name: string, args: Args, length: number, scripts: Scripts): Script | KeptScript | Failure {
   const count = integerIn(args[2]!);
+  const isFunction = name.startsWith('fcall');
+  if (count === undefined && isFunction) return new Failure('ERR Bad number of keys provided');
   if (count === undefined) return new Failure('ERR value is not an integer or out of range');
   if (count > length - 3) return new Failure("ERR Number of keys can't be greater than number of args");
   if (count < 0) return new Failure("ERR Number of keys can't be negative");
   if (!name.startsWith('evalsha')) {
-    scripts.add(args[1]!);
+    if (!isFunction) scripts.add(args[1]!);
     return scriptIn(name, args, args[1]!);
   }
   const digest = args[1]!.toLowerCase();
@@ -91,7 +93,7 @@ export function onlyReads({ program, sequenced }: Call): boolean {
 
 function isReading(part: Part): boolean {
   if (!('source' in part)) return !commandNamed(part[0]!)!.flags.includes('write');
-  if (part.isReadOnly) return true;
+  if (part.isReadOnly || part.isFunction) return part.isReadOnly;
   const head = headOf(part.source);
   return head instanceof Failure || head.isReadOnly === true;
 }
@@ -166,7 +168,7 @@ export async function execOf(
   };
   const parts: Part[] = [];
   const places: Place[] = [];
-  for (let inRow = 0; !stream.isDone; ) {
+  for (let inRow = 0, hasNewLibraries = false; !stream.isDone; ) {
     const length = queuedLength(stream);
     let command = stream.take(bulk ? 1 : length);
     if (bulk && commandNamed(command[0]!)!.runs === 'node') {
@@ -179,8 +181,10 @@ export async function execOf(
     const selected =
       commandNamed(command[0]!)!.name === 'select' ? await selectedBy(command, client, executor) : database;
     if (typeof selected === 'number') database = selected;
+    hasNewLibraries ||= changesLibraries(command);
+    const refusal = hasNewLibraries && /^fcall/i.test(command[0]!) ? staleFunction : selected;
     const { part, place } =
-      selected instanceof Failure ? { place: selected } : placeOf(command, length, executor.scripts);
+      refusal instanceof Failure ? { place: refusal } : placeOf(command, length, executor.scripts);
     if (part && bulk) {
       bulk.isPart[places.length] = 1;
       noteSource(bulk.sources, command, part);
@@ -198,6 +202,13 @@ export async function execOf(
   const call = { program: { parts }, database: client.database, watched, bulk };
   return { call: parts.length + watched.count > 0 ? call : undefined, places, database };
 }
+
+/** The node runs these after the other commands of their EXEC, so a later FCALL would run the old code. */
+const changesLibraries = (command: Args): boolean =>
+  /^function$/i.test(command[0]!) && subcommandNamed(command)?.needs === 'write';
+const staleFunction = new Failure(
+  'ERR FCALL cannot follow a change of libraries in one EXEC; change them before MULTI',
+);
 
 /** This node decides about a queued SELECT, so that the connection and the run agree. */
 async function selectedBy([, index]: Args, client: Client, { server }: Executor): Promise<number | Failure> {

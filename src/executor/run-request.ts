@@ -12,6 +12,8 @@ import { tooManyLong } from '../commands/long-names.js';
 import { execTooLong, limitReply, replyFits, replyTooLong } from '../commands/replies/limit.js';
 import { type Encoding, exceedsLine, lineExceeded } from '../commands/replies/line-reply.js';
 import { Failure, FailureAfterEffects, type Reply, sizeOf } from '../commands/replies/reply.js';
+import { runFunction } from '../commands/scripts/functions.js';
+import type { ScriptHost } from '../commands/scripts/interpreter.js';
 import { isOverrun, runLua, type Script } from '../commands/scripts/run.js';
 import { keysOf } from '../commands/table/lookup.js';
 import type { Clock } from '../env/env.js';
@@ -285,8 +287,9 @@ function evaluate(script: Script, keyspace: Keyspace, budget: Budget, code: stri
     return reply;
   };
   keyspace.isInScript = true;
+  const host: ScriptHost = { permissions, random, call, grant: (quarters) => keyspace.grant(quarters) };
   const run = () =>
-    runLua(script, { permissions, random, call, grant: (quarters) => keyspace.grant(quarters) }, budget);
+    script.isFunction ? runFunction(script, keyspace.functions?.(), host, budget) : runLua(script, host, budget);
   // Its SELECT ends with it.
   return keyspace.within(keyspace.database, () => budget.scripting(run));
 }

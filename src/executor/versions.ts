@@ -12,10 +12,10 @@ import { type Call, partsOf } from './request.js';
  */
 export function refusalAt(active: number, { program }: Call): Failure | undefined {
   for (const part of partsOf(program)) {
-    if ('source' in part) continue;
-    const { dataVersion, isNewerForm } = commandNamed(part[0]!)!;
-    if (dataVersion <= active || isNewerForm?.(part) === false) continue;
-    const cause = `this ${part[0]!.toUpperCase()} needs data version ${dataVersion}`;
+    const args = 'source' in part ? [part.isFunction ? 'fcall' : 'eval'] : part;
+    const { dataVersion, isNewerForm } = commandNamed(args[0]!)!;
+    if (dataVersion <= active || isNewerForm?.(args) === false) continue;
+    const cause = `this ${args[0]!.toUpperCase()} needs data version ${dataVersion}`;
     return new Failure(`ERR unsupported ${cause}; nothing was done, upgrade all members first`);
   }
   return undefined;

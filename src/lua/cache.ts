@@ -10,7 +10,7 @@ import type { Machine } from './machine.js';
 import type { LuaFunction } from './values.js';
 
 /** Some 15,000 tokens, three times the longest script of BullMQ. */
-const freeSteps = 1_000_000;
+const defaultFreeSteps = 1_000_000;
 const maxBytes = 32 * 1024 ** 2;
 /** About what the closures of a script take, and what its entry does. */
 const bytesPerStep = 4;
@@ -25,12 +25,14 @@ interface CachedScript {
 export class ScriptCache {
   readonly #machine: Machine;
   readonly #chunk: string;
+  readonly #freeSteps: number;
   /** By source, the least recently used first. */
   readonly #entries = new Map<string, CachedScript>();
   #bytes = 0;
 
   /** `chunk`: what errors call a script. */
-  constructor(machine: Machine, chunk: string) {
+  constructor(machine: Machine, chunk: string, freeSteps = defaultFreeSteps) {
+    this.#freeSteps = freeSteps;
     this.#machine = machine;
     this.#chunk = chunk;
   }
@@ -50,13 +52,13 @@ export class ScriptCache {
   }
 
   #add(source: string, { isLate }: Budget): CachedScript {
-    const budget = new Budget(freeSteps, undefined, isLate);
+    const budget = new Budget(this.#freeSteps, undefined, isLate);
     let main: LuaFunction | undefined;
     try {
       this.#machine.reset(budget);
       main = compile(source, this.#machine, this.#chunk);
     } catch (error) {
-      if (!(error instanceof Overrun && budget.steps > freeSteps)) throw error;
+      if (!(error instanceof Overrun && budget.steps > this.#freeSteps)) throw error;
     }
     const entry = { main, bytes: bytesPerEntry + source.length + (main ? bytesPerStep * budget.steps : 0) };
     this.#bytes += entry.bytes;

@@ -40,6 +40,7 @@ const ofSlowLog = 'admin loading stale';
 const ofScripts = 'noscript stale skip_monitor no_mandatory_keys movablekeys';
 
 const onAllNodes = 'request_policy:all_nodes response_policy:all_succeeded';
+const onAllShards = 'request_policy:all_shards response_policy:all_succeeded';
 const pairs = keyRange(1, -1, 2);
 
 const { fixed, keys, bytes, varies } = cost;
@@ -361,6 +362,7 @@ const ofNode = [
       sub('exists', -3, 'noscript')
         .tips('request_policy:all_shards response_policy:agg_logical_and')
         .docs('2.6.0', names, 'sha1...', 'Returns which of the scripts the cluster knows'),
+      sub('show', 3, 'noscript').docs('8.0.0', bytes, 'sha1', 'Returns the source of a script, as in Valkey'),
       sub('flush', -2, 'noscript')
         .tips('request_policy:all_nodes response_policy:all_succeeded')
         .history(['6.2.0', 'Takes ASYNC and SYNC'])
@@ -371,6 +373,43 @@ const ofNode = [
       help('5.0.0'),
     )
     .docs('2.6.0', varies, '', 'Manages the scripts of the cluster'),
+  scripting('fcall', -3, ofScripts, 'script')
+    .keys(countedKeys(2), 'RW access update', 'A function may read and write each key')
+    .with({ runs: 'executor' })
+    .needsVersion(11)
+    .docs('7.0.0', varies, 'function numkeys [key...] [arg...]', 'Runs a function of a library as one step'),
+  scripting('fcall_ro', -3, `readonly ${ofScripts}`, 'script')
+    .keys(countedKeys(2), 'RO access', 'A function may read each key')
+    .with({ runs: 'executor' })
+    .needsVersion(11)
+    .docs('7.0.0', varies, 'function numkeys [key...] [arg...]', 'Runs a function that only reads'),
+  scripting('function', -2, 'noscript', 'scripting')
+    .subcommands(
+      sub('load', -3, 'write denyoom noscript', 'write')
+        .tips(onAllShards)
+        .docs('7.0.0', bytes, '[REPLACE] function-code', 'Adds a library on all nodes'),
+      sub('delete', 3, 'write noscript', 'write')
+        .tips(onAllShards)
+        .docs('7.0.0', fixed, 'library-name', 'Removes a library'),
+      sub('list', -2, 'noscript')
+        .tips('nondeterministic_output_order')
+        .docs('7.0.0', names, '[LIBRARYNAME library-name-pattern] [WITHCODE]', 'Describes the libraries'),
+      sub('stats', 2, 'noscript allow_busy')
+        .tips('nondeterministic_output request_policy:all_shards response_policy:special')
+        .docs('7.0.0', fixed, '', 'Counts the functions, and shows a long one that this node runs'),
+      sub('kill', 2, 'noscript allow_busy')
+        .tips('request_policy:all_shards response_policy:one_succeeded')
+        .docs('7.0.0', fixed, '', 'Ends the long functions of all nodes'),
+      sub('flush', -2, 'write noscript', 'write')
+        .tips(onAllShards)
+        .docs('7.0.0', names, '[async(ASYNC|SYNC)]', 'Removes all libraries'),
+      sub('dump', 2, 'noscript').docs('7.0.0', bytes, '', 'Returns all libraries in the format of RDB'),
+      sub('restore', -3, 'write denyoom noscript', 'write')
+        .tips(onAllShards)
+        .docs('7.0.0', bytes, 'serialized-value [policy(FLUSH|APPEND|REPLACE)]', 'Adds the libraries of a dump'),
+      help('7.0.0'),
+    )
+    .docs('7.0.0', varies, '', 'Manages the function libraries of the cluster'),
   connection('hello', -1, beforeLogin, 'nothing')
     .history(['6.2.0', 'Needs no argument'])
     .docs('6.0.0', fixed, helloUsage, 'Selects the version of the protocol'),

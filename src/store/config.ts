@@ -55,17 +55,18 @@ export interface Config {
   /** At most 65,536 bytes. */
   readonly settings?: Uint8Array;
   readonly scripts?: ScriptRecord;
+  readonly libraries?: readonly ScriptRecord[];
 }
 
 export interface ScriptRecord {
-  /** 0 … 15: which of the records it is. */
+  /** Which of the records it is: 0 … 15 for kept scripts, 16 … 30 for function libraries. */
   readonly place: number;
   /** At most 65,536 bytes. */
   readonly value: Uint8Array;
 }
 
 /** The key of a record with scripts. */
-export const scriptKey = (place: number): string => SCRIPT_PREFIX + place.toString(16);
+export const scriptKey = (place: number): string => SCRIPT_PREFIX + place.toString(36);
 
 /**
  * Encodes the record of a config entry: HEADER_BYTES of headroom, then the payload. Throws RangeError for settings that
@@ -79,6 +80,7 @@ export function encodeConfig({
   users,
   settings,
   scripts,
+  libraries = [],
 }: Config): Uint8Array {
   const parts: Uint8Array[] = [];
   if (limitBytes !== undefined) parts.push(encodeRecord(LIMIT_KEY, numberValue('the memory limit', limitBytes, 0)));
@@ -87,7 +89,8 @@ export function encodeConfig({
   if (version !== undefined) parts.push(encodeRecord(VERSION_KEY, numberValue('the version', version, 1)));
   if (users !== undefined) parts.push(encodeRecord(USERS_KEY, fitting('the users', users)));
   if (settings !== undefined) parts.push(encodeRecord(SETTINGS_KEY, fitting('the settings', settings)));
-  if (scripts) parts.push(encodeRecord(scriptKey(scripts.place), fitting('the scripts', scripts.value)));
+  for (const { place, value } of libraries.concat(scripts ?? []))
+    parts.push(encodeRecord(scriptKey(place), fitting('the scripts', value)));
   const length = parts.reduce((sum, part) => sum + part.length, HEADER_BYTES + 4);
   const record = new Uint8Array(length);
   new DataView(record.buffer).setUint32(HEADER_BYTES, parts.length, true);

@@ -32,6 +32,7 @@ import { Databases } from './workloads/databases.js';
 import { Deadlines } from './workloads/deadlines.js';
 import { Elements } from './workloads/elements.js';
 import { Freshness } from './workloads/freshness.js';
+import { Functions } from './workloads/functions.js';
 import { Large } from './workloads/large.js';
 import { Lists } from './workloads/lists.js';
 import { Queues } from './workloads/queues.js';
@@ -100,6 +101,7 @@ class SeedRun {
   readonly #registers: Registers;
   readonly #lists: Lists;
   readonly #scripts: Scripts;
+  readonly #functions: Functions;
   readonly #queues: Queues;
   readonly #singles: Singles;
   readonly #deadlines: Deadlines;
@@ -156,6 +158,7 @@ class SeedRun {
     this.#clientCaches = new ClientCaches(this.#works);
     this.#registers = new Registers(this.#works);
     this.#lists = new Lists(this.#works);
+    this.#functions = new Functions(this.#works);
     this.#scripts = new Scripts(this.#works, this.#lists);
     this.#queues = new Queues(this.#works);
     this.#singles = new Singles(this.#works);
@@ -177,6 +180,7 @@ class SeedRun {
     this.#registers.start(clients + 1);
     this.#lists.start(clients + 1);
     this.#scripts.start(clients + 1);
+    this.#functions.start();
     if (this.#plan.hasQueues) this.#queues.start();
     if (this.#plan.isNearlyFull) this.#bulk.start();
     if (options.thresholds) this.#large.start();
@@ -488,6 +492,7 @@ class SeedRun {
         ...this.#deadlines.counts,
         ...this.#lists.outcomes,
         ...this.#scripts.counts,
+        ...this.#functions.counts,
         ...this.#queues.counts,
         ...this.#retries.outcomes,
         ...this.#calls.counts,

@@ -9,7 +9,7 @@ import { CliError, tell } from '../report.js';
 import { addAdministration } from '../tls.js';
 import * as values from '../values.js';
 import type { ImportOptions } from './import.js';
-import type { ReportProblem, Source } from './source.js';
+import type { Findings, Source } from './source.js';
 
 const backupHelp = `
 A backup is one moment of the whole state, with all writes that were acknowledged before it began.
@@ -115,38 +115,34 @@ export function addMigration(program: Command, usual: UsualNodes): void {
     .addHelpText('after', importHelp)
     .action(async (source: string, flags: ImportFlags) => {
       const { importKeys } = await import('./import.js');
-      await importKeys(flags.at ?? usual(), (report) => openSource(source, flags, report), flags);
+      await importKeys(flags.at ?? usual(), (findings) => openSource(source, flags, findings), flags);
     });
 }
 
 const noSource = (source: string): CliError =>
   new CliError(`cannot import '${withoutLogin(source)}'; name a file, redis://… or rediss://…`, 2);
 
-async function openSource(source: string, flags: ImportFlags, reportProblem: ReportProblem): Promise<Source> {
+async function openSource(source: string, flags: ImportFlags, findings: Findings): Promise<Source> {
   const scheme = /^([a-z][\w+-]+):\/\//i.exec(source)?.[1]?.toLowerCase();
   if (scheme !== 'rediss' && (flags.redisCa ?? flags.redisCert ?? flags.redisKey) !== undefined)
     throw new CliError('--redis-ca, --redis-cert and --redis-key need an address that begins with rediss://', 2);
   if (flags.allDatabases && flags.db !== undefined)
     throw new CliError('--all-databases keeps the numbers, so it takes no --db or URL with a number', 2);
-  if (scheme === undefined) return openFile(source, flags, reportProblem);
+  if (scheme === undefined) return openFile(source, flags, findings);
   if (flags.etcd) throw new CliError('--etcd reads a file; make it with: etcdctl get --prefix "" -w json', 2);
   if (scheme !== 'redis' && scheme !== 'rediss') throw noSource(source);
-  return (await import('./redis.js')).redisKeys(source, await redisTls(flags), flags.allDatabases);
+  return (await import('./redis.js')).redisKeys(source, await redisTls(flags), flags.allDatabases, findings.libraries);
 }
 
 /** Reads a regular file once before the import, so that a bad line changes nothing. A pipe can be read only once. */
-async function openFile(
-  path: string,
-  { etcd: isEtcd, db }: ImportFlags,
-  reportProblem: ReportProblem,
-): Promise<Source> {
+async function openFile(path: string, { etcd: isEtcd, db }: ImportFlags, findings: Findings): Promise<Source> {
   const exists = existsSync(path);
   // A mistyped address may hold a password.
   if (!exists && /^rediss?:|:.*@|:\d+(\/\d*)?$/i.test(path)) throw noSource(path);
   const { etcdKeys, fileKeys } = await import('./files.js');
   const isPipe = path === '-' || (exists && !statSync(path).isFile());
   const read = (warn?: typeof tell): Source =>
-    isEtcd ? etcdKeys(path, warn) : fileKeys(path, { hasOneTarget: db !== undefined, warn, reportProblem });
+    isEtcd ? etcdKeys(path, warn) : fileKeys(path, { hasOneTarget: db !== undefined, ...findings });
   if (isPipe) return read(tell);
   const { counted, withProgress } = await import('./streams.js');
   const warnings: string[] = [];

@@ -3,8 +3,10 @@ import { isUtf8 } from 'node:buffer';
 import { callCommand } from '../../commands/commands.js';
 import type { Keyspace } from '../../commands/keyspace.js';
 import { Crc64, Encoding, Opcode, WRITTEN_VERSION } from '../../commands/rdb/format.js';
+import { libraryRecords } from '../../commands/rdb/libraries.js';
 import { encodeValue, littleEndian, rdbString } from '../../commands/rdb/writer.js';
 import { encode } from '../../commands/replies/reply.js';
+import type { Library } from '../../commands/scripts/library-records.js';
 import { dateText } from '../../env/date-text.js';
 import { Failure, respValue } from '../../protocol/resp-client.js';
 import { typeNames } from '../../store/collections.js';
@@ -25,11 +27,13 @@ export interface ExportFormat {
   string(about: ExportedKey, value: Buffer): string;
   /** `open` gives a keyspace in which the key's database is selected. */
   collection(about: ExportedKey, open: () => Keyspace): AsyncIterable<string> | Iterable<string>;
+  libraries?(libraries: readonly Library[]): string;
   output(text: string, isLast: boolean): Buffer | string;
 }
 
 export class RdbFormat implements ExportFormat {
   readonly start = `REDIS00${WRITTEN_VERSION}`;
+  readonly libraries = libraryRecords;
   readonly #crc = new Crc64();
   #database: number | undefined;
 

@@ -16,12 +16,13 @@ import { Keyspace, type Source } from '../../commands/keyspace.js';
 import { maxLimits } from '../../commands/limits.js';
 import { Cursors } from '../../commands/listing/cursors.js';
 import { limitReply } from '../../commands/replies/limit.js';
+import { libraryStateIn } from '../../commands/scripts/library-records.js';
 import { DATABASE_PREFIX_BYTES, databaseOf, isMarked } from '../../protocol/databases.js';
 import type { BackupHeader } from '../../replica/backup/file.js';
 import { isLiveKey, recordsIn } from '../../replica/backup/records.js';
 import { settingsIn } from '../../replica/settings.js';
 import { Kind, ValueType } from '../../store/collections.js';
-import { SETTINGS_KEY } from '../../store/config.js';
+import { isOfNode, SETTINGS_KEY } from '../../store/config.js';
 import { CliError, tell } from '../report.js';
 import { type Download, download } from './download.js';
 import { type ExportedKey, type ExportFormat, jsonFormat, RdbFormat } from './export-formats.js';
@@ -74,6 +75,7 @@ export class Exporter {
   readonly #format: ExportFormat;
   readonly #wanted: Wanted;
   readonly #kept = new Kept();
+  readonly #nodeRecords = new Map<string, Buffer>();
   /** Undefined: not known yet. */
   #hasDatabases: boolean | undefined;
 
@@ -89,6 +91,8 @@ export class Exporter {
     for await (const bytes of this.#backup.chunks)
       yield this.#stringsIn(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
     yield* this.#keptTexts();
+    if (this.#format.libraries && this.#wanted.prefix.length === 0)
+      yield this.#format.libraries(libraryStateIn((key) => this.#nodeRecords.get(key)).libraries);
   }
 
   #stringsIn(chunk: Buffer): string {
@@ -98,6 +102,8 @@ export class Exporter {
       const key = chunk.subarray(at, at + keyLength);
       const value = chunk.subarray(at + keyLength, at + keyLength + valueLength);
       if (kind === Kind.page) this.#kept.pages.set(key.toString('latin1'), Buffer.from(value));
+      if (kind === Kind.system && isOfNode(key.toString('latin1')))
+        this.#nodeRecords.set(key.toString('latin1'), Buffer.from(value));
       if (kind === Kind.system && key.toString('latin1') === SETTINGS_KEY)
         this.#hasDatabases = settingsIn({ system: () => value }).databases === 'on';
       if (!isLiveKey(record, this.#backup.header.state)) continue;

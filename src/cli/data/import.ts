@@ -27,8 +27,9 @@ import { defaultLimits } from '../../store/store.js';
 import { CliError, printable, reasonOf, refusal } from '../report.js';
 import { bytesIn, commandsOf } from './collections.js';
 import { valueLimitOf, writeLarge } from './large-writes.js';
+import { loadLibraries } from './libraries.js';
 import { type MemoryStatus, storedBytes, whyNoFit } from './memory-estimate.js';
-import { type Item, type Part, type ReportProblem, reasons, type Skip, type Source, type Words } from './source.js';
+import { type Findings, type Item, type Part, reasons, type Skip, type Source, type Words } from './source.js';
 import { interruptible, print, withProgress } from './streams.js';
 import { shown, Tally } from './tally.js';
 
@@ -120,19 +121,21 @@ export interface ImportOptions {
 
 export async function importKeys(
   addresses: readonly Address[],
-  open: (reportProblem: ReportProblem) => Promise<Source>,
+  open: (findings: Findings) => Promise<Source>,
   options: ImportOptions,
 ): Promise<void> {
   const importer = new Importer(addresses, options);
   const { tally } = importer;
   const work = async (): Promise<void> => {
-    const source = await open(tally.reportProblem);
+    const libraries = new Set<string>();
+    const source = await open({ reportProblem: tally.reportProblem, libraries });
     const target = await importer.target();
     const status = options.dryRun ? await target.status() : {};
     await withProgress(
       () => `importing: ${tally.counts}`,
       () => importer.copy(source),
     );
+    await loadLibraries(target.members.addresses, libraries, options.dryRun);
     const excess = whyNoFit(tally.storedBytes, status, tally.overwritten > 0 || !tally.knowsOverwritten);
     if (excess) tally.reportProblem('the keys do not fit', excess);
   };

@@ -16,9 +16,9 @@ import { isDatabase } from '../../protocol/databases.js';
 import { CliError } from '../report.js';
 import { bytesIn, partBytes, partRows } from './collections.js';
 import {
+  type Findings,
   type Item,
   type Part,
-  type ReportProblem,
   type Row,
   reasons,
   type Section,
@@ -30,12 +30,9 @@ import { shown } from './tally.js';
 
 type Found = Item | Part | Skip;
 
-export interface RdbOptions {
+export interface RdbOptions extends Partial<Findings> {
   /** Keys of several databases would overwrite each other. */
   readonly hasOneTarget?: boolean;
-  /** Hears of contents that are no keys, and are left out. */
-  readonly warn?: ((text: string) => void) | undefined;
-  readonly reportProblem?: ReportProblem;
 }
 
 const { valueBytes } = maxLimits;
@@ -147,8 +144,8 @@ class RdbFile {
     else if (code === Opcode.moduleData) yield* skipModule(input);
     else if (code === Opcode.auxiliary) this.#auxiliary(yield* input.string(), yield* input.string());
     else if (code === Opcode.functions) {
-      const library = /name=(\w*)/.exec(yield* input.string())?.[1] ?? '';
-      this.#options.warn?.(`the function library ${shown(library)} is left out: Distributed has only scripts`);
+      const source = yield* input.string();
+      this.#options.libraries?.add(source);
     } else throw unknownRecord(code);
   }
 

@@ -135,13 +135,19 @@ const asBytes = (text: string): string => Buffer.from(text).toString('latin1');
 const isWrongType = (reply: RespValue | undefined): boolean => reply instanceof Failure && reply.code === 'WRONGTYPE';
 
 /** Connects and logs in. The connection ends with the process. */
-export async function redisKeys(text: string, tls: TlsOptions, allDatabases = false): Promise<Source> {
+export async function redisKeys(
+  text: string,
+  tls: TlsOptions,
+  allDatabases = false,
+  libraries?: Set<string>,
+): Promise<Source> {
   const url = parseUrl(text, tls);
   if (allDatabases && url.database !== undefined)
     throw new CliError(`--all-databases copies every database; leave out the /${url.database}`, 2);
   const redis = await Redis.open(url);
-  // A user may lack the permission for INFO.
-  const [reply] = await redis.ask([['INFO']]);
+  // A user may lack the permission for these, and a server before 7.0 has no functions.
+  const [reply, listed] = await redis.ask([['INFO'], ['FUNCTION', 'LIST', 'WITHCODE']]);
+  if (Array.isArray(listed)) for (const library of listed as Words[]) libraries?.add(library.at(-1)!);
   const info = String(reply);
   const isCluster = /^cluster_enabled:1/m.test(info);
   if (isCluster) tell('this is one node of a Redis Cluster; import each of its masters');

@@ -51,6 +51,13 @@ export type Source = AsyncIterable<readonly (Item | Part | Skip)[]>;
 /** Hears of a problem of the import as a whole, which `--strict` makes an error. */
 export type ReportProblem = (problem: string, details: string) => void;
 
+/** Where a source puts what it finds beside keys. */
+export interface Findings {
+  readonly reportProblem: ReportProblem;
+  /** The sources of function libraries. */
+  readonly libraries: Set<string>;
+}
+
 export const reasons = {
   type: (type: string): string => `of type ${type}, which Distributed does not have`,
   expired: 'expired',

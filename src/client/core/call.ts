@@ -38,7 +38,7 @@ export class Call {
   constructor(kind: Kind, words: readonly Word[] | Encoder, deadlineMs: number) {
     this.kind = kind;
     this.isWrite = kind === 'write' || kind === 'commit' || kind === 'fence';
-    this.isScript = typeof words !== 'function' && typeof words[0] === 'string' && words[0].startsWith('EVAL');
+    this.isScript = typeof words !== 'function' && typeof words[0] === 'string' && /^(EVAL|FCALL)/.test(words[0]);
     this.line = typeof words === 'function' ? '' : (encodeText(words) ?? encodeLine(words));
     this.encode = typeof words === 'function' ? words : undefined;
     this.deadlineMs = deadlineMs;

@@ -50,7 +50,8 @@ const refusals: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Subcommands that are safe to repeat, although others of their command are not. */
-const repeatable = /^(SCRIPT (LOAD|EXISTS)|CONFIG GET|ACL (WHOAMI|LIST|USERS|GETUSER|CAT)|CLIENT LIST) /;
+const repeatable =
+  /^(SCRIPT (LOAD|EXISTS|SHOW)|FUNCTION (LIST|DUMP|STATS)|CONFIG GET|ACL (WHOAMI|LIST|USERS|GETUSER|CAT)|CLIENT LIST) /;
 
 export function command(engine: Engine, given: string, args: CommandArguments): Promise<CommandReply> {
   const name = checkString('the name of the command', given).toUpperCase();

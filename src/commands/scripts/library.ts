@@ -47,7 +47,7 @@ function wordsOf(args: Value[], machine: Machine): readonly string[] | Failure {
 
 const errorOf = (text: string): LuaTable => LuaTable.from({ err: text });
 
-function refuse(why: string): never {
+export function refuse(why: string): never {
   throw new LuaError(errorOf(`ERR ${why}`));
 }
 
@@ -109,6 +109,10 @@ function calls(machine: Machine, running: () => Caller, throws: boolean): LuaFun
   };
   return call;
 }
+
+/** What the top level of a function library sees of `redis`. */
+export const loadingLibrary = (register_function: LuaFunction): LuaTable =>
+  LuaTable.from({ ...constants, log: plainFunctions.log, register_function });
 
 export function redisLibrary(machine: Machine, running: () => Caller): LuaTable {
   return LuaTable.from({

@@ -4,8 +4,8 @@
  * Invariant: no entry has a password. The executor runs only commands on keys, and an EXEC shows only those.
  */
 
+import { labelOf } from '../../commands/scripts/run.js';
 import { keysOf } from '../../commands/table/lookup.js';
-import { sha1 } from '../../env/sha1.js';
 import { type ExcerptSize, excerptOf, excerptOfPacked } from '../../store/excerpts.js';
 import type { Client } from '../client.js';
 import type { Call } from '../request.js';
@@ -25,7 +25,10 @@ export type SlowEntry = readonly [
 
 /** A queued command, with its first key. */
 function summaryOf(part: Part): string {
-  const [name, [key]] = 'source' in part ? [`EVALSHA ${sha1(part.source)}`, part.keys] : [part[0]!, keysOf(part)];
+  const [name, [key]] =
+    'source' in part
+      ? [`${part.isFunction ? 'FCALL' : 'EVALSHA'} ${labelOf(part)}`, part.keys]
+      : [part[0]!, keysOf(part)];
   return key === undefined ? name : `${name} ${key}`;
 }
 

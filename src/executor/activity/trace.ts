@@ -1,8 +1,8 @@
 /** Where the time of one long request goes. A report of it names no key and no argument, so the node may log it. */
 
+import { labelOf } from '../../commands/scripts/run.js';
 import { commandNamed } from '../../commands/table/lookup.js';
 import type { Clock } from '../../env/env.js';
-import { sha1 } from '../../env/sha1.js';
 import type { Client } from '../client.js';
 import { type Call, type Cost, declaredKeys, partsOf } from '../request.js';
 
@@ -99,7 +99,7 @@ export class Trace {
   report(): LongReport {
     const { client, call } = this;
     const script = partsOf(call.program).find((part) => 'source' in part);
-    this.#digest ??= script ? sha1(script.source) : '';
+    this.#digest ??= script ? labelOf(script) : '';
     return {
       user: client.identity.user,
       remote: client.remote,

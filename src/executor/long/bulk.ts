@@ -25,7 +25,8 @@ export interface Bulk {
 /** The script of an EVAL or its like, whose number of keys has been checked. */
 export function scriptIn(name: string, args: readonly string[], source: string): Script {
   const argsAt = 3 + Number(args[2]);
-  return { source, keys: args.slice(3, argsAt), args: args.slice(argsAt), isReadOnly: name.endsWith('_ro') };
+  const script = { source, keys: args.slice(3, argsAt), args: args.slice(argsAt), isReadOnly: name.endsWith('_ro') };
+  return name.startsWith('fcall') ? { ...script, isFunction: true } : script;
 }
 
 /** The number of words of the next queued command of an EXEC (assembly/front/redis/hosted.ts). */

@@ -127,7 +127,9 @@ export class Job {
     const aheadMs = logTime - now.logTime;
     this.#last = { since: replica.now(), ms: 0, logTime, index: replica.store.applied };
     const reserving = limits.hasLargeVersion ? { ...thresholds, isReserved, isAhead: aheadMs > 0 } : undefined;
-    return { request: this.#request, seed: this.#seed, logTime, wallTime: now.wallTime + aheadMs, limits, reserving };
+    const request = this.#request;
+    const functions = Array.isArray(request.program) ? undefined : now.functions?.();
+    return { request, functions, seed: this.#seed, logTime, wallTime: now.wallTime + aheadMs, limits, reserving };
   }
 
   async #reserve(done: Completion | undefined): Promise<Step> {

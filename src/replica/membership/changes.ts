@@ -58,7 +58,7 @@ type Verdict =
   | { readonly kind: 'step'; readonly next: Members; readonly log: string; readonly settings?: Settings };
 
 /** What a step sets beside the members. */
-type Settings = Pick<Config, 'limitBytes' | 'excessBytes' | 'users' | 'settings' | 'scripts'>;
+type Settings = Pick<Config, 'limitBytes' | 'excessBytes' | 'users' | 'settings' | 'scripts' | 'libraries'>;
 
 export type Goal = (members: Members) => Verdict;
 

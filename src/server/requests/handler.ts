@@ -3,7 +3,7 @@
 import { Failure, type Reply } from '../../commands/replies/reply.js';
 import { subcommandNamed, subcommandOf } from '../../commands/table/lookup.js';
 import type { Client } from '../../executor/client.js';
-import { categories } from '../../protocol/needs.js';
+import { demands, type Need } from '../../protocol/needs.js';
 import type { Node } from '../node.js';
 
 /** What a command can use. */
@@ -22,11 +22,19 @@ export function subcommand(table: Subcommands, request: Request): Reply | Promis
   const found = subcommandOf(table, request.args);
   if (found instanceof Failure) return found;
   const { name, needs } = subcommandNamed(request.args)!;
-  if (needs !== 'admin' || isAdministrator(request)) return found(request);
+  if (needs === 'nothing' || hasCategory(request, needs)) return found(request);
   return new Failure(`NOPERM this user has no permissions to run the '${name}' command`);
 }
 
-function isAdministrator({ node, client }: Request): boolean {
+/** Subcommands whose rejection with a Failure is their reply. */
+export function answeringFailures(table: Readonly<Record<string, (request: Request) => Promise<Reply>>>): Subcommands {
+  const asReply = (error: unknown) => (error instanceof Failure ? error : Promise.reject(error));
+  return Object.fromEntries(
+    Object.entries(table).map(([name, handler]) => [name, (request: Request) => handler(request).catch(asReply)]),
+  );
+}
+
+function hasCategory({ node, client }: Request, need: Need): boolean {
   const permissions = node.replica.users.permissionsOf(client.identity);
-  return permissions === 'all' || (permissions !== 'none' && (permissions.categories & categories.admin) !== 0);
+  return permissions === 'all' || (permissions !== 'none' && (permissions.categories & demands[need].category) !== 0);
 }

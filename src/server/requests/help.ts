@@ -12,6 +12,7 @@ import { aclCommands } from './acl.js';
 import { latencyCommands, slowLogCommands } from './activity.js';
 import { clientCommands } from './clients.js';
 import { clusterCommands, sentinelCommands } from './discovery.js';
+import { functionSubcommands } from './function.js';
 import { type Handler, type Request, type Subcommands, subcommand } from './handler.js';
 import { configCommands } from './info.js';
 import { scriptSubcommands } from './script.js';
@@ -146,6 +147,8 @@ export const subcommands: Readonly<Record<string, Subcommands>> = {
   latency: latencyCommands,
   cluster: clusterCommands,
   sentinel: sentinelCommands,
+  script: scriptSubcommands,
+  function: functionSubcommands,
 };
 
 /** All commands that have subcommands. */
@@ -153,7 +156,6 @@ export const tables: Readonly<Record<string, Readonly<Record<string, object>>>> 
   ...subcommands,
   command: commandCommands,
   pubsub: pubsubSubcommands,
-  script: scriptSubcommands,
 };
 
 /** A command that needs a subcommand shows no flags, categories or keys of its own. */

@@ -30,7 +30,6 @@ import { role } from './discovery.js';
 import { type Handler, type Request, subcommand } from './handler.js';
 import { command, subcommands, tables } from './help.js';
 import { info } from './info.js';
-import { script } from './script.js';
 
 const handlers: Readonly<Record<string, Handler>> = {
   hello,
@@ -60,7 +59,6 @@ const handlers: Readonly<Record<string, Handler>> = {
     Object.entries(subcommands).map(([name, table]) => [name, (request: Request) => subcommand(table, request)]),
   ),
   command,
-  script,
   // Every node serves every key, so there is nothing to allow.
   readonly: ({ client }) => readOnly(client, true),
   readwrite: ({ client }) => readOnly(client, false),

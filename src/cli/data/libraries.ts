@@ -1,0 +1,22 @@
+/** Loads the function libraries that an import has found. Like keys, they replace those of the same names. */
+import type { Address } from '../../client/address.js';
+import { printable, tell } from '../report.js';
+import { writeLarge } from './large-writes.js';
+import { shown } from './tally.js';
+
+/** The keys are of use without a library, so one that is refused is only reported. */
+export async function loadLibraries(
+  addresses: readonly Address[],
+  sources: Iterable<string>,
+  isDryRun = false,
+): Promise<void> {
+  for (const source of sources) {
+    const library = `the function library ${shown(/name=\W?(\w*)/i.exec(source)?.[1] ?? '')}`;
+    try {
+      if (!isDryRun) await writeLarge(addresses, ['FUNCTION', 'LOAD', 'REPLACE', source]);
+      tell(`${isDryRun ? 'would load' : 'loaded'} ${library}`);
+    } catch (error) {
+      tell(`${library} is left out: ${printable((error as Error).message)}`);
+    }
+  }
+}

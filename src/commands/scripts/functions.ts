@@ -1,0 +1,101 @@
+/**
+ * Loads function libraries, and runs their functions.
+ *
+ * Invariant: no upvalue outlives a call, because each call runs the library's top level anew. Such state would differ
+ * between nodes, keep what an undone run wrote, and grow without a bound. The top level registers the same functions
+ * each time, because a library is accepted only if that needs no global with a state, such as `math`.
+ */
+
+import { Budget, Overrun } from '../../lua/budget.js';
+import { compile } from '../../lua/compiler.js';
+import { paidBy } from '../../lua/deferred-cost.js';
+import { addLibrary } from '../../lua/library.js';
+import { Machine } from '../../lua/machine.js';
+import { stringLibrary } from '../../lua/strings.js';
+import { LuaError, type LuaFunction, LuaTable, ScriptEnd } from '../../lua/values.js';
+import { Quarters } from '../../store/reserve.js';
+import { Failure, type Reply } from '../replies/reply.js';
+import { errorText, Interpreter, type ScriptHost, seal } from './interpreter.js';
+import { loadingLibrary } from './library.js';
+import type { FunctionIndex, Library } from './library-records.js';
+import { type Registration, registerFunction, splitLibrary } from './registration.js';
+import { isOverrun, mayWrite, overrun, type Script } from './run.js';
+
+const chunk = 'user_function';
+/** Each call pays for the top level, which therefore has to leave it most of a round. */
+const maxLoadSteps = 1_000_000;
+/** Some 60,000 tokens: one library may hold all code of a package. */
+const freeCompileSteps = 4_000_000;
+
+const notFound = new Failure('ERR Function not found');
+
+/** Of the top level that runs now. */
+let registered: Map<string, Registration> | undefined;
+let interpreter: Interpreter | undefined;
+
+const redisAtTopLevel = seal(
+  loadingLibrary((args) => {
+    registerFunction(registered, args);
+    return [];
+  }),
+);
+
+function runTopLevel(main: LuaFunction, { globals }: Machine): ReadonlyMap<string, Registration> {
+  const redis = globals.get('redis');
+  globals.set('redis', redisAtTopLevel);
+  registered = new Map();
+  try {
+    main([]);
+    return registered;
+  } finally {
+    registered = undefined;
+    globals.set('redis', redis);
+  }
+}
+
+/** The library of a source, why it is none, or `overrun`. */
+export function libraryOf(source: string, budget: Budget): Library | Failure {
+  const parts = splitLibrary(source);
+  if (parts instanceof Failure) return parts;
+  const machine = new Machine(budget);
+  addLibrary(machine, 'redis', redisAtTopLevel);
+  // For the methods of strings.
+  addLibrary(machine, 'string', stringLibrary(machine));
+  seal(machine.globals);
+  const loading = new Budget(maxLoadSteps, budget.thread, budget.isLate);
+  const refused = (why: string) => new Failure(`ERR Error registering functions: ${why}`);
+  let main: LuaFunction | undefined;
+  try {
+    main = compile(parts.code, machine, chunk);
+    machine.reset(loading);
+    machine.addChunk(chunk);
+    const all = paidBy(loading, () => runTopLevel(main!, machine));
+    machine.chargeDeferredCost();
+    const functions = [...all.values()].map(({ callback: _, ...info }) => info);
+    return functions.length > 0 ? { ...parts, functions } : new Failure('ERR No functions registered');
+  } catch (error) {
+    if (error instanceof LuaError)
+      return main ? refused(errorText(error)) : new Failure(`ERR Error compiling function: ${String(error.value)}`);
+    if (error instanceof Overrun && loading.steps > maxLoadSteps) return refused('ERR FUNCTION LOAD timeout');
+    if (isOverrun(error, budget)) return overrun;
+    if (error instanceof ScriptEnd || error instanceof RangeError) return refused(`ERR ${error.message}`);
+    throw error;
+  }
+}
+
+/** As `runLua`, for an FCALL. */
+export function runFunction(call: Script, index: FunctionIndex | undefined, host: ScriptHost, budget: Budget): Reply {
+  const key = call.source.toLowerCase();
+  const library = index?.get(key);
+  if (!library) return notFound;
+  const { name, flags } = library.functions.find((one) => one.name.toLowerCase() === key)!;
+  const isReadOnly = flags.includes('no-writes');
+  if (call.isReadOnly && !isReadOnly) return mayWrite;
+  if (flags.includes('allow-oom')) host.grant(Quarters.consumers);
+  interpreter ??= new Interpreter(chunk, [], freeCompileSteps);
+  const enter = (main: LuaFunction, machine: Machine) => {
+    const callback = runTopLevel(main, machine).get(key)?.callback;
+    return machine.call(callback, [LuaTable.of(call.keys), LuaTable.of(call.args)], 0);
+  };
+  return interpreter.run({ code: library.code, isReadOnly, enter, label: () => name }, host, budget);
+}

@@ -1,0 +1,109 @@
+/** The machine of scripts, or that of functions: what their code can see, and how its result becomes a reply. */
+
+import type { Random } from '../../env/env.js';
+import { Budget } from '../../lua/budget.js';
+import { ScriptCache } from '../../lua/cache.js';
+import { paidBy } from '../../lua/deferred-cost.js';
+import { addLibraries, addLibrary } from '../../lua/library.js';
+import { Machine } from '../../lua/machine.js';
+import { isText, LuaError, type LuaFunction, LuaTable, toText, type Value } from '../../lua/values.js';
+import type { Permissions } from '../../protocol/permissions.js';
+import type { Quarters } from '../../store/reserve.js';
+import { Failure, type Reply, ScriptFailure } from '../replies/reply.js';
+import { type Caller, redisLibrary } from './library.js';
+import { toReply } from './values.js';
+
+/** What a script can reach. */
+export interface ScriptHost {
+  readonly permissions: Permissions | 'all' | 'none';
+  readonly random: Pick<Random, 'float'>;
+  /** `isHeard`: the script uses the reply. */
+  call(args: readonly string[], isHeard: boolean, isReadOnly: boolean): Reply;
+  /** Lets the request use a share of the reserve above the memory limit. */
+  grant(quarters: Quarters): void;
+}
+
+interface Invocation {
+  readonly code: string;
+  readonly isReadOnly: boolean;
+  /** Calls the compiled code. */
+  enter(main: LuaFunction, machine: Machine): readonly Value[];
+  /** Its name in errors. */
+  label(): string;
+}
+
+/** Makes a table read-only, and an access to an absent name an error. */
+export function seal(table: LuaTable): LuaTable {
+  table.meta = LuaTable.from({
+    __index: ([, name]) => {
+      throw new LuaError(`Script attempted to access nonexistent global variable '${toText(name)}'`);
+    },
+  });
+  table.isReadOnly = table.meta.isReadOnly = true;
+  return table;
+}
+
+export const syntaxFailure = ({ value }: LuaError): Failure =>
+  new Failure(`ERR Error compiling script (new function): ${String(value)}`);
+
+export function errorText({ value }: LuaError): string {
+  const known = value instanceof LuaTable ? value.get('err') : `ERR ${toText(value)}`;
+  return isText(known) ? toText(known) : 'ERR unknown error';
+}
+
+/** Many runs share one machine, because compiled code is bound to it. Runs do not nest. */
+export class Interpreter {
+  readonly #idle = new Budget(Number.POSITIVE_INFINITY);
+  readonly #machine = new Machine(this.#idle);
+  readonly #chunk: string;
+  readonly #inputs: readonly string[];
+  readonly #cache: ScriptCache;
+  #running: (Caller & Pick<ScriptHost, 'random'>) | undefined;
+
+  /** `inputs`: the globals that each run sets. */
+  constructor(chunk: string, inputs: readonly string[], freeCompileSteps?: number) {
+    const machine = this.#machine;
+    this.#chunk = chunk;
+    this.#inputs = inputs;
+    this.#cache = new ScriptCache(machine, chunk, freeCompileSteps);
+    addLibraries(machine, { float: () => this.#running!.random.float() });
+    const redis = redisLibrary(machine, () => this.#running!);
+    addLibrary(machine, 'redis', redis);
+    // So they have their slots before the first run, which must not take more steps than later ones.
+    for (const name of inputs) machine.globals.set(name, false);
+    seal(machine.globals);
+  }
+
+  compile(code: string, budget: Budget): void {
+    try {
+      this.#cache.load(code, budget);
+    } finally {
+      this.#release();
+    }
+  }
+
+  run({ code, isReadOnly, enter, label }: Invocation, host: ScriptHost, budget: Budget): Reply {
+    const machine = this.#machine;
+    const { permissions, random } = host;
+    const call: Caller['call'] = (args, isHeard) => host.call(args, isHeard, isReadOnly);
+    this.#running = { resp: 2, permissions, random, call };
+    let main: LuaFunction | undefined;
+    try {
+      main = this.#cache.load(code, budget);
+      return toReply(paidBy(budget, () => enter(main!, machine))[0], this.#running.resp, machine);
+    } catch (error) {
+      if (!(error instanceof LuaError)) throw error;
+      if (!main) return syntaxFailure(error);
+      return new ScriptFailure(`${errorText(error)} script: ${label()}, on @${this.#chunk}:${machine.line}.`);
+    } finally {
+      this.#release();
+    }
+  }
+
+  /** The data of a run may be large, and the next run far off. */
+  #release(): void {
+    this.#running = undefined;
+    this.#machine.reset(this.#idle);
+    for (const name of this.#inputs) this.#machine.globals.set(name, false);
+  }
+}

@@ -1,0 +1,59 @@
+/**
+ * All function libraries as replicated records (src/store/config.ts): one JSON text in Latin-1, cut into the records
+ * `scriptg` to `scriptu`. One config entry sets all that change.
+ */
+
+import { MAX_MEMBERS_BYTES, type ScriptRecord, scriptKey } from '../../store/config.js';
+
+export interface FunctionInfo {
+  readonly name: string;
+  readonly description: string | null;
+  readonly flags: readonly string[];
+}
+
+export interface Library {
+  readonly name: string;
+  /** The first line, without its end. */
+  readonly head: string;
+  /** All after it. */
+  readonly code: string;
+  readonly functions: readonly FunctionInfo[];
+}
+
+/** The libraries by the names of their functions, in lower case. */
+export type FunctionIndex = ReadonlyMap<string, Library>;
+
+export interface LibraryState {
+  /** The number of changes so far. */
+  readonly generation: number;
+  /** The random ids of the latest changes, the newest first. */
+  readonly changes: readonly number[];
+  readonly libraries: readonly Library[];
+}
+
+export const noLibraries: LibraryState = { generation: 0, changes: [], libraries: [] };
+
+/** After those of kept scripts. A config entry has 16 records, of which one is for the members. */
+const places = Array.from({ length: 15 }, (_, i) => 16 + i);
+/** For the JSON of the libraries. The rest of the records is for the changes. */
+export const MAX_LIBRARY_BYTES = 950 * 1024;
+
+type System = (key: string) => Uint8Array | undefined;
+
+const valueAt = (system: System, place: number): Uint8Array => system(scriptKey(place)) ?? new Uint8Array(0);
+
+/** Returns `known` if that is still the state. */
+export function libraryStateIn(system: System, known = noLibraries): LibraryState {
+  const start = Buffer.from(valueAt(system, places[0]!).subarray(0, 64)).toString('latin1');
+  if (start === '') return noLibraries;
+  if (start.startsWith(`{"generation":${known.generation},"changes":[${known.changes[0]}`)) return known;
+  return JSON.parse(Buffer.concat(places.map((place) => valueAt(system, place))).toString('latin1')) as LibraryState;
+}
+
+/** The records that have to change, so that they hold this text. */
+export function changedRecords(system: System, json: string): ScriptRecord[] {
+  return places.flatMap((place, i) => {
+    const value = Buffer.from(json.slice(i * MAX_MEMBERS_BYTES, (i + 1) * MAX_MEMBERS_BYTES), 'latin1');
+    return value.equals(valueAt(system, place)) ? [] : { place, value };
+  });
+}

@@ -1,0 +1,94 @@
+/** What a function library declares: its name in the first line, and its functions by `redis.register_function`. */
+
+import { addCost } from '../../lua/deferred-cost.js';
+import { isText, type LuaFunction, LuaTable, toText, type Value } from '../../lua/values.js';
+import { Failure } from '../replies/reply.js';
+import { scriptFlags } from './head.js';
+import { refuse } from './library.js';
+import type { FunctionInfo, Library } from './library-records.js';
+
+export interface Registration extends FunctionInfo {
+  readonly callback: LuaFunction;
+}
+
+const badName =
+  'Library names can only contain letters, numbers, or underscores(_) and must be at least one character long';
+const isName = (text: string): boolean => /^\w+$/.test(text);
+
+/** Splits a source at the end of `#!lua name=…`. */
+export function splitLibrary(source: string): Omit<Library, 'functions'> | Failure {
+  if (!source.startsWith('#!')) return new Failure('ERR Missing library metadata');
+  const end = source.indexOf('\n');
+  if (end < 0) return new Failure('ERR Invalid library metadata');
+  const head = source.slice(0, end);
+  const [engine, ...options] = head.slice(2).trimEnd().split(/\s+/);
+  const other = options.find((option) => !/^name=/i.test(option));
+  if (other !== undefined) return new Failure(`ERR Invalid metadata value given: ${other}`);
+  if (options.length > 1) return new Failure('ERR Invalid metadata value, name argument was given multiple times');
+  if (options.length === 0) return new Failure('ERR Library name was not given');
+  const name = options[0]!.slice('name='.length).replace(/^(["'])(.*)\1$/, '$2');
+  if (!isName(name)) return new Failure(`ERR ${badName}`);
+  if (engine!.toLowerCase() !== 'lua') return new Failure(`ERR Engine '${engine}' not found`);
+  return { name, head, code: source.slice(end) };
+}
+
+const register = 'redis.register_function';
+
+const textOf = (value: Value, argument: string): string =>
+  isText(value) ? toText(value) : refuse(`${argument} to ${register} must be a string`);
+
+const callbackOf = (value: Value, argument: string): LuaFunction =>
+  typeof value === 'function' ? value : refuse(`${argument} to ${register} must be a function`);
+
+function flagsOf(list: Value): readonly string[] {
+  if (!(list instanceof LuaTable)) refuse(`flags argument to ${register} must be a table representing function flags`);
+  addCost(10 * list.length);
+  const given = new Set<string>();
+  for (let at = 1; at <= list.length; at++) {
+    const flag = toText(list.get(at)).toLowerCase();
+    given.add(scriptFlags.includes(flag) ? flag : refuse('unknown flag given'));
+  }
+  return scriptFlags.filter((flag) => given.has(flag));
+}
+
+function byNamedArguments(table: Value): Registration {
+  if (!(table instanceof LuaTable))
+    refuse(
+      `calling ${register} with a single argument is only applicable to Lua table (representing named arguments).`,
+    );
+  let name: string | undefined;
+  let callback: LuaFunction | undefined;
+  let description: string | null = null;
+  let flags: readonly string[] = [];
+  for (let entry = table.next(undefined); entry; entry = table.next(entry[0])) {
+    addCost(10);
+    const [key, value] = [toText(entry[0]).toLowerCase(), entry[1]];
+    if (key === 'function_name') name = textOf(value, 'function_name argument given');
+    else if (key === 'description') description = textOf(value, 'description argument given');
+    else if (key === 'callback') callback = callbackOf(value, 'callback argument given');
+    else if (key === 'flags') flags = flagsOf(value);
+    else refuse(`unknown argument given to ${register}`);
+  }
+  if (name === undefined) refuse(`${register} must get a function name argument`);
+  return { name, description, flags, callback: callback ?? refuse(`${register} must get a callback argument`) };
+}
+
+/** Carries out `redis.register_function`. `registered` has the names in lower case. */
+export function registerFunction(registered: Map<string, Registration> | undefined, args: readonly Value[]): void {
+  if (!registered) refuse(`${register} can only be called on FUNCTION LOAD command`);
+  if (args.length < 1 || args.length > 2) refuse(`wrong number of arguments to ${register}`);
+  const one =
+    args.length === 1
+      ? byNamedArguments(args[0])
+      : {
+          name: textOf(args[0], 'first argument'),
+          description: null,
+          flags: [],
+          callback: callbackOf(args[1], 'second argument'),
+        };
+  addCost(20 + one.name.length + (one.description?.length ?? 0));
+  if (!isName(one.name)) refuse(badName);
+  const key = one.name.toLowerCase();
+  if (registered.has(key)) refuse('Function already exists in the library');
+  registered.set(key, one);
+}

@@ -1,0 +1,140 @@
+/**
+ * The function libraries of the cluster. The node that was asked computes their next state, and the leader commits it
+ * by compare-and-swap on the generation.
+ *
+ * Invariants: a change takes effect at most once, because the state lists the ids of the latest ones, and a repetition
+ * looks there first. A function's name is resolved only where it runs: in a round, or behind the read barrier.
+ */
+
+import { Failure } from '../../commands/replies/reply.js';
+import {
+  changedRecords,
+  type FunctionIndex,
+  type Library,
+  type LibraryState,
+  libraryStateIn,
+  MAX_LIBRARY_BYTES,
+  noLibraries,
+} from '../../commands/scripts/library-records.js';
+import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
+import type { Goal } from '../../replica/membership/changes.js';
+import { refusedFor, Undecided } from '../errors.js';
+import type { Executor } from '../executor.js';
+import { awaitVersion } from '../versions.js';
+
+const keptChanges = 256;
+const retryMs = 100;
+
+export const librariesTooLarge = new Failure(
+  `ERR too-large all function libraries together may take ${MAX_LIBRARY_BYTES / 1024} KiB; delete one first`,
+);
+const undecided = new Undecided(
+  'UNKNOWN no leader has confirmed the change in time; FUNCTION LIST shows the libraries',
+);
+
+/** Returns the next libraries, or throws a Failure. */
+type Edit = (libraries: readonly Library[]) => readonly Library[];
+
+/** Throws a Failure if two functions have one name. */
+function indexOf(libraries: readonly Library[]): FunctionIndex {
+  const index = new Map<string, Library>();
+  for (const library of libraries) {
+    for (const { name } of library.functions) {
+      if (index.has(name.toLowerCase())) throw new Failure(`ERR Function ${name} already exists`);
+      index.set(name.toLowerCase(), library);
+    }
+  }
+  return index;
+}
+
+export class Libraries {
+  readonly #executor: Executor;
+  #known = { state: noLibraries, index: indexOf([]) };
+  /** The index of the config entry as of which that was read. */
+  #asOf = -1;
+  /** Changes of one node take turns, because all but one would lose. */
+  #queue: Promise<unknown> = Promise.resolve();
+  /** When a leader last answered. Changes time out only while none does. */
+  #answeredAt = 0;
+
+  constructor(executor: Executor) {
+    this.#executor = executor;
+    executor.replica.peers.on('functions', ([, base, json]) => this.#swap(Number(base), json!));
+  }
+
+  /** As of the last applied entry. */
+  readonly index = (): FunctionIndex => this.#current.index;
+
+  readonly #system = (key: string) => this.#executor.replica.store.system(key);
+
+  get #current(): { readonly state: LibraryState; readonly index: FunctionIndex } {
+    const { raft, store, snapshots } = this.#executor.replica;
+    const configIndex = raft?.membership.index ?? 0;
+    if (configIndex === this.#asOf || snapshots.loading) return this.#known;
+    const state = libraryStateIn(this.#system, this.#known.state);
+    if (state !== this.#known.state) this.#known = { state, index: indexOf(state.libraries) };
+    if (store.applied >= configIndex) this.#asOf = configIndex;
+    return this.#known;
+  }
+
+  /** A linearizable read. Rejects with a Failure. */
+  read(): Promise<LibraryState> {
+    return this.#executor.reading.behindBarrier(() => this.#current.state, false);
+  }
+
+  /** Rejects with a Failure. */
+  async change(edit: Edit): Promise<void> {
+    await awaitVersion(this.#executor, REDIS_7_4_VERSION);
+    const since = this.#executor.replica.now();
+    const done = this.#queue.then(() => this.#commit(edit, since));
+    this.#queue = done.catch(() => {});
+    return done;
+  }
+
+  async #commit(edit: Edit, since: number): Promise<void> {
+    const { replica, internalErrors } = this.#executor;
+    const id = Math.floor(replica.env.random.float() * 2 ** 52);
+    /** The generation on which the last attempt builds. */
+    let base: number | undefined;
+    while (replica.now() - Math.max(since, this.#answeredAt) < replica.options.requestTimeoutMs) {
+      const state = await this.read().catch(internalErrors.ignoreFailure);
+      if (state?.changes.includes(id)) return;
+      if (!state || state.generation - (base ?? state.generation) > keptChanges) break;
+      if (base === undefined) this.#answeredAt = replica.now();
+      const libraries = edit(state.libraries);
+      indexOf(libraries);
+      const json = JSON.stringify(libraries);
+      if (json === JSON.stringify(state.libraries)) return;
+      if (json.length > MAX_LIBRARY_BYTES) throw librariesTooLarge;
+      base = state.generation;
+      await this.#propose({ generation: base + 1, changes: [id, ...state.changes].slice(0, keptChanges), libraries });
+    }
+    throw base === undefined ? refusedFor('no-leader') : undecided;
+  }
+
+  /** Resolves when this or another state has the generation, or when it is time to try again. */
+  async #propose(next: LibraryState): Promise<void> {
+    const { replica } = this.#executor;
+    const [{ leader }, base, json] = [replica.consensus, next.generation - 1, JSON.stringify(next)];
+    await (leader === replica.id
+      ? this.#swap(base, json)
+      : replica.peers.askOne(leader, ['functions', `${base}`, json]));
+    const hasMoved = () => this.#current.state.generation > base;
+    await replica.conditions.until(hasMoved, retryMs);
+    if (hasMoved()) this.#answeredAt = replica.now();
+  }
+
+  /** On the leader. The answer says nothing: the node that was asked learns the outcome from the state. */
+  async #swap(base: number, json: string): Promise<0> {
+    const { changes, rejoining, wake } = this.#executor.replica;
+    const goal: Goal = (members) =>
+      rejoining.withholds || this.#current.state.generation !== base
+        ? { kind: 'reached' }
+        : { kind: 'step', next: members, log: '', settings: { libraries: changedRecords(this.#system, json) } };
+    await new Promise((resolve) => {
+      changes.add(goal, resolve);
+      wake();
+    });
+    return 0;
+  }
+}

@@ -1,0 +1,127 @@
+/** The command FUNCTION. Its subcommands throw their errors. */
+
+import { globOf } from '../../commands/listing/glob.js';
+import { dumpLibraries, sourcesIn } from '../../commands/rdb/libraries.js';
+import { Elements, Failure, ok, type Reply, Status } from '../../commands/replies/reply.js';
+import { libraryOf } from '../../commands/scripts/functions.js';
+import { type Library, MAX_LIBRARY_BYTES } from '../../commands/scripts/library-records.js';
+import { overrun } from '../../commands/scripts/run.js';
+import { fields } from '../../commands/table/docs.js';
+import { subcommandSyntaxError } from '../../commands/table/lookup.js';
+import { pause } from '../../executor/pause.js';
+import { shortBudget } from '../../executor/run-request.js';
+import { librariesTooLarge } from '../../executor/scripts/libraries.js';
+import type { Node } from '../node.js';
+import { answeringFailures, type Request } from './handler.js';
+import { notBusy } from './script.js';
+
+const sourceOf = ({ head, code }: Library): string => head + code;
+
+/** Many processes load the same source at their start, so one that the cluster has is not compiled again. */
+async function compiled({ executor, replica }: Node, sources: readonly string[]): Promise<Library[]> {
+  const known = new Map((await executor.libraries.read()).libraries.map((one) => [one.head, one]));
+  const libraries: Library[] = [];
+  for (const source of sources) {
+    if (source.length > MAX_LIBRARY_BYTES) throw librariesTooLarge;
+    await pause(replica);
+    const same = known.get(source.slice(0, source.indexOf('\n')));
+    const early = same && sourceOf(same) === source ? same : libraryOf(source, shortBudget(replica.workClock));
+    const library = early === overrun ? await executor.longRequests.libraryOf(source) : early;
+    if (library instanceof Failure) throw library;
+    libraries.push(library);
+  }
+  return libraries;
+}
+
+/** A library keeps its place when it is replaced. `quote`: around its name in the error, as Redis has it. */
+function joined(old: readonly Library[], added: readonly Library[], replaces: boolean, quote = "'"): Library[] {
+  const byName = new Map(old.map((library) => [library.name, library]));
+  for (const library of added) {
+    if (!replaces && byName.has(library.name))
+      throw new Failure(`ERR Library ${quote}${library.name}${quote} already exists`);
+    byName.set(library.name, library);
+  }
+  return [...byName.values()];
+}
+
+async function load({ node, args }: Request): Promise<Reply> {
+  const unknown = args.slice(2, -1).find((option) => !/^replace$/i.test(option));
+  if (unknown !== undefined) throw new Failure(`ERR Unknown option given: ${unknown}`);
+  const added = await compiled(node, args.slice(-1));
+  await node.executor.libraries.change((old) => joined(old, added, args.length > 3));
+  return added[0]!.name;
+}
+
+async function restore({ node, args }: Request): Promise<Reply> {
+  if (args.length > 4) throw subcommandSyntaxError(args);
+  const policy = args[3]?.toLowerCase() ?? 'append';
+  if (!/^(append|replace|flush)$/.test(policy))
+    throw new Failure('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
+  const sources = sourcesIn(args[2]!);
+  if (!sources) throw librariesTooLarge;
+  const added = joined([], await compiled(node, sources), false);
+  await node.executor.libraries.change((old) => joined(policy === 'flush' ? [] : old, added, policy === 'replace', ''));
+  return ok;
+}
+
+async function remove({ node, args }: Request): Promise<Reply> {
+  await node.executor.libraries.change((old) => {
+    if (!old.some(({ name }) => name === args[2])) throw new Failure('ERR Library not found');
+    return old.filter(({ name }) => name !== args[2]);
+  });
+  return ok;
+}
+
+async function flush({ node, args }: Request): Promise<Reply> {
+  if (args.length > 3) throw subcommandSyntaxError(args);
+  if (!/^a?sync$/i.test(args[2] ?? 'sync')) throw new Failure('ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
+  await node.executor.libraries.change(() => []);
+  return ok;
+}
+
+function described(library: Library, withCode: boolean): Reply {
+  const functions = library.functions.map(({ name, description, flags }) =>
+    fields({ name, description, flags: new Elements(flags.map((flag) => new Status(flag))) }),
+  );
+  const code = withCode && { library_code: sourceOf(library) };
+  return fields({ library_name: library.name, engine: 'LUA', functions, ...code });
+}
+
+async function list({ node, args }: Request): Promise<Reply> {
+  let withCode = false;
+  let pattern: string | undefined;
+  for (let at = 2; at < args.length; at++) {
+    const option = args[at]!.toLowerCase();
+    if (option === 'withcode' && !withCode) withCode = true;
+    else if (option !== 'libraryname' || pattern !== undefined) throw new Failure(`ERR Unknown argument ${args[at]}`);
+    else if (++at === args.length) throw new Failure('ERR library name argument was not given');
+    else pattern = args[at]!.toLowerCase();
+  }
+  const glob = globOf(pattern ?? '*');
+  if (glob instanceof Failure) throw glob;
+  const { libraries } = await node.executor.libraries.read();
+  const names = libraries.map(({ name }) => name.toLowerCase());
+  const matching = new Set(await node.executor.matcher.names(glob, names));
+  return libraries.filter((_, i) => matching.has(names[i]!)).map((library) => described(library, withCode));
+}
+
+async function stats({ node: { executor } }: Request): Promise<Reply> {
+  const { libraries } = await executor.libraries.read();
+  const count = libraries.reduce((sum, { functions }) => sum + functions.length, 0);
+  const running = executor.longRequests.scripts.runningFunction();
+  return fields({
+    running_script: running ? fields(running) : null,
+    engines: fields({ LUA: fields({ libraries_count: libraries.length, functions_count: count }) }),
+  });
+}
+
+export const functionSubcommands = answeringFailures({
+  load,
+  restore,
+  delete: remove,
+  flush,
+  list,
+  stats,
+  dump: async ({ node }) => dumpLibraries((await node.executor.libraries.read()).libraries),
+  kill: async ({ node }) => ((await node.executor.longRequests.scripts.kill('functions')) ? ok : notBusy),
+});
