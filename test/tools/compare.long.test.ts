@@ -29,6 +29,10 @@ it('measures what is there, and says how to get what is missing', async () => {
   expect(readFileSync(join(folder, 'report.json'), 'utf8')).toBe(json);
 });
 
+it.each(['--quick', '--rounds=4', '--seconds=1.5'])('puts no figures into the documentation with %s', async (flag) => {
+  await expect(compare('--docs', flag)).rejects.toMatchObject({ stderr: expect.stringContaining('--docs needs') });
+});
+
 it('names the rows that there are, when one does not exist', async () => {
   const wrong = compare('--rows', '2,tables');
   await expect(wrong).rejects.toMatchObject({ code: 1, stderr: expect.stringContaining('no "tables". The rows are') });

@@ -45,7 +45,7 @@ function report(cells: readonly Cell[], xAxis?: string): Report {
 describe('the figures of a server', () => {
   it('are the median speed, its range, and the latencies of all runs together', () => {
     const cell: Cell = { server: 'three', runs: [run(100, 1), run(300, 9), run(200, 5, { errors: 2 })] };
-    expect(summaryOf(cell)).toMatchObject({ perSecond: 200, slowest: 100, fastest: 300, errors: 2 });
+    expect(summaryOf(cell)).toMatchObject({ perSecond: 200, spread: 0.5, errors: 2 });
     const { p50, p99 } = summaryOf(cell)!.millis;
     expect(p50).toBeCloseTo(5, 0);
     expect(p99).toBeCloseTo(9, 0);
@@ -75,7 +75,7 @@ describe('the tables', () => {
     expect(lines.slice(5).map((line) => line.trim().split(/ {2,}/))).toEqual([
       ['a second', 'ratio', 'p50 ms', 'p99', 'p99.9', 'CPU µs a command', 'MiB', 'errors'],
       ['1', 'SET, 100 clients'],
-      ['Distributed', '18,100 to 18,800/s', '5.1', '6', '6', '50', '300', '0'],
+      ['Distributed', '18,500/s ±2 %', '5.1', '6', '6', '50', '300', '0'],
       ['etcd, 3 nodes', '5,400/s *', '3.42', '17', '17', '17', '50', '300', '0'],
       ['a bare Node.js server', '–'],
       [''],
@@ -115,10 +115,13 @@ describe('a scenario', () => {
     expect(htmlPage(only)).not.toContain('<connect>');
   });
 
-  it('measures its candidates alternately, and takes medians', async () => {
-    const rates = [1, 10, 5, 30, 2, 20];
+  it('measures its candidates alternately after a warm-up, and takes medians', async () => {
+    const rates = [0, 0, 1, 10, 5, 30, 2, 20];
     const medians = await alternately([{ title: 'a' }, { title: 'b' }], 3, async () => ({ rate: rates.shift()! }));
-    expect(medians).toEqual([{ rate: 2 }, { rate: 20 }]);
+    expect(medians).toEqual([
+      { rate: 2, spread: { rate: 1 } },
+      { rate: 20, spread: { rate: 0.5 } },
+    ]);
   });
 });
 
@@ -131,9 +134,9 @@ describe('the headline', () => {
     };
     const redis: Cell = { server: 'redisDisk', runs: [run(30_000, 1)] };
     const text = of(three, etcd, redis, { server: 'postgres', runs: [run(900, 1)] });
-    expect(text).toContain('| SET, 100 clients | 18,500/s | 5,400/s | etcd, 3 nodes |\n');
-    expect(text).toContain('| BullMQ, adding jobs | 18,500/s | 900/s | PostgreSQL, 3 nodes |\n');
-    expect(text).toContain('| BullMQ, working on jobs | 18,500/s | 30,000/s | Redis, appendfsync always |\n');
+    expect(text).toContain('| SET, 100 clients | 18,500/s ±2 % | 5,400/s | etcd, 3 nodes |\n');
+    expect(text).toContain('| BullMQ, adding jobs | 18,500/s ±2 % | 900/s | PostgreSQL, 3 nodes |\n');
+    expect(text).toContain('| BullMQ, working on jobs | 18,500/s ±2 % | 30,000/s | Redis, appendfsync always |\n');
     expect(of(three, etcd, redis)).toBeUndefined();
   });
 });

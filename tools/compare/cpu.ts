@@ -25,10 +25,6 @@ export function residentMebibytes(pids: readonly number[]): number | undefined {
   }
 }
 
-/** The bytes that a process, and its children that have ended, have written to disks. */
-export const writtenBytes = (pid: number): number =>
-  Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))?.[1]);
-
 /** The name of the program, in parentheses, may have spaces and parentheses itself. */
 export function microsOfStat(stat: string): number {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');

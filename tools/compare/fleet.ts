@@ -9,7 +9,7 @@ import type { LoadProtocol } from '../../src/bench/protocols/protocol.js';
 import type { Address } from '../../src/client/address.js';
 import { type Delays, onSlowDisk, startRelay } from './delay/delay.js';
 import { startPostgres } from './postgres.js';
-import { howToInstall, numberOf, type ProgramName } from './programs.js';
+import { howToInstall, numberOf, type ProgramName, pathOf } from './programs.js';
 
 /** The columns of the comparison. Those of Distributed differ in their number of nodes, or in TLS. */
 export const serviceNames = {
@@ -80,13 +80,13 @@ export class Fleet {
     return { ...service, remote: service.targets.map((target, i) => ({ ...target, port: ports[i]! })) };
   }
 
-  /** Starts the servers, unless they run. `isNew` tells which of both. */
-  async get(name: ServiceName): Promise<{ readonly service: Service; readonly isNew: boolean }> {
+  /** Starts the servers, unless they run. */
+  async get(name: ServiceName): Promise<{ readonly service: Service }> {
     const running = this.#running.get(name);
-    if (running) return { service: running, isNew: false };
+    if (running) return { service: running };
     const service = await this.#start(name);
     this.#running.set(name, service);
-    return { service, isNew: true };
+    return { service };
   }
 
   /** Stops all servers except these. */
@@ -148,7 +148,7 @@ async function startRedis(site: Site, persistence: readonly string[]): Promise<S
   const ports = await site.ports(1);
   const args = ['--port', `${ports[0]}`, '--bind', '127.0.0.1', '--save', '', '--maxclients', '20000', ...persistence];
   return serve(ports, async (folder) => [
-    await site.start('redis-server', args, folder, 'Ready to accept connections'),
+    await site.start(pathOf('redis-server'), args, folder, 'Ready to accept connections'),
   ]);
 }
 

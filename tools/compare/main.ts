@@ -26,6 +26,9 @@ const root = fileURLToPath(packageFile('.'));
 const [readme, documentation] = [join(root, 'README.md'), join(root, 'docs', 'benchmarks.md')];
 const choices = [...loadChoices, ...scenarios.map(({ name }) => name)];
 
+/** Less than this is too noisy for the documentation. */
+const published = { rounds: 5, seconds: 2 };
+
 interface Flags {
   readonly rows?: readonly string[];
   readonly quick?: true;
@@ -66,8 +69,8 @@ const program = new Command('npm run bench:compare --')
   .description('Measures Distributed beside etcd and Redis from the PATH, alternately, all on this machine.')
   .option('--rows <list>', `only some of ${choices.join(', ')}`, rowsOf)
   .option('--quick', 'one short measurement of the rows 1 to 7: for a first look, not for comparisons')
-  .option('--rounds <n>', 'measurements for each figure', number(1, 100), 2)
-  .option('--seconds <n>', 'time of each measurement', number(0.1, 3_600, false), 1.5)
+  .option('--rounds <n>', 'measurements for each figure', number(1, 100), published.rounds)
+  .option('--seconds <n>', 'time of each measurement', number(0.1, 3_600, false), published.seconds)
   .option('--load-processes <n>', 'processes of the load generator', number(1, 64), Math.ceil(cpus().length / 8))
   .option('--backup-keys <n>', 'keys that the row backups imports and saves', number(1, 10_000_000), 1_000_000)
   .option('--stall-seconds <n>', 'time for which the reader of a backup stalls', number(0, 3_600, false), 20)
@@ -76,11 +79,12 @@ const program = new Command('npm run bench:compare --')
   .option('--out <folder>', 'where report.json and report.html go', join(root, '.cache', 'bench'))
   .option('--from <file>', 'measure nothing, and read the report from this JSON')
   .option('--docs', 'also put the tables into docs/benchmarks.md, and the headline into README.md')
-  .addHelpText('after', '\nAll rows take about 20 minutes.');
+  .addHelpText('after', '\nAll rows take about an hour.');
 
 async function measured(flags: Flags): Promise<Report> {
   const { quick, rows = quick ? ['table'] : choices, loadProcesses, backupKeys, stallSeconds } = flags;
   const settings = quick ? { rounds: 1, seconds: 1 } : { rounds: flags.rounds, seconds: flags.seconds };
+  if (flags.docs) checkPublishable(settings);
   const sections = chosen(rows);
   const names = sections.flatMap((section) => section.rows.flatMap(({ servers }) => servers));
   const picked = scenarios.filter(({ name }) => rows.includes(name));
@@ -105,7 +109,13 @@ function ownVersion(): string {
   return (JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string }).version;
 }
 
+function checkPublishable({ rounds, seconds }: typeof published): void {
+  if (rounds < published.rounds || seconds < published.seconds)
+    throw new Error(`--docs needs at least --rounds ${published.rounds} and --seconds ${published.seconds}`);
+}
+
 function document(report: Report): void {
+  checkPublishable(report);
   const put = (path: string, text: string) => writeFileSync(path, intoPage(readFileSync(path, 'utf8'), text));
   put(documentation, markdown(report));
   const first = headline(report);

@@ -24,8 +24,12 @@ const MAX_KEYS = 10_000;
 /** All values together stay far below the memory that a node allows. */
 const MAX_DATA = 128 * 2 ** 20;
 const WARM_UP_SECONDS = 0.5;
-/** A server that has just started first gets each command for this many times the length of a measurement. */
-const FIRST_MEASUREMENTS = 2;
+/** V8 has compiled a path after so many requests. */
+const WARM_REQUESTS = 25_000;
+/** A server that is too slow for them gets so many times the length of a measurement. */
+const MAX_WARM_UPS = 6;
+/** The commands that each running server has got in this way. */
+const warmed = new WeakMap<Service, Set<string>>();
 /** Requests a second of idle connections. */
 const NEARLY_NEVER = 0.001;
 /** Longer than any measurement: the background load is stopped with the measurement. */
@@ -85,12 +89,8 @@ async function measure(
   options: MeasureOptions,
   isFirstRound: boolean,
 ): Promise<Measurement> {
-  const { service, isNew } = await fleet.get(server);
-  if (isNew && server !== 'postgres') await warmUp(server, service, options, 'SET', 'GET');
-  // One client alone makes too few calls for V8 to compile the path of scripts.
-  if (work.command === 'counter script' && isFirstRound) await warmUp(server, service, options, work.command);
-  // The worker's load adds its jobs too, so the first row warms up the scripts of all rows.
-  if (work.command === 'BullMQ add' && isFirstRound) await warmUp(server, service, options, 'BullMQ process');
+  const { service } = await fleet.get(server);
+  await warmUp(server, service, options, work);
   const load = loadOf(server, service, work, options);
   const endBackground = work.beside && (await startBackground(work.beside, load));
   const preload = (work.command === 'GET' || work.command === 'script of 100,000 GETs') && isFirstRound;
@@ -154,11 +154,16 @@ function loadOf(server: ServiceName, { targets }: Service, work: Work, options: 
   };
 }
 
-async function warmUp(server: ServiceName, service: Service, options: MeasureOptions, ...commands: Work['command'][]) {
-  for (const command of commands) {
-    const seconds = options.seconds * FIRST_MEASUREMENTS;
-    const work = isQueueLoad(command) ? { command, clients: 1, pipeline: 100 } : { command, clients: 100 };
-    const load = loadOf(server, service, work, { ...options, seconds });
-    await runLoadProcesses(load, options.loadProcesses);
-  }
+/** With many requests at once, because a row with one client would make too few. */
+async function warmUp(server: ServiceName, service: Service, options: MeasureOptions, { command, protocol }: Work) {
+  // The worker's load adds its jobs too, so it warms up the scripts of all rows.
+  const work: Work = isQueueLoad(command)
+    ? { command: 'BullMQ process', clients: 1, pipeline: 100 }
+    : { command: command === 'script of 100,000 GETs' ? 'counter script' : command, clients: 100 };
+  const [done, name] = [warmed.get(service) ?? new Set<string>(), `${work.command} ${protocol}`];
+  if (done.has(name)) return;
+  warmed.set(service, done.add(name));
+  const load = loadOf(server, service, { ...work, ...(protocol && { protocol }) }, options);
+  for (let runs = 0, requests = 0; runs < MAX_WARM_UPS && (runs < 2 || requests < WARM_REQUESTS); runs++)
+    requests += (await runLoadProcesses(load, options.loadProcesses)).operations;
 }

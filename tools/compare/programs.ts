@@ -2,6 +2,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { delimiter, join } from 'node:path';
 import type { Address } from '../../src/client/address.js';
 import { packageFile } from '../../src/env/package-files.js';
 
@@ -18,17 +19,28 @@ export type ProgramName = keyof typeof packages;
 
 const debianPostgres = '/usr/lib/postgresql';
 
+/** Of all Redis and Valkey servers on the PATH. */
+function newestRedis(): string | undefined {
+  const folders = (process.env.PATH ?? '').split(delimiter);
+  const paths = folders.flatMap((folder) => [join(folder, 'redis-server'), join(folder, 'valkey-server')]);
+  const found = paths.filter(existsSync).map((path) => ({ path, version: versionOf(path) ?? '' }));
+  return found.sort((a, b) => b.version.localeCompare(a.version, 'en', { numeric: true }))[0]?.path;
+}
+
 /** Debian keeps the server programs of PostgreSQL off the PATH, in a folder for each version. */
 export function pathOf(name: string): string {
+  if (name === 'redis-server') return newestRedis() ?? name;
   const versions = existsSync(debianPostgres) ? readdirSync(debianPostgres).sort((a, b) => Number(b) - Number(a)) : [];
   return versions.map((version) => `${debianPostgres}/${version}/bin/${name}`).find(existsSync) ?? name;
 }
 
-/** The first line that the program says about its version; undefined if it is not on the PATH. */
-export function numberOf(name: ProgramName): string | undefined {
+/** The version of a program; undefined if it is not on the PATH. */
+export const numberOf = (name: ProgramName): string | undefined => versionOf(pathOf(name));
+
+function versionOf(path: string): string | undefined {
   try {
-    const text = execFileSync(pathOf(name), ['--version'], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
-    return /\d+\.\d+(\.\d+)?/.exec(text)?.[0] ?? 'unknown';
+    const text = execFileSync(path, ['--version'], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
+    return (/\d+\.\d+(\.\d+)?/.exec(text)?.[0] ?? 'unknown') + (text.startsWith('Valkey') ? ' (Valkey)' : '');
   } catch {
     return undefined;
   }

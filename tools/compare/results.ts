@@ -66,6 +66,14 @@ export function withoutBaseline({ sections, scenarios = [], ...rest }: Report): 
   };
 }
 
+/** Half the range of some measurements, as a share of their median; undefined: there is only one, or that is 0. */
+export const spreadOf = (values: readonly number[]): number | undefined =>
+  values.length < 2 || median(values) === 0
+    ? undefined
+    : (Math.max(...values) - Math.min(...values)) / 2 / median(values);
+
+export type Medians<Name extends string> = Record<Name, number> & { readonly spread: Record<Name, number | undefined> };
+
 /** The figures of one cell over its runs. */
 export type Summary = NonNullable<ReturnType<typeof summaryOf>>;
 
@@ -93,8 +101,7 @@ export function summaryOf(cell: Cell) {
   };
   return {
     perSecond: median(speeds),
-    slowest: Math.min(...speeds),
-    fastest: Math.max(...speeds),
+    spread: spreadOf(speeds),
     /** Latencies of all runs together, in milliseconds. */
     millis: { p50: millis(0.5), p99: millis(0.99), p999: millis(0.999) },
     cpuPerCommand: known((run) => run.cpuPerCommand),

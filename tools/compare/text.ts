@@ -3,7 +3,16 @@ import { machineLine } from '../../src/bench/machine.js';
 import { table } from '../../src/bench/statistics.js';
 import { type ServiceName, serviceNames } from './fleet.js';
 import { workText } from './plan.js';
-import { type Cell, type Report, type RowResult, ratiosOf, type SectionResult, summaryOf } from './results.js';
+import {
+  type Cell,
+  type Medians,
+  type Report,
+  type RowResult,
+  ratiosOf,
+  type SectionResult,
+  type Summary,
+  summaryOf,
+} from './results.js';
 
 /** Three digits, and commas between thousands. */
 export const figure = (value: number): string =>
@@ -13,11 +22,16 @@ const rounded = (value: number): number => Number(value.toPrecision(3));
 
 export const rateText = (perSecond: number): string => `${figure(rounded(perSecond))}/s`;
 
-/** `5,400 to 5,500/s`, or one figure if both are the same. */
-export function speedText({ slowest, fastest }: { readonly slowest: number; readonly fastest: number }): string {
-  const [low, high] = [slowest, fastest].map((value) => figure(rounded(value)));
-  return low === high ? `${low}/s` : `${low} to ${high}/s`;
-}
+/** ` ±4 %`; nothing for a single measurement. */
+export const spreadText = (spread: number | undefined): string =>
+  spread === undefined ? '' : ` ±${Math.round(100 * spread)} %`;
+
+export const speedText = ({ perSecond, spread }: Pick<Summary, 'perSecond' | 'spread'>): string =>
+  rateText(perSecond) + spreadText(spread);
+
+/** A rate of a scenario. */
+export const medianRateText = <Name extends string>(medians: Medians<Name>, name: Name): string =>
+  speedText({ perSecond: medians[name], spread: medians.spread[name] });
 
 export const versionsText = ({ versions }: Report): string =>
   Object.entries(versions)
@@ -107,7 +121,7 @@ export function markdown(report: Report): string {
   const { machine } = report;
   const notes = notesOf(report);
   return [
-    `${machineLine(machine)}; ${versionsText(report)}. Each figure comes from ${methodText(report)}.\n`,
+    `${machineLine(machine)}; ${versionsText(report)}. Each figure is the median of ${methodText(report)}, taken alternately after a warm-up, ± half their range.\n`,
     ...report.sections.map((section) => `\n## ${section.title}\n\n${markdownTable(section)}`),
     ...measuredScenarios(report).map(({ title, tables }) => `\n## ${title}\n\n${tables.map(markdownOf).join('\n')}`),
     notes.length > 0 ? `\n${notes.map((note) => `- ${escapeCell(note)}\n`).join('')}` : '',
@@ -131,7 +145,7 @@ export function headline({ sections }: Report): string | undefined {
       const cell = rows.find((row) => row.name === name)?.cells.find((one) => one.server === server);
       return cell && summaryOf(cell);
     });
-    return own && theirs ? [[title, rateText(own.perSecond), rateText(theirs.perSecond), serviceNames[other]]] : [];
+    return own && theirs ? [[title, speedText(own), speedText(theirs), serviceNames[other]]] : [];
   });
   return lines.length < headlines.length ? undefined : markdownOf([['', 'Distributed', 'beside it', ''], ...lines]);
 }
@@ -172,9 +186,8 @@ function columns(rows: readonly RowResult[], servers: readonly ServiceName[]): r
 function cellText(cell: Cell): string {
   const summary = summaryOf(cell);
   if (!summary) return '–';
-  const { millis, cpuPerCommand, isLoadLimited } = summary;
-  const cpu = cpuPerCommand === null ? '' : `, ${figure(cpuPerCommand)} µs CPU`;
-  return `${speedText(summary)}${isLoadLimited ? ' *' : ''}, p50 ${figure(millis.p50)} ms, p99 ${figure(millis.p99)} ms${cpu}`;
+  const { millis, isLoadLimited } = summary;
+  return `${speedText(summary)}${isLoadLimited ? ' *' : ''}, p50 ${figure(millis.p50)} ms, p99 ${figure(millis.p99)} ms`;
 }
 
 const escapeCell = (text: string): string => text.replaceAll('|', '\\|').replace(/\s+/g, ' ').replace(/^\*/, '\\*');

@@ -8,7 +8,7 @@ import { Failure, type RespValue, respRequest, respValue } from '../../../src/pr
 import { SeededRandom } from '../../../src/sim/random.js';
 import { logicalSize } from '../../../src/store/store.js';
 import { outputOf, redisCli } from '../programs.js';
-import { rateText } from '../text.js';
+import { medianRateText } from '../text.js';
 import { alternately, type Scenario } from './scenario.js';
 
 const MIB = 1024 ** 2;
@@ -132,8 +132,8 @@ export const caches: Scenario = {
     });
     const row = (of: '-P 1' | '-P 32') => [
       of,
-      rateText(empty![of]),
-      rateText(full![of]),
+      medianRateText(empty!, of),
+      medianRateText(full!, of),
       (full![of] / empty![of]).toFixed(2),
     ];
     return [hitRates, [['SET of new keys, 50 clients', 'below the limit', 'full', 'ratio'], row('-P 1'), row('-P 32')]];

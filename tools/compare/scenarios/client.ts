@@ -2,7 +2,7 @@
 import { connect } from '../../../src/client/client.js';
 import { DEFAULT_VALUE } from '../plan.js';
 import { packageOf } from '../programs.js';
-import { figure, rateText } from '../text.js';
+import { figure, medianRateText, spreadText } from '../text.js';
 import { alternately, repeat, type Scenario } from './scenario.js';
 
 const inFlight = 100;
@@ -42,9 +42,12 @@ export const client: Scenario = {
       { title: 'ioredis, enableAutoPipelining', setter: pipelining },
     ];
     try {
-      for (const { setter } of sides) await measureSets(setter, Math.min(1, seconds));
       const medians = await alternately(sides, rounds, ({ setter }) => measureSets(setter, seconds));
-      const rows = medians.map(({ rate, micros }, i) => [sides[i]!.title, rateText(rate), figure(micros)]);
+      const rows = medians.map((one, i) => [
+        sides[i]!.title,
+        medianRateText(one, 'rate'),
+        figure(one.micros) + spreadText(one.spread.micros),
+      ]);
       return [[['client', 'SET', "µs of the client's CPU"], ...rows]];
     } finally {
       plain.disconnect();

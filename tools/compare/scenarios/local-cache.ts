@@ -7,7 +7,7 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import { connect } from '../../../src/client/client.js';
 import { SeededRandom } from '../../../src/sim/random.js';
 import { packageOf } from '../programs.js';
-import { rateText } from '../text.js';
+import { medianRateText } from '../text.js';
 import { zipf } from './caches.js';
 import { alternately, repeat, type Scenario } from './scenario.js';
 
@@ -32,7 +32,6 @@ async function sideOf(title: string, reader: Instance, writer: Instance) {
   const acknowledged = Array.from({ length: keys + 1 }, () => ({ version: 0, at: 0 }));
   await Promise.all(acknowledged.map((_, key) => reader.set(`${key}`, { version: 0, html })));
   await Promise.all(acknowledged.map((_, key) => reader.get(`${key}`)));
-  const rates: number[] = [];
   let calls = 0;
   async function measure(seconds: number) {
     let [reads, stale, maxAgeMs] = [0, 0, 0];
@@ -52,10 +51,9 @@ async function sideOf(title: string, reader: Instance, writer: Instance) {
       maxAgeMs = Math.max(maxAgeMs, began - last.at);
     }
     const { count, rate } = await repeat(Array(inFlight).fill(call), seconds);
-    rates.push((rate * reads) / count);
-    return { rate: rates.at(-1)!, stalePercent: (100 * stale) / reads, maxAgeMs };
+    return { rate: (rate * reads) / count, stalePercent: (100 * stale) / reads, maxAgeMs };
   }
-  return { title, measure, rates };
+  return { title, measure };
 }
 
 /** Returns what makes a cache-manager. */
@@ -87,14 +85,16 @@ export const localCache: Scenario = {
         await sideOf('cache-manager, Redis', managers[0], managers[1]),
         await sideOf('cache-manager, memory and Redis', managers[2], managers[3]),
       ];
-      await alternately(sides, 2, (side) => side.measure(seconds));
+      // The local copies take two rounds to fill.
+      for (const side of sides) await side.measure(seconds);
       const medians = await alternately(sides, rounds, (side) => side.measure(seconds));
-      const rows = medians.map(({ rate, stalePercent, maxAgeMs }, at) => {
-        const { title, rates } = sides[at]!;
-        const range = [Math.min, Math.max].map((end) => rateText(end(...rates.slice(-rounds)))).join(' to ');
-        return [title, rateText(rate), range, `${stalePercent.toFixed(2)} %`, `${maxAgeMs.toFixed()} ms`];
-      });
-      return [[['', 'reads a second', 'range', 'stale reads', 'latest after a write'], ...rows]];
+      const rows = medians.map((one, at) => [
+        sides[at]!.title,
+        medianRateText(one, 'rate'),
+        `${one.stalePercent.toFixed(2)} %`,
+        `${one.maxAgeMs.toFixed()} ms`,
+      ]);
+      return [[['', 'reads a second', 'stale reads', 'latest after a write'], ...rows]];
     } finally {
       await Promise.all([...dbs.map((db) => db.close()), ...managers.map((one) => one.disconnect())]);
     }

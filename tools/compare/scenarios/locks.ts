@@ -6,7 +6,7 @@ import { progress } from '../../../src/bench/statistics.js';
 import { connect, formatAddress } from '../../../src/client/client.js';
 import type { Fleet, ServiceName } from '../fleet.js';
 import { packageOf } from '../programs.js';
-import { rateText } from '../text.js';
+import { medianRateText } from '../text.js';
 import { alternately, repeat, type Scenario } from './scenario.js';
 
 const ttlSeconds = 10;
@@ -102,7 +102,11 @@ export const locks: Scenario = {
       progress(`  ${title}`);
       const medians = await alternately(columns, rounds, (column) => measureColumn(fleet, column, names, seconds));
       const rates = medians.map(({ rate }) => rate);
-      table.push([title, ...rates.map(rateText), (rates[0]! / Math.max(...rates.slice(1))).toFixed(1)]);
+      table.push([
+        title,
+        ...medians.map((one) => medianRateText(one, 'rate')),
+        (rates[0]! / Math.max(...rates.slice(1))).toFixed(1),
+      ]);
     }
     return [table];
   },

@@ -5,14 +5,13 @@ import type { Address } from '../../../src/client/address.js';
 import { type DelayedService, protocolOf, type ServiceName, serviceNames } from '../fleet.js';
 import { DEFAULT_VALUE } from '../plan.js';
 import { numberOf } from '../programs.js';
-import { rateText } from '../text.js';
+import { medianRateText } from '../text.js';
 import { alternately, type Scenario, type Settings } from './scenario.js';
 
 const diskMs = 1.5;
 
 /** Where the clients are. Redis has no followers, so all of its clients use the one server. */
 const places = {
-  "on the leader's machine": ({ targets }) => targets.slice(0, 1),
   'of the leader': ({ remote }) => remote.slice(0, 1),
   'of the followers': ({ remote }) => remote.slice(-2),
 } satisfies Record<string, (service: DelayedService) => readonly Address[]>;
@@ -20,8 +19,6 @@ const places = {
 type Work = readonly [command: 'SET' | 'HSET', place: keyof typeof places, pipeline: number];
 
 const works: readonly Work[] = [
-  ['SET', "on the leader's machine", 1],
-  ['HSET', "on the leader's machine", 1],
   ['SET', 'of the leader', 1],
   ['HSET', 'of the leader', 1],
   ['SET', 'of the followers', 1],
@@ -61,7 +58,7 @@ async function rowOf(servers: readonly Server[], work: Work, { rounds, seconds }
   const rates = await alternately(able, rounds, (server) => run(server, work, seconds));
   return [
     `${command}, clients ${place}${pipeline > 1 ? `, ${pipeline} pipelined` : ''}`,
-    ...servers.map((server) => (able.includes(server) ? rateText(rates[able.indexOf(server)]!.rate) : '–')),
+    ...servers.map((server) => (able.includes(server) ? medianRateText(rates[able.indexOf(server)]!, 'rate') : '–')),
     (rates[0]!.rate / rates.at(-1)!.rate).toFixed(2),
   ];
 }
@@ -76,7 +73,7 @@ export const network = (roundTripMs: number): Scenario => ({
       const server = { title: serviceNames[name], name, service: await fleet.delayed(name, { roundTripMs, diskMs }) };
       servers.push(server);
       // V8 compiles the paths of both commands, on all nodes.
-      if (protocolOf(name) === 'line') for (const work of works.slice(2, 6)) await run(server, work, settings.seconds);
+      if (protocolOf(name) === 'line') for (const work of works.toReversed()) await run(server, work, settings.seconds);
     }
     const rows = [['50 clients', ...servers.map(({ title }) => title), 'ratio to Redis']];
     for (const work of works) rows.push(await rowOf(servers, work, settings));

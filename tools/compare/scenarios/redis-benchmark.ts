@@ -8,7 +8,7 @@ import { statusOf } from '../../../src/bench/local-cluster.js';
 import type { Address } from '../../../src/client/client.js';
 import { DEFAULT_VALUE } from '../plan.js';
 import { outputOf, redisCli } from '../programs.js';
-import { rateText } from '../text.js';
+import { medianRateText } from '../text.js';
 import { alternately, type Scenario } from './scenario.js';
 
 const clients = 50;
@@ -68,11 +68,13 @@ export const redisBenchmark: Scenario = {
     );
     const rates = await alternately(columns, rounds, async ({ at, pipeline }) => benchmark(at, pipeline, seconds));
     const besideSet = (command: string) =>
-      rates.slice(0, servers.length).flatMap((of) => [rateText(of[command]!), (of[command]! / of.SET!).toFixed(2)]);
+      rates
+        .slice(0, servers.length)
+        .flatMap((of) => [medianRateText(of, command), (of[command]! / of.SET!).toFixed(2)]);
     return [
       [
         ['', ...columns.map(({ title }) => title)],
-        ...onStrings.map((command) => [command, ...rates.map((of) => rateText(of[command]!))]),
+        ...onStrings.map((command) => [command, ...rates.map((of) => medianRateText(of, command))]),
       ],
       [
         ['', ...servers.flatMap(({ name }) => [name, 'of its SET'])],

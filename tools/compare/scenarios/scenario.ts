@@ -2,7 +2,7 @@
 import { median, progress } from '../../../src/bench/statistics.js';
 import type { Fleet } from '../fleet.js';
 import type { ProgramName } from '../programs.js';
-import type { Table } from '../results.js';
+import { type Medians, spreadOf, type Table } from '../results.js';
 
 export interface Settings {
   readonly rounds: number;
@@ -20,13 +20,14 @@ export interface Scenario {
   measure(fleet: Fleet, settings: Settings): Promise<readonly Table[]>;
 }
 
-/** Measures each candidate once a round. Returns the median of each figure, in the order of the candidates. */
+/** Measures each candidate once a round, after a round of warm-up. Returns their figures, in their order. */
 export async function alternately<Candidate extends { readonly title: string }, Name extends string>(
   candidates: readonly Candidate[],
   rounds: number,
   measure: (candidate: Candidate) => Promise<Record<Name, number>>,
-): Promise<readonly Record<Name, number>[]> {
+): Promise<readonly Medians<Name>[]> {
   const runs = candidates.map((): Record<Name, number>[] => []);
+  for (const candidate of candidates) await measure(candidate);
   for (let round = 1; round <= rounds; round++) {
     for (const [i, candidate] of candidates.entries()) {
       runs[i]!.push(await measure(candidate));
@@ -34,9 +35,9 @@ export async function alternately<Candidate extends { readonly title: string }, 
     }
   }
   return runs.map((all) => {
-    const medians = { ...all[0]! };
-    for (const name of Object.keys(medians) as Name[]) medians[name] = median(all.map((run) => run[name]));
-    return medians;
+    const each = (summarize: (values: number[]) => number | undefined) =>
+      Object.fromEntries(Object.keys(all[0]!).map((name) => [name, summarize(all.map((run) => run[name as Name]))]));
+    return { ...each(median), spread: each(spreadOf) } as Medians<Name>;
   });
 }
 
