@@ -1,6 +1,6 @@
 /**
  * The codes and flags of operations (`Op`, `OpFlag`) and the codes in a STEP (`Condition`, `DeadlineCondition`,
- * `Effect`, `DeadlineEffect`, `Outcome`). scripts/numbers.mjs generates them from src/format/format.ts, which explains
- * them.
+ * `Effect`, `DeadlineEffect`, `Outcome`); types and pages (`ValueType`, `PageFormat`). scripts/numbers.mjs generates
+ * them from src/format/format.ts, which explains them.
  */
 export * from '../build/numbers/format';

@@ -27,7 +27,17 @@ const constant = ([name, number]) =>
 /** A namespace of constants, from pairs of name and number. An enum would not do: its members are signed. */
 const namespace = (name, pairs) => `export namespace ${name} {\n${pairs.map(constant).join('')}}\n`;
 
-const formatTables = ['Op', 'OpFlag', 'Condition', 'DeadlineCondition', 'Effect', 'DeadlineEffect', 'Outcome'];
+const formatTables = [
+  'Op',
+  'OpFlag',
+  'Condition',
+  'DeadlineCondition',
+  'Effect',
+  'DeadlineEffect',
+  'Outcome',
+  'ValueType',
+  'PageFormat',
+];
 
 /** The key specifications that the kernel can map, as `first last step`. */
 const positionsBySpec = { '': 'none', '1 1 1': 'first', '2 2 1': 'second', '1 -1 1': 'all', '1 -1 2': 'pairs' };

@@ -13,11 +13,12 @@
  *           ENTRY                   the same
  *           KEYS                    u32 bytes that follow, see front/listing/walks.ts
  *           CHANGES                 u32 bytes that follow, see front/changes/watcher.ts
+ *           COLLECTION              u32 bytes that follow, u32 the command's row, then key and fields as for MGET
  * ```
  *
  * A COMMAND stands for one command of the entry. All other requests have their place between the commands: their
- * outcome is that of this place. BEGIN, KEYS and WATCH are only in batches of reads. KEYS stands for all listings: also
- * for RANGE, and COUNT with a prefix.
+ * outcome is that of this place. BEGIN, KEYS, WATCH and COLLECTION are only in batches of reads. KEYS stands for all
+ * listings: also for RANGE, and COUNT with a prefix.
  */
 import { pad4 } from '../memory/memory';
 import { Channel } from '../memory/fronts';
@@ -56,8 +57,11 @@ export const EXPIRES: u32 = 11;
 export const ENTRY: u32 = 12;
 export const CHANGES: u32 = 13;
 export const TYPE: u32 = 14;
-/** Was a GET or an MGET, which the host answers (front/reads/large.ts). */
+/** Was a GET, an MGET or a COLLECTION, which the host answers (front/reads/large.ts). */
 export const HANDED_OVER: u32 = 15;
+export const COLLECTION: u32 = 16;
+/** The offset of the length of a COLLECTION's key. */
+export const COLLECTION_KEY: u32 = 12;
 
 /** Limit in bytes for the requests of one batch of reads or of one entry. */
 export const MAX_REQUESTS: u32 = 4 << 20;

@@ -46,7 +46,7 @@ import * as transact from './txn/transact';
 import { txnDrop } from './txn/txn';
 import { versionInForce } from '../apply/apply';
 import { OWNER_VERSION } from '../apply/validate';
-import { putWord, word, wordCount } from './input/words';
+import { keysBytes, putWord, word, wordCount } from './input/words';
 import { F_SCRATCH, OWN } from '../layout';
 import { Word } from './input/word';
 
@@ -230,13 +230,6 @@ function authCommand(c: Connection): u32 {
 function longKey(): u32 {
   for (let i: u32 = 1, n = wordCount(); i < n; i++) if (tooLong(word(i), front.maxKey)) return word(i).length;
   return 0;
-}
-
-/** The size in bytes of all keys of the command, each padded and with `head` bytes more. */
-function keysBytes(head: u32): u64 {
-  let bytes: u64 = 0;
-  for (let i: u32 = 1, n = wordCount(); i < n; i++) bytes += head + pad4(word(i).length);
-  return bytes;
 }
 
 // ---- writes

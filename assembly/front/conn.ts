@@ -156,7 +156,7 @@ export namespace Flag {
   export const IN_RUN: u32 = 536870912;
   /** The client has sent REPLIES RAW (line/json.ts). */
   export const RAW: u32 = 1073741824;
-  /** The client has sent CLIENT TRACKING ON, so the host runs its commands on keys. */
+  /** The client has sent CLIENT TRACKING ON, so the host runs its writes, and learns of its reads. */
   export const TRACKING: u32 = 2147483648;
 }
 

@@ -72,3 +72,24 @@ export const DeadlineCondition = { none: 0, unset: 1, set: 2, later: 3, earlier:
 export const Effect = { keep: 0, put: 1, delete: 2, add: 3, splice: 4, wipe: 5, stamp: 6 } as const;
 export const DeadlineEffect = { keep: 0, clear: 1, lifetime: 2, moment: 3, logTime: 4, firstLifetime: 5 } as const;
 export const Outcome = { status: 0, count: 1, integer: 2, length: 3, value: 4, timeLeft: 5, date: 6 } as const;
+
+/** The types of users' records. The record of a large string is a head. */
+export const ValueType = { string: 0, list: 1, set: 2, zset: 3, hash: 4, stream: 5, largeString: 6 } as const;
+export type ValueType = (typeof ValueType)[keyof typeof ValueType];
+
+/** Heads and pages (docs/internals/formats.md, "Pages of collections"). The executor and the kernel both read them. */
+export const PageFormat = {
+  /** A head begins with the id of its collection. */
+  idBytes: 8,
+  /** After the id in a head that has pages: the next number, u32, and the logical bytes of the pages, u48. */
+  stateBytes: 10,
+  /** A longer key or value is large. */
+  maxShortBytes: 253,
+  /** In place of a length byte: the end of a root in a head, and a large key or value. */
+  endMark: 254,
+  largeMark: 255,
+  /** The number of a page, u32, and its length, u24; with the length 0, the first page of a sequence. */
+  referenceBytes: 7,
+  /** So many first bytes of a large key precede its reference, and decide most comparisons. */
+  prefixBytes: 32,
+} as const;

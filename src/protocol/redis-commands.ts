@@ -617,10 +617,14 @@ const ofNode = [
 
 const ofFamilies = [hashRows, listRows, setRows, sortedSetRows, geoRows, streamRows, bitRows, otherRows].flat();
 
+/** The kernel answers the simple cases of these (assembly/front/reads/collections.ts). They have the highest codes. */
+const kernelReads = 'hget hmget hgetall hlen hexists hstrlen llen scard sismember smembers zcard'.split(' ');
+const codeOf = (name: string) => (kernelReads.includes(name) ? ofKernel.length + 1 + kernelReads.indexOf(name) : 0);
+
 export const redisCommands: readonly RedisCommand[] = [
   ...ofKernel.map((row, at) => ({ ...row, code: at + 1, runs: 'kernel' as const })),
   ...ofNode,
-  ...ofFamilies.map((row) => ({ ...row, runs: 'executor' as const })),
+  ...ofFamilies.map((row) => ({ ...row, code: codeOf(row.name), runs: 'executor' as const })),
 ];
 
 /** Commands and subcommands (`client|id`) by their names. */

@@ -1,12 +1,14 @@
 /**
  * What stores know of collections (docs/internals/formats.md, "Collections"): the type of a record, the names of pages,
- * and the queue of trash. Only src/commands/collections/ knows what is inside heads and pages.
+ * and the queue of trash. Only src/commands/collections/ writes heads and pages.
  */
+
+import { PageFormat, ValueType } from '../format/format.js';
+
+export { ValueType };
 
 /** By their numbers in records. The names are those of TYPE. The record of a large string is a head. */
 export const typeNames = ['string', 'list', 'set', 'zset', 'hash', 'stream', 'string'] as const;
-export const ValueType = { string: 0, list: 1, set: 2, zset: 3, hash: 4, stream: 5, largeString: 6 } as const;
-export type ValueType = (typeof ValueType)[keyof typeof ValueType];
 export type CollectionType = Exclude<ValueType, typeof ValueType.string | typeof ValueType.largeString>;
 
 export const isString = (type: ValueType): type is Exclude<ValueType, CollectionType> =>
@@ -20,8 +22,7 @@ export const isUserKind = (kind: number): boolean => kind % 2 === 0 && kind < 2 
 /** The reply of TYPE; undefined stands for an absent key. */
 export const typeName = (type: ValueType | undefined): string => (type === undefined ? 'none' : typeNames[type]);
 
-/** A head begins with the id of its collection. */
-export const ID_BYTES = 8;
+export const ID_BYTES = PageFormat.idBytes;
 export const PAGE_KEY_BYTES = ID_BYTES + 4;
 /** The id in a head that has no pages. */
 export const noPages = '\0'.repeat(ID_BYTES);

@@ -77,6 +77,9 @@ export class WasmFront {
   private monitoredAt = 0;
   /** Slots of which a command was refused since the last `drain`. */
   private readonly refused = new Set<number>();
+  /** The keys that tracking clients have read since the last `drain`, by slot. */
+  private readonly tracked = new Map<number, string[]>();
+  private latin1: Latin1Buffer | undefined;
   /** The words that `judge` is asked about. The object is used again, so that no command makes one. */
   private readonly words: Writable<Words> = { bytes: new Uint8Array(0), table: new Uint32Array(0), at: 0, count: 0 };
   /** The permissions of guarded connections; undefined: not logged in. */
@@ -104,6 +107,7 @@ export class WasmFront {
     this.maxEntry = maxEntry;
     kernel.judge = (slot, command, words, count) => this.judge(slot, command, words, count);
     kernel.owner = (slot) => this.owners[slot]?.() ?? 0;
+    kernel.tracks = (slot, key, length) => this.noteTracked(slot, key, key + length);
     this.exports.frontInit!();
     this.maxStaging = this.exports.maxStaging!();
   }
@@ -166,7 +170,14 @@ export class WasmFront {
     return refusal;
   }
 
+  private noteTracked(slot: number, start: number, end: number): void {
+    if (!this.latin1 || this.latin1.length < end) this.latin1 = latin1View(this.kernel.bytesTo(end));
+    const key = this.latin1.latin1Slice(start, end);
+    if (!this.tracked.get(slot)?.push(key)) this.tracked.set(slot, [key]);
+  }
+
   close(slot: number): void {
+    this.tracked.delete(slot);
     this.owners[slot] = undefined;
     this.exports.connClose!(slot);
   }
@@ -271,6 +282,9 @@ export class WasmFront {
     for (let block = this.exports.outputNext!(); block !== 0; block = this.exports.outputNext!()) {
       this.handOut(address(block), sink);
     }
+    if (this.tracked.size === 0) return;
+    for (const [slot, keys] of this.tracked) sink.tracked?.(slot, keys);
+    this.tracked.clear();
   }
 
   /** Passes the records of one output block to the sink (layout: assembly/front/output.ts). */

@@ -49,7 +49,7 @@ const long = `EVAL ${"for i=1,3e6 do end redis.call('set','bad',1)".replaceAll('
 
 it.each([
   ['in a command', () => plant(Keyspace.prototype, 'put'), 'RPUSH bad x'],
-  ['in a read', () => plant(Keyspace.prototype, 'get'), 'LLEN bad'],
+  ['in a read', () => plant(Keyspace.prototype, 'get'), 'XLEN bad'],
   ['after the round has taken the effects', () => plant(RoundWriter.prototype, 'request'), 'RPUSH bad x'],
   ['in a command on a thread', () => plant(Keyspace.prototype, 'put'), long],
   ['after a run on a thread', () => plant(ReadSet.prototype, 'finish', ''), long],
@@ -77,6 +77,6 @@ it('an error after the commit leaves the outcome unknown', async () => {
 
 it('a repeated error is counted each time, and logged once a second', async () => {
   plant(Keyspace.prototype, 'get');
-  await ask(...Array(50).fill('LLEN bad'));
+  await ask(...Array(50).fill('XLEN bad'));
   await expectReported(50);
 });

@@ -13,11 +13,19 @@ test.each([
   'release',
   'test-debug',
   'test-release',
-])('the %s module has no data segment, and imports nothing but memory, its place, and four functions', (build) => {
+])('the %s module has no data segment, and imports nothing but memory, its place, and a few functions', (build) => {
   const wat = text(`build/${build}.wat`);
   expect(wat).not.toMatch(/^\s*\(data\b/m);
   const imports = [...wat.matchAll(/^\s*\(import "(\w+)" "(\w+)"/gm)].map((match) => `${match[1]}.${match[2]}`);
-  expect(imports.sort()).toEqual(['env.fail', 'env.judge', 'env.memory', 'env.own', 'env.owner', 'env.reserves']);
+  expect(imports.sort()).toEqual([
+    'env.fail',
+    'env.judge',
+    'env.memory',
+    'env.own',
+    'env.owner',
+    'env.reserves',
+    'env.tracks',
+  ]);
 });
 
 test('copyBytes copies into and out of shared memory, also above 2 GiB, and touches nothing beside', () => {

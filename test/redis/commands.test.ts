@@ -117,7 +117,7 @@ class Pair {
 }
 
 it('commands that the kernel has too reply and write as it does', () => {
-  const shared = redisCommands.filter(({ name, code }) => code > 0 && hasFunction(name));
+  const shared = redisCommands.filter(({ name, runs }) => runs === 'kernel' && hasFunction(name));
   const seen = new Set<string>();
   const pair = new Pair();
   const dice = new Dice(1);

@@ -124,9 +124,9 @@ describe('SLOWLOG', () => {
     expect(await ask('SLOWLOG GET')).toEqual([
       [expect.any(Number), expect.any(Number), 0, ['HSET', 'h', 'f', 'v'], expect.stringContaining(':'), 'me'],
     ]);
-    await ask('HLEN h', 'KEYS *', 'MULTI', 'AUTH secret', 'SADD s x', 'EVAL return 1 k', 'EXEC');
+    await ask('HKEYS h', 'KEYS *', 'MULTI', 'AUTH secret', 'SADD s x', 'EVAL return 1 k', 'EXEC');
     expect((await slow()).slice(1)).toEqual([
-      ['HLEN', 'h'],
+      ['HKEYS', 'h'],
       ['KEYS', '*'],
       ['EXEC', 'SADD s', `EVALSHA ${sha1('return')} k`],
     ]);
@@ -141,7 +141,7 @@ describe('SLOWLOG', () => {
   });
 
   it('keeps the newest entries, and takes all settings or none', async () => {
-    await ask('CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 2', 'LLEN a', 'LLEN b', 'LLEN c');
+    await ask('CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 2', 'HKEYS a', 'HKEYS b', 'HKEYS c');
     for (const bad of [
       'maxmemory 1',
       'slowlog-max-len 1',
@@ -150,9 +150,9 @@ describe('SLOWLOG', () => {
       'x',
     ])
       expect(await ask(`CONFIG SET slowlog-max-len 0 ${bad}`)).toMatch(/^ERR (CONFIG SET failed|syntax)/);
-    expect((await slow()).join(' ')).toBe('LLEN,b LLEN,c');
-    await ask('CONFIG SET slowlog-log-slower-than -1 slowlog-max-len 1', 'LLEN d');
-    expect((await slow()).join(' ')).toBe('LLEN,c');
+    expect((await slow()).join(' ')).toBe('HKEYS,b HKEYS,c');
+    await ask('CONFIG SET slowlog-log-slower-than -1 slowlog-max-len 1', 'HKEYS d');
+    expect((await slow()).join(' ')).toBe('HKEYS,c');
     expect(await ask('SLOWLOG GET -2')).toMatch(/^ERR count/);
   });
 

@@ -82,7 +82,7 @@ describe('constants of the kernel', () => {
     const ofKernel = redisCommands.filter(({ code }) => code !== 0);
     const codes = ofKernel.map(({ name, code }) => [name.toUpperCase(), code]);
     expect(generated('resp', 'RespCmd')).toEqual(codes);
-    expect(ofKernel.map(({ code }) => code)).toEqual(ofKernel.map((_, i) => i + 1));
+    expect(ofKernel.map(({ code }) => code).sort((a, b) => a - b)).toEqual(ofKernel.map((_, i) => i + 1));
   });
 
   test('the codes and flags of operations are those of the format', () => {

@@ -69,6 +69,13 @@ export function allWordsBytes(): u32 {
   return bytes;
 }
 
+/** The size in bytes of all keys of the command, each padded and with `head` bytes more. */
+export function keysBytes(head: u32): u64 {
+  let bytes: u64 = 0;
+  for (let i: u32 = 1, n = wordCount(); i < n; i++) bytes += head + pad4(word(i).length);
+  return bytes;
+}
+
 /** Writes all words at `at`, each with its length. Returns the address after them. */
 export function putAllWords(at: usize): usize {
   for (let i: u32 = 0, n = wordCount(); i < n; i++) {

@@ -49,6 +49,13 @@ const DEFERRED_LOOKUPS: u32 = 1_000 * LOOKUPS_EACH;
 /** A connection's quota: after replies of this many bytes, the next connection is served. */
 export const QUOTA_BYTES: u32 = 64 << 10;
 
+/** The approximate cost of a read. The search for a field takes as long as several lookups. */
+// @ts-ignore: decorator
+@inline
+export function lookupsOf(request: usize): u32 {
+  return 1 + (requests.requestBytes(request) >> (requests.requestKind(request) == requests.COLLECTION ? 1 : 4));
+}
+
 /** Appends a copy of a read to the deferred reads of its connection. */
 export function deferRead(request: usize): void {
   const c = conn(requests.requestSlot(request));
@@ -151,7 +158,7 @@ function answerDeferred(c: Connection): i32 {
     const list: usize = c.deferred;
     const request = list + c.deferredAt;
     const next = request + requests.requestBytes(request);
-    lookups += 1 + (requests.requestBytes(request) >> 4);
+    lookups += lookupsOf(request);
     const kind = requests.requestKind(request);
     if (kind == requests.HANDED_OVER) connReplied(c, front.maxValue, true);
     else if (kind != requests.KEYS && kind != requests.CHANGES) {

@@ -10,11 +10,12 @@ import { Connection, connSlot, Flag } from '../conn';
 import { front } from '../front';
 import { heapAllocate, heapFree } from '../heap';
 import { requestSpace } from '../output';
+import { RedisCommand } from '../redis/command';
 import { dropFirstTransform, LENGTH, nextTransform, PLAIN, RANGE, rangeBound } from '../redis/transforms';
 import { Err } from '../../apply/errors';
 import { formatInteger } from '../../apply/operations/integer';
 import { putBytesAt } from '../../apply/outcomes';
-import { HANDED_OVER, MGET, requestKind } from '../../apply/requests';
+import { COLLECTION, COLLECTION_KEY, HANDED_OVER, MGET, requestBytes, requestKind } from '../../apply/requests';
 import { F_SCRATCH, OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
 import { copyLarge, stringLength } from '../../table/large';
@@ -53,6 +54,29 @@ export function showsString(c: Connection): bool {
 
 /** Gives the host the command that the first deferred read of a RESP connection stands for. */
 export function handOver(c: Connection, request: usize): void {
+  if (requestKind(request) == COLLECTION) emitCollectionRead(c, request);
+  else emitStringRead(c, request);
+  store<u32>(request, connSlot(c) | (HANDED_OVER << 16));
+  c.flags |= Flag.CONTROL | Flag.IN_RUN;
+}
+
+function emitCollectionRead(c: Connection, request: usize): void {
+  const command = load<RedisCommand>(request, 8);
+  const key = request + COLLECTION_KEY;
+  const fields = key + 4 + pad4(load<u32>(key));
+  const end = request + requestBytes(request);
+  let words: u32 = 1;
+  for (let at = key; at < end; at += 4 + pad4(load<u32>(at))) words++;
+  const nameBytes = 4 + pad4(command.nameLength);
+  const bytes = nameBytes + <u32>(end - key) - prefixLength(key + 4, load<u32>(key));
+  const to = requestSpace(connSlot(c), words, bytes);
+  store<u32>(to, command.nameLength);
+  memory.copy(to + 4, command.upperName, command.nameLength);
+  putClientKeys(to + nameBytes, key, fields);
+  memory.copy(to + bytes - (end - fields), fields, end - fields);
+}
+
+function emitStringRead(c: Connection, request: usize): void {
   const transform = nextTransform(c);
   const isMany = requestKind(request) == MGET;
   const keys = isMany ? request + 8 : request + 4;
@@ -72,8 +96,6 @@ export function handOver(c: Connection, request: usize): void {
   putClientKeys(at + 4 + pad4(nameLength), keys, keysEnd);
   memory.copy(at + 4 + pad4(nameLength) + keysBytes, bounds, end - bounds);
   if (transform != PLAIN) dropFirstTransform(c);
-  store<u32>(request, connSlot(c) | (HANDED_OVER << 16));
-  c.flags |= Flag.CONTROL | Flag.IN_RUN;
 }
 
 /** Writes the stored keys of a request as words without their prefixes. */

@@ -6,7 +6,7 @@
  * a client that does not accept replies at present, and all listings are deferred (deferred.ts), so that no client
  * waits while another one lists many keys.
  */
-import { ALL, ASK, LOOKUPS, deferRead, SOME } from './deferred';
+import { ALL, ASK, LOOKUPS, deferRead, lookupsOf, SOME } from './deferred';
 import { conn, connAnswered, Connection, connWakeWaiting, Flag } from '../conn';
 import { front } from '../front';
 import { mayHold, releaseUnused } from '../txn/holding';
@@ -115,7 +115,7 @@ function answerGroup(from: usize, to: usize): u32 {
   let watcher: Connection | null = null;
   for (let request = from; request < to && !sliceFull(); ) {
     const bytes = requests.requestBytes(request);
-    lookups += 1 + (bytes >> 4);
+    lookups += lookupsOf(request);
     const c = conn(requests.requestSlot(request));
     const flags = c.flags;
     // Once is enough for the reads of a pipeline: nothing is published between them.

@@ -29,6 +29,8 @@ import * as keys from './keys';
 import { hostTakesSplices, queueHosted } from './hosted';
 import * as multi from './multi';
 import { arityFits, indexOf, redisCommand, shortWord } from './names';
+import { readsInKernel } from './routing';
+import { collectionRead, isCollectionRead } from '../reads/collections';
 import { clearTransform } from './transforms';
 import * as strings from './strings';
 import { failWatch } from './watch';
@@ -40,8 +42,8 @@ const HOST: u64 = ascii('host:');
 /** An error names this many bytes of an unknown command, and of its arguments. */
 const SHOWN: u32 = 128;
 
-/** Executes the command that was just split, which has at least one word. */
-export function runRequest(c: Connection): u32 {
+/** Executes the command that was just split, which has at least one word. Later input is from `next` to `end`. */
+export function runRequest(c: Connection, next: usize, end: usize): u32 {
   const command = inline.always(redisCommand(word(0)));
   if (command == null) return unknownCommand(c);
   const id = RESP_BASE + indexOf(command);
@@ -51,7 +53,7 @@ export function runRequest(c: Connection): u32 {
   front.command = command;
   const refusal = refusalOf(c, id);
   if (refusal != 0) return markAborted(c, refuseFor(c, refusal, command.name, command.nameLength));
-  const code = codeOf(c, command);
+  const code = codeOf(c, command, next, end);
   if ((c.flags & Flag.SUBSCRIBER) != 0 && code != RespCmd.QUIT) return hostCommand(c, code == RespCmd.RESET);
   const unmapped = code != 0 && mayNeedMapping(c) ? mapKeys(c, keysOfRequest(code)) : 0;
   if (unmapped != 0) return unmapped < MAPPING_REFUSED ? unmapped : refuseMapping(c, unmapped - MAPPING_REFUSED);
@@ -68,9 +70,10 @@ export function runRequest(c: Connection): u32 {
 /** 0: the host answers the command. */
 // @ts-ignore: decorator
 @inline
-function codeOf(c: Connection, command: RedisCommand): u32 {
+function codeOf(c: Connection, command: RedisCommand, next: usize, end: usize): u32 {
   const code: u32 = command.code;
-  if ((c.flags & Flag.TRACKING) != 0 && command.run == RUN_OF_EXECUTOR) return 0;
+  const isTracked = (c.flags & Flag.TRACKING) != 0 && command.run == RUN_OF_EXECUTOR;
+  if (isTracked || isCollectionRead(code)) return readsInKernel(c, code, next, end) ? code : 0;
   if (code == RespCmd.SELECT) return selected(c) == 0 && isNumber(word(1)) && numberIn(word(1)) == 0 ? code : 0;
   if (code == RespCmd.FLUSHDB && !keys.flushWipes(c)) return 0;
   return (code == RespCmd.APPEND || code == RespCmd.SETRANGE) && hostTakesSplices() ? 0 : code;
@@ -141,7 +144,7 @@ function dispatch(c: Connection, code: u32): u32 {
     case RespCmd.DELEX:
       return strings.delexCommand(c);
     default:
-      return dispatchKeys(c, code);
+      return isCollectionRead(code) ? collectionRead(c, code) : dispatchKeys(c, code);
   }
 }
 

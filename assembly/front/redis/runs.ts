@@ -15,6 +15,7 @@ import { front } from '../front';
 import { listBytes } from '../lists';
 import { monitorCommand } from '../monitor';
 import { emitWords } from '../output';
+import { isCollectionRead } from '../reads/collections';
 import { RESP_BASE, refusalOf } from '../permissions';
 import { notedCommand, tallyRequest } from '../tally';
 import { endWords, word, wordCount } from '../input/words';
@@ -83,7 +84,7 @@ function joinRequest(c: Connection, run: u32, p: usize, end: usize): usize {
   if (after == 0) return 0;
   const command = front.command;
   // Only the kernel's own reads detect that a watched key was created (watch.ts).
-  if (command.code != 0 && (c.flags & Flag.WATCHING) != 0) return 0;
+  if ((c.flags & Flag.WATCHING) != 0 && command.code != 0 && !isCollectionRead(command.code)) return 0;
   if (command.code == RespCmd.MULTI && run == RUN_OF_EXECUTOR) return joinTransaction(c, p, after, end);
   if (command.run != run || !isAllowed(c)) return 0;
   emitWords(connSlot(c));

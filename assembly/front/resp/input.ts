@@ -45,7 +45,7 @@ export function parseRequests(c: Connection, p: usize, end: usize): usize {
         front.ingested += <u32>(after - p);
         if (r.skipped != 0) p = passOver(c, p, <u32>(after - p));
         else {
-          if (wordCount() > 0) cause = inline.always(runRequest(c));
+          if (wordCount() > 0) cause = inline.always(runRequest(c, after, end));
           if (cause != Cause.NONE) cause = waitOrRefuseRequest(c, cause);
           if (cause == Cause.NONE) p = inline.always(endRequest(c, after, end));
         }

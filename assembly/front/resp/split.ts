@@ -22,6 +22,7 @@ import { RespMsg } from './messages';
 import { splitInline } from './inline';
 import { front } from '../front';
 import { Msg } from '../messages';
+import { Word } from '../input/word';
 import { addWord, clearWords } from '../input/words';
 import { isInteger, parseInteger } from '../../apply/operations/integer';
 import { Err } from '../../apply/errors';
@@ -51,6 +52,27 @@ export function splitRequest(r: PartialRequest, p: usize, end: usize): usize {
   if (rest > <u32>(end - p)) return MORE;
   const after = splitWords(r, p, p + rest, end, r.words);
   return after <= LAST_MESSAGE || r.skipped != 0 ? after : splitAgain(r, p, after);
+}
+
+/**
+ * Finds the name of the array at `p`, and leaves the current words alone. Returns the address after the array; 0 if it
+ * is incomplete, empty or malformed.
+ */
+export function peekRequest(p: usize, end: usize, name: Word): usize {
+  let cr = lineEnd(p, end);
+  const count = cr == 0 ? 0 : numberIn(p + 1, cr);
+  let at = cr + 2;
+  for (let i: i64 = 0; i < count; i++) {
+    cr = lineEnd(at, end);
+    const length = cr <= at ? -1 : numberIn(at + 1, cr);
+    if (length < 0 || length > <i64>(end - cr) - 4) return 0;
+    if (i == 0) {
+      name.start = cr + 2;
+      name.length = <u32>length;
+    }
+    at = cr + <usize>length + 4;
+  }
+  return count > 0 ? at : 0;
 }
 
 /** Splits a request again that arrived in pieces and is now complete. */

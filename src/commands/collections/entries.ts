@@ -6,15 +6,9 @@
  * or in a sequence of pages, and the entry has a reference to that.
  */
 
-/** A longer key or value is large. */
-export const maxShortBytes = 253;
-/** In place of a length byte: the end of a root in a head, and a large key or value. */
-export const endMark = 254;
-export const largeMark = 255;
-/** The number of a page, u32, and its length, u24; with the length 0, the first page of a sequence. */
-export const referenceBytes = 7;
-/** So many first bytes of a large key precede its reference, and decide most comparisons. */
-export const prefixBytes = 32;
+import { PageFormat } from '../../format/format.js';
+
+export const { maxShortBytes, endMark, largeMark, referenceBytes, prefixBytes } = PageFormat;
 /** The value of an entry in an inner page: the child's number and the count of the leaves' entries below it. */
 const childBytes = 8;
 

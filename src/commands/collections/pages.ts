@@ -8,6 +8,7 @@
  *   follows its subtrees in the queue of trash, and page 0 is freed last.
  */
 import { assert, InvariantError } from '../../assert/assert.js';
+import { PageFormat } from '../../format/format.js';
 import { addCost, read } from '../../lua/deferred-cost.js';
 import { ID_BYTES, noPages, PAGE_KEY_BYTES, pageBytesOf, pageKey, trashId } from '../../store/collections.js';
 import { logicalSize } from '../../store/store.js';
@@ -32,8 +33,6 @@ import { Sequence } from './sequence.js';
 export type PageSpace = Pick<Keyspace, 'page' | 'putPage' | 'putTrash' | 'random'> &
   Partial<Pick<Keyspace, 'limits' | 'isInScript' | 'notePageLength'>>;
 
-/** After the id in a head that has pages: the next number, u32, and the logical bytes of the pages, u48. */
-const stateBytes = 10;
 const lastNumber = 2 ** 32 - 1;
 /** In place of those bytes, which are unknown after a cut. */
 const uncounted = '\xff'.repeat(6);
@@ -69,7 +68,7 @@ export class Pages {
 
   /** Of the part of the head that `flush` makes. */
   get headBytes(): number {
-    return this.#id === noPages ? ID_BYTES : ID_BYTES + stateBytes;
+    return this.#id === noPages ? ID_BYTES : ID_BYTES + PageFormat.stateBytes;
   }
 
   get changedCount(): number {

@@ -1,7 +1,7 @@
 /**
- * CLIENT TRACKING. The front leaves all commands on keys of a tracking client to the executor, which reports their
- * keys before it reads them. A name stands for that key in all databases in which the client may have read. With BCAST
- * these are all, as in Redis, because such a client may listen on behalf of other connections.
+ * CLIENT TRACKING. The executor reports the keys of a tracking client before it reads them, and the kernel with its
+ * replies, before the next entry is applied. A name stands for that key in all databases in which the client may have
+ * read. With BCAST these are all, as in Redis, because such a client may listen on behalf of other connections.
  *
  * Invariant: an invalidation follows each reply that it outdates. So a key that changes while its request is under way
  * is invalidated at once, and again after the reply.
@@ -152,7 +152,24 @@ export class Tracking {
     const keys = calls.flatMap(keysReadBy);
     // This thread sees only the first keys of a bulk call, and a Map is slow for long ones.
     if (calls.some(({ bulk }) => bulk) || keys.some(isLong)) tracker.outdated = 'all';
-    else for (const key of keys) this.#add(tracker, key);
+    else {
+      for (const key of keys) tracker.reading.add(key);
+      this.#addAll(tracker, keys);
+    }
+  }
+
+  /** The kernel has read these keys for a tracking client. */
+  hasRead(client: Client, keys: readonly string[]): void {
+    const tracker = this.#trackers.get(client)!;
+    tracker.databases |= 1 << client.database;
+    const permissions = this.#permissionsOf(tracker);
+    // A user that has lost a permission during the read will hear no more of that key.
+    if (keys.some((key) => isLong(key) || !mayRead(permissions, key))) this.#push(tracker, null);
+    else this.#addAll(tracker, keys);
+  }
+
+  #addAll(tracker: Tracker, keys: readonly string[]): void {
+    for (const key of keys) this.#add(tracker, key);
     const maxBytes = this.#node.executor.limits.replyBytes / 2;
     if (this.#bytes <= maxBytes) return;
     // Several at once, because an iterator passes all deleted entries again.
@@ -169,7 +186,6 @@ export class Tracking {
   }
 
   #add(tracker: Tracker, key: string): void {
-    tracker.reading.add(key);
     if (tracker.prefixes || tracker.keys.has(key)) return;
     // A slice would keep its whole request alive.
     const copy = Buffer.from(key, 'latin1').toString('latin1');

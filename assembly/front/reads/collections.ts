@@ -1,0 +1,222 @@
+/**
+ * The frequent reads of hashes, sets, lists and sorted sets, for RESP. Their replies are those of the functions in
+ * src/commands/, which answer every case that the kernel leaves out: a large field, a hash with a side tree,
+ * a listing of more than the head, an element of several pages, and a reply beyond the limit.
+ *
+ * The head is examined twice. When the command is parsed, it tells whether the executor will be needed, so that a
+ * pipeline of such reads goes there as one run. The state may change until the read is due, so a read that gives up
+ * then is handed over alone (large.ts).
+ */
+import { countReply, sendLocalReply } from '../answer';
+import { Cause, conn, Connection, Flag } from '../conn';
+import { front } from '../front';
+import { tooLong } from '../input/arguments';
+import { keysBytes, putWord, word, wordCount } from '../input/words';
+import { localOutcome } from '../local-reply';
+import { replyBegin, replyBytes, replyDrop, replyEnd, replyOver } from '../output';
+import { joinRequest, leaveToHost, readCause } from '../place';
+import { RedisCommand } from '../redis/command';
+import { RespCmd } from '../resp/messages';
+import { COLON, putBulk, putHead, putNull, STAR } from '../resp/reply';
+import {
+  ABSENT, entryEnd, findEntry, keyEnd, openTree, referencedBytes, referencedPage, Tree, UNREADABLE,
+} from './tree';
+import { Err } from '../../apply/errors';
+import { isInteger } from '../../apply/operations/integer';
+import { putError } from '../../apply/outcomes';
+import { lookUp } from '../../apply/reads';
+import { COLLECTION, COLLECTION_KEY, requestBytes, requestSlot } from '../../apply/requests';
+import { PageFormat, ValueType } from '../../format';
+import { F_SCRATCH, OWN } from '../../layout';
+import { pad4 } from '../../memory/memory';
+import { noteLookup } from '../../table/hits';
+import { countLookups } from '../../table/key-counts';
+import { RecordHeader } from '../../table/record';
+
+/** The entries of a listing in the order of its reply, behind the open tree. No root has more. */
+const F_ORDER: usize = F_SCRATCH + 64;
+const MAX_LISTED: u32 = 512;
+const MAP_MARK: u32 = ascii('%');
+const SET_MARK: u32 = ascii('~');
+const MINUS: u32 = ascii('-');
+
+/** These commands have the highest codes (`kernelReads` in src/protocol/redis-commands.ts). */
+// @ts-ignore: decorator
+@inline
+export function isCollectionRead(code: u32): bool {
+  return code >= RespCmd.HGET;
+}
+
+function typeReadBy(code: u32): u32 {
+  switch (code) {
+    case RespCmd.SISMEMBER:
+    case RespCmd.SMEMBERS:
+    case RespCmd.SCARD:
+      return ValueType.SET;
+    case RespCmd.LLEN:
+      return ValueType.LIST;
+    case RespCmd.ZCARD:
+      return ValueType.ZSET;
+    default:
+      return ValueType.HASH;
+  }
+}
+
+/** Opens a head of the right type, or an absent key. Null: the executor has to answer. */
+function openFor(code: u32, head: RecordHeader): Tree | null {
+  const tree = openTree(head);
+  if (tree == null || (tree.hasSide && code != RespCmd.ZCARD)) return null;
+  const listsAll = code == RespCmd.HGETALL || code == RespCmd.SMEMBERS;
+  return listsAll && (tree.height != 0 || tree.size > MAX_LISTED) ? null : tree;
+}
+
+/** Makes the current command a request, or leaves it to the host. The connection must not be writing. */
+export function collectionRead(c: Connection, code: u32): u32 {
+  const n = wordCount();
+  if (tooLong(word(1), front.maxKey)) return leaveToHost(c);
+  for (let i: u32 = 2; i < n; i++) if (word(i).length > PageFormat.MAX_SHORT_BYTES) return leaveToHost(c);
+  const head = lookUp(word(1).start, word(1).length, false);
+  if (head && head.type == typeReadBy(code) && openFor(code, head) == null) return leaveToHost(c);
+  const cause = readCause(c);
+  if (cause != Cause.NONE) return cause;
+  const bytes = COLLECTION_KEY + <u32>keysBytes(4);
+  const request = joinRequest(c, COLLECTION, bytes);
+  if (request == 0) return Cause.NO_MEMORY;
+  store<u32>(request, bytes - 8, 4);
+  store<RedisCommand>(request, front.command, 8);
+  for (let i: u32 = 1, to = request + COLLECTION_KEY; i < n; i++, to = nextWord(to)) {
+    store<u32>(to, word(i).length);
+    putWord(to + 4, word(i));
+  }
+  return Cause.NONE;
+}
+
+function nextWord(at: usize): usize {
+  return at + 4 + pad4(load<u32>(at));
+}
+
+/** As `answerRead`. The connection must not be closed. */
+export function answerCollection(request: usize, maxBytes: u32): bool {
+  const slot = requestSlot(request);
+  const code: u32 = load<RedisCommand>(request, 8).code;
+  const key = request + COLLECTION_KEY;
+  const head = lookUp(key + 4, load<u32>(key), false);
+  if (head && head.type != typeReadBy(code)) {
+    putError(localOutcome(), 0, Err.WRONG_TYPE);
+    sendLocalReply(slot, true);
+  } else {
+    const tree = openFor(code, head);
+    if (tree == null) return false;
+    replyBegin(slot);
+    if (!putReply(tree, code, request, min(maxBytes, front.maxReply)) || replyOver()) {
+      replyDrop();
+      return false;
+    }
+    replyEnd();
+    countReply(conn(slot), true);
+  }
+  noteLookup(key + 4, load<u32>(key), !!head);
+  countLookups(1, u32(!!head));
+  front.reads++;
+  return true;
+}
+
+// ---- replies: these functions return false if they give up
+
+function putReply(tree: Tree, code: u32, request: usize, maxBytes: u32): bool {
+  const isResp3 = (conn(requestSlot(request)).flags & Flag.RESP3) != 0;
+  if (code == RespCmd.HGETALL || code == RespCmd.SMEMBERS)
+    return putAll(tree, code == RespCmd.HGETALL, isResp3, maxBytes);
+  const first = nextWord(request + COLLECTION_KEY);
+  const end = request + requestBytes(request);
+  // The other commands without a field ask for the size.
+  if (first == end) putHead(COLON, tree.size);
+  if (code == RespCmd.HMGET) {
+    let fields = 0;
+    for (let field = first; field < end; field = nextWord(field)) fields++;
+    putHead(STAR, fields);
+  }
+  for (let field = first; field < end; field = nextWord(field)) {
+    const entry = findEntry(tree, <u32>field + 4, load<u32>(field));
+    if (entry == UNREADABLE) return false;
+    if (code == RespCmd.HSTRLEN && entry != ABSENT) return putLength(entry);
+    if (code != RespCmd.HGET && code != RespCmd.HMGET) putHead(COLON, i64(entry != ABSENT));
+    else if (entry == ABSENT) putNull(isResp3);
+    else if (!putElement(tree, load<u8>(entry, 1), entryEnd(entry), maxBytes)) return false;
+  }
+  return true;
+}
+
+function putLength(entry: u32): bool {
+  const isLarge = <u32>load<u8>(entry, 1) == PageFormat.LARGE_MARK;
+  const length = isLarge ? referencedBytes(keyEnd(entry)) : <u32>load<u8>(entry, 1);
+  putHead(COLON, length);
+  return !isLarge || length != 0;
+}
+
+/** Writes the key or the value that has this length byte, and ends at `end` in its entry. */
+function putElement(tree: Tree, length: u32, end: u32, maxBytes: u32): bool {
+  let start = end - length;
+  if (length == PageFormat.LARGE_MARK) {
+    const page = referencedPage(tree, end - PageFormat.REFERENCE_BYTES);
+    if (!page) return false;
+    start = page.value;
+    length = page.valueLength;
+  }
+  if (replyBytes() + length > maxBytes) return false;
+  putBulk(start, length);
+  return true;
+}
+
+function putAll(tree: Tree, isHash: bool, isResp3: bool, maxBytes: u32): bool {
+  if (!orderEntries(tree)) return false;
+  if (!isHash) orderIntegers(tree.size);
+  if (isResp3) putHead(isHash ? MAP_MARK : SET_MARK, tree.size);
+  else putHead(STAR, isHash ? 2 * tree.size : tree.size);
+  for (let i: u32 = 0; i < tree.size; i++) {
+    const entry = listed(i);
+    if (!putElement(tree, load<u8>(entry), keyEnd(entry), maxBytes)) return false;
+    if (isHash && !putElement(tree, load<u8>(entry, 1), entryEnd(entry), maxBytes)) return false;
+  }
+  return true;
+}
+
+// ---- the order of a listing
+
+function listed(place: u32): u32 {
+  return load<u32>(OWN + F_ORDER + (place << 2));
+}
+
+function setListed(place: u32, entry: u32): void {
+  store<u32>(OWN + F_ORDER + (place << 2), entry);
+}
+
+/** By rank, or by the places that a small hash has in its meta bytes. False: those are no permutation. */
+function orderEntries(tree: Tree): bool {
+  const size = tree.size;
+  if (tree.metaBytes != 0 && tree.metaBytes != size) return false;
+  for (let i: u32 = 0; i < size; i++) setListed(i, 0);
+  for (let rank: u32 = 0, entry = tree.root; rank < size; rank++, entry = entryEnd(entry)) {
+    const place = tree.metaBytes == 0 ? rank : <u32>load<u8>(tree.meta + rank);
+    if (place >= size || listed(place) != 0) return false;
+    setListed(place, entry);
+  }
+  return true;
+}
+
+/** Sorts members by value if all are integers. Those of one sign and length are already sorted by their magnitude. */
+function orderIntegers(size: u32): void {
+  for (let i: u32 = 0; i < size; i++) if (!isInteger(listed(i) + 2, load<u8>(listed(i)))) return;
+  for (let i: u32 = 1; i < size; i++) {
+    const entry = listed(i);
+    const length = signedLength(entry);
+    const firstGreater = length < 0 ? length : length + 1;
+    let place = i;
+    for (; place > 0 && signedLength(listed(place - 1)) >= firstGreater; place--) setListed(place, listed(place - 1));
+    setListed(place, entry);
+  }
+}
+
+function signedLength(entry: u32): i32 {
+  return <u32>load<u8>(entry, 2) == MINUS ? -(<i32>load<u8>(entry)) : <i32>load<u8>(entry);
+}

@@ -1,0 +1,29 @@
+/**
+ * Tells the host which keys a tracking client reads (src/server/notifications/tracking.ts). That happens at each
+ * attempt to answer the read, and not when it is parsed: a change in between would use up the key's invalidation.
+ */
+import { prefixLength } from '../stored-keys';
+import * as requests from '../../apply/requests';
+import { pad4 } from '../../memory/memory';
+
+// @ts-ignore: decorator
+@external("env", "tracks")
+declare function tracks(slot: u32, key: usize, length: u32): void;
+
+export function reportKeys(request: usize): void {
+  const slot = requests.requestSlot(request);
+  const kind = requests.requestKind(request);
+  if (kind == requests.COLLECTION) reportKey(slot, request + requests.COLLECTION_KEY);
+  else if (kind == requests.GET || kind == requests.TYPE || kind == requests.TTL || kind == requests.PTTL)
+    reportKey(slot, request + 4);
+  else if (kind == requests.MGET || kind == requests.EXISTS) {
+    const end = request + requests.requestBytes(request);
+    for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) reportKey(slot, key);
+  }
+}
+
+/** Reports the stored key that follows its length at `key`. */
+function reportKey(slot: u32, key: usize): void {
+  const skipped = prefixLength(key + 4, load<u32>(key));
+  tracks(slot, key + 4 + skipped, load<u32>(key) - skipped);
+}

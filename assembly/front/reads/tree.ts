@@ -1,0 +1,145 @@
+/**
+ * Reads the main tree of a published collection (docs/internals/formats.md, "Pages of collections"), which
+ * src/commands/collections/ writes. Entries are addresses.
+ *
+ * Invariant: a function that meets a sequence of pages, a missing page or an entry beyond its page gives up. The
+ * executor then answers, so a damaged collection fails one request, and stops no node.
+ */
+import { PageFormat } from '../../format';
+import { F_SCRATCH, OWN } from '../../layout';
+import { none } from '../../memory/memory';
+import { KIND_PAGE, RecordHeader } from '../../table/record';
+import { PAGE_KEY_BYTES } from '../../table/trash';
+import { findAt, published, publishedTime } from '../../table/version';
+
+/** Results of `findEntry` beside entries. */
+export const ABSENT: u32 = 0;
+export const UNREADABLE: u32 = 1;
+/** The result of a comparison that gives up. */
+const NO_ORDER = i32.MAX_VALUE;
+
+/** The collection that was opened last. */
+@unmanaged
+export class Tree {
+  /** These two are the key of a page. */
+  id: u64;
+  pageNumber: u32;
+  height: u32;
+  root: u32;
+  rootEnd: u32;
+  /** The number of entries in the leaves. */
+  size: u32;
+  meta: u32;
+  metaBytes: u32;
+  hasSide: bool;
+}
+
+/** An absent key gives an empty tree. Null: the head is damaged. The result is valid until F_SCRATCH is used again. */
+export function openTree(head: RecordHeader): Tree | null {
+  const tree = changetype<Tree>(OWN + F_SCRATCH);
+  tree.height = tree.root = tree.rootEnd = tree.size = tree.metaBytes = 0;
+  tree.hasSide = false;
+  if (!head) return tree;
+  const end = head.value + head.valueLength;
+  tree.id = load<u64>(head.value);
+  let at = head.value + PageFormat.ID_BYTES + (tree.id == 0 ? 0 : PageFormat.STATE_BYTES);
+  const height: u32 = load<u8>(at++);
+  let size: u32 = 0;
+  for (tree.root = at; at < end && <u32>load<u8>(at) != PageFormat.END_MARK; at = entryEnd(at))
+    size += height == 0 ? 1 : load<u32>(keyEnd(at), 4);
+  tree.height = height;
+  tree.size = size;
+  tree.rootEnd = at;
+  if (at == end) return tree;
+  tree.meta = at + 2;
+  tree.metaBytes = load<u8>(at, 1);
+  const sideRoot = tree.meta + tree.metaBytes + 1;
+  tree.hasSide = sideRoot < end;
+  return sideRoot <= end ? tree : null;
+}
+
+// @ts-ignore: decorator
+@inline
+export function keyEnd(entry: u32): u32 {
+  const length: u32 = load<u8>(entry);
+  return entry + 2 + (length == PageFormat.LARGE_MARK ? PageFormat.PREFIX_BYTES + PageFormat.REFERENCE_BYTES : length);
+}
+
+// @ts-ignore: decorator
+@inline
+export function entryEnd(entry: u32): u32 {
+  const length: u32 = load<u8>(entry, 1);
+  return keyEnd(entry) + (length == PageFormat.LARGE_MARK ? PageFormat.REFERENCE_BYTES : length);
+}
+
+function pageOf(tree: Tree, number: u32): RecordHeader {
+  tree.pageNumber = number;
+  return findAt(changetype<u32>(tree), PAGE_KEY_BYTES, KIND_PAGE, published(), publishedTime());
+}
+
+/** The length of a large key or value; 0 for a sequence. */
+export function referencedBytes(reference: u32): u32 {
+  return load<u32>(reference, 3) >> 8;
+}
+
+/** The page that holds a large key or value, or 0. */
+export function referencedPage(tree: Tree, reference: u32): RecordHeader {
+  return referencedBytes(reference) == 0 ? none<RecordHeader>() : pageOf(tree, load<u32>(reference));
+}
+
+/** Compares the first `length` bytes. It reads up to 7 more. */
+// @ts-ignore: decorator
+@inline
+function compareBytes(a: u32, b: u32, length: u32): i32 {
+  for (let i: u32 = 0; i < length; i += 8) {
+    const difference = load<u64>(a + i) ^ load<u64>(b + i);
+    if (difference == 0) continue;
+    const at = i + (<u32>ctz(difference) >> 3);
+    return at < length ? <i32>load<u8>(a + at) - <i32>load<u8>(b + at) : 0;
+  }
+  return 0;
+}
+
+/** Negative if the key of the entry is before `key`. */
+// @ts-ignore: decorator
+@inline
+function compareKey(tree: Tree, entry: u32, key: u32, length: u32): i32 {
+  const own: u32 = load<u8>(entry);
+  if (own == PageFormat.LARGE_MARK) return compareLargeKey(tree, entry, key, length);
+  const order = compareBytes(entry + 2, key, min(own, length));
+  return order != 0 ? order : <i32>own - <i32>length;
+}
+
+/** `key` is short, so a large key that begins with it is greater. */
+function compareLargeKey(tree: Tree, entry: u32, key: u32, length: u32): i32 {
+  let order = compareBytes(entry + 2, key, min(PageFormat.PREFIX_BYTES, length));
+  if (order == 0 && length > PageFormat.PREFIX_BYTES) {
+    const page = referencedPage(tree, entry + 2 + PageFormat.PREFIX_BYTES);
+    if (!page) return NO_ORDER;
+    order = compareBytes(page.value, key, length);
+  }
+  return order != 0 ? order : 1;
+}
+
+/** The entry of a short key, ABSENT or UNREADABLE. */
+export function findEntry(tree: Tree, key: u32, length: u32): u32 {
+  let at = tree.root;
+  let end = tree.rootEnd;
+  for (let height = tree.height; ; height--) {
+    // The last entry that is not after the key.
+    let floor: u32 = 0;
+    let order = -1;
+    while (at < end && order < 0) {
+      order = compareKey(tree, at, key, length);
+      if (order <= 0) floor = at;
+      at = entryEnd(at);
+    }
+    if (order == NO_ORDER || at > end) break;
+    if (height == 0) return order == 0 ? floor : ABSENT;
+    const child = floor == 0 ? none<RecordHeader>() : pageOf(tree, load<u32>(keyEnd(floor)));
+    if (!child || child.valueLength == 0) break;
+    at = child.value;
+    end = at + child.valueLength;
+  }
+  return UNREADABLE;
+}

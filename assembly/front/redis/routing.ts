@@ -1,0 +1,53 @@
+/**
+ * Chooses between the kernel and the executor for reads of collections, and for the reads of a tracking client. The
+ * commands around such a read often need the executor, and each change between the two waits for all earlier replies.
+ * So a read at the start of a mixed pipeline begins a run (runs.ts), and the whole pipeline shares one commit.
+ */
+import { Connection, connIdle, Flag } from '../conn';
+import { Word } from '../input/word';
+import { wordCount } from '../input/words';
+import { isCollectionRead } from '../reads/collections';
+import { RespCmd } from '../resp/messages';
+import { peekRequest } from '../resp/split';
+import { F_SCRATCH, OWN } from '../../layout';
+import { RedisCommand, RUN_OF_EXECUTOR } from './command';
+import { redisCommand } from './names';
+
+/** So many reads in a row are worth a round trip of their own. */
+const MAX_PEEKED: u32 = 255;
+/** Bounds the time of one read: each field is a search, and each tracked key a call of the host. */
+const MAX_WORDS: u32 = 258;
+
+function isKernelRead(code: u32): bool {
+  switch (code) {
+    case RespCmd.GET:
+    case RespCmd.MGET:
+    case RespCmd.STRLEN:
+    case RespCmd.GETRANGE:
+    case RespCmd.EXISTS:
+    case RespCmd.TYPE:
+    case RespCmd.TTL:
+    case RespCmd.PTTL:
+    case RespCmd.DBSIZE:
+      return true;
+    default:
+      return isCollectionRead(code);
+  }
+}
+
+/** Whether the kernel takes the current command, after which the input from `next` to `end` has arrived. */
+export function readsInKernel(c: Connection, code: u32, next: usize, end: usize): bool {
+  if (!isKernelRead(code) || (c.flags & (Flag.MULTI | Flag.WRITING)) != 0) return false;
+  if (wordCount() > MAX_WORDS) return false;
+  if (!connIdle(c) || code == RespCmd.DBSIZE) return true;
+  const name = changetype<Word>(OWN + F_SCRATCH);
+  for (let i: u32 = 0; i < MAX_PEEKED && next < end; i++) {
+    // An inline command cannot be examined without losing the current words, so assume the worst.
+    if (load<u8>(next) != ascii('*')) return false;
+    next = peekRequest(next, end, name);
+    const command: RedisCommand | null = next == 0 ? null : redisCommand(name);
+    if (command == null) break;
+    if (!isKernelRead(command.code)) return command.run != RUN_OF_EXECUTOR && command.code != RespCmd.MULTI;
+  }
+  return true;
+}
