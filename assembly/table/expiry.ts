@@ -3,7 +3,7 @@
  *
  * A record with a deadline counts as *absent* as soon as log time has reached the deadline: every lookup compares the
  * two (`expired` in `record.ts`). Its *removal* follows later, a bounded number of records in each entry (`apply.ts`).
- * For that purpose this file keeps two indexes of the newest records with a deadline, one of users' records and one of
+ * For that purpose this file keeps indexes of the newest records with a deadline, one for each database and one of
  * system records. Each is a treap (Aragon and Seidel, "Randomized search trees"). Its nodes are in front of the
  * records, in the same blocks, so an index needs no memory of its own, and no operation on it can fail.
  *
@@ -17,6 +17,7 @@
  */
 import { EXPIRY_STATE } from '../layout';
 import { addressOf, check, FAIL_EXPIRY, none } from '../memory/memory';
+import { databaseOfRecord } from './marked-keys';
 import { compareKeys, expired, NODE_BYTES, RecordHeader } from './record';
 
 /** In front of a record with a deadline. */
@@ -34,13 +35,15 @@ export class TreapNode {
 
 @unmanaged
 class ExpiryState {
-  users: RecordHeader; // root of the users' records, or 0
+  databases: u32; // the databases from this one on have had no record with a deadline
   before: RecordHeader; // of the last split: root of the records before the pivot
   rest: RecordHeader; // of the last split: root of the others
   work: u32; // records added and removed since the last call of `expiryWork`
   system: RecordHeader; // root of the system records, or 0
 }
 const state = changetype<ExpiryState>(EXPIRY_STATE);
+/** The root of each database's records, or 0. */
+const ROOTS = EXPIRY_STATE + <u32>offsetof<ExpiryState>();
 
 /** Offsets of the links, for loops that hold the address of either one, or of a root. */
 const LEFT = <u32>offsetof<TreapNode>('left');
@@ -79,15 +82,23 @@ function recount(node: RecordHeader): void {
 
 /** The address of the root above a record. */
 function rootOf(record: RecordHeader): u32 {
-  return EXPIRY_STATE + <u32>(record.isSystem ? offsetof<ExpiryState>('system') : offsetof<ExpiryState>('users'));
+  if (record.isSystem) return EXPIRY_STATE + <u32>offsetof<ExpiryState>('system');
+  const database = databaseOfRecord(record);
+  state.databases = max(state.databases, database + 1);
+  return ROOTS + (database << 2);
 }
 
-/** Empties the index of users' records without touching one. */
+function rootIn(database: u32): RecordHeader {
+  return load<RecordHeader>(ROOTS + (database << 2));
+}
+
+/** Empties the indexes of users' records without touching one. */
 export function expiryWipe(): void {
-  state.users = none<RecordHeader>();
+  memory.fill(ROOTS, 0, state.databases << 2);
+  state.databases = 0;
 }
 
-/** Empties both indexes without touching a record. */
+/** Empties all indexes without touching a record. */
 export function expiryReset(): void {
   expiryWipe();
   state.system = none<RecordHeader>();
@@ -191,9 +202,12 @@ function join(to: u32, first: RecordHeader, second: RecordHeader): void {
 
 /** The record with the earliest deadline, or 0. */
 export function expiryFirst(): RecordHeader {
-  const user = firstUnder(state.users);
-  const system = firstUnder(state.system);
-  return !user || (system && before(system, user)) ? system : user;
+  let first = firstUnder(state.system);
+  for (let database: u32 = 0; database < state.databases; database++) {
+    const user = firstUnder(rootIn(database));
+    if (user && (!first || before(user, first))) first = user;
+  }
+  return first;
 }
 
 function firstUnder(root: RecordHeader): RecordHeader {
@@ -205,12 +219,26 @@ function firstUnder(root: RecordHeader): RecordHeader {
 
 /** The number of users' records with a deadline that has not passed by `time`. */
 export function expiringUsers(time: u64): u32 {
-  return count(state.users) - expiredUsers(time);
+  let n: u32 = 0;
+  for (let database: u32 = 0; database < state.databases; database++) n += timedIn(database);
+  return n - expiredUsers(time);
 }
 
 /** The number of users' records that have expired by `time` but are not removed. */
 export function expiredUsers(time: u64): u32 {
-  let node = state.users;
+  let n: u32 = 0;
+  for (let database: u32 = 0; database < state.databases; database++) n += expiredIn(database, time);
+  return n;
+}
+
+/** The number of a database's records with a deadline. */
+export function timedIn(database: u32): u32 {
+  return count(rootIn(database));
+}
+
+/** The number of those that have expired by `time`. */
+export function expiredIn(database: u32, time: u64): u32 {
+  let node = rootIn(database);
   let n: u32 = 0;
   while (node) {
     const t = nodeOf(node);

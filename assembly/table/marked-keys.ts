@@ -1,4 +1,5 @@
 /** The prefix that gives a stored key its database (src/protocol/databases.ts). Both halves read it. */
+import { RecordHeader } from './record';
 
 export const DATABASE_COUNT: u32 = 16;
 export const PREFIX_BYTES: u32 = 8;
@@ -13,4 +14,12 @@ export function isMarked(key: usize, length: u32): bool {
 /** The database of a stored key. In a cluster without databases it may be any byte, and means nothing. */
 export function markedDatabase(key: usize, length: u32): u32 {
   return length >= PREFIX_BYTES && isMarked(key, length) ? load<u8>(key, 7) : 0;
+}
+
+/** The database for which a user's record counts. Every key has one, also in a cluster without databases. */
+// @ts-ignore: decorator
+@inline
+export function databaseOfRecord(record: RecordHeader): u32 {
+  const database = inline.always(markedDatabase(record.key, record.keyLength));
+  return database < DATABASE_COUNT ? database : 0;
 }

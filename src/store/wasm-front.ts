@@ -16,12 +16,13 @@
 import { pad4 } from '../format/format.js';
 import { type Latin1Buffer, latin1View } from '../format/latin1.js';
 import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
-import { type DatabaseMode, databaseModes } from '../protocol/databases.js';
+import { DATABASE_COUNT, type DatabaseMode, databaseModes } from '../protocol/databases.js';
 import { type Permissions, Refusal, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
 import { redisCommands } from '../protocol/redis-commands.js';
 import { type MonitorVisitor, readMonitored } from './excerpts.js';
 import { maxWords } from './packed-words.js';
 import {
+  type DatabaseSize,
   type GiveUp,
   type KeyTest,
   type LargeInput,
@@ -397,6 +398,12 @@ export class WasmFront {
     const counts = (name: string) => this.f64.subarray((this.region + this.kernel.constant(name)) / 8);
     const keyCounts = this.u32.subarray(this.kernel.constant('KEY_COUNTS_STATE') / 4);
     return readTally(counts('TALLY_COMMANDS'), counts('TALLY_ERRORS'), keyCounts);
+  }
+
+  /** As `DatabaseSize` in assembly/table/database-sizes.ts. */
+  databaseSizes(): readonly DatabaseSize[] {
+    const words = this.u32.subarray(this.kernel.constant('DATABASE_SIZES_STATE') / 4);
+    return Array.from({ length: DATABASE_COUNT }, (_, n) => ({ keys: words[3 * n]!, expiringKeys: words[3 * n + 1]! }));
   }
 
   tallyLarge(slot: number, name: string): void {

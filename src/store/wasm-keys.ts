@@ -128,11 +128,6 @@ export class WasmKeys {
     return this.revisionOf(key, timeMs) === 0 ? undefined : (this.u32[this.argsAt / 4 + 1] as ValueType);
   }
 
-  /** See `Store.deadlineOf`. */
-  deadlineOf(key: string, timeMs: number): number {
-    return this.revisionOf(key, timeMs) === 0 ? 0 : this.f64[this.argsAt / 8 + 2]!;
-  }
-
   /** See `Store.revisionOf`. */
   revisionOf(key: string, timeMs: number): number {
     if (key.length > MAX_STORED_KEY_BYTES || this.kernel.exports.findValue!(this.putKey(key), 0, timeMs, 0) < 0)

@@ -324,11 +324,6 @@ export class WasmState {
     return this.published.typeOf(key, timeMs);
   }
 
-  deadlineOf(key: string, timeMs: number): number {
-    this.guard.requireNoLoad('deadlineOf');
-    return this.published.deadlineOf(key, timeMs);
-  }
-
   sampleKeys(ranges: readonly KeyRange[], count: number, timeMs: number, random: () => number): SampledKey[] {
     this.guard.requireNoLoad('sampleKeys');
     return this.published.sampleKeys(ranges, count, timeMs, random);

@@ -17,14 +17,13 @@ import { draftBeginFor, draftDrop, draftStart, outputAt, putText } from '../outp
 import { orderWrites } from '../txn/own';
 import { txnUsed } from '../txn/txn';
 import {
-  boundDigest, COUNTS, countsAll, findNext, IN_TRANSACTION, Listing, NO_SPACE, noteWalk, PAGE, putClientKey, STOPPED,
+  boundDigest, COUNTS, findNext, IN_TRANSACTION, knownCount, Listing, NO_SPACE, noteWalk, PAGE, putClientKey, STOPPED,
   UNFINISHED, Walk, walkBegin, walkDrop, walkKeys, WITH_SIZES, WITH_VALUES,
 } from './walks';
 import { Err } from '../../apply/errors';
 import { putError, putInteger, putNil } from '../../apply/outcomes';
 import { KEYS, listEnd, requestKind } from '../../apply/requests';
 import { ownChannel } from '../../memory/fronts';
-import { visible } from '../../table/version';
 import { localOutcome } from '../local-reply';
 
 /** Maximum number of keys that one slice of KEYS or COUNT examines. */
@@ -89,8 +88,9 @@ export function dropAllWalks(): void {
 
 /** Does one slice of KEYS or COUNT. */
 function walkSlice(request: Listing, walk: Walk): bool {
-  if (countsAll(request, walk)) {
-    walk.found = <u32>visible.keys;
+  const count = knownCount(request, walk);
+  if (count >= 0) {
+    walk.found = <u32>count;
     answerWalk(request, walk);
     return finish(request);
   }

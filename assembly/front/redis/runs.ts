@@ -17,6 +17,9 @@ import { monitorCommand } from '../monitor';
 import { emitWords } from '../output';
 import { isCollectionRead } from '../reads/collections';
 import { RESP_BASE, refusalOf } from '../permissions';
+import { selected } from '../databases';
+import { sizeOfDatabase } from '../../table/database-sizes';
+import { visible } from '../../table/version';
 import { notedCommand, tallyRequest } from '../tally';
 import { endWords, word, wordCount } from '../input/words';
 import { lineInRun } from '../line/redis';
@@ -86,6 +89,8 @@ function joinRequest(c: Connection, run: u32, p: usize, end: usize): usize {
   // Only the kernel's own reads detect that a watched key was created (watch.ts).
   if ((c.flags & Flag.WATCHING) != 0 && command.code != 0 && !isCollectionRead(command.code)) return 0;
   if (command.code == RespCmd.MULTI && run == RUN_OF_EXECUTOR) return joinTransaction(c, p, after, end);
+  // The executor would walk the database.
+  if (command.code == RespCmd.DBSIZE && needsOwnCount(c)) return 0;
   if (command.run != run || !isAllowed(c)) return 0;
   emitWords(connSlot(c));
   countJoined(c);
@@ -124,4 +129,9 @@ function joinLine(c: Connection, run: u32, p: usize, end: usize): usize {
   if (!lineInRun(c, run)) return 0;
   countJoined(c);
   return newline + 1;
+}
+
+/** Whether the size of the connection's database may differ from the store's total. */
+function needsOwnCount(c: Connection): bool {
+  return selected(c) != 0 || <u64>sizeOfDatabase(0).keys != visible.keys;
 }

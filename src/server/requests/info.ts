@@ -105,22 +105,22 @@ const sections: Readonly<Record<string, Section>> = {
       .sinceReset('errors')
       .map(([code, count]) => [`errorstat_${code}`, count > 0 ? `count=${count}` : undefined]),
   cluster: () => [['cluster_enabled', 0]],
-  keyspace: ({ node }) =>
-    node.keyCounts.all.map(({ keys, expiringKeys }, database) => [
-      `db${database}`,
-      keys === 0 ? undefined : `keys=${keys},expires=${expiringKeys},avg_ttl=0`,
-    ]),
+  keyspace: ({ node: { executor, replica } }) =>
+    (executor.limits.databases === 'on' ? replica.store.databaseSizes!() : [replica.store.stats()]).map(
+      ({ keys, expiringKeys }, database) => [
+        `db${database}`,
+        keys === 0 ? undefined : `keys=${keys},expires=${expiringKeys},avg_ttl=0`,
+      ],
+    ),
 };
 
-export async function info(request: Request): Promise<Reply> {
+export function info(request: Request): Reply {
   const asked = request.args.slice(1).map((word) => word.toLowerCase());
   const isAll = asked.includes('all') || asked.includes('everything');
   const isDefault = asked.length === 0 || asked.includes('default');
   const shown = Object.entries(sections).filter(
     ([name]) => isAll || asked.includes(name) || (isDefault && name !== 'commandstats'),
   );
-  const counting = shown.some(([name]) => name === 'keyspace') && request.node.keyCounts.refresh();
-  if (counting) await counting;
   const texts = shown.map(([name, section]) => {
     const lines = section(request).map(([field, value]) => (value === undefined ? '' : `${field}:${value}\r\n`));
     return `# ${name === 'cpu' ? 'CPU' : name[0]!.toUpperCase() + name.slice(1)}\r\n${lines.join('')}`;

@@ -110,3 +110,31 @@ it('tracks the keys of each kind of read', async () => {
   await new RawClient(cluster, 2).ask('SELECT 3', `MSET ${[...'abcdefghijk'].join(' 1 ')} 1`);
   expect((await client.ask()).join('').match(/^\w$/gm)).toEqual([...'abcdefghij']);
 });
+
+it('counts each database exactly, through expiry, flushes and a restart', async () => {
+  const cluster = await Queues.start('sizes', { snapshotLogBytes: 65_536, segmentBytes: 65_536 });
+  const { random } = cluster;
+  const databases = [0, 1, 15];
+  const fill = ['EVAL', "for i = 1, 3000 do redis.call('set', i, 1, 'px', 300) end", '0'];
+  let client = new RawClient(cluster, 2);
+  for (let step = 0; step < 120; step++) {
+    const [key, other] = [random.pick(['a', 'b', '1', `${'\xff'.repeat(7)}\x01a`]), random.pick(databases)];
+    const usual = [`SET ${key} 1`, `SADD ${key} 1`, `EXPIRE ${key} 999`, `DEL ${key}`, `MOVE ${key} ${other}`];
+    const write = random.pick(random.chance(0.1) ? ['FLUSHDB', 'FLUSHALL', `SWAPDB 1 ${other}`] : usual);
+    await client.ask(`SELECT ${random.pick(databases)}`, step % 50 === 0 ? fill : write);
+    if (step % 50 === 0) {
+      // All expire at once, and are removed over several entries.
+      const sizes = new Set<string>();
+      for (const end = cluster.now + 1_500; cluster.now < end; ) sizes.add((await client.ask('DBSIZE'))[0]!);
+      expect(sizes.size).toBe(2);
+    } else if (step === 80) {
+      cluster.kill(cluster.node(2));
+      cluster.restart(cluster.node(2));
+      await cluster.sleep(2_000);
+      client = new RawClient(cluster, 2);
+    }
+    const [, size, keys, info] = await client.ask(`SELECT ${other}`, 'DBSIZE', 'KEYS *', 'INFO keyspace');
+    const count = Number.parseInt(keys!.slice(1), 10);
+    expect([size, new RegExp(`db${other}:keys=(\\d+)`).exec(info!)?.[1] ?? '0']).toEqual([`:${count}\r\n`, `${count}`]);
+  }
+});

@@ -1,0 +1,43 @@
+/**
+ * The number of keys in each database, for DBSIZE and INFO. The counts follow from the records, so they are in no
+ * snapshot and no state hash. The host reads the published ones in place (src/store/wasm-front.ts).
+ */
+import { DATABASE_SIZES_STATE } from '../layout';
+import { expiredIn, timedIn } from './expiry';
+import { DATABASE_COUNT, databaseOfRecord } from './marked-keys';
+import { RecordHeader } from './record';
+
+@unmanaged
+export class DatabaseSize {
+  /** Published: the live keys, and those of them with a deadline. */
+  keys: u32;
+  expiringKeys: u32;
+  /** Includes unpublished writes, and expired keys that are not removed yet. */
+  records: u32;
+}
+
+export function sizeOfDatabase(database: u32): DatabaseSize {
+  return changetype<DatabaseSize>(DATABASE_SIZES_STATE + database * <u32>offsetof<DatabaseSize>());
+}
+
+/** A user's key enters (1) or leaves (-1). */
+// @ts-ignore: decorator
+@inline
+export function countInDatabase(record: RecordHeader, change: i32): void {
+  const size = sizeOfDatabase(databaseOfRecord(record));
+  size.records += change;
+}
+
+export function resetDatabaseSizes(): void {
+  for (let database: u32 = 0; database < DATABASE_COUNT; database++) sizeOfDatabase(database).records = 0;
+}
+
+export function publishDatabaseSizes(time: u64): void {
+  for (let database: u32 = 0; database < DATABASE_COUNT; database++) {
+    const size = sizeOfDatabase(database);
+    if ((size.records | size.keys) == 0) continue;
+    const expired = expiredIn(database, time);
+    size.keys = size.records - expired;
+    size.expiringKeys = timedIn(database) - expired;
+  }
+}
