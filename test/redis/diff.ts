@@ -7,8 +7,10 @@
  */
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { REDIS_7_4_VERSION } from '../../src/protocol/data-versions.js';
 import { Dice } from '../store/dice.js';
-import { Cluster, freePort } from '../support/cluster.js';
+import { Cluster, freePort, until } from '../support/cluster.js';
+import { unfinishedVersionArgs } from '../support/unfinished-version.js';
 import { escaped, longRequest, type Protocol, request, wordText } from './fixtures.js';
 import { families } from './generators/families.js';
 import type { Generator, Words } from './generators/generator.js';
@@ -18,7 +20,6 @@ import { RespConnection } from './play.js';
 import { familyCase, largeCase, pipelineCase, type RandomStep, randomCase, relays } from './random-requests.js';
 import { withRedis } from './redis-server.js';
 import { elementsOf, inAnyOrder } from './replies.js';
-import { newestVersion } from './server.js';
 
 /** The run ends after so many differences. */
 const maxShown = 20;
@@ -213,12 +214,14 @@ export interface Outcome {
   readonly sizes: LargeSizes['counts'];
 }
 
+const needsRedis8 = (family: string): boolean => family.startsWith('newer');
+
 export async function main(args: readonly string[]): Promise<number> {
   const known = ['strings', 'pipelines', ...Object.keys(families), ...Object.keys(largeFamilies)];
   const options = {
     commands: { type: 'string', default: '100000' },
     seed: { type: 'string', default: '1' },
-    family: { type: 'string', default: known.filter((name) => name !== 'newer').join(',') },
+    family: { type: 'string', default: known.filter((name) => !needsRedis8(name)).join(',') },
   } as const;
   const { values } = parseArgs({ args: [...args], options });
   const [maximum, seed] = [Number(values.commands), Number(values.seed)];
@@ -234,12 +237,16 @@ export async function main(args: readonly string[]): Promise<number> {
 
 /** Starts both servers, and prints each kind of difference once. */
 export async function run(plan: Plan): Promise<Outcome> {
-  const cluster = await Cluster.start({ size: 1 });
+  const cluster = await Cluster.start({ size: 1, nodeArgs: unfinishedVersionArgs });
   try {
-    await newestVersion(cluster.nodes[0]!);
+    await until(
+      'the newest data version',
+      30_000,
+      async () => (await cluster.nodes[0]!.status()).version.active === REDIS_7_4_VERSION,
+    );
     return await withRedis(await freePort(), async ({ port }, version) => {
-      if (plan.names.includes('newer') && Number.parseInt(version, 10) < 8)
-        throw new Error(`the family newer needs Redis 8 as the first redis-server on the PATH, not ${version}`);
+      if (plan.names.some(needsRedis8) && Number.parseInt(version, 10) < 8)
+        throw new Error(`the newer families need Redis 8 as the first redis-server on the PATH, not ${version}`);
       const players = [new Player(port), new Player(cluster.nodes[0]!.port)] as const;
       await players[0].play([{ connection: 'a', words: ['CONFIG', 'SET', 'maxmemory', '0'] }], 2);
       const outcome = await compare(players, plan);
