@@ -36,7 +36,6 @@ import {
   type ChainReference,
   type Commit,
   type Cost,
-  type KeptScript,
   type Progress,
   type Run,
   stops,
@@ -136,13 +135,13 @@ export class BatchWriter extends Writer {
     if (answers) for (const answer of answers) this.value(pack(answer));
   }
 
-  #part(part: Part | KeptScript, needsSource: boolean): void {
+  #part(part: Part, needsSource: boolean): void {
     if (!('source' in part)) {
       this.number(0);
       this.texts(part);
       return;
     }
-    const digest = 'digest' in part && !needsSource ? part.digest : undefined;
+    const digest = needsSource ? undefined : part.digest;
     const kind = ScriptFlag.script | (part.isFunction ? ScriptFlag.function : 0);
     this.number(kind | (part.isReadOnly ? ScriptFlag.readOnly : 0) | (digest ? ScriptFlag.digest : 0));
     const name = digest ?? part.source;
@@ -255,8 +254,8 @@ class BatchReader extends Reader {
     const source = flags & ScriptFlag.digest ? this.#sourceOf(name) : name;
     this.#needsSources ||= source === undefined;
     const isReadOnly = (flags & ScriptFlag.readOnly) !== 0;
-    const script = { source: source ?? '', keys: this.list(readText), args: this.list(readText), isReadOnly };
-    return flags & ScriptFlag.function ? { ...script, isFunction: true } : script;
+    const isFunction = (flags & ScriptFlag.function) !== 0;
+    return { source: source ?? '', keys: this.list(readText), args: this.list(readText), isReadOnly, isFunction };
   }
 
   #chain(): ChainReference {

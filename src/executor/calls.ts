@@ -14,7 +14,7 @@ import { ListedWords, PackedWords, takeInSlices, type WordStream } from '../stor
 import { type Client, firstWords, type Submitted } from './client.js';
 import type { Executor } from './executor.js';
 import { queuedLength, scriptIn } from './long/bulk.js';
-import { type Call, type KeptScript, partsOf } from './request.js';
+import { type Call, partsOf } from './request.js';
 import type { Part, Watched } from './run-request.js';
 import type { Scripts } from './scripts/scripts.js';
 
@@ -39,7 +39,7 @@ function partOf(args: Args, scripts: Scripts, length = args.length): Part | Fail
   return needs === 'script' ? scriptOf(name, args, length, scripts) : args;
 }
 
-function scriptOf(name: string, args: Args, length: number, scripts: Scripts): Script | KeptScript | Failure {
+function scriptOf(name: string, args: Args, length: number, scripts: Scripts): Script | Failure {
   const count = integerIn(args[2]!);
   const isFunction = name.startsWith('fcall');
   if (count === undefined && isFunction) return new Failure('ERR Bad number of keys provided');
@@ -52,7 +52,7 @@ function scriptOf(name: string, args: Args, length: number, scripts: Scripts): S
   }
   const digest = args[1]!.toLowerCase();
   const kept = scripts.kept.source(digest);
-  if (kept !== undefined) return { ...scriptIn(name, args, kept), digest };
+  if (kept !== undefined) return scriptIn(name, args, kept, digest);
   const source = scripts.source(digest);
   if (source === undefined) return noScript;
   scripts.share(digest, source);

@@ -3,7 +3,6 @@
 import type { Blocked, Changes, Message } from '../commands/keyspace.js';
 import type { Encoding } from '../commands/replies/line-reply.js';
 import { Ready, type Reply, Status } from '../commands/replies/reply.js';
-import type { Script } from '../commands/scripts/run.js';
 import { keysOf } from '../commands/table/lookup.js';
 import type { Identity } from '../replica/users/users.js';
 import type { Sequenced } from '../store/store.js';
@@ -16,11 +15,6 @@ import type { Wait } from './wait.js';
 export interface Check {
   readonly key: string;
   readonly revision: number;
-}
-
-/** A script that every node keeps, so that a batch carries only its digest. */
-export interface KeptScript extends Script {
-  readonly digest: string;
 }
 
 /** A request without its permissions, which the node that runs it looks up. */

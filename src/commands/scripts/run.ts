@@ -19,10 +19,13 @@ export function isOverrun(error: unknown, budget: Budget): boolean {
   return error instanceof Overrun || (error instanceof RangeError && !budget.thread);
 }
 
+/** Make it with one literal: after a spread, V8 gives each object with a further property a shape of its own. */
 export interface Script {
   readonly source: string;
   /** It is an FCALL, and `source` is the name of its function. */
   readonly isFunction?: boolean;
+  /** Every node keeps the source, so a batch carries only this. */
+  readonly digest?: string | undefined;
   readonly keys: readonly string[];
   readonly args: readonly string[];
   /** It may not write. */

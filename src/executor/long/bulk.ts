@@ -23,10 +23,10 @@ export interface Bulk {
 }
 
 /** The script of an EVAL or its like, whose number of keys has been checked. */
-export function scriptIn(name: string, args: readonly string[], source: string): Script {
+export function scriptIn(name: string, args: readonly string[], source: string, digest?: string): Script {
   const argsAt = 3 + Number(args[2]);
-  const script = { source, keys: args.slice(3, argsAt), args: args.slice(argsAt), isReadOnly: name.endsWith('_ro') };
-  return name.startsWith('fcall') ? { ...script, isFunction: true } : script;
+  const [isReadOnly, isFunction] = [name.endsWith('_ro'), name.startsWith('fcall')];
+  return { source, keys: args.slice(3, argsAt), args: args.slice(argsAt), isReadOnly, isFunction, digest };
 }
 
 /** The number of words of the next queued command of an EXEC (assembly/front/redis/hosted.ts). */
