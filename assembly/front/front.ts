@@ -111,6 +111,8 @@ export class Front {
   monitored: u32;
   /** The kind of run that the EXEC which the host has just received begins (redis/runs.ts); 0: it goes alone. */
   runOfExec: u32;
+  /** 1: the host executes all writes of RESP, because only its commands name their events. */
+  hostTakesWrites: u32;
 
   /** The address of `gathering`, for lists.ts. */
   get gatheringHolder(): usize { return OWN + offsetof<Front>('gathering'); }

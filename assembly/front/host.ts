@@ -187,6 +187,10 @@ export function refuseStaleReads(on: u32): void {
   front.refusesStale = on;
 }
 
+export function leaveWritesToHost(on: u32): void {
+  front.hostTakesWrites = on;
+}
+
 export function giveUpReads(reason: u32): void {
   // Deferred reads wait for their client, not for the cluster. So only a stopping node fails them.
   if (reason == 2) {

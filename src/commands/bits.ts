@@ -3,6 +3,7 @@ import { leafBytes } from '../format/rope.js';
 import { addCost, read } from '../lua/deferred-cost.js';
 import { type Command, type Family, integerOf, notInteger, syntaxError } from './arguments.js';
 import { lengthOf, putString, sliceOf, spliceString, stringAt } from './collections/large-strings.js';
+import { deleteKey } from './keys.js';
 import type { Item, Keyspace } from './keyspace.js';
 import { type Limits, valueRemedy } from './limits.js';
 import { Failure, type Reply } from './replies/reply.js';
@@ -70,17 +71,25 @@ function performAll(keyspace: Keyspace, key: string, operations: readonly Operat
   // Each write copies its page, or a leaf of the rope of a string that has no pages.
   const gapBytes = length > inlineBytes ? Math.min(inlineBytes, chunkBytes) : leafBytes;
   const replies = new Array<Reply>(operations.length);
+  let hasEvent = false;
   for (const span of spansOf(operations, gapBytes)) {
     const [from, to] = [Math.min(span.from, newLength), Math.min(span.to, newLength)];
     const old = sliceOf(keyspace, keyspace.string(key), from, to);
     addCost((to - from) >> 4);
     const bytes = Buffer.alloc(to - from);
     bytes.write(old, 'latin1');
-    for (const index of span.indexes.sort((a, b) => a - b))
-      replies[index] = perform(bytes, { ...operations[index]!, offset: operations[index]!.offset - 8 * from });
+    for (const index of span.indexes.sort((a, b) => a - b)) {
+      const { reply, differs } = perform(bytes, {
+        ...operations[index]!,
+        offset: operations[index]!.offset - 8 * from,
+      });
+      replies[index] = reply;
+      hasEvent ||= differs !== undefined && (differs || newLength > length);
+    }
     const part = bytes.toString('latin1');
     if (part !== old) spliceString(keyspace, key, from, part);
   }
+  if (hasEvent) keyspace.notify('$', 'setbit', key);
   return replies;
 }
 
@@ -97,7 +106,9 @@ function setbit(keyspace: Keyspace, [, key, text, bit]: readonly string[]): Repl
   if (byte === '' && at >= keyspace.limits.valueBytes) return tooLong(keyspace.limits);
   const old = bitAt(byte, offset & 7);
   const flip = (old ^ Number(bit)) << (7 - (offset & 7));
-  if (flip !== 0 || byte === '') spliceString(keyspace, key!, at, String.fromCharCode(byte.charCodeAt(0) ^ flip));
+  if (flip === 0 && byte !== '') return old;
+  spliceString(keyspace, key!, at, String.fromCharCode(byte.charCodeAt(0) ^ flip));
+  keyspace.notify('$', 'setbit', key!);
   return old;
 }
 
@@ -186,8 +197,11 @@ function bitop(keyspace: Keyspace, [, word, destination, ...keys]: readonly stri
     if (name === 'AND') result.fill(0, value.length);
     addCost((value.length >> 2) + (length >> 8));
   }
-  if (length === 0) keyspace.delete(destination!);
-  else putString(keyspace, destination!, result.toString('latin1'), 0);
+  if (length === 0) deleteKey(keyspace, destination!);
+  else {
+    putString(keyspace, destination!, result.toString('latin1'), 0);
+    keyspace.notify('$', 'set', destination!);
+  }
   return length;
 }
 
@@ -251,21 +265,22 @@ function operationsOf(args: readonly string[]): readonly Operation[] {
   return operations;
 }
 
-function perform(bytes: Uint8Array, operation: Operation): Reply {
+/** `differs`: from the old value, if the operation has written one. */
+function perform(bytes: Uint8Array, operation: Operation): { reply: Reply; differs?: boolean } {
   const { name, operand, overflow, bits, isSigned } = operation;
   addCost(30);
   const old = fieldIn(bytes, operation);
-  if (name === 'GET') return old;
+  if (name === 'GET') return { reply: old };
   // Redis takes a negative value for an unsigned field as a large one.
   const exact = name === 'INCRBY' ? old + operand : isSigned ? operand : BigInt.asUintN(64, operand);
   let value = wrapped(operation, exact);
-  if (value !== exact && overflow === 'FAIL') return null;
+  if (value !== exact && overflow === 'FAIL') return { reply: null };
   if (value !== exact && overflow === 'SAT') {
     const least = isSigned ? -1n << BigInt(bits - 1) : 0n;
     value = exact < 0n ? least : least + (1n << BigInt(bits)) - 1n;
   }
   putField(bytes, operation, value);
-  return name === 'SET' ? old : value;
+  return { reply: name === 'SET' ? old : value, differs: value !== old };
 }
 
 function bitfield(isReadOnly: boolean): Command {

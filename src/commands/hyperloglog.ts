@@ -195,6 +195,7 @@ function addToDense(keyspace: Keyspace, key: string, elements: readonly string[]
   if (!hasChanged) return 0;
   const top = bytesAt(15, 1).charCodeAt(0);
   if (top < 0x80) spliceString(keyspace, key, 15, String.fromCharCode(top | 0x80));
+  keyspace.notify('$', 'pfadd', key);
   return 1;
 }
 
@@ -208,8 +209,10 @@ function pfadd(keyspace: Keyspace, [, key, ...elements]: readonly string[]): Rep
     hasChanged ||= rank > registers[index]!;
     registers[index] = Math.max(registers[index]!, rank);
   }
-  if (hasChanged) save(keyspace, key!, registers, isDense(value ?? empty));
-  return Number(hasChanged);
+  if (!hasChanged) return 0;
+  save(keyspace, key!, registers, isDense(value ?? empty));
+  keyspace.notify('$', 'pfadd', key!);
+  return 1;
 }
 
 function unionOf(keyspace: Keyspace, keys: readonly string[]) {
@@ -231,6 +234,7 @@ function pfcount(keyspace: Keyspace, [, ...keys]: readonly string[]): Reply {
 function pfmerge(keyspace: Keyspace, [, ...keys]: readonly string[]): Reply {
   const { registers, hasDense } = unionOf(keyspace, keys);
   save(keyspace, keys[0]!, registers, hasDense);
+  keyspace.notify('$', 'pfadd', keys[0]!);
   return ok;
 }
 

@@ -22,10 +22,23 @@ function counting(does: (keyspace: Keyspace, key: string) => boolean): Command {
   };
 }
 
-const del = counting((keyspace, key) => keyspace.delete(key));
+/** Deletes a key with its event. Returns whether there was such a key. */
+export function deleteKey(keyspace: Keyspace, key: string): boolean {
+  const hasDeleted = keyspace.delete(key);
+  if (hasDeleted) keyspace.notify('g', 'del', key);
+  return hasDeleted;
+}
+
+const del = counting(deleteKey);
 const exists = counting((keyspace, key) => keyspace.get(key) !== undefined);
 
 // Deadlines
+
+/** Changes the deadline of a key that exists, with its event. */
+export function setDeadline(keyspace: Keyspace, key: string, deadline: number): void {
+  keyspace.expire(key, deadline);
+  keyspace.notify('g', deadline === 0 ? 'persist' : deadline < 0 ? 'del' : 'expire', key);
+}
 
 /** The conditions of EXPIRE on the old deadline, and the next one. */
 const conditions = new Map<string, (old: number, next: number) => boolean>([
@@ -49,7 +62,7 @@ function expire(unit: TimeUnit): Command {
     if (deadline instanceof Failure) return deadline;
     const item = keyspace.get(key!);
     if (!item || !options.every((option) => conditions.get(option)!(item.deadline, deadline))) return 0;
-    keyspace.expire(key!, deadline);
+    setDeadline(keyspace, key!, deadline);
     return 1;
   };
 }
@@ -70,7 +83,7 @@ function showDeadline(unit: TimeUnit): Command {
 function persist(keyspace: Keyspace, [, key]: readonly string[]): Reply {
   const item = keyspace.get(key!);
   if (!item || item.deadline === 0) return 0;
-  keyspace.expire(key!, 0);
+  setDeadline(keyspace, key!, 0);
   return 1;
 }
 
@@ -84,6 +97,8 @@ function rename(ifFree: boolean): Command {
     if (from !== to) {
       keyspace.put(to!, item.value, item.deadline, item.type);
       keyspace.delete(from!);
+      keyspace.notify('g', 'rename_from', from!);
+      keyspace.notify('g', 'rename_to', to!);
     }
     return ifFree ? 1 : ok;
   };
@@ -99,6 +114,8 @@ function move(keyspace: Keyspace, [, key, index]: readonly string[]): Reply {
   if (!item || keyspace.within(target, () => keyspace.get(key!))) return 0;
   keyspace.within(target, () => keyspace.put(key!, item.value, item.deadline, item.type));
   keyspace.delete(key!);
+  keyspace.notify('g', 'move_from', key!);
+  keyspace.within(target, () => keyspace.notify('g', 'move_to', key!));
   return 1;
 }
 
@@ -119,6 +136,7 @@ function copy(keyspace: Keyspace, [, from, to, ...options]: readonly string[]): 
   if (!item || (!replaces && keyspace.within(target, () => keyspace.get(to!)))) return 0;
   const value = item.type === ValueType.string ? item.value : copyOf(keyspace, item.value);
   keyspace.within(target, () => keyspace.put(to!, value, item.deadline, item.type));
+  keyspace.within(target, () => keyspace.notify('g', 'copy_to', to!));
   return 1;
 }
 

@@ -26,13 +26,16 @@ const listEnd = (word: string): End => endNamed(word, 'LEFT', 'RIGHT');
 
 // The ends
 
+const pushEvents = { first: 'lpush', last: 'rpush' } as const;
+const popEvents = { first: 'lpop', last: 'rpop' } as const;
+
 function push(end: End, mustExist: boolean): Command {
   return (keyspace, args) => {
     const list = openList(keyspace, args[1]!);
     if (mustExist && !list.exists) return 0;
     list.main.push(end, args, 2);
     const { size } = list.main;
-    list.save();
+    list.save(pushEvents[end]);
     return size;
   };
 }
@@ -50,7 +53,7 @@ function popList(keyspace: Keyspace, key: string, end: End, count: number): stri
   const list = openList(keyspace, key);
   if (!list.exists) return undefined;
   const values = remove(list.main, end, count);
-  list.save();
+  list.save(popEvents[end]);
   return values;
 }
 
@@ -69,7 +72,8 @@ function moveElement(keyspace: Keyspace, source: string, destination: string, fr
   const target = destination === source ? list : openList(keyspace, destination);
   const value = remove(list.main, from, 1)[0]!;
   target.main.push(to, [value]);
-  list.save();
+  target.notify(pushEvents[to]);
+  list.save(popEvents[from]);
   if (target !== list) target.save();
   return value;
 }
@@ -94,7 +98,7 @@ function lset(keyspace: Keyspace, [, key, index, value]: readonly string[]): Rep
   const rank = rankAt(list.main, index!);
   if (rank === undefined) return new Failure('ERR index out of range');
   list.main.setAt(rank, value!);
-  list.save();
+  list.save('lset');
   return ok;
 }
 
@@ -109,8 +113,9 @@ function ltrim(keyspace: Keyspace, [, key, start, stop]: readonly string[]): Rep
   const list = openList(keyspace, key!);
   const { main } = list;
   const [from, to] = spanOf(first, last, main.size);
-  // The pages of a deleted key are freed in the background.
-  if (from === to) keyspace.delete(key!);
+  // Redis has this event even if nothing is removed.
+  if (list.exists) list.notify('ltrim');
+  if (from === to) list.drop();
   else {
     main.trim(to, main.size, keyspace.limits.trimEntries);
     main.trim(0, from, keyspace.limits.trimEntries);
@@ -133,7 +138,7 @@ function linsert(keyspace: Keyspace, [, key, where, pivot, value]: readonly stri
   if (rank === undefined) return -1;
   list.main.insertAt(rank + offset, value!);
   const { size } = list.main;
-  list.save();
+  list.save('linsert');
   return size;
 }
 
@@ -150,7 +155,7 @@ function lrem(keyspace: Keyspace, [, key, word, value]: readonly string[]): Repl
     while (ranks[i + 1] === ranks[i]! - 1) i++;
     list.main.deleteRange(ranks[i]!, to);
   }
-  list.save();
+  list.save('lrem');
   return ranks.length;
 }
 

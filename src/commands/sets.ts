@@ -41,14 +41,14 @@ function ordered(members: string[]): string[] {
 function sadd(keyspace: Keyspace, args: readonly string[]): Reply {
   const set = openSet(keyspace, args[1]!);
   const existing = set.main.addAll(args.slice(2).map((key) => ({ key, value: '' })));
-  set.save();
+  set.save('sadd');
   return args.length - 2 - existing.length;
 }
 
 function srem(keyspace: Keyspace, args: readonly string[]): Reply {
   const set = openSet(keyspace, args[1]!);
   const removed = args.slice(2).filter((member) => remove(set.main, member));
-  set.save();
+  set.save('srem');
   return removed.length;
 }
 
@@ -64,8 +64,8 @@ function smove(keyspace: Keyspace, [, source, destination, member]: readonly str
   const target = openSet(keyspace, destination!);
   if (!remove(set.main, member!)) return 0;
   add(target.main, member!);
-  set.save();
-  target.save();
+  set.save('srem');
+  target.save('sadd');
   return 1;
 }
 
@@ -84,9 +84,9 @@ function spop(keyspace: Keyspace, args: readonly string[]): Reply {
   const count = args.length === 3 ? popCount(args[2]!) : 1;
   const set = openSet(keyspace, args[1]!);
   const members = sample(keyspace, set.main, count, smallerCount, showMember);
-  if (members.length === set.main.size) keyspace.delete(args[1]!);
+  if (members.length === set.main.size) set.drop('spop');
   else for (const member of members) remove(set.main, member);
-  set.save();
+  set.save('spop');
   return args.length === 3 ? new Elements(members) : (members[0] ?? null);
 }
 
@@ -208,7 +208,7 @@ function store(operation: Operation): Command {
     const members = membersOf(operation(setsAt(keyspace, args.slice(2)), Math.min));
     const set = replace(keyspace, args[1]!, ValueType.set);
     for (const member of members) set.main.set(member, '');
-    set.save();
+    set.save(args[0]!.toLowerCase());
     return members.length;
   };
 }

@@ -145,7 +145,7 @@ function store(keyspace: Keyspace, key: string, values: Iterable<string | null>)
     addCost(text.length >> 4);
     list.main.insertAt(list.main.size, text);
   }
-  list.save();
+  list.save('sortstore');
   return list.main.size;
 }
 

@@ -128,7 +128,7 @@ function zadd(isIncrement: boolean): Command {
       set.side.set(member, bytes);
       if (CH || old === undefined) counted++;
     }
-    set.save();
+    set.save(INCR ? 'zincr' : 'zadd');
     if (!INCR) return counted;
     return last === undefined ? null : double(showScore(last));
   };
@@ -138,7 +138,7 @@ function zrem(keyspace: Keyspace, args: readonly string[]): Reply {
   const set = openSorted(keyspace, args[1]!);
   const removed = set.side.deleteAll(args.slice(2));
   set.main.deleteAll(removed.map(keyAcross));
-  set.save();
+  set.save('zrem');
   return removed.length;
 }
 
@@ -253,7 +253,7 @@ function zrangestore(keyspace: Keyspace, args: readonly string[]): Reply {
   const { tree, span } = select(keyspace, args, 2, {});
   const result: Result = new Map();
   for (const entry of tree.entries(...span)) addMember(result, memberIn(entry), scoreAt(entry));
-  return store(keyspace, args[1]!, result);
+  return store(keyspace, args[1]!, result, 'zrangestore');
 }
 
 function zcount(by: By): Command {
@@ -269,7 +269,7 @@ const minSweptShare = 1 / 16;
 const minSweptMembers = 100;
 
 /** Removes a span of one tree, and its members from the other tree. */
-function removeSpan(set: Collection, tree: Tree, [from, to]: Span): void {
+function removeSpan(set: Collection, tree: Tree, [from, to]: Span, event: string): void {
   const other = tree === set.main ? set.side : set.main;
   if (to - from < Math.max(minSweptMembers, minSweptShare * tree.size))
     other.deleteAll(Array.from(tree.entries(from, to), keyAcross));
@@ -281,19 +281,19 @@ function removeSpan(set: Collection, tree: Tree, [from, to]: Span): void {
     });
   }
   tree.deleteRange(from, to);
-  set.save();
+  set.save(event);
 }
 
 function zremrange(by: By): Command {
-  return (keyspace, [, key, min, max]) => {
+  return (keyspace, [name, key, min, max]) => {
     const find = rangeOf(by, min!, max!);
     const set = openSorted(keyspace, key!);
     const tree = treeOf(set, by);
     const span = find(tree);
     const count = span[1] - span[0];
-    // The pages of a deleted key are freed in the background.
-    if (count === tree.size) keyspace.delete(key!);
-    else removeSpan(set, tree, span);
+    const event = name!.toLowerCase();
+    if (count === tree.size) set.drop(event);
+    else removeSpan(set, tree, span, event);
     return count;
   };
 }
@@ -306,7 +306,7 @@ function popSorted(keyspace: Keyspace, key: string, end: End, count: number): Sc
   if (!set.exists) return undefined;
   const span = spanAt(end, count, set.main.size);
   const popped = collect(set.main, span, smallerCount, showPair, end === 'last');
-  removeSpan(set, set.main, span);
+  removeSpan(set, set.main, span, end === 'first' ? 'zpopmin' : 'zpopmax');
   return popped;
 }
 
@@ -381,11 +381,11 @@ function rankedKeys(result: Result): string[] {
 }
 
 /** Replaces a key with a result, and returns its size. */
-export function store(keyspace: Keyspace, key: string, result: Result): number {
+export function store(keyspace: Keyspace, key: string, result: Result, event: string): number {
   const set = replace(keyspace, key, ValueType.zset);
   for (const ranked of rankedKeys(result)) set.main.set(ranked, '');
   for (const member of membersOf(result)) set.side.set(member, scoreBytes(result.get(member)!));
-  set.save();
+  set.save(event);
   return result.size;
 }
 
@@ -403,7 +403,7 @@ function combine(operation: Operation, ...options: readonly string[]): Command {
 function combineAndStore(operation: Operation, ...options: readonly string[]): Command {
   return (keyspace, args) => {
     const { operands, aggregate } = operandsOf(keyspace, args, 2, options);
-    return store(keyspace, args[1]!, operation(operands, aggregate));
+    return store(keyspace, args[1]!, operation(operands, aggregate), args[0]!.toLowerCase());
   };
 }
 

@@ -14,6 +14,7 @@ import {
   timeUnits,
 } from './arguments.js';
 import { lengthOf, putString, sliceOf, spliceString, stringAt, textOf } from './collections/large-strings.js';
+import { deleteKey, setDeadline } from './keys.js';
 import type { Keyspace } from './keyspace.js';
 import { maxLimits, valueRemedy } from './limits.js';
 import { add, format, isFiniteNumber, longestText, parse } from './numbers/long-double.js';
@@ -33,6 +34,18 @@ const hasValue = (keyspace: Keyspace, key: string, value: string): boolean =>
 /** Changes the value of a key and keeps its deadline. */
 function rewrite(keyspace: Keyspace, key: string, value: string): void {
   putString(keyspace, key, value, keyspace.get(key)?.deadline ?? 0);
+}
+
+/** Sets a key with its events. `deadline` undefined: the key keeps its own. */
+function assign(keyspace: Keyspace, key: string, value: string, deadline: number | undefined): void {
+  if (deadline !== undefined && deadline < 0) {
+    deleteKey(keyspace, key);
+    return;
+  }
+  if (deadline === undefined) rewrite(keyspace, key, value);
+  else putString(keyspace, key, value, deadline);
+  keyspace.notify('$', 'set', key);
+  if (deadline) keyspace.notify('g', 'expire', key);
 }
 
 // Getting and setting
@@ -94,8 +107,7 @@ function set(keyspace: Keyspace, args: readonly string[]): Reply {
   if (deadline instanceof Failure) return deadline;
   const old = gets ? valueAt(keyspace, key!) : null;
   const isDone = holds(keyspace, key!, condition, operand);
-  if (isDone && expiry === 'KEEPTTL') rewrite(keyspace, key!, value!);
-  else if (isDone) putString(keyspace, key!, value!, deadline);
+  if (isDone) assign(keyspace, key!, value!, expiry === 'KEEPTTL' ? undefined : deadline);
   return gets ? old : isDone ? ok : null;
 }
 
@@ -103,7 +115,7 @@ function setex(unit: TimeUnit): Command {
   return (keyspace, [name, key, time, value]) => {
     const deadline = deadlineOf(keyspace, time!, unit, name!, true);
     if (deadline instanceof Failure) return deadline;
-    putString(keyspace, key!, value!, deadline);
+    assign(keyspace, key!, value!, deadline);
     return ok;
   };
 }
@@ -116,13 +128,13 @@ function getex(keyspace: Keyspace, args: readonly string[]): Reply {
   const deadline = options.unit ? deadlineOf(keyspace, options.time, options.unit, 'getex', true) : 0;
   if (deadline instanceof Failure) return deadline;
   const value = textOf(keyspace, item);
-  if (deadline !== 0 || item.deadline !== 0) keyspace.expire(args[1]!, deadline);
+  if (deadline !== 0 || item.deadline !== 0) setDeadline(keyspace, args[1]!, deadline);
   return value;
 }
 
 function getdel(keyspace: Keyspace, [, key]: readonly string[]): Reply {
   const value = valueAt(keyspace, key!);
-  keyspace.delete(key!);
+  deleteKey(keyspace, key!);
   return value;
 }
 
@@ -133,7 +145,7 @@ function delex(keyspace: Keyspace, args: readonly string[]): Reply {
   if (condition === 'IFDEQ' || condition === 'IFDNE') return syntaxError;
   if (condition !== undefined && condition !== 'IFEQ' && condition !== 'IFNE')
     return keyspace.get(key!) ? new Failure(respMessages.badCondition.slice(1)) : 0;
-  return holds(keyspace, key!, condition, operand) && keyspace.delete(key!) ? 1 : 0;
+  return holds(keyspace, key!, condition, operand) && deleteKey(keyspace, key!) ? 1 : 0;
 }
 
 /** A long reply leaves the node's thread before the value is copied. A script may read more than it returns. */
@@ -160,7 +172,7 @@ function mset(ifAbsent: boolean): Command {
   return (keyspace, args) => {
     if (args.length % 2 === 0) return wrongNumber(args[0]!);
     if (ifAbsent && args.some((key, i) => i % 2 === 1 && keyspace.get(key))) return 0;
-    for (let i = 1; i < args.length; i += 2) putString(keyspace, args[i]!, args[i + 1]!, 0);
+    for (let i = 1; i < args.length; i += 2) assign(keyspace, args[i]!, args[i + 1]!, 0);
     return ifAbsent ? 1 : ok;
   };
 }
@@ -180,6 +192,7 @@ function increment(sign: 1 | -1): Command {
     const sum = isShort ? old + sign * by : BigInt(old) + BigInt(sign) * BigInt(by);
     if (typeof sum === 'bigint' && BigInt.asIntN(64, sum) !== sum) return overflow;
     keyspace.put(args[1]!, String(sum), item?.deadline ?? 0);
+    keyspace.notify('$', 'incrby', args[1]!);
     return sum;
   };
 }
@@ -193,6 +206,7 @@ function incrByFloat(keyspace: Keyspace, [, key, by]: readonly string[]): Reply 
   if (!sum || !isFiniteNumber(sum)) return new Failure('ERR increment would produce NaN or Infinity');
   const text = format(sum);
   rewrite(keyspace, key!, text);
+  keyspace.notify('$', 'incrbyfloat', key!);
   return text;
 }
 
@@ -209,7 +223,7 @@ function getrange(keyspace: Keyspace, [, key, first, last]: readonly string[]): 
 }
 
 /** Returns the new length of a value that has `length` bytes. */
-function splice(keyspace: Keyspace, key: string, length: number, at: number, bytes: string): Reply {
+function splice(keyspace: Keyspace, key: string, length: number, at: number, bytes: string, event: string): Reply {
   const { limits } = keyspace;
   const newLength = Math.max(length, at + bytes.length);
   if (newLength > Math.max(length, limits.valueBytes)) {
@@ -218,6 +232,7 @@ function splice(keyspace: Keyspace, key: string, length: number, at: number, byt
     return new Failure(`ERR string exceeds maximum allowed size (proto-max-bulk-len)${remedy}`);
   }
   spliceString(keyspace, key, at, bytes);
+  keyspace.notify('$', event, key);
   return newLength;
 }
 
@@ -226,12 +241,12 @@ function setrange(keyspace: Keyspace, [, key, offset, bytes]: readonly string[])
   if (from === undefined) return notInteger;
   if (from < 0) return new Failure('ERR offset is out of range');
   const length = lengthAt(keyspace, key!);
-  return bytes === '' ? length : splice(keyspace, key!, length, Number(from), bytes!);
+  return bytes === '' ? length : splice(keyspace, key!, length, Number(from), bytes!, 'setrange');
 }
 
 function append(keyspace: Keyspace, [, key, bytes]: readonly string[]): Reply {
   const length = lengthAt(keyspace, key!);
-  return splice(keyspace, key!, length, length, bytes!);
+  return splice(keyspace, key!, length, length, bytes!, 'append');
 }
 
 export const stringCommands: Family = {

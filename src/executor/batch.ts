@@ -8,11 +8,12 @@
  *     task      kind + 8 × database; session, or 0; with a session: sequence, lowest, ordered
  *               a call: its part, or for an EXEC its parts and checks; answers
  *               a commit: checks, absent pages, ranges, count + 1 or 0, effects, lifetimes, log time, wipes,
- *               intent, growth, line
+ *               intent, growth, line; if its kind is 8 higher: the classes of events that were on, and its events
  *               a chain: a commit; reservation, footprints, pieces, index, from time, until time
  *     part      0 and the list of words; or for a script its flags, its source, digest or function, keys, arguments
  *     results   a text for each batch of the round. In it, for each run: replies, messages, stop, details
  *               from data version 9 on, the stop may be 64 higher: then a cost follows for each reply
+ *               from data version 11 on, a text with events may follow (round-events.ts)
  *     cost      0 for none; or microseconds + 1, hits, misses
  *
  * Numbers, texts and lists are those of wire.ts. A batch holds each source once: later scripts give its position among
@@ -116,7 +117,7 @@ export class BatchWriter extends Writer {
 
   #task(task: Task): void {
     const { sequenced } = task;
-    if ('checks' in task) this.number(task.chain ? Kind.chain : Kind.commit);
+    if ('checks' in task) this.number((task.chain ? Kind.chain : Kind.commit) + (task.eventClasses ? kinds : 0));
     else this.number(('parts' in task.program ? Kind.exec : Kind.single) + kinds * (task.database ?? 0));
     this.number(sequenced?.session ?? 0);
     if (sequenced) for (const n of [sequenced.sequence, sequenced.lowest, Number(sequenced.ordered)]) this.number(n);
@@ -173,6 +174,7 @@ export class BatchWriter extends Writer {
     // The lowest bit is the sign.
     this.number(2 * Math.abs(commit.growth) + Number(commit.growth < 0));
     this.text(commit.line);
+    if (commit.eventClasses) for (const text of [commit.eventClasses, commit.events]) this.text(text);
     if (commit.chain) for (const field of chainFields) this.number(commit.chain[field]);
   }
 
@@ -203,8 +205,8 @@ class BatchReader extends Reader {
     const tasks: Task[] = [];
     for (let kind = this.number(); kind !== Kind.end; kind = this.number()) {
       const sequenced = this.#sequenced();
-      if (kind === Kind.chain) tasks.push({ ...this.#commit(sequenced), chain: this.#chain() });
-      else tasks.push(kind === Kind.commit ? this.#commit(sequenced) : this.#call(kind, sequenced));
+      if (kind % kinds === Kind.chain) tasks.push({ ...this.#commit(kind, sequenced), chain: this.#chain() });
+      else tasks.push(kind % kinds === Kind.commit ? this.#commit(kind, sequenced) : this.#call(kind, sequenced));
     }
     return { identity, encoding, tasks };
   }
@@ -264,7 +266,7 @@ class BatchReader extends Reader {
     return chain;
   }
 
-  #commit(sequenced: Sequenced | undefined): Commit {
+  #commit(kind: number, sequenced: Sequenced | undefined): Commit {
     const [checks, absentPages] = [this.text(), this.list(readText)];
     const ranges = this.list(() => ({
       from: this.text(),
@@ -277,6 +279,7 @@ class BatchReader extends Reader {
     const [counted, effects, lifetimes] = [this.number(), this.text(), this.text()];
     const [logTime, wipes, intent] = [this.number(), this.number() === 1, this.number()];
     const [signed, line] = [this.number(), this.text()];
+    const [eventClasses, events] = kind > kinds ? [this.text(), this.text()] : ['', ''];
     const count = counted === 0 ? undefined : counted - 1;
     const growth = signed % 2 === 0 ? signed / 2 : (1 - signed) / 2;
     return {
@@ -293,6 +296,8 @@ class BatchReader extends Reader {
       growth,
       sequenced,
       line,
+      eventClasses,
+      events,
     };
   }
 }

@@ -94,7 +94,8 @@ export class Reading {
       if (call.sequenced) return { ...progress, stop: 'writes' };
       const ran = runCall(call, permissions, keyspace, slice, encoding);
       if ('stop' in ran) return { ...progress, ...ran };
-      if (ran.changes.wipes || ran.changes.effects.length > 0) return { ...progress, stop: 'writes' };
+      const { wipes, effects, events } = ran.changes;
+      if (wipes || effects.length > 0 || events !== '') return { ...progress, stop: 'writes' };
       const reply = encoding ? encodeFor(encoding, ran.reply, ran.changes.messages.length === 0) : ran.reply;
       const bytes = typeof reply === 'string' ? reply.length : sizeOf(reply);
       // Long replies wait in memory until the end of the slice.

@@ -44,8 +44,14 @@ export interface Listed {
   readonly high: number;
 }
 
+/** What the leader needs of a long request beside its effects, which it does not decode. */
+export interface CommitSummary extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes' | 'quarters' | 'events'> {
+  /** The classes that were on when it ran. */
+  readonly eventClasses: string;
+}
+
 /** What an optimistic run has read and written (long/commit.ts). It takes effect if its reads still hold. */
-export interface OptimisticCommit extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes' | 'quarters'> {
+export interface OptimisticCommit extends CommitSummary {
   /** A key and its revision for each check, as in a batch. */
   readonly checks: string;
   /** Other pages need no check: the revision of a head covers its pages. */
@@ -89,6 +95,8 @@ export const noWrites: OptimisticCommit = {
   growth: 0,
   onlyDeletes: true,
   quarters: 0,
+  events: '',
+  eventClasses: '',
 };
 
 export interface Commit extends OptimisticCommit {

@@ -16,13 +16,14 @@
 
 import { assert } from '../assert/assert.js';
 import { freeTrash } from '../commands/collections/trash.js';
+import { lostEvents } from '../commands/events.js';
 import { type Allowed, type Changes, Keyspace, type Surroundings } from '../commands/keyspace.js';
 import { encodeFor, lineReply } from '../commands/replies/line-reply.js';
 import { packedValues } from '../commands/replies/packed.js';
 import { type Failure, ok, type Reply, sizeOf } from '../commands/replies/reply.js';
 import type { Proposal } from '../raft/types.js';
 import { ceilingOf, excessIn, Quarters, RESERVE_VERSION } from '../store/reserve.js';
-import { type Effect, effectBytes, RoundWriter } from '../store/rounds.js';
+import { type Effect, effectBytes, firstRevision, RoundWriter } from '../store/rounds.js';
 import { repliedTo, sessionSize, withReply } from '../store/session-record.js';
 import { MAX_RECORD_BYTES, type Sequenced } from '../store/store.js';
 import { COST_VERSION, costBytes, encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
@@ -41,6 +42,7 @@ import {
   type Stop,
   type Task,
 } from './request.js';
+import { EventWriter, eventBytes } from './round-events.js';
 import { noChanges } from './run-request.js';
 import { type CallResult, runCall, Slice } from './slice.js';
 
@@ -94,6 +96,8 @@ export class Round {
   readonly #writer: RoundWriter;
   readonly #pages = new RoundPages();
   readonly #results = new ResultWriter();
+  /** Undefined: no class of writes is on. */
+  readonly #events: EventWriter | undefined;
   #resultBytes = 0;
   #isClosed = false;
   #hasFreed = false;
@@ -114,12 +118,19 @@ export class Round {
     this.#slice = new Slice(executor.replica.workClock, executor.thresholds);
     this.#writer = new RoundWriter(store.applied, store.crc32c);
     this.#base = store.applied;
+    if (surroundings.limits.eventClasses !== '')
+      this.#events = new EventWriter(firstRevision(store, surroundings.logTime));
     this.#usedBytes = logicalBytes;
     this.#limitBytes = limitBytes;
   }
 
   get #bytes(): number {
     return this.#writer.bytes + this.#pages.bytes + this.#resultBytes;
+  }
+
+  /** How many revisions the requests so far take. The pieces of a chain share one. */
+  get #revisions(): number {
+    return this.#writer.revisions + Math.min(this.#pieces.length, 1);
   }
 
   get #isFull(): boolean {
@@ -180,6 +191,7 @@ export class Round {
   finish(): readonly Proposal[] {
     assert(this.#executor.replica.store.applied === this.#base, 'round: the state has changed while the tasks ran');
     this.#writer.extend(this.#pages.take());
+    if (this.#events) this.#results.text(this.#events.finish(this.#revisions));
     const results = this.#results.finish();
     const hasWorked = this.#sequences.size > 0 || this.#hasFreed;
     if (!hasWorked || !this.#writer.fits([], results.length)) return [];
@@ -241,7 +253,8 @@ export class Round {
   /** Undefined: a check has failed. */
   #commit(commit: Commit): TaskResult | Exclude<CallResult, TaskResult> | undefined {
     const { checks, ranges, chain, wipes, growth, onlyDeletes, quarters } = commit;
-    const changes = { ...noChanges, wipes, growth, onlyDeletes, quarters };
+    const events = this.#eventsOf(commit);
+    const changes = { ...noChanges, events, wipes, growth, onlyDeletes, quarters };
     if (chain) {
       const pieces = this.#executor.reservations.piecesOf(chain, this.#keyspace.logTime);
       return pieces === 'early' ? { stop: 'reserved', details: [] } : pieces && { reply: ok, changes, pieces };
@@ -256,6 +269,12 @@ export class Round {
       this.#keyspace.reportBug?.(error);
       return { reply: malformed, changes: noChanges };
     }
+  }
+
+  /** The events of a run are unknown if the setting has changed since. */
+  #eventsOf({ events, eventClasses, effects, chain }: Commit): string {
+    if (!this.#events || (events === '' && effects === '' && !chain?.pieces)) return '';
+    return eventClasses === this.#keyspace.limits.eventClasses ? events : lostEvents;
   }
 
   #isReserved({ changes, encoded, pieces }: TaskResult): boolean {
@@ -276,7 +295,7 @@ export class Round {
       if (!this.#fits(usedBytes, changes))
         return failure(this.#executor.evictor.lacksDisk ? 'diskFull' : 'outOfMemory');
     }
-    let messageBytes = 0;
+    let messageBytes = eventBytes(changes.events);
     for (const { channel, text } of changes.messages) messageBytes += framingBytes + channel.length + text.length;
     let bytes = effectBytes(effects) + (encoded?.bytes ?? 0) + encodedBytes(reply) + messageBytes;
     const { limits, thresholds } = this.#executor;
@@ -298,6 +317,7 @@ export class Round {
       this.#pieces = pieces;
       this.#executor.reservations.forgetPieces();
     }
+    this.#events?.add(changes.events, this.#revisions);
     this.#isClosed = isCommit;
     this.#usedBytes = usedBytes;
     if (noted) this.#sessions.set(noted.effect.number, noted.effect.record);

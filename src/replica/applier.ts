@@ -12,7 +12,7 @@
 import { assert, InvariantError } from '../assert/assert.js';
 import type { Timer } from '../env/env.js';
 import type { Entry } from '../raft/types.js';
-import { fateOfChain, piecesAfter, recordToApply } from '../store/rounds.js';
+import { fateOfChain, isConfig, piecesAfter, recordToApply } from '../store/rounds.js';
 import { outOfMemory } from './health/memory.js';
 import type { Replica } from './replica.js';
 
@@ -36,12 +36,16 @@ export class Applier {
   /** The store has no memory for the next entry until a snapshot no longer needs old versions. */
   #waitsForMemory = false;
   #retry: Timer | undefined;
-  /** The entries that the store is applying. */
   readonly #records: Uint8Array[] = [];
 
   constructor(replica: Replica) {
     this.#replica = replica;
     this.staged = replica.store.applied;
+  }
+
+  /** The entries that the store is applying. It may have published the first ones. */
+  get records(): readonly Uint8Array[] {
+    return this.#records;
   }
 
   /** The store is in the middle of entries, or of a chain. */
@@ -118,8 +122,8 @@ export class Applier {
         if (i === 0) versions.refuse(entry);
         return;
       }
-      // Replies to later entries depend on the users, which the node reads only between groups of entries.
-      if (!this.#hand(entry.index, entry.bytes) || users.staged(entry)) return;
+      // Later replies and events depend on users and settings, which the node reads only between groups of entries.
+      if (!this.#hand(entry.index, entry.bytes) || users.staged(entry) || isConfig(entry.bytes)) return;
     }
   }
 

@@ -11,7 +11,7 @@ import type { Store } from '../store/store.js';
 export interface ClusterSettings {
   /** The prefixes of the stored keys that may be evicted, sorted; bytes as Latin-1 text. Empty means all keys. */
   readonly caches?: readonly string[];
-  /** `notify-keyspace-events`: some of the letters `xeKE`. */
+  /** `notify-keyspace-events`, as `eventClassesIn` returns it. */
   readonly events?: string;
   readonly databases?: DatabaseMode;
   /** The memory limit becomes `to` when the caches have shrunk. Void if an older program has changed it since. */

@@ -4,11 +4,11 @@ import { latin1View } from '../format/latin1.js';
 import type { Kernel } from '../kernel/kernel.js';
 
 /** Those that the host tells apart. Any other type is a write. */
-export const ChangeType = { expire: 2, flush: 4, evict: 5 } as const;
+export const ChangeType = { set: 0, delete: 1, expire: 2, flush: 4, evict: 5 } as const;
 
 const HEAD_BYTES = 16;
 const TYPE_SHIFT = 26;
-/** A write that replaces an expired key counts as that expiry. */
+/** A write that replaces an expired key is visited after that expiry. */
 const AFTER_EXPIRY = 32;
 
 export class RingReader {
@@ -26,7 +26,7 @@ export class RingReader {
    * Visits the newly published changes whose type has its bit in `types`. Returns the databases, a bit each, of which
    * the ring has omitted deletions; or `overrun` if it has lost any other change.
    */
-  read(types: number, visit: (type: number, storedKey: string) => void): number | 'overrun' {
+  read(types: number, visit: (type: number, storedKey: string, revision: number) => void): number | 'overrun' {
     const { exports, u8, u32 } = this.#kernel;
     const after = this.#revision;
     this.#revision = exports.publishedRevision!();
@@ -36,8 +36,13 @@ export class RingReader {
     for (let at = exports.publishedChange!(0, after) >>> 0; at !== 0; at = exports.publishedChange!(at, 0) >>> 0) {
       const word = u32[at / 4 + 2]!;
       const [code, length] = [word >>> TYPE_SHIFT, word & ((1 << TYPE_SHIFT) - 1)];
-      const type = code & AFTER_EXPIRY ? ChangeType.expire : code;
-      if (types & (1 << type)) visit(type, bytes.latin1Slice(at + HEAD_BYTES, at + HEAD_BYTES + length));
+      const type = code & ~AFTER_EXPIRY;
+      const hasExpiry = code !== type && (types & (1 << ChangeType.expire)) !== 0;
+      if (!hasExpiry && (types & (1 << type)) === 0) continue;
+      const key = bytes.latin1Slice(at + HEAD_BYTES, at + HEAD_BYTES + length);
+      const revision = u32[at / 4]! + u32[at / 4 + 1]! * 2 ** 32;
+      if (hasExpiry) visit(ChangeType.expire, key, revision);
+      if (types & (1 << type)) visit(type, key, revision);
     }
     return exports.omittedDatabases!(after);
   }

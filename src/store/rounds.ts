@@ -230,6 +230,8 @@ const noLengths: readonly number[] = [];
 export class RoundWriter {
   /** The record's size so far, plus the bytes of old values that it keeps without logging them. */
   bytes = BATCHES_AT;
+  /** How many requests so far take a revision. */
+  revisions = 0;
   readonly #base: number;
   readonly #crc32c: Crc32c;
   readonly #batches: Batch[] = [];
@@ -279,6 +281,7 @@ export class RoundWriter {
       else onKeys.push(new Logged(effect));
     }
     if (onKeys.length === 0) return false;
+    this.revisions++;
     onKeys[0]!.flags |= EffectFlag.first;
     for (const logged of onKeys) this.#add(logged);
     return true;
@@ -298,6 +301,7 @@ export class RoundWriter {
   /** Adds a request that another writer has encoded. `bytes`: what `requestBytes` has said of it. */
   encodedRequest(effects: Uint8Array, bytes: number, frees: boolean): void {
     this.#onlyFrees &&= frees;
+    this.revisions++;
     this.#effects.push(effects);
     this.bytes += bytes;
     this.#keptBytes += bytes - effects.length;

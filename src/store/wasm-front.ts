@@ -237,6 +237,10 @@ export class WasmFront {
     this.exports.refuseStaleReads!(on ? 1 : 0);
   }
 
+  leaveWritesToHost(on: boolean): void {
+    this.exports.leaveWritesToHost!(on ? 1 : 0);
+  }
+
   holdWrites(isReserved: KeyTest | undefined): void {
     const { kernel } = this;
     if (isReserved) kernel.reserves = (at, length) => isReserved(kernel.bytesTo(at + length), at, at + length);

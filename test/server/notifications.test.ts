@@ -181,7 +181,7 @@ describe('tracking', () => {
     const cluster = await Queues.start('refusals');
     expect(await cluster.run('CLIENT TRACKING ON')).toContain('needs RESP3');
     expect(await cluster.run('CLIENT TRACKING ON OPTIN')).toContain('does not support OPTIN');
-    expect(await cluster.run('CONFIG SET notify-keyspace-events KEA')).toContain("class 'A' is not supported");
+    expect(await cluster.run('CONFIG SET notify-keyspace-events KEn')).toContain("class 'n' is not supported");
   });
 });
 

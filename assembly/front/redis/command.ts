@@ -15,7 +15,8 @@ export class RedisCommand {
   /** Number of words, with the name; negative: the minimum. */
   arity: i32;
   /** A `RespCmd`; 0: the host answers the command. */
-  code: u16;
+  code: u8;
+  writes: bool;
   /** Commands with the same kind of run go to the host together (runs.ts); 0: the command goes alone. */
   run: u8;
   hasSubcommands: bool;

@@ -178,7 +178,7 @@ function execute(c: Connection): u32 {
   // Nothing depends on the state: the replies are known.
   if (steps + checks == 0) return answerKnown(c);
   if (!stepsInForce()) return refuseOldVersion(c);
-  if (hasSplice(c, steps) && hostTakesSplices()) return execHosted(c);
+  if ((hasSplice(c, steps) && hostTakesSplices()) || front.hostTakesWrites != 0) return execHosted(c);
   const bytes = 12 + checks + steps;
   if (!entryCanHold(bytes)) return hostTakesLarge() ? execHosted(c) : replyWith(c, Msg.TRANSACTION_TOO_LARGE);
   const carried = measure(c, steps);

@@ -74,6 +74,7 @@ function codeOf(c: Connection, command: RedisCommand, next: usize, end: usize): 
   const code: u32 = command.code;
   const isTracked = (c.flags & Flag.TRACKING) != 0 && command.run == RUN_OF_EXECUTOR;
   if (isTracked || isCollectionRead(code)) return readsInKernel(c, code, next, end) ? code : 0;
+  if (front.hostTakesWrites != 0 && command.writes) return 0;
   if (code == RespCmd.SELECT) return selected(c) == 0 && isNumber(word(1)) && numberIn(word(1)) == 0 ? code : 0;
   if (code == RespCmd.FLUSHDB && !keys.flushWipes(c)) return 0;
   return (code == RespCmd.APPEND || code == RespCmd.SETRANGE) && hostTakesSplices() ? 0 : code;

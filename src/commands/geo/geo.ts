@@ -111,7 +111,7 @@ function search(syntax: Syntax): Command {
     const result: Result = new Map();
     for (const { member, score, distance } of matches)
       addMember(result, member, query.storesDistances ? distance : score);
-    return store(keyspace, query.destination, result);
+    return store(keyspace, query.destination, result, syntax.area === 'options' ? 'geosearchstore' : 'georadiusstore');
   };
 }
 

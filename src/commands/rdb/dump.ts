@@ -85,12 +85,14 @@ function restore(keyspace: Keyspace, args: readonly string[]): Reply {
   const unit = options.has('ABSTTL') ? timeUnits.PXAT : timeUnits.PX;
   const deadline = ttl === '0' ? 0 : deadlineOf(keyspace, ttl, unit, 'restore', true);
   if (deadline instanceof Failure) return deadline;
+  const deletes = deadline < 0 && keyspace.has(key);
   try {
-    keyspace.atomically(() => load(keyspace, key, payload.subarray(0, -footerBytes), version));
+    keyspace.silently(() => keyspace.atomically(() => load(keyspace, key, payload.subarray(0, -footerBytes), version)));
   } catch (error) {
     throw error instanceof BadRdb ? badFormat : error;
   }
   if (deadline !== 0) keyspace.expire(key, deadline);
+  if (deletes || deadline >= 0) keyspace.notify('g', deletes ? 'del' : 'restore', key);
   return ok;
 }
 

@@ -52,7 +52,7 @@ const groupSubcommands: Family = {
     group.lastId = id === '$' ? stream.lastId : idOf(id!);
     group.entriesRead = entriesRead;
     if (Group.find(stream, name!)) return new Failure('BUSYGROUP Consumer Group name already exists');
-    group.save();
+    group.save('xgroup-create');
     return ok;
   },
   setid(keyspace, args) {
@@ -61,7 +61,7 @@ const groupSubcommands: Family = {
     if (args.length > 7) return subcommandSyntaxError(args);
     group.lastId = args[4] === '$' ? group.stream.lastId : boundOf(args[4]!);
     group.entriesRead = entriesRead;
-    group.save();
+    group.save('xgroup-setid');
     return ok;
   },
   destroy(keyspace, args) {
@@ -78,8 +78,9 @@ const groupSubcommands: Family = {
   },
   delconsumer(keyspace, args) {
     const group = groupOf(existing(keyspace, args, noStream), args);
+    if (!group.hasConsumer(args[4]!)) return 0;
     const count = group.deleteConsumer(args[4]!);
-    group.save();
+    group.save('xgroup-delconsumer');
     return count;
   },
   help: () => helpOf('xgroup'),

@@ -94,8 +94,9 @@ function xadd(keyspace: Keyspace, args: readonly string[], isHeard: boolean): Re
   if (id <= lastId)
     return new Failure('ERR The ID specified in XADD is equal or smaller than the target stream top item');
   stream.append(id, packFields(args, options.end + 1, keyspace.limits));
-  trim(keyspace, stream, options);
-  stream.save();
+  const trimmed = trim(keyspace, stream, options);
+  stream.save('xadd');
+  if (trimmed > 0) keyspace.notify('t', 'xtrim', args[1]!);
   return isHeard ? idText(id) : null;
 }
 
@@ -104,7 +105,7 @@ function xtrim(keyspace: Keyspace, args: readonly string[]): Reply {
   checkTrimming(options, true);
   const stream = new Stream(keyspace, args[1]!);
   const count = trim(keyspace, stream, options);
-  if (count > 0) stream.save();
+  if (count > 0) stream.save('xtrim');
   return count;
 }
 
@@ -117,7 +118,7 @@ function xdel(keyspace: Keyspace, [, key, ...texts]: readonly string[]): Reply {
     if (id > stream.maxDeletedId) stream.maxDeletedId = id;
     count++;
   }
-  stream.save();
+  if (count > 0) stream.save('xdel');
   return count;
 }
 
@@ -164,7 +165,7 @@ function xsetid(keyspace: Keyspace, args: readonly string[]): Reply {
   stream.lastId = id;
   if (added !== undefined) stream.added = added;
   if (maxDeletedId !== minId) stream.maxDeletedId = maxDeletedId;
-  stream.save();
+  stream.save('xsetid');
   return ok;
 }
 

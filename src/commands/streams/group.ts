@@ -88,15 +88,15 @@ export class Group {
   }
 
   /** Saves the stream too. */
-  save(): void {
+  save(event?: string): void {
     this.put();
-    this.stream.save();
+    this.stream.save(event);
   }
 
   destroy(): void {
     this.#tree.delete(`g${this.name}`);
     for (const kind of 'cpo') this.#deleteAll(kind + this.#prefix);
-    this.stream.save();
+    this.stream.save('xgroup-destroy');
   }
 
   // Consumers
@@ -119,7 +119,7 @@ export class Group {
   /** Notes when a consumer was seen, and creates it if it is new. */
   touch(consumer: string, time: number): void {
     checkName('consumer', consumer);
-    this.#update(`c${this.#prefix}${consumer}`, u64(time));
+    if (this.#update(`c${this.#prefix}${consumer}`, u64(time)) === undefined) this.stream.hasNewConsumer = true;
   }
 
   /** Returns how many pending entries go with the consumer. */
@@ -221,9 +221,11 @@ export class Group {
     return { from: this.#tree.rank(prefix + start), to: this.#tree.rank(prefix + end) };
   }
 
-  /** A command that changes nothing is no write. */
-  #update(key: string, value: string): void {
-    if (this.#tree.get(key) !== value) this.#tree.set(key, value);
+  /** A command that changes nothing is no write. Returns the old value. */
+  #update(key: string, value: string): string | undefined {
+    const old = this.#tree.get(key);
+    if (old !== value) this.#tree.set(key, value);
+    return old;
   }
 
   #deleteAll(prefix: string): void {

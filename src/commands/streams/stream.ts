@@ -89,6 +89,8 @@ export class Stream {
   readonly entries: Tree;
   lastId: Id;
   maxDeletedId: Id;
+  /** Its event waits for `save`, because the command may still fail. */
+  hasNewConsumer = false;
   /** As bytes, so that XADD needs no bigint. */
   #added: string;
   readonly #collection: Collection;
@@ -141,9 +143,11 @@ export class Stream {
     return replies;
   }
 
-  /** Creates the key if it is absent. */
-  save(): void {
+  /** Creates the key if it is absent. The event is sent even if nothing has changed. */
+  save(event?: string): void {
     this.#collection.meta = this.lastId + this.maxDeletedId + this.#added;
     this.#collection.save();
+    if (this.hasNewConsumer) this.#collection.notify('xgroup-createconsumer');
+    if (event) this.#collection.notify(event);
   }
 }

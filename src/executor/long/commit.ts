@@ -14,7 +14,7 @@ import type { ValueType } from '../../store/collections.js';
 import { type Effect, EffectReader, RoundWriter, readRound, requestBytes } from '../../store/rounds.js';
 import { effectsOf } from '../effects.js';
 import { tooLarge } from '../errors.js';
-import type { Check, Commit, OptimisticCommit } from '../request.js';
+import type { Check, Commit, CommitSummary, OptimisticCommit } from '../request.js';
 import { Refused } from '../run-request.js';
 import { listingsHold, type ReadSet } from './read-set.js';
 
@@ -87,7 +87,7 @@ export interface Piece {
   readonly lifetimes: string;
 }
 
-export interface Chain extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes' | 'quarters'> {
+export interface Chain extends CommitSummary {
   readonly pieces: Piece[];
 }
 
@@ -116,10 +116,14 @@ function pieceOf(writer: RoundWriter, { reads, keyspace }: WritingRun): Piece {
   return { record, lifetimes };
 }
 
+function summaryOf({ changes, keyspace }: WritingRun): CommitSummary {
+  const { wipes, growth, onlyDeletes, quarters, events } = changes;
+  return { wipes, growth, onlyDeletes, quarters, events, eventClasses: keyspace.limits.eventClasses };
+}
+
 export function chainOf(run: WritingRun, pieceBytes: number): Chain {
-  const { wipes, growth, onlyDeletes, quarters } = run.changes;
   const pieces = Array.from(writersOf(effectsOf(run.changes), pieceBytes), (writer) => pieceOf(writer, run));
-  return { pieces, wipes, growth, onlyDeletes, quarters };
+  return { pieces, ...summaryOf(run) };
 }
 
 /** The commit of a run in one task, with all of its checks. */
@@ -131,17 +135,13 @@ export function roundWrites(run: WritingRun): { readonly commit: OptimisticCommi
   if (!writer!.fits([], 0)) return tooLarge;
   const { record, lifetimes } = pieceOf(writer!, run);
   const { effects } = readRound(record)!;
-  const { wipes, growth, onlyDeletes, quarters } = changes;
   const commit: OptimisticCommit = {
     ...read,
     checks: encodeChecks(read.checks),
     effects: Buffer.from(effects.buffer, effects.byteOffset, effects.length).toString('latin1'),
     lifetimes,
     logTime: keyspace.logTime,
-    wipes,
-    growth,
-    onlyDeletes,
-    quarters,
+    ...summaryOf(run),
   };
   return { commit };
 }

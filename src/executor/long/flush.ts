@@ -21,7 +21,7 @@ const pageKeys = 1_000;
 export const isFlush = ({ request: { program }, limits }: Attempt): boolean =>
   limits.databases === 'on' && Array.isArray(program) && /^flushdb$/i.test(program[0]) && !flushProblem(program);
 
-export function flush({ request, reserving, logTime }: Attempt, source: Source, budget: Budget): AttemptResult {
+export function flush({ request, reserving, logTime, limits }: Attempt, source: Source, budget: Budget): AttemptResult {
   const [from, to] = storedRange(request.database ?? 0);
   const footprint = { seed: 0, hashes: new Float64Array(0), ranges: [[from, to, anyKey] as const] };
   const readScope = { footprint, earliestDeadline: Number.POSITIVE_INFINITY, hasFixedFootprint: true };
@@ -41,6 +41,15 @@ export function flush({ request, reserving, logTime }: Attempt, source: Source, 
     record: writer.finish(new Uint8Array(0)).record,
     lifetimes: '',
   }));
-  const chain = { pieces, wipes: false, growth: 0, onlyDeletes: true, quarters: Quarters.none };
+  const { eventClasses } = limits;
+  const chain = {
+    pieces,
+    wipes: false,
+    growth: 0,
+    onlyDeletes: true,
+    quarters: Quarters.none,
+    events: '',
+    eventClasses,
+  };
   return { kind: 'done', reply: ok, messages: [], touched, readScope, chain };
 }

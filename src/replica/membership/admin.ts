@@ -9,14 +9,15 @@ import {
   ClusterFormatError,
   type ClusterRequest,
   type ClusterStatus,
-  eventClassesIn,
   type JoinAnswer,
   type JoinRequest,
   type ListedMember,
   type MemberKind,
   parseRequest,
 } from '../../protocol/cluster.js';
+import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
 import { DATABASE_VERSION, storedKey } from '../../protocol/databases.js';
+import { eventClassesIn, hasNewerClass } from '../../protocol/event-classes.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 import { CACHE_VERSION, USERS_VERSION } from '../../store/config.js';
@@ -75,11 +76,16 @@ export function answerRequest(replica: Replica, line: string, answer: (line: str
     reply(lacking(replica, 'caches', CACHE_VERSION));
   else if (/^(databases|events)$/.test(request.request) && replica.versions.active < DATABASE_VERSION)
     reply(lacking(replica, request.request, DATABASE_VERSION));
+  else if (hasWriteEvents(request) && replica.versions.active < REDIS_7_4_VERSION)
+    reply(lacking(replica, 'events of writes', REDIS_7_4_VERSION));
   else if (request.request === 'databases') void replica.application.databases.enable().then(reply);
   else if (hasNewHash(request) && replica.versions.active < PARAMETERS_VERSION) reply(withoutParameters);
   else if (request.request === 'transfer') void transfer(replica, request.to ?? 0, reply);
   else change(replica, raft, request, reply);
 }
+
+const hasWriteEvents = (request: ClusterRequest): boolean =>
+  request.request === 'events' && hasNewerClass(request.classes ?? '');
 
 const hasNewHash = (request: ClusterRequest): boolean =>
   request.request === 'user' && request.rules?.some((rule) => rule[0] === '#' && hasParameters(rule.slice(1))) === true;

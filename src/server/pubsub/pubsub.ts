@@ -164,8 +164,13 @@ export class PubSub {
   }
 
   /** Gives an event to those subscribers of this node that may know of it. */
-  notify(channel: string, text: string, mayKnow: (client: Client) => boolean): void {
-    void this.#deliver({ kind: 'channel', channel, text }, mayKnow);
+  notify(channel: string, text: string, mayKnow: (client: Client) => boolean): Count {
+    return this.#deliver({ kind: 'channel', channel, text }, mayKnow);
+  }
+
+  /** Whether a client of this node has subscribed to a channel or a pattern. */
+  get hasSubscribers(): boolean {
+    return this.#subscribers.channel.size + this.#subscribers.pattern.size > 0;
   }
 
   /** How many clients on all nodes would get a message now. */

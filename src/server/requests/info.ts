@@ -4,8 +4,10 @@ import { requestBytesOf } from '../../commands/limits.js';
 import { globOf } from '../../commands/listing/glob.js';
 import { Failure, Fields, ok, Prose, type Reply } from '../../commands/replies/reply.js';
 import { integerIn, redisVersion } from '../../commands/table/lookup.js';
-import { eventClassesIn } from '../../protocol/cluster.js';
+import { awaitVersion } from '../../executor/versions.js';
+import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
 import { DATABASE_COUNT, storedKey } from '../../protocol/databases.js';
+import { eventClassesIn, hasNewerClass, shownClasses, unknownClassIn } from '../../protocol/event-classes.js';
 import { spikeMs } from '../../replica/metrics/meters.js';
 import { roleOf } from './clients.js';
 import type { Request, Subcommands } from './handler.js';
@@ -165,7 +167,7 @@ function settings({ node, client }: Request): Readonly<Record<string, string>> {
     maxclients: String(node.connections.limiter.maxConnections),
     maxmemory: String(node.replica.store.stats().limitBytes),
     'maxmemory-policy': policyOf({ node, client }),
-    [eventsSetting]: node.notifications.classes,
+    [eventsSetting]: shownClasses(node.notifications.events.classes),
     'proto-max-bulk-len': String(limits.valueBytes),
     save: '',
     ...Object.fromEntries(
@@ -193,10 +195,16 @@ async function configGet(request: Request): Promise<Reply> {
 /** A setting of the cluster. Resolves when this node has applied it. */
 async function setEvents(node: Request['node'], classes: string): Promise<Failure | undefined> {
   const { requestTimeoutMs } = node.options;
+  // An older leader would drop the letters that it does not know.
+  if (hasNewerClass(classes)) {
+    const waiting = awaitVersion(node.executor, REDIS_7_4_VERSION, 'ERR CONFIG SET failed - a class of writes');
+    const refusal = await waiting.catch(node.executor.internalErrors.toReply);
+    if (refusal) return refusal;
+  }
   const answer = await node.askLeader({ request: 'events', ...(classes && { classes }) }, requestTimeoutMs);
   const { error } = JSON.parse(answer) as { error?: string };
   if (error !== undefined) return new Failure(`ERR CONFIG SET failed - ${error}`);
-  await node.replica.conditions.until(() => node.notifications.classes === classes, requestTimeoutMs);
+  await node.replica.conditions.until(() => node.notifications.events.classes === classes, requestTimeoutMs);
   return undefined;
 }
 
@@ -212,8 +220,8 @@ async function configSet({ node, args }: Request): Promise<Reply> {
     if (given.toLowerCase() === 'maxmemory-policy')
       return refusal('declare the keys that may be evicted with distributed cache add');
     if (given.toLowerCase() === eventsSetting) {
-      const lacking = /[^xeKE]/.exec(args[at + 1]!)?.[0];
-      if (lacking) return refusal(`the class '${lacking}' is not supported, only K, E, x and e; CHANGES shows writes`);
+      const lacking = unknownClassIn(args[at + 1]!);
+      if (lacking) return refusal(`the class '${lacking}' is not supported, only those in 'Ag$lshzxetdKE'`);
       classes = eventClassesIn(args[at + 1]!);
       continue;
     }

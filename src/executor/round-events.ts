@@ -1,0 +1,58 @@
+/**
+ * The events of a round. While a class of writes is on, its results have one more text after those of its batches:
+ *
+ *     the first and the last revision of its requests
+ *     for each request with events: its revision, and its events as a text (src/commands/events.ts)
+ *
+ * A request without effects has the revision before it. The round of a chain has the events of all its pieces.
+ */
+
+import { Reader, Writer } from '../commands/replies/wire.js';
+import { indexOf, isRound, readRound } from '../store/rounds.js';
+import { splitResults } from './batch.js';
+
+export interface RoundEvents {
+  readonly first: number;
+  readonly last: number;
+  readonly requests: readonly { readonly revision: number; readonly events: string }[];
+}
+
+/** Upper bound for what the events of a request add to the results. */
+export const eventBytes = (events: string): number => (events === '' ? 0 : 12 + events.length);
+
+export class EventWriter {
+  readonly #first: number;
+  readonly #requests = new Writer();
+
+  constructor(firstRevision: number) {
+    this.#first = firstRevision;
+  }
+
+  /** `revisions`: how many the round has taken, with this request. */
+  add(events: string, revisions: number): void {
+    if (events === '') return;
+    this.#requests.number(this.#first + revisions - 1);
+    this.#requests.text(events);
+  }
+
+  finish(revisions: number): string {
+    const head = new Writer();
+    head.number(this.#first);
+    head.number(this.#first + revisions - 1);
+    return head.content + this.#requests.content;
+  }
+}
+
+/** The events of an applied entry. Undefined unless it is a round that has taken effect, with events on. */
+export function roundEventsOf(record: Uint8Array): RoundEvents | undefined {
+  const round = isRound(record) ? readRound(record) : undefined;
+  if (!round || round.base !== indexOf(record) - 1) return undefined;
+  const text = splitResults(round.results)[round.origins.length];
+  if (text === undefined) return undefined;
+  // A copy, because a slice would keep the round's replies alive while its events wait.
+  const reader = new Reader(Buffer.from(text, 'latin1').toString('latin1'));
+  const [first, last] = [reader.number(), reader.number()];
+  const requests = [];
+  while (!reader.isDone) requests.push({ revision: reader.number(), events: reader.text() });
+  return { first, last, requests };
+}

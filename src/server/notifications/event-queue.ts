@@ -1,0 +1,69 @@
+/** Deliveries of events, in order and in slices, so that a large commit holds up no heartbeat. */
+
+import type { Count } from '../../executor/listing/matcher.js';
+import type { Replica } from '../../replica/replica.js';
+
+/** Messages and their subscribers in one slice: some milliseconds. */
+const workInRow = 2_000;
+
+/** Each step of `deliveries` sends one message. */
+type Job = { readonly deliveries: Iterator<Count>; readonly bytes: number } | { readonly reached: () => void };
+
+export class EventQueue {
+  /** What the waiting deliveries hold. */
+  bytes = 0;
+  readonly #replica: Replica;
+  #jobs: Job[] = [];
+  #isPaused = false;
+
+  constructor(replica: Replica) {
+    this.#replica = replica;
+  }
+
+  add(deliveries: Iterator<Count>, bytes: number): void {
+    this.#jobs.push({ deliveries, bytes });
+    this.bytes += bytes;
+    this.#proceed();
+  }
+
+  /** Calls `reached` after the deliveries so far, and before any later one. */
+  afterAll(reached: () => void): void {
+    this.#jobs.push({ reached });
+    this.#proceed();
+  }
+
+  dropDeliveries(): void {
+    this.#jobs = this.#jobs.filter((job) => 'reached' in job);
+    this.bytes = 0;
+  }
+
+  #proceed(): void {
+    for (let work = 0; !this.#isPaused && this.#jobs.length > 0; ) {
+      const count = this.#step(this.#jobs[0]!);
+      // Costly patterns are matched in slices of their own.
+      if (count instanceof Promise) void count.then(this.#resume);
+      else {
+        work += 1 + count;
+        if (work < workInRow) continue;
+        this.#replica.env.timers.defer(this.#resume);
+      }
+      this.#isPaused = true;
+    }
+  }
+
+  #step(job: Job): Count {
+    if ('reached' in job) job.reached();
+    else {
+      const { done, value } = job.deliveries.next();
+      if (!done) return value;
+      this.bytes -= job.bytes;
+    }
+    this.#jobs.shift();
+    return 0;
+  }
+
+  readonly #resume = (): void => {
+    this.#isPaused = false;
+    this.#replica.guardWith(() => this.#proceed(), undefined);
+  };
+}

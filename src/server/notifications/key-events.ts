@@ -1,0 +1,152 @@
+/**
+ * Keyspace events. Each node makes them for its own subscribers as it applies, from two sources that it merges by
+ * revision. A round names the events of its commands (src/executor/round-events.ts). The ring has expiry and eviction,
+ * and the writes of all other entries, which yield `set` and `del`.
+ *
+ * Invariant: the setting is the same for all entries between `begin` and `end`.
+ */
+
+import { eventsIn, type KeyEvent, lostEvents } from '../../commands/events.js';
+import { Glob, globOf } from '../../commands/listing/glob.js';
+import type { Client } from '../../executor/client.js';
+import type { Count } from '../../executor/listing/matcher.js';
+import { type RoundEvents, roundEventsOf } from '../../executor/round-events.js';
+import { clientKey, DATABASE_COUNT, databaseOf } from '../../protocol/databases.js';
+import { activeClassesIn, writeClassesIn } from '../../protocol/event-classes.js';
+import { settingsIn } from '../../replica/settings.js';
+import { ChangeType } from '../../store/ring-reader.js';
+import { indexOf, isRound, piecesAfter } from '../../store/rounds.js';
+import type { Node } from '../node.js';
+import { EventQueue } from './event-queue.js';
+
+const ringEvents = new Map<number, { eventClass: string; name: string; isWrite: boolean }>([
+  [ChangeType.set, { eventClass: '$', name: 'set', isWrite: true }],
+  [ChangeType.delete, { eventClass: 'g', name: 'del', isWrite: true }],
+  [ChangeType.expire, { eventClass: 'x', name: 'expired', isWrite: false }],
+  [ChangeType.evict, { eventClass: 'e', name: 'evicted', isWrite: false }],
+]);
+const removalChannels = ['expired', 'evicted'].flatMap((event) =>
+  Array.from({ length: DATABASE_COUNT }, (_, database) => `__keyevent@${database}__:${event}`),
+);
+/** The channels of the class K end with any key, so every pattern that begins like one may match. */
+export const forKeys = /^(__key|(_|__|__k|__ke)?[*?[\\])/;
+
+/** An event from the ring, or the encoded events of a request. */
+type Found = KeyEvent | string;
+/** What each takes beside its text. */
+const foundBytes = 96;
+
+export class KeyEvents {
+  /** The setting `notify-keyspace-events`, as of the last applied entry. */
+  classes = '';
+  isOn = false;
+  readonly queue: EventQueue;
+  readonly #node: Node;
+  readonly #mayKnow: (client: Client, key: string) => boolean;
+  #hasWrites = false;
+  /** The types of change that make events, a bit each. */
+  #types = 0;
+  /** The entries up to this index have had their events. */
+  #index = 0;
+
+  // Between `begin` and `end`.
+  #wantedTypes = 0;
+  #hasOnlyRounds = true;
+  /** Those that the ring has not passed, the last one first. */
+  #rounds: RoundEvents[] = [];
+  #requests: RoundEvents['requests'][number][] = [];
+  #found: Found[] = [];
+
+  constructor(node: Node, mayKnow: (client: Client, key: string) => boolean) {
+    this.#node = node;
+    this.#mayKnow = mayKnow;
+    this.queue = new EventQueue(node.replica);
+  }
+
+  readSettings(): void {
+    const { store } = this.#node.replica;
+    this.classes = settingsIn(store).events ?? '';
+    const active = activeClassesIn(this.classes);
+    this.isOn = active !== '';
+    this.#hasWrites = writeClassesIn(this.classes) !== '';
+    this.#types = 0;
+    for (const [type, { eventClass }] of ringEvents) if (active.includes(eventClass)) this.#types |= 1 << type;
+    this.#index = store.applied;
+    // The kernel's own commands have no events of other classes.
+    store.leaveWritesToHost?.(/[g$]/.test(active));
+  }
+
+  /** Begins with the entries that were published since the last call. Returns the types of change that it needs. */
+  begin(): number {
+    const { replica, pubsub } = this.#node;
+    const after = this.#index;
+    this.#index = replica.store.applied;
+    this.#wantedTypes = pubsub.hasSubscribers ? this.#types : 0;
+    if (!this.#hasWrites || !pubsub.hasSubscribers) return this.#wantedTypes;
+    const records = replica.applier.records.filter((record) => {
+      const end = indexOf(record) + piecesAfter(record);
+      return end > after && end <= this.#index;
+    });
+    const rounds = records.flatMap((record) => roundEventsOf(record) ?? []);
+    this.#hasOnlyRounds = records.every(isRound);
+    this.#requests = rounds.flatMap(({ requests }) => requests).reverse();
+    this.#rounds = rounds.reverse();
+    return this.#wantedTypes;
+  }
+
+  /** The next change in the ring. */
+  changed(type: number, storedKey: string, revision: number): void {
+    if ((this.#wantedTypes & (1 << type)) === 0) return;
+    this.#advanceTo(revision);
+    const { name, isWrite } = ringEvents.get(type)!;
+    const isInRound = this.#rounds.length > 0 && this.#rounds.at(-1)!.first <= revision;
+    if (!isWrite || !isInRound) this.#found.push([name, storedKey]);
+  }
+
+  #advanceTo(revision: number): void {
+    const [rounds, requests] = [this.#rounds, this.#requests];
+    while (requests.length > 0 && requests.at(-1)!.revision < revision) this.#found.push(requests.pop()!.events);
+    while (rounds.length > 0 && rounds.at(-1)!.last < revision) rounds.pop();
+  }
+
+  /** The ring is read. `omitted`: as `RingReader.read` returns it. */
+  end(omitted: number | 'overrun'): void {
+    this.#advanceTo(Number.POSITIVE_INFINITY);
+    if (this.#found.length === 0 && omitted === 0) return;
+    const found = this.#found.splice(0);
+    const needsDeletions = (this.#wantedTypes & (1 << ChangeType.delete)) !== 0 && !this.#hasOnlyRounds;
+    const bytes = found.reduce((sum, one) => sum + foundBytes + (typeof one === 'string' ? one : one[1]).length, 0);
+    if (omitted === 'overrun' || (omitted !== 0 && needsDeletions)) this.missed();
+    else if (found.includes(lostEvents))
+      this.missed('a request had too many events, or ran while their classes changed');
+    else if (this.queue.bytes > this.#node.executor.limits.replyBytes)
+      this.missed('events come faster than they leave');
+    else this.queue.add(this.#deliveries(found, this.classes), bytes);
+  }
+
+  *#deliveries(found: readonly Found[], classes: string): Generator<Count> {
+    const { executor, pubsub } = this.#node;
+    const isMapped = executor.limits.databases === 'on';
+    for (const one of found)
+      for (const [name, stored] of typeof one === 'string' ? eventsIn(one) : [one]) {
+        const [key, database] = isMapped ? [clientKey(stored), databaseOf(stored)] : [stored, 0];
+        const mayKnow = (client: Client): boolean => this.#mayKnow(client, key);
+        if (classes.includes('K')) yield pubsub.notify(`__keyspace@${database}__:${key}`, name, mayKnow);
+        if (classes.includes('E')) yield pubsub.notify(`__keyevent@${database}__:${name}`, key, mayKnow);
+      }
+  }
+
+  /** Closes the connections of all subscribers of events. */
+  missed(cause = 'this node may have missed events of keys'): void {
+    if (!this.isOn) return;
+    this.queue.dropDeliveries();
+    this.#node.pubsub.disconnectSubscribers(cause, (name) => this.#mayHear(name));
+  }
+
+  /** Whether a subscription to a channel or pattern may get events. */
+  #mayHear(name: string): boolean {
+    if (!forKeys.test(name)) return false;
+    const glob = this.classes.includes('K') || this.#hasWrites ? undefined : globOf(name);
+    return !(glob instanceof Glob) || removalChannels.some((channel) => glob.matches(channel));
+  }
+}
