@@ -19,9 +19,15 @@ export const packageBuilds = [...distBuilds, 'release'];
 const families = ['bits', 'geo', 'hashes', 'lists', 'others', 'sets', 'sorted-sets', 'streams'].map(
   (name) => `redis-rows/${name}`,
 );
-const commandTables = ['commands', 'redis-commands', 'redis-keys', 'redis-row', 'resp', ...families].map(
-  (name) => `src/protocol/${name}.ts`,
-);
+const commandTables = [
+  'commands',
+  'data-versions',
+  'redis-commands',
+  'redis-keys',
+  'redis-row',
+  'resp',
+  ...families,
+].map((name) => `src/protocol/${name}.ts`);
 export const numberTables = [...commandTables, 'src/format/format.ts'];
 const numberModules = ['errors', 'format', 'line', 'resp'].map((name) => `build/numbers/${name}.ts`);
 

@@ -175,28 +175,63 @@ function bitpos(keyspace: Keyspace, args: readonly string[]): Reply {
 
 // BITOP
 
-type Operator = (a: number, b: number) => number;
-const operators = new Map<string, Operator>([
-  ['AND', (a, b) => a & b],
-  ['OR', (a, b) => a | b],
-  ['XOR', (a, b) => a ^ b],
-  ['NOT', (_, b) => ~b],
+type Operator = (a: number, b: number, at: number) => number;
+/** Makes the result from the values of some keys, in `length` bytes. */
+type Combination = (keyspace: Keyspace, keys: readonly string[], length: number) => Buffer;
+
+/** Combines `result` with the bytes that each value has. `clearsRest`: the bytes beyond a value become zeros. */
+function fold(keyspace: Keyspace, keys: readonly string[], result: Buffer, operator: Operator, clearsRest = false) {
+  for (const key of keys) {
+    const value = valueAt(keyspace, key) ?? '';
+    for (let at = 0; at < value.length; at++) result[at] = operator(result[at]!, value.charCodeAt(at), at);
+    if (clearsRest) result.fill(0, value.length);
+    addCost((value.length >> 2) + (result.length >> 8));
+  }
+  return result;
+}
+
+const folding =
+  (operator: Operator): Combination =>
+  (keyspace, keys, length) =>
+    fold(keyspace, keys, Buffer.alloc(length), operator);
+const and: Operator = (a, b) => a & b;
+const union = folding((a, b) => a | b);
+
+/** Combines the union of all other values with the first one. */
+const againstOthers =
+  (operator: Operator, clearsRest: boolean): Combination =>
+  (keyspace, [first, ...others], length) =>
+    fold(keyspace, [first!], union(keyspace, others, length), operator, clearsRest);
+
+const exactlyOne: Combination = (keyspace, keys, length) => {
+  const several = Buffer.alloc(length);
+  return fold(keyspace, keys, Buffer.alloc(length), (once, byte, at) => {
+    several[at]! |= once & byte;
+    return (once | byte) & ~several[at]!;
+  });
+};
+
+const combinations = new Map<string, Combination>([
+  ['AND', (keyspace, keys, length) => fold(keyspace, keys, Buffer.alloc(length, 0xff), and, true)],
+  ['OR', union],
+  ['XOR', folding((a, b) => a ^ b)],
+  ['NOT', folding((_, b) => ~b)],
+  ['DIFF', againstOthers((others, first) => first & ~others, true)],
+  ['DIFF1', againstOthers((others, first) => others & ~first, false)],
+  ['ANDOR', againstOthers(and, true)],
+  ['ONE', exactlyOne],
 ]);
 
 function bitop(keyspace: Keyspace, [, word, destination, ...keys]: readonly string[]): Reply {
   const name = word!.toUpperCase();
-  const operator = operators.get(name);
-  if (!operator) return syntaxError;
+  const combine = combinations.get(name);
+  if (!combine) return syntaxError;
   if (name === 'NOT' && keys.length > 1) return new Failure('ERR BITOP NOT must be called with a single source key.');
+  if (/^(DIFF|ANDOR)/.test(name) && keys.length < 2)
+    return new Failure(`ERR BITOP ${name} must be called with at least two source keys.`);
   const length = keys.reduce((most, key) => Math.max(most, lengthOf(keyspace, keyspace.string(key))), 0);
   addCost(length >> 4);
-  const result = Buffer.alloc(length, name === 'AND' ? 0xff : 0);
-  for (const key of keys) {
-    const value = valueAt(keyspace, key) ?? '';
-    for (let at = 0; at < value.length; at++) result[at] = operator(result[at]!, value.charCodeAt(at));
-    if (name === 'AND') result.fill(0, value.length);
-    addCost((value.length >> 2) + (length >> 8));
-  }
+  const result = combine(keyspace, keys, length);
   if (length === 0) deleteKey(keyspace, destination!);
   else {
     putString(keyspace, destination!, result.toString('latin1'), 0);

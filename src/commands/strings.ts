@@ -37,15 +37,17 @@ function rewrite(keyspace: Keyspace, key: string, value: string): void {
 }
 
 /** Sets a key with its events. `deadline` undefined: the key keeps its own. */
-function assign(keyspace: Keyspace, key: string, value: string, deadline: number | undefined): void {
+function assign(keyspace: Keyspace, key: string, value: string, deadline: number | undefined, isMsetex = false): void {
   if (deadline !== undefined && deadline < 0) {
     deleteKey(keyspace, key);
     return;
   }
   if (deadline === undefined) rewrite(keyspace, key, value);
   else putString(keyspace, key, value, deadline);
+  // Redis has these two events in another order for MSETEX.
+  if (deadline && isMsetex) keyspace.notify('g', 'expire', key);
   keyspace.notify('$', 'set', key);
-  if (deadline) keyspace.notify('g', 'expire', key);
+  if (deadline && !isMsetex) keyspace.notify('g', 'expire', key);
 }
 
 // Getting and setting
@@ -63,8 +65,8 @@ interface Options {
 const units: ReadonlyMap<string, TimeUnit> = new Map(Object.entries(timeUnits));
 const conditions: ReadonlySet<string> = new Set(['NX', 'XX', 'IFEQ', 'IFNE']);
 
-/** The options of SET, or of GETEX. */
-function optionsOf(name: 'set' | 'getex', args: readonly string[]): Options | Failure {
+/** The options of SET, MSETEX or GETEX, from the word `first` on. */
+function optionsOf(name: 'set' | 'getex', args: readonly string[], first: number): Options | Failure {
   const isSet = name === 'set';
   const options: Options = {
     expiry: undefined,
@@ -74,7 +76,7 @@ function optionsOf(name: 'set' | 'getex', args: readonly string[]): Options | Fa
     operand: '',
     gets: false,
   };
-  for (let i = isSet ? 3 : 2; i < args.length; i++) {
+  for (let i = first; i < args.length; i++) {
     const option = args[i]!.toUpperCase();
     if (units.has(option) || option === (isSet ? 'KEEPTTL' : 'PERSIST')) {
       if ((options.expiry ?? option) !== option) return syntaxError;
@@ -100,7 +102,7 @@ function holds(keyspace: Keyspace, key: string, condition: string | undefined, o
 
 function set(keyspace: Keyspace, args: readonly string[]): Reply {
   const [, key, value] = args;
-  const options = optionsOf('set', args);
+  const options = optionsOf('set', args, 3);
   if (options instanceof Failure) return options;
   const { expiry, unit, time, condition, operand, gets } = options;
   const deadline = unit ? deadlineOf(keyspace, time, unit, 'set', true) : 0;
@@ -121,7 +123,7 @@ function setex(unit: TimeUnit): Command {
 }
 
 function getex(keyspace: Keyspace, args: readonly string[]): Reply {
-  const options = optionsOf('getex', args);
+  const options = optionsOf('getex', args, 2);
   if (options instanceof Failure) return options;
   const item = keyspace.string(args[1]!);
   if (!item || options.expiry === undefined) return valueAt(keyspace, args[1]!);
@@ -175,6 +177,22 @@ function mset(ifAbsent: boolean): Command {
     for (let i = 1; i < args.length; i += 2) assign(keyspace, args[i]!, args[i + 1]!, 0);
     return ifAbsent ? 1 : ok;
   };
+}
+
+/** MSETEX count key value… [NX | XX] [lifetime]. It sets all or none. */
+function msetex(keyspace: Keyspace, args: readonly string[]): Reply {
+  const count = Number(integerOf(args[1]!) ?? 0);
+  if (count < 1 || count >= 2 ** 31) return new Failure('ERR invalid numkeys value');
+  const end = 2 + 2 * count;
+  if (end > args.length) return new Failure('ERR wrong number of key-value pairs');
+  const options = optionsOf('set', args, end);
+  if (options instanceof Failure || options.gets || options.condition?.startsWith('IF')) return syntaxError;
+  const { expiry, unit, time, condition } = options;
+  const deadline = unit ? deadlineOf(keyspace, time, unit, 'msetex', true) : expiry ? undefined : 0;
+  if (deadline instanceof Failure) return deadline;
+  for (let i = 2; i < end; i += 2) if (!holds(keyspace, args[i]!, condition, '')) return 0;
+  for (let i = 2; i < end; i += 2) assign(keyspace, args[i]!, args[i + 1]!, deadline, true);
+  return 1;
 }
 
 // Numbers
@@ -262,6 +280,7 @@ export const stringCommands: Family = {
   mget,
   mset: mset(false),
   msetnx: mset(true),
+  msetex,
   incr: increment(1),
   decr: increment(-1),
   incrby: increment(1),

@@ -13,7 +13,7 @@ export type KeyPlace =
   /** From the word `first` to the word `last`, which counts from the end if it is negative. */
   | { readonly kind: 'range'; readonly first: number; readonly last: number; readonly step: number }
   /** The word `first` is the number of keys, which follow it. */
-  | { readonly kind: 'counted'; readonly first: number; readonly last: 0; readonly step: 1 }
+  | { readonly kind: 'counted'; readonly first: number; readonly last: 0; readonly step: number }
   /** The first half of the words after STREAMS, which is word `first` at the earliest. */
   | { readonly kind: 'streams'; readonly first: number; readonly last: 0; readonly step: 1 }
   /** GEORADIUS: the word after the last such option. The options begin at word `first`. */
@@ -32,7 +32,7 @@ export const keyRange = (first: number, last: number, step = 1): KeyPlace => ({ 
 export const oneKey = keyRange(1, 1);
 export const secondKey = keyRange(2, 2);
 export const allKeys = keyRange(1, -1);
-export const countedKeys = (first: number): KeyPlace => ({ kind: 'counted', first, last: 0, step: 1 });
+export const countedKeys = (first: number, step = 1): KeyPlace => ({ kind: 'counted', first, last: 0, step });
 export const streamKeys = (first: number): KeyPlace => ({ kind: 'streams', first, last: 0, step: 1 });
 export const keyAfter = (kind: 'STORE' | 'STOREDIST', first: number): KeyPlace => ({ kind, first, last: 0, step: 1 });
 export const sortStore: KeyPlace = { kind: 'store', first: 0, last: 0, step: 1 };
@@ -82,7 +82,7 @@ export function firstKey<W>({ kind, first }: KeyPlace, reader: WordReader<W>, wo
 }
 
 /** The position of the last key. `first`: the result of `firstKey`. */
-export function lastKey<W>({ kind, last }: KeyPlace, reader: WordReader<W>, words: W, first: number): number {
+export function lastKey<W>({ kind, last, step }: KeyPlace, reader: WordReader<W>, words: W, first: number): number {
   const count = reader.count(words);
   if (kind === 'range') return last < 0 ? count + last : Math.min(last, count - 1);
   if (first >= count) return 0;
@@ -93,9 +93,9 @@ export function lastKey<W>({ kind, last }: KeyPlace, reader: WordReader<W>, word
   for (let at = 0; at < reader.length(words, first - 1); at++) {
     const digit = reader.byte(words, first - 1, at) - 0x30;
     keys = keys * 10 + digit;
-    if (digit < 0 || digit > 9 || first + keys > count) return 0;
+    if (digit < 0 || digit > 9 || first + keys * step > count) return 0;
   }
-  return first + keys - 1;
+  return first + (keys - 1) * step;
 }
 
 const ofTexts: WordReader<readonly string[]> = {

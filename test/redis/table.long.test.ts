@@ -13,7 +13,7 @@ import { elementsOf, withoutSentences } from './replies.js';
 /** These have a last option that Redis 7.0 lacks. */
 const extended = ['hscan', 'zrank', 'zrevrank'];
 /** Their COMMAND INFO is in cases/newer.txt. */
-const newer = ['hgetdel', ...extended];
+const newer = ['hgetdel', 'msetex', 'xdelex', 'xackdel', ...extended];
 const firstOfFamilies = redisCommands.findIndex(({ name }) => name === 'hset');
 const rows = redisCommands
   .filter(({ name }, at) => (at >= firstOfFamilies && !newer.includes(name)) || name === 'move' || name === 'swapdb')

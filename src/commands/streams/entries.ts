@@ -1,4 +1,4 @@
-/** The commands that add, list and remove the entries of a stream. */
+/** The commands that add, list and trim the entries of a stream. */
 
 import { type Command, type Family, syntaxError } from '../arguments.js';
 import { integer } from '../elements.js';
@@ -109,19 +109,6 @@ function xtrim(keyspace: Keyspace, args: readonly string[]): Reply {
   return count;
 }
 
-function xdel(keyspace: Keyspace, [, key, ...texts]: readonly string[]): Reply {
-  const stream = new Stream(keyspace, key!);
-  if (!stream.exists) return 0;
-  let count = 0;
-  for (const id of texts.map((text) => idOf(text))) {
-    if (!stream.entries.delete(id)) continue;
-    if (id > stream.maxDeletedId) stream.maxDeletedId = id;
-    count++;
-  }
-  if (count > 0) stream.save('xdel');
-  return count;
-}
-
 function range(isReverse: boolean): Command {
   return (keyspace, args) => {
     const start = startOf(args[isReverse ? 3 : 2]!);
@@ -172,7 +159,6 @@ function xsetid(keyspace: Keyspace, args: readonly string[]): Reply {
 export const entryCommands: Family = {
   xadd,
   xtrim,
-  xdel,
   xrange: range(false),
   xrevrange: range(true),
   xlen: (keyspace, [, key]) => new Stream(keyspace, key!).entries.size,

@@ -134,6 +134,13 @@ export class Stream {
     this.#added = increment(this.#added);
   }
 
+  /** Returns whether there was such an entry. */
+  delete(id: Id): boolean {
+    if (!this.entries.delete(id)) return false;
+    if (id > this.maxDeletedId) this.maxDeletedId = id;
+    return true;
+  }
+
   /** The first `count` entries of a span as replies, or the last in reverse order. */
   read({ from, to }: Span, count: number, limit: ReplyLimit, isReverse = false): readonly Reply[] {
     const replies: Reply[] = [];

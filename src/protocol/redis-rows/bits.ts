@@ -1,4 +1,6 @@
 /** The rows of the commands for bits and HyperLogLogs, which are strings. */
+
+import { REDIS_7_4_VERSION } from '../data-versions.js';
 import { allKeys, keyRange, oneKey, secondKey } from '../redis-keys.js';
 import { cost, groupOf } from '../redis-row.js';
 
@@ -30,9 +32,15 @@ export const bitRows = [
       'Finds the first bit that is 0, or 1',
     ),
   bitmap('bitop', -4, 'write denyoom', 'store')
+    .needsVersion(REDIS_7_4_VERSION, ([, operation]) => /^(diff1?|andor|one)$/i.test(operation!))
     .keys(secondKey, 'OW update')
     .keys(keyRange(3, -1), 'RO access')
-    .docs('2.6.0', cost.bytes, 'operation destkey<key> key...', 'Stores AND, OR, XOR or NOT of values'),
+    .docs(
+      '2.6.0',
+      cost.bytes,
+      'operation destkey<key> key...',
+      'Stores AND, OR, XOR, NOT, DIFF, DIFF1, ANDOR or ONE of values',
+    ),
   bitmap('bitfield', -2, 'write denyoom', 'update')
     .keys(oneKey, 'RW access update variable_flags', 'It only reads if all its operations are GET')
     .docs('3.2.0', cost.bytes, bitfieldUsage, 'Reads and changes integers of any width in a value'),

@@ -1,5 +1,6 @@
-/** The rows of LCS, SORT, OBJECT, MEMORY, DUMP and RESTORE. */
-import { keyRange, oneKey, secondKey, sortPatterns, sortStore } from '../redis-keys.js';
+/** The rows of MSETEX, LCS, SORT, OBJECT, MEMORY, DUMP and RESTORE. */
+import { REDIS_7_4_VERSION } from '../data-versions.js';
+import { countedKeys, keyRange, oneKey, secondKey, sortPatterns, sortStore } from '../redis-keys.js';
 import { cost, groupOf, help, sub, varying } from '../redis-row.js';
 
 const string = groupOf('string', 'string');
@@ -25,6 +26,17 @@ const restoring = (row: ReturnType<typeof dangerous>, since: string, summary: st
     );
 
 export const otherRows = [
+  string('msetex', -4, 'write denyoom movablekeys', 'write')
+    .needsVersion(REDIS_7_4_VERSION)
+    .keys(countedKeys(1, 2), 'OW update')
+    .tips('request_policy:multi_shard response_policy:all_succeeded')
+    .docs(
+      '8.4.0',
+      cost.keys,
+      `numkeys data(key value)... [condition(NX|XX)]
+        [expiration(EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL)]`,
+      'Sets keys and their deadline in one step',
+    ),
   string('lcs', -3, 'readonly', 'read')
     .keys(keyRange(1, 2), 'RO access')
     .docs(

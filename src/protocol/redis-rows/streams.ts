@@ -1,4 +1,6 @@
 /** The rows of the commands for streams. */
+
+import { REDIS_7_4_VERSION } from '../data-versions.js';
 import { oneKey, secondKey, streamKeys } from '../redis-keys.js';
 import { cost, groupOf, help, sub, varying } from '../redis-row.js';
 
@@ -6,6 +8,7 @@ const stream = groupOf('stream', 'stream');
 
 const xaddUsage = `key [NOMKSTREAM@6.2.0] [trim(strategy(MAXLEN|MINID@6.2.0) [operator(=#equal|
   ~#approximately)] threshold [LIMIT count@6.2.0])] id_or_auto(*#auto_id|id) field_value(field value)...`;
+const deletionUsage = '[condition(KEEPREF|DELREF|ACKED)] IDS ids(numids id...)';
 const xtrimUsage = `key trim(strategy(MAXLEN|MINID@6.2.0) [operator(=#equal|~#approximately)] threshold [LIMIT
   count@6.2.0])`;
 const xsetidUsage = `key last-id<string> [ENTRIESADDED entries_added<integer>@7.0.0] [MAXDELETEDID
@@ -46,6 +49,10 @@ export const streamRows = [
   stream('xdel', -3, 'write fast', 'write')
     .keys(oneKey, 'RW delete')
     .docs('5.0.0', cost.elements, 'key id...', 'Deletes entries'),
+  stream('xdelex', -5, 'write fast', 'write')
+    .needsVersion(REDIS_7_4_VERSION)
+    .keys(oneKey, 'RW delete')
+    .docs('8.2.0', cost.elements, `key ${deletionUsage}`, 'Deletes entries, with regard to consumer groups'),
   stream('xtrim', -4, 'write', 'write')
     .keys(oneKey, 'RW delete')
     .tips(varying)
@@ -63,6 +70,11 @@ export const streamRows = [
     .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW update')
     .docs('5.0.0', cost.elements, 'key group id...', 'Acknowledges pending entries'),
+  stream('xackdel', -6, 'write fast', 'write')
+    .needsVersion(REDIS_7_4_VERSION)
+    .with({ reserve: 'consumers' })
+    .keys(oneKey, 'RW update delete')
+    .docs('8.2.0', cost.elements, `key group ${deletionUsage}`, 'Acknowledges pending entries, and deletes them'),
   stream('xpending', -3, 'readonly', 'read')
     .with({ showsTime: true })
     .keys(oneKey, 'RO access')

@@ -45,7 +45,7 @@ function searchesOf({ kind, first, last, step }: KeyPlace): readonly [begin: Rep
   const index = search('index', { index: first });
   if (kind === 'range')
     return [index, search('range', { lastkey: last < 0 ? last : last - first, keystep: step, limit: 0 })];
-  if (kind === 'counted') return [index, search('keynum', { keynumidx: 0, firstkey: 1, keystep: 1 })];
+  if (kind === 'counted') return [index, search('keynum', { keynumidx: 0, firstkey: 1, keystep: step })];
   if (kind === 'STORE' || kind === 'STOREDIST')
     return [
       search('keyword', { keyword: kind, startfrom: first }),

@@ -7,6 +7,7 @@ import { geo } from './geo.js';
 import { hashes } from './hashes.js';
 import { lists } from './lists.js';
 import { newer } from './newer.js';
+import { newerStreams, newerStrings } from './redis-8.js';
 import { sets } from './sets.js';
 import { sortedSets } from './sorted-sets.js';
 import { streams } from './streams.js';
@@ -27,4 +28,6 @@ export const families: Readonly<Record<string, Generator>> = {
   databases,
   dumps,
   newer,
+  'newer-strings': newerStrings,
+  'newer-streams': newerStreams,
 };

@@ -170,6 +170,7 @@ const families = {
     LSET a:k 0 e; LINSERT a:k BEFORE e f; LREM a:k 0 e; LTRIM a:k 0 1; SADD a:k m; SREM a:k m; ZADD a:k NX 1 INCR
     ZREM a:k m; ZREMRANGEBYRANK a:k 0 1; ZREMRANGEBYSCORE a:k 0 1; ZREMRANGEBYLEX a:k - +; XADD a:k * f v; XDEL a:k 1
     XTRIM a:k MAXLEN 1; XSETID a:k 1; XACK a:k g 1; XGROUP CREATE a:k g 0; PFADD a:k e
+    MSETEX 2 a:k v a:l v EX 9; XDELEX a:k IDS 1 1; XACKDEL a:k g IDS 1 1
     RESTORE a:k 0 x; RESTORE-ASKING a:k 0 x; GEOADD a:k 0 0 m`,
   O: `HINCRBY a:k f 1; HINCRBYFLOAT a:k f 1; LPOP a:k; RPOP a:k; LMPOP 2 a:k a:l LEFT; LMOVE a:k a:l LEFT LEFT
     RPOPLPUSH a:k a:l; BLPOP a:k a:l 0.001; BRPOP a:k 0.001; BLMPOP 0.001 1 a:k LEFT; BRPOPLPUSH a:k a:l 0.001
