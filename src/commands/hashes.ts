@@ -68,7 +68,7 @@ function hset(keyspace: Keyspace, args: readonly string[]): number {
   for (; i < args.length && (hash.main.size === hash.meta.length || args.length - i < 2 * minBulkItems); i += 2)
     if (put(hash, args[i]!, args[i + 1]!)) added++;
   if (i < args.length) added += putAll(hash, args, i);
-  hash.save();
+  hash.save('hset');
   return added;
 }
 
@@ -81,7 +81,7 @@ function hsetnx(keyspace: Keyspace, [, key, field, value]: readonly string[]): R
   const hash = openHash(keyspace, key!);
   if (hash.main.lengthOf(field!) !== undefined) return 0;
   put(hash, field!, value!);
-  hash.save();
+  hash.save('hset');
   return 1;
 }
 
@@ -89,7 +89,7 @@ function hdel(keyspace: Keyspace, args: readonly string[]): Reply {
   const hash = openHash(keyspace, args[1]!);
   let removed = 0;
   for (let i = 2; i < args.length; i++) if (remove(hash, args[i]!)) removed++;
-  hash.save();
+  hash.save('hdel');
   return removed;
 }
 
@@ -104,7 +104,7 @@ function hgetdel(keyspace: Keyspace, [, key, keyword, count, ...fields]: readonl
   // A reply that is too long must be refused before any field goes.
   const values = valuesOf(hash, fields);
   const reply = fields.map((field, i) => (remove(hash, field) ? values[i]! : null));
-  hash.save();
+  hash.save('hdel');
   return reply;
 }
 
@@ -122,7 +122,7 @@ function hincrby(keyspace: Keyspace, [, key, field, word]: readonly string[]): R
   if (typeof sum === 'bigint' && BigInt.asIntN(64, sum) !== sum)
     return new Failure('ERR increment or decrement would overflow');
   put(hash, field!, String(sum));
-  hash.save();
+  hash.save('hincrby');
   return sum;
 }
 
@@ -138,7 +138,7 @@ function hincrbyfloat(keyspace: Keyspace, [, key, field, word]: readonly string[
   if (!isFiniteNumber(sum)) return new Failure('ERR increment would produce NaN or Infinity');
   const text = format(sum);
   put(hash, field!, text);
-  hash.save();
+  hash.save('hincrbyfloat');
   return text;
 }
 
