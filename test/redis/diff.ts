@@ -1,7 +1,7 @@
 /**
  * `npm run test:redis-diff`: sends the same random commands to a real `redis-server` and to a node, in RESP2 and RESP3,
- * and compares the replies. A case with a difference is made as short as possible and printed, in the format of cases/.
- * The run ends with a table of the large sizes that it has reached.
+ * and compares the replies, and in half of the cases the events. A case with a difference is made as short as possible
+ * and printed, in the format of cases/. The run ends with a table of the large sizes that it has reached.
  *
  *     npm run test:redis-diff -- --commands 100000 --seed 1 --family lists,strings
  */
@@ -15,6 +15,7 @@ import { escaped, longRequest, type Protocol, request, wordText } from './fixtur
 import { families } from './generators/families.js';
 import type { Generator, Words } from './generators/generator.js';
 import { largeFamilies } from './generators/large.js';
+import { eventsStep, setsPastDate, withEvents } from './heard-events.js';
 import { LargeSizes } from './large-sizes.js';
 import { RespConnection } from './play.js';
 import { familyCase, largeCase, pipelineCase, type RandomStep, randomCase, relays } from './random-requests.js';
@@ -66,6 +67,7 @@ class Player {
 
   /** The replies of a case, up to the end of a connection. Commands that one client sends on end travel together. */
   async play(steps: readonly RandomStep[], protocol: Protocol): Promise<readonly string[]> {
+    if (steps.at(-1) === eventsStep) return withEvents(this.#port, () => this.play(steps.slice(0, -1), protocol));
     for (const connection of Object.values(this.#connections)) {
       connection.send(Buffer.concat([request('RESET'), request('HELLO', String(protocol)), request('FLUSHALL')]));
       for (let i = 0; i < 3; i++) await connection.reply();
@@ -271,6 +273,10 @@ function caseOf(name: string, dice: Dice): { steps: readonly RandomStep[]; famil
   return { steps: family ? familyCase(dice, family) : randomCase(dice), family };
 }
 
+/** A large case may overrun a node's history of changes, which closes its subscribers. */
+const hasSameEvents = (name: string, steps: readonly RandomStep[]): boolean =>
+  !largeFamilies[name] && (needsRedis8(name) || !steps.some(setsPastDate));
+
 /** Plays cases until there were so many commands. */
 async function compare(players: readonly [Player, Player], plan: Plan): Promise<Outcome> {
   const small = plan.names.filter((name) => !largeFamilies[name]);
@@ -282,8 +288,9 @@ async function compare(players: readonly [Player, Player], plan: Plan): Promise<
     const dice = new Dice(plan.seed * 1_000_003 + i);
     const protocol = dice.of<Protocol>(2, 3);
     const { steps: drawn, family } = caseOf(order[i % order.length]!, dice);
-    const steps = dice.once(3) ? [...selecting(dice.of(1, 15)), ...drawn] : drawn;
+    const steps = dice.once(3) ? [...selecting(dice.of(1, 15)), ...drawn] : [...drawn];
     commands += steps.length;
+    if (dice.once(2) && hasSameEvents(order[i % order.length]!, steps)) steps.push(eventsStep);
     if (!(await differenceIn(steps, players, protocol, family, sizes))) continue;
     const short = await shortest(
       steps,

@@ -2,8 +2,10 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { cacheRequest, encodeRequest } from '../../src/protocol/cluster.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../src/protocol/resp-client.js';
 import { Users } from '../../src/replica/users/users.js';
-import type { SimCluster } from '../../src/sim/cluster.js';
+import { SimCluster } from '../../src/sim/cluster.js';
+import { WasmStore } from '../../src/store/wasm-store.js';
 import { Queues } from '../commands/collections/queues.js';
+import { useUnfinishedVersion } from '../support/unfinished-version.js';
 
 /** A client of RESP3 with a cache, which holds each reply until an invalidation follows it. */
 class Caching {
@@ -315,5 +317,103 @@ describe('FLUSHDB', () => {
     expect(await polls).toEqual([expect.stringMatching(/^ERR compacted/), expect.stringContaining('"set","k"')]);
     await cluster.sleep(2_000);
     expect([subscriber.isClosed, subscriber.pushes.length]).toEqual([false, 900]);
+  });
+});
+
+describe('events of writes', () => {
+  useUnfinishedVersion();
+  const lua = (source: string) => `EVAL ${source.replaceAll(' ', '\t')} 0`;
+  const pushing = (count: number) => lua(`for i = 1, ${count} do redis.call('set', 'k', i) end`);
+  const slowly = 'for i = 1, 3e5 do end';
+
+  async function start(classes: string, options: Parameters<typeof Queues.start>[1] = {}) {
+    const cluster = await Queues.start(classes, {
+      thresholds: { scriptSteps: 250_000, optimisticKeys: 3, pieceBytes: 50 },
+      ...options,
+    });
+    const writer = await connected(cluster, 3, `CONFIG SET notify-keyspace-events ${classes}`);
+    const subscriber = await connected(cluster, 2, 'PSUBSCRIBE __keyevent@*');
+    const eventsOf = async (...lines: string[]) => {
+      await writer.ask(...lines);
+      await cluster.sleep(500);
+      return subscriber.pushes
+        .splice(0)
+        .map(([, , channel, key]) => `${String(channel).split(':')[1]} ${key}`)
+        .join(', ');
+    };
+    return { cluster, writer, subscriber, eventsOf };
+  }
+
+  it('have the names of Redis, in order with expiry and the writes of the line protocol', async () => {
+    const { cluster, eventsOf } = await start('EA');
+    expect(await cluster.run('CONFIG GET notify-keyspace-events')).toContain('AE');
+    expect(await eventsOf('INCR n', 'RENAME n m', 'SET t 1 PX 100')).toBe(
+      'incrby n, rename_from n, rename_to m, set t, expire t, expired t',
+    );
+    expect(await eventsOf('MULTI', 'HSET h f v', 'HDEL h f', 'EXEC')).toBe('hset h, hdel h, del h');
+    const line = cluster.client(cluster.node(1));
+    await Promise.all(['SET a 1', 'SADD s x', 'INCR a', 'DEL s'].map((text) => line.ask(text)));
+    expect(await eventsOf('FLUSHALL')).toBe('set a, sadd s, set a, del s');
+  });
+
+  it('follow their classes, and a change of the setting', async () => {
+    const { eventsOf } = await start('El');
+    const writes = ['SET a 1', 'RPUSH l x', 'LPOP l', 'SADD s x', 'ZADD z 1 x', 'XADD t * f v', 'DEL s z'];
+    expect(await eventsOf(...writes)).toBe('rpush l, lpop l');
+    const heard = { Eg: 'del l, del s, del z', E$: 'set a', Es: 'sadd s', Ez: 'zadd z', Et: 'xadd t', A: '' };
+    for (const [classes, events] of Object.entries(heard))
+      expect(await eventsOf(`CONFIG SET notify-keyspace-events ${classes}`, ...writes)).toBe(events);
+  });
+
+  it('come once from a thread, also from a chain or without effects, and not from what is undone', async () => {
+    const { eventsOf } = await start('EA');
+    expect(await eventsOf(lua(`redis.call('incr', 'a') ${slowly}`))).toBe('incrby a');
+    expect(await eventsOf(lua(`${slowly} for i = 1, 5 do redis.call('incr', i) end`))).toBe(
+      'incrby 1, incrby 2, incrby 3, incrby 4, incrby 5',
+    );
+    expect(await eventsOf(lua(`${slowly} redis.call('incr', 'b') redis.call('del', 'b')`))).toBe('incrby b, del b');
+    const undone = lua("redis.call('incr', 'a') redis.call('get', ('k'):rep(70000))");
+    expect(await eventsOf(undone, 'RPUSH l x', 'BLMOVE l m LEFT LEFT never')).toBe('rpush l');
+  });
+
+  it('leave in slices, and not to a client that subscribes meanwhile', async () => {
+    const { cluster, writer, subscriber } = await start('E$');
+    const late = await connected(cluster, 2);
+    writer.send(pushing(5_000));
+    await cluster.until(() => subscriber.pushes.length > 0);
+    await late.ask('SUBSCRIBE __keyevent@0__:set');
+    await cluster.until(() => subscriber.pushes.length === 5_000);
+    expect([late.pushes, late.isClosed]).toEqual([[], false]);
+  });
+
+  it('close their subscribers when a request has too many, but not for a large FLUSHDB', async () => {
+    const { writer, subscriber, eventsOf } = await start('Eg', { changeRingBytes: 4_096 });
+    await writer.ask('SET other 1', 'SELECT 1');
+    for (let n = 0; n < 40; n++) await writer.ask(`SET ${String(n).padEnd(100, 'k')} 1`);
+    expect([await eventsOf('FLUSHDB'), subscriber.isClosed]).toEqual(['', false]);
+    expect(await eventsOf('CONFIG SET notify-keyspace-events EA', pushing(100_001))).toBe('');
+    expect([subscriber.isClosed, await writer.ask('GET k')]).toEqual([true, '100001']);
+  });
+
+  it('close their subscribers when the classes change under a long request', async () => {
+    const { cluster, writer, subscriber } = await start('El');
+    writer.send(lua("redis.call('incr', 'a') for i = 1, 3e6 do end"));
+    await cluster.sleep(50);
+    await cluster.run('CONFIG SET notify-keyspace-events EA');
+    await cluster.until(() => subscriber.isClosed);
+    expect(await writer.ask('GET a')).toBe('1');
+  });
+
+  it('are refused while a member is older', async () => {
+    const versions = { oldest: 1, newest: 10 };
+    const cluster = new SimCluster('older', ['wasm', 'wasm', 'wasm']);
+    for (const node of cluster.nodes)
+      cluster.start(node, {
+        makeStore: (options) => Object.assign(new WasmStore(options), node.id === 3 && { versions }),
+      });
+    await cluster.leader();
+    expect(await cluster.ask(cluster.node(1), 'CONFIG SET notify-keyspace-events KEA')).toMatch(
+      /needs data version 11/,
+    );
   });
 });

@@ -3,15 +3,18 @@ import { appendFileSync, readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ClusterOptions, type NodePlace, until } from '../support/cluster.js';
+import { unfinishedVersionArgs } from '../support/unfinished-version.js';
 import { MIB, patienceMs, type Task } from './task.js';
 
 const memoryMiB = 512;
 const container = `data:text/javascript,${encodeURIComponent(`process.constrainedMemory = () => ${memoryMiB * MIB}`)}`;
 /** Less than 32 MiB apart, so that writes wait for evictions instead of failing. */
 export const limitsMiB = [80, 56] as const;
+/** Without `g` and `$`, so that plain writes stay in the kernel. */
+export const eventClasses = 'Exs';
 export const clusterOptions: ClusterOptions = {
   idle: true,
-  nodeArgs: ['--import', container],
+  nodeArgs: ['--import', container, ...unfinishedVersionArgs],
   args: ['--log-format', 'json', '--memory-limit', `${limitsMiB[0]}MiB`, '--cache', 'cache/'],
 };
 

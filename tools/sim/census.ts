@@ -53,7 +53,7 @@ export class Census {
 
   #countRound({ index, term, bytes }: Entry): void {
     const { counts } = this;
-    const { pieces, effects, results } = readRound(bytes)!;
+    const { origins, pieces, effects, results } = readRound(bytes)!;
     if (pieces > 0) {
       counts.chains++;
       this.#chains.set(index, { term, end: index + pieces });
@@ -64,7 +64,7 @@ export class Census {
       if (effect.code === EffectCode.trash) counts['subtrees cut']++;
     }
     if (results.length === 0) return;
-    for (const { stop } of splitResults(results).flatMap(readResults))
+    for (const { stop } of splitResults(results).slice(0, origins.length).flatMap(readResults))
       if (stop === 'reserved') counts['requests parked']++;
   }
 

@@ -8,11 +8,12 @@
  */
 
 import { clientUri, nodeUri } from '../../src/protocol/certificate-names.js';
+import { REDIS_7_4_VERSION } from '../../src/protocol/data-versions.js';
 import type { NodeOptions } from '../../src/replica/options.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { SeededRandom } from '../../src/sim/random.js';
 import type { SimTls } from '../../src/sim/tls.js';
-import type { Store, StoreOptions } from '../../src/store/store.js';
+import { type Store, type StoreOptions, versions } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Census } from './census.js';
@@ -31,6 +32,7 @@ import { Coordination } from './workloads/coordination.js';
 import { Databases } from './workloads/databases.js';
 import { Deadlines } from './workloads/deadlines.js';
 import { Elements } from './workloads/elements.js';
+import { Events } from './workloads/events.js';
 import { Freshness } from './workloads/freshness.js';
 import { Functions } from './workloads/functions.js';
 import { Large } from './workloads/large.js';
@@ -86,8 +88,15 @@ function encrypt(cluster: SimCluster): void {
 }
 
 /** Runs a plan. Throws a Violation that describes the first error. */
-export function runPlan(plan: Plan, options: RunOptions = {}): Promise<RunReport> {
-  return new SeedRun(plan, options).run();
+export async function runPlan(plan: Plan, options: RunOptions = {}): Promise<RunReport> {
+  const { newest } = versions;
+  // The data version that is not complete yet.
+  Object.assign(versions, { newest: REDIS_7_4_VERSION });
+  try {
+    return await new SeedRun(plan, options).run();
+  } finally {
+    Object.assign(versions, { newest });
+  }
 }
 
 class SeedRun {
@@ -114,6 +123,7 @@ class SeedRun {
   readonly #large: Large;
   readonly #caches: Caches;
   readonly #databases: Databases;
+  readonly #events: Events;
   readonly #census: Census;
   readonly #tell: (subject: string, what: string) => void;
   readonly #onFault: (fault: PlannedFault) => void;
@@ -172,6 +182,7 @@ class SeedRun {
     this.#large = new Large(this.#works);
     this.#caches = new Caches(this.#works);
     this.#databases = new Databases(this.#works);
+    this.#events = new Events(this.#works);
   }
 
   async run(): Promise<RunReport> {
@@ -186,6 +197,7 @@ class SeedRun {
     if (options.thresholds) this.#large.start();
     if (this.#plan.hasCache) this.#caches.start();
     if (this.#plan.hasDatabases) this.#databases.start();
+    if (this.#plan.hasEvents) this.#events.start();
     this.#singles.start(clients);
     // The store in JavaScript has no changes to watch.
     if (!this.#plan.stores.includes('js'))
@@ -502,6 +514,7 @@ class SeedRun {
         ...this.#bulk.counts,
         ...this.#caches.counts,
         ...this.#databases.counts,
+        ...this.#events.counts,
         ...this.#census.counts,
         'fresh reads': this.#freshness.reads,
       },

@@ -1,12 +1,13 @@
 /** Timers by events of expiry. Each node has a subscriber, which is back before the node has replayed its log. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../support/cluster.js';
+import { eventClasses } from '../nodes.js';
 import { ioredis } from '../packages.js';
 import { patienceMs, pick, type Workload } from '../task.js';
 
 export const start: Workload = async (task) => {
   const redis = ioredis(task);
-  await until('events are on', patienceMs, () => redis.config('SET', 'notify-keyspace-events', 'Ex'));
+  await until('events are on', patienceMs, () => redis.config('SET', 'notify-keyspace-events', eventClasses));
   const subscribers = task.scene.cluster.nodes.map(({ id, port }) => {
     const client = ioredis(task, { host: '127.0.0.1', port, retryStrategy: () => 20, maxRetriesPerRequest: null });
     const heard = new Set<string>();

@@ -39,6 +39,7 @@ describe('a cluster under faults', () => {
     for (const name of [...faultKinds.map((kind) => kind.name), ...consequences])
       expect(total('faults', name), name).toBeGreaterThan(0);
     const rare = [
+      'events of writes',
       'flushed databases',
       'sleepers woken',
       'collections of 64 elements',
@@ -76,6 +77,7 @@ describe('a cluster under faults', () => {
       'collections of 64 elements',
       'elections',
       'hashes',
+      'events of writes',
       'flushed databases',
       'backups',
       'backups from the log',
