@@ -1,55 +1,23 @@
-/**
- * The commands on hashes. The main tree maps each field to its value.
- *
- * Programs rely on Redis listing a small hash in the order of insertion. So `meta` has a byte for each field, by rank:
- * the field's place in that order. A hash that outgrows `maxOrdered` drops `meta` for good, and is listed by field.
- * Invariant: `meta` is empty or a permutation of the ranks.
- */
+/** The commands on hashes. fields/ has how a hash is stored, and the commands on the lifetimes of its fields. */
 import { addCost, read } from '../lua/deferred-cost.js';
-import { ValueType } from '../store/collections.js';
 import { type Family, integerOf, notInteger } from './arguments.js';
-import { type Collection, open } from './collections/collection.js';
+import type { Collection } from './collections/collection.js';
 import { minBulkItems, type TreeItem } from './collections/tree.js';
-import { collect, integer, ReplyLimit, randomEntry, sample, sampleOf, scanPage } from './elements.js';
+import { collect, type ReplyLimit, randomEntry, sample, sampleOf, scanPage } from './elements.js';
+import { countedFields } from './fields/arguments.js';
+import { hasDeadlines, setDeadline } from './fields/deadlines.js';
+import { expireAmong, maxOrdered, openFields, openHash, openWhole, put, remove, valuesOf } from './fields/hash.js';
 import type { Keyspace } from './keyspace.js';
 import { add, format, isFiniteNumber, longestText, parse } from './numbers/long-double.js';
 import { Failure, Fields, ok, Pairs, type Reply } from './replies/reply.js';
 import { wrongNumber } from './table/lookup.js';
 
-const maxOrdered = 128;
-
-const openHash = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.hash);
 const fieldAt = (keyspace: Keyspace, args: readonly string[]): string | undefined =>
-  openHash(keyspace, args[1]!).main.get(args[2]!);
+  openFields(keyspace, args[1]!, [args[2]!]).main.get(args[2]!);
 const lengthAt = (keyspace: Keyspace, args: readonly string[]): number | undefined =>
-  openHash(keyspace, args[1]!).main.lengthOf(args[2]!);
+  openFields(keyspace, args[1]!, [args[2]!]).main.lengthOf(args[2]!);
 
 // Writing
-
-/** Returns whether the field is new. */
-function put(hash: Collection, field: string, value: string): boolean {
-  const { main, meta } = hash;
-  const rank = main.size === meta.length && main.size < maxOrdered ? main.rank(field) : undefined;
-  if (!main.set(field, value)) return false;
-  hash.meta = rank === undefined ? '' : meta.slice(0, rank) + String.fromCharCode(meta.length) + meta.slice(rank);
-  return true;
-}
-
-/** Returns whether there was such a field. */
-function remove(hash: Collection, field: string): boolean {
-  const { main, meta } = hash;
-  if (!main.delete(field)) return false;
-  if (meta === '') return true;
-  const gone = meta.charCodeAt(main.rank(field));
-  let rest = '';
-  for (let rank = 0; rank < meta.length; rank++) {
-    const place = meta.charCodeAt(rank);
-    if (place !== gone) rest += String.fromCharCode(place > gone ? place - 1 : place);
-  }
-  addCost(meta.length >> 2);
-  hash.meta = rest;
-  return true;
-}
 
 /** Puts the pairs from an index on into a hash that keeps no order. Returns the number of new fields. */
 function putAll({ main }: Collection, args: readonly string[], from: number): number {
@@ -62,7 +30,12 @@ function putAll({ main }: Collection, args: readonly string[], from: number): nu
 
 function hset(keyspace: Keyspace, args: readonly string[]): number {
   if (args.length % 2 === 1) throw wrongNumber(args[0]!);
-  const hash = openHash(keyspace, args[1]!);
+  let hash = openHash(keyspace, args[1]!);
+  if (hasDeadlines(hash)) {
+    const fields = args.filter((_, i) => i >= 2 && i % 2 === 0);
+    hash = openFields(keyspace, args[1]!, fields, hash);
+    for (const field of fields) setDeadline(hash, field, 0);
+  }
   let added = 0;
   let i = 2;
   for (; i < args.length && (hash.main.size === hash.meta.length || args.length - i < 2 * minBulkItems); i += 2)
@@ -78,7 +51,7 @@ function hmset(keyspace: Keyspace, args: readonly string[]): Reply {
 }
 
 function hsetnx(keyspace: Keyspace, [, key, field, value]: readonly string[]): Reply {
-  const hash = openHash(keyspace, key!);
+  const hash = openFields(keyspace, key!, [field!]);
   if (hash.main.lengthOf(field!) !== undefined) return 0;
   put(hash, field!, value!);
   hash.save('hset');
@@ -86,21 +59,17 @@ function hsetnx(keyspace: Keyspace, [, key, field, value]: readonly string[]): R
 }
 
 function hdel(keyspace: Keyspace, args: readonly string[]): Reply {
-  const hash = openHash(keyspace, args[1]!);
+  const hash = openFields(keyspace, args[1]!, args.slice(2));
   let removed = 0;
   for (let i = 2; i < args.length; i++) if (remove(hash, args[i]!)) removed++;
   hash.save('hdel');
   return removed;
 }
 
-const badFieldCount = new Failure('ERR Number of fields must be a positive integer');
-
-function hgetdel(keyspace: Keyspace, [, key, keyword, count, ...fields]: readonly string[]): Reply {
-  const hash = openHash(keyspace, key!);
-  if (keyword!.toUpperCase() !== 'FIELDS')
-    return new Failure('ERR Mandatory argument FIELDS is missing or not at the right position');
-  if (integer(count!, badFieldCount, 1) !== fields.length)
-    return new Failure('ERR The `numfields` parameter must match the number of arguments');
+function hgetdel(keyspace: Keyspace, args: readonly string[]): Reply {
+  const opened = openHash(keyspace, args[1]!);
+  const fields = countedFields(args);
+  const hash = openFields(keyspace, args[1]!, fields, opened);
   // A reply that is too long must be refused before any field goes.
   const values = valuesOf(hash, fields);
   const reply = fields.map((field, i) => (remove(hash, field) ? values[i]! : null));
@@ -115,7 +84,7 @@ const numberText = ({ main }: Collection, field: string): string =>
 function hincrby(keyspace: Keyspace, [, key, field, word]: readonly string[]): Reply {
   const by = integerOf(word!);
   if (by === undefined) return notInteger;
-  const hash = openHash(keyspace, key!);
+  const hash = openFields(keyspace, key!, [field!]);
   const old = integerOf(numberText(hash, field!));
   if (old === undefined) return new Failure('ERR hash value is not an integer');
   const sum = typeof old === 'number' && typeof by === 'number' ? old + by : BigInt(old) + BigInt(by);
@@ -131,7 +100,7 @@ function hincrbyfloat(keyspace: Keyspace, [, key, field, word]: readonly string[
   const by = parse(word!);
   if (!by) return new Failure('ERR value is not a valid float');
   if (!isFiniteNumber(by)) return new Failure('ERR value is NaN or Infinity');
-  const hash = openHash(keyspace, key!);
+  const hash = openFields(keyspace, key!, [field!]);
   const old = parse(read(numberText(hash, field!)));
   if (!old) return new Failure('ERR hash value is not a float');
   const sum = isFiniteNumber(old) ? add(old, by) : old;
@@ -144,20 +113,12 @@ function hincrbyfloat(keyspace: Keyspace, [, key, field, word]: readonly string[
 
 // Reading
 
-function valuesOf({ main }: Collection, fields: readonly string[]): Reply[] {
-  const limit = new ReplyLimit('ask for fewer fields, or use HSCAN');
-  return fields.map((field) => {
-    const value = main.get(field);
-    return value === undefined ? null : limit.add(value);
-  });
-}
-
 const showField = ({ key }: TreeItem, limit: ReplyLimit): string => limit.add(key);
 const showValue = ({ value }: TreeItem, limit: ReplyLimit): string => limit.add(value);
 const showPair = ({ key, value }: TreeItem, limit: ReplyLimit) => [limit.add(key), limit.add(value)] as const;
 
 function all<T>(keyspace: Keyspace, key: string, show: (entry: TreeItem, limit: ReplyLimit) => T): T[] {
-  const { main, meta } = openHash(keyspace, key);
+  const { main, meta } = openWhole(keyspace, key);
   const byRank = collect(main, [0, main.size], 'use HSCAN', show);
   if (meta === '') return byRank;
   const ordered = byRank.slice();
@@ -166,9 +127,9 @@ function all<T>(keyspace: Keyspace, key: string, show: (entry: TreeItem, limit: 
 }
 
 function hrandfield(keyspace: Keyspace, args: readonly string[]): Reply {
-  if (args.length === 2) return randomEntry(keyspace, openHash(keyspace, args[1]!).main)?.key ?? null;
+  if (args.length === 2) return randomEntry(keyspace, openWhole(keyspace, args[1]!).main)?.key ?? null;
   const { count, hasPairs } = sampleOf(args, 'WITHVALUES');
-  const { main } = openHash(keyspace, args[1]!);
+  const { main } = openWhole(keyspace, args[1]!);
   const remedy = 'use a smaller count, or HSCAN';
   if (hasPairs) return new Pairs(sample(keyspace, main, count, remedy, showPair));
   return sample(keyspace, main, count, remedy, showField);
@@ -180,10 +141,17 @@ function hscan(keyspace: Keyspace, args: readonly string[]): Reply {
   for (const word of args.slice(3)) if (common.length % 2 === 0 || !/^novalues$/i.test(word)) common.push(word);
   const hasValues = common.length === args.length;
   return scanPage(keyspace, common, () => {
-    const { main, meta } = openHash(keyspace, args[1]!);
+    const hash = openHash(keyspace, args[1]!);
+    const { main, meta } = hash;
     const show = (entries: TreeItem[]) => {
       const placed = entries.map((entry) => ({ entry, place: meta ? meta.charCodeAt(main.rank(entry.key)) : 0 }));
+      const expired = expireAmong(
+        keyspace,
+        hash,
+        entries.map(({ key }) => key),
+      );
       return placed
+        .filter(({ entry }) => expired === 0 || main.lengthOf(entry.key) !== undefined)
         .sort((a, b) => a.place - b.place)
         .flatMap(({ entry }) => (hasValues ? [entry.key, entry.value] : entry.key));
     };
@@ -203,7 +171,7 @@ export const hashCommands: Family = {
   hexists: (keyspace, args) => (lengthAt(keyspace, args) === undefined ? 0 : 1),
   hstrlen: (keyspace, args) => lengthAt(keyspace, args) ?? 0,
   hlen: (keyspace, args) => openHash(keyspace, args[1]!).main.size,
-  hmget: (keyspace, args) => valuesOf(openHash(keyspace, args[1]!), args.slice(2)),
+  hmget: (keyspace, [, key, ...fields]) => valuesOf(openFields(keyspace, key!, fields), fields),
   hgetall: (keyspace, args) => new Fields(all(keyspace, args[1]!, showPair)),
   hkeys: (keyspace, args) => all(keyspace, args[1]!, showField),
   hvals: (keyspace, args) => all(keyspace, args[1]!, showValue),

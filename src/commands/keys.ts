@@ -41,7 +41,7 @@ export function setDeadline(keyspace: Keyspace, key: string, deadline: number): 
 }
 
 /** The conditions of EXPIRE on the old deadline, and the next one. */
-const conditions = new Map<string, (old: number, next: number) => boolean>([
+export const expireConditions = new Map<string, (old: number, next: number) => boolean>([
   ['NX', (old) => old === 0],
   ['XX', (old) => old !== 0],
   ['GT', (old, next) => old !== 0 && next > old],
@@ -52,7 +52,7 @@ function expire(unit: TimeUnit): Command {
   return (keyspace, args) => {
     const [name, key, time] = args;
     const options = args.slice(3).map((option) => option.toUpperCase());
-    const wrong = options.findIndex((option) => !conditions.has(option));
+    const wrong = options.findIndex((option) => !expireConditions.has(option));
     if (wrong >= 0) return new Failure(`ERR Unsupported option ${args[3 + wrong]}`);
     if (options.includes('NX') && options.some((option) => option !== 'NX'))
       return new Failure('ERR NX and XX, GT or LT options at the same time are not compatible');
@@ -61,7 +61,7 @@ function expire(unit: TimeUnit): Command {
     const deadline = deadlineOf(keyspace, time!, unit, name!, false);
     if (deadline instanceof Failure) return deadline;
     const item = keyspace.get(key!);
-    if (!item || !options.every((option) => conditions.get(option)!(item.deadline, deadline))) return 0;
+    if (!item || !options.every((option) => expireConditions.get(option)!(item.deadline, deadline))) return 0;
     setDeadline(keyspace, key!, deadline);
     return 1;
   };

@@ -180,6 +180,8 @@ export class Keyspace {
   misses = 0;
   /** Of the running request. */
   randomKeys: RandomKeys | undefined;
+  /** The stored keys of the hashes in which the running request has met due fields. */
+  #expiredIn: Set<string> | undefined;
   readonly #source: Source;
   readonly #round = new Layer();
   #top = this.#round;
@@ -440,7 +442,7 @@ export class Keyspace {
     this.#permissions = permissions;
     this.#answers = answers;
     this.#database = database;
-    this.#serverCalls = this.#oldPageLengths = this.randomKeys = undefined;
+    this.#serverCalls = this.#oldPageLengths = this.#expiredIn = this.randomKeys = undefined;
     if (this.#readBytes > maxSharedBytes || this.#longKeys > 0) this.#forgetReads();
     this.hits = this.misses = 0;
     this.#longKeys = this.#absentReads = 0;
@@ -486,6 +488,18 @@ export class Keyspace {
       if (wipes ? revision !== 0 : reader.at > known && revision !== this.#revisionOf(key)) return false;
     }
     return true;
+  }
+
+  noteExpiredFields(key: string): void {
+    this.#expiredIn ??= new Set();
+    this.#expiredIn.add(this.storedKey(key));
+  }
+
+  /** Whether the request has met due fields in a key of these checks. That key has changed before the request. */
+  hasExpiredFieldsIn(checks: string): boolean {
+    for (const reader = new Reader(checks); this.#expiredIn && !reader.isDone; reader.number())
+      if (this.#expiredIn.has(reader.text())) return true;
+    return false;
   }
 
   #revisionOf(key: string): number {

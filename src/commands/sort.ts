@@ -6,6 +6,7 @@ import { type Command, type Family, maxKeyBytes, syntaxError } from './arguments
 import { open, replace } from './collections/collection.js';
 import { textOf } from './collections/large-strings.js';
 import { integer, ReplyLimit } from './elements.js';
+import { openFields } from './fields/hash.js';
 import { type Keyspace, wrongType } from './keyspace.js';
 import { commitRemedy } from './limits.js';
 import { scopeOf } from './listing/scan.js';
@@ -31,7 +32,7 @@ function lookupOf(keyspace: Keyspace, option: string, pattern: string): Lookup {
     addCost(key.length >> 4);
     const item = key.length > maxKeyBytes ? undefined : keyspace.get(key);
     if (field === '') return item && isString(item.type) ? textOf(keyspace, item) : null;
-    return (item?.type === ValueType.hash ? open(keyspace, key, ValueType.hash).main.get(field) : null) ?? null;
+    return (item?.type === ValueType.hash ? openFields(keyspace, key, [field]).main.get(field) : null) ?? null;
   };
 }
 

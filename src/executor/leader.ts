@@ -5,7 +5,7 @@
  *     … applied │ round, plain entries … applied │ round, plain entries …
  *
  * So neither kind starves, and without batches no entry waits. Freeing deleted collections also triggers a round, and
- * so does eviction, which may hold a plain entry back for several rounds (caches/evictor.ts).
+ * so do due fields, and eviction, which may hold a plain entry back for several rounds (caches/evictor.ts).
  *
  * Invariants: the batches and entries of an origin keep their order. They are appended only in the term in which they
  * arrived; their origins send them again in the next one (outbox.ts).
@@ -49,7 +49,7 @@ export class Leader {
   }
 
   get #freesMemory(): boolean {
-    return this.#hasTrash || this.#executor.evictor.isDue;
+    return this.#hasTrash || this.#executor.evictor.isDue || this.#executor.fieldExpiry.isDue;
   }
 
   /** Each state gets one round at most, so a round that cannot be appended is not tried again and again. */
@@ -80,9 +80,9 @@ export class Leader {
 
   /** Whether an entry has to go through `add`. The caller proposes any other one. */
   wants(record: Uint8Array): boolean {
-    const { evictor, caches } = this.#executor;
+    const { evictor, caches, fieldExpiry } = this.#executor;
     if (this.#expectsBatch || this.isWaiting || isBatch(record)) return true;
-    return this.#hasTrash || evictor.isActive || caches.arePending;
+    return this.#hasTrash || evictor.isActive || caches.arePending || fieldExpiry.isDue;
   }
 
   /** Takes a batch or a plain entry of the present term. It may fill in the header of the record. */
@@ -156,6 +156,7 @@ export class Leader {
     if (this.#hasTrash) round.freeTrash(this.#reportDamage);
     this.#isTrashDue = false;
     if (this.#executor.evictor.isActive) round.evict();
+    round.expireFields();
     const waiting = this.#waiting;
     try {
       this.#takeInOrder(({ record }) => {

@@ -99,6 +99,8 @@ export class Round {
   /** Undefined: no class of writes is on. */
   readonly #events: EventWriter | undefined;
   #resultBytes = 0;
+  /** What the removal of due fields has added. It has a budget of its own, so that batches do not starve. */
+  #expiryBytes = 0;
   #isClosed = false;
   #hasFreed = false;
   #pieces: readonly Proposal[] = [];
@@ -135,7 +137,7 @@ export class Round {
 
   get #isFull(): boolean {
     const maxBytes = Math.min(enoughBytes + this.#writer.keptBytes, enoughAppliedBytes);
-    return this.#isClosed || this.#slice.isOver || this.#bytes >= maxBytes;
+    return this.#isClosed || this.#slice.isOver || this.#bytes - this.#expiryBytes >= maxBytes;
   }
 
   get takesBatch(): boolean {
@@ -169,6 +171,18 @@ export class Round {
     this.#usedBytes -= freedBytes;
     // The holder's commit is checked against applied entries only.
     this.#isClosed = keys.some((key) => reservations.keys?.hasKey(key));
+  }
+
+  /** Deletes due fields of hashes, each hash as a request. Before the first batch, so that WATCH notices. */
+  expireFields(): void {
+    if (this.#isClosed) return;
+    const before = this.#bytes;
+    for (const changes of this.#executor.fieldExpiry.removals(this.#keyspace)) {
+      if (this.#keep({ reply: null, changes }, null, undefined, noProgress())) this.#keyspace.undo();
+      else this.#hasFreed = true;
+      this.#expiryBytes = this.#bytes - before;
+      if (this.#expiryBytes >= enoughBytes) break;
+    }
   }
 
   /** Runs a batch. Ignores a duplicate, and one after a gap, which its origin will send again. */
@@ -318,6 +332,7 @@ export class Round {
       this.#executor.reservations.forgetPieces();
     }
     this.#events?.add(changes.events, this.#revisions);
+    this.#executor.fieldExpiry.written(changes, encoded, pieces);
     this.#isClosed = isCommit;
     this.#usedBytes = usedBytes;
     if (noted) this.#sessions.set(noted.effect.number, noted.effect.record);

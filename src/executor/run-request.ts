@@ -172,6 +172,10 @@ export function runRequest(request: Request, keyspace: Keyspace, budget: Budget)
   try {
     if (watched && !keyspace.hasRevisions(watched.checks)) return { kind: 'conflict' };
     const reply = runProgram(program, keyspace, budget);
+    if (watched && keyspace.hasExpiredFieldsIn(watched.checks)) {
+      keyspace.undo();
+      return { kind: 'conflict' };
+    }
     const { blocked } = keyspace;
     if (blocked && Array.isArray(program)) {
       keyspace.undo();

@@ -121,6 +121,7 @@ export class Consensus {
   proposeRound(compute: (logTime: number, wall: number) => readonly Proposal[]): void {
     const at = this.#stamp(this.#raft!.term);
     const entries = compute(at.logTime, at.wall);
+    if (entries.length === 0) this.logTime.unstamp();
     this.#computedAt = at;
     for (const entry of entries) this.propose(entry);
     this.#computedAt = undefined;

@@ -104,6 +104,8 @@ export class TestCluster {
       this.#wallShiftMs = wallShiftMs;
       return true;
     });
+    // Due fields count in HLEN, and keep their key, until the leader has deleted them.
+    await this.#commit(({ node }) => node.executor.fieldExpiry.isSettledAt(target!));
   }
 
   /** Resolves with the leader's address. */

@@ -16,6 +16,7 @@ const extended = ['hscan', 'zrank', 'zrevrank'];
 const newer = ['hgetdel', 'msetex', 'xdelex', 'xackdel', ...extended];
 const firstOfFamilies = redisCommands.findIndex(({ name }) => name === 'hset');
 const rows = redisCommands
+  .filter(({ group, since }) => group !== 'hash' || since < '7.4')
   .filter(({ name }, at) => (at >= firstOfFamilies && !newer.includes(name)) || name === 'move' || name === 'swapdb')
   .flatMap((row) => (row.subcommands.length > 0 ? row.subcommands : [row]));
 

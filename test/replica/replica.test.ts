@@ -82,6 +82,7 @@ class Member {
       forwarder: { canSeal: false, waitingRuns: 0, fillsRound: false, seal: () => 0, refuse: nothing },
       rounds: { isWaiting: false, canProceed: false, expectBatch: nothing, wants: no, add: nothing, proceed: nothing },
       caches: { list: [], evictions: 0, measured: () => [] },
+      hasExpiringFields: () => false,
       evictingHelps: false,
       isIdle: true,
       longRequests: 0,

@@ -9,7 +9,7 @@ import { addCost } from '../../lua/deferred-cost.js';
 import { type CollectionType, noPages, ValueType } from '../../store/collections.js';
 import { type Item, type Keyspace, wrongType } from '../keyspace.js';
 import { endMark, entryEnd } from './entries.js';
-import { type PageSpace, Pages } from './pages.js';
+import { headBytesOf, type PageSpace, Pages } from './pages.js';
 import { Tree } from './tree.js';
 
 export const emptyHead = `${noPages}\0`;
@@ -23,6 +23,13 @@ const eventClasses = {
   [ValueType.stream]: 't',
 } as const;
 
+/** Whether a head has a side tree. It makes no objects, because the leader asks for each hash that is written. */
+export function hasSide(head: string): boolean {
+  let end = headBytesOf(head) + 1;
+  while (end < head.length && head.charCodeAt(end) !== endMark) end = entryEnd(head, end);
+  return end < head.length && end + 3 + head.charCodeAt(end + 1) < head.length;
+}
+
 /** What a head holds. */
 export class Contents {
   readonly pages: Pages;
@@ -32,7 +39,7 @@ export class Contents {
 
   constructor(space: PageSpace, head: string) {
     this.pages = new Pages(space, head);
-    const start = this.pages.headBytes + 1;
+    const start = headBytesOf(head) + 1;
     let end = start;
     let entries = 0;
     for (; end < head.length && head.charCodeAt(end) !== endMark; entries++) end = entryEnd(head, end);
@@ -73,7 +80,7 @@ export class Collection extends Contents {
   /** Whether the key existed when it was opened. */
   readonly exists: boolean;
   readonly #keyspace: Keyspace;
-  readonly #key: string;
+  readonly key: string;
   readonly #type: CollectionType;
   readonly #deadline: number;
 
@@ -81,14 +88,14 @@ export class Collection extends Contents {
     super(keyspace, item?.value ?? emptyHead);
     this.exists = item !== undefined;
     this.#keyspace = keyspace;
-    this.#key = key;
+    this.key = key;
     this.#type = type;
     this.#deadline = item?.deadline ?? 0;
   }
 
   /** An event of this key, in the class of its type. */
   notify(event: string): void {
-    this.#keyspace.notify(eventClasses[this.#type], event, this.#key);
+    this.#keyspace.notify(eventClasses[this.#type], event, this.key);
   }
 
   /**
@@ -100,7 +107,7 @@ export class Collection extends Contents {
     const head = this.flush();
     if (this.main.root === '' && this.#type !== ValueType.stream) this.drop(event);
     else {
-      this.#keyspace.put(this.#key, head, this.#deadline, this.#type);
+      this.#keyspace.put(this.key, head, this.#deadline, this.#type);
       if (event) this.notify(event);
     }
   }
@@ -108,7 +115,7 @@ export class Collection extends Contents {
   /** Deletes the key, with this event and `del`. Its pages are freed in the background. */
   drop(event?: string): void {
     if (event && this.exists) this.notify(event);
-    if (this.#keyspace.delete(this.#key)) this.#keyspace.notify('g', 'del', this.#key);
+    if (this.#keyspace.delete(this.key)) this.#keyspace.notify('g', 'del', this.key);
   }
 }
 

@@ -40,6 +40,10 @@ const uncounted = '\xff'.repeat(6);
 /** The logical bytes of a page. */
 export const sizeOf = (length: number): number => (length === 0 ? 0 : logicalSize(PAGE_KEY_BYTES, length));
 
+/** Of the part of a head that `flush` makes. */
+export const headBytesOf = (head: string): number =>
+  head.startsWith(noPages) ? ID_BYTES : ID_BYTES + PageFormat.stateBytes;
+
 export class Pages {
   /** The logical bytes of all pages that are not empty; infinite after a cut. */
   bytes = 0;
@@ -64,11 +68,6 @@ export class Pages {
 
   get isCounted(): boolean {
     return this.bytes !== Number.POSITIVE_INFINITY;
-  }
-
-  /** Of the part of the head that `flush` makes. */
-  get headBytes(): number {
-    return this.#id === noPages ? ID_BYTES : ID_BYTES + PageFormat.stateBytes;
   }
 
   get changedCount(): number {

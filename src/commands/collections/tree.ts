@@ -179,7 +179,7 @@ export class Tree {
   }
 
   /** Deletes those of the keys that exist, with one edit of each leaf, and returns their entries. It sorts `keys`. */
-  deleteAll(keys: string[]): TreeItem[] {
+  deleteAll(keys: string[], readsValues = true): TreeItem[] {
     const deleted: TreeItem[] = [];
     if (keys.length > 1) addCost(keys.reduce((steps, key) => steps + 12 + (read(key).length >> 5), 0));
     keys.sort();
@@ -189,7 +189,7 @@ export class Tree {
         const order = this.#pages.compare(page, at, keys[i]!);
         if (order < 0) return false;
         if (order > 0) continue;
-        deleted.push({ key: keys[i++]!, value: this.#pages.value(page, at) });
+        deleted.push({ key: keys[i++]!, value: readsValues ? this.#pages.value(page, at) : '' });
         return true;
       }
       return undefined;

@@ -22,6 +22,14 @@ export class SortedKeys {
     for (let at = 0; at < sorted.length; at += blockKeys) this.#blocks.push(sorted.slice(at, at + blockKeys));
   }
 
+  get first(): string | undefined {
+    return this.#blocks[0]?.[0];
+  }
+
+  get last(): string | undefined {
+    return this.#blocks.at(-1)?.at(-1);
+  }
+
   /** Adds a key that the set lacks. */
   add(key: string): void {
     const { number, block, at } = this.#placeOf(key);

@@ -4,6 +4,23 @@ import { cost, groupOf, unordered, varying } from '../redis-row.js';
 
 const hash = groupOf('hash', 'hash');
 
+const fields = 'FIELDS fields(numfields field...)';
+const times = 'EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds';
+
+const expiring = (name: string, time: string, summary: string) =>
+  hash(name, -6, 'write fast', 'write')
+    .needsVersion(11)
+    .keys(oneKey, 'RW update')
+    .docs('7.4.0', cost.elements, `key ${time} [condition(NX|XX|GT|LT)] ${fields}`, summary);
+
+const showing = (name: string, summary: string, tips = '') =>
+  hash(name, -5, 'readonly fast', 'read')
+    .needsVersion(11)
+    .with({ showsTime: true })
+    .keys(oneKey, 'RO access')
+    .tips(tips)
+    .docs('7.4.0', cost.elements, `key ${fields}`, summary);
+
 export const hashRows = [
   hash('hset', -4, 'write denyoom fast', 'write')
     .keys(oneKey, 'RW update')
@@ -48,7 +65,7 @@ export const hashRows = [
   hash('hgetdel', -5, 'write fast', 'update')
     .needsVersion(10)
     .keys(oneKey, 'RW access delete')
-    .docs('8.0.0', cost.elements, 'key FIELDS fields(numfields field...)', 'Deletes fields, and answers their values'),
+    .docs('8.0.0', cost.elements, `key ${fields}`, 'Deletes fields, and answers their values'),
   hash('hincrby', 4, 'write denyoom fast', 'update')
     .keys(oneKey, 'RW access update')
     .docs('2.0.0', cost.log, 'key field increment', 'Adds to the integer in a field'),
@@ -68,5 +85,35 @@ export const hashRows = [
       cost.elements,
       'key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
       'Returns some fields, and where to go on',
+    ),
+  expiring('hexpire', 'seconds', 'Lets fields expire after some seconds'),
+  expiring('hpexpire', 'milliseconds', 'Lets fields expire after some milliseconds'),
+  expiring('hexpireat', 'unix-time-seconds', 'Lets fields expire at a date in seconds'),
+  expiring('hpexpireat', 'unix-time-milliseconds', 'Lets fields expire at a date in milliseconds'),
+  showing('httl', 'Returns the seconds that fields have left', varying),
+  showing('hpttl', 'Returns the milliseconds that fields have left', varying),
+  showing('hexpiretime', 'Returns the dates at which fields expire, in seconds'),
+  showing('hpexpiretime', 'Returns the dates at which fields expire, in milliseconds'),
+  hash('hpersist', -5, 'write fast', 'write')
+    .needsVersion(11)
+    .keys(oneKey, 'RW update')
+    .docs('7.4.0', cost.elements, `key ${fields}`, 'Keeps fields from expiring'),
+  hash('hgetex', -5, 'write fast', 'update')
+    .needsVersion(11)
+    .keys(oneKey, 'RW access update', 'It may change when the fields expire')
+    .docs(
+      '8.0.0',
+      cost.elements,
+      `key [expiration(${times}|PERSIST)] ${fields}`,
+      'Returns the values of fields, and sets when they expire',
+    ),
+  hash('hsetex', -6, 'write denyoom fast', 'write')
+    .needsVersion(11)
+    .keys(oneKey, 'RW update')
+    .docs(
+      '8.0.0',
+      cost.elements,
+      `key [condition(FNX|FXX)] [expiration(${times}|KEEPTTL)] FIELDS fields(numfields data(field value)...)`,
+      'Sets fields, and when they expire',
     ),
 ];

@@ -30,6 +30,7 @@ export class LogTime {
   #heldAt = Number.POSITIVE_INFINITY;
   /** Log time of the last entry. */
   #stamped = 0;
+  #stampedBefore = 0;
   /** Wall clock minus log time in the last entry, ms. */
   #gap = 0;
   /**
@@ -73,11 +74,18 @@ export class LogTime {
   stamp(term: number): number {
     // The wall clock is read first, so a pause between the two readings cannot make it seem ahead.
     const wall = this.#clock.wall();
-    this.#stamped = this.now(term);
+    const now = this.now(term);
+    this.#stampedBefore = this.#stamped;
+    this.#stamped = now;
     const aheadMs = this.#stamped + this.#gap - wall;
     // The two clocks tick at different moments, so the next reading may show a gap that is 1 ms larger.
     if (aheadMs < 0 || aheadMs > wallJitterMs) this.#gap = wall - this.#stamped + 1;
     return this.#stamped;
+  }
+
+  /** No entry has got the last stamp, so the log is as old as before. */
+  unstamp(): void {
+    this.#stamped = this.#stampedBefore;
   }
 
   /**

@@ -8,7 +8,7 @@
  * an entry without a payload.
  *
  * A node that restarts knows only the time of its last entry, so the time since then would be added to all lifetimes.
- * While users' keys have deadlines, the leader therefore records the time every few seconds, and before it stops or
+ * While keys or fields have deadlines, the leader therefore records the time every few seconds, and before it stops or
  * hands over.
  *
  * Invariant: the leader appends no empty entry while its last entry is younger than `maxAgeMs` or not committed,
@@ -57,9 +57,9 @@ export class PassingTime {
 
   /** Appends the time if lifetimes depend on it, and the last entry is older than `ageMs`. Returns the new index. */
   record(ageMs = maxAgeMs): number | undefined {
-    const { consensus, store, freeSpace, rejoining } = this.#replica;
+    const { consensus, store, freeSpace, rejoining, application } = this.#replica;
     if (!this.#isOlderThan(ageMs) || freeSpace.refuses || rejoining.withholds || store.loading) return undefined;
-    return store.stats().expiringKeys > 0 ? consensus.proposeEmpty() : undefined;
+    return store.stats().expiringKeys > 0 || application.hasExpiringFields() ? consensus.proposeEmpty() : undefined;
   }
 
   /** Whether this node leads, and its last entry is committed and older than `ageMs`. */

@@ -2,6 +2,7 @@ import { blocking } from './blocking.js';
 import { bits, hyperLogLogs, sorting, subsequences } from './computed.js';
 import { databases } from './databases.js';
 import { dumps } from './dumps.js';
+import { fieldLifetimes } from './field-lifetimes.js';
 import type { Generator } from './generator.js';
 import { geo } from './geo.js';
 import { hashes } from './hashes.js';
@@ -30,4 +31,5 @@ export const families: Readonly<Record<string, Generator>> = {
   newer,
   'newer-strings': newerStrings,
   'newer-streams': newerStreams,
+  'newer-fields': fieldLifetimes,
 };

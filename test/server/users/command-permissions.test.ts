@@ -165,8 +165,11 @@ const families = {
     XREAD COUNT 1 streams a:k a:l 0 0; XINFO STREAM a:k; BITCOUNT a:k; BITPOS a:k 0; BITFIELD_RO a:k; PFCOUNT a:k a:l
     LCS a:k a:l LEN; SORT_RO a:k; OBJECT ENCODING a:k; MEMORY USAGE a:k; DUMP a:k
     GEOPOS a:k m; GEOHASH a:k m; GEODIST a:k m n; GEOSEARCH a:k FROMMEMBER m BYRADIUS 1 m; GEORADIUS_RO a:k 0 0 1 m
-    GEORADIUSBYMEMBER_RO a:k m 1 m`,
+    GEORADIUSBYMEMBER_RO a:k m 1 m; HTTL a:k FIELDS 1 f; HPTTL a:k FIELDS 1 f; HEXPIRETIME a:k FIELDS 1 f
+    HPEXPIRETIME a:k FIELDS 1 f`,
   WO: `HSET a:k f v; HSETNX a:k f v; HMSET a:k f v; HDEL a:k f; LPUSH a:k e; RPUSH a:k e; LPUSHX a:k e; RPUSHX a:k e
+    HEXPIRE a:k 1 FIELDS 1 f; HPEXPIRE a:k 1 FIELDS 1 f; HEXPIREAT a:k 1 FIELDS 1 f; HPEXPIREAT a:k 1 FIELDS 1 f
+    HPERSIST a:k FIELDS 1 f; HSETEX a:k FIELDS 1 f v
     LSET a:k 0 e; LINSERT a:k BEFORE e f; LREM a:k 0 e; LTRIM a:k 0 1; SADD a:k m; SREM a:k m; ZADD a:k NX 1 INCR
     ZREM a:k m; ZREMRANGEBYRANK a:k 0 1; ZREMRANGEBYSCORE a:k 0 1; ZREMRANGEBYLEX a:k - +; XADD a:k * f v; XDEL a:k 1
     XTRIM a:k MAXLEN 1; XSETID a:k 1; XACK a:k g 1; XGROUP CREATE a:k g 0; PFADD a:k e
@@ -180,7 +183,7 @@ const families = {
     ZINTERSTORE a:d 1 a:k; ZDIFFSTORE a:d 1 a:k; XREADGROUP COUNT 1 GROUP g streams STREAMS a:k >; XCLAIM a:k g c 0 1
     XAUTOCLAIM a:k g c 0 0; BITOP AND a:d a:k a:l; BITFIELD a:k; PFMERGE a:d a:k; SORT a:k STORE by STORE a:d
     HGETDEL a:k FIELDS 1 f; GEOSEARCHSTORE a:d a:k FROMMEMBER m BYRADIUS 1 m; GEORADIUS a:k 0 0 1 m STORE store STORE a:d
-    GEORADIUSBYMEMBER a:k store 1 m STORE a:d COUNT 1 storedist a:e`,
+    GEORADIUSBYMEMBER a:k store 1 m STORE a:d COUNT 1 storedist a:e; HGETEX a:k FIELDS 1 f`,
 };
 
 /** Commands of the line protocol. */

@@ -1,0 +1,112 @@
+/** The arguments of the commands with `FIELDS numfields …`. Every function throws its errors, which are Redis 8's. */
+import { type TimeUnit, timeUnits } from '../arguments.js';
+import { integer } from '../elements.js';
+import type { Keyspace } from '../keyspace.js';
+import { Failure } from '../replies/reply.js';
+import { wrongNumber } from '../table/lookup.js';
+import { maxFieldDateMs } from './deadlines.js';
+
+type Args = readonly string[];
+
+const badCount = new Failure('ERR Number of fields must be a positive integer');
+
+/** The fields of a command without options. */
+export function countedFields(args: Args): Args {
+  if (args[2]!.toUpperCase() !== 'FIELDS')
+    throw new Failure('ERR Mandatory argument FIELDS is missing or not at the right position');
+  if (integer(args[3]!, badCount, 1) !== args.length - 4)
+    throw new Failure('ERR The `numfields` parameter must match the number of arguments');
+  return args.slice(4);
+}
+
+/** Negative: it has passed. In a long request a lifetime counts from the run, since a commit cannot edit pages. */
+export function deadlineIn({ logTime, wallTime }: Keyspace, [name]: Args, word: string, unit: TimeUnit): number {
+  const time = integer(word);
+  if (time < 0) throw new Failure('ERR invalid expire time, must be >= 0');
+  const date = time * unit.ms + (unit.isDate ? 0 : wallTime);
+  if (date > maxFieldDateMs) throw new Failure(`ERR invalid expire time in '${name!.toLowerCase()}' command`);
+  return date <= wallTime ? -1 : logTime + date - wallTime;
+}
+
+/** The options of a command, which may stand before and after its fields. */
+interface Grammar {
+  readonly from: number;
+  /** The arguments for each field. */
+  readonly width: number;
+  readonly conditions: Args;
+  /** The option that excludes EX and its relatives; undefined: the command has none of them. */
+  readonly timeless?: string;
+  readonly badCount: Failure;
+  readonly tooShort?: string;
+  readonly secondCondition?: string;
+}
+
+const invalidCount = new Failure('ERR invalid number of fields');
+
+export const grammars = {
+  hexpire: {
+    from: 3,
+    width: 1,
+    conditions: ['NX', 'XX', 'GT', 'LT'],
+    badCount: new Failure('ERR Parameter `numFields` should be greater than 0'),
+    tooShort: 'ERR FIELDS requires at least numfields and one field argument',
+  },
+  hgetex: { from: 2, width: 1, conditions: [], timeless: 'PERSIST', badCount: invalidCount },
+  hsetex: {
+    from: 2,
+    width: 2,
+    conditions: ['FNX', 'FXX'],
+    timeless: 'KEEPTTL',
+    badCount: invalidCount,
+    secondCondition: 'ERR Only one of FXX or FNX arguments can be specified',
+  },
+} as const satisfies Record<string, Grammar>;
+
+interface Options {
+  /** The fields, in HSETEX each with its value. */
+  listed: Args;
+  condition?: string;
+  /** 0: the grammar's `timeless`. */
+  deadline?: number;
+}
+
+const maxShownBytes = 64 * 1024;
+
+const isUnit = (option: string): option is keyof typeof timeUnits => Object.hasOwn(timeUnits, option);
+
+export function optionsOf(keyspace: Keyspace, args: Args, grammar: Grammar): Options {
+  const { timeless } = grammar;
+  const options: Options = { listed: [] };
+  let areAtOdds = false;
+  for (let i = grammar.from; i < args.length; i++) {
+    const option = args[i]!.slice(0, 8).toUpperCase();
+    if (option === 'FIELDS') {
+      if (options.listed.length > 0) throw new Failure('ERR FIELDS keyword specified multiple times');
+      options.listed = listedAfter(args, i, grammar);
+      i += 1 + options.listed.length;
+    } else if (grammar.conditions.includes(option)) {
+      // HEXPIRE takes the same condition twice, and reports different ones last.
+      if (options.condition && grammar.secondCondition) throw new Failure(grammar.secondCondition);
+      areAtOdds ||= option !== (options.condition ?? option);
+      options.condition = option;
+    } else if (timeless && (option === timeless || isUnit(option))) {
+      if (options.deadline !== undefined)
+        throw new Failure(`ERR Only one of EX, PX, EXAT, PXAT or ${timeless} arguments can be specified`);
+      if (isUnit(option) && ++i === args.length) throw new Failure('ERR missing expire time');
+      options.deadline = isUnit(option) ? deadlineIn(keyspace, args, args[i]!, timeUnits[option]) : 0;
+    } else throw new Failure(`ERR unknown argument: ${args[i]!.slice(0, maxShownBytes).split('\0')[0]}`);
+  }
+  if (options.listed.length === 0) throw new Failure('ERR missing FIELDS argument');
+  if (areAtOdds) throw new Failure('ERR Multiple condition flags specified');
+  return options;
+}
+
+function listedAfter(args: Args, at: number, { width, badCount, tooShort }: Grammar): Args {
+  if (at + 2 >= args.length && tooShort) throw new Failure(tooShort);
+  if (at + 1 === args.length) throw wrongNumber(args[0]!);
+  const count = integer(args[at + 1]!, badCount, 1);
+  if (count >= 2 ** 31) throw badCount;
+  const end = at + 2 + count * width;
+  if (end > args.length) throw new Failure('ERR wrong number of arguments');
+  return args.slice(at + 2, end);
+}

@@ -1,0 +1,79 @@
+/**
+ * The deadlines of a hash's fields, in log time. The side tree has each of them twice, and is empty without any:
+ *
+ *     0, deadline, field   →   nothing
+ *     1, field             →   deadline
+ *
+ * Invariant: both halves have the same deadlines, and each of their fields is in the main tree.
+ */
+import type { Contents } from '../collections/collection.js';
+import type { Keyspace } from '../keyspace.js';
+
+export const TIME_BYTES = 6;
+/** The latest date that Redis takes for a field, in the year 4199. */
+export const maxFieldDateMs = 2 ** 46 - 1;
+
+const bigEndian = (n: number): string => String.fromCharCode(n >>> 16, (n >>> 8) & 255, n & 255);
+
+/** Bytes that sort as the times do. */
+export const timeText = (ms: number): string => bigEndian(Math.floor(ms / 2 ** 24)) + bigEndian(ms % 2 ** 24);
+
+export function timeAt(text: string, at: number): number {
+  let ms = 0;
+  for (let i = 0; i < TIME_BYTES; i++) ms = 256 * ms + text.charCodeAt(at + i);
+  return ms;
+}
+
+const byTime = (deadline: number, field: string): string => `\0${timeText(deadline)}${field}`;
+const byField = (field: string): string => `\x01${field}`;
+
+export const hasDeadlines = ({ side }: Contents): boolean => side.root !== '';
+
+/** 0: none. */
+export function deadlineOfField(hash: Contents, field: string): number {
+  const text = hasDeadlines(hash) ? hash.side.get(byField(field)) : undefined;
+  return text === undefined ? 0 : timeAt(text, 0);
+}
+
+export const dateOfDeadline = ({ logTime, wallTime }: Keyspace, deadline: number): number =>
+  Math.min(wallTime + deadline - logTime, maxFieldDateMs);
+
+/** 0 removes the deadline. Returns the old one. */
+export function setDeadline(hash: Contents, field: string, deadline: number): number {
+  const { side } = hash;
+  const old = deadlineOfField(hash, field);
+  if (deadline !== 0) side.set(byField(field), timeText(deadline));
+  else if (old !== 0) side.delete(byField(field));
+  if (old !== 0) side.delete(byTime(old, field));
+  if (deadline !== 0) side.set(byTime(deadline, field), '');
+  return old;
+}
+
+/** Infinite: no field has one. */
+export const earliestDeadline = (hash: Contents): number =>
+  hasDeadlines(hash) ? timeAt(hash.side.at(0).key, 1) : Number.POSITIVE_INFINITY;
+
+export const dueCount = (hash: Contents, logTime: number): number =>
+  hasDeadlines(hash) ? hash.side.rank(byTime(logTime + 1, '')) : 0;
+
+/** The number of fields whose deadlines are still to come. */
+export const pendingCount = (hash: Contents, logTime: number): number => hash.side.size / 2 - dueCount(hash, logTime);
+
+export function isDue(hash: Contents, field: string, logTime: number): boolean {
+  const deadline = deadlineOfField(hash, field);
+  return deadline !== 0 && deadline <= logTime;
+}
+
+/** Removes so many of the earliest deadlines, or fewer if their fields exceed `maxBytes`. Returns those fields. */
+export function takeEarliest({ side }: Contents, count: number, maxBytes: number): string[] {
+  const fields: string[] = [];
+  let bytes = 0;
+  for (const { key } of side.entries(0, count)) {
+    fields.push(key.slice(1 + TIME_BYTES));
+    bytes += key.length;
+    if (bytes > maxBytes) break;
+  }
+  side.deleteRange(0, fields.length);
+  side.deleteAll(fields.map(byField));
+  return fields;
+}

@@ -1,0 +1,108 @@
+/**
+ * How a hash is stored. The main tree maps each field to its value, and the side tree has deadlines (deadlines.ts).
+ *
+ * Programs rely on Redis listing a small hash in the order of insertion. So `meta` has a byte for each field, by rank:
+ * the field's place in that order. A hash that outgrows `maxOrdered` drops `meta` for good, and is listed by field.
+ * Invariant: `meta` is empty or a permutation of the ranks.
+ *
+ * Invariant: a field ends only by a write, or WATCH, optimistic commits, tracking and watches would miss its end. So a
+ * command, even a read, first deletes the due fields that it would touch. The leader deletes the others
+ * (src/executor/fields/).
+ */
+import { addCost } from '../../lua/deferred-cost.js';
+import { ValueType } from '../../store/collections.js';
+import { type Collection, open } from '../collections/collection.js';
+import { ReplyLimit } from '../elements.js';
+import type { Keyspace } from '../keyspace.js';
+import type { Reply } from '../replies/reply.js';
+import { dueCount, hasDeadlines, isDue, setDeadline, takeEarliest } from './deadlines.js';
+
+export const maxOrdered = 128;
+/** Due fields go in groups, which share the edits of their leaves. */
+const [groupFields, groupBytes] = [64, 16 * 1024];
+
+/** With its due fields. */
+export const openHash = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.hash);
+
+/** For a command that touches these fields. */
+export function openFields(
+  keyspace: Keyspace,
+  key: string,
+  fields: readonly string[],
+  hash = openHash(keyspace, key),
+): Collection {
+  // If the key has gone with its last field, a new hash must not inherit its deadline.
+  return expireAmong(keyspace, hash, fields) > 0 ? openHash(keyspace, key) : hash;
+}
+
+/** For a command that may touch any field. */
+export function openWhole(keyspace: Keyspace, key: string): Collection {
+  const hash = openHash(keyspace, key);
+  return expireEarliest(keyspace, hash) > 0 ? openHash(keyspace, key) : hash;
+}
+
+/** Deletes those of the fields that are due, and returns their number. */
+export function expireAmong(keyspace: Keyspace, hash: Collection, fields: readonly string[]): number {
+  if (!hasDeadlines(hash)) return 0;
+  let count = 0;
+  for (const field of fields) if (isDue(hash, field, keyspace.logTime) && remove(hash, field)) count++;
+  if (count > 0) keyspace.noteExpiredFields(hash.key);
+  hash.save('hexpired');
+  return count;
+}
+
+/** Deletes due fields until about `maxPages` pages have changed, and returns their number. It closes the hash. */
+export function expireEarliest(keyspace: Keyspace, hash: Collection, maxPages = Number.POSITIVE_INFINITY): number {
+  const due = dueCount(hash, keyspace.logTime);
+  if (due === 0) return 0;
+  keyspace.noteExpiredFields(hash.key);
+  if (due === hash.main.size) {
+    hash.drop('hexpired');
+    return due;
+  }
+  let count = 0;
+  // A group counts as pages too, which bounds the work on fields that are dense or long.
+  for (let work = 0; count < due && work + hash.pages.changedCount < maxPages; ) {
+    const fields = takeEarliest(hash, Math.min(due - count, groupFields, Math.ceil(maxPages / 4)), groupBytes);
+    if (hash.meta === '') hash.main.deleteAll(fields, false);
+    else for (const field of fields) remove(hash, field);
+    count += fields.length;
+    work += 4 + fields.reduce((sum, { length }) => sum + (length >> 10), 0);
+  }
+  hash.save('hexpired');
+  return count;
+}
+
+/** Returns whether the field is new. An old one keeps its deadline. */
+export function put(hash: Collection, field: string, value: string): boolean {
+  const { main, meta } = hash;
+  const rank = main.size === meta.length && main.size < maxOrdered ? main.rank(field) : undefined;
+  if (!main.set(field, value)) return false;
+  hash.meta = rank === undefined ? '' : meta.slice(0, rank) + String.fromCharCode(meta.length) + meta.slice(rank);
+  return true;
+}
+
+/** Returns whether there was such a field. */
+export function remove(hash: Collection, field: string): boolean {
+  const { main, meta } = hash;
+  if (!main.delete(field)) return false;
+  setDeadline(hash, field, 0);
+  if (meta === '') return true;
+  const gone = meta.charCodeAt(main.rank(field));
+  let rest = '';
+  for (let rank = 0; rank < meta.length; rank++) {
+    const place = meta.charCodeAt(rank);
+    if (place !== gone) rest += String.fromCharCode(place > gone ? place - 1 : place);
+  }
+  addCost(meta.length >> 2);
+  hash.meta = rest;
+  return true;
+}
+
+export function valuesOf({ main }: Collection, fields: readonly string[]): Reply[] {
+  const limit = new ReplyLimit('ask for fewer fields, or use HSCAN');
+  return fields.map((field) => {
+    const value = main.get(field);
+    return value === undefined ? null : limit.add(value);
+  });
+}

@@ -1,0 +1,117 @@
+/** The commands that set and show the lifetimes of a hash's fields. */
+import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
+import { type Command, type Family, type TimeUnit, timeUnits } from '../arguments.js';
+import type { Collection } from '../collections/collection.js';
+import { expireConditions } from '../keys.js';
+import type { Keyspace } from '../keyspace.js';
+import { Failure, type Reply } from '../replies/reply.js';
+import { countedFields, deadlineIn, grammars, optionsOf } from './arguments.js';
+import { dateOfDeadline, deadlineOfField, setDeadline } from './deadlines.js';
+import { openFields, openHash, put, remove, valuesOf } from './hash.js';
+
+/** The replies for one field. */
+const Result = { noField: -2, noDeadline: -1, unmet: 0, done: 1, deleted: 2 } as const;
+
+const tooNew = new Failure(
+  `ERR unsupported lifetimes of fields need data version ${REDIS_7_4_VERSION}; upgrade all members first`,
+);
+
+/** An older member would ignore deadlines. The check of a request's commands does not see into scripts and payloads. */
+export function checkVersion({ limits }: Keyspace): void {
+  if (!limits.hasFieldLifetimes) throw tooNew;
+}
+
+const has = ({ main }: Collection, field: string): boolean => main.lengthOf(field) !== undefined;
+
+/** Gives a field that exists a deadline. 0 removes it, and one that has passed deletes the field. */
+function change(hash: Collection, field: string, deadline: number): number {
+  if (deadline >= 0) return setDeadline(hash, field, deadline) + deadline === 0 ? Result.noDeadline : Result.done;
+  remove(hash, field);
+  return Result.deleted;
+}
+
+const eventOf = (deadline: number): string => (deadline < 0 ? 'hdel' : deadline === 0 ? 'hpersist' : 'hexpire');
+
+function hexpire(unit: TimeUnit): Command {
+  return (keyspace, args) => {
+    checkVersion(keyspace);
+    const opened = openHash(keyspace, args[1]!);
+    const deadline = deadlineIn(keyspace, args, args[2]!, unit);
+    const { listed, condition = '' } = optionsOf(keyspace, args, grammars.hexpire);
+    const hash = openFields(keyspace, args[1]!, listed, opened);
+    const holds = expireConditions.get(condition);
+    const reply = listed.map((field) => {
+      if (!has(hash, field)) return Result.noField;
+      return holds?.(deadlineOfField(hash, field), deadline) === false ? Result.unmet : change(hash, field, deadline);
+    });
+    hash.save(eventOf(deadline));
+    return reply;
+  };
+}
+
+/** A command without options, which has a reply for each field. */
+function perField(visit: (hash: Collection, field: string, keyspace: Keyspace) => number, event?: string): Command {
+  return (keyspace, args) => {
+    const opened = openHash(keyspace, args[1]!);
+    const fields = countedFields(args);
+    const hash = openFields(keyspace, args[1]!, fields, opened);
+    const reply = fields.map((field) => (has(hash, field) ? visit(hash, field, keyspace) : Result.noField));
+    hash.save(event);
+    return reply;
+  };
+}
+
+const showDeadline = (unit: TimeUnit): Command =>
+  perField((hash, field, keyspace) => {
+    const deadline = deadlineOfField(hash, field);
+    if (deadline === 0) return Result.noDeadline;
+    return Math.ceil((unit.isDate ? dateOfDeadline(keyspace, deadline) : deadline - keyspace.logTime) / unit.ms);
+  });
+
+function hgetex(keyspace: Keyspace, args: readonly string[]): Reply {
+  checkVersion(keyspace);
+  const opened = openHash(keyspace, args[1]!);
+  const { listed, deadline } = optionsOf(keyspace, args, grammars.hgetex);
+  const hash = openFields(keyspace, args[1]!, listed, opened);
+  const values = valuesOf(hash, listed);
+  if (deadline === undefined) return values;
+  for (const [i, field] of listed.entries()) {
+    if (has(hash, field)) change(hash, field, deadline);
+    else values[i] = null;
+  }
+  hash.save(eventOf(deadline));
+  return values;
+}
+
+function hsetex(keyspace: Keyspace, args: readonly string[]): Reply {
+  checkVersion(keyspace);
+  const { listed, condition, deadline } = optionsOf(keyspace, args, grammars.hsetex);
+  const fields = listed.filter((_, i) => i % 2 === 0);
+  const hash = openFields(keyspace, args[1]!, fields);
+  if (condition && fields.some((field) => has(hash, field) !== (condition === 'FXX'))) return 0;
+  const keepsDeadlines = deadline === 0;
+  for (const [i, field] of fields.entries()) {
+    put(hash, field, listed[2 * i + 1]!);
+    if (!keepsDeadlines) change(hash, field, deadline ?? 0);
+  }
+  hash.notify('hset');
+  if (deadline) hash.notify(eventOf(deadline));
+  // To subscribers, the key has come and gone.
+  if (!hash.exists && hash.main.size === 0) keyspace.notify('g', 'del', args[1]!);
+  hash.save();
+  return 1;
+}
+
+export const lifetimeCommands: Family = {
+  hexpire: hexpire(timeUnits.EX),
+  hpexpire: hexpire(timeUnits.PX),
+  hexpireat: hexpire(timeUnits.EXAT),
+  hpexpireat: hexpire(timeUnits.PXAT),
+  httl: showDeadline(timeUnits.EX),
+  hpttl: showDeadline(timeUnits.PX),
+  hexpiretime: showDeadline(timeUnits.EXAT),
+  hpexpiretime: showDeadline(timeUnits.PXAT),
+  hpersist: perField((hash, field) => change(hash, field, 0), 'hpersist'),
+  hgetex,
+  hsetex,
+};

@@ -1,0 +1,296 @@
+/**
+ * The leader deletes due fields of hashes at the start of its rounds, and begins a round when some are due.
+ *
+ * The store does not know the deadlines of fields, so the leader keeps a *schedule* of the hashes with the earliest
+ * ones. It inspects each hash that its rounds have written, once they are applied. A *sweep* over all keys, in slices,
+ * fills the schedule at the start of a term, and again when it has dropped hashes and is half empty.
+ *
+ * Invariant: a hash with deadlines is in the schedule, or waits for its inspection, or lies ahead of the sweep, or has
+ * none before the schedule's horizon. The schedule may also have keys that plain entries have deleted.
+ *
+ * No value that a client sees depends on this file: commands delete the due fields that they touch.
+ */
+import { assert } from '../../assert/assert.js';
+import { Contents, hasSide } from '../../commands/collections/collection.js';
+import type { PageSpace } from '../../commands/collections/pages.js';
+import { earliestDeadline } from '../../commands/fields/deadlines.js';
+import { expireEarliest, openHash } from '../../commands/fields/hash.js';
+import type { Changes, Keyspace } from '../../commands/keyspace.js';
+import type { Timer } from '../../env/env.js';
+import { addCost, forgetCost, takeDeferredCost } from '../../lua/deferred-cost.js';
+import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
+import { clientKey, databaseOf } from '../../protocol/databases.js';
+import type { Proposal } from '../../raft/types.js';
+import { ValueType } from '../../store/collections.js';
+import { EffectReader, readRound } from '../../store/rounds.js';
+import { SKIPPED_KEYS } from '../../store/store.js';
+import type { Executor } from '../executor.js';
+import type { EncodedEffects } from '../long/commit.js';
+import { Slice } from '../slice.js';
+import { Schedule } from './schedule.js';
+
+const never = Number.POSITIVE_INFINITY;
+/** About 100,000 hashes. */
+const maxScheduleBytes = 16 * 1024 ** 2;
+/** Of one hash in one round. */
+const maxPages = 256;
+/** Plain entries wait for a round, so rounds for a steady trickle of deadlines keep this distance. */
+const minGapMs = 10;
+/** For a hash that is reserved, or whose removal was not appended. */
+const retryMs = 250;
+/** Between the slices of a sweep, which leaves most of the thread to clients. */
+const pauseMs = 4;
+const longestTimerMs = 3_600_000;
+const pageKeys = 128;
+const stepsPerKey = 150;
+
+/** Keys to inspect once the entry at `index` is applied. */
+interface Written {
+  readonly index: number;
+  readonly keys: string[];
+  readonly effects: EffectReader[];
+}
+
+/** What a leader knows in one term. */
+interface Leadership {
+  readonly term: number;
+  readonly schedule: Schedule;
+  readonly written: Written[];
+  /** It goes on at the key `from`, once the entry at `index` is applied, and from a monotonic time on. */
+  sweep: { from: string; readonly index: number; resumesAt: number } | undefined;
+  /** The log time of the last round that has found something due. */
+  removedAt: number;
+}
+
+export class FieldExpiry {
+  readonly #executor: Executor;
+  readonly #pages: PageSpace;
+  #leadership: Leadership | undefined;
+  #timer: { readonly handle: Timer; readonly at: number } | undefined;
+  #isStopped = false;
+
+  constructor(executor: Executor) {
+    const { store, env } = executor.replica;
+    const write = () => assert(false, 'fields: an inspection writes');
+    this.#executor = executor;
+    this.#pages = { page: (key) => store.page(key), putPage: write, putTrash: write, random: env.random };
+  }
+
+  /** Undefined unless this node leads a cluster whose fields can have deadlines. */
+  #current(): Leadership | undefined {
+    const { raft, versions, snapshots, options } = this.#executor.replica;
+    if (raft?.role !== 'leader' || versions.active < REDIS_7_4_VERSION || snapshots.loading || this.#isStopped)
+      this.#leadership = undefined;
+    else if (this.#leadership?.term !== raft.term) {
+      const schedule = new Schedule(Math.min(maxScheduleBytes, (options.memoryBytes ?? never) / 64));
+      const sweep = { from: '', index: raft.lastIndex, resumesAt: 0 };
+      this.#leadership = { term: raft.term, schedule, written: [], sweep, removedAt: -minGapMs };
+    }
+    return this.#leadership;
+  }
+
+  /** The ms until a round should begin. */
+  #waitMs({ schedule: { firstTime }, removedAt, term }: Leadership): number {
+    const { consensus, freeSpace } = this.#executor.replica;
+    if (firstTime === never || freeSpace.accepted.deletionBytes === 0) return never;
+    return firstTime <= removedAt ? 0 : Math.max(firstTime, removedAt + minGapMs) - consensus.logTime.now(term);
+  }
+
+  get isDue(): boolean {
+    const leadership = this.#current();
+    return leadership !== undefined && this.#waitMs(leadership) <= 0;
+  }
+
+  /** Whether this node leads, and has deleted the fields that were due at a log time. */
+  isSettledAt(logTime: number): boolean {
+    const leadership = this.#current();
+    if (!leadership) return !this.#executor.limits.hasFieldLifetimes;
+    const { schedule, written, sweep, removedAt } = leadership;
+    return (
+      !sweep && written.length === 0 && Math.min(schedule.firstTime, schedule.horizon) > Math.max(logTime, removedAt)
+    );
+  }
+
+  /** Forgets deleted keys as it looks, so that a cluster without deadlines becomes quiet. */
+  mayHaveDeadlines(): boolean {
+    const leadership = this.#current();
+    if (!leadership) return false;
+    const { schedule } = leadership;
+    for (const slice = this.#slice(); schedule.firstKey !== undefined; schedule.delete(schedule.firstKey))
+      if (slice.isOver || this.#earliestIn(schedule.firstKey, slice) !== never) return true;
+    return leadership.sweep !== undefined;
+  }
+
+  // In rounds
+
+  /** The requests that delete due fields, for one slice. The caller keeps or undoes each before it takes the next. */
+  *removals(keyspace: Keyspace): Generator<Changes> {
+    const leadership = this.#current();
+    const { logTime } = keyspace;
+    if (!leadership || leadership.schedule.firstTime > logTime) return;
+    const { schedule } = leadership;
+    leadership.removedAt = logTime;
+    for (const slice = this.#slice(); schedule.firstTime <= logTime && !slice.isOver; ) {
+      const key = schedule.firstKey!;
+      if (this.#inspect(leadership, key, slice) > logTime) continue;
+      // The inspection after a removal replaces this time.
+      schedule.set(key, logTime + retryMs);
+      if (this.#executor.reservations.keys?.hasKey(key)) continue;
+      const changes = this.#remove(keyspace, key);
+      slice.spend(takeDeferredCost());
+      if (changes) yield changes;
+      else schedule.delete(key);
+    }
+  }
+
+  /** Undefined: the hash is damaged. It is left behind, or it would stop one leader after the other. */
+  #remove(keyspace: Keyspace, key: string): Changes | undefined {
+    const { deletionBytes } = this.#executor.replica.freeSpace.accepted;
+    const isMapped = keyspace.limits.databases === 'on';
+    keyspace.begin('all', undefined, isMapped ? databaseOf(key) : 0);
+    try {
+      const hash = openHash(keyspace, isMapped ? clientKey(key) : key);
+      expireEarliest(keyspace, hash, Math.min(maxPages, deletionBytes / 8_192));
+      return keyspace.finish();
+    } catch (error) {
+      keyspace.undo();
+      this.#executor.internalErrors.report(error);
+      return undefined;
+    }
+  }
+
+  /** The round that is being made has taken a request. That of a thread has its effects encoded, or in pieces. */
+  written({ effects }: Changes, encoded?: EncodedEffects, pieces?: readonly Proposal[]): void {
+    const leadership = this.#leadership;
+    if (!leadership) return;
+    const { schedule } = leadership;
+    for (const { key, value, type } of effects)
+      if (schedule.has(key) || (type === ValueType.hash && hasSide(value!))) this.#after(0).keys.push(key);
+    if (encoded) this.#after(0).effects.push(new EffectReader(encoded.effects));
+    if (pieces)
+      for (const { record } of pieces)
+        this.#after(pieces.length).effects.push(new EffectReader(readRound(record)!.effects));
+  }
+
+  /** What to inspect after the next round, and so many pieces. */
+  #after(pieces: number): Written {
+    const { written } = this.#leadership!;
+    const index = this.#executor.replica.store.applied + 1 + pieces;
+    if (written.at(-1)?.index !== index) written.push({ index, keys: [], effects: [] });
+    return written.at(-1)!;
+  }
+
+  // Between rounds
+
+  /** Inspects a slice of the hashes that applied rounds have written. Returns whether more of them wait. */
+  applied(): boolean {
+    const leadership = this.#current();
+    if (!leadership?.written.length) return false;
+    const { written } = leadership;
+    for (const slice = this.#slice(); written[0] && written[0].index <= this.#executor.replica.store.applied; ) {
+      if (slice.isOver) return true;
+      const { keys, effects } = written[0];
+      const [effect] = effects;
+      if (keys.length > 0) this.#inspect(leadership, keys.pop()!, slice);
+      else if (!effect) written.shift();
+      else if (!effect.next()) effects.shift();
+      else if (effect.type === ValueType.hash) this.#inspect(leadership, effect.key, slice);
+      slice.spend(20);
+    }
+    return false;
+  }
+
+  /** To be called at the end of each loop iteration. */
+  look(): void {
+    const leadership = this.#current();
+    if (!leadership) return;
+    const { replica, rounds } = this.#executor;
+    if (this.applied()) replica.wake();
+    this.#sweep(leadership);
+    const waitMs = this.#waitMs(leadership);
+    if (waitMs > 0) this.#wakeIn(waitMs);
+    else if (rounds.canProceed) replica.wake();
+  }
+
+  #sweep(leadership: Leadership): void {
+    const { replica } = this.#executor;
+    const { schedule } = leadership;
+    if (!leadership.sweep && schedule.horizon !== never && schedule.isHalfEmpty) {
+      leadership.sweep = { from: '', index: 0, resumesAt: 0 };
+      schedule.horizon = never;
+    }
+    const { sweep } = leadership;
+    if (!sweep || replica.store.applied < sweep.index) return;
+    // While rounds are behind, the schedule would drop due hashes, and another sweep would have to find them.
+    if (!schedule.isHalfEmpty && schedule.firstTime <= leadership.removedAt) return;
+    if (replica.now() >= sweep.resumesAt) {
+      for (const slice = this.#slice(); leadership.sweep && !slice.isOver; ) {
+        const next = this.#sweepPage(leadership, sweep.from, slice);
+        if (next === undefined) leadership.sweep = undefined;
+        else sweep.from = next;
+      }
+      sweep.resumesAt = replica.now() + pauseMs;
+    }
+    if (leadership.sweep || schedule.horizon !== never) this.#wakeIn(pauseMs);
+  }
+
+  /** Returns where to go on; undefined: no key is left. */
+  #sweepPage(leadership: Leadership, from: string, slice: Slice): string | undefined {
+    const { store } = this.#executor.replica;
+    let next: string | undefined;
+    const keys = store.keys(from, '', pageKeys, store.logTime, (after) => {
+      next = after;
+      slice.spend(4 * SKIPPED_KEYS);
+      return true;
+    });
+    for (const key of keys) this.#inspect(leadership, key, slice);
+    return keys.length === pageKeys ? `${keys.at(-1)}\0` : next;
+  }
+
+  /** Gives a key its place in the schedule, and returns its earliest deadline. */
+  #inspect({ schedule, removedAt }: Leadership, key: string, slice: Slice): number {
+    const deadline = this.#earliestIn(key, slice);
+    if (deadline === never || deadline > Math.max(schedule.horizon, removedAt)) schedule.delete(key);
+    // A hash with very many due fields takes turns with the others.
+    else schedule.set(key, Math.max(deadline, removedAt));
+    return deadline;
+  }
+
+  #earliestIn(key: string, slice: Slice): number {
+    const { store } = this.#executor.replica;
+    addCost(stepsPerKey + key.length);
+    try {
+      const head = store.typeOf(key, store.logTime) === ValueType.hash && store.read(key, store.logTime)!.value;
+      return head && hasSide(head) ? earliestDeadline(new Contents(this.#pages, head)) : never;
+    } catch (error) {
+      this.#executor.internalErrors.report(error);
+      return never;
+    } finally {
+      slice.spend(takeDeferredCost());
+    }
+  }
+
+  #slice(): Slice {
+    forgetCost();
+    return new Slice(this.#executor.replica.workClock);
+  }
+
+  /** An earlier timer stays: when it ends, `look` sets the next one. */
+  #wakeIn(ms: number): void {
+    if (ms === never) return;
+    const { replica } = this.#executor;
+    const at = replica.now() + ms;
+    if (this.#timer && this.#timer.at <= at + 1) return;
+    this.#timer?.handle.cancel();
+    const handle = replica.env.timers.after(Math.min(ms, longestTimerMs), () => {
+      this.#timer = undefined;
+      replica.wake();
+    });
+    this.#timer = { handle, at };
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.handle.cancel();
+  }
+}

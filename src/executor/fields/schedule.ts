@@ -1,0 +1,62 @@
+/** Keys in the order of a time, within a bound on memory. It drops the latest ones. */
+import { TIME_BYTES, timeAt, timeText } from '../../commands/fields/deadlines.js';
+import { SortedKeys } from '../../commands/listing/sorted-keys.js';
+
+/** What a key takes on the heap beside its bytes. */
+const entryBytes = 140;
+
+export class Schedule {
+  /** No key that was dropped has an earlier time. */
+  horizon = Number.POSITIVE_INFINITY;
+  readonly #maxBytes: number;
+  /** By key: its time, followed by the key. */
+  readonly #entries = new Map<string, string>();
+  readonly #order = new SortedKeys([]);
+  #bytes = 0;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  get isHalfEmpty(): boolean {
+    return 2 * this.#bytes <= this.#maxBytes;
+  }
+
+  get firstKey(): string | undefined {
+    return this.#order.first?.slice(TIME_BYTES);
+  }
+
+  /** Infinite: there is no key. */
+  get firstTime(): number {
+    const { first } = this.#order;
+    return first === undefined ? Number.POSITIVE_INFINITY : timeAt(first, 0);
+  }
+
+  has(key: string): boolean {
+    return this.#bytes > 0 && this.#entries.has(key);
+  }
+
+  set(key: string, time: number): void {
+    const text = timeText(time) + key;
+    if (this.#entries.get(key) === text) return;
+    this.delete(key);
+    // A copy, because the key may be a slice that keeps a whole batch alive.
+    const entry = Buffer.from(text, 'latin1').toString('latin1');
+    this.#entries.set(entry.slice(TIME_BYTES), entry);
+    this.#order.add(entry);
+    this.#bytes += entryBytes + key.length;
+    while (this.#bytes > this.#maxBytes) {
+      const last = this.#order.last!;
+      this.horizon = Math.min(this.horizon, timeAt(last, 0));
+      this.delete(last.slice(TIME_BYTES));
+    }
+  }
+
+  delete(key: string): void {
+    const entry = this.#entries.get(key);
+    if (entry === undefined) return;
+    this.#entries.delete(key);
+    this.#order.delete(entry);
+    this.#bytes -= entryBytes + key.length;
+  }
+}

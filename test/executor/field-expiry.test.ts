@@ -1,0 +1,105 @@
+/** Lifetimes of hash fields in a simulated cluster: the leader's removal, and what clients see meanwhile. */
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { FieldExpiry } from '../../src/executor/fields/expiry.js';
+import type { NodeOptions } from '../../src/replica/options.js';
+import { SimCluster } from '../../src/sim/cluster.js';
+import type { StoreOptions } from '../../src/store/store.js';
+import { WasmStore } from '../../src/store/wasm-store.js';
+import { useUnfinishedVersion } from '../support/unfinished-version.js';
+
+useUnfinishedVersion();
+
+async function start(options: Partial<NodeOptions> = {}) {
+  const cluster = new SimCluster('fields', ['wasm', 'wasm', 'wasm'], options);
+  cluster.startAll();
+  const leader = await cluster.leader();
+  await cluster.sleep(2_000);
+  const follower = cluster.nodes.find((node) => node !== leader)!;
+  const client = cluster.client(follower, 'resp');
+  const line = cluster.client(follower, 'line');
+  /** Resolves with the last reply. */
+  const ask = async (commands: string) => {
+    let reply: string | undefined;
+    for (const command of commands.split('; ')) reply = await client.ask(command);
+    return reply;
+  };
+  const repeat = async (times: number, call: string) =>
+    expect(await line.ask(`EVAL "for i = 1, ${times} do redis.call(${call}) end" 0`)).toBe('(nil)');
+  const applied = async () => (await cluster.status(follower)).applied;
+  return { cluster, leader, ask, line, repeat, applied };
+}
+
+it('deletes fields that no command touches, wherever their hash has gone, and then rests', async () => {
+  const { cluster, ask, applied } = await start();
+  await ask('HSET a stays 1; HSETEX a PX 500 FIELDS 1 f v; COPY a b; COPY a c; RENAME a d; MOVE c 3');
+  await ask('HSETEX gone PX 500 FIELDS 1 f v; HSETEX deleted EX 9999 FIELDS 1 f v; DEL deleted');
+  expect(await ask('WATCH b; HLEN b')).toBe('(integer) 2');
+  await cluster.sleep(600);
+  expect(await ask('MULTI; SET k v; EXEC')).toBe('(nil)');
+  expect(await ask('EXISTS gone')).toBe('(integer) 0');
+  for (const read of ['HLEN b', 'HLEN d', 'SELECT 3; HLEN c']) expect(await ask(read)).toBe('(integer) 1');
+  const before = await applied();
+  await cluster.sleep(10_000);
+  expect(await applied()).toBe(before);
+});
+
+it.each([
+  ['HGET h f', '(nil)'],
+  ['HMGET h f', '["(nil)"]'],
+  ['HEXISTS h f', '(integer) 0'],
+  ['HGETALL h', '[]'],
+])('%s on a follower deletes a due field that the leader has left', async (read, reply) => {
+  const spy = vi.spyOn(FieldExpiry.prototype, 'look').mockImplementation(FieldExpiry.prototype.stop);
+  onTestFinished(() => spy.mockRestore());
+  const { cluster, ask } = await start();
+  await ask('HSETEX h PX 100 FIELDS 1 f v');
+  await cluster.sleep(200);
+  expect(await ask('SET moves time; HLEN h')).toBe('(integer) 1');
+  expect(await ask('WATCH h; MULTI; HINCRBY h f 1; EXEC')).toBe('(nil)');
+  expect([await ask(read), await ask('EXISTS h')]).toEqual([reply, '(integer) 0']);
+});
+
+it('finds more hashes than its schedule holds, also as a new leader', async () => {
+  const { cluster, leader, ask, repeat } = await start({ memoryBytes: 256 * 1024 ** 2 });
+  await repeat(400, "'hsetex', i .. ('k'):rep(12000), 'PX', 3000 + 10 * i, 'FIELDS', 1, 'f', 'v'");
+  cluster.kill(leader);
+  await cluster.sleep(12_000);
+  expect(await ask('DBSIZE')).toBe('(integer) 0');
+});
+
+it('deletes many fields of a long request in several rounds', async () => {
+  const { cluster, ask, repeat, applied } = await start({ thresholds: { scriptSteps: 250_000 } });
+  await ask('HSET h stays 1');
+  await repeat(9_000, "'hsetex', 'h', 'PX', 2000, 'FIELDS', 1, i, 'v'");
+  await repeat(2_100, "'hsetex', i, 'PX', 2000, 'FIELDS', 1, 'f', 'v'");
+  const before = await applied();
+  await cluster.sleep(3_000);
+  expect([await ask('HLEN h'), await ask('DBSIZE')]).toEqual(['(integer) 1', '(integer) 1']);
+  expect(await applied()).toBeGreaterThan(before + 3);
+});
+
+it('shows the time while the deadlines of deleted hashes pass', async () => {
+  const { cluster, ask, repeat } = await start();
+  await repeat(300, "'hsetex', i, 'PX', 100 + 20 * i, 'FIELDS', 1, 'f', 'v'");
+  await ask('FLUSHALL; SET k v EX 100');
+  await cluster.sleep(1_000);
+  expect(await ask('TTL k')).toBe('(integer) 99');
+});
+
+it('does not add the idle time before a restart to a lifetime', async () => {
+  const { cluster, leader, ask } = await start();
+  await ask('HSETEX h EX 100 FIELDS 1 f v');
+  await cluster.sleep(30_000);
+  for (const node of cluster.nodes) cluster.kill(node);
+  for (const node of cluster.nodes) cluster.restart(node);
+  await cluster.leader();
+  expect(await cluster.ask(leader, 'HTTL h FIELDS 1 f')).toMatch(/\[7[0-4]\]/);
+});
+
+it('refuses lifetimes in scripts too, while a member lacks them', async () => {
+  const makeStore = (options: StoreOptions) =>
+    Object.assign(new WasmStore(options), { versions: { oldest: 1, newest: 10 } });
+  const { line } = await start({ makeStore });
+  for (const call of ["'hexpire', 'h', 9, 'FIELDS', 1, 'f'", "'hsetex', 'h', 'EX', 9, 'FIELDS', 1, 'f', 'v'"])
+    expect(await line.ask(`EVAL "return redis.call(${call})" 0`)).toContain('need data version 11');
+});
