@@ -1,6 +1,6 @@
 /**
  * What `distributed import` reports, and leaves in a node, if the copy is not exact or not complete. The source is a
- * real Redis. A proxy before it changes keys between two commands, and answers HTTL, which Redis 7.0 lacks.
+ * real Redis. A proxy before it changes keys between two commands, and answers HPTTL, which Redis 7.0 lacks.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -22,10 +22,16 @@ import {
   until,
   watchOver,
 } from '../support/cluster.js';
+import { unfinishedVersionArgs } from '../support/unfinished-version.js';
 
 const deadlineMs = 120_000;
 const folder = temporaryFolder();
-const node = new NodePlace({ id: 1, port: await freePort(), directory: join(folder, 'node') });
+const node = new NodePlace({
+  id: 1,
+  port: await freePort(),
+  directory: join(folder, 'node'),
+  nodeArgs: unfinishedVersionArgs,
+});
 const redisPort = await freePort();
 const redisAt = `127.0.0.1:${redisPort}`;
 const server = spawn('redis-server', ['--bind', '127.0.0.1', '--port', `${redisPort}`, '--save', ''], { cwd: folder });
@@ -110,29 +116,29 @@ const fills = {
 };
 
 describe('hash fields with a lifetime', () => {
-  it('are counted, and left out if they expire while they are read', async () => {
+  it('keep it, and are left out if they expire while they are read', async () => {
     await fills.hash();
     await redis('HSET', 'small', 'token', 'a', 'expired', 'b', 'name', 'c');
     await redis('HSET', 'plain', 'name', 'd');
-    const seconds = (field: string) => (field === 'expired' ? -2 : /^(token|.*01)$/.test(field) ? 60 : -1);
+    const ms = (field: string) => (field === 'expired' ? -2 : /^(token|.*01)$/.test(field) ? 600_000 : -1);
     const source = await proxy(async ([name, , , count, ...fields]) =>
-      name === 'HTTL' ? `*${count}\r\n${fields.map((field) => `:${seconds(field)}\r\n`).join('')}` : undefined,
+      name === 'HPTTL' ? `*${count}\r\n${fields.map((field) => `:${ms(field)}\r\n`).join('')}` : undefined,
     );
     const { stdout, code } = await run(['import', source]);
-    expect(stdout).toMatch(/^copied 3 keys, skipped 0\ndropped the lifetime of 40 hash fields in 2 keys: .*\n$/);
+    expect(stdout).toBe('copied 3 keys, skipped 0\n');
     expect([code, await own('HMGET', 'small', 'token', 'expired', 'name')]).toEqual([0, ['a', null, 'c']]);
-    expect(await run(['import', source, '--strict', '--dry-run'])).toMatchObject({ code: 1 });
+    expect(await own('HTTL', 'small', 'FIELDS', '2', 'token', 'name')).toEqual([expect.closeTo(600, -3), -1]);
   });
 
   it('cause a warning if the user may not ask for them', async () => {
     await fills.hash();
-    const denied = "-NOPERM User app has no permissions to run the 'httl' command\r\n";
+    const denied = "-NOPERM User app has no permissions to run the 'hpttl' command\r\n";
     const { stdout, stderr } = await run([
       'import',
-      await proxy(async ([name]) => (name === 'HTTL' ? denied : undefined)),
+      await proxy(async ([name]) => (name === 'HPTTL' ? denied : undefined)),
     ]);
     expect(stdout).toBe('copied 1 key, skipped 0\n');
-    expect(stderr).toMatch(/^distributed: cannot count the hash fields .*HTTL.*\n$/);
+    expect(stderr).toMatch(/^distributed: cannot copy the lifetimes .*HPTTL.*\n$/);
   });
 });
 

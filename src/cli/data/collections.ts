@@ -2,14 +2,15 @@
  * Collections in parts of bounded size: how commands of Redis read them, and how commands write them. `export` and the
  * import from Redis read with the same commands, so no code here knows how a node stores a collection.
  */
+import { maxFieldDateMs } from '../../commands/fields/deadlines.js';
 import { entriesUpTo } from '../../commands/rdb/streams.js';
 import { Failure, type RespValue } from '../../protocol/resp-client.js';
-import { type Flaws, type Part, type Row, reasons, type Section, type Skip, type Words } from './source.js';
+import { isExpiring, type Part, type Row, reasons, type Section, type Skip, type Words } from './source.js';
 
 /** Sends a command. Resolves with its reply in RESP2. */
 export type Ask = (words: Words) => Promise<RespValue>;
 
-/** Resolves with the reply of HTTL: for each field its seconds, -1 or -2. Undefined: the server cannot tell. */
+/** Resolves as HPEXPIRETIME does: for each field its date, -1 or -2. Undefined: the server cannot tell. */
 export type FieldLifetimes = (key: string, fields: Words) => Promise<readonly number[] | undefined>;
 
 type Rows = readonly [section: Section, rows: readonly Row[]];
@@ -73,7 +74,7 @@ export async function* partsOf(
     skipped = skippedFor(error);
     if (skipped === undefined) throw error;
   }
-  if (held && skipped === undefined) yield { ...held, isLast: true, flaws: reader.flaws };
+  if (held && skipped === undefined) yield { ...held, isLast: true, hasChanged: reader.hasChanged };
   else yield { key: about.key, skipped: skipped ?? reasons.gone };
 }
 
@@ -102,7 +103,7 @@ function idAfter(id: string): string | undefined {
 }
 
 class CollectionReader {
-  readonly flaws: Flaws = { expiringFields: 0, hasChanged: false };
+  hasChanged = false;
   readonly #ask: Ask;
   readonly #key: string;
   readonly #fieldLifetimes: FieldLifetimes | undefined;
@@ -134,7 +135,7 @@ class CollectionReader {
     const after = await this.#call<number>(...length);
     // Only a stream exists without elements.
     if (after === 0 && (type !== 'stream' || (await this.#call('TYPE', this.#key)) !== type)) throw noSuchKey;
-    this.flaws.hasChanged = after !== (await before);
+    this.hasChanged = after !== (await before);
   }
 
   #pages(type: Part['type']): AsyncGenerator<Rows> {
@@ -177,9 +178,9 @@ class CollectionReader {
   async *#hash(): AsyncGenerator<Rows> {
     for await (const [section, rows] of this.#scan('HSCAN', 2)) {
       const fields = rows.map(([field]) => field!);
-      const lifetimes = (fields.length > 0 && (await this.#fieldLifetimes?.(this.#key, fields))) || [];
-      this.flaws.expiringFields += lifetimes.filter((seconds) => seconds >= 0).length;
-      yield [section, rows.filter((_, i) => lifetimes[i] !== -2)];
+      const dates = (fields.length > 0 && (await this.#fieldLifetimes?.(this.#key, fields))) || [];
+      const dated = rows.map((row, i) => ((dates[i] ?? -1) < 0 ? row : [...row, `${dates[i]}`]));
+      yield [section, dated.filter((_, i) => dates[i] !== -2)];
     }
   }
 
@@ -248,8 +249,25 @@ export function commandsOf(part: Part): Words[] {
       ...(section === 'ids' ? rows.flatMap(settableIds) : rows).map((row) => streamCommand(key, section, row)),
     ];
   }
-  const name = { hash: 'HSET', list: 'RPUSH', set: 'SADD', zset: 'ZADD' }[type];
+  if (type === 'hash') return [...commands, ...hashCommands(key, rows)];
+  const name = { list: 'RPUSH', set: 'SADD', zset: 'ZADD' }[type];
   return [...commands, [name, key, ...rows.flatMap((row) => (type === 'zset' ? row.toReversed() : row))]];
+}
+
+/** What the cluster's clock may be ahead, without refusing the latest date. */
+const maxSkewMs = 86_400_000;
+
+/** A command for each run of fields with one date, so that they keep their order, and none is ever without its date. */
+function* hashCommands(key: string, rows: readonly Row[]): Generator<Words> {
+  for (let from = 0, to = 0; from < rows.length; from = to) {
+    const first = rows[from]!;
+    while (to < rows.length && rows[to]![2] === first[2]) to++;
+    const pairs = rows.slice(from, to).flatMap((row) => row.slice(0, 2));
+    if (isExpiring(first)) {
+      const ms = Math.max(0, Math.floor(Math.min(Number(first[2]), maxFieldDateMs - maxSkewMs)) - Date.now());
+      yield ['HSETEX', key, 'PX', `${ms}`, 'FIELDS', `${to - from}`, ...pairs];
+    } else yield ['HSET', key, ...pairs];
+  }
 }
 
 /** XSETID can lower the last id below a deleted one, but not in the call that names the deleted one. */

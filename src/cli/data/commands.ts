@@ -3,6 +3,7 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import type { Command } from 'commander';
 import { type Address, withoutLogin } from '../../client/address.js';
 import type { TlsOptions } from '../../client/tls.js';
+import { type Dialect, writtenVersions } from '../../commands/rdb/format.js';
 import { type AtFlags, dbFlag } from '../at.js';
 import { option } from '../flag.js';
 import { CliError, tell } from '../report.js';
@@ -47,6 +48,11 @@ Examples:
 
 Exit codes: 0 done, also if keys were skipped, unless --strict; 1 error, reported in one line;
 2 wrong usage.`;
+
+interface ExportFlags extends AtFlags {
+  readonly rdb?: boolean;
+  readonly rdbFormat?: Dialect;
+}
 
 interface ImportFlags extends AtFlags, ImportOptions {
   readonly allDatabases?: boolean;
@@ -96,9 +102,14 @@ export function addMigration(program: Command, usual: UsualNodes): void {
     .argument('[prefix]', 'only keys that begin with this (no pattern)', '')
     .addOption(dbFlag('only this database (default: all)'))
     .option('--rdb', 'write an RDB file, for Redis 7.0 or later')
+    .addOption(
+      option('--rdb-format <server>', 'write RDB for this server; the newer ones keep lifetimes of fields').choices(
+        Object.keys(writtenVersions),
+      ),
+    )
     .addHelpText('after', exportHelp)
-    .action(async (prefix: string, { at, db, rdb }: AtFlags & { readonly rdb?: boolean }) =>
-      (await import('./export.js')).exportKeys(at ?? usual(), prefix, db, rdb),
+    .action(async (prefix: string, { at, db, rdb, rdbFormat }: ExportFlags) =>
+      (await import('./export.js')).exportKeys(at ?? usual(), prefix, db, rdbFormat ?? (rdb ? 'redis-7.0' : undefined)),
     );
   connecting(program.command('import'))
     .summary('copy keys from RDB, JSON Lines, Redis or etcd')

@@ -1,8 +1,10 @@
 /** What `distributed export` writes: JSON Lines (docs/migrating.md) or RDB (src/commands/rdb/format.ts). */
 import { isUtf8 } from 'node:buffer';
 import { callCommand } from '../../commands/commands.js';
+import { hasDeadlines } from '../../commands/fields/deadlines.js';
+import { openHash } from '../../commands/fields/hash.js';
 import type { Keyspace } from '../../commands/keyspace.js';
-import { Crc64, Encoding, Opcode, WRITTEN_VERSION } from '../../commands/rdb/format.js';
+import { Crc64, type Dialect, Encoding, Opcode, writtenVersions } from '../../commands/rdb/format.js';
 import { libraryRecords } from '../../commands/rdb/libraries.js';
 import { encodeValue, littleEndian, rdbString } from '../../commands/rdb/writer.js';
 import { encode } from '../../commands/replies/reply.js';
@@ -12,8 +14,8 @@ import { Failure, respValue } from '../../protocol/resp-client.js';
 import { typeNames } from '../../store/collections.js';
 import { defaultLimits } from '../../store/store.js';
 import { CliError, printable } from '../report.js';
-import { type Ask, partsOf } from './collections.js';
-import type { Part } from './source.js';
+import { type Ask, type FieldLifetimes, partsOf } from './collections.js';
+import { isExpiring, type Part, type Row } from './source.js';
 
 export interface ExportedKey {
   readonly database: number;
@@ -32,10 +34,16 @@ export interface ExportFormat {
 }
 
 export class RdbFormat implements ExportFormat {
-  readonly start = `REDIS00${WRITTEN_VERSION}`;
+  readonly start: string;
+  readonly #dialect: Dialect;
   readonly libraries = libraryRecords;
   readonly #crc = new Crc64();
   #database: number | undefined;
+
+  constructor(dialect: Dialect) {
+    this.#dialect = dialect;
+    this.start = `${dialect === 'valkey-9' ? 'VALKEY0' : 'REDIS00'}${writtenVersions[dialect]}`;
+  }
 
   string(about: ExportedKey, value: Buffer): string {
     return this.#record(about, Encoding.string) + rdbString(value.toString('latin1'));
@@ -43,7 +51,7 @@ export class RdbFormat implements ExportFormat {
 
   *collection(about: ExportedKey, open: () => Keyspace): Generator<string> {
     const [keyspace, key] = [open(), about.key.toString('latin1')];
-    const [encoding, pieces] = encodeValue(keyspace, key, keyspace.get(key)!);
+    const [encoding, pieces] = encodeValue(keyspace, key, keyspace.get(key)!, this.#dialect);
     yield this.#record(about, encoding);
     yield* pieces;
   }
@@ -71,8 +79,12 @@ export const jsonFormat: ExportFormat = {
     const type = typeNames[open().get(key)!.type] as Part['type'];
     const ask: Ask = async (words) => respValue(encode(callCommand(open(), words, true), false))!.value;
     const unreadable = (why: string) => new CliError(`cannot export ${word(key)}: ${why}`);
+    const dates: FieldLifetimes = async (_, fields) =>
+      hasDeadlines(openHash(open(), key))
+        ? ((await ask(['HPEXPIRETIME', key, 'FIELDS', `${fields.length}`, ...fields])) as number[])
+        : undefined;
     try {
-      for await (const part of partsOf(ask, { key, type, expiresMs: about.expiresMs })) {
+      for await (const part of partsOf(ask, { key, type, expiresMs: about.expiresMs }, dates)) {
         if ('skipped' in part) throw unreadable('it has no elements');
         yield lineOf(keyFields(about), part);
       }
@@ -94,7 +106,8 @@ const isText = (bytes: Buffer): boolean =>
 
 function lineOf(start: string, { type, section, rows, isLast, expiresMs }: Part): string {
   const isBare = type === 'list' || type === 'set';
-  const list = rows.map((row) => (isBare ? word(row[0]!) : `[${row.map(word)}]`));
+  const dated = (row: Row) => (type === 'hash' && isExpiring(row) ? row.with(2, dateText(Number(row[2]))) : row);
+  const list = rows.map((row) => (isBare ? word(row[0]!) : `[${dated(row).map(word)}]`));
   return `{${start},"type":"${type}","${section}":[${list}]${expires(expiresMs)}${isLast ? '' : ',"more":true'}}\n`;
 }
 

@@ -12,9 +12,12 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Address } from '../../client/address.js';
 import { stringAt } from '../../commands/collections/large-strings.js';
+import { dueCount, pendingCount } from '../../commands/fields/deadlines.js';
+import { openHash } from '../../commands/fields/hash.js';
 import { Keyspace, type Source } from '../../commands/keyspace.js';
 import { maxLimits } from '../../commands/limits.js';
 import { Cursors } from '../../commands/listing/cursors.js';
+import type { Dialect } from '../../commands/rdb/format.js';
 import { limitReply } from '../../commands/replies/limit.js';
 import { libraryStateIn } from '../../commands/scripts/library-records.js';
 import { DATABASE_PREFIX_BYTES, databaseOf, isMarked } from '../../protocol/databases.js';
@@ -36,11 +39,11 @@ export async function exportKeys(
   addresses: readonly Address[],
   prefix: string,
   database?: number,
-  isRdb = false,
+  rdb?: Dialect,
 ): Promise<void> {
-  if (isRdb && process.stdout.isTTY) throw new CliError('an RDB file is binary; add > dump.rdb to the command', 2);
+  if (rdb && process.stdout.isTTY) throw new CliError('an RDB file is binary; add > dump.rdb to the command', 2);
   const backup = await download(addresses);
-  const format = isRdb ? new RdbFormat() : jsonFormat;
+  const format = rdb ? new RdbFormat(rdb) : jsonFormat;
   const exporter = new Exporter(backup, format, { prefix: Buffer.from(prefix), database });
   const work = async (): Promise<void> => {
     let text = format.start;
@@ -61,6 +64,9 @@ export async function exportKeys(
   );
   const advice = exporter.keys === 0 && prefix.endsWith('*') ? '; a prefix is no pattern, so leave out the *' : '';
   tell(`exported ${counted(exporter.keys, 'key')} at revision ${backup.header.state.revision}${advice}`);
+  if (rdb !== 'redis-7.0' || exporter.expiringFields === 0) return;
+  const fields = counted(exporter.expiringFields, 'hash field');
+  tell(`dropped the lifetime of ${fields}; to keep lifetimes, pass --rdb-format redis-7.4 or valkey-9`);
 }
 
 interface Wanted {
@@ -71,6 +77,7 @@ interface Wanted {
 
 export class Exporter {
   keys = 0;
+  expiringFields = 0;
   readonly #backup: Download;
   readonly #format: ExportFormat;
   readonly #wanted: Wanted;
@@ -144,6 +151,11 @@ export class Exporter {
         keyspace.select(about.database);
         return keyspace;
       };
+      if (type === ValueType.hash) {
+        const hash = openHash(open(), about.key.toString('latin1'));
+        if (dueCount(hash, times.logTime) === hash.main.size) continue;
+        this.expiringFields += pendingCount(hash, times.logTime);
+      }
       if (type !== ValueType.string && type !== ValueType.largeString) yield* this.#format.collection(about, open);
       else yield this.#format.string(about, Buffer.from(stringAt(open(), about.key.toString('latin1'))!, 'latin1'));
       this.keys++;

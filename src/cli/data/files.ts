@@ -90,6 +90,8 @@ const id = /^\d{1,20}-\d{1,20}$/;
 const count = /^-?\d{1,19}$/;
 const score = /^[+-]?(inf|(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?)$/i;
 const anyBytes = /^/;
+/** A date without a zone would mean different moments on different machines. */
+const isoDate = /^([+-]\d{2})?\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:?\d\d)$/i;
 
 /** What a row looks like; what its words must match; and how many it may have, if not as many as there are patterns. */
 type Form = readonly [shown: string, patterns: readonly RegExp[], fits?: (length: number) => boolean];
@@ -97,7 +99,11 @@ type Form = readonly [shown: string, patterns: readonly RegExp[], fits?: (length
 const forms: Readonly<Record<Part['type'] | Exclude<Section, 'value'>, Form>> = {
   list: ['strings', [anyBytes]],
   set: ['strings', [anyBytes]],
-  hash: ['[field, value]', [anyBytes, anyBytes]],
+  hash: [
+    '[field, value] or [field, value, date with a zone]',
+    [anyBytes, anyBytes, isoDate],
+    (length) => length === 2 || length === 3,
+  ],
   zset: ['[member, score]', [anyBytes, score]],
   stream: ['[id, field, value, …]', [id], (length) => length >= 3 && length % 2 === 1],
   ids: ['[last id, entries added, last deleted id]', [id, count, id], (length) => length === 1 || length === 3],
@@ -115,7 +121,9 @@ function rowsIn(list: unknown, type: Part['type'], section: Section): Row[] {
       return fromBase64(word.base64, 'base64');
     const written = typeof word === 'number' && pattern !== anyBytes ? String(word) : word;
     if (typeof written !== 'string' || !pattern.test(written)) throw wrong();
-    return fromText(written, section, 'base64');
+    if (pattern !== isoDate) return fromText(written, section, 'base64');
+    if (Number.isNaN(Date.parse(written))) throw wrong();
+    return `${Date.parse(written)}`;
   };
   if (!Array.isArray(list)) throw wrong();
   return list.map((element: unknown) => {
@@ -151,9 +159,6 @@ function fromBase64(text: unknown, name: string): string {
   }
   throw new BadObject(`"${name}" is not base64`);
 }
-
-/** A date without a zone would mean different moments on different machines. */
-const isoDate = /^([+-]\d{2})?\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:?\d\d)$/i;
 
 function expiryIn(fields: JsonFields): number | undefined {
   const expires = fields.expires ?? undefined;

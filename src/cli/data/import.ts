@@ -23,13 +23,23 @@ import { Pipeline } from '../../client/core/pipeline.js';
 import { realPlatform } from '../../client/core/real-platform.js';
 import type { Answer } from '../../client/core/reply.js';
 import type { ErrorReply } from '../../client/error-reply.js';
+import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
 import { defaultLimits } from '../../store/store.js';
 import { CliError, printable, reasonOf, refusal } from '../report.js';
 import { bytesIn, commandsOf } from './collections.js';
 import { valueLimitOf, writeLarge } from './large-writes.js';
 import { loadLibraries } from './libraries.js';
 import { type MemoryStatus, storedBytes, whyNoFit } from './memory-estimate.js';
-import { type Findings, type Item, type Part, reasons, type Skip, type Source, type Words } from './source.js';
+import {
+  type Findings,
+  type Item,
+  isExpiring,
+  type Part,
+  reasons,
+  type Skip,
+  type Source,
+  type Words,
+} from './source.js';
 import { interruptible, print, withProgress } from './streams.js';
 import { shown, Tally } from './tally.js';
 
@@ -90,6 +100,9 @@ function exceeds(item: Item | Part | Skip, maxBytes: number): boolean {
 }
 
 const isLarge = (item: Item | Part | Skip): boolean => exceeds(item, defaultLimits.maxValue);
+
+const hasExpiringFields = (item: Item | Part | Skip): item is Part & { type: 'hash' } =>
+  'rows' in item && item.type === 'hash' && item.rows.some(isExpiring);
 
 /** Why an item cannot be copied; undefined: it can. */
 function problemOf(item: Item | Part | Skip, maxBytes: number): string | undefined {
@@ -158,6 +171,8 @@ class Importer {
   #settling: Promise<void> | undefined;
   /** The longest value of the cluster, which is asked for when the first large one comes. */
   #valueBytes: number | undefined;
+  /** Likewise its data version, at the first field with a lifetime. */
+  #version: number | undefined;
 
   constructor(addresses: readonly Address[], options: ImportOptions) {
     this.tally = new Tally(options.dryRun === true);
@@ -217,6 +232,15 @@ class Importer {
     return this.#settling;
   }
 
+  /** A cluster with an older member gets the live fields of a part, without their lifetimes. */
+  async #fitted(part: Part): Promise<Part> {
+    this.#version ??= (await (await this.target()).status()).version?.active ?? REDIS_7_4_VERSION;
+    if (this.#version >= REDIS_7_4_VERSION) return part;
+    const live = part.rows.filter((row) => !isExpiring(row) || Number(row[2]) > Date.now());
+    this.tally.dropLifetimes(part, live.filter(isExpiring).length);
+    return { ...part, rows: live.map((row) => row.slice(0, 2)) };
+  }
+
   async *#batches(source: Source): AsyncGenerator<readonly [database: number, batch: Batch]> {
     /** What has become of the earlier parts of the collection whose last part is still to come. */
     let earlier: 'written' | 'skipped' | undefined;
@@ -234,7 +258,7 @@ class Importer {
         if (isLarge(item)) this.#valueBytes ??= await valueLimitOf((await this.target()).members.addresses);
         const skipped = problemOf(item, this.#valueBytes ?? defaultLimits.maxValue);
         if (earlier !== 'skipped') {
-          if (skipped === undefined) batch.add(item);
+          if (skipped === undefined) batch.add(hasExpiringFields(item) ? await this.#fitted(item) : item);
           else this.tally.skip({ key: item.key, skipped });
           if (skipped === undefined && 'rows' in item) this.tally.inspect(item);
           if (skipped !== undefined && earlier === 'written') batch.add({ key: item.key, skipped });
@@ -286,7 +310,7 @@ class Target {
   }
 
   /** Empty if the user may not ask. */
-  async status(): Promise<MemoryStatus> {
+  async status(): Promise<MemoryStatus & { readonly version?: { readonly active: number } }> {
     try {
       return (await this.#send(() => 'STATUS')) as MemoryStatus;
     } catch (error) {

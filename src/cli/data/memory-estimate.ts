@@ -2,12 +2,14 @@
 import { formatBytes } from '../../protocol/shortage.js';
 import { logicalSize } from '../../store/store.js';
 import { bytesIn } from './collections.js';
-import type { Item, Part, Row } from './source.js';
+import { type Item, isExpiring, type Part, type Row } from './source.js';
 
 /** A collection's pages count as full (src/commands/collections/entries.ts). */
 function rowBytes(type: Part['type'], row: Row): number {
   // A member is in two trees, with a score of 8 bytes. An id takes 16.
   if (type === 'zset') return 2 * (2 + 8 + row[0]!.length);
+  // A deadline is in the side tree twice, each time with its field.
+  if (type === 'hash' && isExpiring(row)) return 20 + 3 * row[0]!.length + row[1]!.length;
   return 2 + bytesIn(row) + (type === 'stream' ? 16 - row[0]!.length : 0);
 }
 

@@ -198,11 +198,10 @@ function* partsIn(
 ): Parser<void, Found> {
   const { database, key, expiresMs } = about;
   const nowMs = Date.now();
-  const flaws = { expiringFields: 0, hasChanged: false };
   let section: Section = 'value';
   let rows: Row[] = [];
   let [bytes, isFirst, hasExpired] = [0, true, false];
-  const part = (isLast: boolean): Part => ({ database, key, expiresMs, type, section, rows, isFirst, isLast, flaws });
+  const part = (isLast: boolean): Part => ({ database, key, expiresMs, type, section, rows, isFirst, isLast });
   for (const element of read(input)) {
     if (!element) yield;
     else if ((element.expiresMs ?? Infinity) <= nowMs) hasExpired = true;
@@ -211,7 +210,6 @@ function* partsIn(
         yield part(false);
         [rows, bytes, isFirst] = [[], 0, false];
       }
-      if (element.expiresMs !== undefined) flaws.expiringFields++;
       section = element.section;
       rows.push(rowOf(element, nowMs));
       bytes += bytesIn(element.row);
@@ -221,7 +219,8 @@ function* partsIn(
   else yield rows.length > 0 ? part(true) : { database, key, skipped: hasExpired ? reasons.expired : reasons.empty };
 }
 
-function rowOf({ section, row }: Element, nowMs: number): Row {
+function rowOf({ section, row, expiresMs }: Element, nowMs: number): Row {
+  if (expiresMs !== undefined) return [...row, `${expiresMs}`];
   if (section === 'consumers') return row.slice(0, 2);
   return section === 'pending' ? row.with(3, String(Math.max(nowMs - Number(row[3]), 0))) : row;
 }

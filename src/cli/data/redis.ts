@@ -107,14 +107,15 @@ class Redis {
     return (await this.#replies)[place]!;
   }
 
-  /** See `FieldLifetimes`. A server without HTTL has no such lifetimes. */
+  /** See `FieldLifetimes`. A server without HPTTL has no such lifetimes. */
   async fieldLifetimes(key: string, fields: Words): Promise<readonly number[] | undefined> {
     if (!this.#tellsFieldLifetimes) return undefined;
-    const reply = await this.askOne(['HTTL', key, 'FIELDS', `${fields.length}`, ...fields]);
-    if (!(reply instanceof Failure)) return (reply ?? undefined) as number[] | undefined;
+    const askedMs = Date.now();
+    const reply = await this.askOne(['HPTTL', key, 'FIELDS', `${fields.length}`, ...fields]);
+    if (!(reply instanceof Failure)) return (reply as number[] | null)?.map((ms) => (ms < 0 ? ms : askedMs + ms));
     if (skippedFor(reply)) throw reply;
     if (this.#tellsFieldLifetimes && !/^ERR unknown command/i.test(reply.text))
-      tell(`cannot count the hash fields that lose their lifetimes, which needs HTTL: ${reply.text}`);
+      tell(`cannot copy the lifetimes of hash fields, which needs HPTTL: ${reply.text}`);
     this.#tellsFieldLifetimes = false;
     return undefined;
   }

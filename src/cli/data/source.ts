@@ -14,6 +14,9 @@ export type Words = readonly string[];
 /** An element of a collection, or another fact about a stream (docs/migrating.md, "Collections"). */
 export type Row = Words;
 
+/** A field of a hash that has a lifetime has a third word: its date, as `expiresMs`. */
+export const isExpiring = (row: Row): boolean => row.length > 2;
+
 const collectionTypes = ['hash', 'list', 'set', 'zset', 'stream'] as const;
 /** In the order in which a stream needs them. Other types have only the first. */
 export const sections = ['value', 'ids', 'groups', 'consumers', 'pending'] as const;
@@ -26,16 +29,8 @@ export interface Part extends Omit<Item, 'value'> {
   readonly rows: readonly Row[];
   readonly isFirst: boolean;
   readonly isLast: boolean;
-  /** In the last part of a collection from Redis. */
-  readonly flaws?: Flaws;
-}
-
-/** How the copy of a collection differs from the original. */
-export interface Flaws {
-  /** Fields of a hash that have a lifetime of their own (HEXPIRE), which the copy lacks. */
-  expiringFields: number;
-  /** The length was not the same before the first page and after the last. */
-  hasChanged: boolean;
+  /** In the last part from a server: the length was not the same before the first page and after the last. */
+  readonly hasChanged?: boolean;
 }
 
 export const isCollectionType = (type: string): type is Part['type'] => collectionTypes.some((one) => one === type);

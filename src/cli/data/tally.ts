@@ -33,6 +33,7 @@ export class Tally {
   readonly #changed = new Keys();
   readonly #expiringHashes = new Keys();
   #expiringFields = 0;
+  #lastExpiring = '';
   #streamIds = new StreamIds();
   /** Counts pending entries whose entry was deleted, by the key of their stream. */
   readonly #droppedPending = new Keys();
@@ -59,11 +60,18 @@ export class Tally {
   }
 
   /** Counts a collection as copied, by its last part. */
-  complete({ key, flaws }: Part): void {
+  complete({ key, hasChanged }: Part): void {
     this.copied++;
-    if (flaws?.hasChanged) this.#changed.add(key);
-    if (flaws?.expiringFields) this.#expiringHashes.add(key);
-    this.#expiringFields += flaws?.expiringFields ?? 0;
+    if (hasChanged) this.#changed.add(key);
+  }
+
+  /** Counts fields of a part that lose their lifetimes. */
+  dropLifetimes({ database, key }: Part, count: number): void {
+    if (count === 0) return;
+    const name = `${database} ${key}`;
+    if (name !== this.#lastExpiring) this.#expiringHashes.add(key);
+    this.#lastExpiring = name;
+    this.#expiringFields += count;
   }
 
   get #skippedCount(): number {
@@ -92,7 +100,7 @@ export class Tally {
       ...[...this.#skipped].map(([reason, keys]) => keys.line(`  ${keys.count.toLocaleString('en')} ${reason}`)),
       this.overwritten > 0 ? `${overwrote} ${counted(this.overwritten, 'key')}\n` : '',
       this.knowsOverwritten ? '' : 'cannot count all overwritten keys: the user may not read them\n',
-      this.#expiringHashes.line(`${dropped} the lifetime of ${fields}: fields never expire in Distributed`),
+      this.#expiringHashes.line(`${dropped} the lifetime of ${fields}: upgrade all members, and import again`),
       this.#changed.line(`${counted(this.#changed.count, 'collection')} changed while being read, and may be inexact`),
       this.#droppedPending.line(`${dropped} ${pending} of entries that were deleted from their streams`),
       ...[...this.#problems].map(([problem, details]) => `${problem}: ${asCalled(details)}\n`),

@@ -6,7 +6,7 @@ import { expireConditions } from '../keys.js';
 import type { Keyspace } from '../keyspace.js';
 import { Failure, type Reply } from '../replies/reply.js';
 import { countedFields, deadlineIn, grammars, optionsOf } from './arguments.js';
-import { dateOfDeadline, deadlineOfField, setDeadline } from './deadlines.js';
+import { dateOfDeadline, deadlineOfField, maxFieldDateMs, setDeadline } from './deadlines.js';
 import { openFields, openHash, put, remove, valuesOf } from './hash.js';
 
 /** The replies for one field. */
@@ -17,7 +17,7 @@ const tooNew = new Failure(
 );
 
 /** An older member would ignore deadlines. The check of a request's commands does not see into scripts and payloads. */
-export function checkVersion({ limits }: Keyspace): void {
+function checkVersion({ limits }: Keyspace): void {
   if (!limits.hasFieldLifetimes) throw tooNew;
 }
 
@@ -100,6 +100,15 @@ function hsetex(keyspace: Keyspace, args: readonly string[]): Reply {
   if (!hash.exists && hash.main.size === 0) keyspace.notify('g', 'del', args[1]!);
   hash.save();
   return 1;
+}
+
+/** Gives fields that exist the dates of a payload. As in Redis, a past one makes its field due. */
+export function restoreDates(keyspace: Keyspace, key: string, dates: Iterable<readonly [string, number]>): void {
+  checkVersion(keyspace);
+  const hash = openHash(keyspace, key);
+  for (const [field, date] of dates)
+    setDeadline(hash, field, Math.max(1, keyspace.deadlineAt(Math.min(Math.floor(date), maxFieldDateMs))));
+  hash.save();
 }
 
 export const lifetimeCommands: Family = {

@@ -4,9 +4,12 @@
  */
 import { latin1View } from '../../format/latin1.js';
 import { addCost, noteJoined, read } from '../../lua/deferred-cost.js';
+import { ValueType } from '../../store/collections.js';
 import { deadlineOf, type Family, syntaxError, timeUnits } from '../arguments.js';
 import { putString } from '../collections/large-strings.js';
 import { integer } from '../elements.js';
+import { openWhole } from '../fields/hash.js';
+import { restoreDates } from '../fields/lifetimes.js';
 import { hashCommands } from '../hashes.js';
 import type { Keyspace } from '../keyspace.js';
 import { valueTooLarge } from '../limits.js';
@@ -19,7 +22,7 @@ import { sortedSetCommands } from '../sorted-sets.js';
 import { Group } from '../streams/group.js';
 import { idOf } from '../streams/ids.js';
 import { packFields, Stream } from '../streams/stream.js';
-import { BadRdb, Crc64, Encoding, isKnownVersion, WRITTEN_VERSION } from './format.js';
+import { BadRdb, Crc64, Encoding, isKnownVersion, writtenVersions } from './format.js';
 import { Input } from './input.js';
 import type { Element } from './streams.js';
 import { collectionFormat } from './values.js';
@@ -28,14 +31,14 @@ import { encodeValue, littleEndian } from './writer.js';
 const footerBytes = 10;
 const badFooter = new Failure('ERR DUMP payload version or checksum are wrong');
 const badFormat = new Failure('ERR Bad data format');
-const fieldLifetimes = new Failure('ERR hash fields cannot have lifetimes here; remove them with HPERSIST before DUMP');
 
 const chargeBytes = (bytes: number): void => addCost(4 + (bytes >> 2));
 
 function dump(keyspace: Keyspace, [, key]: readonly string[]): Reply {
+  if (keyspace.get(key!)?.type === ValueType.hash) openWhole(keyspace, key!);
   const item = keyspace.get(key!);
   if (!item) return null;
-  const [encoding, pieces] = encodeValue(keyspace, key!, item);
+  const [encoding, pieces] = encodeValue(keyspace, key!, item, 'redis-7.4');
   const writer = new ChunkWriter();
   writer.text(String.fromCharCode(encoding));
   for (const piece of pieces) {
@@ -44,7 +47,7 @@ function dump(keyspace: Keyspace, [, key]: readonly string[]): Reply {
     chargeBytes(piece.length);
     writer.text(piece);
   }
-  writer.text(littleEndian(WRITTEN_VERSION, 2));
+  writer.text(littleEndian(writtenVersions[encoding === Encoding.expiringHash ? 'redis-7.4' : 'redis-7.0'], 2));
   const checksum = writer.chunks.reduce((crc, chunk) => crc.add(chunk), new Crc64()).bytes;
   const [payload, bytes] = [[...writer.chunks, checksum], writer.bytes + checksum.length];
   // These bytes go to the socket as they are. As a string, they would take their memory three times.
@@ -124,8 +127,8 @@ function load(keyspace: Keyspace, key: string, body: Buffer, version: number): v
   };
   function* admitted(elements: Iterable<Element | undefined>): Generator<Element> {
     for (const element of elements) {
-      if (element!.expiresMs !== undefined) throw fieldLifetimes;
       element!.row.forEach(admit);
+      if (element!.expiresMs !== undefined) store(2 * (wordBytes + element!.row[0]!.length));
       yield element!;
     }
   }
@@ -153,11 +156,14 @@ function loadElements(keyspace: Keyspace, key: string, type: keyof typeof adders
     if (type !== 'list' && added !== rows) throw badFormat;
     [args, rows] = [['restore', key], 0];
   };
-  for (const { row } of elements) {
+  const dates: [field: string, dateMs: number][] = [];
+  for (const { row, expiresMs } of elements) {
+    if (expiresMs !== undefined) dates.push([row[0]!, expiresMs]);
     args.push(...(type === 'zset' ? row.toReversed() : row));
     if (++rows === batchRows) flush();
   }
   if (rows > 0) flush();
+  if (dates.length > 0) restoreDates(keyspace, key, dates);
 }
 
 function loadStream(keyspace: Keyspace, key: string, elements: Iterable<Element>): void {

@@ -17,10 +17,25 @@ export const MAX_REDIS_VERSION = 15;
 /** That of Valkey 9. Earlier releases write version 11. */
 export const VALKEY_VERSION = 80;
 
+/** What can be written, by the oldest server that reads it. No encoding of fields' lifetimes suits Redis and Valkey. */
+export const writtenVersions = { 'redis-7.0': WRITTEN_VERSION, 'redis-7.4': 12, 'valkey-9': VALKEY_VERSION } as const;
+export type Dialect = keyof typeof writtenVersions;
+
 export const isKnownVersion = (version: number): boolean => version <= MAX_REDIS_VERSION || version === VALKEY_VERSION;
 
 /** Those that are written, or are no collection. values.ts has the table of all collections. */
-export const Encoding = { string: 0, list: 1, set: 2, hash: 4, zset: 5, module: 7, stream: 19, array: 28 } as const;
+export const Encoding = {
+  string: 0,
+  list: 1,
+  set: 2,
+  hash: 4,
+  zset: 5,
+  module: 7,
+  stream: 19,
+  valkeyExpiringHash: 22,
+  expiringHash: 24,
+  array: 28,
+} as const;
 
 export const Opcode = {
   // Only Redis Enterprise writes these two, each with one length.

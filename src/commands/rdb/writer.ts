@@ -4,13 +4,14 @@ import { ValueType } from '../../store/collections.js';
 import { Contents } from '../collections/collection.js';
 import { lengthOf, sliceOf } from '../collections/large-strings.js';
 import type { TreeItem } from '../collections/tree.js';
+import { dateOfDeadline, deadlineOfField, dueCount, earliestDeadline, pendingCount } from '../fields/deadlines.js';
 import type { Item, Keyspace } from '../keyspace.js';
 import { SCORE_BYTES, scoreIn } from '../numbers/scores.js';
 import { chunkBytes } from '../replies/chunks.js';
 import { Group } from '../streams/group.js';
 import { type Id, i64At, u64 } from '../streams/ids.js';
 import { Stream, unpackFields } from '../streams/stream.js';
-import { Encoding, EntryFlag } from './format.js';
+import { type Dialect, Encoding, EntryFlag } from './format.js';
 import { trailerBytes, unknownCount } from './packed.js';
 
 const char = String.fromCharCode;
@@ -31,7 +32,10 @@ function rdbLength(value: number | bigint): string {
 export const rdbString = (text: string): string => rdbLength(text.length) + text;
 
 /** The encoding of a key's value, and the value in pieces. */
-export function encodeValue(keyspace: Keyspace, key: string, item: Item): readonly [number, Iterable<string>] {
+type Encoded = readonly [number, Iterable<string>];
+
+/** The dialect matters only for a hash whose fields have lifetimes. */
+export function encodeValue(keyspace: Keyspace, key: string, item: Item, dialect: Dialect): Encoded {
   const each = (show: (entry: TreeItem) => string) => elements(new Contents(keyspace, item.value), show);
   switch (item.type) {
     case ValueType.list:
@@ -39,7 +43,7 @@ export function encodeValue(keyspace: Keyspace, key: string, item: Item): readon
     case ValueType.set:
       return [Encoding.set, each((entry) => rdbString(entry.key))];
     case ValueType.hash:
-      return [Encoding.hash, each((entry) => rdbString(entry.key) + rdbString(entry.value))];
+      return encodeHash(keyspace, new Contents(keyspace, item.value), dialect);
     case ValueType.zset:
       return [Encoding.zset, each(scoredMember)];
     case ValueType.stream:
@@ -49,15 +53,40 @@ export function encodeValue(keyspace: Keyspace, key: string, item: Item): readon
   }
 }
 
+/** Without its due fields. */
+function encodeHash(keyspace: Keyspace, hash: Contents, dialect: Dialect): Encoded {
+  const { logTime } = keyspace;
+  const count = rdbLength(hash.main.size - dueCount(hash, logTime));
+  const each = (head: string, show: (pair: string, date: number | undefined) => string) => {
+    const showLive = ({ key, value }: TreeItem): string => {
+      const deadline = deadlineOfField(hash, key);
+      if (deadline !== 0 && deadline <= logTime) return '';
+      return show(rdbString(key) + rdbString(value), deadline === 0 ? undefined : dateOfDeadline(keyspace, deadline));
+    };
+    return elements(hash, showLive, head);
+  };
+  if (dialect === 'redis-7.0' || pendingCount(hash, logTime) === 0) return [Encoding.hash, each(count, (pair) => pair)];
+  if (dialect === 'valkey-9')
+    return [Encoding.valkeyExpiringHash, each(count, (pair, date) => pair + littleEndian(date ?? -1))];
+  const earliest = dateOfDeadline(keyspace, earliestDeadline(hash));
+  const show = (pair: string, date: number | undefined) =>
+    rdbLength(date === undefined ? 0 : date - earliest + 1) + pair;
+  return [Encoding.expiringHash, each(littleEndian(earliest) + count, show)];
+}
+
 function* stringPieces(keyspace: Keyspace, item: Item): Generator<string> {
   const length = lengthOf(keyspace, item);
   yield rdbLength(length);
   for (let at = 0; at < length; at += chunkBytes) yield sliceOf(keyspace, item, at, at + chunkBytes);
 }
 
-/** A small hash has the order of its fields in `meta` (hashes.ts). */
-function* elements({ main, meta }: Contents, show: (entry: TreeItem) => string): Generator<string> {
-  yield rdbLength(main.size);
+/** A small hash has the order of its fields in `meta` (fields/hash.ts). */
+function* elements(
+  { main, meta }: Contents,
+  show: (entry: TreeItem) => string,
+  head = rdbLength(main.size),
+): Generator<string> {
+  yield head;
   if (meta === '') for (const entry of main.entries(0, main.size)) yield show(entry);
   for (let place = 0; place < meta.length; place++) yield show(main.at(meta.indexOf(char(place))));
 }

@@ -158,8 +158,7 @@ it.each([
 ])('imports the gzipped file of %s', async (name, reports) => {
   const { stdout, stderr } = await importFile(beside(`${name}.rdb.gz`));
   expect(stderr).toMatch(/^distributed: the function library "lib" is left out.*\n$/);
-  for (const text of [...reports, 'copied 45 keys', 'lifetime of 2 hash fields in 2 keys'])
-    expect(stdout).toContain(text);
+  for (const text of [...reports, 'copied 45 keys']) expect(stdout).toContain(text);
   expect(await contents(ours)).toEqual(expected);
   expect(await ask(ours, lines('HMGET small a b; HMGET large a b; XACK s g 1-1'), '1')).toEqual([
     ['1', '2'],

@@ -33,12 +33,13 @@ function restores(payload: string): boolean {
   call('SET', 'a', 'old');
   const reply = call('RESTORE', 'a', '0', payload, 'REPLACE');
   if (reply instanceof Failure) {
-    assert.match(reply.text, /^ERR (Bad data format|hash fields cannot)/);
+    assert.equal(reply.text, 'ERR Bad data format');
     assert.equal(call('GET', 'a'), 'old');
     return false;
   }
-  const dump = call('DUMP', 'a') as string;
-  call('RESTORE', 'b', '0', dump);
+  // A hash may have nothing but due fields.
+  const dump = call('DUMP', 'a') as string | null;
+  if (dump !== null) call('RESTORE', 'b', '0', dump);
   assert.equal(call('DUMP', 'b'), dump);
   call('XINFO', 'STREAM', 'a', 'FULL');
   keyspace.finish();

@@ -1,0 +1,57 @@
+/** Lifetimes of hash fields through `import` and `export`, beginning with files that Redis and Valkey have written. */
+import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { respValue } from '../../../src/protocol/resp-client.js';
+import { request } from '../../redis/fixtures.js';
+import { RespConnection } from '../../redis/play.js';
+import { Cluster, runProgram } from '../../support/cluster.js';
+import { unfinishedVersionArgs } from '../../support/unfinished-version.js';
+
+const beside = (name: string) => fileURLToPath(new URL(name, import.meta.url));
+const cluster = await Cluster.start({ size: 1, nodeArgs: unfinishedVersionArgs });
+afterAll(() => cluster.stop());
+const { address, port } = cluster.nodes[0]!;
+const run = (args: string[], input = '', at = address) =>
+  runProgram([...args, '--at', at], { input, deadlineMs: 60_000, nodeArgs: unfinishedVersionArgs });
+
+async function ask(line: string) {
+  const connection = new RespConnection(port);
+  connection.send(Buffer.concat([request('SELECT', '1'), request(...line.split(' '))]));
+  await connection.reply();
+  const reply = await connection.reply();
+  connection.close();
+  return respValue(reply)!.value;
+}
+
+async function expectLifetimesFrom(file: string, ...keys: string[]): Promise<void> {
+  await ask('FLUSHALL');
+  expect(await run(['import', file])).toMatchObject({ code: 0, stdout: expect.not.stringContaining('lifetime') });
+  for (const key of keys)
+    expect(await ask(`HEXPIRETIME ${key} FIELDS 2 a b`)).toEqual([expect.closeTo(4_102_444_800, -3), -1]);
+}
+
+it('keeps them in every format that has them', async () => {
+  for (const name of ['redis-8.8', 'valkey-9.1']) await expectLifetimesFrom(beside(`${name}.rdb.gz`), 'small', 'large');
+  const file = join(cluster.folder, 'exported');
+  const exporting = [...unfinishedVersionArgs, beside('../../../dist/cli/main.js'), 'export', 'small', '--at', address];
+  for (const flags of [[], ['--rdb-format', 'redis-7.4'], ['--rdb-format', 'valkey-9']]) {
+    writeFileSync(file, execFileSync(process.execPath, [...exporting, ...flags], { stdio: 'pipe' }));
+    await expectLifetimesFrom(file, 'small');
+  }
+  const { stdout, stderr } = await run(['export', '--rdb']);
+  expect(stdout).toMatch(/^REDIS0010/);
+  expect(stderr).toContain('dropped the lifetime of 1 hash field;');
+});
+
+it('counts those that an older cluster cannot keep', async () => {
+  const store = new URL('../../../dist/store/store.js', import.meta.url);
+  const nodeArgs = ['--import', `data:text/javascript,import { versions } from '${store}'; versions.newest = 10`];
+  const older = await Cluster.start({ size: 1, nodeArgs });
+  onTestFinished(() => older.stop());
+  const line = '{"key":"h","type":"hash","value":[["a","1","2100-01-01T00:00Z"],["b","2","2000-01-01T00:00Z"]]}';
+  const { stdout, code } = await run(['import', '-', '--strict'], line, older.nodes[0]!.address);
+  expect([code, stdout]).toEqual([1, expect.stringContaining('dropped the lifetime of 1 hash field in 1 key')]);
+});
