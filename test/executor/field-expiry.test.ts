@@ -1,6 +1,7 @@
 /** Lifetimes of hash fields in a simulated cluster: the leader's removal, and what clients see meanwhile. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { FieldExpiry } from '../../src/executor/fields/expiry.js';
+import { respRequest } from '../../src/protocol/resp-client.js';
 import type { NodeOptions } from '../../src/replica/options.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import type { StoreOptions } from '../../src/store/store.js';
@@ -76,6 +77,17 @@ it('deletes many fields of a long request in several rounds', async () => {
   await cluster.sleep(3_000);
   expect([await ask('HLEN h'), await ask('DBSIZE')]).toEqual(['(integer) 1', '(integer) 1']);
   expect(await applied()).toBeGreaterThan(before + 3);
+});
+
+it('tells subscribers of the end of a field, and then of its key', async () => {
+  const { cluster, leader, ask } = await start();
+  await ask('CONFIG SET notify-keyspace-events Khg; SELECT 2; HSETEX h PX 500 FIELDS 1 f v');
+  let heard = '';
+  const socket = cluster.dial(leader);
+  socket.on({ data: (bytes) => (heard += Buffer.from(bytes)), end() {}, drain() {}, close() {} });
+  socket.write(Buffer.from(respRequest(['SUBSCRIBE', '__keyspace@2__:h'])));
+  await cluster.sleep(1_000);
+  expect(heard.match(/hexpired|del/g)).toEqual(['hexpired', 'del']);
 });
 
 it('shows the time while the deadlines of deleted hashes pass', async () => {

@@ -40,6 +40,8 @@ export interface Plan {
   readonly hasDatabases: boolean;
   /** Whether events of writes are on. Their subscribers log in as a user, which the twin cannot judge. */
   readonly hasEvents: boolean;
+  /** Whether fields of hashes have lifetimes. */
+  readonly hasFields: boolean;
   /** The newest data version that the nodes know at first, and when, in ms of faults, their rolling upgrade begins. */
   readonly upgrade: { readonly from: number; readonly at: number } | undefined;
   /** The duration of the faults, in simulated ms. */
@@ -120,6 +122,7 @@ export function planOf(seed: number | string, options: PlanOptions): Plan {
     hasMediumScripts: new SeededRandom(`${seed}/scripts`).chance(0.15),
     hasCache: !hasSmallDisks && !isNearlyFull && new SeededRandom(`${seed}/cache`).chance(0.25),
     hasDatabases: new SeededRandom(`${seed}/databases`).chance(0.35),
+    hasFields: new SeededRandom(`${seed}/fields`).chance(0.5),
     hasEvents: !isSecure && !stores.includes('js') && new SeededRandom(`${seed}/events`).chance(0.35),
     upgrade: older.chance(0.2) ? { from: older.pick([6, 7]), at: older.between(0.1, 0.6) * ms } : undefined,
     ms,

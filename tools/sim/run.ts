@@ -33,6 +33,7 @@ import { Databases } from './workloads/databases.js';
 import { Deadlines } from './workloads/deadlines.js';
 import { Elements } from './workloads/elements.js';
 import { Events } from './workloads/events.js';
+import { Fields } from './workloads/fields.js';
 import { Freshness } from './workloads/freshness.js';
 import { Functions } from './workloads/functions.js';
 import { Large } from './workloads/large.js';
@@ -123,6 +124,7 @@ class SeedRun {
   readonly #large: Large;
   readonly #caches: Caches;
   readonly #databases: Databases;
+  readonly #fields: Fields;
   readonly #events: Events;
   readonly #census: Census;
   readonly #tell: (subject: string, what: string) => void;
@@ -182,6 +184,7 @@ class SeedRun {
     this.#large = new Large(this.#works);
     this.#caches = new Caches(this.#works);
     this.#databases = new Databases(this.#works);
+    this.#fields = new Fields(this.#works);
     this.#events = new Events(this.#works);
   }
 
@@ -197,6 +200,7 @@ class SeedRun {
     if (options.thresholds) this.#large.start();
     if (this.#plan.hasCache) this.#caches.start();
     if (this.#plan.hasDatabases) this.#databases.start();
+    if (this.#plan.hasFields) this.#fields.start();
     if (this.#plan.hasEvents) this.#events.start();
     this.#singles.start(clients);
     // The store in JavaScript has no changes to watch.
@@ -514,6 +518,7 @@ class SeedRun {
         ...this.#bulk.counts,
         ...this.#caches.counts,
         ...this.#databases.counts,
+        ...this.#fields.counts,
         ...this.#events.counts,
         ...this.#census.counts,
         'fresh reads': this.#freshness.reads,

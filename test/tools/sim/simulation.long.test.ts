@@ -40,6 +40,7 @@ describe('a cluster under faults', () => {
       expect(total('faults', name), name).toBeGreaterThan(0);
     const rare = [
       'events of writes',
+      'fields seen expired',
       'flushed databases',
       'sleepers woken',
       'collections of 64 elements',
@@ -77,6 +78,7 @@ describe('a cluster under faults', () => {
       'collections of 64 elements',
       'elections',
       'hashes',
+      'fields seen expired',
       'events of writes',
       'flushed databases',
       'backups',
