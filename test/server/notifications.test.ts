@@ -2,6 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { cacheRequest, encodeRequest } from '../../src/protocol/cluster.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../src/protocol/resp-client.js';
 import { Users } from '../../src/replica/users/users.js';
+import { PubSub } from '../../src/server/pubsub/pubsub.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Queues } from '../commands/collections/queues.js';
@@ -376,13 +377,15 @@ describe('events of writes', () => {
     expect(await eventsOf(undone, 'RPUSH l x', 'BLMOVE l m LEFT LEFT never')).toBe('rpush l');
   });
 
-  it('leave in slices, and not to a client that subscribes meanwhile', async () => {
+  it('that still wait for delivery do not reach a client that subscribes meanwhile', async () => {
     const { cluster, writer, subscriber } = await start('E$');
     const late = await connected(cluster, 2);
-    writer.send(pushing(5_000));
-    await cluster.until(() => subscriber.pushes.length > 0);
+    const slowDelivery = new Promise<number>((resolve) => cluster.clients.timers.after(1_000, () => resolve(1)));
+    const notify = vi.spyOn(PubSub.prototype, 'notify').mockReturnValueOnce(slowDelivery);
+    onTestFinished(() => notify.mockRestore());
+    await writer.ask(pushing(1_500));
     await late.ask('SUBSCRIBE __keyevent@0__:set');
-    await cluster.until(() => subscriber.pushes.length === 5_000);
+    await cluster.until(() => subscriber.pushes.length === 1_499);
     expect([late.pushes, late.isClosed]).toEqual([[], false]);
   });
 
