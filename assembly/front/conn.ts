@@ -44,7 +44,10 @@ export class Connection {
   gate: u16;
   /** Number of unanswered requests, and the limit on that number. */
   unanswered: u32;
-  window: u32;
+  window: u16;
+  /** RESP: the one-shot modes for the next command, and those of the last one (resp/one-shots.ts). */
+  armed: u8;
+  spent: u8;
   /** Bytes of the longest reply since it was idle. */
   longestReply: u32;
   txn: Transaction | null;
@@ -53,18 +56,20 @@ export class Connection {
   heldFrom: u32;
   heldEnd: u32;
   heldCapacity: u32;
-  /** The next connection in its list. */
-  next: u32;
+  /** The next connection in its list, and in the queue of those with deferred reads. */
+  next: u16;
+  nextDeferred: u16;
   /** MULTI: list of the words of all queued commands (redis/hosted.ts). */
   queuedWords: u32;
   /** Number of its session; 0: none. */
   session: u64;
   /** Time since which its input waits, ms; 0: it does not wait. */
   since: f64;
-  /** Deferred reads: their list, the offset of the first unanswered one, and the next connection in their queue. */
+  /** Deferred reads: their list, and the offset of the first unanswered one. */
   deferred: u32;
   deferredAt: u32;
-  nextDeferred: u32;
+  /** RESP: list of the commands of its requests (resp/failures.ts). */
+  commands: u32;
   /** Bytes of the longest write since it was idle. */
   longestWrite: u32;
   /** RESP: the bytes of `request`. */
@@ -92,6 +97,7 @@ export class Connection {
   get queuedWordsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('queuedWords'); }
   get watchedHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('watched'); }
   get transformsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('transforms'); }
+  get commandsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('commands'); }
   get deferredHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('deferred'); }
 }
 
@@ -324,7 +330,7 @@ export function connOpen(isResp: u32): i32 {
   const c = conn(slot);
   memory.fill(changetype<usize>(c), 0, 1 << CONN_SHIFT);
   c.flags = Flag.OPEN | (isResp != 0 ? Flag.RESP : 0);
-  c.window = FIRST_WINDOW;
+  c.window = <u16>FIRST_WINDOW;
   store<u32>(OWN + F_WATCHERS + (slot << 2), 0);
   setLastCommand(slot, 0);
   return slot;
@@ -334,7 +340,7 @@ export function connOpen(isResp: u32): i32 {
 export function connRetire(c: Connection): void {
   if ((c.flags & (Flag.CLOSED | Flag.LISTED | Flag.IN_READ_QUEUE)) != Flag.CLOSED || !connIdle(c)) return;
   c.flags = 0;
-  c.next = front.retired;
+  c.next = <u16>front.retired;
   front.retired = connSlot(c) + 1;
   connReuse();
 }
@@ -346,7 +352,7 @@ export function connReuse(): void {
   while (slot != 0) {
     const c = conn(slot - 1);
     const next = c.next;
-    c.next = front.free;
+    c.next = <u16>front.free;
     front.free = slot;
     slot = next;
   }
@@ -358,7 +364,7 @@ export function connAppend(first: u32, last: u32, c: Connection): u32 {
   const link = connSlot(c) + 1;
   c.flags |= Flag.LISTED;
   c.next = 0;
-  if (first != 0) conn(last - 1).next = link;
+  if (first != 0) conn(last - 1).next = <u16>link;
   return link;
 }
 
@@ -384,7 +390,7 @@ export function connWakeWaiting(): void {
   const first = front.waitingFirst;
   if (first == 0) return;
   if (front.readyFirst == 0) front.readyFirst = first;
-  else conn(front.readyLast - 1).next = first;
+  else conn(front.readyLast - 1).next = <u16>first;
   front.readyLast = front.waitingLast;
   front.waitingFirst = 0;
 }
@@ -436,7 +442,8 @@ export function connReplied(c: Connection, bytes: u32, done: bool): void {
   if (c.since != 0 && done) c.since = front.now;
   if (bytes > c.longestReply) c.longestReply = bytes;
   if (c.unanswered == 1) {
-    c.window = min(max(WINDOW_BYTES / max(c.longestReply, 1), MIN_WINDOW), LARGEST_WINDOW);
+    const window: u32 = min(max(WINDOW_BYTES / max(c.longestReply, 1), MIN_WINDOW), LARGEST_WINDOW);
+    c.window = <u16>window;
     c.longestReply = 0;
   }
   connAnswered(c);
@@ -452,10 +459,16 @@ export function connAnswered(c: Connection): void {
   if (left == 0) {
     c.flags &= ~(Flag.READING | Flag.WRITING | Flag.BARRIER);
     c.longestWrite = 0;
+    dropCommands(c);
     if ((c.flags & Flag.CLOSED) != 0) return connRetire(c);
     if (cause == Cause.IDLE || cause == Cause.WINDOW) unblock(c);
     else if (cause == Cause.NONE) connFinish(c);
   } else if (cause == Cause.WINDOW && left <= c.window) unblock(c);
+}
+
+export function dropCommands(c: Connection): void {
+  if (c.commands != 0) heapFree(c.commands);
+  c.commands = 0;
 }
 
 /** Wakes a connection that no longer has to wait, unless it is also paused. */

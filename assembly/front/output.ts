@@ -36,6 +36,7 @@ export const EVENT_HOLD: u32 = 3;
 export const EVENT_UNHOLD: u32 = 4;
 export const EVENT_REQUEST: u32 = 7;
 export const EVENT_LARGE: u32 = 10;
+export const EVENT_ONE_SHOT: u32 = 11;
 
 /** Marks of a request of the line protocol: it follows SEQ; its connection has sent REPLIES RAW. */
 export const REQUEST_SEQUENCED: u32 = 1 << 31;

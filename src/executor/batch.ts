@@ -4,7 +4,7 @@
  *
  *     batch      0  24 B  origin           32  u32  number of tasks
  *               24  u64   sequence         36  u32  1, where a data entry has 0       40  runs
- *     run       encoding, isProved, user, tasks, 0
+ *     run       encoding (+ 8: it wants its revisions), isProved, user, tasks, 0
  *     task      kind + 8 × database; session, or 0; with a session: sequence, lowest, ordered
  *               a call: its part, or for an EXEC its parts and checks; answers
  *               a commit: checks, absent pages, ranges, count + 1 or 0, effects, lifetimes, log time, wipes,
@@ -61,6 +61,9 @@ const encodings: readonly (Encoding | undefined)[] = [
   { protocol: 'line', version: 2, isRaw: true },
 ];
 
+/** Added to the code of an encoding, from data version 11 on. */
+const wantsRevisions = 8;
+
 function codeOf(encoding: Encoding | undefined): number {
   if (encoding === undefined) return 0;
   return encoding.protocol === 'resp' ? encoding.version - 1 : 3 + Number(encoding.isRaw);
@@ -96,9 +99,9 @@ export class BatchWriter extends Writer {
   readonly #sources = new Map<string, number>();
 
   /** Adds the first tasks of a run, until the batch has `maxBytes`. Returns their number; 0: the first is too large. */
-  run({ identity, encoding, tasks }: Run, maxBytes: number): number {
+  run({ identity, encoding, tasks, onWritten }: Run, maxBytes: number): number {
     const before = this.content;
-    this.number(codeOf(encoding));
+    this.number(codeOf(encoding) + (onWritten ? wantsRevisions : 0));
     this.number(Number(identity.isProved));
     this.text(encodeURIComponent(identity.user));
     let count = 0;
@@ -200,7 +203,8 @@ class BatchReader extends Reader {
   }
 
   run(): Run {
-    const encoding = encodings[this.number()];
+    const code = this.number();
+    const encoding = encodings[code % wantsRevisions];
     const identity = { isProved: this.number() === 1, user: decodeURIComponent(this.text()) };
     const tasks: Task[] = [];
     for (let kind = this.number(); kind !== Kind.end; kind = this.number()) {
@@ -208,7 +212,7 @@ class BatchReader extends Reader {
       if (kind % kinds === Kind.chain) tasks.push({ ...this.#commit(kind, sequenced), chain: this.#chain() });
       else tasks.push(kind % kinds === Kind.commit ? this.#commit(kind, sequenced) : this.#call(kind, sequenced));
     }
-    return { identity, encoding, tasks };
+    return code < wantsRevisions ? { identity, encoding, tasks } : { identity, encoding, tasks, wantsRevisions: true };
   }
 
   #sequenced(): Sequenced | undefined {

@@ -4,7 +4,7 @@ import { categories } from '../protocol/needs.js';
 import { mayHear, type Permissions } from '../protocol/permissions.js';
 import type { Identity } from '../replica/users/users.js';
 import type { Packed } from '../store/packed-words.js';
-import type { Protocol, Sequenced } from '../store/store.js';
+import { OneShot, type Protocol, type Sequenced } from '../store/store.js';
 
 export interface Client {
   /** Unique among all connections since the node began. */
@@ -35,6 +35,16 @@ export interface Client {
   isMonitor: boolean;
   /** It has sent CLIENT TRACKING ON. */
   isTracking: boolean;
+  /** CLIENT CACHING holds for its current command. */
+  hasSentCaching: boolean;
+  /** A tracking client has named it with REDIRECT. */
+  isRedirectTarget: boolean;
+  /** Its reply leaves in pieces (long/streamed-read.ts), between which no push may come. */
+  isStreaming: boolean;
+  /** Set by CLIENT REPLY. */
+  replies: 'on' | 'off' | 'skip';
+  /** The `OneShot` modes that its current command sets for the next one. */
+  newOneShots: number;
   /** The last subcommand that the node has answered for it, like `client|list`. */
   subcommand: string;
   /** It has sent FIN, or its connection has ended. */
@@ -88,12 +98,22 @@ export function newClient(id: number, remote: string, since: number, protocol: P
     isBlocked: false,
     isMonitor: false,
     isTracking: false,
+    hasSentCaching: false,
+    isRedirectTarget: false,
+    isStreaming: false,
+    replies: 'on',
+    newOneShots: 0,
     subcommand: '',
     hasLeft: false,
     hasFilteredWildcard: false,
     masterName: undefined,
     subscriptions,
   };
+}
+
+export function endOneShots(client: Client, modes: number): void {
+  if (modes & OneShot.skip && client.replies === 'skip') client.replies = 'on';
+  if (modes & OneShot.caching) client.hasSentCaching = false;
 }
 
 /** Whether a client may still hear what it has subscribed to, or monitors. */

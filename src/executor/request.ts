@@ -115,6 +115,10 @@ export interface Run {
   /** Undefined: the node that was asked wants the replies as values. */
   readonly encoding: Encoding | undefined;
   readonly tasks: readonly Task[];
+  /** On the node that was asked: gets the revisions that the tasks have taken in a round, as soon as it is applied. */
+  readonly onWritten?: ((first: number, last: number) => void) | undefined;
+  /** On the leader: the run has `onWritten`, so its `Progress.details` must end with these two revisions. */
+  readonly wantsRevisions?: boolean;
 }
 
 /**

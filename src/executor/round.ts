@@ -216,11 +216,18 @@ export class Round {
   #run(run: Run): Progress {
     const progress = noProgress();
     const permissions = this.#executor.replica.users.permissionsOf(run.identity);
+    const before = this.#revisions;
     for (const task of run.tasks) {
       const stop = this.#isFull ? 'later' : this.#decide(task, run, permissions, progress);
       if (stop === undefined) continue;
       progress.stop = stop;
       break;
+    }
+    if (run.wantsRevisions) {
+      const first = firstRevision(this.#executor.replica.store, this.#keyspace.logTime);
+      const revisions = [first + before, first + this.#revisions - 1].map(String);
+      progress.details = [...progress.details, ...revisions];
+      this.#resultBytes += sizeOf(revisions);
     }
     return progress;
   }

@@ -478,10 +478,13 @@ const ofNode = [
       sub('tracking', -3, unscripted).docs(
         '6.0.0',
         fixed,
-        'status(ON|OFF) [PREFIX prefix+] [BCAST]',
+        'status(ON|OFF) [REDIRECT client-id] [PREFIX prefix+] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]',
         'Reports changes of the keys that the client has read',
       ),
-      sub('reply', 3, unscripted).docs('3.2.0', fixed, 'ON', 'Has no effect: replies are always on'),
+      sub('caching', 3, unscripted).docs('6.0.0', fixed, 'mode(YES|NO)', 'Sets whether the next command is tracked'),
+      sub('getredir', 2, unscripted).docs('6.0.0', fixed, '', 'Returns the id of the client that gets invalidations'),
+      sub('trackinginfo', 2, unscripted).docs('6.2.0', fixed, '', 'Returns the options of tracking'),
+      sub('reply', 3, unscripted).docs('3.2.0', fixed, 'on_off_skip(ON|OFF|SKIP)', 'Switches replies on or off'),
       help('5.0.0'),
     )
     .docs('2.4.0', varies, '', 'Describes connections, and ends them'),

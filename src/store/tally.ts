@@ -66,6 +66,30 @@ const texts = respTexts();
 const errorCodes: Names = errorNames.map(([at, kind]) => [at, kind && errorCode(texts[at]!)]);
 if (FIRST_RESP_MESSAGE + respMessageNames.length > 256) throw new Error('the kernel counts at most 256 messages');
 
+/** Errors with which a command does not begin. Of wrong numbers of arguments, the node checks only a subcommand's. */
+const rejection = /^-(NOAUTH|NOPERM|OOM|MISCONF|CLUSTERDOWN|TRYAGAIN|ERR Can't execute|ERR wrong number.*\|\S+) /;
+const isRejection = texts.map((text) => text === respMessages.wrongArity || rejection.test(text));
+
+/** The calls of RESP whose whole reply was an error, by the names of their commands. */
+export class FailedCalls {
+  readonly rejected: Record<string, number> = {};
+  readonly failed: Record<string, number> = {};
+
+  addMessage(command: number, message: number): void {
+    if (command >= RESP_BASE) this.#add(redisCommands[command - RESP_BASE]!.name, isRejection[message]!);
+  }
+
+  /** `name` must be that of a command, in any case. */
+  addReply(name: string, reply: string): void {
+    if (reply.startsWith('-')) this.#add(name.toLowerCase(), rejection.test(reply.slice(0, 100)));
+  }
+
+  #add(name: string, isRejected: boolean): void {
+    const counts = isRejected ? this.rejected : this.failed;
+    counts[name] = (counts[name] ?? 0) + 1;
+  }
+}
+
 function sumByName(names: Names, counts: Float64Array): Record<string, number> {
   const sums: Record<string, number> = {};
   for (const [at, name] of names) if (name !== undefined) sums[name] = (sums[name] ?? 0) + counts[at]!;

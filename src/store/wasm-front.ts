@@ -32,7 +32,7 @@ import {
   type StoreLimits,
   type StoreSink,
 } from './store.js';
-import { RESP_BASE, readTally, type Tally } from './tally.js';
+import { FailedCalls, RESP_BASE, readTally, type Tally } from './tally.js';
 
 const TWO_32 = 4_294_967_296;
 /** Short words are slices of one text, which saves calls into the runtime. A word keeps so many bytes alive. */
@@ -57,6 +57,7 @@ export interface FrontCounters {
 export class WasmFront {
   /** Address of the front's region: by it the state half knows the front. */
   readonly region: number;
+  readonly failedCalls = new FailedCalls();
   private readonly kernel: Kernel;
   private readonly exports: KernelExports;
   /** Views that reach beyond the front's region. */
@@ -109,6 +110,7 @@ export class WasmFront {
     kernel.judge = (slot, command, words, count) => this.judge(slot, command, words, count);
     kernel.owner = (slot) => this.owners[slot]?.() ?? 0;
     kernel.tracks = (slot, key, length) => this.noteTracked(slot, key, key + length);
+    kernel.failed = (command, message) => this.failedCalls.addMessage(command, message);
     this.exports.frontInit!();
     this.maxStaging = this.exports.maxStaging!();
   }
@@ -145,6 +147,10 @@ export class WasmFront {
 
   markExecAborted(slot: number): void {
     this.exports.markExecAborted!(slot);
+  }
+
+  armOneShots(slot: number, modes: number): void {
+    this.exports.armOneShots!(slot, modes);
   }
 
   allow(slot: number, permissions: Permissions | 'all' | 'none'): void {

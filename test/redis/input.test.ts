@@ -19,7 +19,7 @@ const beginsRun = new RegExp(`\\b(${ofExecutor.join('|')})\\b`, 'i');
 
 /** The harness only echoes a run, whose length depends on the chunks. A PING keeps the kernel's commands out of it. */
 const endingRun = (request: Buffer): Buffer[] =>
-  beginsRun.test(request.toString('latin1')) ? [request, Buffer.from('PING\r\n')] : [request];
+  beginsRun.test(request.toString('latin1')) ? [request, Buffer.from('*1\r\n$4\r\nPING\r\n')] : [request];
 
 it.each(fixtureFiles())('%s: the same replies whole, byte by byte, and cut anywhere', (file) => {
   const dice = new Dice(1);

@@ -40,7 +40,7 @@ it('says of each command what Redis says', async () => {
   expect(rows.length).toBeGreaterThan(130);
   const questions = [
     ...rows.flatMap(({ name }) => [`INFO ${name}`, `DOCS ${name}`]),
-    'INFO client|tracking',
+    ...['tracking', 'caching', 'getredir', 'trackinginfo', 'reply'].map((name) => `INFO client|${name}`),
     ...withKeys
       .trim()
       .split(/; |\n/)

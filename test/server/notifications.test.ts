@@ -182,8 +182,8 @@ describe('tracking', () => {
 
   it('names what it refuses', async () => {
     const cluster = await Queues.start('refusals');
-    expect(await cluster.run('CLIENT TRACKING ON')).toContain('needs RESP3');
-    expect(await cluster.run('CLIENT TRACKING ON OPTIN')).toContain('does not support OPTIN');
+    expect(await cluster.ask(cluster.node(1), 'CLIENT TRACKING ON')).toContain('needs RESP');
+    expect(await cluster.run('CLIENT TRACKING ON REDIRECT 9999')).toContain('to the same node');
     expect(await cluster.run('CONFIG SET notify-keyspace-events KEn')).toContain("class 'n' is not supported");
   });
 });

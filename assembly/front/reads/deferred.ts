@@ -102,7 +102,7 @@ export function joinQueue(c: Connection): void {
   c.flags |= Flag.IN_READ_QUEUE;
   c.nextDeferred = 0;
   if (front.deferredFirst == 0) front.deferredFirst = slot;
-  else conn(front.deferredLast - 1).nextDeferred = slot;
+  else conn(front.deferredLast - 1).nextDeferred = <u16>slot;
   front.deferredLast = slot;
 }
 

@@ -44,6 +44,7 @@ export function extendRun(c: Connection, first: usize, end: usize): usize {
   const run: u32 = command.code == RespCmd.EXEC ? front.runOfExec : command.run;
   if (run == 0) return first;
   c.flags |= Flag.IN_RUN;
+  if (c.armed != 0) return first;
   const stop = first + min(<u32>(end - first), MAX_RUN_BYTES);
   let p = first;
   for (let n: u32 = 1; n < MAX_COMMANDS && p < stop; n++) {

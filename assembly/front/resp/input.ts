@@ -3,17 +3,19 @@
  * lines (ingest.ts), a chunk is parsed in place, and only the rest is copied into the connection's own buffer. Of a
  * request that is skipped nothing is kept: it gets an error, or goes to the host (large.ts).
  */
-import { Cause, Connection, connHold, connSlot, Flag } from '../conn';
+import { Cause, Connection, connHold, Flag } from '../conn';
 import { front } from '../front';
 import { monitorCommand } from '../monitor';
 import { outputBytes } from '../output';
 import { replyWith, replyWithNumber, replyWithWord } from '../place';
 import { waitOrRefuseRequest, runRequest, markAborted } from '../redis/run';
 import { extendRun } from '../redis/runs';
-import { noteCommand, notedCommand, setLastCommand, tallyNoted } from '../tally';
+import { noteCommand, tallyNoted } from '../tally';
 import { blockedCause } from '../input/admission';
 import { endWords, wordCount } from '../input/words';
 import { DIVERTED, divertOrSkip, endDiverted, passOver } from './large';
+import { rememberCommand } from './failures';
+import { endOneShots, spendOneShots } from './one-shots';
 import { RespMsg } from './messages';
 import { splitRequest } from './split';
 import { Msg } from '../messages';
@@ -29,6 +31,7 @@ export function parseRequests(c: Connection, p: usize, end: usize): usize {
   while (p < end || isSkipOver(r)) {
     noteCommand(0);
     let cause = inline.always(blockedCause(c, before));
+    if (c.spent != 0 && cause == Cause.NONE) cause = endOneShots(c);
     if (cause == Cause.NONE && !isSkipOver(r)) {
       const wasSkipped = r.skipped;
       const after = inline.always(splitRequest(r, p, end));
@@ -59,6 +62,7 @@ export function parseRequests(c: Connection, p: usize, end: usize): usize {
     }
     front.parsed++;
     tallyNoted();
+    if (c.armed != 0) spendOneShots(c);
     if ((c.flags & Flag.OVER) != 0) return end;
   }
   return p;
@@ -66,7 +70,7 @@ export function parseRequests(c: Connection, p: usize, end: usize): usize {
 
 /** The request before `after` is finished. Returns the address of the next one that is not part of its run. */
 function endRequest(c: Connection, after: usize, end: usize): usize {
-  setLastCommand(connSlot(c), notedCommand());
+  rememberCommand(c);
   monitorCommand(c);
   return (c.flags & Flag.CONTROL) == 0 ? after : extendRun(c, after, end);
 }

@@ -43,7 +43,7 @@ const refusals: readonly (readonly [RegExp, string])[] = [
   [/^([PS]?(UN)?SUBSCRIBE|MONITOR) /, `${stateful}; use db.watch, or a client of Redis`],
   [/^(QUIT|RESET) /, `${stateful}; use db.close`],
   [/^(SESSION|SEQ|REPLIES) /, `${stateful}, which db manages itself; use Client`],
-  [/^(READONLY|READWRITE|ASKING|CLIENT (SET\w+|NO-\w+|TRACKING|REPLY)) /, `${stateful}; use a client of Redis`],
+  [/^(READONLY|READWRITE|ASKING|CLIENT (SET\w+|NO-\w+|TRACKING|CACHING|REPLY)) /, `${stateful}; use a client of Redis`],
   [/^KEYS /, 'takes a prefix on the line protocol, not a pattern; use db.list, or SCAN with MATCH'],
   [/^CHANGES /, 'can block later calls; use db.watch'],
   [/^WAIT(AOF)? /, 'can block later calls; leave it out, because a write that resolves is on the disks of a majority'],

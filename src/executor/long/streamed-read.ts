@@ -31,6 +31,7 @@ export const isStreamable = ({ program, bulk }: Call, client: Client): boolean =
   client.protocol === 'resp' &&
   !bulk &&
   !client.isTracking &&
+  !client.isRedirectTarget &&
   !client.isMonitor &&
   Array.isArray(program) &&
   /^m?get$/i.test(program[0]) &&

@@ -28,6 +28,11 @@ export class Broadcast<Listener> {
   readonly #prefixes = new Map<Listener, readonly string[]>();
   readonly #changed = new Map<Group<Listener>, Changed>();
 
+  /** The number of distinct prefixes. */
+  get size(): number {
+    return this.#groups.length;
+  }
+
   /** Replaces the prefixes of a listener. */
   set(listener: Listener, prefixes: readonly string[]): void {
     this.delete(listener);

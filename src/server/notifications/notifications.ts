@@ -85,7 +85,7 @@ export class Notifications {
     const key = this.#isMapped ? clientKey(stored) : stored;
     const database = this.#isMapped ? databaseOf(stored) : 0;
     if (type === ChangeType.flush) this.tracking.invalidateAll();
-    else if (this.tracking.size > 0) this.tracking.invalidate(key, database);
+    else if (this.tracking.size > 0) this.tracking.invalidate(key, database, type === ChangeType.expire ? 0 : revision);
     this.events.changed(type, stored, revision);
   };
 

@@ -10,24 +10,36 @@
 import type { Allowed } from '../../commands/keyspace.js';
 import { mayRead } from '../../commands/listing/scan.js';
 import { isLong } from '../../commands/long-names.js';
-import { encode, Failure, ok, Push, type Reply, Several } from '../../commands/replies/reply.js';
+import { encode, Push, Several } from '../../commands/replies/reply.js';
 import { commandNamed, keysOf } from '../../commands/table/lookup.js';
-import type { Client } from '../../executor/client.js';
-import { type Call, partsOf } from '../../executor/request.js';
+import { type Client, isSubscriber } from '../../executor/client.js';
+import { type Call, partsOf, type Run } from '../../executor/request.js';
+import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
 import type { Node } from '../node.js';
 import { Broadcast, type Changed, maxPendingKeys } from './broadcast.js';
+import { OwnWrites } from './own-writes.js';
 
 /** What a tracked key takes of the heap beside its bytes. */
 const entryBytes = 300;
-const maxPrefixes = 1_000;
 export const allDatabases = -1;
+
+/** The options of CLIENT TRACKING ON. */
+export interface TrackingMode {
+  readonly bcast: boolean;
+  readonly optin: boolean;
+  readonly optout: boolean;
+  readonly noloop: boolean;
+  readonly prefixes: readonly string[];
+  readonly redirect: Client | undefined;
+  /** An invalidation was lost, because `redirect` had left or was of another user. */
+  isBroken?: boolean;
+}
 
 interface Tracker {
   readonly client: Client;
   /** The databases whose changes concern it, a bit each. */
   databases: number;
-  /** With BCAST. */
-  readonly prefixes: string[] | undefined;
+  mode: TrackingMode;
   /** Its keys in the table. */
   readonly keys: Set<string>;
   /** The keys of the requests under way, and those of them that have changed; `all`: it does not know which. */
@@ -42,25 +54,7 @@ interface EncodedKeys {
 }
 
 const invalidationHead = '>2\r\n$10\r\ninvalidate\r\n';
-const syntaxError = new Failure('ERR syntax error');
-const otherMode = new Failure(
-  "ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it with a different mode.",
-);
-
-/** The prefixes of BCAST; undefined for the default mode. */
-function prefixesIn(options: readonly string[]): string[] | undefined | Failure {
-  const prefixes: string[] = [];
-  let isBroadcast = false;
-  for (let at = 0; at < options.length; at++) {
-    const name = options[at]!.toUpperCase();
-    if (name === 'BCAST') isBroadcast = true;
-    else if (name === 'PREFIX' && at + 1 < options.length) prefixes.push(options[++at]!);
-    else if (!['REDIRECT', 'OPTIN', 'OPTOUT', 'NOLOOP'].includes(name)) return syntaxError;
-    else return new Failure(`ERR CLIENT TRACKING does not support ${name}; use RESP3, with no option or with BCAST`);
-  }
-  if (isBroadcast) return prefixes.length > 0 ? prefixes : [''];
-  return prefixes.length > 0 ? new Failure('ERR PREFIX option requires BCAST mode to be enabled') : undefined;
-}
+const messageHead = '*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n';
 
 const keysReadBy = ({ program }: Call): readonly string[] =>
   partsOf(program).flatMap((part) => {
@@ -73,6 +67,9 @@ const databasesReadBy = ({ program, database = 0, bulk }: Call): number =>
   bulk || partsOf(program).some((part) => 'source' in part || commandNamed(part[0]!)!.name === 'select')
     ? allDatabases
     : 1 << database;
+
+const tracksCurrentCommand = ({ client, mode }: Tracker): boolean =>
+  !(client.hasSentCaching ? mode.optout : mode.optin);
 
 function outdateRead(tracker: Tracker, key: string): void {
   if (tracker.reading.has(key) && tracker.outdated !== 'all')
@@ -89,6 +86,11 @@ export class Tracking {
   readonly #pending = new Map<Tracker, Set<string>>();
   /** During `send`: clients with the same prefix and permissions share one encoding. */
   readonly #encoded = new Map<Allowed, Map<Changed, EncodedKeys>>();
+  readonly #withNoLoop = new Set<Client>();
+  readonly #ownWrites = new OwnWrites<Client>();
+  /** During `flushed`: the client with NOLOOP that has made all changes of a key, if there is one. */
+  readonly #soleWriters = new Map<string, Client | undefined>();
+  readonly #writers = new Set<Client>();
 
   constructor(node: Node) {
     this.#node = node;
@@ -98,40 +100,34 @@ export class Tracking {
     return this.#trackers.size;
   }
 
-  get keyCount(): number {
-    return this.#table.size;
+  /** For INFO. An item is a key of one client. */
+  get totals(): Readonly<Record<'keys' | 'items' | 'prefixes', number>> {
+    const items = [...this.#trackers.values()].reduce((sum, { keys }) => sum + keys.size, 0);
+    return { keys: this.#table.size, items, prefixes: this.#broadcast.size };
   }
 
-  /** CLIENT TRACKING, with the words after these two. */
-  command(client: Client, [mode, ...options]: readonly string[]): Reply {
-    const prefixes = prefixesIn(options);
-    if (prefixes instanceof Failure) return prefixes;
-    if (/^on$/i.test(mode!)) return this.#begin(client, prefixes);
-    if (!/^off$/i.test(mode!)) return syntaxError;
-    this.forget(client);
-    return ok;
+  modeOf(client: Client): TrackingMode | undefined {
+    return this.#trackers.get(client)?.mode;
   }
 
-  #begin(client: Client, prefixes: readonly string[] | undefined): Reply {
-    if (client.version !== 3) return new Failure('ERR CLIENT TRACKING needs RESP3; send HELLO 3 first');
-    const fresh: Tracker = {
+  /** Also changes the mode of a client that tracks already. */
+  begin(client: Client, mode: TrackingMode): void {
+    const tracker = this.#trackers.get(client) ?? {
       client,
-      databases: prefixes ? allDatabases : 0,
-      prefixes: prefixes && [],
-      keys: new Set(),
-      reading: new Set(),
+      mode,
+      databases: mode.bcast ? allDatabases : 0,
+      keys: new Set<string>(),
+      reading: new Set<string>(),
       outdated: undefined,
     };
-    const tracker = this.#trackers.get(client) ?? fresh;
-    if (!tracker.prefixes !== !prefixes) return otherMode;
-    if (prefixes && (prefixes.length + tracker.prefixes!.length > maxPrefixes || prefixes.some(isLong)))
-      return new Failure(`ERR a client may track ${maxPrefixes} prefixes of less than 16 KiB; use shorter ones`);
-    tracker.prefixes?.push(...prefixes!);
-    if (tracker.prefixes) this.#broadcast.set(tracker, tracker.prefixes);
+    tracker.mode = mode;
+    if (mode.bcast) this.#broadcast.set(tracker, mode.prefixes);
+    if (mode.redirect) mode.redirect.isRedirectTarget = true;
+    if (mode.noloop) this.#withNoLoop.add(client);
+    else this.#withNoLoop.delete(client);
     this.#trackers.set(client, tracker);
     client.isTracking = true;
     this.#node.notifications.listen();
-    return ok;
   }
 
   forget(client: Client): void {
@@ -140,7 +136,8 @@ export class Tracking {
     for (const key of tracker.keys) this.#remove(tracker, key);
     this.#trackers.delete(client);
     this.#broadcast.delete(tracker);
-    client.isTracking = false;
+    this.#withNoLoop.delete(client);
+    client.isTracking = client.hasSentCaching = false;
   }
 
   // Reads
@@ -148,6 +145,7 @@ export class Tracking {
   /** These calls of a tracking client are about to run. */
   willRun(client: Client, calls: readonly Call[]): void {
     const tracker = this.#trackers.get(client)!;
+    if (!tracksCurrentCommand(tracker)) return;
     for (const call of calls) tracker.databases |= databasesReadBy(call);
     const keys = calls.flatMap(keysReadBy);
     // This thread sees only the first keys of a bulk call, and a Map is slow for long ones.
@@ -161,6 +159,7 @@ export class Tracking {
   /** The kernel has read these keys for a tracking client. */
   hasRead(client: Client, keys: readonly string[]): void {
     const tracker = this.#trackers.get(client)!;
+    if (!tracksCurrentCommand(tracker)) return;
     tracker.databases |= 1 << client.database;
     const permissions = this.#permissionsOf(tracker);
     // A user that has lost a permission during the read will hear no more of that key.
@@ -186,7 +185,7 @@ export class Tracking {
   }
 
   #add(tracker: Tracker, key: string): void {
-    if (tracker.prefixes || tracker.keys.has(key)) return;
+    if (tracker.mode.bcast || tracker.keys.has(key)) return;
     // A slice would keep its whole request alive.
     const copy = Buffer.from(key, 'latin1').toString('latin1');
     tracker.keys.add(copy);
@@ -214,10 +213,38 @@ export class Tracking {
 
   // Changes
 
-  /** Notes a change, for the next `send`. */
-  invalidate(key: string, database: number): void {
+  /** The `onWritten` for a run of this client. Older leaders do not tell revisions. */
+  onWritten(client: Client): Run['onWritten'] {
+    if (!this.#withNoLoop.has(client) || this.#node.replica.versions.active < REDIS_7_4_VERSION) return undefined;
+    return (first, last) => this.#ownWrites.addRun(client, first, last);
+  }
+
+  /** Notes a change, for the next `send` or `flushed`. The revision 0 says that no client has made it. */
+  invalidate(key: string, database: number, revision: number): void {
+    if (this.#withNoLoop.size > 0) this.#ownWrites.addChange(key, database, revision);
+    else this.#invalidate(key, database, undefined);
+  }
+
+  /** The node has read the results of all that it has applied. */
+  flushed(): void {
+    if (!this.#ownWrites.hasChanges) return;
+    this.#ownWrites.drain((key, database, writer) => {
+      if (writer) this.#writers.add(writer);
+      const isSole = !this.#soleWriters.has(key) || this.#soleWriters.get(key) === writer;
+      if (this.#broadcast.size > 0 && !isLong(key)) this.#soleWriters.set(key, isSole ? writer : undefined);
+      this.#invalidate(key, database, writer);
+    });
+    this.send();
+    this.#soleWriters.clear();
+    this.#writers.clear();
+  }
+
+  /** The key stays tracked for `writer`, which may have cached what it wrote. */
+  #invalidate(key: string, database: number, writer: Client | undefined): void {
     const trackers = this.#table.get(key);
-    if (trackers) for (const tracker of trackers) if (tracker.databases & (1 << database)) this.#outdate(tracker, key);
+    if (trackers)
+      for (const tracker of trackers)
+        if (tracker.databases & (1 << database) && tracker.client !== writer) this.#outdate(tracker, key);
     this.#broadcast.add(key);
   }
 
@@ -244,16 +271,17 @@ export class Tracking {
       return;
     }
     const permissions = this.#permissionsOf(tracker);
-    let [count, text] = [0, ''];
-    for (const changed of changes) {
+    for (const all of changes) {
+      const changed = this.#writers.has(client) ? this.#byOthers(client, all) : all;
       if (reading.size > 0) for (const key of changed.keys) outdateRead(tracker, key);
-      const encoded = this.#encode(changed, permissions);
-      count += encoded.count;
-      text += encoded.text;
+      const { count, text } = this.#encode(changed, permissions);
+      if (count > 0) this.#deliver(tracker, `*${count}\r\n${text}`);
     }
-    if (client.version === 3 && count > 0)
-      this.#node.connections.push(client, `${invalidationHead}*${count}\r\n${text}`);
   };
+
+  #byOthers(client: Client, { keys, bytes }: Changed): Changed {
+    return { keys: new Set([...keys].filter((key) => this.#soleWriters.get(key) !== client)), bytes };
+  }
 
   #encode(changed: Changed, permissions: Allowed): EncodedKeys {
     const known = this.#encoded.get(permissions) ?? new Map<Changed, EncodedKeys>();
@@ -265,12 +293,16 @@ export class Tracking {
     return known.get(changed)!;
   }
 
-  /** Tells all clients, or one, to drop everything. Their keys stay in the table, which costs spare invalidations. */
+  /** Tells all clients, or one, to drop everything. The keys of one stay in the table, since removing takes time. */
   invalidateAll(only?: Client): void {
     for (const tracker of only ? [this.#trackers.get(only)!] : this.#trackers.values()) {
       if (tracker.reading.size > 0) tracker.outdated = 'all';
+      if (!only) tracker.keys.clear();
       this.#push(tracker, null);
     }
+    if (only) return;
+    this.#table.clear();
+    this.#bytes = 0;
   }
 
   /** Any key of these databases, a bit each, may have changed. */
@@ -285,7 +317,26 @@ export class Tracking {
   #push(tracker: Tracker, keys: readonly string[] | null): void {
     const permissions = this.#permissionsOf(tracker);
     const readable = keys?.filter((key) => mayRead(permissions, key)) ?? null;
-    if (tracker.client.version !== 3 || readable?.length === 0) return;
-    this.#node.connections.push(tracker.client, encode(new Push(['invalidate', readable]), true));
+    if (readable?.length !== 0) this.#deliver(tracker, readable && encode(readable, true));
+  }
+
+  /** Sends an encoded array of keys; null stands for all. RESP2 has no pushes, so there only a subscriber gets it. */
+  #deliver(tracker: Tracker, keys: string | null): void {
+    const { connections } = this.#node;
+    const { client, mode } = tracker;
+    const target = mode.redirect ?? client;
+    if (mode.redirect && !this.#mayRedirect(client, target)) {
+      mode.isBroken = true;
+      if (client.version === 3) connections.push(client, encode(new Push(['tracking-redir-broken', target.id]), true));
+    } else if (target.version === 3) connections.push(target, invalidationHead + (keys ?? encode(null, true)));
+    else if (mode.redirect && isSubscriber(target))
+      connections.push(target, messageHead + (keys ?? encode(null, false)));
+  }
+
+  /** Either client may have logged in or out since. */
+  #mayRedirect(client: Client, target: Client): boolean {
+    const { connections, replica } = this.#node;
+    if (connections.isGone(target) || target.identity.user !== client.identity.user) return false;
+    return replica.users.permissionsOf(target.identity) !== 'none';
   }
 }

@@ -4,7 +4,9 @@ import { Failure, Fields, nullArray, ok, Prose, type Reply } from '../../command
 import { integerIn, redisVersion, subcommandSyntaxError } from '../../commands/table/lookup.js';
 import type { Timer } from '../../env/env.js';
 import { type Client, typeOf } from '../../executor/client.js';
+import { OneShot } from '../../store/store.js';
 import type { Node } from '../node.js';
+import { redirectOf, trackingCommands } from '../notifications/tracking-commands.js';
 import { authenticate, bytesOf, textIn } from './acl.js';
 import type { Request, Subcommands } from './handler.js';
 
@@ -65,9 +67,10 @@ export async function hello(request: Request): Promise<Reply> {
 function describe(client: Client, node: Node, id = client.id, running?: string): string {
   const { idleSeconds, command = 'NULL' } = node.connections.activityOf(client);
   const seconds = Math.floor((node.replica.now() - client.since) / 1_000);
+  const mode = node.tracking.modeOf(client);
   const flags =
-    [client.isMonitor, typeOf(client) === 'pubsub', client.isBlocked, client.isTracking]
-      .map((is, at) => (is ? 'OPbt'[at] : ''))
+    [client.isMonitor, typeOf(client) === 'pubsub', client.isBlocked, client.isTracking, mode?.isBroken, mode?.bcast]
+      .map((is, at) => (is ? 'OPbtRB'[at] : ''))
       .join('') || 'N';
   const { channel, pattern, shard } = client.subscriptions;
   return (
@@ -75,7 +78,8 @@ function describe(client: Client, node: Node, id = client.id, running?: string):
     `idle=${Math.min(idleSeconds, seconds)} flags=${flags} db=${client.database} ` +
     `sub=${channel.size} psub=${pattern.size} ssub=${shard.size} multi=-1 ` +
     'qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 ' +
-    `tot-mem=0 events=r cmd=${running ?? command} user=${bytesOf(client.identity.user)} redir=-1 resp=${client.version} ` +
+    `tot-mem=0 events=r cmd=${running ?? command} user=${bytesOf(client.identity.user)} ` +
+    `redir=${redirectOf({ node, client })} resp=${client.version} ` +
     `lib-name=${client.libraryName} lib-ver=${client.libraryVersion}\n`
   );
 }
@@ -212,6 +216,17 @@ function setInfo({ client, args: [, , field, value] }: Request): Reply {
   return ok;
 }
 
+function setReplies({ client, args, isInExec }: Request): Reply {
+  const mode = args[2]!.toLowerCase();
+  if (mode !== 'on' && mode !== 'off' && mode !== 'skip') return syntaxError;
+  if (mode !== 'on' && (isInExec || client.protocol === 'line'))
+    return new Failure('ERR only a client of RESP can switch replies off, and only outside MULTI');
+  if (mode === 'skip' && client.replies === 'off') return ok;
+  client.replies = mode;
+  if (mode === 'skip') client.newOneShots |= OneShot.skip;
+  return ok;
+}
+
 /** An option that has no effect here, with the words that it takes. */
 function switches(...args: readonly string[]): (request: Request) => Reply {
   return (request) => (args.includes(request.args[2]!.toLowerCase()) ? ok : syntaxError);
@@ -232,6 +247,6 @@ export const clientCommands: Subcommands = {
   unblock,
   'no-evict': switches('on', 'off'),
   'no-touch': switches('on', 'off'),
-  tracking: ({ node, client, args }) => node.tracking.command(client, args.slice(2)),
-  reply: switches('on'),
+  ...trackingCommands,
+  reply: setReplies,
 };

@@ -11,6 +11,7 @@ export interface Request {
   readonly node: Node;
   readonly client: Client;
   readonly args: readonly string[];
+  readonly isInExec?: boolean;
   /** Sends the first bytes of the reply now. A command in an EXEC or a script cannot. */
   readonly writeAhead?: (bytes: string) => void;
 }

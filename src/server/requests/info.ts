@@ -55,9 +55,12 @@ function memoryFields({ env, replica, statistics }: Request['node']): readonly F
 /** Prometheus' exporter drops a line without `usec`, so a command without timed calls has 0. */
 function commandStats({ node }: Request): readonly Field[] {
   const sent = node.statistics.sinceReset('commands').filter(([, calls]) => calls > 0);
+  const rejected = new Map(node.statistics.sinceReset('rejected'));
+  const failed = new Map(node.statistics.sinceReset('failed'));
   return sent.map(([name, calls]) => {
     const { micros = 0, calls: timed = 1 } = node.executor.activity.times.get(name) ?? {};
-    return [`cmdstat_${name}`, `calls=${calls},usec=${micros},usec_per_call=${(micros / timed).toFixed(2)}`];
+    const errors = `rejected_calls=${rejected.get(name) ?? 0},failed_calls=${failed.get(name) ?? 0}`;
+    return [`cmdstat_${name}`, `calls=${calls},usec=${micros},usec_per_call=${(micros / timed).toFixed(2)},${errors}`];
   });
 }
 
@@ -78,7 +81,7 @@ const sections: Readonly<Record<string, Section>> = {
     ['connected_clients', node.connections.connected],
     ['maxclients', node.connections.limiter.maxConnections],
     ['tracking_clients', node.tracking.size],
-    ['tracking_total_keys', node.tracking.keyCount],
+    ...Object.entries(node.tracking.totals).map(([name, count]): Field => [`tracking_total_${name}`, count]),
     ['blocked_clients', node.executor.waiters.size],
   ],
   memory: (request) => [...memoryFields(request.node), ['maxmemory_policy', policyOf(request)]],

@@ -22,6 +22,7 @@ import { isSubscriber } from '../../executor/client.js';
 import { inSlices, itemsInRow } from '../../executor/pause.js';
 import { stranger } from '../../replica/users/users.js';
 import type { Node } from '../node.js';
+import { armCaching, noteQueued } from '../notifications/tracking-commands.js';
 import { pubsubCommands } from '../pubsub/commands.js';
 import { auth, lineLogin } from './acl.js';
 import { monitor, runningHere } from './activity.js';
@@ -43,6 +44,7 @@ const handlers: Readonly<Record<string, Handler>> = {
     client.name = '';
     client.identity = stranger;
     client.version = 2;
+    client.replies = 'on';
     client.isReadOnly = false;
     return new Status('RESET');
   },
@@ -70,13 +72,24 @@ const handlers: Readonly<Record<string, Handler>> = {
 
 /** The bytes of the reply to a command, as Latin-1 text: at once, or later. */
 export function redisReply(node: Node, client: Client, args: readonly string[]): string | Promise<string> {
-  const request = { node, client, args, writeAhead: (bytes: string) => node.connections.writeAhead(client, bytes) };
   const name = args[0]!.toLowerCase();
+  // Confirmations are pushes, which CLIENT REPLY does not silence.
+  const isPushed = client.replies !== 'on' && name.endsWith('subscribe');
+  const writeAhead = (bytes: string) => node.connections[isPushed ? 'push' : 'writeAhead'](client, bytes);
+  const request = { node, client, args, writeAhead };
+  // As in Redis, CLIENT CACHING outlasts other subcommands of CLIENT.
+  if (name === 'client' && client.hasSentCaching) armCaching(client);
   if (name === 'auth' && client.protocol === 'line') return lineLogin(node, client, args);
   // From any other client, MULTI comes as a request of the kernel, followed by a command that is being queued.
   const refused = isSubscriber(client) ? toSubscriber(request) : undefined;
   const reply = refused ?? (name === 'multi' ? queued(request) : carryOut(request));
-  return reply instanceof Promise ? reply.then((later) => encoded(request, later)) : encoded(request, reply);
+  const finish = (known: Reply): string | Promise<string> => {
+    const called = name === 'multi' && !refused ? args[1]! : name;
+    if (known instanceof Failure) node.replica.store.failedCalls?.addReply(called, encodeFor(client, known));
+    else if (isPushed) writeAhead(encodeFor(client, known));
+    return encoded(request, known);
+  };
+  return reply instanceof Promise ? reply.then(finish) : finish(reply);
 }
 
 /** An array may have an element for each argument. */
@@ -106,8 +119,10 @@ const asksForHelp = (args: readonly string[]): boolean =>
   args.length === 2 && Object.hasOwn(tables, args[0]!.toLowerCase()) && args[1]!.toLowerCase() === 'help';
 
 /** The reply to a command that follows the word MULTI: it is queued, unless it has a subcommand that does not exist. */
-function queued({ client, args }: Request): Reply {
+function queued(request: Request): Reply {
+  const { client, args } = request;
   const [, ...command] = args;
+  noteQueued(request, command);
   const problem = command.length > 1 ? subcommandProblem(command) : undefined;
   client.abortsExec = problem !== undefined;
   return problem ?? new Status('QUEUED');

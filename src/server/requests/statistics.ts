@@ -11,6 +11,8 @@ interface Counters {
   /** By the names of their fields. */
   readonly stats: Counts;
   readonly commands: Counts;
+  readonly rejected: Counts;
+  readonly failed: Counts;
   readonly errors: Counts;
 }
 
@@ -34,7 +36,8 @@ function countersOf({ replica: { store, meters }, connections, caches }: Node): 
     keyspace_misses: tally.misses + meters.misses,
     total_error_replies: sumOf(errors),
   };
-  return { stats, commands, errors };
+  const { rejected, failed } = store.failedCalls!;
+  return { stats, commands, rejected: { ...rejected }, failed: { ...failed }, errors };
 }
 
 export class Statistics {

@@ -1,0 +1,60 @@
+/**
+ * Tells the host which command an error answers, for INFO commandstats. Requests do not name their commands. Usually
+ * all unanswered ones are of the connection's last command, which tally.ts knows. Once they differ, the connection
+ * keeps a list, `commands`, until it is idle: a u16 for each request, of which the first also stands for earlier ones.
+ */
+import { conn, Connection, connIdle, connSlot, dropCommands } from '../conn';
+import { wordCount } from '../input/words';
+import { listAdvance, listBytes, listReserve } from '../lists';
+import { NO_SLOT, replyBytes, replySlot } from '../output';
+import { lastCommand, notedCommand, setLastCommand, tallied } from '../tally';
+import { respText } from './texts';
+import { asList, LIST_HEADER, listEnd } from '../../apply/requests';
+
+// @ts-ignore: decorator
+@external("env", "failed")
+declare function failed(command: u32, message: u32): void;
+
+/** The noted command is finished. Unless the connection is idle, it has become its newest request. */
+// @ts-ignore: decorator
+@inline
+export function rememberCommand(c: Connection): void {
+  if (c.commands != 0) addNoted(c);
+  else if (notedCommand() != lastCommand(connSlot(c)) && c.unanswered > 1) {
+    addCommand(c, lastCommand(connSlot(c)));
+    addNoted(c);
+  }
+  setLastCommand(connSlot(c), notedCommand());
+}
+
+function addNoted(c: Connection): void {
+  // An empty request gets no reply.
+  if (wordCount() != 0) addCommand(c, notedCommand());
+}
+
+/** Without memory, errors count for a later command. */
+function addCommand(c: Connection, command: u32): void {
+  const needed = c.unanswered << 1;
+  if (listBytes(c.commandsHolder) > 2 * needed) {
+    memory.copy(c.commands + LIST_HEADER, listEnd(c.commands) - needed, needed);
+    asList(c.commands).end = LIST_HEADER + needed;
+  }
+  const at = listReserve(c.commandsHolder, 2);
+  if (at == 0) return dropCommands(c);
+  store<u16>(at, command);
+  listAdvance(c.commandsHolder, 2);
+}
+
+/** The command that the connection's next reply answers. */
+function commandDue(c: Connection): u32 {
+  if (connIdle(c)) return notedCommand();
+  if (c.commands == 0) return lastCommand(connSlot(c));
+  return load<u16>(listEnd(c.commands) - min(c.unanswered << 1, listBytes(c.commandsHolder)));
+}
+
+/** As `tallied`, for a message that is written next. An error that is the whole reply also counts for its command. */
+export function talliedReply(message: u32): u32 {
+  const isFailure = load<u8>(respText(message)) == ascii('-') && replyBytes() == 0 && replySlot() != NO_SLOT;
+  if (isFailure) failed(commandDue(conn(replySlot())), message);
+  return tallied(message);
+}

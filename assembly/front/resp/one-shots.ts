@@ -1,0 +1,33 @@
+/**
+ * One-shot modes hold for the next command only: CLIENT REPLY SKIP and CLIENT CACHING. The host applies them, but does
+ * not see every command. So the front runs the next command alone, and reports the end of the mode before it begins
+ * the one after.
+ *
+ * Invariant: in the output, that event follows the command's reply, and precedes all that later commands cause.
+ */
+import { Cause, conn, Connection, connIdle, connSlot, Flag } from '../conn';
+import { emit, EVENT_ONE_SHOT } from '../output';
+
+/** As `OneShot.caching` in src/store/store.ts. For this mode a transaction is one command. */
+const CACHING: u8 = 2;
+
+/** Only while the host has a command of the connection. */
+export function armOneShots(slot: u32, modes: u32): void {
+  const c = conn(slot);
+  c.armed |= <u8>modes;
+  c.spent &= ~c.armed;
+}
+
+/** A command is finished. */
+export function spendOneShots(c: Connection): void {
+  c.spent = (c.flags & Flag.MULTI) != 0 ? c.armed & ~CACHING : c.armed;
+  c.armed &= ~c.spent;
+}
+
+/** Returns the cause for which the next command has to wait. */
+export function endOneShots(c: Connection): u32 {
+  if (!connIdle(c)) return Cause.IDLE;
+  emit(EVENT_ONE_SHOT, connSlot(c), c.spent);
+  c.spent = 0;
+  return Cause.NONE;
+}
