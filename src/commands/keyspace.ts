@@ -495,6 +495,10 @@ export class Keyspace {
     this.#expiredIn.add(this.storedKey(key));
   }
 
+  get hasExpiredFields(): boolean {
+    return this.#expiredIn !== undefined;
+  }
+
   /** Whether the request has met due fields in a key of these checks. That key has changed before the request. */
   hasExpiredFieldsIn(checks: string): boolean {
     for (const reader = new Reader(checks); this.#expiredIn && !reader.isDone; reader.number())

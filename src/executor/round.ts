@@ -216,9 +216,11 @@ export class Round {
   #run(run: Run): Progress {
     const progress = noProgress();
     const permissions = this.#executor.replica.users.permissionsOf(run.identity);
-    const before = this.#revisions;
+    let before = this.#revisions;
     for (const task of run.tasks) {
       const stop = this.#isFull ? 'later' : this.#decide(task, run, permissions, progress);
+      // The client does not know of due fields that its command has deleted, so that write is not its own.
+      if (this.#keyspace.hasExpiredFields) before = this.#revisions;
       if (stop === undefined) continue;
       progress.stop = stop;
       break;

@@ -1,5 +1,6 @@
 /** The options of CLIENT TRACKING, CLIENT REPLY, and the errors of each command. */
-import { beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { FieldExpiry } from '../../../src/executor/fields/expiry.js';
 import { Queues } from '../../commands/collections/queues.js';
 import { useUnfinishedVersion } from '../../support/unfinished-version.js';
 import { RawClient } from './raw-client.js';
@@ -46,10 +47,23 @@ it.each(['', ' BCAST'])('NOLOOP%s leaves out exactly the own writes', async (mod
     expect(invalidated([...replies, ...(await client.ask('GET none'))]), write).toBe(theirs);
   }
   await client.ask('MGET a b');
-  const long = ['EVAL', "for i = 1, 3000 do redis.call('set', i, 1) end redis.call('set', 'b', 1)", '0'];
-  expect(invalidated(await client.ask(long, 'SET a 1 PX 500'))).toBe('');
+  expect(invalidated(await client.ask('SET a 1 PX 500'))).toBe('');
   await cluster.sleep(2_000);
   expect(invalidated(await client.ask())).toBe('a');
+});
+
+it.each([
+  [['HGET', 'h', 'f']],
+  [['EVAL', "for i = 1, 3e6 do end return redis.call('hget', 'h', 'f')", '0']],
+])('NOLOOP reports a due field that an own command deletes: %j', async (command) => {
+  const spy = vi.spyOn(FieldExpiry.prototype, 'isDue', 'get').mockReturnValue(false);
+  const removals = vi.spyOn(FieldExpiry.prototype, 'removals').mockImplementation(function* () {});
+  onTestFinished(() => void [spy.mockRestore(), removals.mockRestore()]);
+  await client.ask('HELLO 3', 'CLIENT TRACKING ON NOLOOP', 'HSETEX h PX 100 FIELDS 1 f v', 'HGETALL h');
+  await cluster.sleep(500);
+  await other.ask('SET time passes');
+  const replies = await client.ask(command);
+  expect([replies.includes('_\r\n'), invalidated(replies)[0]]).toEqual([true, 'h']);
 });
 
 it('redirects only to a client of the same user, and says when that has changed', async () => {
