@@ -22,7 +22,6 @@ import {
   until,
   watchOver,
 } from '../support/cluster.js';
-import { unfinishedVersionArgs } from '../support/unfinished-version.js';
 
 const deadlineMs = 120_000;
 const folder = temporaryFolder();
@@ -30,7 +29,6 @@ const node = new NodePlace({
   id: 1,
   port: await freePort(),
   directory: join(folder, 'node'),
-  nodeArgs: unfinishedVersionArgs,
 });
 const redisPort = await freePort();
 const redisAt = `127.0.0.1:${redisPort}`;

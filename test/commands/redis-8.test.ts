@@ -1,9 +1,6 @@
 /** Commands of Redis 8. `npm run test:redis-diff` compares them with a real one, which CI lacks. */
 import { expect, it } from 'vitest';
-import { useUnfinishedVersion } from '../support/unfinished-version.js';
 import { Queues } from './collections/queues.js';
-
-useUnfinishedVersion();
 
 const dialogues = {
   MSETEX: `MSETEX 2 a 1 b 2 NX EX 100 => (integer) 1

@@ -6,9 +6,6 @@ import type { NodeOptions } from '../../src/replica/options.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import type { StoreOptions } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
-import { useUnfinishedVersion } from '../support/unfinished-version.js';
-
-useUnfinishedVersion();
 
 async function start(options: Partial<NodeOptions> = {}) {
   const cluster = new SimCluster('fields', ['wasm', 'wasm', 'wasm'], options);

@@ -2,9 +2,6 @@
 import { expect, it } from 'vitest';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { versions } from '../../src/store/store.js';
-import { useUnfinishedVersion } from '../support/unfinished-version.js';
-
-useUnfinishedVersion();
 
 async function started(seed: string) {
   const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm']);
@@ -124,4 +121,10 @@ it('SCRIPT SHOW returns a source on any node', async () => {
   const digest = JSON.parse((await ask('SCRIPT LOAD return(1)', leader))!);
   expect(await ask(`SCRIPT SHOW ${digest}`)).toBe('"return(1)"');
   expect(await ask('SCRIPT SHOW none')).toContain('NOSCRIPT');
+});
+
+it('a cluster with functions announces Redis 7.4', async () => {
+  const { ask } = await started('version');
+  for (const line of ['HELLO', 'INFO server', 'EVAL return(redis.REDIS_VERSION) 0'])
+    expect(await ask(line)).toContain('7.4.0');
 });

@@ -26,6 +26,10 @@ it('refuses the writes that an older leader lacks, and runs the commands around 
   const resp = cluster.client(node, 'resp');
   for (const line of ['MULTI', 'DEL h', 'GEOPOS g m']) await resp.ask(line);
   expect(await resp.ask('EXEC')).toContain('GEOPOS needs data version 10');
+  expect(await resp.ask('FCALL f 0')).toContain('FCALL needs data version 11');
+  expect(await resp.ask('FUNCTION FLUSH')).toContain('needs data version 11');
+  for (const line of ['INFO server', 'EVAL return(redis.REDIS_VERSION) 0'])
+    expect(await resp.ask(line)).toContain('7.0.15');
   expect(await client.ask('HGET h f')).toBe('"v"');
   expect(await client.ask('GEODIST g m m yards')).toMatch(/^ERR \w+ unsupported unit/);
 });

@@ -7,10 +7,8 @@
  */
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { REDIS_7_4_VERSION } from '../../src/protocol/data-versions.js';
 import { Dice } from '../store/dice.js';
-import { Cluster, freePort, until } from '../support/cluster.js';
-import { unfinishedVersionArgs } from '../support/unfinished-version.js';
+import { Cluster, freePort } from '../support/cluster.js';
 import { escaped, longRequest, type Protocol, request, wordText } from './fixtures.js';
 import { families } from './generators/families.js';
 import type { Generator, Words } from './generators/generator.js';
@@ -21,6 +19,7 @@ import { RespConnection } from './play.js';
 import { familyCase, largeCase, pipelineCase, type RandomStep, randomCase, relays } from './random-requests.js';
 import { withRedis } from './redis-server.js';
 import { elementsOf, inAnyOrder } from './replies.js';
+import { newestVersion } from './server.js';
 
 /** The run ends after so many differences. */
 const maxShown = 20;
@@ -239,13 +238,9 @@ export async function main(args: readonly string[]): Promise<number> {
 
 /** Starts both servers, and prints each kind of difference once. */
 export async function run(plan: Plan): Promise<Outcome> {
-  const cluster = await Cluster.start({ size: 1, nodeArgs: unfinishedVersionArgs });
+  const cluster = await Cluster.start({ size: 1 });
   try {
-    await until(
-      'the newest data version',
-      30_000,
-      async () => (await cluster.nodes[0]!.status()).version.active === REDIS_7_4_VERSION,
-    );
+    await newestVersion(cluster.nodes[0]!);
     return await withRedis(await freePort(), async ({ port }, version) => {
       if (plan.names.some(needsRedis8) && Number.parseInt(version, 10) < 8)
         throw new Error(`the newer families need Redis 8 as the first redis-server on the PATH, not ${version}`);

@@ -7,13 +7,10 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster } from '../support/cluster.js';
 import type { LineClient } from '../support/line-client.js';
-import { unfinishedVersionArgs, useUnfinishedVersion } from '../support/unfinished-version.js';
 import { type Case, fixtureFiles, isRight, listed, type Protocol, readCases, titleOf } from './fixtures.js';
 import { play, type Server } from './play.js';
 import { settings } from './redis-server.js';
 import { allCommands } from './server.js';
-
-useUnfinishedVersion();
 
 let cluster: Cluster;
 let client: LineClient;
@@ -24,7 +21,7 @@ beforeAll(async () => {
   const nodeArgs = ['--import', fileURLToPath(new URL('../support/slow-clock.mjs', import.meta.url))];
   cluster = await Cluster.start({
     size: 1,
-    nodeArgs: [...nodeArgs, ...unfinishedVersionArgs],
+    nodeArgs,
     args: ['--memory-limit', `${settings.maxmemory / 1024 ** 2}MiB`],
   });
   await allCommands(cluster.nodes[0]!);

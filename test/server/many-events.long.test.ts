@@ -5,9 +5,6 @@ import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
 import { newestVersion } from '../redis/server.js';
 import { Cluster } from '../support/cluster.js';
-import { unfinishedVersionArgs, useUnfinishedVersion } from '../support/unfinished-version.js';
-
-useUnfinishedVersion();
 
 const isFullSize = process.env.FULL_SIZE === '1';
 const heardKeys = isFullSize ? 100_000 : 5_000;
@@ -16,7 +13,7 @@ const container = `data:text/javascript,process.constrainedMemory = () => ${memo
 const writing = (keys: number) => `EVAL "for i = 1, ${keys} do redis.call('set', 'key:' .. i, i) end return 1" 0`;
 
 it('delivers the events of a large script without an election, and within the memory of a node', async () => {
-  const cluster = await Cluster.start({ nodeArgs: ['--import', container, ...unfinishedVersionArgs] });
+  const cluster = await Cluster.start({ nodeArgs: ['--import', container] });
   onTestFinished(() => cluster.stop());
   await Promise.all(cluster.nodes.map(newestVersion));
   const leader = await cluster.leader();

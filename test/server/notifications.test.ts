@@ -6,7 +6,6 @@ import { PubSub } from '../../src/server/pubsub/pubsub.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Queues } from '../commands/collections/queues.js';
-import { useUnfinishedVersion } from '../support/unfinished-version.js';
 
 /** A client of RESP3 with a cache, which holds each reply until an invalidation follows it. */
 class Caching {
@@ -322,7 +321,6 @@ describe('FLUSHDB', () => {
 });
 
 describe('events of writes', () => {
-  useUnfinishedVersion();
   const lua = (source: string) => `EVAL ${source.replaceAll(' ', '\t')} 0`;
   const pushing = (count: number) => lua(`for i = 1, ${count} do redis.call('set', 'k', i) end`);
   const slowly = 'for i = 1, 3e5 do end';

@@ -12,12 +12,9 @@ import { newestVersion } from '../redis/server.js';
 import { Cluster } from '../support/cluster.js';
 import { soak } from '../support/soak.js';
 import { root } from '../support/sources.js';
-import { useUnfinishedVersion } from '../support/unfinished-version.js';
 import { causeFaults } from './faults.js';
 import { clusterOptions, Nodes } from './nodes.js';
 import { type Running, type Scene, Task, type Workload } from './task.js';
-
-useUnfinishedVersion();
 
 const runMs = soak.applicationMinutes * 60_000;
 const maxRunMs = runMs + 900_000;

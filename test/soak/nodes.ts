@@ -3,7 +3,6 @@ import { appendFileSync, readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ClusterOptions, type NodePlace, until } from '../support/cluster.js';
-import { unfinishedVersionArgs } from '../support/unfinished-version.js';
 import { MIB, patienceMs, type Task } from './task.js';
 
 const memoryMiB = 512;
@@ -14,7 +13,7 @@ export const limitsMiB = [80, 56] as const;
 export const eventClasses = 'Exs';
 export const clusterOptions: ClusterOptions = {
   idle: true,
-  nodeArgs: ['--import', container, ...unfinishedVersionArgs],
+  nodeArgs: ['--import', container],
   args: ['--log-format', 'json', '--memory-limit', `${limitsMiB[0]}MiB`, '--cache', 'cache/'],
 };
 

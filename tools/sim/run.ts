@@ -8,12 +8,11 @@
  */
 
 import { clientUri, nodeUri } from '../../src/protocol/certificate-names.js';
-import { REDIS_7_4_VERSION } from '../../src/protocol/data-versions.js';
 import type { NodeOptions } from '../../src/replica/options.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { SeededRandom } from '../../src/sim/random.js';
 import type { SimTls } from '../../src/sim/tls.js';
-import { type Store, type StoreOptions, versions } from '../../src/store/store.js';
+import type { Store, StoreOptions } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Census } from './census.js';
@@ -90,14 +89,7 @@ function encrypt(cluster: SimCluster): void {
 
 /** Runs a plan. Throws a Violation that describes the first error. */
 export async function runPlan(plan: Plan, options: RunOptions = {}): Promise<RunReport> {
-  const { newest } = versions;
-  // The data version that is not complete yet.
-  Object.assign(versions, { newest: REDIS_7_4_VERSION });
-  try {
-    return await new SeedRun(plan, options).run();
-  } finally {
-    Object.assign(versions, { newest });
-  }
+  return new SeedRun(plan, options).run();
 }
 
 class SeedRun {

@@ -10,13 +10,14 @@ import { isText, LuaError, type LuaFunction, LuaTable, toText, type Value } from
 import type { Permissions } from '../../protocol/permissions.js';
 import type { Quarters } from '../../store/reserve.js';
 import { Failure, type Reply, ScriptFailure } from '../replies/reply.js';
-import { type Caller, redisLibrary } from './library.js';
+import { type Caller, redisLibrary, versionConstants } from './library.js';
 import { toReply } from './values.js';
 
 /** What a script can reach. */
 export interface ScriptHost {
   readonly permissions: Permissions | 'all' | 'none';
   readonly random: Pick<Random, 'float'>;
+  readonly version: string;
   /** `isHeard`: the script uses the reply. */
   call(args: readonly string[], isHeard: boolean, isReadOnly: boolean): Reply;
   /** Lets the request use a share of the reserve above the memory limit. */
@@ -55,6 +56,8 @@ export function errorText({ value }: LuaError): string {
 export class Interpreter {
   readonly #idle = new Budget(Number.POSITIVE_INFINITY);
   readonly #machine = new Machine(this.#idle);
+  readonly #redis = redisLibrary(this.#machine, () => this.#running!);
+  #version = '';
   readonly #chunk: string;
   readonly #inputs: readonly string[];
   readonly #cache: ScriptCache;
@@ -67,8 +70,7 @@ export class Interpreter {
     this.#inputs = inputs;
     this.#cache = new ScriptCache(machine, chunk, freeCompileSteps);
     addLibraries(machine, { float: () => this.#running!.random.float() });
-    const redis = redisLibrary(machine, () => this.#running!);
-    addLibrary(machine, 'redis', redis);
+    addLibrary(machine, 'redis', this.#redis);
     // So they have their slots before the first run, which must not take more steps than later ones.
     for (const name of inputs) machine.globals.set(name, false);
     seal(machine.globals);
@@ -84,7 +86,10 @@ export class Interpreter {
 
   run({ code, isReadOnly, enter, label }: Invocation, host: ScriptHost, budget: Budget): Reply {
     const machine = this.#machine;
-    const { permissions, random } = host;
+    const { permissions, random, version } = host;
+    if (version !== this.#version)
+      for (const [name, value] of Object.entries(versionConstants(version))) this.#redis.set(name, value);
+    this.#version = version;
     const call: Caller['call'] = (args, isHeard) => host.call(args, isHeard, isReadOnly);
     this.#running = { resp: 2, permissions, random, call };
     let main: LuaFunction | undefined;

@@ -83,6 +83,11 @@ const plainFunctions: Functions = {
   debug: () => [],
 };
 
+export const versionConstants = (version: string) => ({
+  REDIS_VERSION: version,
+  REDIS_VERSION_NUM: version.split('.').reduce((sum, part) => sum * 256 + Number(part), 0),
+});
+
 const constants = {
   LOG_DEBUG: 0,
   LOG_VERBOSE: 1,
@@ -93,8 +98,7 @@ const constants = {
   REPL_SLAVE: 2,
   REPL_REPLICA: 2,
   REPL_ALL: 3,
-  REDIS_VERSION: redisVersion,
-  REDIS_VERSION_NUM: redisVersion.split('.').reduce((sum, part) => sum * 256 + Number(part), 0),
+  ...versionConstants(redisVersion(true)),
 };
 
 /** `redis.call`, which throws errors, or `redis.pcall`. */

@@ -61,5 +61,5 @@ export function integerIn(word: string): number | undefined {
   return BigInt.asIntN(64, value) === value ? Number(value) : undefined;
 }
 
-/** The version of Redis whose replies and errors RESP connections get. */
-export const redisVersion = '7.0.15';
+/** The version of Redis that clients are told. Replies that 7.0 has are those of 7.0 in both cases. */
+export const redisVersion = (hasFieldLifetimes: boolean): string => (hasFieldLifetimes ? '7.4.0' : '7.0.15');

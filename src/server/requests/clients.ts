@@ -1,14 +1,14 @@
 /** The commands about clients: HELLO and CLIENT. */
 
 import { Failure, Fields, nullArray, ok, Prose, type Reply } from '../../commands/replies/reply.js';
-import { integerIn, redisVersion, subcommandSyntaxError } from '../../commands/table/lookup.js';
+import { integerIn, subcommandSyntaxError } from '../../commands/table/lookup.js';
 import type { Timer } from '../../env/env.js';
 import { type Client, typeOf } from '../../executor/client.js';
 import { OneShot } from '../../store/store.js';
 import type { Node } from '../node.js';
 import { redirectOf, trackingCommands } from '../notifications/tracking-commands.js';
 import { authenticate, bytesOf, textIn } from './acl.js';
-import type { Request, Subcommands } from './handler.js';
+import { announcedVersion, type Request, type Subcommands } from './handler.js';
 
 const badName = new Failure('ERR Client names cannot contain spaces, newlines or special characters.');
 const logInFirst = new Failure(
@@ -52,7 +52,7 @@ export async function hello(request: Request): Promise<Reply> {
   client.name = name;
   return new Fields([
     ['server', 'redis'],
-    ['version', redisVersion],
+    ['version', announcedVersion(request.node)],
     ['proto', version],
     ['id', client.id],
     ['mode', 'standalone'],

@@ -1,8 +1,9 @@
 /** A command that the server answers is a function from its arguments to a reply; subcommands are a table of those. */
 
 import { Failure, type Reply } from '../../commands/replies/reply.js';
-import { subcommandNamed, subcommandOf } from '../../commands/table/lookup.js';
+import { redisVersion, subcommandNamed, subcommandOf } from '../../commands/table/lookup.js';
 import type { Client } from '../../executor/client.js';
+import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
 import { demands, type Need } from '../../protocol/needs.js';
 import type { Node } from '../node.js';
 
@@ -16,6 +17,10 @@ export interface Request {
   readonly writeAhead?: (bytes: string) => void;
 }
 export type Handler = (request: Request) => Reply | Promise<Reply>;
+
+/** A node that has just started expects the data version of its peers: clients decide once, when they connect. */
+export const announcedVersion = ({ replica: { versions } }: Node): string =>
+  redisVersion(versions.active >= REDIS_7_4_VERSION || (versions.isCatchingUp && versions.mayReach(REDIS_7_4_VERSION)));
 
 export type Subcommands = Readonly<Record<string, Handler>>;
 

@@ -3,14 +3,14 @@
 import { requestBytesOf } from '../../commands/limits.js';
 import { globOf } from '../../commands/listing/glob.js';
 import { Failure, Fields, ok, Prose, type Reply } from '../../commands/replies/reply.js';
-import { integerIn, redisVersion } from '../../commands/table/lookup.js';
+import { integerIn } from '../../commands/table/lookup.js';
 import { awaitVersion } from '../../executor/versions.js';
 import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
 import { DATABASE_COUNT, storedKey } from '../../protocol/databases.js';
 import { eventClassesIn, hasNewerClass, shownClasses, unknownClassIn } from '../../protocol/event-classes.js';
 import { spikeMs } from '../../replica/metrics/meters.js';
 import { roleOf } from './clients.js';
-import type { Request, Subcommands } from './handler.js';
+import { announcedVersion, type Request, type Subcommands } from './handler.js';
 
 /** An undefined value is not shown. */
 type Field = readonly [name: string, value: string | number | undefined];
@@ -72,7 +72,7 @@ const policyOf = ({ node, client }: Pick<Request, 'node' | 'client'>): string =>
 
 const sections: Readonly<Record<string, Section>> = {
   server: ({ node }) => [
-    ['redis_version', redisVersion],
+    ['redis_version', announcedVersion(node)],
     ['redis_mode', 'standalone'],
     ['tcp_port', node.replica.address.slice(node.replica.address.lastIndexOf(':') + 1)],
     ...processFields(node),

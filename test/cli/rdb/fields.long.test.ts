@@ -8,14 +8,13 @@ import { respValue } from '../../../src/protocol/resp-client.js';
 import { request } from '../../redis/fixtures.js';
 import { RespConnection } from '../../redis/play.js';
 import { Cluster, runProgram } from '../../support/cluster.js';
-import { unfinishedVersionArgs } from '../../support/unfinished-version.js';
 
 const beside = (name: string) => fileURLToPath(new URL(name, import.meta.url));
-const cluster = await Cluster.start({ size: 1, nodeArgs: unfinishedVersionArgs });
+const cluster = await Cluster.start({ size: 1 });
 afterAll(() => cluster.stop());
 const { address, port } = cluster.nodes[0]!;
 const run = (args: string[], input = '', at = address) =>
-  runProgram([...args, '--at', at], { input, deadlineMs: 60_000, nodeArgs: unfinishedVersionArgs });
+  runProgram([...args, '--at', at], { input, deadlineMs: 60_000 });
 
 async function ask(line: string) {
   const connection = new RespConnection(port);
@@ -36,7 +35,7 @@ async function expectLifetimesFrom(file: string, ...keys: string[]): Promise<voi
 it('keeps them in every format that has them', async () => {
   for (const name of ['redis-8.8', 'valkey-9.1']) await expectLifetimesFrom(beside(`${name}.rdb.gz`), 'small', 'large');
   const file = join(cluster.folder, 'exported');
-  const exporting = [...unfinishedVersionArgs, beside('../../../dist/cli/main.js'), 'export', 'small', '--at', address];
+  const exporting = [beside('../../../dist/cli/main.js'), 'export', 'small', '--at', address];
   for (const flags of [[], ['--rdb-format', 'redis-7.4'], ['--rdb-format', 'valkey-9']]) {
     writeFileSync(file, execFileSync(process.execPath, [...exporting, ...flags], { stdio: 'pipe' }));
     await expectLifetimesFrom(file, 'small');

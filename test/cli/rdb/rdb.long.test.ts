@@ -157,7 +157,8 @@ it.each([
   ['valkey-9.1', ['skipped 0']],
 ])('imports the gzipped file of %s', async (name, reports) => {
   const { stdout, stderr } = await importFile(beside(`${name}.rdb.gz`));
-  expect(stderr).toMatch(/^distributed: the function library "lib" is left out.*\n$/);
+  expect(stderr).toBe('distributed: loaded the function library "lib"\n');
+  expect(await ask(ours, lines('FCALL f 0; FUNCTION FLUSH'))).toEqual([null, 'OK']);
   for (const text of [...reports, 'copied 45 keys']) expect(stdout).toContain(text);
   expect(await contents(ours)).toEqual(expected);
   expect(await ask(ours, lines('HMGET small a b; HMGET large a b; XACK s g 1-1'), '1')).toEqual([
@@ -165,6 +166,19 @@ it.each([
     [long[2], '2'],
     1,
   ]);
+});
+
+it('exchanges function libraries with Redis: by import, in a file, and as payloads', async () => {
+  const source = `#!lua name=lib\n--${'x'.repeat(100_000)}\nredis.register_function('f', function() return '\xff' end)`;
+  const call = async (port: number, ...before: Words[]) => (await ask(port, [...before, ['FCALL', 'f', '0']])).at(-1);
+  const flush = ['FUNCTION', 'FLUSH'];
+  onTestFinished(async () => void (await Promise.all([ours, redis].map((port) => ask(port, [flush])))));
+  await ask(redis, [['FLUSHALL'], ['FUNCTION', 'LOAD', source]]);
+  await shell(`distributed import redis://127.0.0.1:${redis} && distributed export --rdb > dump.rdb`);
+  expect(await call(redis, flush, ['DEBUG', 'RELOAD', 'NOSAVE'])).toBe('\xff');
+  const dumpOf = async (port: number) => (await ask(port, lines('FUNCTION DUMP')))[0] as string;
+  expect(await call(ours, flush, ['FUNCTION', 'RESTORE', await dumpOf(redis)])).toBe('\xff');
+  expect(await call(redis, flush, ['FUNCTION', 'RESTORE', await dumpOf(ours)])).toBe('\xff');
 });
 
 it('exchanges payloads with Redis, with the times of groups and deleted pending entries', async () => {

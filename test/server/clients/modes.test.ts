@@ -2,10 +2,7 @@
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { FieldExpiry } from '../../../src/executor/fields/expiry.js';
 import { Queues } from '../../commands/collections/queues.js';
-import { useUnfinishedVersion } from '../../support/unfinished-version.js';
 import { RawClient } from './raw-client.js';
-
-useUnfinishedVersion();
 
 let cluster: Queues;
 let client: RawClient;

@@ -4,9 +4,6 @@ import { redisOnLine } from '../../../src/protocol/line-commands.js';
 import { SimCluster } from '../../../src/sim/cluster.js';
 import { versions } from '../../../src/store/store.js';
 import { all } from '../../support/snapshots.js';
-import { useUnfinishedVersion } from '../../support/unfinished-version.js';
-
-useUnfinishedVersion();
 
 const cluster = new SimCluster('one language', ['wasm', 'wasm', 'js']);
 const send = (id: number, ...lines: readonly string[]) => all(cluster, cluster.client(cluster.node(id)), lines);

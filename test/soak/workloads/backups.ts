@@ -2,11 +2,9 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { runProgram } from '../../support/cluster.js';
-import { unfinishedVersionArgs } from '../../support/unfinished-version.js';
 import { patienceMs, type Workload } from '../task.js';
 
-const backup = (...args: string[]) =>
-  runProgram(['backup', ...args], { deadlineMs: patienceMs, nodeArgs: unfinishedVersionArgs });
+const backup = (...args: string[]) => runProgram(['backup', ...args], { deadlineMs: patienceMs });
 
 export const start: Workload = async (task) => {
   task.every(30_000, async (n) => {

@@ -72,6 +72,8 @@ describe('a cluster under faults', () => {
       'execs',
       'scripts',
       'scripts sent again',
+      'libraries replaced',
+      'function calls',
       'scripts led by the store in JavaScript',
       'elements delivered',
       'sleepers woken',
