@@ -15,6 +15,8 @@ const rules = Object.keys(categories).flatMap((name) => [`+@${name}`, `+@all -@$
 
 const aboutUsers = 'acl|users acl|list acl|getuser acl|setuser acl|deluser';
 const harmlessAcl = 'acl|whoami acl|cat acl|genpass';
+/** These need both of their categories. */
+const changesLibraries = 'function|load function|restore function|delete function|flush';
 const aboutNodes =
   'info time cluster|info cluster|slots cluster|shards cluster|nodes cluster|myid cluster|keyslot role';
 
@@ -24,7 +26,8 @@ const documented = {
   '+@all -@read does not allow': 'watch memory|stats',
   '+@transaction does not allow': 'watch',
   '+@all -@transaction also allows': 'watch',
-  '+@write does not allow': 'flushdb flushall swapdb',
+  '+@write does not allow': `flushdb flushall swapdb ${changesLibraries}`,
+  '+@scripting does not allow': changesLibraries,
   '+@connection also allows': `${harmlessAcl} ${aboutNodes}`,
   '+@connection does not allow': 'client|list client|kill client|unblock',
   '+@all -@connection does not allow': `${harmlessAcl} ${aboutUsers} ${aboutNodes}`,
