@@ -175,6 +175,8 @@ export class Keyspace {
   /** Whether a script has called the running command. */
   isInScript = false;
   verified: Verified | undefined;
+  /** The last head that was saved without a side tree. It spares most writes of hashes the search of `hasSide`. */
+  headWithoutSide = '';
   /** Of the running request (`countLookups`). */
   hits = 0;
   misses = 0;

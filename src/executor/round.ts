@@ -341,7 +341,7 @@ export class Round {
       this.#executor.reservations.forgetPieces();
     }
     this.#events?.add(changes.events, this.#revisions);
-    this.#executor.fieldExpiry.written(changes, encoded, pieces);
+    this.#executor.fieldExpiry.written(this.#keyspace, changes, encoded, pieces);
     this.#isClosed = isCommit;
     this.#usedBytes = usedBytes;
     if (noted) this.#sessions.set(noted.effect.number, noted.effect.record);

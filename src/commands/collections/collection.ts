@@ -23,7 +23,7 @@ const eventClasses = {
   [ValueType.stream]: 't',
 } as const;
 
-/** Whether a head has a side tree. It makes no objects, because the leader asks for each hash that is written. */
+/** Whether a head has a side tree. It makes no objects, because a new leader asks for every hash. */
 export function hasSide(head: string): boolean {
   let end = headBytesOf(head) + 1;
   while (end < head.length && head.charCodeAt(end) !== endMark) end = entryEnd(head, end);
@@ -105,6 +105,7 @@ export class Collection extends Contents {
   save(event?: string): void {
     if (!this.pages.isChanged) return;
     const head = this.flush();
+    if (this.side.root === '') this.#keyspace.headWithoutSide = head;
     if (this.main.root === '' && this.#type !== ValueType.stream) this.drop(event);
     else {
       this.#keyspace.put(this.key, head, this.#deadline, this.#type);

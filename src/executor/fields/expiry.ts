@@ -160,12 +160,18 @@ export class FieldExpiry {
   }
 
   /** The round that is being made has taken a request. That of a thread has its effects encoded, or in pieces. */
-  written({ effects }: Changes, encoded?: EncodedEffects, pieces?: readonly Proposal[]): void {
+  written(
+    { headWithoutSide }: Keyspace,
+    { effects }: Changes,
+    encoded?: EncodedEffects,
+    pieces?: readonly Proposal[],
+  ): void {
     const leadership = this.#leadership;
     if (!leadership) return;
     const { schedule } = leadership;
     for (const { key, value, type } of effects)
-      if (schedule.has(key) || (type === ValueType.hash && hasSide(value!))) this.#after(0).keys.push(key);
+      if (schedule.has(key) || (type === ValueType.hash && value !== headWithoutSide && hasSide(value!)))
+        this.#after(0).keys.push(key);
     if (encoded) this.#after(0).effects.push(new EffectReader(encoded.effects));
     if (pieces)
       for (const { record } of pieces)
