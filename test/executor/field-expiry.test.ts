@@ -76,6 +76,17 @@ it('deletes many fields of a long request in several rounds', async () => {
   expect(await applied()).toBeGreaterThan(before + 3);
 });
 
+it('frees a full store', async () => {
+  const { cluster, ask } = await start({ memoryLimitBytes: 1024 ** 2 });
+  await ask('HSET h stays 1');
+  let reply: string | undefined = '(integer) 1';
+  for (let i = 0; i < 99 && reply === '(integer) 1'; i++)
+    reply = await ask(`HSETEX h EX 5 FIELDS 1 ${i} ${'v'.repeat(50_000)}`);
+  expect(reply).toContain('OOM');
+  await cluster.sleep(6_000);
+  expect(await ask('HLEN h')).toBe('(integer) 1');
+});
+
 it('tells subscribers of the end of a field, and then of its key', async () => {
   const { cluster, leader, ask } = await start();
   await ask('CONFIG SET notify-keyspace-events Khg; SELECT 2; HSETEX h PX 500 FIELDS 1 f v');

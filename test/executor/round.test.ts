@@ -80,6 +80,7 @@ function roundWith({
       thresholds: { roundBytes: 2 ** 24, scriptSteps: 250_000, scriptMs: 100 },
       reservations: {},
       hits: { source: store },
+      fieldExpiry: { written() {} },
       evictor: { defers: () => false, endRound: () => {} },
       scripts: { kept: { source: () => undefined } },
     }),

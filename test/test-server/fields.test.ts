@@ -3,9 +3,6 @@ import { parseAddress } from '../../src/client/address.js';
 import { TestCluster } from '../../src/test-server/cluster.js';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
-import { useUnfinishedVersion } from '../support/unfinished-version.js';
-
-useUnfinishedVersion();
 
 it('advanceTime resolves when the fields that it has made due are deleted', async () => {
   const cluster = new TestCluster();
