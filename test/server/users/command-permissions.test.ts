@@ -114,6 +114,10 @@ EVAL return(1) 0              RWO
 EVAL_RO return(1) 0           RWO
 EVALSHA x 0                   RWO
 EVALSHA_RO x 0                RWO
+FCALL f 1 a:k                 RWO
+FCALL f 1 b:k                 -
+FCALL_RO f 0                  RWO
+FUNCTION LIST                 RWO
 SCRIPT EXISTS x               RWO
 PING                          RWO
 ECHO a                        RWO
