@@ -15,7 +15,7 @@ const script = `redis.call('hsetex', KEYS[1], 'PX', ARGV[1], 'FIELDS', 1, KEYS[2
   '\n',
   '',
 );
-const [absent, restMs] = ['(nil)', 700];
+const [absent, restMs] = ['(nil)', 400];
 
 export class Fields {
   readonly #works: Works;
@@ -39,8 +39,8 @@ export class Fields {
     };
     const read = (client: SimClient, done: () => void): void =>
       recent.length === 0 ? done() : this.#read(client, ...random.pick(recent), done);
-    work(this.#works, write, 'line', restMs, true);
-    work(this.#works, read, 'resp', restMs);
+    for (let writer = 0; writer < 2; writer++) work(this.#works, write, 'line', restMs, true);
+    for (let reader = 0; reader < 4; reader++) work(this.#works, read, 'resp', restMs);
   }
 
   #read(client: SimClient, hash: string, field: string, done: () => void): void {
