@@ -123,8 +123,8 @@ export function connPause(slot: u32, on: bool): void {
 
 /** The host has answered the requests of a connection. */
 export function requestAnswered(slot: u32): void {
-  // The host has answered reads in place of the front.
-  if ((conn(slot).flags & Flag.TRACKING) != 0) detectCreatedKeys(conn(slot));
+  // The host answers its reads before the next entry is applied, so this sees the state that they saw.
+  if ((conn(slot).flags & Flag.WATCHING) != 0) detectCreatedKeys(conn(slot));
   connRelease(slot);
   if ((conn(slot).flags & Flag.DEFERRED) != 0) joinQueue(conn(slot));
 }

@@ -87,7 +87,7 @@ function joinRequest(c: Connection, run: u32, p: usize, end: usize): usize {
   const after = splitWhole(c, p, end);
   if (after == 0) return 0;
   const command = front.command;
-  // Only the kernel's own reads detect that a watched key was created (watch.ts).
+  // A read in a round may see a watched key that is gone again when the front looks for it (watch.ts).
   if ((c.flags & Flag.WATCHING) != 0 && command.code != 0 && !isCollectionRead(command.code)) return 0;
   if (command.code == RespCmd.MULTI && run == RUN_OF_EXECUTOR) return joinTransaction(c, p, after, end);
   // The executor would walk the database.

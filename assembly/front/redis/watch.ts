@@ -9,7 +9,8 @@
  * An absent key has revision 0, so a key that is created and deleted again would pass its check. That is harmless only
  * if the client has not seen it in between: two clients would both take an item that one has deleted. So before the
  * front answers a read of a watching connection, it makes the checks of absent keys fail if the keys exist now. Such
- * reads never join an entry (place.ts), where they could see a key that is never published.
+ * reads never join an entry (place.ts), where they could see a key that is never published. The front does the same
+ * after each answer of the host, which is too late only for a read that ran in a round or on a thread.
  *
  * The cost of that is bounded: beyond MAX_SEARCHED watched keys, it covers those of the last WATCH.
  */
@@ -17,6 +18,7 @@ import { conn, Connection, Flag } from '../conn';
 import { listBytes, listReserve, listAdvance } from '../lists';
 import { putPadding } from '../operation';
 import { Err } from '../../apply/errors';
+import { isLoading } from '../../apply/load';
 import { lookUp } from '../../apply/reads';
 import { LIST_HEADER, requestSlot } from '../../apply/requests';
 import { equal, pad4 } from '../../memory/memory';
@@ -93,7 +95,8 @@ export function detectCreatedKeys(c: Connection): u32 {
   const end = list + LIST_HEADER + listBytes(c.watchedHolder);
   let checks: u32 = 0;
   for (let at = list + LIST_HEADER + load<u32>(list, L_COVERED); at < end; at += CHECK_HEAD + pad4(load<u32>(at))) {
-    const wasCreated = load<u64>(at, 4) == 0 && !!lookUp(at + CHECK_HEAD, load<u32>(at), false);
+    // The host may answer while a snapshot loads, when nothing may read the state.
+    const wasCreated = load<u64>(at, 4) == 0 && (isLoading() || !!lookUp(at + CHECK_HEAD, load<u32>(at), false));
     if (wasCreated) store<u64>(at, CONFLICT_REVISION, 4);
     checks++;
   }
