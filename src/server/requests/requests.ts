@@ -44,7 +44,7 @@ const handlers: Readonly<Record<string, Handler>> = {
     client.name = '';
     client.identity = stranger;
     client.version = 2;
-    client.replies = 'on';
+    if (client.replies === 'off') client.replies = 'on';
     client.isReadOnly = false;
     return new Status('RESET');
   },

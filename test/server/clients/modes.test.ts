@@ -85,6 +85,7 @@ it('skips one reply, whichever way its command takes', async () => {
   expect(replies).toEqual(skipped.map((_, at) => `:${at + 1}\r\n`));
   const [queued, exec] = await client.ask(...commands('CLIENT REPLY SKIP; MULTI; CLIENT REPLY OFF; EXEC'));
   expect([queued, exec]).toEqual(['+QUEUED\r\n', expect.stringContaining('outside MULTI')]);
+  expect(await client.ask('CLIENT REPLY SKIP', 'RESET', 'PING')).toEqual(['+PONG\r\n']);
 });
 
 it('sends only pushes while replies are off', async () => {
