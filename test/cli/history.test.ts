@@ -87,7 +87,7 @@ describe('completion', () => {
   it('offers commands in the case that the user types', () => {
     expect(complete('ro')).toEqual([['rollback ', 'role '], 'ro']);
     expect(complete('COM')).toEqual([['COMMIT ', 'COMMAND '], 'COM']);
-    expect(complete('help mse')).toEqual([['mset ', 'msetnx '], 'mse']);
+    expect(complete('help mse')).toEqual([['mset ', 'msetnx ', 'msetex '], 'mse']);
     expect(complete('')[0]).toContain('GET ');
   });
 

@@ -300,10 +300,12 @@ describe('a batch', () => {
     identity: { user: 'zoë', isProved: true },
     encoding: { protocol: 'line', version: 2, isRaw: true },
     tasks: [
-      { ...call, program: { source, keys: ['\xff'], args: [''], isReadOnly: false }, sequenced },
+      { ...call, program: { source, keys: ['\xff'], args: [''], isReadOnly: false, isFunction: false }, sequenced },
       {
         ...call,
-        program: { parts: [['get', 'k'.repeat(130)], { source, keys: [], args: [], isReadOnly: true }] },
+        program: {
+          parts: [['get', 'k'.repeat(130)], { source, keys: [], args: [], isReadOnly: true, isFunction: false }],
+        },
         watched: { count: 1, checks: `\x01k${'\x80'.repeat(7)}\x02` },
         answers: new Map([['["info"]', [1, 2n, null, 'text']]]),
       },

@@ -98,7 +98,7 @@ describe('constants of the kernel', () => {
     const ofEntries: number[] = [StoreEvent.applied, StoreEvent.gap, StoreEvent.round];
     const expected = Object.entries(StoreEvent)
       .filter(([, value]) => !ofEntries.includes(value))
-      .map(([name, value]) => [name.toUpperCase(), value]);
+      .map(([name, value]) => [name.replace(/[A-Z]/g, '_$&').toUpperCase(), value]);
     expect([...constantsOf('assembly/front/output.ts', 'EVENT')]).toEqual(expected);
   });
 });
