@@ -33,15 +33,17 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   client: ['protocol'],
   reader: ['format', 'kernel', 'protocol'],
   monitor: ['server', 'replica', 'env'],
-  embed: ['monitor', 'reader', 'client', 'server', 'replica', 'protocol', 'store', 'kernel', 'env'],
+  rest: ['server', 'commands', 'replica', 'protocol', 'env'],
+  embed: ['rest', 'monitor', 'reader', 'client', 'server', 'replica', 'protocol', 'store', 'kernel', 'env'],
   sim: ['client', 'server', 'replica', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
   bench: ['format', 'server', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env', 'client'],
-  'test-server': ['sim', 'server', 'executor', 'replica', 'protocol', 'env'],
+  'test-server': ['rest', 'sim', 'server', 'executor', 'replica', 'protocol', 'env'],
   ui: ['client', 'protocol'],
   cli: [
     'ui',
     'test-server',
     'monitor',
+    'rest',
     'bench',
     'sim',
     'client',
@@ -169,7 +171,20 @@ describe('the checkers of the simulation', () => {
 
 describe('the deterministic parts', () => {
   /** The folders that reach the real world. Every other one is deterministic, and so is a new one. */
-  const exempt = ['bench', 'cli', 'client', 'embed', 'env', 'kernel', 'monitor', 'reader', 'sim', 'test-server', 'ui'];
+  const exempt = [
+    'bench',
+    'cli',
+    'client',
+    'embed',
+    'env',
+    'kernel',
+    'monitor',
+    'reader',
+    'rest',
+    'sim',
+    'test-server',
+    'ui',
+  ];
   const files = sources.filter((path) => !exempt.includes(folderOf(path)));
 
   it('are all folders but some that exist', () => {

@@ -243,6 +243,7 @@ function nodeOptions(command: Command) {
     logLevel: flags.logLevel,
     logFormat: flags.logFormat,
     ephemeral: flags.ephemeral === true,
+    insecure: flags.insecure === true,
     stayRemoved: flags.stayRemoved === true,
     tls,
   };
@@ -264,6 +265,7 @@ interface UpFlags {
   readonly logLevel?: LogLevel;
   readonly ui?: true;
   readonly uiPort?: number;
+  readonly restPort?: number;
   readonly timeout?: number;
   readonly reconnect: number;
 }
@@ -297,16 +299,17 @@ function addUp(program: Command, finish: (code: number) => void): void {
   const nodeFlags = addPassedFlags(up, optionTable);
   const defaultText = 'warn; on a terminal: error, and why a node cannot serve';
   up.addOption(flagOf({ ...launchOptionTable.logLevel, default: undefined, defaultText }))
+    .addOption(flagOf({ ...nodeOptionTable.restPort, help: 'port on which node 1 serves commands over HTTP' }))
     .addOption(timeoutFlag())
     .addOption(reconnectFlag())
     .addHelpText('after', upHelp)
     .action(async (flags: UpFlags) => {
       const { runUp } = await import('./serve/up.js');
       const { dataDirOfUp } = await import('./serve/folders.js');
-      const { ports, dataDir = dataDirOfUp(), logLevel, timeout, reconnect } = flags;
+      const { ports, dataDir = dataDirOfUp(), logLevel, restPort, timeout: timeoutMs, reconnect: reconnectMs } = flags;
       logInToOwn(dataDir);
       const uiPort = flags.ui && (flags.uiPort ?? 0);
-      finish(await runUp({ ports, dataDir, nodeFlags, logLevel, uiPort, timeoutMs: timeout, reconnectMs: reconnect }));
+      finish(await runUp({ ports, dataDir, nodeFlags, logLevel, uiPort, restPort, timeoutMs, reconnectMs }));
     });
 }
 

@@ -12,6 +12,7 @@ export type PlainOptions = Omit<NodeOptions, 'log' | 'makeStore' | 'observer'>;
 
 /** What the thread of the node gets. */
 export interface ThreadOptions extends PlainOptions {
+  readonly insecure: boolean;
   readonly tls: NodeTls | undefined;
 }
 

@@ -128,6 +128,7 @@ export function checkedOptions(
     ...options,
     ...resourceLimits(options, log),
     dataDir: resolve(dataDir),
+    insecure,
     tls: tls && { files: files as EmbeddedTls, policy },
   };
 }

@@ -5,7 +5,7 @@ import { realEnv } from '../env/real.js';
 import { RealSocket } from '../env/real-socket.js';
 import { Monitor } from '../monitor/monitor.js';
 import type { NodeLog } from '../replica/options.js';
-import { NodeError, type RunningNode, StrayError, startNode } from '../server/main.js';
+import { NodeError, type RunningNode, StrayError, startRuntime } from '../server/main.js';
 import { makeTls } from '../server/tls.js';
 import type { Store, StoreOptions } from '../store/store.js';
 import { WasmStore } from '../store/wasm-store.js';
@@ -13,7 +13,7 @@ import type { FromNode, ThreadOptions, ToNode } from './messages.js';
 import { PortStream } from './port-stream.js';
 import { ReaderSlots } from './reader-slots.js';
 
-const { tls, ...options } = workerData as ThreadOptions;
+const { tls, insecure, ...options } = workerData as ThreadOptions;
 const tell = (message: FromNode): void => parentPort!.postMessage(message);
 
 /** For this long after its start, a node without data holds back the handles of readers. */
@@ -29,7 +29,15 @@ let monitor: Monitor | undefined;
 async function serve(): Promise<Error> {
   const log: NodeLog = (level, text, event) => tell({ type: 'log', level, text, event });
   const env = realEnv(tls && makeTls(tls, options.id, log));
-  const start = () => startNode(env, { ...options, ...(options.store === 'wasm' && { makeStore: shareStore }), log });
+  const start = async () => {
+    const runtime = await startRuntime(env, {
+      ...options,
+      ...(options.store === 'wasm' && { makeStore: shareStore }),
+      log,
+    });
+    if (options.restPort !== undefined) await (await import('../rest/rest.js')).RestServer.open(runtime, insecure);
+    return runtime;
+  };
   monitor = await Monitor.open(options);
   for (;;) {
     node = await (monitor?.watch(start) ?? start());

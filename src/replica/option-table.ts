@@ -126,6 +126,13 @@ export const nodeOptionTable = {
     default: 8080,
     help: 'port for clients and peers; 0 takes any free one',
   },
+  /** Serves commands over HTTP on this port of `host`, in the form of Upstash's REST API. */
+  restPort: {
+    flag: '--rest-port <n>',
+    type: 'integer',
+    bounds: [1, 65_535],
+    help: "port for commands over HTTP, for curl and Upstash's clients; closed by default",
+  },
   /** Opens a plain HTTP listener with `/livez`, `/readyz`, `/leaderz` and `/metrics` on this port. */
   httpPort: {
     flag: '--http-port <n>',

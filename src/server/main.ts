@@ -167,6 +167,8 @@ export class NodeRuntime implements ReplicaHost {
   readonly cachesIndex: number;
   readonly node: Node;
   readonly replica: Replica;
+  /** Closes what a layer above has opened for this node. */
+  onClose: (() => void) | undefined;
   readonly #listener: Listener;
   #stopping: Promise<void> | undefined;
   #reportFailure: (error: Error) => void = () => {};
@@ -281,6 +283,7 @@ export class NodeRuntime implements ReplicaHost {
 
   async #close(): Promise<void> {
     this.#listener.close();
+    this.onClose?.();
     this.node.localAdmin.end();
     this.choice.stop();
     this.roster.stop();

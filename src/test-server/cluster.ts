@@ -9,6 +9,7 @@ import type { Env, Listener } from '../env/env.js';
 import { realEnv } from '../env/real.js';
 import { newClient } from '../executor/client.js';
 import { LOCAL_USER } from '../protocol/local-admin.js';
+import type { RestServer } from '../rest/rest.js';
 import { defaultNodeOptions, type NodeRuntime, startRuntime } from '../server/main.js';
 import type { SimDisk } from '../sim/disk.js';
 import { inMemory, memoryDisk } from './in-memory.js';
@@ -22,9 +23,11 @@ const maxWaitMs = 60_000;
 interface Machine {
   readonly id: number;
   readonly listener: Listener;
+  readonly restListener: Listener | undefined;
   readonly disk: SimDisk;
   process?: NodeProcess;
   runtime?: NodeRuntime;
+  rest?: RestServer;
 }
 
 export class TestCluster {
@@ -37,9 +40,13 @@ export class TestCluster {
     return this.#machines.map(({ listener }) => `${host}:${listener.port}`);
   }
 
-  async start(nodes: number, caches: readonly string[]): Promise<void> {
+  get restUrls(): string[] {
+    return this.#machines.flatMap(({ restListener }) => (restListener ? `http://${host}:${restListener.port}` : []));
+  }
+
+  async start(nodes: number, caches: readonly string[], hasRest = false): Promise<void> {
     try {
-      for (let id = 1; id <= nodes; id++) await this.#addMachine(id);
+      for (let id = 1; id <= nodes; id++) await this.#addMachine(id, hasRest);
       for (const machine of this.#machines) await this.#boot(machine, caches);
       await this.#until(() =>
         this.#running.every(({ replica, links }) => replica.raft && links.up.length === nodes - 1),
@@ -55,19 +62,25 @@ export class TestCluster {
     }
   }
 
-  async #addMachine(id: number): Promise<void> {
-    const machine: Machine = {
+  async #addMachine(id: number, hasRest: boolean): Promise<void> {
+    let machine: Machine | undefined;
+    const listen = async (): Promise<Listener> => {
+      const listener: Listener = await this.#env.network.listen(host, 0, (socket) =>
+        machine?.process ? machine.process.accept(listener.port, socket) : socket.destroy(),
+      );
+      return listener;
+    };
+    machine = {
       id,
-      disk: memoryDisk((callback) => machine.process!.env.timers.defer(callback)),
-      listener: await this.#env.network.listen(host, 0, (socket) =>
-        machine.process ? machine.process.accept(socket) : socket.destroy(),
-      ),
+      disk: memoryDisk((callback) => machine!.process!.env.timers.defer(callback)),
+      listener: await listen(),
+      restListener: hasRest ? await listen() : undefined,
     };
     this.#machines.push(machine);
   }
 
   async #boot(machine: Machine, caches: readonly string[] = []): Promise<void> {
-    const { id, disk, listener } = machine;
+    const { id, disk, listener, restListener } = machine;
     const clock = { ...this.#env.clock, wall: () => this.#env.clock.wall() + this.#wallShiftMs };
     const peers = this.addresses.map((address, at) => ({ id: at + 1, address }));
     const process = new NodeProcess({ ...this.#env, clock, disk });
@@ -79,9 +92,11 @@ export class TestCluster {
       caches,
       host,
       port: listener.port,
+      ...(restListener && { restPort: restListener.port }),
       log: () => {},
     });
     machine.runtime = await startRuntime(process.env, options);
+    if (restListener) machine.rest = await (await import('../rest/rest.js')).RestServer.open(machine.runtime, false);
   }
 
   async reset(): Promise<void> {
@@ -111,9 +126,12 @@ export class TestCluster {
   /** Resolves with the leader's address. */
   async haltLeader(how: 'kill' | 'freeze'): Promise<string> {
     const { options, address } = await this.#leader();
-    const { process, disk } = this.#machines[options.id - 1]!;
+    const { process, disk, rest } = this.#machines[options.id - 1]!;
     process![how]();
-    if (how === 'kill') disk.crash('kill');
+    if (how === 'kill') {
+      disk.crash('kill');
+      rest?.destroy();
+    }
     return address;
   }
 
@@ -127,9 +145,11 @@ export class TestCluster {
 
   stop(): void {
     this.isStopped = true;
-    for (const { process, listener } of this.#machines.splice(0)) {
+    for (const { process, listener, restListener, rest } of this.#machines.splice(0)) {
       process?.kill();
       listener.close();
+      restListener?.close();
+      rest?.destroy();
     }
   }
 

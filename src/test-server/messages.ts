@@ -1,9 +1,9 @@
 /** What a test and the thread of its servers tell each other. */
 
 export type Action =
-  | { readonly type: 'start'; readonly nodes: number; readonly caches: readonly string[] }
+  | { readonly type: 'start'; readonly nodes: number; readonly caches: readonly string[]; readonly rest: boolean }
   | { readonly type: 'advance'; readonly ms: number }
-  | { readonly type: 'reset' | 'kill' | 'freeze' | 'restart' | 'stop' };
+  | { readonly type: 'rest-urls' | 'reset' | 'kill' | 'freeze' | 'restart' | 'stop' };
 
 export interface ToThread {
   readonly call: number;
@@ -12,7 +12,7 @@ export interface ToThread {
 }
 
 export type FromThread =
-  /** `addresses`: of the node that was killed or frozen, and otherwise of all. */
+  /** `addresses`: of the node that was killed or frozen, and otherwise of all; for `rest-urls`, their URLs. */
   | { readonly type: 'done'; readonly call: number; readonly addresses: readonly string[] }
   | { readonly type: 'failed'; readonly call: number; readonly reason: string }
   /** The thread has had no server for a while. */

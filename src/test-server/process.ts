@@ -16,9 +16,10 @@ export class NodeProcess {
   /** A set, so that an interval fires once after a freeze. */
   readonly #held = new Set<() => void>();
   #state: 'running' | 'frozen' | 'killed' = 'running';
-  #accept: ((socket: Socket) => void) | undefined;
+  /** By port. */
+  readonly #listeners = new Map<number, (socket: Socket) => void>();
 
-  /** The caller listens on the node's port, and passes connections to `accept`. */
+  /** The caller listens on the node's ports, and passes connections to `accept`. */
   constructor(outer: Env) {
     const { timers, secrets } = outer;
     this.env = {
@@ -41,8 +42,9 @@ export class NodeProcess {
     return this.#state;
   }
 
-  accept(socket: Socket): void {
-    if (this.#accept) this.gated(this.#accept)(new ProcessSocket(this, socket));
+  accept(port: number, socket: Socket): void {
+    const accept = this.#listeners.get(port);
+    if (accept) this.gated(accept)(new ProcessSocket(this, socket));
     else socket.destroy();
   }
 
@@ -60,7 +62,7 @@ export class NodeProcess {
 
   kill(): void {
     this.#state = 'killed';
-    this.#accept = undefined;
+    this.#listeners.clear();
     this.#held.clear();
     for (const owned of this.#owned) owned.cancel();
     for (const socket of this.sockets) socket.destroy();
@@ -93,14 +95,11 @@ export class NodeProcess {
   }
 
   #network(network: Network): Network {
-    const close = (): void => {
-      this.#accept = undefined;
-    };
     return {
       ...network,
       listen: async (_, port, accept) => {
-        this.#accept = accept;
-        return { port, close };
+        this.#listeners.set(port, accept);
+        return { port, close: () => void this.#listeners.delete(port) };
       },
       dial: (host, port, connected) => {
         const onConnect = this.gated(() => socket.isDestroyed || connected());

@@ -19,6 +19,8 @@ export interface TestServerOptions {
   readonly nodes?: number;
   /** The prefixes whose keys may be evicted, or `*` for all keys. */
   readonly caches?: readonly string[];
+  /** Serves commands over HTTP too, for Upstash's clients. */
+  readonly rest?: boolean;
 }
 
 /** Calls take effect in their order. The functions need no `this`. */
@@ -42,6 +44,16 @@ export interface TestServer {
   /** Closes all connections and ports, and drops the data. */
   stop(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
+}
+
+/** A server with the option `rest`. */
+export interface RestTestServer extends TestServer {
+  /** `http://127.0.0.1:PORT` of the first node. */
+  readonly restUrl: string;
+  /** The URLs of all nodes, in the order of `addresses`. */
+  readonly restUrls: readonly string[];
+  /** Stands for the user `default`, while that needs no password. */
+  readonly restToken: string;
 }
 
 /** A century. */
@@ -95,11 +107,14 @@ let shared: ServerThread | undefined;
 let lastServer = 0;
 
 /** Starts a server in memory, on a free port of 127.0.0.1. Resolves when it serves reads and writes. */
+export function startTestServer(options: TestServerOptions & { readonly rest: true }): Promise<RestTestServer>;
+export function startTestServer(options?: TestServerOptions): Promise<TestServer>;
 export async function startTestServer(options: TestServerOptions = {}): Promise<TestServer> {
-  const { nodes, caches } = checked(options);
+  const { nodes, caches, rest } = checked(options);
   if (shared === undefined || shared.ended !== undefined) shared = new ServerThread();
   const [thread, id] = [shared, ++lastServer];
-  const addresses = await thread.call(id, { type: 'start', nodes, caches });
+  const addresses = await thread.call(id, { type: 'start', nodes, caches, rest });
+  const restUrls = rest && (await thread.call(id, { type: 'rest-urls' }));
   let stopping: Promise<unknown> | undefined;
   const call = async (action: Action): Promise<readonly string[]> => {
     if (stopping) throw new Error('the test server has stopped; start another with startTestServer()');
@@ -113,6 +128,7 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
     url: `redis://${addresses[0]}`,
     address: addresses[0]!,
     addresses,
+    ...(restUrls && { restUrl: restUrls[0]!, restUrls, restToken: 'test' }),
     reset: async () => void (await call({ type: 'reset' })),
     advanceTime: async (ms) => void (await call({ type: 'advance', ms: checkedMs(ms) })),
     killLeader: async () => (await call({ type: 'kill' }))[0]!,
@@ -126,12 +142,15 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
 function checked(options: TestServerOptions): Required<TestServerOptions> {
   if (typeof options !== 'object' || options === null)
     throw new TypeError(`startTestServer takes options such as { nodes: 3 }, not ${inspect(options)}`);
-  const { nodes = 1, caches = [], ...others } = options;
+  const { nodes = 1, caches = [], rest = false, ...others } = options;
   const [unknown] = Object.keys(others);
-  if (unknown !== undefined) throw new TypeError(`startTestServer has no option '${unknown}'; it has nodes and caches`);
+  if (unknown !== undefined)
+    throw new TypeError(`startTestServer has no option '${unknown}'; it has nodes, caches and rest`);
+  if (typeof rest !== 'boolean')
+    throw new TypeError(`the option 'rest' of startTestServer is true or false, not ${inspect(rest)}`);
   if (!isCacheList(caches))
     throw new TypeError(`the option 'caches' of startTestServer is ${cacheListForm}, not ${inspect(caches)}`);
-  if ([1, 3, 5].includes(nodes)) return { nodes, caches };
+  if ([1, 3, 5].includes(nodes)) return { nodes, caches, rest };
   throw new TypeError(`the option 'nodes' of startTestServer is 1, 3 or 5, not ${inspect(nodes)}`);
 }
 

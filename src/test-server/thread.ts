@@ -12,7 +12,8 @@ const idle = setTimeout(() => servers.size === 0 && tell({ type: 'idle' }), idle
 
 async function act(cluster: TestCluster, action: Action): Promise<readonly string[]> {
   if (action.type === 'kill' || action.type === 'freeze') return [await cluster.haltLeader(action.type)];
-  if (action.type === 'start') await cluster.start(action.nodes, action.caches);
+  if (action.type === 'rest-urls') return cluster.restUrls;
+  if (action.type === 'start') await cluster.start(action.nodes, action.caches, action.rest);
   else if (action.type === 'advance') await cluster.advanceTime(action.ms);
   else await cluster[action.type]();
   return cluster.addresses;

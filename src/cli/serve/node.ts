@@ -8,7 +8,7 @@ import { realEnv } from '../../env/real.js';
 import { Monitor } from '../../monitor/monitor.js';
 import { garbageBytes, inMiB } from '../../replica/health/memory.js';
 import { hostFlags, type LogLevel, type NodeLog, type NodeOptions } from '../../replica/options.js';
-import { NodeError, RemovedError, type RunningNode, StrayError, startNode } from '../../server/main.js';
+import { NodeError, type NodeRuntime, RemovedError, StrayError, startRuntime } from '../../server/main.js';
 import type { NodeTls } from '../../server/tls.js';
 import { noteCluster } from '../call.js';
 import { announce, logLine, logToStderr, printJson, tell } from '../report.js';
@@ -21,6 +21,7 @@ import { endReport, lastLine, report } from './node-report.js';
 interface NodeCommandOptions extends Omit<NodeOptions, 'log'> {
   readonly logLevel: LogLevel;
   readonly ephemeral: boolean;
+  readonly insecure: boolean;
   readonly stayRemoved: boolean;
   readonly tls: NodeTls | undefined;
 }
@@ -51,7 +52,7 @@ export async function runNode({
 
 /** Resolves when the node has stopped on request; rejects with the error that ended it. */
 async function serve(options: NodeCommandOptions, monitor: Monitor | undefined): Promise<void> {
-  const { logLevel, tls, stayRemoved, ephemeral, ...nodeOptions } = options;
+  const { logLevel, tls, stayRemoved, ephemeral, insecure, ...nodeOptions } = options;
   const print = logToStderr(logLevel);
   const log: NodeLog = (level, text, event) => {
     print(level, text, event);
@@ -72,7 +73,11 @@ async function serve(options: NodeCommandOptions, monitor: Monitor | undefined):
   }
   const stopRequested = untilStopRequested();
   const env = realEnv(tls && makeTls(tls, nodeOptions.id, log), options.memoryBytes);
-  const startUnwatched = () => (ephemeral ? startEphemeral : startNode)(env, { ...nodeOptions, log });
+  const startUnwatched = async () => {
+    const runtime = await (ephemeral ? startEphemeral : startRuntime)(env, { ...nodeOptions, log });
+    if (options.restPort !== undefined) await (await import('../../rest/rest.js')).RestServer.open(runtime, insecure);
+    return runtime;
+  };
   const start = () => monitor?.watch(startUnwatched) ?? startUnwatched();
   let node = await start();
   let reason = await Promise.race([stopRequested, node.failed, node.settled]);
@@ -106,12 +111,12 @@ async function serve(options: NodeCommandOptions, monitor: Monitor | undefined):
   clearTimeout(timer);
 }
 
-async function startEphemeral(env: Env, given: NodeOptions): Promise<RunningNode> {
+async function startEphemeral(env: Env, given: NodeOptions): Promise<NodeRuntime> {
   const { inMemory, memoryDisk } = await import('../../test-server/in-memory.js');
   const options = inMemory({ ...given, staysAlone: true });
   const text = `nothing is kept: the data (up to ${inMiB(options.memoryLimitBytes)}) is lost when this process ends`;
   options.log('warn', text, { event: 'node.ephemeral' });
-  return startNode({ ...env, disk: memoryDisk(env.timers.defer) }, options);
+  return startRuntime({ ...env, disk: memoryDisk(env.timers.defer) }, options);
 }
 
 /** The other members in --peers. A node that was told of none asks the first node to let it in. */

@@ -33,6 +33,8 @@ export interface SupervisorOptions {
   readonly ports: readonly number[];
   /** Node i keeps its state in the folder `node-<i>` in this one. */
   readonly dataDir: string;
+  /** The port on which node 1 serves commands over HTTP. */
+  readonly restPort?: number | undefined;
   /** More flags for every node. */
   readonly nodeFlags?: readonly string[];
   readonly logLevel: LogLevel;
@@ -207,11 +209,12 @@ export class Supervisor {
     const place = ['--id', `${id}`, '--host', host, '--port', `${port}`, '--data-dir', folderOf(dataDir, id)];
     const memory = ['--memory-shares', `${this.#nodes.length}`];
     const rest = [...this.#clusterFlags(id), ...memory, ...nodeFlags, '--log-level', logLevel];
+    const restPort = id === 1 ? this.#options.restPort?.toString() : undefined;
     const child = spawn(process.execPath, [...process.execArgv, program, ...place, ...rest], {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       detached: true,
       // This process reads the lines of its nodes as text.
-      env: { ...process.env, DISTRIBUTED_LOG_FORMAT: undefined },
+      env: { ...process.env, DISTRIBUTED_LOG_FORMAT: undefined, DISTRIBUTED_REST_PORT: restPort },
     });
     node.process = child;
     node.startedMs = performance.now();

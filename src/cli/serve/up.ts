@@ -9,7 +9,7 @@ import { Terminal } from '../shell/terminal.js';
 import { onOrphaned, onSignals } from '../signals.js';
 import { Supervisor, type SupervisorOptions } from './supervisor.js';
 
-interface UpOptions extends Pick<SupervisorOptions, 'ports' | 'dataDir' | 'nodeFlags'> {
+interface UpOptions extends Pick<SupervisorOptions, 'ports' | 'dataDir' | 'nodeFlags' | 'restPort'> {
   /** Undefined: `warn`; on a terminal only errors, and the reasons why a node cannot serve. */
   readonly logLevel: LogLevel | undefined;
   /** Undefined: no web page. 0: any free port. */

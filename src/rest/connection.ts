@@ -1,0 +1,126 @@
+/** An HTTP client's socket as the stream that node:http reads, with its deadline and its share of the memory. */
+import { STATUS_CODES } from 'node:http';
+import { Duplex } from 'node:stream';
+import type { Socket, Tls } from '../env/env.js';
+import { TLS_HANDSHAKE } from '../protocol/sniff.js';
+import { HttpError, keepAliveSeconds, minBytesPerSecond, smallBytes, transferSeconds } from './limits.js';
+import type { Session } from './session.js';
+
+/** The seconds that each phase may take. The node's own time-outs bound a running request. */
+const phases = {
+  idle: keepAliveSeconds + transferSeconds,
+  receiving: transferSeconds,
+  running: Number.POSITIVE_INFINITY,
+  sending: transferSeconds,
+  closing: 2,
+};
+
+export class HttpConnection extends Duplex {
+  socket: Socket;
+  session: Session | undefined;
+  phase: keyof typeof phases = 'receiving';
+  /** Starts each request that waits for those before it. The first is under way. */
+  readonly requests: (() => void)[] = [];
+  /** Set by a subscription. */
+  onTick: (() => void) | undefined;
+  heldBytes = 0;
+  readonly #budget: { freeBytes: number };
+  #secondsLeft = transferSeconds;
+  #isSecuring = false;
+  #onDrain: (() => void) | undefined;
+
+  constructor(socket: Socket, tls: Tls | undefined, budget: { freeBytes: number }) {
+    super({ decodeStrings: false });
+    this.socket = socket;
+    this.#budget = budget;
+    this.#attach(socket, tls);
+  }
+
+  /** With `tls`, the first bytes may begin a handshake. */
+  #attach(socket: Socket, tls?: Tls): void {
+    this.socket = socket;
+    this.#isSecuring = false;
+    let isFirst = true;
+    const close = (): void => void this.destroy();
+    const data = (bytes: Uint8Array): void => {
+      this.#isSecuring = isFirst && tls !== undefined && bytes[0] === TLS_HANDSHAKE;
+      isFirst = false;
+      if (this.phase === 'idle') this.enter('receiving');
+      if (this.#isSecuring) tls!.accept(socket, bytes, (encrypted) => this.#attach(encrypted), close);
+      else if (this.phase !== 'closing' && !this.push(bytes)) socket.pause();
+    };
+    const drain = (): void => {
+      const done = this.#onDrain;
+      this.#onDrain = undefined;
+      done?.();
+    };
+    socket.on({ data, drain, close, end: () => (this.phase === 'closing' ? close() : this.push(null)) });
+  }
+
+  enter(phase: keyof typeof phases): void {
+    if (this.phase === 'closing') return;
+    this.phase = phase;
+    this.#secondsLeft = phases[phase];
+  }
+
+  allowTimeFor(bytes: number): void {
+    if (this.phase !== 'closing') this.#secondsLeft += bytes / minBytesPerSecond;
+  }
+
+  /** Counts bytes in memory. False: they exceed the budget. */
+  hold(bytes: number): boolean {
+    if (this.destroyed) return false;
+    this.heldBytes += bytes;
+    this.#budget.freeBytes -= bytes;
+    return this.heldBytes <= smallBytes || this.#budget.freeBytes >= 0;
+  }
+
+  release(bytes = this.heldBytes): void {
+    const freed = Math.min(bytes, this.heldBytes);
+    this.heldBytes -= freed;
+    this.#budget.freeBytes += freed;
+  }
+
+  /** To be called every second. */
+  tick(): void {
+    this.onTick?.();
+    if (--this.#secondsLeft >= 0) return;
+    this.refuse(new HttpError(408, 'ERR the request arrived too slowly; nothing was done'));
+  }
+
+  /** Closes the connection, with this answer if a request is arriving. */
+  refuse({ status, json }: HttpError): void {
+    if (this.phase !== 'receiving' || this.#isSecuring || !this.writable) return void this.destroy();
+    const headers = `Content-Type: application/json\r\nContent-Length: ${json.length}\r\nConnection: close`;
+    this.enter('closing');
+    this.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${json}`);
+  }
+
+  override _read(): void {
+    if (!this.#isSecuring) this.socket.resume();
+  }
+
+  /** All strings of this folder are Latin-1. */
+  override _write(chunk: string | Buffer, _encoding: string, done: () => void): void {
+    if (typeof chunk !== 'string') this.socket.write(chunk);
+    else if (chunk !== '') this.socket.writeLatin1(chunk);
+    if (this.socket.queued === 0) done();
+    else this.#onDrain = done;
+  }
+
+  /** Reads on and drops the input: a reset could overtake the response, and the client would repeat its request. */
+  override _final(done: () => void): void {
+    this.enter('closing');
+    this.socket.resume();
+    this.socket.end();
+    done();
+  }
+
+  override _destroy(_error: Error | null, done: () => void): void {
+    this.enter('closing');
+    this.release();
+    this.session?.link.destroy();
+    this.socket.destroy();
+    done();
+  }
+}

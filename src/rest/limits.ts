@@ -1,0 +1,41 @@
+/** The bounds on HTTP requests, and the error that ends one. */
+import { MIB } from '../replica/health/memory.js';
+
+export const maxBodyBytes = 10 * MIB;
+/** Arguments in one body, which the node's thread parses without a pause. */
+export const maxWords = 100_000;
+/** Of all replies to one request, in RESP; and of a subscriber's unread events. */
+export const maxReplyBytes = 16 * MIB;
+/** A connection may hold this much even if the budget of all is used up, so small requests always pass. */
+export const smallBytes = 16_384;
+/** A request has this long to arrive, and a response to be read, plus the time of its body at `minBytesPerSecond`. */
+export const transferSeconds = 10;
+export const minBytesPerSecond = 65_536;
+/** What clients are told. The node waits longer, so that it closes no connection under a request. */
+export const keepAliveSeconds = 60;
+/** Requests that a client may send ahead on one connection. */
+export const maxPipelined = 128;
+
+export class HttpError extends Error {
+  readonly status: number;
+
+  constructor(status: number, message: string) {
+    super(message);
+    this.status = status;
+  }
+
+  get json(): string {
+    return JSON.stringify({ error: this.message });
+  }
+}
+
+export const badRequest = (why: string): HttpError => new HttpError(400, `ERR ${why}`);
+
+/** Not a status of 5xx, after which proxies and `curl --retry` would send the request again. */
+export const unknownOutcome = (why: string): HttpError =>
+  new HttpError(400, `UNKNOWN the request may have taken effect, but ${why}`);
+
+export const stopping = (): HttpError => new HttpError(503, 'CLUSTERDOWN this node is stopping; nothing was done');
+
+export const noMemory = (): HttpError =>
+  new HttpError(503, 'TRYAGAIN this node has no memory for more requests now; nothing was done');

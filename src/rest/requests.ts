@@ -1,0 +1,145 @@
+/** Turns the URL and the body of a request into commands. Bytes are Latin-1 text. */
+import { commandNamed } from '../commands/table/lookup.js';
+import { badRequest, HttpError, maxWords } from './limits.js';
+
+export type Command = readonly string[];
+
+export interface Call {
+  readonly kind: 'command' | 'pipeline' | 'multi-exec' | 'subscription';
+  readonly commands: readonly Command[];
+}
+
+export function parseCall(url: string, body: string): Call {
+  if (url === '/') return { kind: 'command', commands: [new JsonBody(body).command()] };
+  if (!url.startsWith('/')) throw badRequest('a path begins with /, such as /get/key');
+  if (/[?&]_token=/.test(url)) throw badRequest('a token belongs in the header Authorization, not in the URL');
+  // Upstash's client does not encode the `?` of a pattern.
+  if (/^\/p?subscribe\//i.test(url)) return { kind: 'subscription', commands: [segmentsOf(url)] };
+  const mark = url.indexOf('?');
+  const path = mark < 0 ? url : url.slice(0, mark);
+  if (path === '/') return parseCall(path, body);
+  const kind = /^\/(pipeline|multi-exec)\/?$/.exec(path)?.[1] as Call['kind'] | undefined;
+  if (kind) return { kind, commands: new JsonBody(body).commands() };
+  const words = segmentsOf(path);
+  if (body !== '') words.push(body);
+  if (mark >= 0) words.push(...wordsOfQuery(url.slice(mark + 1)));
+  return { kind: 'command', commands: [words] };
+}
+
+const segmentsOf = (path: string): string[] => path.slice(1).split('/').map(percentDecoded);
+
+/** `EX=100&NX` has three words. */
+function wordsOfQuery(query: string): string[] {
+  const pairs = query.replaceAll('+', ' ').split('&');
+  return pairs.flatMap((pair) => pair.split(/=(.*)/).filter(Boolean)).map(percentDecoded);
+}
+
+/** Unlike `decodeURIComponent`, this takes any bytes. */
+function percentDecoded(text: string): string {
+  if (!text.includes('%')) return text;
+  if (/%(?![\da-f]{2})/i.test(text)) throw badRequest('the URL has a % without two hexadecimal digits; write %25');
+  return text.replace(/%(..)/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
+}
+
+const blanks = /[ \t\r\n]*/y;
+const literal = /true|false|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
+const plainString = /"[ !#-[\]-\xff]*"/y;
+
+/** `JSON.parse` would round 64-bit integers, and build millions of objects before a limit could refuse them. */
+class JsonBody {
+  readonly #text: string;
+  #at = 0;
+  #words = 0;
+
+  constructor(text: string) {
+    this.#text = text;
+  }
+
+  command(): Command {
+    return this.#whole(this.#array(this.#word));
+  }
+
+  commands(): Command[] {
+    return this.#whole(this.#array(() => this.#array(this.#word)));
+  }
+
+  #whole<T>(value: T): T {
+    return this.#peek() === undefined ? value : this.#expected('the end');
+  }
+
+  #array<T>(element: () => T): T[] {
+    if (this.#peek() !== '[') this.#expected('[');
+    const elements: T[] = [];
+    do {
+      this.#at++;
+      elements.push(element());
+    } while (this.#peek() === ',');
+    if (this.#peek() !== ']') this.#expected('a comma or ]');
+    this.#at++;
+    return elements;
+  }
+
+  readonly #word = (): string => {
+    if (++this.#words > maxWords)
+      throw new HttpError(413, `ERR a request has at most ${maxWords} arguments; send fewer at a time`);
+    if (this.#peek() === '"') return this.#match(plainString)?.slice(1, -1) ?? this.#escapedString();
+    return this.#match(literal) ?? this.#expected('a string, a number or a boolean');
+  };
+
+  #escapedString(): string {
+    const text = this.#text;
+    let end = this.#at + 1;
+    while (end < text.length && text[end] !== '"') end += text[end] === '\\' ? 2 : 1;
+    try {
+      const value: string = JSON.parse(Buffer.from(text.slice(this.#at, end + 1), 'latin1').toString());
+      this.#at = end + 1;
+      return Buffer.from(value).toString('latin1');
+    } catch {
+      return this.#expected('a valid string');
+    }
+  }
+
+  #peek(): string | undefined {
+    if (this.#text[this.#at]! <= ' ') this.#match(blanks);
+    return this.#text[this.#at];
+  }
+
+  #match(pattern: RegExp): string | undefined {
+    const start = this.#at;
+    pattern.lastIndex = start;
+    if (!pattern.test(this.#text)) return undefined;
+    this.#at = pattern.lastIndex;
+    return this.#text.slice(start, this.#at);
+  }
+
+  #expected(what: string): never {
+    const form = 'send JSON such as ["GET", "key"], or an array of those to /pipeline and /multi-exec';
+    throw badRequest(`expected ${what} at byte ${this.#at} of the body; ${form}`);
+  }
+}
+
+const stateful = new Set(['monitor', 'readonly', 'readwrite', 'asking', 'sentinel', 'wait', 'waitaof']);
+
+/** The error for a command that would block, or leave state for the next request. */
+export function refusalOf(command: Command): string | undefined {
+  const row = commandNamed(command[0]!);
+  if (!row) return `ERR unknown command '${command[0]!.slice(0, 128).replace(/[^ -~]/g, '?')}'`;
+  const { name, group, flags } = row;
+  const refused = (remedy: string) => `ERR '${name}' is not allowed here over HTTP; ${remedy}`;
+  if (group === 'transactions') return refused('use /multi-exec or a script');
+  if (name.endsWith('subscribe')) return refused('use /subscribe/CHANNEL or /psubscribe/PATTERN');
+  if (group === 'connection' ? name !== 'ping' && name !== 'echo' : stateful.has(name))
+    return refused('it needs a connection, so use a client of Redis');
+  const blocks = flags.includes('blocking') && (group !== 'stream' || hasBlockOption(command));
+  return blocks ? refused('it blocks, so poll or use a client of Redis') : undefined;
+}
+
+/** A group, a consumer or a stream may be named like an option. */
+function hasBlockOption(command: Command): boolean {
+  for (let at = 1; at < command.length; at++) {
+    const option = command[at]!.toLowerCase();
+    if (option === 'block' || option === 'streams') return option === 'block';
+    if (option === 'group') at += 2;
+  }
+  return false;
+}

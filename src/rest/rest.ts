@@ -1,0 +1,179 @@
+/**
+ * Commands over HTTP (`--rest-port`), in the form of Upstash's REST API. Only a node with that port loads this folder.
+ *
+ * Concept: the listener is a client of its own node. Each HTTP connection has one link in the process, which bears the
+ * client's address and is logged in with its token. So permissions, admission, metrics, MONITOR and the slow log need
+ * no second path.
+ *
+ * Invariants: a link serves one request at a time, and gets no command that leaves state behind. A token is checked
+ * directly before its commands run. A fault gets a status and a JSON `error`, because Upstash's client repeats a
+ * request whose connection breaks.
+ */
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { ListenError, type Listener, type Socket, type Timer } from '../env/env.js';
+import { restBytes } from '../replica/health/memory.js';
+import { NodeError, type NodeRuntime } from '../server/main.js';
+import { HttpConnection } from './connection.js';
+import {
+  badRequest,
+  HttpError,
+  keepAliveSeconds,
+  maxBodyBytes,
+  maxPipelined,
+  noMemory,
+  stopping,
+  unknownOutcome,
+} from './limits.js';
+import { parseCall } from './requests.js';
+import { answer, respond } from './responses.js';
+import { Session } from './session.js';
+
+const methods = ['GET', 'POST', 'PUT', 'HEAD'];
+/** Connections beyond the node's bound that may wait for their refusal. Others are closed at once. */
+const maxExcess = 16;
+
+export class RestServer {
+  readonly #runtime: NodeRuntime;
+  readonly #takesAnyHost: boolean;
+  readonly #budget: { freeBytes: number };
+  /** It does not listen, and parses the connections that it is given. */
+  readonly #http = createServer({ keepAliveTimeout: keepAliveSeconds * 1_000, requireHostHeader: false });
+  readonly #clients = new Set<HttpConnection>();
+  readonly #excess = new Set<HttpConnection>();
+  /** Runs while there are clients. */
+  #ticker: Timer | undefined;
+
+  /** Opens the port until the node ends. If it cannot, it stops the node, and rejects with a NodeError. */
+  static async open(runtime: NodeRuntime, isInsecure: boolean): Promise<RestServer> {
+    const { host, restPort, store } = runtime.options;
+    const server = new RestServer(runtime, isInsecure);
+    try {
+      if (store === 'js') throw new Error('--rest-port needs the commands of Redis; leave out --store js');
+      const listener = await runtime.env.network.listen(host, restPort!, (socket) => server.#accept(socket));
+      runtime.onClose = () => server.#close(listener);
+      if (runtime.stopping) runtime.onClose();
+      return server;
+    } catch (error) {
+      await runtime.stop();
+      const taken = `port ${restPort} on ${host} is in use; choose another with --rest-port`;
+      throw new NodeError(error instanceof ListenError && error.code === 'taken' ? taken : (error as Error).message);
+    }
+  }
+
+  private constructor(runtime: NodeRuntime, takesAnyHost: boolean) {
+    this.#runtime = runtime;
+    this.#takesAnyHost = takesAnyHost;
+    this.#budget = { freeBytes: restBytes(runtime.options) };
+    this.#http.on('request', (request, response) => this.#enqueue(request, response));
+    this.#http.on('clientError', ({ code }: NodeJS.ErrnoException, client) =>
+      (client as HttpConnection).refuse(
+        code === 'HPE_HEADER_OVERFLOW'
+          ? new HttpError(431, 'ERR the URL and the headers are too long; send the command in the body')
+          : badRequest('this is not valid HTTP/1.1; clients of Redis use the port of --port'),
+      ),
+    );
+  }
+
+  #accept(socket: Socket): void {
+    const { env, node } = this.#runtime;
+    const isAdmitted = node.connections.admitExternal();
+    if (!isAdmitted && this.#excess.size >= maxExcess) return void socket.destroy();
+    const client = new HttpConnection(socket, env.network.tls, this.#budget);
+    if (!isAdmitted) this.#excess.add(client);
+    if (this.#clients.add(client).size === 1) this.#ticker = env.timers.every(1_000, () => this.#tick());
+    client.on('close', () => {
+      if (!this.#excess.delete(client)) node.connections.releaseExternal();
+      this.#clients.delete(client);
+      if (this.#clients.size === 0) this.#ticker!.cancel();
+    });
+    this.#http.emit('connection', client);
+  }
+
+  #tick(): void {
+    for (const client of this.#clients) client.tick();
+  }
+
+  #enqueue(request: IncomingMessage, response: ServerResponse): void {
+    const client = request.socket as unknown as HttpConnection;
+    const { requests } = client;
+    response.on('finish', () => {
+      client.release();
+      client.enter(client.writable ? 'idle' : 'closing');
+      requests.shift();
+      requests[0]?.();
+    });
+    requests.push(() => void this.#serve(client, request, response));
+    if (requests.length === 1) requests[0]!();
+    else if (requests.length > maxPipelined) client.destroy();
+  }
+
+  async #serve(client: HttpConnection, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    if (!client.writable) return;
+    try {
+      if (this.#excess.has(client)) throw new HttpError(503, 'ERR max number of clients reached; try another node');
+      if (!methods.includes(request.method!)) throw new HttpError(405, `ERR the methods are ${methods.join(', ')}`);
+      if (!client.session?.serves(request.headers)) await this.#logIn(client, request);
+      client.enter('receiving');
+      const body = await readBody(client, request);
+      if (!client.writable) return;
+      client.enter('running');
+      if (this.#runtime.stopping) throw stopping();
+      client.session!.check();
+      await answer(client, response, parseCall(request.url!, body));
+    } catch (error) {
+      const { status, json } = error instanceof HttpError ? error : unknownOutcome(`its reply failed: ${error}`);
+      if (response.headersSent) return void client.destroy();
+      // The other refusals may leave a body unread, or a session that has not logged in.
+      if (status !== 400) response.setHeader('Connection', 'close');
+      if (status === 401) response.setHeader('WWW-Authenticate', 'Bearer');
+      if (status === 405) response.setHeader('Allow', methods.join(', '));
+      respond(client, response, status, json);
+    }
+  }
+
+  async #logIn(client: HttpConnection, { headers }: IncomingMessage): Promise<void> {
+    if (this.#runtime.stopping) throw stopping();
+    client.session?.link.destroy();
+    client.session = new Session(this.#runtime.node, client.socket, headers);
+    client.enter('receiving');
+    await client.session.logIn(this.#takesAnyHost);
+  }
+
+  /** The node has closed all links by now. Their last responses get a moment to leave. */
+  #close(listener: Listener): void {
+    listener.close();
+    this.#runtime.env.timers.defer(() => {
+      for (const client of this.#clients) {
+        if (client.phase !== 'sending') client.refuse(stopping());
+        client.enter('closing');
+      }
+    });
+  }
+
+  /** Drops all connections, as the end of the process would. */
+  destroy(): void {
+    for (const client of this.#clients) client.destroy();
+  }
+}
+
+const tooLarge = () => new HttpError(413, `ERR max request size exceeded; a body has at most ${maxBodyBytes} bytes`);
+
+/** Never settles if the connection closes first. */
+function readBody(client: HttpConnection, request: IncomingMessage): string | Promise<string> {
+  const length = Number(request.headers['content-length'] ?? 0);
+  if (length > maxBodyBytes) throw tooLarge();
+  if (length === 0 && request.headers['transfer-encoding'] === undefined) return '';
+  return new Promise((resolve, reject) => {
+    let body = '';
+    const add = (chunk: Buffer): void => {
+      body += chunk.toString('latin1');
+      client.allowTimeFor(chunk.length);
+      // Each piece of a string takes memory of its own, however short it is.
+      if (body.length <= maxBodyBytes && client.hold(Math.max(chunk.length, 64))) return;
+      request.off('data', add);
+      reject(body.length > maxBodyBytes ? tooLarge() : noMemory());
+      body = '';
+    };
+    request.on('data', add).on('end', () => resolve(body));
+  });
+}

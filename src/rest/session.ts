@@ -1,0 +1,82 @@
+/** A token, and the link on which its user is logged in. */
+import type { IncomingHttpHeaders } from 'node:http';
+import type { Socket } from '../env/env.js';
+import { isLoopback } from '../protocol/address.js';
+import { LOCAL_USER } from '../protocol/local-admin.js';
+import { digestOf, isToken } from '../replica/users/secrets.js';
+import { stranger } from '../replica/users/users.js';
+import { faultOfClient } from '../server/clients/encryption.js';
+import type { Node } from '../server/node.js';
+import { hostOf } from '../server/users/gate.js';
+import { HttpError } from './limits.js';
+import { Link } from './link.js';
+import { isError } from './replies.js';
+
+const wrongToken = (): HttpError =>
+  new HttpError(401, "WRONGPASS invalid or revoked token; 'distributed user token NAME' makes one");
+
+/** The node's rules for TLS and client certificates. */
+function tlsRefusal({ env, replica, journal }: Node, socket: Socket): HttpError | undefined {
+  const fault = faultOfClient(socket, env.network.tls, replica.users.isOpen);
+  if (fault === undefined) return undefined;
+  journal.noteFault(hostOf(socket.remote), fault);
+  return new HttpError(403, socket.encryption ? fault : 'ERR this node takes connections with TLS only; use https://');
+}
+
+export class Session {
+  readonly link: Link;
+  readonly #node: Node;
+  readonly #socket: Socket;
+  readonly #headers: IncomingHttpHeaders;
+  /** Undefined: the user is `default`, without a log-in. */
+  #login: { readonly user: string; readonly digest: string } | undefined;
+
+  constructor(node: Node, socket: Socket, headers: IncomingHttpHeaders) {
+    this.#node = node;
+    this.#socket = socket;
+    this.#headers = headers;
+    this.link = new Link(socket.remote, node.env.timers);
+  }
+
+  async logIn(takesAnyHost: boolean): Promise<void> {
+    const refusal = tlsRefusal(this.#node, this.#socket);
+    if (refusal) throw refusal;
+    // A page of another origin can send this header only after a preflight request, which never succeeds here.
+    const token = /^Bearer +(\S+)$/i.exec(this.#headers.authorization ?? '')?.[1];
+    if (!token) throw new HttpError(401, "NOAUTH send the header 'Authorization: Bearer TOKEN'");
+    this.#node.connections.accept(this.link, true);
+    const colon = token.lastIndexOf(':');
+    if (colon >= 0) await this.#prove(token.slice(0, colon), token.slice(colon + 1));
+    this.check();
+    // A page can make its own name resolve to loopback (DNS rebinding), but the certificate would not fit that name.
+    if (this.#login || takesAnyHost || this.#socket.encryption) return;
+    if (!isLoopback(hostOf(this.#headers.host?.toLowerCase() ?? '').replace(/^\[(.*)\]$/, '$1')))
+      throw new HttpError(403, "NOAUTH use localhost or 127.0.0.1 in the URL, or a user's token");
+  }
+
+  async #prove(name: string, secret: string): Promise<void> {
+    const bytes = Buffer.from(secret, 'latin1');
+    if (name === LOCAL_USER || !isToken(bytes)) throw wrongToken();
+    const replies = await this.link.ask([['AUTH', name, secret]], { hold: () => true }).catch(() => undefined);
+    if (!replies) throw new HttpError(503, 'TRYAGAIN the node ended the log-in; nothing was done');
+    if (isError(replies[0]!)) throw wrongToken();
+    this.#login = { user: Buffer.from(name, 'latin1').toString(), digest: digestOf(this.#node.env.secrets, bytes) };
+  }
+
+  /** Whether a further request may use this session. */
+  serves({ authorization, host }: IncomingHttpHeaders): boolean {
+    return !this.link.isClosed && authorization === this.#headers.authorization && host === this.#headers.host;
+  }
+
+  /** Why the token is not valid now. A link stays logged in after a revocation, so each use asks. */
+  get refusal(): HttpError | undefined {
+    const user = this.#node.replica.users.find((this.#login ?? stranger).user);
+    const isValid = user?.isOn && (this.#login ? user.secrets.includes(this.#login.digest) : user.isOpen);
+    return isValid ? tlsRefusal(this.#node, this.#socket) : wrongToken();
+  }
+
+  check(): void {
+    const { refusal } = this;
+    if (refusal) throw refusal;
+  }
+}

@@ -1,0 +1,185 @@
+/** The forms, limits and tokens of commands over HTTP, on a test server. */
+import { Agent } from 'node:http';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { maxBodyBytes, maxWords } from '../../src/rest/limits.js';
+import { jsonOf, ReplySplitter } from '../../src/rest/replies.js';
+import { type RestTestServer, startTestServer } from '../../src/test-server/test-server.js';
+import { until } from '../support/cluster.js';
+import { bearer, call, failure, newSecret, open, result } from './support.js';
+
+let server: RestTestServer;
+let url: string;
+beforeAll(async () => {
+  server = await startTestServer({ rest: true });
+  url = server.restUrl;
+});
+afterAll(() => server.stop());
+
+const headers = 'HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer test\r\n';
+
+function raw(bytes: string, to = url) {
+  const socket = connect(Number(new URL(to).port), '127.0.0.1');
+  onTestFinished(() => void socket.destroy());
+  socket.write(bytes);
+  return socket;
+}
+
+/** A user whose requests share one connection. */
+async function userWith(name: string, ...rules: string[]) {
+  const secret = newSecret();
+  expect(await call(url, ['ACL', 'SETUSER', name, 'on', `>${secret}`, ...rules])).toEqual(result('OK'));
+  const as = { ...bearer(`${name}:${secret}`), agent: new Agent({ keepAlive: true }) };
+  return { as, revoke: () => call(url, ['ACL', 'SETUSER', name, `<${secret}`]) };
+}
+
+it('splits replies wherever their bytes are cut', () => {
+  const replies = ['+OK\r\n', '*3\r\n$4\r\n\r\n*1\r\n*0\r\n*1\r\n$-1\r\n', '$0\r\n\r\n', '*-1\r\n', ':7\r\n'];
+  const all = replies.join('');
+  for (let size = 1; size <= all.length; size++) {
+    const [splitter, found] = [new ReplySplitter(), [] as string[]];
+    for (let at = 0; at < all.length; at += size) splitter.push(all.slice(at, at + size), (one) => found.push(one));
+    expect(found).toEqual(replies);
+  }
+});
+
+it.each([false, true])('makes long JSON in short pieces (base64: %s)', (isBase64) => {
+  const bytes = Buffer.from('😀\0é'.repeat(100_000));
+  const reply = `*3\r\n$${bytes.length}\r\n${bytes.toString('latin1')}\r\n-ERR a\r\n*90000\r\n${'*0\r\n'.repeat(90_000)}`;
+  const [generator, pieces] = [jsonOf(reply, 1, isBase64), [] as string[]];
+  for (let { value } = generator.next(); value !== undefined; { value } = generator.next()) pieces.push(value);
+  expect(Math.max(...pieces.map(({ length }) => length))).toBeLessThan(100_000);
+  const expected = [
+    { result: bytes.toString(isBase64 ? 'base64' : 'utf8') },
+    { error: 'ERR a' },
+    { result: Array(90_000).fill([]) },
+  ];
+  expect(Buffer.from(pieces.join(''), 'latin1').toString()).toBe(JSON.stringify(expected));
+});
+
+it('takes a command as JSON or as a path, and encodes its reply as asked', async () => {
+  await call(url, ['MSET', 'é/1', 'ü"\n😀', 'b', true, 'c', 1.5, 'ok', 'OK']);
+  expect(await call(`${url}/mget/%C3%A9%2F1/b/c/none`)).toEqual(result(['ü"\n😀', 'true', '1.5', null]));
+  const base64 = { headers: { 'upstash-encoding': 'base64' } };
+  expect(await call(`${url}/set/bytes?EX=9000&NX`, Buffer.from([255, 0]), base64)).toEqual(result('OK'));
+  expect(await call(`${url}/persist/bytes`)).toEqual(result(1));
+  expect(await call(`${url}/mget/bytes/ok`, '', base64)).toEqual(result(['/wA=', 'T0s=']));
+  expect(await call(`${url}/get/bytes`)).toEqual(result('\ufffd\0'));
+  expect(await text(await open(url, '["INCRBY", "n", 9007199254740993]'))).toBe('{"result":9007199254740993}');
+  expect(await text(await open(url, ['PING'], { headers: { 'upstash-response-format': 'resp2' } }))).toBe('+PONG\r\n');
+  expect(await call(`${url}/lpop/b`)).toEqual(failure(400, /^WRONGTYPE/));
+});
+
+const batch = (...commands: string[]) => commands.map((command) => command.split(' '));
+
+it('fails one command of a pipeline, and discards a whole transaction', async () => {
+  const error = { error: expect.any(String) };
+  expect((await call(`${url}/pipeline`, batch('INCR p', 'MULTI', 'INCR p'))).body).toEqual([
+    { result: 1 },
+    error,
+    { result: 2 },
+  ]);
+  for (const wrong of ['EXEC', 'GET', 'NOTHING'])
+    expect(await call(`${url}/multi-exec`, batch('INCR p', wrong))).toEqual(failure(400, /^ERR/));
+  expect((await call(`${url}/multi-exec`, batch('LPOP p', 'INCR p'))).body).toEqual([error, { result: 3 }]);
+});
+
+it('refuses commands that block or leave state', async () => {
+  const stateful = batch('SELECT 1', 'multi', 'WATCH a', 'AUTH a b', 'HELLO 3', 'CLIENT REPLY OFF', 'SSUBSCRIBE a');
+  for (const command of [
+    ...stateful,
+    ...batch('MONITOR', 'BLPOP a 0', 'XREADGROUP GROUP streams c BLOCK 0 STREAMS s >'),
+  ])
+    expect(await call(url, command)).toEqual(failure(400, /not allowed/));
+  expect(await call(`${url}/xread/streams/block/0`)).toEqual(result(null));
+});
+
+it('answers pipelined requests in order', async () => {
+  const replies = await text(raw(`GET /incr/q ${headers}\r\nGET /incr/q ${headers}Connection: close\r\n\r\n`));
+  expect(replies.match(/\{.*?\}/g)).toEqual(['{"result":1}', '{"result":2}']);
+});
+
+it('refuses what is malformed or too large', async () => {
+  for (const body of ['', '[]', '{}', '["GET",]', '["GET", null]', '["GET", "a', '["GET", "\\x"]', '["PING"]]'])
+    expect(await call(url, body)).toEqual(failure(400, /^ERR expected .* at byte/));
+  expect(await call(`${url}/get/%z`)).toEqual(failure(400, /%25/));
+  expect(await call(url, '', { method: 'OPTIONS' })).toEqual(failure(405, /GET/));
+  expect(await call(url, Array(maxWords + 1).fill(0))).toEqual(failure(413, /arguments/));
+  expect(await call(`${url}/get/${'k'.repeat(20_000)}`)).toEqual(failure(431, /too long/));
+  expect(await text(raw(`POST / ${headers}Content-Length: ${maxBodyBytes + 1}\r\n\r\n`))).toMatch(/^HTTP.1.1 413/);
+  expect(await text(raw('*1\r\n$4\r\nPING\r\n'))).toMatch(/^HTTP.1.1 400.*"error"/s);
+});
+
+it('refuses slow headers and a slow body', async () => {
+  const slow = ['GET /', `POST /set/slow ${headers}Content-Length: 2\r\n\r\n1`].map((start) => text(raw(start)));
+  for (const reply of await Promise.all(slow)) expect(reply).toMatch(/^HTTP.1.1 408.*nothing was done/s);
+});
+
+it('says that the outcome is unknown if the replies are too long', async () => {
+  const value = 'v'.repeat(500_000);
+  await call(url, ['SET', 'long', value]);
+  expect(await call(`${url}/pipeline`, Array(35).fill(['GET', 'long']))).toEqual(failure(400, /^UNKNOWN/));
+  expect(await call(`${url}/get/long`)).toEqual(result(value));
+});
+
+it("holds a token to its user's permissions, until it is revoked", async () => {
+  const { as, revoke } = await userWith('app', '~app:*', '+@read', '+@write', '>a-long-password');
+  expect(await call(`${url}/set/other/1`, '', { agent: as.agent })).toEqual(result('OK'));
+  for (const path of ['get/other', 'acl/list', 'subscribe/news'])
+    expect(await call(`${url}/${path}`, '', as)).toEqual(failure(400, /^NOPERM/));
+  expect(await call(`${url}/multi-exec`, batch('INCR app:n', 'DEL other'), as)).toEqual(failure(400, /^NOPERM/));
+  expect(await call(`${url}/incr/app:n`, '', as)).toEqual(result(1));
+  await revoke();
+  expect(await call(`${url}/incr/app:n`, '', as)).toEqual(failure(401, /^WRONGPASS/));
+  for (const token of [
+    '',
+    'app:a-long-password',
+    ...['app', '@local', 'default'].map((name) => `${name}:${newSecret()}`),
+  ])
+    expect((await call(`${url}/ping`, '', bearer(token))).status).toBe(401);
+});
+
+it('streams messages as one event each, until the token is revoked', async () => {
+  const { as, revoke } = await userWith('listener', 'allchannels', '+@all');
+  const stream = await open(`${url}/psubscribe/n?ws`, '', as);
+  let events = '';
+  stream.on('data', (chunk) => {
+    events += chunk;
+  });
+  await call(url, ['PUBLISH', 'news', 'é\n\ndata: forged']);
+  await until('the message', 60_000, () => events.includes('forged'));
+  await revoke();
+  await call(url, ['PUBLISH', 'news', 'late']);
+  await until('the end', 60_000, () => stream.readableEnded);
+  expect(events.replaceAll(':\n\n', '')).toBe(
+    'data: psubscribe,n?ws,1\n\ndata: pmessage,n?ws,news,é\\n\\ndata: forged\n\n',
+  );
+});
+
+it('forgets a subscriber that has left', async () => {
+  (await open(`${url}/subscribe/left`)).destroy();
+  await until('no subscriber', 60_000, async () => (await call(`${url}/pubsub/numsub/left`)).body.result[1] === 0);
+});
+
+it("shows a request in MONITOR with its client's address, and in the statistics", async () => {
+  let lines = '';
+  raw('*1\r\n$7\r\nMONITOR\r\n', server.url).on('data', (chunk) => {
+    lines += chunk;
+  });
+  await until('the monitor', 60_000, () => lines !== '');
+  const client = raw(`GET /strlen/seen ${headers}\r\n`);
+  await until('the line', 60_000, () => lines.includes(`127.0.0.1:${client.localPort}] "strlen" "seen"`));
+  expect((await call(`${url}/info/commandstats`)).body.result).toContain('cmdstat_strlen:calls=1,');
+});
+
+it('takes any token only at a loopback name, and only while `default` is open', async () => {
+  const { restUrl, stop } = await startTestServer({ rest: true });
+  onTestFinished(stop);
+  expect(await call(restUrl, ['PING'], { headers: { host: 'page.test' } })).toEqual(failure(403, /localhost/));
+  expect(await call(`${restUrl}/ping?_token=test`)).toEqual(failure(400, /Authorization/));
+  const secret = newSecret();
+  await call(restUrl, ['ACL', 'SETUSER', 'default', `>${secret}`]);
+  expect(await call(restUrl, ['PING'])).toEqual(failure(401, /^WRONGPASS/));
+  expect(await call(restUrl, ['PING'], bearer(`default:${secret}`))).toEqual(result('PONG'));
+});
