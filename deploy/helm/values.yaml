@@ -21,6 +21,8 @@ clusterDomain: cluster.local
 port: 8080
 # Probes and metrics, in plain HTTP.
 httpPort: 9091
+# Commands over HTTPS, such as 8079 (docs/guides/http.md). Closed by default.
+restPort: null
 
 # Prefixes whose keys may be evicted, such as pages/, or '*' for all keys. They count when the cluster is founded.
 caches: []

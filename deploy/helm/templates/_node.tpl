@@ -26,6 +26,9 @@ containers:
       - {{ printf "--host=%s" (.Values.host | default "::") | quote }}
       - --port={{ .Values.port }}
       - --http-port={{ .Values.httpPort }}
+      {{- with .Values.restPort }}
+      - --rest-port={{ . }}
+      {{- end }}
       - --advertise={{ include "distributed.address" (list . "$(DISTRIBUTED_ID)") }}
       # Later nodes join these three. So scaling changes no pod's flags, and restarts none.
       - --peers={{ join "," $peers }}
@@ -52,6 +55,10 @@ containers:
         containerPort: {{ .Values.port }}
       - name: http
         containerPort: {{ .Values.httpPort }}
+      {{- with .Values.restPort }}
+      - name: rest
+        containerPort: {{ . }}
+      {{- end }}
     # /livez answers during a long start and without a majority, so no start-up probe is needed.
     livenessProbe:
       httpGet:

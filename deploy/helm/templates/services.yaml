@@ -27,3 +27,7 @@ spec:
   ports:
     - name: distributed
       port: {{ .Values.port }}
+    {{- with .Values.restPort }}
+    - name: rest
+      port: {{ . }}
+    {{- end }}
