@@ -38,7 +38,7 @@ export interface Plan {
   readonly hasCache: boolean;
   /** Whether clients use databases other than 0. */
   readonly hasDatabases: boolean;
-  /** Whether events of writes are on. Their subscribers log in as a user, which the twin cannot judge. */
+  /** Whether events of writes are on, unless a node runs the twin: it cannot judge the subscribers' user. */
   readonly hasEvents: boolean;
   /** Whether fields of hashes have lifetimes. */
   readonly hasFields: boolean;
@@ -123,7 +123,7 @@ export function planOf(seed: number | string, options: PlanOptions): Plan {
     hasCache: !hasSmallDisks && !isNearlyFull && new SeededRandom(`${seed}/cache`).chance(0.25),
     hasDatabases: new SeededRandom(`${seed}/databases`).chance(0.35),
     hasFields: new SeededRandom(`${seed}/fields`).chance(0.5),
-    hasEvents: !isSecure && !stores.includes('js') && new SeededRandom(`${seed}/events`).chance(0.35),
+    hasEvents: !isSecure && new SeededRandom(`${seed}/events`).chance(0.35),
     upgrade: older.chance(0.2) ? { from: older.pick([6, 7]), at: older.between(0.1, 0.6) * ms } : undefined,
     ms,
     conditions: {

@@ -193,7 +193,7 @@ class SeedRun {
     if (this.#plan.hasCache) this.#caches.start();
     if (this.#plan.hasDatabases) this.#databases.start();
     if (this.#plan.hasFields) this.#fields.start();
-    if (this.#plan.hasEvents) this.#events.start();
+    if (this.#plan.hasEvents && !this.#plan.stores.includes('js')) this.#events.start();
     this.#singles.start(clients);
     // The store in JavaScript has no changes to watch.
     if (!this.#plan.stores.includes('js'))

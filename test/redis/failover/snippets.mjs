@@ -28,7 +28,9 @@ const statement = /^( *)((?:import|const|let|await) (?:.*;(?= \/\/|$)|.*\n(?:\1 
 export function statementsOf(file) {
   const text = read(file);
   const blocks = file.endsWith('.md') ? [...text.matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, code]) => code) : [text];
-  return [...blocks.join('').matchAll(statement)].flatMap(([, , code]) => {
+  // Blocks that are programs of their own repeat statements.
+  const codes = new Set([...blocks.join('').matchAll(statement)].map(([, , code]) => code));
+  return [...codes].flatMap((code) => {
     const [, one, several, from] = /^import (?:(\w+)|\{ (.*) \}) from (.*);/.exec(code) ?? [];
     if (one) return { name: one, code: `const { default: ${one} } = await load(${from});` };
     if (several) return several.split(', ').map((name) => ({ name, code: `const { ${name} } = await load(${from});` }));

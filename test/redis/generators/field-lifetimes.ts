@@ -17,11 +17,14 @@ import {
   type Words,
 } from './generator.js';
 
+/** Read once, so that a seed gives the same commands each time. */
+const startMs = Date.now();
+
 const units = ['EX', 'PX', 'EXAT', 'PXAT'] as const;
 
 function time(dice: Dice, unit: string): string {
   if (dice.once(5)) return dice.of('0', '0', '0', '-1', 'x', `${2 ** 46}`, '9223372036854775807');
-  const ms = 1e10 + dice.below(1e6) * 1e4 + (unit.endsWith('AT') ? Date.now() : 0);
+  const ms = 1e10 + dice.below(1e6) * 1e4 + (unit.endsWith('AT') ? startMs : 0);
   return String(Math.floor(unit.startsWith('P') ? ms : ms / 1_000));
 }
 

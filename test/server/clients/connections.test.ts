@@ -89,6 +89,7 @@ function setUp(tls?: Tls, sized: { memoryBytes?: number } = {}) {
       replica,
       executor: { replica, limits: maxLimits, waiters: { left() {} } },
       journal: { note() {}, noteFault() {} },
+      tracking: { flushed() {} },
       answerClient() {},
       controlReply: () => ({ reply: '{}', quit: false }),
       redisReply: () => '',
