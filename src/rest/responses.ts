@@ -90,7 +90,9 @@ function subscribe(client: HttpConnection, response: ServerResponse, commands: r
         response.writeHead(200, { 'Content-Type': 'text/event-stream', 'Cache-Control': 'no-store' });
         client.onTick = () => send(++seconds % commentSeconds === 0 ? ':\n\n' : '');
       }
-      send(eventOf(push));
+      // node:http sends the headers of a response to HEAD only when it ends.
+      if (response.req.method === 'HEAD') link.destroy();
+      else send(eventOf(push));
     };
     const closed = (error: HttpError): void => {
       if (!response.headersSent) return void reject(error);

@@ -65,13 +65,7 @@ export class RestServer {
     this.#takesAnyHost = takesAnyHost;
     this.#budget = { freeBytes: restBytes(runtime.options) };
     this.#http.on('request', (request, response) => this.#enqueue(request, response));
-    this.#http.on('clientError', ({ code }: NodeJS.ErrnoException, client) =>
-      (client as HttpConnection).refuse(
-        code === 'HPE_HEADER_OVERFLOW'
-          ? new HttpError(431, 'ERR the URL and the headers are too long; send the command in the body')
-          : badRequest('this is not valid HTTP/1.1; clients of Redis use the port of --port'),
-      ),
-    );
+    this.#http.on('clientError', (error, client) => (client as HttpConnection).refuse(parseError(error)));
   }
 
   #accept(socket: Socket): void {
@@ -154,6 +148,13 @@ export class RestServer {
   destroy(): void {
     for (const client of this.#clients) client.destroy();
   }
+}
+
+function parseError({ code }: NodeJS.ErrnoException): HttpError {
+  if (code === 'HPE_HEADER_OVERFLOW')
+    return new HttpError(431, 'ERR the URL and the headers are too long; send the command in the body');
+  if (code === 'HPE_INVALID_URL') return badRequest('the URL has an invalid character; percent-encode it');
+  return badRequest('this is not valid HTTP/1.1; clients of Redis use the port of --port');
 }
 
 const tooLarge = () => new HttpError(413, `ERR max request size exceeded; a body has at most ${maxBodyBytes} bytes`);

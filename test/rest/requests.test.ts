@@ -111,6 +111,15 @@ it('refuses what is malformed or too large', async () => {
   expect(await text(raw('*1\r\n$4\r\nPING\r\n'))).toMatch(/^HTTP.1.1 400.*"error"/s);
 });
 
+it('names the remedy for a URL that is not percent-encoded', async () => {
+  expect(await text(raw(`GET /scan/0?MATCH=é* ${headers}\r\n`))).toMatch(/^HTTP.1.1 400.*percent-encode/s);
+});
+
+it('answers HEAD of a subscription, and the next request', async () => {
+  const requests = `HEAD /subscribe/head ${headers}\r\nGET /ping ${headers}Connection: close\r\n\r\n`;
+  expect(await text(raw(requests))).toMatch(/^HTTP.1.1 200.*event-stream.*"PONG"/s);
+});
+
 it('refuses slow headers and a slow body', async () => {
   const slow = ['GET /', `POST /set/slow ${headers}Content-Length: 2\r\n\r\n1`].map((start) => text(raw(start)));
   for (const reply of await Promise.all(slow)) expect(reply).toMatch(/^HTTP.1.1 408.*nothing was done/s);
