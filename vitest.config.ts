@@ -73,6 +73,8 @@ const loads = named(
   'hot-path',
   'linearizable',
   'membership',
+  // Released programs end scripts after a fixed time, which they would pass beside the builds of other tests.
+  'upgrade.long',
 );
 /** Each of these files takes the whole machine. */
 const endurance = named('cluster', 'endurance');

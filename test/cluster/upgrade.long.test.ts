@@ -183,7 +183,7 @@ function startCleaning({ nodes }: Cluster) {
     /** Resolves when each node has committed a long script that began after this call. */
     async onEachNode(): Promise<void> {
       const first = begun;
-      await until('a long script of each node commits', 120_000, () => gate.stopped || Math.min(...committed) >= first);
+      await until('a long script of each node commits', 240_000, () => gate.stopped || Math.min(...committed) >= first);
       if (gate.stopped) await work;
     },
     /** Resolves with the program's steps, for other requests. */
