@@ -116,7 +116,7 @@ describe('connect', () => {
   ])('keeps a %s program alive for its calls only, and reads the environment only without an address', async (type, load) => {
     const { address } = await start();
     const run = async (argument: string, variables: NodeJS.ProcessEnv) => {
-      const code = `${load} connect(${argument}).transaction((tx) => tx.increment('n')).then(console.log);`;
+      const code = `${load} connect(${argument}).on('ready', () => {}).transaction((tx) => tx.increment('n')).then(console.log);`;
       const options = { cwd: root, env: { ...quickStart(), ...variables } };
       return (await promisify(execFile)(process.execPath, [`--input-type=${type}`, '-e', code], options)).stdout;
     };

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.js';
 import { newestVersion } from '../redis/server.js';
-import { Cluster, freePort, Program, removeFolder, temporaryFolder, until } from '../support/cluster.js';
+import { Cluster, freePort, Program, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
 import { read, root } from '../support/sources.js';
 
 const entries = JSON.parse(read('package.json')).exports;
@@ -92,4 +92,39 @@ it('live configuration: the program follows changes, and survives a bad value', 
   await prints(run, 'page size: 50');
   await db.set('config/pageSize', 'fifty');
   await prints(run, 'page size: 20\nignored: pageSize');
+});
+
+// The last test, because it replaces the cluster.
+it('health: the probe follows a failover and an outage, and the program exits after a restore', async () => {
+  const port = await freePort();
+  const run = start('health', (code) => code.replace('3000', `${port}, '127.0.0.1'`));
+  const probes = (status: number) =>
+    until(
+      `the status ${status}`,
+      60_000,
+      async () => (await fetch(`http://127.0.0.1:${port}/readyz`)).status === status,
+    );
+  await prints(run, 'listening');
+  await probes(200);
+  const leader = await cluster.leader(60_000);
+  await leader.kill();
+  const next = await cluster.leader(60_000);
+  await probes(200);
+  await next.kill();
+  await probes(503);
+  await prints(run, 'unavailable: ');
+  await leader.start();
+  await probes(200);
+
+  const folder = temporaryFolder();
+  onTestFinished(() => removeFolder(folder));
+  const [file, data] = [join(folder, 'backup'), join(folder, 'data')];
+  const succeeds = async (...args: string[]) => (await runProgram(['backup', ...args])).code === 0;
+  await until('a backup', 60_000, () => succeeds('save', file, '--at', leader.address));
+  expect(await succeeds('restore', file, '--data-dir', data)).toBe(true);
+  for (const node of cluster.nodes) if (node !== next) await node.kill();
+  const restored = new Program(['--data-dir', data, '--port', `${leader.port}`]);
+  onTestFinished(() => restored.signal('SIGKILL'));
+  expect(await run.finish(60_000)).toMatchObject({ code: 1 });
+  expect(run.stdout).toMatch(/ready\n(unavailable.*\n)?ended: cluster-changed\n$/);
 });

@@ -13,6 +13,7 @@ import { onAbort } from './abort.js';
 import type { CallOptions, Channel, Core, RequestOptions } from './core.js';
 import { cancelled, DistributedError } from './errors.js';
 import type { Failure } from './greeting.js';
+import { Health } from './health.js';
 import { Members, type MembersOptions } from './members.js';
 import { Pipeline, type PipelineHost } from './pipeline.js';
 import type { Platform, Timer } from './platform.js';
@@ -55,6 +56,7 @@ export class Engine implements Core {
   readonly #host: PipelineHost;
   readonly #controller = new AbortController();
   readonly #main: Pipeline;
+  readonly #health: Health;
   readonly #channels = new Set<Pipeline>();
   readonly #poolSize: number;
   /** The pipelines for transactions: free, in use, and those with a COMMIT to fence. */
@@ -82,7 +84,10 @@ export class Engine implements Core {
     this.#platform = options.platform;
     const platform = inBackground(options.platform);
     const members = new Members({ ...options, platform, isRaw: true, staysWithCluster: true, staggerMs });
-    this.#host = { members, timeoutMs, outlastsReservations, clusterChanged: (error) => this.end(error) };
+    const host: PipelineHost = { members, timeoutMs, outlastsReservations, clusterChanged: (error) => this.end(error) };
+    this.#health = new Health(host);
+    onAbort(this.signal, () => this.#health.end(this.signal.reason as DistributedError));
+    this.#host = { ...host, reached: () => this.#health.reached() };
     this.#main = new Pipeline({ ...this.#host, mayWrite: () => this.#mayWrite(), held: () => this.#bypassRenewals() });
     this.#main.connect();
   }
@@ -102,6 +107,12 @@ export class Engine implements Core {
   /** The reasons in `trouble`, one for each address. */
   get failures(): readonly Failure[] | undefined {
     return this.#host.members.failures;
+  }
+
+  /** From the first call on, a heartbeat keeps the result current. */
+  observeHealth(): Pick<Health, 'state' | 'events'> {
+    this.#health.observe(this.#main.isConnected);
+    return this.#health;
   }
 
   delayClose(giveUp: () => void): () => void {

@@ -50,6 +50,8 @@ export interface PipelineHost {
   giveUp?(setback: Failure | readonly Failure[]): DistributedError | undefined;
   /** Whether a write may leave for the first time. If not, the host calls `wake` later. */
   mayWrite?(): boolean;
+  /** Called when a new connection shows a leader, and when it answers its first call. */
+  reached?(): void;
   /** Called when `isHeld` becomes true. */
   held?(): void;
   /** A node of another cluster has answered, and none of this one. */
@@ -141,6 +143,10 @@ export class Pipeline {
 
   get hasOpenWrites(): boolean {
     return this.#openWrites > 0;
+  }
+
+  get isConnected(): boolean {
+    return this.#link.wire !== undefined;
   }
 
   get readsStale(): boolean {
@@ -392,6 +398,7 @@ export class Pipeline {
 
   /** The call has its last reply. `isLogged`: that of a write comes from the log, so all before it are decided. */
   #answered(call: Call, isLogged: boolean): void {
+    if (!this.#isBound) this.#host.reached?.();
     this.#hasReplied = true;
     this.#isBound = true;
     this.#trouble = undefined;
@@ -453,6 +460,7 @@ export class Pipeline {
     this.#node = found;
     this.#orderedFromMs = found.replies === 'OK' ? 0 : Number.POSITIVE_INFINITY;
     this.#session.connected(found.stale && this.#hasReplied);
+    if (!found.leaderless) this.#host.reached?.();
   }
 
   #lost(address: Address, reason: string, refusal?: ErrorReply): void {

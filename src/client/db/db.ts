@@ -1,6 +1,7 @@
 /** The client that `connect`, `node.db()` and `cluster.db()` return. */
 import { type Cache, type CacheOptions, openCache } from '../cache/cache.js';
 import { Engine, type EngineOptions } from '../core/engine.js';
+import type { DbEvents, DbState } from '../core/health.js';
 import { loginOf } from '../login.js';
 import { checkDatabase, checkInteger, checkNames, checkString, checkTimeout } from './arguments.js';
 import { bytesCodec, jsonCodec, textCodec } from './codecs.js';
@@ -53,6 +54,31 @@ export class Db extends Space<string> {
     this.#engine = core;
     this.bytes = new Space({ core, prefix: '', codec: bytesCodec });
     this.json = this.space('');
+  }
+
+  /** Whether the client reaches its cluster. The first use of this or of an event starts a heartbeat. */
+  get state(): DbState {
+    return this.#engine.observeHealth().state;
+  }
+
+  /** Calls `listener` whenever the state of that name begins. */
+  on<Event extends keyof DbEvents>(event: Event, listener: DbEvents[Event]): this {
+    return this.#listen('on', event, listener);
+  }
+
+  once<Event extends keyof DbEvents>(event: Event, listener: DbEvents[Event]): this {
+    return this.#listen('once', event, listener);
+  }
+
+  off<Event extends keyof DbEvents>(event: Event, listener: DbEvents[Event]): this {
+    return this.#listen('off', event, listener);
+  }
+
+  #listen(method: 'on' | 'once' | 'off', event: keyof DbEvents, listener: DbEvents[keyof DbEvents]): this {
+    if (!['ready', 'unavailable', 'ended'].includes(event))
+      throw new TypeError(`a client has no event '${String(event)}'; use 'ready', 'unavailable' or 'ended'`);
+    this.#engine.observeHealth().events[method](event, listener);
+    return this;
   }
 
   /** The keys that begin with `prefix`, named without it, with values as JSON. Nothing checks that they are a `T`. */

@@ -1,0 +1,92 @@
+/**
+ * The state of a client, and its events.
+ *
+ * Calls alone cannot keep the state true: a service that reports itself unready gets no more requests, so it would stay
+ * unready. Therefore a heartbeat asks a node whether it knows a leader. It has a connection of its own, where it waits
+ * behind no long script, and sends STATUS, which every user that can connect may send.
+ *
+ * Invariants: the heartbeat begins when the application first asks, so other idle clients stay at rest. It keeps no
+ * process alive. `ended` is final.
+ */
+import { EventEmitter } from 'node:events';
+import { DistributedError } from './errors.js';
+import { Pipeline, type PipelineHost } from './pipeline.js';
+import type { Timer } from './platform.js';
+
+export type DbState = 'connecting' | 'ready' | 'unavailable' | 'ended';
+
+/** Each event has the name of the state that begins. */
+export interface DbEvents {
+  /** The client has reached its cluster, for the first time or again. */
+  ready: () => void;
+  /** It has reached no node with a leader for some seconds, or is refused. It keeps trying. */
+  unavailable: (reason: DistributedError) => void;
+  /** It has ended for good, with the code `closed` or `cluster-changed`. */
+  ended: (reason: DistributedError) => void;
+}
+
+const heartbeatMs = 1_000;
+/** Longer than a failover, which would otherwise make all instances of a service unready at once. */
+const graceMs = 5_000;
+
+export class Health {
+  state: DbState = 'connecting';
+  readonly events: NodeJS.EventEmitter = new EventEmitter();
+  readonly #host: PipelineHost;
+  #pipeline: Pipeline | undefined;
+  #timer: Timer | undefined;
+  /** The time of the first heartbeat since the last one that succeeded. */
+  #askedMs: number | undefined;
+
+  constructor(host: PipelineHost) {
+    this.#host = host;
+  }
+
+  /** Starts the heartbeat, once. Without `isConnected`, an earlier success says nothing of the present. */
+  observe(isConnected: boolean): void {
+    if (this.#pipeline || this.state === 'ended') return;
+    if (!isConnected) this.state = 'connecting';
+    this.#pipeline = new Pipeline(this.#host);
+    void this.#beat(this.#pipeline);
+  }
+
+  /** Another connection may succeed before the first heartbeat. */
+  reached(): void {
+    if (this.state === 'connecting') this.#enter('ready');
+  }
+
+  end(reason: DistributedError): void {
+    this.#enter('ended', reason);
+    this.#timer?.cancel();
+    this.#pipeline?.end(reason);
+  }
+
+  async #beat(pipeline: Pipeline): Promise<void> {
+    const { platform } = this.#host.members.options;
+    this.#askedMs ??= platform.now();
+    const deadlineMs = this.#askedMs + graceMs;
+    try {
+      await expectLeader(pipeline, Math.max(deadlineMs - platform.now(), 0) + heartbeatMs);
+      this.#askedMs = undefined;
+      this.#enter('ready');
+    } catch (error) {
+      const reason = error as DistributedError;
+      if (reason.code !== 'unreachable' || platform.now() >= deadlineMs) this.#enter('unavailable', reason);
+    }
+    if (this.state !== 'ended') this.#timer = platform.after(heartbeatMs, () => void this.#beat(pipeline));
+  }
+
+  #enter<State extends keyof DbEvents>(state: State, ...args: Parameters<DbEvents[State]>): void {
+    if (this.state === state || this.state === 'ended') return;
+    this.state = state;
+    // Later, so that a listener that throws or calls the client meets no half-made change.
+    queueMicrotask(() => this.events.emit(state, ...args));
+  }
+}
+
+async function expectLeader(pipeline: Pipeline, timeoutMs: number): Promise<void> {
+  const status = await pipeline.call('read', ['STATUS'], { timeoutMs, isBackground: true });
+  if ((status as { leader: number | null }).leader !== null) return;
+  pipeline.leave('it knows no leader');
+  throw new DistributedError('unreachable', 'no node that answers knows a leader; the cluster may lack a majority');
+}
