@@ -28,7 +28,7 @@ let cluster: Cluster;
 function send(input: Input): Promise<{ head: string; bytes: number }> {
   const output = { head: '', bytes: 0 };
   const callback = (length: number): boolean => {
-    output.head += buffer.toString('latin1', 0, Math.min(length, 200 - output.head.length));
+    output.head += buffer.toString('latin1', 0, Math.min(length, 500 - output.head.length));
     output.bytes += length;
     return true;
   };
@@ -95,7 +95,10 @@ async function sendFromAll(input: () => Input): Promise<void> {
   // On a busy machine, this process may be the slow sender that the node is meant to refuse.
   const served = outputs.filter(({ head }) => !head.includes('came too slowly'));
   expect(served.length).toBeGreaterThan(0);
-  for (const { head } of served) expect(head).toMatch(/^((\+?OK|\+QUEUED|[*:]\d)\r?\n)+$/);
+  // A command after BEGIN cannot wait for memory that other open transactions hold, so a few may be told to try again.
+  const refusal = /(?<=^OK\n.*)ERR out-of-memory this node has no memory for more requests now[^\n]*\n?/gs;
+  expect(served.filter(({ head }) => head.match(refusal)).length).toBeLessThan(CLIENTS / 10);
+  for (const { head } of served) expect(head.replace(refusal, '')).toMatch(/^((\+?OK|\+QUEUED|[*:]\d)\r?\n)+$/);
 }
 
 it.each<[string, () => Input]>([
