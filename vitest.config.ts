@@ -87,9 +87,9 @@ const alone = [
 
 /**
  * The tests of clusters run a second time, with TLS between the nodes and for their clients. Not so these: the first
- * two always have TLS, and the last one starts a released program, which has none.
+ * two always have TLS, the third starts a released program, which has none, and the last one uses raw sockets.
  */
-const once = named('cluster', 'rotation.long', 'return.long', 'upgrade.long');
+const once = named('cluster', 'rotation.long', 'return.long', 'upgrade.long', 'arenas.long');
 const setupFiles = ['test/support/encrypted.ts'];
 
 /** Groups run one after the other, and the projects of a group share its workers. */
