@@ -39,7 +39,7 @@ import {
 } from './types.js';
 import type { FoundVote, VoteFiles } from './vote.js';
 
-export type Settings = Required<LogOptions>;
+export type Settings = LogOptions & Required<Omit<LogOptions, 'preload' | 'configType' | 'onScan'>>;
 /** The settings of a log whose folder is known. */
 export type OpenSettings = Settings & FolderIdentity;
 
@@ -80,6 +80,8 @@ export class DiskLog implements LogReader {
   onSpace: () => void = () => {};
   /** Called with the duration of each durable write, ms. */
   onWritten: (ms: number) => void = () => {};
+  /** Indexes that include those of all CONFIG entries that recovery found, in order. */
+  readonly recoveredConfigs: readonly number[];
   readonly #options: OpenSettings;
   readonly #votes: VoteFiles;
   readonly #table: EntryTable;
@@ -115,6 +117,7 @@ export class DiskLog implements LogReader {
   constructor(options: OpenSettings, found: Found, end: LogEnd, votes: VoteFiles, release: () => void) {
     this.#options = options;
     this.#founding = found.founding;
+    this.recoveredConfigs = found.scan.configs;
     this.#damaged = found.damaged;
     this.#hasForgotten = hasForgotten(options.disk, options.directory);
     this.#times = new WriteTimes(options.clock, (ms) => this.onWritten(ms));

@@ -23,6 +23,18 @@ export function corrupt(path: string, offset: number, what: string): LogError {
   return new LogError('corrupt', `${path} is corrupt at offset ${offset}: ${what}`);
 }
 
+export const isCorrupt = (error: unknown): error is LogError => error instanceof LogError && error.code === 'corrupt';
+
+/** Runs `work`. Returns undefined if it finds corruption. */
+export function unlessCorrupt<T>(work: () => T): T | undefined {
+  try {
+    return work();
+  } catch (error) {
+    if (isCorrupt(error)) return undefined;
+    throw error;
+  }
+}
+
 /** Turns a DiskError into a LogError and returns every other error unchanged. */
 export function asLogError(error: unknown): unknown {
   return error instanceof DiskError ? new LogError('disk', error.message) : error;

@@ -53,7 +53,7 @@
 import type { Disk } from '../env/env.js';
 import type { Entry } from '../raft/types.js';
 import { DiskLog, type Found, type OpenSettings, type Settings } from './disk-log.js';
-import { asLogError, corrupt, type Folder, join, TEMPORARY } from './files.js';
+import { asLogError, corrupt, type Folder, isCorrupt, join, TEMPORARY, unlessCorrupt } from './files.js';
 import { readFounding } from './founding.js';
 import { createMeta, META_FILE, readMeta } from './meta.js';
 import { belongsToIdentity, quarantineAbandoned } from './recovery/abandon.js';
@@ -71,10 +71,10 @@ import {
   SEGMENT_HEADER_BYTES,
   segmentName,
 } from './segments/segment.js';
-import { SnapshotFile } from './snapshots/snapshot-file.js';
+import { parseSnapshotName, SnapshotFile } from './snapshots/snapshot-file.js';
 import { type FoundSnapshots, readSnapshots } from './snapshots/snapshots.js';
 import { minFree, spaceOf } from './space/space.js';
-import { type Crc32c, type FolderIdentity, LogError, type LogOptions } from './types.js';
+import { type FolderIdentity, LogError, type LogOptions, type Preload } from './types.js';
 import { readVotes, VoteFiles } from './vote.js';
 
 /** An open log. Only `openLog` makes one. */
@@ -149,11 +149,29 @@ function identify(options: Settings): FolderIdentity {
   return folder;
 }
 
-function read(options: Folder): Found {
+/** Offers the host the newest snapshot. Returns its path if the host has read, and so verified, all of it. */
+async function offerSnapshot(folder: Folder, preload: Preload | undefined): Promise<string | undefined> {
+  const { disk, directory, identity } = folder;
+  const votes = preload && unlessCorrupt(() => readVotes(folder));
+  if (!votes) return undefined;
+  const name = disk.list(directory).filter(parseSnapshotName).at(-1);
+  const file = name === undefined ? undefined : unlessCorrupt(() => SnapshotFile.open(folder, join(directory, name)));
+  try {
+    await preload(file, { identity, starts: votes.newest.starts });
+  } catch (error) {
+    // Recovery finds the damage again, and decides what follows from it.
+    if (!isCorrupt(error)) throw error;
+  } finally {
+    file?.close();
+  }
+  return file?.isVerified ? file.path : undefined;
+}
+
+function read(options: Folder, verified: string | undefined): Found {
   const { disk, directory } = options;
   const votes = readVotes(options);
   const founding = readFounding(options);
-  const snapshots = readSnapshots(options);
+  const snapshots = readSnapshots(options, verified);
   const { table, scan: scanned } = readLog(options, snapshots);
   if (!votes && scanned.end) throw corrupt(join(directory, 'vote-1'), 0, 'it is missing, but there is a log');
   if (!founding && votes?.newest.founded) throw corrupt(join(directory, 'founding'), 0, 'it is missing');
@@ -171,16 +189,17 @@ async function readOrRepair(options: OpenSettings): Promise<Found> {
   const { disk, directory, onWarning } = options;
   if (isMarked(disk, directory) && !mayRepair(options))
     throw corrupt(join(directory, DAMAGED_FILE), 0, 'the folder is being repaired from the other members');
+  const verified = await offerSnapshot(options, options.preload);
   try {
-    return read(options);
+    return read(options, verified);
   } catch (error) {
-    if (!(error instanceof LogError) || error.code !== 'corrupt' || !mayRepair(options)) throw error;
+    if (!isCorrupt(error) || !mayRepair(options)) throw error;
     onWarning(`${error.message}; keeping the valid part, to repair the rest from the other members`, {
       event: 'log.damaged',
     });
     markDamaged(disk, directory, error.message);
-    await new Salvage(options).run();
-    return read(options);
+    await new Salvage(options).run(verified);
+    return read(options, verified);
   }
 }
 
@@ -286,17 +305,18 @@ export async function openLog(options: LogOptions): Promise<Log> {
   }
 }
 
-export type ReadOnlyLog = ReturnType<typeof inspectLog>;
+export type ReadOnlyLog = Awaited<ReturnType<typeof inspectLog>>;
 
 /**
  * Reads a data folder as `openLog` would, but changes nothing. The caller holds the lock, and closes the result. Throws
  * LogError `corrupt` or `format`, or DiskError.
  */
-export function inspectLog(disk: Disk, directory: string, crc32c: Crc32c) {
+export async function inspectLog(options: Pick<LogOptions, 'disk' | 'directory' | 'crc32c' | 'preload' | 'onScan'>) {
+  const { disk, directory, crc32c, preload } = options;
   const meta = readMeta(disk, directory, crc32c);
   if (!meta) throw corrupt(join(directory, META_FILE), 0, 'it is missing');
-  const folder = { disk, directory, crc32c, identity: meta.identity };
-  const { founding, snapshots, table } = read(folder);
+  const folder = { ...options, identity: meta.identity };
+  const { founding, snapshots, table } = read(folder, await offerSnapshot(folder, preload));
   const { newest } = snapshots;
   const reader = new EntryReader(folder, newest?.generation ?? FIRST_GENERATION, table);
   return {

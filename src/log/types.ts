@@ -137,6 +137,15 @@ export interface SnapshotReceiver {
   close(): void;
 }
 
+/**
+ * Lets the host load the newest snapshot before recovery, which then need not read it again. `snapshot` is undefined if
+ * there is none that opens. Recovery may still settle on another one. The host passes on the errors of the reader.
+ */
+export type Preload = (
+  snapshot: SnapshotReader | undefined,
+  folder: Pick<FolderIdentity, 'identity'> & Pick<VoteState, 'starts'>,
+) => Promise<void>;
+
 export interface LogOptions {
   readonly disk: Disk;
   readonly random: Random;
@@ -160,6 +169,12 @@ export interface LogOptions {
    * opens. Default: false.
    */
   readonly repair?: boolean | ((founding: Founding | undefined) => boolean);
+  /** Called before recovery reads the snapshots and segments of a folder whose vote is valid. */
+  readonly preload?: Preload;
+  /** The type of the entries that `Log.recoveredConfigs` lists, so that the host need not read all entries again. */
+  readonly configType?: number;
+  /** Receives the share of the segments that recovery has read, from 0 to 1. */
+  readonly onScan?: (share: number) => void;
   /** Lets other work run between the steps of a long operation. By default, only promise callbacks run there. */
   readonly defer?: Timers['defer'];
   /** Measures the time of writes. Without a clock, `writeLatency` reports 0. */

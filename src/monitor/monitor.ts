@@ -1,7 +1,7 @@
 /**
  * The HTTP listener for probes and metrics (`--http-port`), as the node's thread sees it.
  *
- * Concept: the listener runs on a thread of its own (http-thread.ts), because a starting node verifies its snapshot
+ * Concept: the listener runs on a thread of its own (http-thread.ts), because a starting node verifies its log
  * without returning to its event loop, and `/livez` has to answer meanwhile. For everything else the listener asks the
  * node's thread, which answers between two loop iterations. The listener outlives the node: a node that starts again,
  * or has stopped in a process that keeps running, is alive and unready.

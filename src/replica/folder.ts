@@ -9,6 +9,7 @@ import type { Env } from '../env/env.js';
 import { type Log, openLog } from '../log/log.js';
 import { type Crc32c, type Founding, LogError, type LogOptions } from '../log/types.js';
 import { formatAddress, isAddress, isLoopback, parseAddress } from '../protocol/address.js';
+import { EntryType } from '../store/store.js';
 import { logCacheBytes } from './health/memory.js';
 import { describe, samePeers } from './membership/founding.js';
 import { pendingAddress, takesPart } from './membership/members.js';
@@ -35,11 +36,17 @@ const segmentsKept = 4;
 const segmentSizes = [65_536, 16 * 1024 ** 2] as const;
 
 /** Opens the log, and counts this start. Rejects with NodeError. */
-export async function openFolder(env: Env, options: NodeOptions, checksum: Crc32c): Promise<Log> {
+export async function openFolder(
+  env: Env,
+  options: NodeOptions,
+  checksum: Crc32c,
+  hooks: Pick<LogOptions, 'preload' | 'onScan'> = {},
+): Promise<Log> {
   const { dataDir, id } = options;
   if (!env.disk.exists(dataDir)) checkFirstStart(options);
   try {
     const log = await openWhenFree(env, {
+      ...hooks,
       disk: env.disk,
       random: env.random,
       clock: env.clock,
@@ -49,6 +56,7 @@ export async function openFolder(env: Env, options: NodeOptions, checksum: Crc32
       repair: (founding) => hasNote(env.disk, dataDir, 'others') || hasOthers(options, founding),
       onWarning: (message, event) => options.log('warn', message, event),
       nodeId: id,
+      configType: EntryType.config,
       cacheBytes: logCacheBytes(options),
       tailBytes: Math.floor(options.snapshotLogBytes * tailShare),
       segmentBytes: options.segmentBytes ?? segmentBytes(options.snapshotLogBytes),
@@ -61,6 +69,7 @@ export async function openFolder(env: Env, options: NodeOptions, checksum: Crc32
     }
     return log;
   } catch (error) {
+    if (error instanceof NodeError) throw error;
     if (error instanceof LogError) throw new NodeError(error.message);
     throw new NodeError(`cannot open the data folder ${dataDir}: ${(error as Error).message}`);
   }

@@ -28,7 +28,8 @@ import { Roster, type Scan, scanMembers } from '../replica/membership/roster.js'
 import { type Metrics, readMetrics } from '../replica/metrics/table.js';
 import { addressConflict, NodeError, type NodeOptions } from '../replica/options.js';
 import type { Replica } from '../replica/replica.js';
-import { restoreAll } from '../replica/snapshots/restore.js';
+import { FirstLoad } from '../replica/snapshots/first-load.js';
+import { LoadProgress } from '../replica/snapshots/progress.js';
 import type { LoggedUsers } from '../replica/users/users.js';
 import { crc32c } from '../store/crc32c.js';
 import type { Store, StoreOptions } from '../store/store.js';
@@ -61,29 +62,51 @@ export const startNode: (env: Env, options: NodeOptions) => Promise<RunningNode>
 /** Like `startNode`, for a caller that reaches into the parts of the node. */
 export async function startRuntime(env: Env, options: NodeOptions): Promise<NodeRuntime> {
   checkPeers(options);
-  const waiting: Socket[] = [];
+  const waiting: { readonly socket: Socket; readonly since: number }[] = [];
   let accept = (socket: Socket): void => {
+    const now = env.clock.monotonic();
     socket.pause();
-    waiting.push(socket);
+    waiting.push({ socket, since: now });
+    while (waiting.length > keptSockets && now - waiting[0]!.since > keptSocketMs) waiting.shift()!.socket.destroy();
   };
   const listener = await listen(env, options, (socket) => accept(socket));
-  // The log recovers with this slower checksum, because the store needs data from it. After that the store's own takes
-  // over.
-  let checksum: Crc32c = crc32c;
-  let log: Log;
+  let log: Log | undefined;
   try {
-    log = await openFolder(env, options, (bytes, seed, from, to) => checksum(bytes, seed, from, to));
+    const data = await openData(env, options);
+    log = data.log;
+    const run = new NodeRuntime({ env, options: withJoin(options, log), listener, ...data, ...scanMembers(log) });
+    accept = (socket) => run.accept(socket);
+    for (const { socket } of waiting) {
+      run.accept(socket);
+      socket.resume();
+    }
+    return run;
   } catch (error) {
     listener.close();
-    for (const socket of waiting) socket.destroy();
+    for (const { socket } of waiting) socket.destroy();
+    await log?.close();
     throw error;
   }
-  try {
+}
+
+/**
+ * Beyond this many, connections wait only so long for the start. Clients that give up and dial again for minutes would
+ * otherwise take all file descriptors.
+ */
+const keptSockets = 128;
+const keptSocketMs = 10_000;
+
+/** Opens the data folder, and fills a store with its snapshot. */
+async function openData(env: Env, options: NodeOptions): Promise<Pick<NodeRuntime, 'log' | 'store' | 'nonce'>> {
+  const progress = new LoadProgress(env.clock, options.log);
+  let made: { readonly first: FirstLoad; readonly starts: number; readonly nonce: number } | undefined;
+  // The log begins with this slower checksum, because the store needs data from it. Then the store's own takes over.
+  let checksum: Crc32c = crc32c;
+  const make = async (identity: Uint8Array, starts: number) => {
     const nonce = new DataView(env.random.bytes(4).slice().buffer).getUint32(0);
-    const { identity } = log.folder;
     const store = await makeStore(options, {
       identity,
-      starts: log.vote.starts,
+      starts,
       nonce,
       seed: env.random.bytes(16),
       now: () => env.clock.monotonic(),
@@ -91,18 +114,21 @@ export async function startRuntime(env: Env, options: NodeOptions): Promise<Node
       ringBytes: ringBytes(options),
     });
     checksum = store.crc32c;
-    await restoreAll(store, log, env.timers);
-    const scan = await scanMembers(log, env.timers);
-    const run = new NodeRuntime({ env, options: withJoin(options, log), log, store, nonce, listener, ...scan });
-    accept = (socket) => run.accept(socket);
-    for (const socket of waiting) {
-      run.accept(socket);
-      socket.resume();
-    }
-    return run;
+    return { first: new FirstLoad(store, env.timers, progress), starts, nonce };
+  };
+  const log = await openFolder(env, options, (bytes, seed, from, to) => checksum(bytes, seed, from, to), {
+    preload: async (snapshot, { identity, starts }) => {
+      made = await make(identity, starts + 1);
+      if (snapshot) await made.first.load(snapshot);
+    },
+    onScan: (share) => progress.report('log', share),
+  });
+  try {
+    // A new folder has no start counter before recovery, and one that has lost its vote gets another.
+    if (made?.starts !== log.vote.starts) made = await make(log.folder.identity, log.vote.starts);
+    await made.first.finish(log);
+    return { log, store: made.first.store, nonce: made.nonce };
   } catch (error) {
-    listener.close();
-    for (const socket of waiting) socket.destroy();
     await log.close();
     throw error;
   }

@@ -72,7 +72,8 @@ export interface Snapshots {
 
   /**
    * Begins a load and empties the state. Throws when staged records are not applied yet. Connections stay open, and
-   * waiting reads will be answered from the loaded state. Open transactions are rolled back as by `expire`.
+   * waiting reads will be answered from the loaded state. Open transactions are rolled back as by `expire`. A load
+   * that is under way is abandoned.
    */
   loadBegin(): void;
   /** Loads a chunk. False when the chunk is malformed or memory is short; the load has then failed. */
@@ -145,7 +146,7 @@ export class SnapshotGuard {
   }
 
   beginLoad(nothingStaged: boolean): void {
-    this.requireNoLoad('loadBegin');
+    if (this.load === 'failed') this.requireNoLoad('loadBegin');
     if (this.snapshot) throw new Error('store: a snapshot is being written; end it before a load');
     if (!nothingStaged) throw new Error('store: committed records are staged; apply them before a load');
     this.load = 'under way';

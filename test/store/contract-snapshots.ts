@@ -216,7 +216,6 @@ function orderTests(make: MakeHarness): void {
     h.applyAll();
     const snapshot = take(h.store);
     h.store.loadBegin();
-    expect(() => h.store.loadBegin()).toThrow(/under way/);
     expect(() => h.store.stage(h.records[0]!)).toThrow(/under way/);
     expect(() => h.store.apply()).toThrow(/under way/);
     expect(() => h.store.run(set('a', '1'))).toThrow(/under way/);

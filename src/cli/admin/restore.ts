@@ -10,6 +10,7 @@ import { readMeta } from '../../log/meta.js';
 import { dateOf } from '../../replica/backup/file.js';
 import { inMiB } from '../../replica/health/memory.js';
 import { launchOptionTable } from '../../replica/option-table.js';
+import type { NodeLog } from '../../replica/options.js';
 import { restoreBackup } from '../../replica/restore/from-backup.js';
 import { type Other, recoverFolder, type Survey } from '../../replica/restore/from-folder.js';
 import type { Successor } from '../../replica/restore/successor.js';
@@ -38,6 +39,10 @@ const nextSteps = 'next: start this node with its usual flags, then the other no
 const describe = (dataDir: string, { id, cluster, keys, revision }: Successor): string =>
   `${dataDir} is node ${id} of the new cluster ${cluster}: ${keys} keys, revision ${revision}`;
 
+const log: NodeLog = (_level, text) => {
+  if (process.stderr.isTTY) tell(text);
+};
+
 function checkReadable(file: string): void {
   try {
     accessSync(file, constants.R_OK);
@@ -50,7 +55,7 @@ function checkReadable(file: string): void {
 export async function runRestore(file: string, { dataDir: given, id }: RestoreFlags): Promise<void> {
   checkReadable(file);
   const dataDir = resolve(given);
-  const options = { file, dataDir, id, memoryBytes: memoryOfProcess() };
+  const options = { file, dataDir, id, log, memoryBytes: memoryOfProcess() };
   const { header, limitBytes, successor } = await restoreBackup(realEnv(), options);
   if (limitBytes < header.state.limitBytes)
     tell(`the memory limit is ${inMiB(limitBytes)}, not ${inMiB(header.state.limitBytes)}: no more fits this machine`);
@@ -71,7 +76,7 @@ export async function runRecover({ dataDir: given, yes, force }: RecoverFlags, c
     print(...describeSurvey(dataDir, survey));
     if (!yes) await askToGoOn();
   };
-  const successor = await recoverFolder(env, { dataDir, force, confirm, memoryBytes: memoryOfProcess() });
+  const successor = await recoverFolder(env, { dataDir, force, confirm, log, memoryBytes: memoryOfProcess() });
   if (successor) print(describe(dataDir, successor), `the old files are in ${successor.kept}`, nextSteps);
   else print(`${dataDir} is recovered already`, nextSteps);
 }

@@ -54,9 +54,12 @@ export async function runNode({
 async function serve(options: NodeCommandOptions, monitor: Monitor | undefined): Promise<void> {
   const { logLevel, tls, stayRemoved, ephemeral, insecure, ...nodeOptions } = options;
   const print = logToStderr(logLevel);
+  let abandonsStart = false;
   const log: NodeLog = (level, text, event) => {
     print(level, text, event);
     if (event.unavailable) void report({ type: 'unavailable', line: logLine(level, text) });
+    // A load may take minutes, and leaves nothing to finish.
+    if (abandonsStart && event.step === 'snapshot') process.exit(0);
   };
   // Until this node is ready, its messages are about the cluster that it wants to enter.
   noteCluster(options.join ?? othersIn(options));
@@ -79,7 +82,10 @@ async function serve(options: NodeCommandOptions, monitor: Monitor | undefined):
     return runtime;
   };
   const start = () => monitor?.watch(startUnwatched) ?? startUnwatched();
-  let node = await start();
+  const starting = start();
+  abandonsStart = typeof (await Promise.race([starting, stopRequested])) === 'string';
+  let node = await starting;
+  abandonsStart = false;
   let reason = await Promise.race([stopRequested, node.failed, node.settled]);
   if (reason === undefined) {
     announce(`node ${options.id} ready on ${node.listens}`, node.listens);

@@ -76,6 +76,7 @@ import {
   segmentName,
 } from '../segments/segment.js';
 import type { LedgerRow } from '../space/ledger.js';
+import type { LogOptions } from '../types.js';
 
 export interface LogEnd {
   readonly place: Place;
@@ -101,6 +102,8 @@ export interface ScanResult {
   readonly leftOver: readonly string[];
   /** One row for each segment of the log, in order. */
   readonly rows: readonly LedgerRow[];
+  /** The indexes at which a CONFIG entry was ever written, in order. */
+  readonly configs: readonly number[];
   /** Describes the torn batch that `settle` will cut off. */
   readonly torn: string | undefined;
 }
@@ -111,7 +114,7 @@ export interface Stop {
   readonly offset: number;
 }
 
-interface ScanOptions extends Folder {
+interface ScanOptions extends Folder, Pick<LogOptions, 'onScan' | 'configType'> {
   readonly generation: number;
   /**
    * The snapshot that the log continues; undefined if there is none. `begins` is true if the generation begins after
@@ -172,6 +175,7 @@ export class Scan {
   #foundTorn = false;
   #emptySegments: string[] = [];
   #rows: LedgerRow[] = [];
+  readonly #configs = new Set<number>();
   /**
    * The place that the scan is reading; undefined if it is not in the log. When `run` throws, everything before this
    * place is valid.
@@ -189,6 +193,7 @@ export class Scan {
     for (const place of log) {
       this.at = { segment: place.segment, offset: 0 };
       this.#segment(this.#read(place));
+      this.#options.onScan?.(this.#rows.length / log.length);
     }
     this.at = undefined;
     this.#checkSnapshot();
@@ -199,6 +204,7 @@ export class Scan {
       behind: this.#emptySegments,
       leftOver,
       rows: this.#rows.slice(0, this.#rows.length - this.#emptySegments.length),
+      configs: [...this.#configs].sort((a, b) => a - b),
       torn: this.#torn,
     };
   }
@@ -359,6 +365,7 @@ export class Scan {
       const length = RECORD_HEADER_BYTES + record.payloadLength;
       table.put(record.index, record.term, length);
       table.place(record.index, place.segment, at);
+      if (record.type === this.#options.configType) this.#configs.add(record.index);
       at += length;
       row.highest = Math.max(row.highest, record.index);
       row.end = at;

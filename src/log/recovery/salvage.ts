@@ -27,7 +27,7 @@
 
 import type { Disk } from '../../env/env.js';
 import type { LogEvent } from '../../env/log-event.js';
-import { type Folder, join, readWhole, writeWhole } from '../files.js';
+import { type Folder, join, readWhole, unlessCorrupt, writeWhole } from '../files.js';
 import { FOUNDING_FILE, readFounding } from '../founding.js';
 import { EntryTable } from '../segments/entry-table.js';
 import {
@@ -40,7 +40,6 @@ import {
 } from '../segments/segment.js';
 import { encodeSnapshotHeader, parseSnapshotName, snapshotName } from '../snapshots/snapshot-file.js';
 import { type FoundSnapshots, readSnapshots, type StoredSnapshot } from '../snapshots/snapshots.js';
-import { LogError } from '../types.js';
 import { encodeVote, readVotes, VOTE_FILES, type VoteCopy } from '../vote.js';
 import { Scan, type Stop } from './recovery.js';
 
@@ -146,16 +145,6 @@ export class Evidence {
   }
 }
 
-/** Runs `work`. Returns undefined if it finds corruption. */
-function unlessCorrupt<T>(work: () => T): T | undefined {
-  try {
-    return work();
-  } catch (error) {
-    if (error instanceof LogError && error.code === 'corrupt') return undefined;
-    throw error;
-  }
-}
-
 export class Salvage {
   readonly #options: SalvageOptions;
   readonly #evidence: Evidence;
@@ -166,8 +155,8 @@ export class Salvage {
   }
 
   /** Makes the folder valid. The caller has already marked it. Rejects with DiskError. */
-  async run(): Promise<void> {
-    const snapshots = readSnapshots(this.#options);
+  async run(verified: string | undefined): Promise<void> {
+    const snapshots = readSnapshots(this.#options, verified);
     for (const { path } of snapshots.bad) this.#evidence.move(nameOf(path));
     const table = new EntryTable();
     const term = await this.#salvageLog(snapshots, table);

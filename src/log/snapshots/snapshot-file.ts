@@ -400,6 +400,8 @@ export class SnapshotFile implements SnapshotReader {
   #block: Uint8Array = new Uint8Array(0);
   /** Number of the block in `#block`; -1 if there is none. */
   #number = -1;
+  /** So many blocks from the first one on have proved valid. */
+  #validBlocks = 0;
   closed = false;
 
   private constructor(file: DiskFile, header: SnapshotHeader, body: number, identity: Uint8Array, crc32c: Crc32c) {
@@ -451,6 +453,11 @@ export class SnapshotFile implements SnapshotReader {
     return Math.max(0, end - offset);
   }
 
+  /** Whether reads have verified every block. */
+  get isVerified(): boolean {
+    return this.#validBlocks === blockCount(this.size);
+  }
+
   /** Verifies every block. Throws LogError `corrupt` or DiskError. */
   verify(): void {
     for (let number = 0; number < blockCount(this.size); number++) this.#content(number);
@@ -474,10 +481,12 @@ export class SnapshotFile implements SnapshotReader {
     if (this.#number !== number) {
       const position = this.#body + number * BLOCK_BYTES;
       this.#number = -1;
-      this.#block = readAt(this.#file, position, blockBytes(length));
-      if (!verifyBlock(this.#block, number, length, this.#seed, this.#crc32c))
+      if (this.#block.length !== blockBytes(length)) this.#block = new Uint8Array(blockBytes(length));
+      const block = this.#block.subarray(0, this.#file.readSync(this.#block, position));
+      if (!verifyBlock(block, number, length, this.#seed, this.#crc32c))
         throw corrupt(this.path, position, `block ${number} of the snapshot has changed`);
       this.#number = number;
+      if (number === this.#validBlocks) this.#validBlocks++;
     }
     return this.#block.subarray(BLOCK_HEADER_BYTES, BLOCK_HEADER_BYTES + length);
   }

@@ -77,8 +77,11 @@ export interface FoundSnapshots {
   readonly older: readonly string[];
 }
 
-/** Finds the newest valid snapshot and verifies all of it. Changes nothing. Throws DiskError. */
-export function readSnapshots(folder: Folder): FoundSnapshots {
+/**
+ * Finds the newest valid snapshot and verifies all of it, unless `verified` is its path. Changes nothing. Throws
+ * DiskError.
+ */
+export function readSnapshots(folder: Folder, verified: string | undefined): FoundSnapshots {
   const { disk, directory } = folder;
   const named = disk.list(directory).flatMap((name) => {
     const parsed = parseSnapshotName(name);
@@ -91,7 +94,7 @@ export function readSnapshots(folder: Folder): FoundSnapshots {
     try {
       const file = SnapshotFile.open(folder, path);
       try {
-        file.verify();
+        if (path !== verified) file.verify();
       } finally {
         file.close();
       }

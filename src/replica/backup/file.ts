@@ -227,6 +227,11 @@ export class BackupReader {
     return undefined;
   }
 
+  /** How much of the file is read, from 0 to 1. */
+  get share(): number {
+    return this.#position / this.#file.size();
+  }
+
   close(): void {
     this.#file.close();
   }

@@ -16,7 +16,7 @@
  * store's record, or else the founding record.
  */
 
-import type { Timer, Timers } from '../../env/env.js';
+import type { Timer } from '../../env/env.js';
 import { HEADER_BYTES } from '../../format/format.js';
 import { equalBytes } from '../../log/bytes.js';
 import type { Log } from '../../log/log.js';
@@ -51,8 +51,6 @@ export function isRequest({ type }: PeerMessage): boolean {
   return type === 'append' || type === 'heartbeat' || type === 'vote' || isSnapshot;
 }
 
-/** Bytes of log that one step of the scan at the start reads. */
-const scanBytes = 4 * 1024 ** 2;
 /** How long a removed member stays linked, so that it can learn of its removal. */
 const leaveMs = 3_000;
 
@@ -95,22 +93,19 @@ export interface Scan {
   readonly cachesIndex: number;
 }
 
-/** Looks through the log. It yields to the event loop between steps. */
-export async function scanMembers(log: Log, timers: Timers): Promise<Scan> {
+/** Looks through the CONFIG entries of a log that was just opened. */
+export function scanMembers(log: Log): Scan {
   const settings: Setting[] = [];
   let users: Scan['users'];
   let cachesIndex = 0;
-  for (let next = log.firstIndex(); next <= log.lastIndex(); ) {
-    const entries = log.entries(next, log.lastIndex(), scanBytes);
-    for (const entry of entries) {
-      const members = membersOf(entry);
-      if (members) settings.push({ index: entry.index, members });
-      const value = usersOf(entry);
-      if (value) users = { index: entry.index, term: entry.term, value: value.slice() };
-      if (declaresCaches(entry)) cachesIndex = entry.index;
-    }
-    next += entries.length;
-    await new Promise<void>((resolve) => timers.defer(resolve));
+  for (const index of log.recoveredConfigs) {
+    if (index < log.firstIndex() || index > log.lastIndex()) continue;
+    const entry = log.entries(index, index, 0)[0]!;
+    const members = membersOf(entry);
+    if (members) settings.push({ index: entry.index, members });
+    const value = usersOf(entry);
+    if (value) users = { index: entry.index, term: entry.term, value: value.slice() };
+    if (declaresCaches(entry)) cachesIndex = entry.index;
   }
   return { settings, users, cachesIndex };
 }

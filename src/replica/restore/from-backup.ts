@@ -7,9 +7,10 @@ import { crc32c } from '../../store/crc32c.js';
 import type { Store } from '../../store/store.js';
 import { type BackupHeader, BackupReader } from '../backup/file.js';
 import { isInUse } from '../folder.js';
-import { fittingLimit, heapBytes, inMiB } from '../health/memory.js';
+import { fittingLimit, heapBytes } from '../health/memory.js';
 import { readNote } from '../membership/notes.js';
 import { NodeError } from '../options.js';
+import { LoadProgress } from '../snapshots/progress.js';
 import {
   asNodeError,
   emptyStore,
@@ -18,6 +19,7 @@ import {
   makeSuccessor,
   type Successor,
   type SuccessorOptions,
+  tooLarge,
   withLock,
 } from './successor.js';
 
@@ -80,25 +82,21 @@ function load(env: Env, options: RestoreOptions): { header: BackupHeader; store:
     const { state } = header;
     const heap = heapBytes(memoryBytes) ?? Number.POSITIVE_INFINITY;
     firstRevision(env.clock.wall(), state.revision, header.dateMs);
-    if (state.logicalBytes > heap) throw tooLarge(options, header);
+    const refusal = tooLarge(file, state.logicalBytes, memoryBytes, 'restore');
+    if (state.logicalBytes > Math.min(heap, memoryBytes ?? heap)) throw refusal;
     const store = emptyStore(env, options);
     store.loadBegin();
-    for (let chunk = reader.next(); chunk && store.loadChunk(chunk); ) chunk = reader.next();
+    const progress = new LoadProgress(env.clock, options.log);
+    for (let chunk = reader.next(); chunk && store.loadChunk(chunk); chunk = reader.next())
+      progress.report('backup', reader.share);
     const outcome = store.loadEnd(state);
-    if (outcome === 'no-memory' || (outcome === 'ok' && store.stats().usedBytes > heap))
-      throw tooLarge(options, header);
+    if (outcome === 'no-memory' || (outcome === 'ok' && store.stats().usedBytes > heap)) throw refusal;
     if (outcome !== 'ok' || state.applied === 0)
       throw new NodeError(`${file} is damaged: its records do not match its header (${outcome}); use another backup`);
     return { header, store };
   } finally {
     reader.close();
   }
-}
-
-function tooLarge({ file, memoryBytes }: RestoreOptions, { state }: BackupHeader): NodeError {
-  const has = memoryBytes === undefined ? '' : `, and this process may use ${inMiB(memoryBytes)} in all`;
-  const fact = `${file} does not fit the memory: it holds ${inMiB(state.logicalBytes)} of data${has}`;
-  return new NodeError(`${fact}; restore it on a machine with more`);
 }
 
 /**

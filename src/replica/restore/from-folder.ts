@@ -26,8 +26,10 @@ import { isOutgoing, isVoter, type Member, type Members, parseMembers, takesPart
 import { readNote } from '../membership/notes.js';
 import { checkVersion, versionSetBy } from '../membership/versions.js';
 import { NodeError } from '../options.js';
+import { FirstLoad } from '../snapshots/first-load.js';
+import { LoadProgress } from '../snapshots/progress.js';
 import { DIVERGED_FILE } from '../snapshots/rebuild.js';
-import { restoreAll } from '../snapshots/restore.js';
+import { decodeSnapshotMeta } from '../snapshots/snapshot-meta.js';
 import {
   asNodeError,
   emptyStore,
@@ -35,6 +37,7 @@ import {
   makeSuccessor,
   type Successor,
   type SuccessorOptions,
+  tooLarge,
   withLock,
 } from './successor.js';
 
@@ -78,7 +81,7 @@ export async function recoverFolder(env: Env, options: RecoverOptions): Promise<
       finishReplacement(disk, dataDir);
       checkMarks(env, dataDir);
       const store = emptyStore(env, options);
-      const { members, ...found } = await load(env, dataDir, store);
+      const { members, ...found } = await load(env, options, store);
       const [phase, kind] = readNote(disk, dataDir, 'restored');
       if (phase === 'new' && kind === 'folder' && members.filter(isVoter).length === 1) return undefined;
       const others = members.filter((member) => takesPart(member) && member.id !== found.id);
@@ -106,11 +109,31 @@ function checkMarks({ disk }: Env, dataDir: string): void {
 }
 
 /** Fills the store with the snapshot and the whole log. */
-async function load(env: Env, dataDir: string, store: Store) {
-  const log = inspectLog(env.disk, dataDir, store.crc32c);
+async function load(env: Env, options: RecoverOptions, store: Store) {
+  const { dataDir, memoryBytes } = options;
+  const progress = new LoadProgress(env.clock, options.log);
+  const first = new FirstLoad(store, env.timers, progress);
+  const checkFits = (bytes: number): void => {
+    if (bytes > (memoryBytes ?? bytes)) throw tooLarge(dataDir, bytes, memoryBytes, 'recover');
+  };
+  const log = await inspectLog({
+    disk: env.disk,
+    directory: dataDir,
+    crc32c: store.crc32c,
+    preload: async (snapshot) => {
+      if (!snapshot) return;
+      checkFits(decodeSnapshotMeta(snapshot.info)?.state.logicalBytes ?? 0);
+      await first.load(snapshot);
+    },
+    onScan: (share) => progress.report('log', share),
+  });
   try {
-    await restoreAll(store, log, env.timers);
-    const dateMs = applyAll(log, store);
+    await first.finish(log);
+    const from = store.applied;
+    const dateMs = applyAll(log, store, () => {
+      checkFits(store.stats().logicalBytes);
+      progress.report('replay', (store.applied - from) / (log.lastIndex - from));
+    });
     const record = store.system(MEMBERS_KEY);
     if (!log.founding || !record) throw new NodeError(`${dataDir} holds no data of a cluster; ${otherWays}`);
     const { nodeId: id, lastIndex, lastTerm } = log;
@@ -122,7 +145,7 @@ async function load(env: Env, dataDir: string, store: Store) {
 }
 
 /** Returns the leader's wall clock in the last entry. */
-function applyAll(log: ReadOnlyLog, store: Store): number | undefined {
+function applyAll(log: ReadOnlyLog, store: Store, onStep: () => void): number | undefined {
   let dateMs: number | undefined;
   for (const entry of log.entriesFrom(Math.min(store.applied + 1, log.lastIndex))) {
     dateMs = readHeader(entry.bytes).wall;
@@ -132,6 +155,7 @@ function applyAll(log: ReadOnlyLog, store: Store): number | undefined {
     const record = recordToApply(entry, log, log.lastIndex);
     if (store.stage(record)) continue;
     applyStaged(store);
+    onStep();
     if (!store.stage(record)) throw new Error(`the store has no space for entry ${entry.index}`);
   }
   applyStaged(store);
@@ -141,6 +165,7 @@ function applyAll(log: ReadOnlyLog, store: Store): number | undefined {
 function applyStaged(store: Store): void {
   for (let state = store.apply(); state !== 'done'; state = store.apply())
     if (state === 'no-memory') throw outOfMemory(`entry ${store.applied + 1}`);
+  while (store.sweep());
 }
 
 function ask(env: Env, member: Member): Promise<Other> {

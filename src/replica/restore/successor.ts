@@ -22,11 +22,12 @@ import { type Done, LogError } from '../../log/types.js';
 import { LIMIT_KEY, MEMBERS_KEY } from '../../store/config.js';
 import { originKey, type Store, type StoreOptions } from '../../store/store.js';
 import { WasmStore } from '../../store/wasm-store.js';
-import { heapBytes } from '../health/memory.js';
+import { heapBytes, inMiB } from '../health/memory.js';
 import { successorId } from '../membership/lineage.js';
 import { formatMembers, foundingMembers, pendingAddress } from '../membership/members.js';
 import { versionIn } from '../membership/versions.js';
-import { NodeError } from '../options.js';
+import { NodeError, type NodeLog } from '../options.js';
+import { LoadProgress } from '../snapshots/progress.js';
 import { encodeSnapshotMeta, NONCE_BYTES } from '../snapshots/snapshot-meta.js';
 import { rewrite } from './rewrite.js';
 
@@ -39,6 +40,8 @@ export interface SuccessorOptions {
   readonly dataDir: string;
   /** Bytes that the process may use; undefined: unknown. */
   readonly memoryBytes?: number | undefined;
+  /** Receives the progress of long steps. */
+  readonly log?: NodeLog;
   /** Bytes of a log segment; smaller in tests. */
   readonly segmentBytes?: number;
   /** Creates another store than the kernel, in tests. */
@@ -99,6 +102,12 @@ export async function withLock<T>({ disk }: Env, dataDir: string, work: () => Pr
 export const inUse = (dataDir: string): NodeError =>
   new NodeError(`${dataDir} is in use by another process; stop its node first`);
 
+export function tooLarge(path: string, dataBytes: number, memoryBytes: number | undefined, verb: string): NodeError {
+  const has = memoryBytes === undefined ? '' : `, and this process may use ${inMiB(memoryBytes)} in all`;
+  const fact = `${path} does not fit the memory: it holds ${inMiB(dataBytes)} of data${has}`;
+  return new NodeError(`${fact}; ${verb} it on a machine with more`);
+}
+
 /** The error for the user. */
 export function asNodeError(error: unknown): unknown {
   return error instanceof LogError || error instanceof DiskError ? new NodeError(error.message) : error;
@@ -119,7 +128,8 @@ export async function makeSuccessor(env: Env, options: SuccessorOptions, source:
   return { ...made, kept };
 }
 
-async function build(env: Env, { dataDir, segmentBytes }: SuccessorOptions, source: Source) {
+async function build(env: Env, options: SuccessorOptions, source: Source) {
+  const { dataDir, segmentBytes } = options;
   const { disk, random } = env;
   const { kind, store, id } = source;
   const directory = stagingOf(dataDir);
@@ -130,7 +140,7 @@ async function build(env: Env, { dataDir, segmentBytes }: SuccessorOptions, sour
     const founder = { id, address: pendingAddress, identity: log.folder.identity };
     log.found({ clusterId: Buffer.from(cluster, 'hex'), members: [founder] });
     log.saveVote({ term: FIRST_TERM, vote: 0, starts: 0 });
-    const { revision, keys } = await writeSnapshot(env, log, source);
+    const { revision, keys } = await writeSnapshot(env, log, source, new LoadProgress(env.clock, options.log));
     writeWhole(disk, directory, 'restored', Buffer.from(['new', kind, store.stats().stateHash].join('\n')));
     return { id, cluster, revision, keys };
   } finally {
@@ -138,7 +148,8 @@ async function build(env: Env, { dataDir, segmentBytes }: SuccessorOptions, sour
   }
 }
 
-async function writeSnapshot({ clock, random }: Env, log: Log, { store, dateMs, limitBytes }: Source) {
+async function writeSnapshot({ clock, random }: Env, log: Log, source: Source, progress: LoadProgress) {
+  const { store, dateMs, limitBytes } = source;
   const { identity } = log.folder;
   const members = foundingMembers(log.founding!.members);
   const old = store.stats();
@@ -159,7 +170,12 @@ async function writeSnapshot({ clock, random }: Env, log: Log, { store, dateMs, 
   const meta = encodeSnapshotMeta({ state, members, version: versionIn(store) }, identity, random.bytes(NONCE_BYTES));
   const { applied: index, logTimeMs: logTime, stateHash, keys: count } = state;
   const receiver = await log.receiveSnapshot({ index, term: FIRST_TERM, logTime, stateHash, meta, size, count });
-  for (const chunk of chunks) await finished((done) => receiver.write(chunk, done));
+  let written = 0;
+  for (const chunk of chunks) {
+    await finished((done) => receiver.write(chunk, done));
+    written += chunk.length;
+    progress.report('folder', written / size);
+  }
   await finished((done) => receiver.install(done));
   return state;
 }

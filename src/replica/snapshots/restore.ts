@@ -3,8 +3,6 @@
  * after it has installed a snapshot from another member. The file contains the store's chunks one after another. The
  * slices may have other boundaries than those chunks.
  */
-import type { Timers } from '../../env/env.js';
-import type { Log } from '../../log/log.js';
 import type { SnapshotReader } from '../../log/types.js';
 import { type SnapshotState, wholeEntries } from '../../store/snapshot.js';
 import type { Store } from '../../store/store.js';
@@ -13,31 +11,8 @@ import { checkVersion } from '../membership/versions.js';
 import { NodeError } from '../options.js';
 import { decodeSnapshotMeta } from './snapshot-meta.js';
 
-type Source = Pick<Log, 'snapshot' | 'openSnapshot'>;
-
 /** Bytes of content in one slice, which takes about 2 ms to load. */
 const sliceBytes = 131_072;
-
-/**
- * Loads the newest snapshot, if there is one. Rejects with a NodeError, or with a LogError of the disk; the store must
- * not be used after that.
- */
-export function restoreAll(store: Store, log: Source, timers: Timers): Promise<void> {
-  if (!log.snapshot) return Promise.resolve();
-  return new Promise((resolve, reject) => {
-    const restore = new Restore(store, log);
-    const step = (): void => {
-      try {
-        if (restore.step()) resolve();
-        else timers.defer(step);
-      } catch (error) {
-        restore.close();
-        reject(error);
-      }
-    };
-    step();
-  });
-}
 
 /**
  * Loads one snapshot. The store must have finished all its entries before this is created, and the node must not apply
@@ -53,10 +28,8 @@ export class Restore {
   #filled = 0;
   #offset = 0;
 
-  /** Throws NodeError, LogError `corrupt`, `disk`. */
-  constructor(store: Store, log: Source) {
-    const reader = log.openSnapshot();
-    if (!reader) throw new Error('there is no snapshot to load');
+  /** Takes over the reader. Throws NodeError. */
+  constructor(store: Store, reader: SnapshotReader) {
     const contents = decodeSnapshotMeta(reader.info);
     if (!contents) {
       reader.close();
@@ -84,6 +57,11 @@ export class Restore {
     const outcome = this.#store.loadEnd(this.#state);
     if (outcome !== 'ok') throw failed(this.index, outcome);
     return true;
+  }
+
+  /** How much of the snapshot is loaded, from 0 to 1. */
+  get share(): number {
+    return this.#offset / this.#reader.size;
   }
 
   close(): void {

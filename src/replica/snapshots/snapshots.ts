@@ -5,7 +5,7 @@
  *     snapshot-taking.ts     takes the node's own snapshots, so that its log stays short
  *     snapshot-sending.ts    as the leader: sends one to a member that needs entries that the log no longer has
  *     snapshot-receiving.ts  as a follower: receives one, until it has replaced the log on disk
- *     restore.ts             loads one from the disk into the store
+ *     restore.ts             loads one from the disk into the store; first-load.ts does that at the start
  *
  * A follower that gets a snapshot goes through three steps. After a crash at any point, the disk has either the old log
  * or the new snapshot.
@@ -29,6 +29,7 @@ import type { Raft } from '../../raft/raft.js';
 import type { NodeId, Message as RaftMessage, Ready } from '../../raft/types.js';
 import type { RebuildRequest, SnapshotMessage } from '../../transport/types.js';
 import type { Replica } from '../replica.js';
+import { Backlog } from './backlog.js';
 import { Rebuild } from './rebuild.js';
 import { Restore } from './restore.js';
 import type { SnapshotContents } from './snapshot-meta.js';
@@ -45,6 +46,7 @@ export class Snapshots {
   /** The store does not have the installed snapshot yet. */
   isBeingLoaded = false;
   #restore: Restore | undefined;
+  #backlog: Backlog;
 
   constructor(replica: Replica) {
     this.#replica = replica;
@@ -52,6 +54,7 @@ export class Snapshots {
     this.#sending = new SnapshotSending(replica, this);
     this.#receiving = new SnapshotReceiving(replica, this);
     this.#rebuild = new Rebuild(replica);
+    this.#backlog = new Backlog(replica);
   }
 
   /** Raft has begun. */
@@ -151,6 +154,7 @@ export class Snapshots {
   tick(now: number): void {
     this.#sending.tick(now);
     this.#receiving.tick(now);
+    this.#backlog.tick(now, this.#restore);
     this.#goOnRebuilding(now);
   }
 
@@ -220,7 +224,7 @@ export class Snapshots {
     this.#goOnRebuilding(now);
     if (!this.isBeingLoaded || this.#rebuild.keeps || this.#restore || this.#replica.applier.isBusy) return;
     const { store, log } = this.#replica;
-    this.#restore = new Restore(store, log);
+    this.#restore = new Restore(store, log.openSnapshot()!);
     this.#next(this.#restore);
   }
 
@@ -237,6 +241,7 @@ export class Snapshots {
     }
     this.#restore = undefined;
     this.isBeingLoaded = false;
+    this.#backlog = new Backlog(this.#replica);
     this.#rebuild.over();
     this.#taking.resume();
     const { options, applier, application, wake } = this.#replica;

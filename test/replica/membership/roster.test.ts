@@ -58,6 +58,7 @@ class Fixture {
       folder: { format: 1, nodeId: this.id, identity: identityOf(this.id, this.folder) },
       founding,
       snapshot: this.snapshotIndex === undefined ? undefined : { index: this.snapshotIndex },
+      recoveredConfigs: this.entries.map(({ index }) => index),
       firstIndex: () => this.first,
       lastIndex: () => this.first + this.entries.length - 1,
       entries: (from: number) => [this.entries[from - this.first]!],
@@ -89,7 +90,7 @@ class Fixture {
       system: () => (this.applied ? formatMembers(this.applied) : undefined),
     } as unknown as Store;
     const links = { connectSoon: () => this.events.push('changed'), review: () => this.events.push('review') };
-    const { settings } = await scanMembers(this.log, timers);
+    const { settings } = scanMembers(this.log);
     this.roster = new Roster(
       fake({ options: { id: this.id }, env: { timers }, log: this.log, store, links }),
       settings,

@@ -1,0 +1,53 @@
+/**
+ * Watches a running node that loads a snapshot, or replays the log after a start or a load. With much data that takes
+ * minutes. Its log is complete meanwhile, so it may win an election, and the whole cluster would then wait for it.
+ */
+import type { Replica } from '../replica.js';
+import { LoadProgress } from './progress.js';
+import type { Restore } from './restore.js';
+
+/** After a handover the node waits this long before the next one, because all members may be as far behind. */
+const coolDownMs = 60_000;
+
+export class Backlog {
+  readonly #replica: Replica;
+  /** The replay is of the entries after `#from`, up to `#to`. */
+  readonly #from: number;
+  readonly #to: number;
+  #progress: LoadProgress | undefined;
+  #quietUntil = 0;
+
+  constructor(replica: Replica) {
+    this.#replica = replica;
+    this.#from = replica.store.applied;
+    this.#to = replica.log.lastIndex();
+  }
+
+  /** `restore`: the load under way. */
+  tick(now: number, restore: Restore | undefined): void {
+    const { env, options, store, raft, consensus } = this.#replica;
+    if (!restore && !this.#isReplaying) {
+      this.#progress = undefined;
+      return;
+    }
+    this.#progress ??= new LoadProgress(env.clock, options.log);
+    const isLong = restore
+      ? this.#progress.report('snapshot', restore.share)
+      : this.#progress.report('replay', (store.applied - this.#from) / (this.#to - this.#from));
+    if (!isLong || raft?.role !== 'leader' || now < this.#quietUntil) return;
+    const to = raft.chooseSuccessor();
+    if (to === 0 || consensus.transfer(to) !== undefined) return;
+    this.#quietUntil = now + coolDownMs;
+    options.log('info', `still loads its data: hands leadership over to node ${to}`, {
+      event: 'leader.loading',
+      peer: to,
+    });
+    this.#replica.wake();
+  }
+
+  get #isReplaying(): boolean {
+    const { store, raft, log, applier, snapshots } = this.#replica;
+    if (applier.awaitsChain || snapshots.loading) return false;
+    return store.applied < Math.min(this.#to, raft?.commit ?? 0, log.lastApplicable);
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * Fills a new store with the snapshot of a data folder, which it reads only once.
+ *
+ * Recovery has to verify every block of the newest snapshot before it changes anything, and the load reads the same
+ * blocks. So the load comes first (`LogOptions.preload`), and counts as that verification. If recovery then settles on
+ * another snapshot, or on none, the store is loaded again, in the same memory.
+ *
+ * Invariant: after `finish` the store holds the snapshot that the log continues, and no record of any other.
+ */
+
+import { assert } from '../../assert/assert.js';
+import type { Timers } from '../../env/env.js';
+import { equalBytes } from '../../log/bytes.js';
+import type { Log } from '../../log/log.js';
+import type { SnapshotInfo, SnapshotReader } from '../../log/types.js';
+import type { SnapshotState } from '../../store/snapshot.js';
+import type { Store } from '../../store/store.js';
+import type { LoadProgress } from './progress.js';
+import { Restore } from './restore.js';
+
+export class FirstLoad {
+  readonly store: Store;
+  readonly #timers: Timers;
+  readonly #progress: LoadProgress;
+  /** The state of the new store; undefined while no load has touched it. */
+  #empty: SnapshotState | undefined;
+  #loaded: SnapshotInfo | undefined;
+
+  constructor(store: Store, timers: Timers, progress: LoadProgress) {
+    this.store = store;
+    this.#timers = timers;
+    this.#progress = progress;
+  }
+
+  /** Closes the reader. Rejects with LogError, or with NodeError, after which the store must not be used. */
+  async load(reader: SnapshotReader): Promise<void> {
+    if (!this.#empty) {
+      this.#empty = this.store.snapshotBegin();
+      this.store.snapshotEnd();
+    }
+    const restore = new Restore(this.store, reader);
+    try {
+      while (!restore.step()) {
+        this.#progress.report('snapshot', restore.share);
+        await new Promise<void>((resolve) => this.#timers.defer(resolve));
+      }
+    } finally {
+      restore.close();
+    }
+    this.#loaded = reader.info;
+  }
+
+  async finish(log: Pick<Log, 'snapshot' | 'openSnapshot'>): Promise<void> {
+    if (log.snapshot) {
+      if (!this.#loaded || !equalBytes(this.#loaded.meta, log.snapshot.meta)) await this.load(log.openSnapshot()!);
+    } else if (this.#empty) {
+      this.store.loadBegin();
+      const outcome = this.store.loadEnd(this.#empty);
+      assert(outcome === 'ok', 'snapshots: the store cannot be emptied');
+    }
+  }
+}

@@ -1,0 +1,35 @@
+/** Tells the operator how far a node is with the steps whose time grows with its data. */
+import type { Clock } from '../../env/env.js';
+import type { NodeLog } from '../options.js';
+
+const everyMs = 5_000;
+
+const texts = {
+  snapshot: 'loading the snapshot',
+  log: 'checking the log',
+  replay: 'replaying the log',
+  backup: 'loading the backup',
+  folder: 'writing the data folder',
+} as const;
+
+export class LoadProgress {
+  readonly #clock: Clock;
+  readonly #log: NodeLog | undefined;
+  #dueAt: number;
+
+  constructor(clock: Clock, log: NodeLog | undefined) {
+    this.#clock = clock;
+    this.#log = log;
+    this.#dueAt = clock.monotonic() + everyMs;
+  }
+
+  /** Logs a line every few seconds, so none for short work, and returns whether it did. `share` is from 0 to 1. */
+  report(step: keyof typeof texts, share: number): boolean {
+    const now = this.#clock.monotonic();
+    if (now < this.#dueAt) return false;
+    this.#dueAt = now + everyMs;
+    const percent = Math.floor(100 * share);
+    this.#log?.('info', `${texts[step]}: ${percent} %`, { event: 'node.loading', step, percent, unavailable: true });
+    return true;
+  }
+}
