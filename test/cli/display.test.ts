@@ -27,6 +27,29 @@ describe('a reply', () => {
     ['GET', JSON.stringify('{"2":1.50,"1":[ ]}'), '{\n  "2": 1.50,\n  "1": []\n}'],
     ['GET', JSON.stringify('{"a":'), '"{\\"a\\":"'],
     ['GET', '"12"', '"12"'],
+    [
+      'slowlog get 1',
+      '[[7,86400,12500,["HGET","a b",""],"h:1","web"]]',
+      'id  time UTC                ms  client   command\n 7  1970-01-02 00:00:00  12.50  h:1 web  HGET "a b" ""',
+    ],
+    ['SLOWLOG GET', '[]', '(empty)'],
+    [
+      'LATENCY LATEST',
+      '[["commit",60,12,30]]',
+      'event   time UTC             latest ms  max ms\ncommit  1970-01-01 00:01:00         12      30',
+    ],
+    [
+      'CLIENT "list"',
+      '"id=3 laddr=h:2 addr=h:1 lib-name=x name= age=5 idle=0 flags=N db=1 cmd=get user=app\\n"',
+      'id  addr  name  user  db  age  idle  flags  cmd\n 3  h:1         app    1    5     0  N      get\nthe raw reply (cli --raw) has more fields',
+    ],
+    ['CLIENT LIST', '""', '(empty)'],
+    ['CLIENT INFO', '"id=3 fd=0\\n"', 'id=3 fd=0'],
+    [
+      'FUNCTION LIST WITHCODE',
+      '[{"library_name":"a","functions":[{"name":"f","description":null,"flags":["no-writes"]}],"library_code":"b\\nc"}]',
+      'library  function  flags      description\na        f         no-writes\n\nb\nc',
+    ],
   ])('of %s, %s', (command, reply, expected) => {
     expect(shown(command, reply)).toBe(expected);
   });
@@ -34,6 +57,11 @@ describe('a reply', () => {
   it('shows rows one by one if their columns do not fit', () => {
     const row = { name: 'workers', consumers: 1, pending: 2, 'last-delivered-id': '1-0', 'entries-read': 3 };
     expect(shown('XINFO', JSON.stringify([row]), 40)).toMatch(/^name {15}workers\nconsumers {10}1\n/);
+  });
+
+  it('takes a few lines for an entry of the slow log, whatever its arguments', () => {
+    const entry = [1, 0, 10_000, ['EVALSHA', ...Array(31).fill('\x1b'.repeat(128))], '127.0.0.1:50000', ''];
+    expect(shown('SLOWLOG GET', JSON.stringify([entry]))).toMatch(/^([ -~…]+\n){2,6}the raw reply/);
   });
 
   it('cuts a long cell, and leaves deep JSON as text', () => {
@@ -65,7 +93,18 @@ describe('a reply', () => {
         fc.dictionary(fc.oneof(text, fc.constantFrom('keys', 'next', 'revision')), tie('json'), { maxKeys: 3 }),
       ),
     }));
-    const commands = fc.constantFrom('GET', 'RANGE', 'HGETALL', 'HSCAN', 'ZPOPMIN', 'XRANGE', 'INFO', 'MEMBERS');
+    const reports = ['SLOWLOG GET', 'LATENCY LATEST', 'CLIENT LIST', 'FUNCTION LIST'];
+    const commands = fc.constantFrom(
+      ...reports,
+      'GET',
+      'RANGE',
+      'HGETALL',
+      'HSCAN',
+      'ZPOPMIN',
+      'XRANGE',
+      'INFO',
+      'MEMBERS',
+    );
     const isSafe = fc.property(commands, json, (command, reply) => {
       const all = replyLines(command, JSON.stringify(reply), { width: 40, paint: coloured }).join('');
       expect(all.replace(/\x1b\[\d+m/g, '')).not.toMatch(/[\p{Cc}\u202e\u2028]/u);

@@ -105,7 +105,7 @@ export function table(headings: readonly string[], rows: readonly (readonly Cell
 }
 
 /** Cells below each other, each beside its name. */
-export function record(names: readonly string[], cells: readonly Cell[], view: View): string[] {
+function record(names: readonly string[], cells: readonly Cell[], view: View): string[] {
   const rows = cells.map((cell, at): Cell[] => [{ text: names[at]!, style: 'cyan' }, cell]);
   return table([], rows, view);
 }

@@ -206,7 +206,7 @@ export class Terminal {
     const name = nameOf(command);
     clearTimeout(this.#blockedNote);
     if (name === 'AUTH' && reply === 'OK') this.#login = command;
-    this.#print(this.#linesOf(name, reply));
+    this.#print(this.#linesOf(command, reply));
     const advice = adviceFor(command, reply);
     if (advice !== undefined) this.#tell(advice);
     this.#command = undefined;
@@ -214,10 +214,11 @@ export class Terminal {
     queueMicrotask(() => this.#next());
   }
 
-  #linesOf(name: string, reply: string): string[] {
+  #linesOf(command: string, reply: string): string[] {
     if (this.#options.isRaw) return [printable(reply)];
-    if (name === 'HELP' && reply.startsWith('[')) return commandHelp(JSON.parse(reply) as string[], this.#view);
-    if (!reply.startsWith(outOfMemory)) return replyLines(name, reply, this.#view);
+    if (nameOf(command) === 'HELP' && reply.startsWith('['))
+      return commandHelp(JSON.parse(reply) as string[], this.#view);
+    if (!reply.startsWith(outOfMemory)) return replyLines(command, reply, this.#view);
     // This reply advises a command of the program, which must stay on one line, and holds no word of the user's.
     noteCluster(this.#client.address === undefined ? [] : [this.#client.address]);
     return [this.#paint('red', printable(asCalled(reply)))];

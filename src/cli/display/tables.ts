@@ -1,0 +1,185 @@
+/**
+ * Finds the tables in a reply, for the terminal and for the console of the web page. The shape of the reply decides;
+ * the command adds what the protocol leaves out, such as headings.
+ *
+ * Invariant: every text of a table is printable.
+ */
+import { printable } from '../report.js';
+import { type Json, pairsOf } from './json.js';
+import type { Cell } from './layout.js';
+import { bare, linesOf, quoted } from './words.js';
+
+export interface Table {
+  /** None: each row is a name and its value. */
+  readonly headings: readonly string[];
+  readonly rows: readonly (readonly Cell[])[];
+  readonly footer?: string;
+  /** Lines that follow the table as they are. */
+  readonly source?: readonly string[];
+}
+
+export type Fields = Map<string, Json>;
+
+/** The headings of a list of rows, by the command that replies with it. */
+const headingsByCommand: readonly (readonly [RegExp, readonly string[]])[] = [
+  [/^B?Z/, ['member', 'score']],
+  [/^H/, ['field', 'value']],
+  [/^XPENDING$/, ['id', 'consumer', 'idle ms', 'deliveries']],
+  [/^XPENDING$/, ['consumer', 'pending']],
+  [/^BZPOPM/, ['key', 'member', 'score']],
+  [/^CHANGES$/, ['change', 'key', 'value', 'revision']],
+  [/^RANGE$/, ['key']],
+  [/^RANGE$/, ['key', 'value']],
+  [/^RANGE$/, ['key', 'value', 'revision', 'ttl ms']],
+  [/^ENTRY$/, ['value', 'revision', 'ttl ms']],
+  [/^METRICS$/, ['up to', 'count']],
+];
+
+export const isScalar = (json: Json): json is Exclude<Json, Json[] | Fields> =>
+  !Array.isArray(json) && !(json instanceof Map);
+const isRow = (json: Json): json is Json[] => Array.isArray(json) && json.every(isScalar);
+export const isEmpty = (json: Json): boolean =>
+  !isScalar(json) && (Array.isArray(json) ? json.length : json.size) === 0;
+/** An entry of a stream: its id, then its fields and values. */
+const isEntry = (json: Json | undefined): json is [string, Json[]] =>
+  Array.isArray(json) && json.length === 2 && /^\d+-\d+$/.test(String(json[0])) && isRow(json[1]!);
+
+export function cellOf(json: Json): Cell {
+  if (!isScalar(json)) return { text: '(empty)', style: 'dim' };
+  if (typeof json === 'string') return { text: bare(json), isNumber: /^-?(?:\d+(?:\.\d+)?|inf)$/.test(json) };
+  if (json.literal === 'null') return { text: '(nil)', style: 'dim', isNumber: true };
+  return { text: json.literal, style: 'yellow', isNumber: /\d/.test(json.literal) };
+}
+
+/** The table that a whole reply is, if any. Both names are in upper case. */
+export function tableOfReply(command: string, subcommand: string, json: Json): Table | undefined {
+  if (typeof json === 'string') return command === 'CLIENT' && subcommand === 'LIST' ? clients(json) : undefined;
+  if (isScalar(json) || isEmpty(json)) return undefined;
+  if (json instanceof Map) {
+    if (command === 'RANGE') return page(json);
+    return command === 'HGETALL' ? tableOfList(command, [...json]) : undefined;
+  }
+  if (command === 'SLOWLOG' && subcommand === 'GET') return slowLog(json);
+  if (command === 'LATENCY' && subcommand === 'LATEST') return latencies(json);
+  if (command === 'FUNCTION' && subcommand === 'LIST') return functions(json);
+  if (/^[HZ]SCAN$/.test(command) && isScan(json)) return withFooter(command, pairsOf(json[1]), cursorNote(json[0]));
+  return tableOfList(command, /^B?ZPOPM/.test(command) && isRow(json) ? [json] : json);
+}
+
+/** Undefined unless the items are rows with the same columns. */
+export const tableOfList = (command: string, items: readonly Json[]): Table | undefined =>
+  streamEntries(command, items) ?? rowsOfLists(command, items) ?? rowsOfMaps(items);
+
+/** The plain fields of a map as one table, and the other fields. */
+export function splitFields(fields: Fields): { plain: Table[]; nested: [string, Json][] } {
+  const isPlain = ([, json]: [string, Json]): boolean => isScalar(json) || isEmpty(json);
+  const rows = [...fields]
+    .filter(isPlain)
+    .map(([name, json]): Cell[] => [{ text: bare(name), style: 'cyan' }, cellOf(json)]);
+  return { plain: rows.length > 0 ? [{ headings: [], rows }] : [], nested: [...fields].filter((one) => !isPlain(one)) };
+}
+
+export const isScan = (json: Json): json is [string, Json[]] =>
+  Array.isArray(json) && typeof json[0] === 'string' && Array.isArray(json[1]);
+
+export const cursorNote = (cursor: string): string =>
+  cursor === '0' ? 'cursor 0: the scan is complete' : `next cursor: ${printable(cursor)}`;
+
+function withFooter(command: string, items: Json, footer: string): Table | undefined {
+  const found = Array.isArray(items) ? rowsOfLists(command, items) : undefined;
+  return found && { ...found, footer };
+}
+
+function page(fields: Fields): Table | undefined {
+  const [keys, next] = [fields.get('keys'), fields.get('next')];
+  const rows = Array.isArray(keys) ? keys.map((key) => [key]) : (fields.get('entries') ?? []);
+  const more = typeof next === 'string' ? `; next: ${quoted(next)}` : '';
+  return withFooter('RANGE', rows, `revision ${cellOf(fields.get('revision') ?? []).text}${more}`);
+}
+
+function streamEntries(command: string, items: readonly Json[]): Table | undefined {
+  const entries = isEntry(items as Json[]) ? [items as Json[]] : items;
+  if (!command.startsWith('X') || !entries.every(isEntry)) return undefined;
+  const rows = entries.flatMap(([id, fields]) =>
+    pairsOf(fields).map((pair, at): Cell[] => [{ text: at === 0 ? id : '', style: 'cyan' }, ...pair.map(cellOf)]),
+  );
+  return { headings: ['id', 'field', 'value'], rows };
+}
+
+function rowsOfLists(command: string, items: readonly Json[]): Table | undefined {
+  if (!items.every(isRow)) return undefined;
+  const [, headings] =
+    headingsByCommand.find(
+      ([commands, { length }]) => commands.test(command) && items.every((row) => row.length === length),
+    ) ?? [];
+  return headings && { headings, rows: items.map((row) => row.map(cellOf)) };
+}
+
+function rowsOfMaps(items: readonly Json[]): Table | undefined {
+  if (!items.every((item): item is Fields => item instanceof Map && item.size > 0)) return undefined;
+  const names = [...items[0]!.keys()];
+  const isLike = (item: Fields) => item.size === names.length && names.every((name) => isScalar(item.get(name) ?? []));
+  if (!items.every(isLike)) return undefined;
+  return { headings: names.map(bare), rows: items.map((item) => names.map((name) => cellOf(item.get(name)!))) };
+}
+
+const listOf = (json: Json | undefined): Json[] => (Array.isArray(json) ? json : []);
+const fieldOf = (json: Json, name: string): Json | undefined => (json instanceof Map ? json.get(name) : undefined);
+const numberOf = (json: Json): number => Number(cellOf(json).text);
+/** A missing name or description leaves its cell blank. */
+const optional = (json: Json | undefined): Cell => (json && typeof json === 'string' ? cellOf(json) : { text: '' });
+
+/** Without the date if that is today's. */
+function timeOf(unixSeconds: Json): Cell {
+  const time = new Date(1_000 * numberOf(unixSeconds)).toJSON()?.slice(0, 19) ?? '';
+  return { text: time.replace(new Date().toJSON().slice(0, 11), '').replace('T', ' ') };
+}
+
+/** An entry of the slow log may have 4 KiB of arguments. */
+const maxCommandLength = 110;
+
+function slowLog(entries: readonly Json[]): Table | undefined {
+  if (!entries.every((entry) => listOf(entry).length === 6)) return undefined;
+  let footer: string | undefined;
+  const rows = entries.map(listOf).map(([id, seconds, micros, args, address, name]): Cell[] => {
+    const words = listOf(args).map((arg) =>
+      typeof arg === 'string' && /\s/.test(arg) ? quoted(arg) : cellOf(arg).text,
+    );
+    const command = [...words.join(' ')];
+    if (command.length > maxCommandLength) {
+      command.splice(maxCommandLength, command.length, '…');
+      footer = 'the raw reply (cli --raw) has more arguments';
+    }
+    const ms = cellOf({ literal: (numberOf(micros!) / 1_000).toFixed(2) });
+    const client = `${optional(address).text} ${optional(name).text}`.trim();
+    return [cellOf(id!), timeOf(seconds!), ms, { text: client }, { text: command.join('') }];
+  });
+  return { headings: ['id', 'time UTC', 'ms', 'client', 'command'], rows, footer };
+}
+
+function latencies(events: readonly Json[]): Table | undefined {
+  if (!events.every((event) => listOf(event).length === 4)) return undefined;
+  const rows = events.map((event) => listOf(event).map((json, at) => (at === 1 ? timeOf(json) : cellOf(json))));
+  return { headings: ['event', 'time UTC', 'latest ms', 'max ms'], rows };
+}
+
+/** Of a client's 30 fields, those that fit 80 columns. */
+function clients(report: string): Table {
+  const headings = ['id', 'addr', 'name', 'user', 'db', 'age', 'idle', 'flags', 'cmd'];
+  const patterns = headings.map((name) => new RegExp(`(?:^| )${name}=([^ ]*)`));
+  const lines = report.split('\n').filter(Boolean);
+  const rows = lines.map((line) => patterns.map((pattern) => optional(pattern.exec(line)?.[1])));
+  return { headings, rows, footer: rows.length > 0 ? 'the raw reply (cli --raw) has more fields' : undefined };
+}
+
+function functions(libraries: readonly Json[]): Table {
+  const rows = libraries.flatMap((library) =>
+    listOf(fieldOf(library, 'functions')).map((one) => {
+      const flags = listOf(fieldOf(one, 'flags')).join(' ');
+      return [fieldOf(library, 'library_name'), fieldOf(one, 'name'), flags, fieldOf(one, 'description')].map(optional);
+    }),
+  );
+  const codes = libraries.map((library) => fieldOf(library, 'library_code'));
+  const source = codes.flatMap((code) => (typeof code === 'string' ? ['', ...linesOf(code)] : []));
+  return { headings: ['library', 'function', 'flags', 'description'], rows, source };
+}
