@@ -5,6 +5,7 @@ import { coloured, uncoloured } from '../../src/cli/display/style.js';
 import { adviceFor } from '../../src/cli/shell/advice.js';
 import { familyNames, localHelp } from '../../src/cli/shell/help.js';
 import { replyLines } from '../../src/cli/shell/reply.js';
+import { messages } from '../../src/protocol/commands.js';
 import { lineCommands } from '../../src/protocol/line-commands.js';
 
 const view = (width: number) => ({ width, paint: uncoloured });
@@ -142,6 +143,13 @@ it.each([
   ['keys k limit 1000', keyList(1_000), /^none$/],
   ['HSET h a 1', 'ERR in-transaction "HSET" cannot', /EVAL.*MULTI/],
   ['BEGIN', 'ERR in-transaction "BEGIN" cannot', /^none$/],
+  ['set "a \\"b\\u001b" 1', messages.mayNotUseKey, /for the key "a \\"b\\u001b"$/],
+  ['MSET a secret b secret', messages.mayNotUseKey, /one of the keys "a", "b"$/],
+  ['EVAL "return 1" 1 a secret', messages.mayNotUseKey, /the key "a"$/],
+  ['ATOMIC IFREV a 1 SETPX a secret 5 del b', messages.mayNotUseKey, /keys "a", "b"$/],
+  ['DEL 1 2 3 4 5 6 7 8 9 10', messages.mayNotUseKey, /"8" and 2 more$/],
+  ['FLUSHALL', messages.mayNotUseKey, /^none$/],
+  ['GET a', messages.notLoggedIn, /^none$/],
   ['GET a', 'ERR wrong-type the key', /HGETALL/],
   ['EXEC', 'ERR syntax unknown command "EXEC"', /BEGIN/],
   ['WATCH a', 'ERR syntax unknown command "WATCH"', /COMMIT fails/],

@@ -79,6 +79,8 @@ it('are made on the machine of a node, and log in from elsewhere', async () => {
   const password = { DISTRIBUTED_USER: 'app', DISTRIBUTED_PASSWORD: 'secret' };
   for (const env of [password, { DISTRIBUTED_TOKEN: token }])
     expect(await runProgram(['cli', second, ...ca], { input, env })).toMatchObject({ stdout: replies });
+  const denied = await runProgram(['get', 'other', '--at', second, ...ca], { env: password });
+  expect(denied.stderr).toContain('this user lacks a permission for the key "other"');
   expect(await runProgram(['user', 'list', '--at', second, ...ca], { env: password })).toMatchObject({
     code: 1,
     stderr: expect.stringContaining('only an administrator sees and changes users: pass --user'),

@@ -2,6 +2,7 @@
 import { redisOnLine } from '../../protocol/line-commands.js';
 import { asCalled } from '../call.js';
 import { quoted } from '../display/words.js';
+import { deniedKeys, keysOfLine } from './denied.js';
 import { nameOf } from './typed.js';
 
 const transaction = 'here a transaction is BEGIN, its commands, then COMMIT or ROLLBACK';
@@ -32,6 +33,7 @@ export function adviceFor(line: string, reply: string): string | undefined {
   if (replacement && reply.startsWith('ERR syntax unknown command')) return asCalled(replacement);
   if (reply.startsWith('ERR in-transaction ') && redisOnLine.get(name.toLowerCase())?.takesSequence)
     return 'to run such commands in one step, use EVAL outside the transaction, or MULTI in a client of Redis';
+  if (reply.startsWith('ERR denied ')) return deniedKeys(keysOfLine(line), reply);
   if (name === 'GET' && reply.startsWith('ERR wrong-type '))
     return 'HGETALL reads a hash, LRANGE a list, SMEMBERS a set, ZRANGE a sorted set, and XRANGE a stream';
   if (reply === '[]' && name === 'KEYS') return patternAdvice(/^\s*\S+\s+"?([^\s"]*)"?\s*$/.exec(line)?.[1] ?? '');

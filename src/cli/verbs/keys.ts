@@ -1,7 +1,7 @@
 /** `get`, `set`, `del` and `list`. Each resolves with its exit code. */
 import { isUtf8 } from 'node:buffer';
 import { isLockKey } from '../../client/coordination/keys.js';
-import { hasCode, tooLargeToList } from '../../client/core/errors.js';
+import { DistributedError, hasCode, replyOf, tooLargeToList } from '../../client/core/errors.js';
 import { longestLine } from '../../client/core/session.js';
 import { endOf } from '../../client/db/keys.js';
 import { countPrefix, deletePrefix } from '../../client/db/prefixes.js';
@@ -9,12 +9,21 @@ import { isConfirmed } from '../confirm.js';
 import { indentJson } from '../display/json.js';
 import { bare, linesOf, quoted, textOf } from '../display/words.js';
 import { CliError, tell } from '../report.js';
+import { deniedKeys } from '../shell/denied.js';
 import { withCluster } from './cluster.js';
 import type { DelFlags, ListFlags, SetFlags, VerbFlags } from './flags.js';
 import { isTerminal, jsonLine, paint, print, warnOfPattern } from './output.js';
 
+/** Like `withCluster`, but a denial names the keys. */
+function withKeys<R>(keys: readonly string[], ...call: Parameters<typeof withCluster<R>>): Promise<R> {
+  return withCluster(...call).catch((error: unknown) => {
+    const denial = deniedKeys(keys, replyOf(error)?.line);
+    throw denial ? new DistributedError('denied', denial) : error;
+  });
+}
+
 export async function runGet(key: string, flags: VerbFlags): Promise<number> {
-  const answer = await withCluster(flags, (core) => core.read(['ENTRY', key])).catch((error) => {
+  const answer = await withKeys([key], flags, (core) => core.read(['ENTRY', key])).catch((error) => {
     if (!hasCode(error, 'wrong-type')) throw error;
     throw new CliError(`the key ${quoted(key)} holds a collection, not a string; read it with distributed cli`);
   });
@@ -34,7 +43,7 @@ export async function runSet(key: string, given: string | undefined, flags: SetF
   const words = ['SET', key, given ?? (await readInput())];
   if (flags.ttl !== undefined) words.push('PX', `${flags.ttl}`);
   if (flags.ifAbsent) words.push('NX');
-  const isSet = (await withCluster(flags, (core) => core.write(words))) === true;
+  const isSet = (await withKeys([key], flags, (core) => core.write(words))) === true;
   if (flags.json) await print(jsonLine({ key, set: isSet }));
   else if (isTerminal && isSet) await print('OK\n');
   else if (isTerminal) tell(`the key ${quoted(key)} exists`);
@@ -57,7 +66,7 @@ async function readInput(): Promise<Buffer> {
 export async function runDel(keys: readonly string[], flags: DelFlags): Promise<number> {
   if (keys.length > 0 === (flags.prefix !== undefined)) throw new CliError('del takes either keys or --prefix', 2);
   if (flags.prefix !== undefined) return runDelPrefix(flags.prefix, flags);
-  const deleted = (await withCluster(flags, (core) => core.write(['DEL', ...keys]))) as number;
+  const deleted = (await withKeys(keys, flags, (core) => core.write(['DEL', ...keys]))) as number;
   await print(flags.json ? jsonLine({ deleted }) : `${deleted}\n`);
   return deleted === new Set(keys).size ? 0 : 1;
 }

@@ -1,0 +1,45 @@
+/** Names the keys of a denied command. The node's reply does not, and programs rely on its released text. */
+import { commandNamed, keysOf } from '../../commands/table/lookup.js';
+import { atomicClauses, commands, messages } from '../../protocol/commands.js';
+import { parseJson } from '../display/json.js';
+import { quoted } from '../display/words.js';
+import { closingQuote } from './typed.js';
+
+const maxNamed = 8;
+const clauses = [...atomicClauses.conditions, ...atomicClauses.effects].map((usage) => usage.split(' '));
+
+/** Undefined for any other reply, and for a command without keys. */
+export function deniedKeys(keys: readonly string[], reply: string | undefined): string | undefined {
+  const names = [...new Set(keys)];
+  if (reply !== messages.mayNotUseKey || names.length === 0) return undefined;
+  const which = names.length === 1 ? 'the key' : 'at least one of the keys';
+  const more = names.length > maxNamed ? ` and ${names.length - maxNamed} more` : '';
+  return `this user lacks a permission for ${which} ${names.slice(0, maxNamed).map(quoted).join(', ')}${more}`;
+}
+
+export function keysOfLine(line: string): readonly string[] {
+  const [name = '', ...args] = argsOf(line);
+  const position = commands.find((command) => command.name === name.toUpperCase())?.keys;
+  if (position === undefined) return commandNamed(name) ? keysOf([name, ...args]) : [];
+  if (position === 'first') return args.slice(0, 1);
+  if (position === 'second') return args.slice(1, 2);
+  if (position === 'pairs') return args.filter((_, at) => at % 2 === 0);
+  if (position !== 'clauses') return position === 'all' ? args : [];
+  const keys: string[] = [];
+  for (let at = 0; at + 1 < args.length; ) {
+    keys.push(args[at + 1]!);
+    at += clauses.find(([clause]) => clause === args[at]!.toUpperCase())?.length ?? args.length;
+  }
+  return keys;
+}
+
+function argsOf(line: string): string[] {
+  const args: string[] = [];
+  const next = /"|[^ \t]+/g;
+  for (let found = next.exec(line); found; found = next.exec(line)) {
+    if (found[0] === '"') next.lastIndex = closingQuote(line, found.index + 1) + 1 || line.length;
+    const word = line.slice(found.index, next.lastIndex);
+    args.push(found[0] === '"' ? String(parseJson(word) ?? word) : word);
+  }
+  return args;
+}
