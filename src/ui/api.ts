@@ -146,6 +146,8 @@ export interface ListedKey extends KeyRow {
 export interface Element {
   readonly name: Bytes;
   readonly value: Bytes;
+  /** Of a field of a hash that has a lifetime. */
+  readonly ttlMs?: number;
   /** Name or value has been cut to 4,096 characters, so the element cannot be edited. */
   readonly isCut?: true;
 }
@@ -156,7 +158,7 @@ export interface Value extends Omit<KeyRow, 'preview'> {
   /** All of a string of up to 1 MiB; of a longer one the beginning, which cannot be edited. */
   readonly text?: Bytes;
   readonly isCut?: true;
-  /** A page of a collection, and the `cursor` of the next page. */
+  /** A page of a collection, and the `cursor` of the next page. A stream begins with its newest entry. */
   readonly elements?: readonly Element[];
   readonly next?: string;
 }

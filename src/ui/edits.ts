@@ -12,6 +12,7 @@ import { loginFor } from '../client/login.js';
 import { dial } from '../client/tls.js';
 import { Failure, type RespValue, respRequest, respValue } from '../protocol/resp-client.js';
 import type { Bytes, Edit, KeyType } from './api.js';
+import { readFieldLifetimes } from './keys.js';
 import { type ChangePage, type Link, toBuffer, type Words } from './link.js';
 import { isReply, mayHaveHappened, messageOf, sentence, UiError } from './problem.js';
 
@@ -22,7 +23,7 @@ const conflict = (): UiError => new UiError('conflict', 'The key has changed sin
 export async function applyEdit(link: Link, key: Bytes, revision: number, edit: Edit): Promise<void> {
   const type = await link.read<KeyType | 'none'>('TYPE', key);
   const isString = type === 'string' || type === 'none';
-  const commands = isString ? [effectOf(key, edit)] : commandsOf(type, key, edit);
+  const commands = isString ? [effectOf(key, edit)] : await commandsOf(link, type, key, edit);
   if (isString) {
     const reply = await link.write<{ failed?: number }>('ATOMIC', 'IFREV', key, revision, ...commands.flat());
     if (reply.failed !== undefined) throw conflict();
@@ -40,7 +41,7 @@ function effectOf(key: Bytes, edit: Edit): Words {
   return edit.ttlMs === null ? ['SET', key, edit.text] : ['SETPX', key, edit.text, edit.ttlMs];
 }
 
-function commandsOf(type: Exclude<KeyType, 'string'>, key: Bytes, edit: Edit): Words[] {
+async function commandsOf(link: Link, type: Exclude<KeyType, 'string'>, key: Bytes, edit: Edit): Promise<Words[]> {
   if (edit.action === 'set') throw conflict();
   if (edit.action !== 'put' && edit.action !== 'remove') return [effectOf(key, edit)];
   const { name } = edit;
@@ -55,6 +56,9 @@ function commandsOf(type: Exclude<KeyType, 'string'>, key: Bytes, edit: Edit): W
   }
   if (type === 'stream') throw new UiError('invalid', 'An entry of a stream cannot be changed. XADD adds one.');
   if (type === 'set') return [['SADD', key, name]];
+  // HSET would remove the lifetime of the field.
+  if (type === 'hash' && (await readFieldLifetimes(link, key, [name]))[0] !== undefined)
+    return [['HSETEX', key, 'KEEPTTL', 'FIELDS', 1, name, edit.value]];
   return [
     type === 'zset' ? ['ZADD', key, edit.value, name] : [type === 'hash' ? 'HSET' : 'LSET', key, name, edit.value],
   ];

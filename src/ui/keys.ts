@@ -97,18 +97,32 @@ async function readElements(
 ): Promise<Pick<Value, 'elements' | 'next'>> {
   try {
     const { pairs, next } = await readPairs(link, row, cursor, count);
-    return { elements: pairs.map(elementOf), next };
+    const elements = pairs.map(elementOf);
+    const fields = row.type === 'hash' ? elements.map(({ name }) => name) : [];
+    const lifetimes = await readFieldLifetimes(link, row.key, fields);
+    return { elements: elements.map((element, i) => ({ ...element, ttlMs: lifetimes[i] })), next };
   } catch (error) {
     if (!isReply(error, 'too-large') || count === 1) throw error;
     return await readElements(link, row, cursor, Math.ceil(count / 10));
   }
 }
 
+/** Undefined for a field without a lifetime, as all are in a cluster of an older release. */
+export async function readFieldLifetimes(link: Link, key: Bytes, fields: Words): Promise<(number | undefined)[]> {
+  if (fields.length === 0) return [];
+  const lifetimes = await link
+    .read<number[]>('HPTTL', key, 'FIELDS', fields.length, ...fields)
+    .catch((error: unknown) =>
+      isReply(error, 'syntax') || isReply(error, 'unsupported') ? [] : Promise.reject(error),
+    );
+  return lifetimes.map((ms) => (ms < 0 ? undefined : ms));
+}
+
 async function readPairs(link: Link, row: KeyRow, cursor: string | undefined, count: number): Promise<Pairs> {
   const { key, type, size } = row;
   if (type === 'stream') {
-    const entries = await link.read<[string, Bytes[]][]>('XRANGE', key, cursor ?? '-', '+', 'COUNT', count);
-    const [last] = entries.length < count ? [] : await link.read<[string][]>('XREVRANGE', key, '+', '-', 'COUNT', 1);
+    const entries = await link.read<[string, Bytes[]][]>('XREVRANGE', key, cursor ?? '+', '-', 'COUNT', count);
+    const [last] = entries.length < count ? [] : await link.read<[string][]>('XRANGE', key, '-', '+', 'COUNT', 1);
     const end = entries.at(-1)?.[0];
     const next = last && last[0] !== end ? `(${end}` : undefined;
     return { pairs: entries.map(([id, fields]) => [id, JSON.stringify(fields)]), next };

@@ -88,6 +88,15 @@ async function run(line: string, reply: string | RegExp): Promise<void> {
   await shows(page.locator('.entry').nth(count).locator('.reply'), reply);
 }
 
+/** Runs commands on node 1, and returns their replies. */
+async function send(...lines: string[]): Promise<string[]> {
+  const client = await Client.connect(at.split(',')[0]!);
+  const replies = [];
+  for (const line of lines) replies.push(await client.line(line));
+  await client.close();
+  return replies;
+}
+
 describe('Cluster', () => {
   it('shows a killed leader, the election, no lost write, and the return of the node', async () => {
     await page.goto(served.url);
@@ -182,7 +191,7 @@ describe('Keys', () => {
     const lock = await db.lock(markup);
     onTestFinished(async () => void (await lock.release()));
     await browse('<');
-    await shows(region('Keys'), `${markup}\\u0000lock:`);
+    await eventually(() => region('Keys').textContent()).toContain(`${markup}\\u0000lock:`);
     await button(markup).click();
     await shows(region('Key'), '<script>alert(2)</script>\\u001b[2J\\u202e');
     await go('Locks');
@@ -226,6 +235,42 @@ describe('Keys', () => {
     await shows(region('Key'), 'This key does not exist');
     await button('Previous').click();
     await eventually(keys).toHaveLength(50);
+  });
+
+  it('cuts a long key in the middle, and keeps prefix and key in the URL', async () => {
+    const key = `url/a&b #%?+\0${'m'.repeat(200)}:end`;
+    await db.set(key, 'found');
+    await browse('url/');
+    const cell = region('Keys').locator('td').first();
+    const [box, end] = [(await cell.boundingBox())!, (await cell.getByText(/m:end$/).boundingBox())!];
+    expect(end.x).toBeLessThan(box.x);
+    expect(end.x + end.width).toBeLessThanOrEqual(box.x + box.width);
+    await cell.getByRole('button').click();
+    await go('Console');
+    await go('Keys');
+    await page.reload();
+    await shows(region('Key'), 'found');
+    expect(await field('Prefix').inputValue()).toBe('url/');
+    await button('Close').click();
+    expect(new URL(page.url()).hash).toBe('#keys?prefix=url/');
+    await page.goBack();
+    await shows(region('Key'), 'found');
+    await button('Delete all…').click();
+    await button('Delete 1 key').waitFor();
+    await page.goto(`${served.url}#keys?prefix=u`);
+    await region('Delete by prefix').waitFor({ state: 'hidden' });
+  });
+
+  it('opens a stream at its newest entry, and shows the lifetimes of fields, which an edit keeps', async () => {
+    await send('XADD new/s 1-1 a old', 'XADD new/s 2-1 a new', 'HSET new/h a 1 b 2', 'HEXPIRE new/h 37800 FIELDS 1 b');
+    await page.goto(`${served.url}#keys?prefix=new/&key=new/s`);
+    await shows(region('Key'), /2-1\s+a new.*1-1\s+a old/s);
+    await button('new/h').click();
+    await shows(region('Key'), /a\s+1\s+–.*b\s+2\s+10 h/s);
+    await button('Edit').last().click();
+    await field('Value').fill('3');
+    await button('Save').click();
+    await shows(region('Key'), /b\s+3\s+10 h/);
   });
 
   it('takes no pattern, and names a folder in full while the prefix has only a part of it', async () => {

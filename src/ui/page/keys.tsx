@@ -1,21 +1,23 @@
 /** The Keys view: a page of the keys with a prefix, which follows their changes, beside one key. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Bytes, Change, ListedKey } from '../api.js';
+import { useScoped, type ViewProps } from './address.js';
 import { type ChangeListeners, type Changes, failureOf, request, useQuery } from './connection.js';
 import { NewKey } from './editor.js';
 import { fromInput, size, toInput } from './format.js';
-import { Empty, Lifetime, Notice, Pager, PrefixInput, Text } from './parts.js';
+import { Empty, Lifetime, Notice, Pager, PrefixInput, Shortened, Text } from './parts.js';
 import { DeletePrefix, Memory, totalOf, useUsage } from './prefix.js';
 import { KeyPane, sizeOf } from './value.js';
 
-interface Props {
+interface Props extends ViewProps {
   readonly tab: string | undefined;
   readonly listeners: ChangeListeners;
-  readonly isShown: boolean;
   readonly isCached: (prefix: Bytes) => boolean;
 }
 
 const maxRecent = 200;
+/** Unless a value is longer than this, the column of values leaves its space to the keys. */
+const shortPreview = 12;
 const foldersIntervalMs = 2_000;
 
 /** Watches a prefix while the view is shown. Returns the newest changes, last first, and why there are none. */
@@ -73,10 +75,25 @@ function Folders({ prefix, isShown, onChoose }: { prefix: Bytes; isShown: boolea
   );
 }
 
+type Tool = 'new' | 'memory' | 'delete';
+type Pane = { readonly key: Bytes } | Tool | undefined;
+
+/** The open key is in the URL. A deletion belongs to its prefix, and so ends with it. */
+function usePane({ place: { typed, key }, go }: ViewProps): [Pane, (pane: Pane) => void] {
+  const [tool, setTool] = useState<Tool>();
+  const [isSamePrefix, setSamePrefix] = useScoped<boolean>(typed);
+  const setPane = (pane: Pane): void => {
+    setTool(typeof pane === 'string' ? pane : undefined);
+    setSamePrefix(true);
+    go({ typed, key: typeof pane === 'object' ? pane.key : undefined });
+  };
+  return [key !== undefined ? { key } : tool === 'delete' && !isSamePrefix ? undefined : tool, setPane];
+}
+
 export function KeysView(props: Props) {
-  const [typed, setTyped] = useState('');
-  const [cursors, setCursors] = useState<readonly Bytes[]>([]);
-  const [pane, setPane] = useState<{ readonly key: Bytes } | 'new' | 'memory' | 'delete'>();
+  const { typed, key: selected } = props.place;
+  const [cursors = [], setCursors] = useScoped<readonly Bytes[]>(typed);
+  const [pane, setPane] = usePane(props);
   const [deletions, setDeletions] = useState(0);
   const opener = useRef<HTMLElement>(null);
   const list = useRef<HTMLElement>(null);
@@ -85,12 +102,7 @@ export function KeysView(props: Props) {
   const { recent, problem, isLive } = useChanges(props, prefix, page.refresh);
   const sums = useUsage(prefix, props.isShown, deletions);
   const rows = page.reply?.rows ?? [];
-  const selected = typeof pane === 'object' ? pane.key : undefined;
-  const choose = (text: string): void => {
-    setTyped(text);
-    setCursors([]);
-    if (pane === 'delete') setPane(undefined);
-  };
+  const choose = (text: string, how?: 'replaceState'): void => props.go({ typed: text, key: selected }, how);
   const open = (next: typeof pane, button: HTMLElement): void => {
     opener.current = button;
     setPane(next);
@@ -114,7 +126,7 @@ export function KeysView(props: Props) {
       <h1 class="hidden">Keys</h1>
       <section ref={list} class="card list" aria-label="Keys">
         <div class="toolbar">
-          <PrefixInput value={typed} onInput={choose} />
+          <PrefixInput value={typed} onInput={(text) => choose(text, 'replaceState')} />
           <button type="button" class="primary" onClick={(event) => open('new', event.currentTarget)}>
             New key
           </button>
@@ -220,7 +232,7 @@ function KeyTable({ rows, time, recent, selected, open }: TableProps) {
           <tr>
             <th>Key</th>
             <th class="type">Type</th>
-            <th class="wide">Value</th>
+            <th class={rows.some(({ preview }) => preview.length > shortPreview) ? 'wide previews' : 'wide'}>Value</th>
             <th class="number">Memory</th>
             <th class="number">Lifetime</th>
           </tr>
@@ -230,8 +242,14 @@ function KeyTable({ rows, time, recent, selected, open }: TableProps) {
             <tr key={row.key} aria-current={row.key === selected}>
               <td>
                 {revisions.has(row.key) && <span key={revisions.get(row.key)} class="flash" />}
-                <button type="button" onKeyDown={moveFocus} onClick={(event) => open(row, event.currentTarget)}>
-                  <Text bytes={row.key} />
+                <button
+                  type="button"
+                  aria-label={toInput(row.key)}
+                  title={toInput(row.key)}
+                  onKeyDown={moveFocus}
+                  onClick={(event) => open(row, event.currentTarget)}
+                >
+                  <Shortened bytes={row.key} />
                 </button>
               </td>
               <td class="type muted">{row.type}</td>
@@ -261,7 +279,7 @@ function RecentChanges({ recent }: { readonly recent: readonly Change[] }) {
         {recent.slice(0, 20).map(({ type, key, revision }) => (
           <li>
             <span class="badge">{type}</span>
-            {type === 'flush' ? <span>all keys</span> : <Text bytes={key} />}
+            {type === 'flush' ? <span>all keys</span> : <Shortened bytes={key} />}
             <span class="muted">revision {revision}</span>
           </li>
         ))}

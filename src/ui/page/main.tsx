@@ -12,6 +12,7 @@ import './style.css';
 import './views.css';
 import { DATABASE_COUNT } from '../../protocol/databases.js';
 import { ActivityView, ReservationNotice } from './activity.js';
+import { hashOf, useAddress, views } from './address.js';
 import { isCached } from './caches.js';
 import { ClusterView } from './cluster.js';
 import { database, useLive } from './connection.js';
@@ -21,20 +22,16 @@ import { KeysView } from './keys.js';
 import { LocksView } from './locks.js';
 import { Notice } from './parts.js';
 
-const views = ['Cluster', 'Keys', 'Locks', 'Activity', 'Console'] as const;
 const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')!.href;
-const hashOf = (view: string): string => `#${view.toLowerCase()}`;
-const viewInAddress = () => views.find((view) => hashOf(view) === location.hash) ?? 'Cluster';
 
 /** Replaces the entry in the history, because a page that "back" restores would show the wrong choice. */
 const choose = ({ value }: HTMLSelectElement): void => location.replace(`?db=${value}${location.hash}`);
 
 function App() {
   const [live, listeners] = useLive();
-  const [view, setView] = useState(viewInAddress);
+  const [view, propsOf] = useAddress();
   const [inTransaction, setInTransaction] = useState(false);
   const { tone, word } = healthOf(live);
-  useEffect(() => addEventListener('hashchange', () => setView(viewInAddress())), []);
   useEffect(() => {
     document.title = `${view} · ${word} · Distributed`;
   }, [view, word]);
@@ -48,7 +45,7 @@ function App() {
         </span>
         <nav aria-label="Views">
           {views.map((name) => (
-            <a key={name} href={hashOf(name)} aria-current={name === view ? 'page' : undefined}>
+            <a key={name} href={hashOf(name, propsOf(name).place)} aria-current={name === view ? 'page' : undefined}>
               {name}
               {name === 'Console' && inTransaction && <span class="dot" role="img" aria-label="(open transaction)" />}
             </a>
@@ -79,7 +76,7 @@ function App() {
           <KeysView
             tab={live.tab}
             listeners={listeners}
-            isShown={view === 'Keys'}
+            {...propsOf('Keys')}
             isCached={(prefix) => isCached(live, prefix)}
           />
         </div>

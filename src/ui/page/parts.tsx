@@ -1,8 +1,8 @@
-/** Small components that all views use. Keys and values reach the document only through `Text` and `Block`. */
+/** Small components that all views use. Keys and values reach the document only through `Text`, `Shortened` and `Block`. */
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { Bytes } from '../api.js';
-import { count, duration, escapes, indented, invisibleInBlock, invisibleInLine } from './format.js';
+import { count, duration, escapes, indented, invisibleInBlock, invisibleInLine, toInput } from './format.js';
 
 interface Parent {
   readonly children?: ComponentChildren;
@@ -19,6 +19,26 @@ export function Text({ bytes }: { readonly bytes: Bytes }) {
     <span class="bytes">
       {bytes === '' ? <i class="muted">empty</i> : marked(bytes.slice(0, maxLineLength), invisibleInLine)}
       {bytes.length > maxLineLength && '…'}
+    </span>
+  );
+}
+
+/** A key of up to this many characters fits every column. */
+const shortLength = 16;
+/** More than any column shows of one end of a key. */
+const maxEndLength = 200;
+
+/** A key on one line. One that does not fit loses its middle, because neighbours differ at their ends. */
+export function Shortened({ bytes }: { readonly bytes: Bytes }) {
+  if (bytes.length <= shortLength) return <Text bytes={bytes} />;
+  const characters = [...bytes];
+  const start = characters.splice(0, 0.4 * characters.length).slice(0, maxEndLength);
+  return (
+    <span class="bytes shortened" title={toInput(bytes)}>
+      <span>{marked(start.join(''), invisibleInLine)}</span>
+      <span dir="rtl">
+        <span dir="ltr">{marked(characters.slice(-maxEndLength).join(''), invisibleInLine)}</span>
+      </span>
     </span>
   );
 }

@@ -5,7 +5,7 @@ import type { Size } from '../../client/usage.js';
 import type { Bytes } from '../api.js';
 import { request, useAction, useQuery } from './connection.js';
 import { counted, size } from './format.js';
-import { Bar, Notice, Text } from './parts.js';
+import { Bar, Notice, Shortened, Text } from './parts.js';
 
 /** The sums of a prefix. Another `epoch` discards those so far. */
 export function useUsage(prefix: Bytes, isActive: boolean, epoch = 0) {
@@ -84,7 +84,7 @@ export function Memory({ prefix, sums, isCached, onChoose, onOpen, onClose }: Me
         <div>
           {reply.prefixes.map((one) => (
             <button key={one.name} type="button" class="share" onClick={() => onChoose(one.name)}>
-              <Text bytes={one.name} />
+              <Shortened bytes={one.name} />
               {isCached(one.name) && <span class="badge">cache</span>}
               {figures(one)}
             </button>
@@ -102,7 +102,7 @@ export function Memory({ prefix, sums, isCached, onChoose, onOpen, onClose }: Me
           <h3 class="muted small">Largest keys</h3>
           {reply.largest.map(({ name, bytes }) => (
             <button key={name} type="button" class="share" onClick={(event) => onOpen(name, event.currentTarget)}>
-              <Text bytes={name} />
+              <Shortened bytes={name} />
               <span class="amount">{size(bytes)}</span>
             </button>
           ))}

@@ -80,7 +80,7 @@ export function KeyPane({ name, listeners, isShown, isWatched, onWrite, onClose 
           <Block bytes={value.isCut ? `${value.text}…` : value.text} />
         </div>
       )}
-      {value?.elements && <Elements value={value} begin={draft ? undefined : begin} />}
+      {value?.elements && <Elements value={value} time={time} begin={draft ? undefined : begin} />}
       {!draft && <Pager cursors={cursors} next={value?.next} onChange={setCursors} />}
     </section>
   );
@@ -125,14 +125,16 @@ function ElementValue({ type, element: { value, isCut } }: { readonly type: KeyT
   return <>{words.filter((_, i) => i % 2 === 0).map(field)}</>;
 }
 
-function Elements({ value: { type, elements = [] }, begin }: { readonly value: Value; readonly begin?: Begin }) {
+function Elements({ value: { type, elements = [] }, time, begin }: { value: Value; time: number; begin?: Begin }) {
+  const hasLifetimes = elements.some(({ ttlMs }) => ttlMs !== undefined);
   const [first, second] = columns[type];
   return (
     <table class={`elements of-${type}`}>
       <thead>
         <tr>
-          <th>{first}</th>
+          <th>{type === 'stream' ? `${first}, newest first` : first}</th>
           {second && <th>{second}</th>}
+          {hasLifetimes && <th class="lifetime">Lifetime</th>}
           <th>
             <span class="hidden">Actions</span>
           </th>
@@ -147,6 +149,11 @@ function Elements({ value: { type, elements = [] }, begin }: { readonly value: V
             {second && (
               <td>
                 <ElementValue type={type} element={element} />
+              </td>
+            )}
+            {hasLifetimes && (
+              <td class="lifetime muted">
+                {element.ttlMs === undefined ? '–' : <Lifetime ttlMs={element.ttlMs} time={time} />}
               </td>
             )}
             <td>

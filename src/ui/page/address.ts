@@ -1,0 +1,59 @@
+/** The place in the page, as the fragment of its URL: `#keys?prefix=user:&key=user:1`. */
+import { useEffect, useState } from 'preact/hooks';
+import type { Bytes } from '../api.js';
+import { fromInput, toInput } from './format.js';
+
+export const views = ['Cluster', 'Keys', 'Locks', 'Activity', 'Console'] as const;
+export type View = (typeof views)[number];
+
+export interface Place {
+  /** The prefix as it is typed. */
+  readonly typed: string;
+  readonly key?: Bytes;
+}
+
+export interface ViewProps {
+  readonly isShown: boolean;
+  readonly place: Place;
+  /** Typing replaces the entry in the history, so that "back" does not go letter by letter. */
+  readonly go: (place: Place, how?: 'pushState' | 'replaceState') => void;
+}
+
+export function hashOf(view: View, { typed, key }: Place): string {
+  const query = new URLSearchParams(typed === '' ? {} : { prefix: typed });
+  if (key !== undefined) query.set('key', toInput(key));
+  return `#${view.toLowerCase()}${query.size > 0 ? '?' : ''}${query}`.replace(/%3A|%2F/g, decodeURIComponent);
+}
+
+/** The other views keep their places. */
+function withAddress(places: Partial<Record<View, Place>>) {
+  const [name, rest] = location.hash.slice(1).split(/\?(.*)/);
+  const view = views.find((one) => one.toLowerCase() === name) ?? 'Cluster';
+  const { prefix = '', key } = Object.fromEntries(new URLSearchParams(rest));
+  return { view, places: { ...places, [view]: { typed: prefix, key: key && fromInput(key) } } };
+}
+
+export function useAddress(): [View, (view: View) => ViewProps] {
+  const [{ view, places }, setState] = useState(() => withAddress({}));
+  const follow = (): void => setState((old) => withAddress(old.places));
+  useEffect(() => {
+    addEventListener('hashchange', follow);
+    follow();
+  }, []);
+  const propsOf = (name: View): ViewProps => ({
+    isShown: name === view,
+    place: places[name] ?? { typed: '' },
+    go: (place, how = 'pushState') => {
+      if (hashOf(name, place) !== location.hash) history[how](null, '', hashOf(name, place));
+      follow();
+    },
+  });
+  return [view, propsOf];
+}
+
+/** State that is dropped when `scope` changes, as "back" can do at any time. */
+export function useScoped<T>(scope: string): [T | undefined, (value: T | undefined) => void] {
+  const [state, setState] = useState<{ scope: string; value?: T }>({ scope });
+  if (state.scope !== scope) setState({ scope });
+  return [state.scope === scope ? state.value : undefined, (value) => setState({ scope, value })];
+}
