@@ -189,13 +189,14 @@ export interface LockAttempt {
   readonly host?: string;
   readonly pid?: number;
   readonly label?: string;
+  readonly permits?: number;
 }
 
 export interface Lock {
   readonly name: Bytes;
-  /** The lowest token. The cluster does not know the permits of a semaphore, whose first waiters may hold too. */
-  readonly holder: LockAttempt;
-  /** The first 50, in their order, of `waiting`. */
+  /** The first 50 of `holding` and of `waiting`, in the order of their tokens. */
+  readonly holders: readonly LockAttempt[];
+  readonly holding: number;
   readonly waiters: readonly LockAttempt[];
   readonly waiting: number;
 }

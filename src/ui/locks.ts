@@ -12,7 +12,7 @@ import { endOf, type KeyPage, type Link, toBuffer } from './link.js';
 const pagesPerRequest = 25;
 const pageKeys = 2_000;
 const maxLocks = 500;
-const maxWaiters = 50;
+const maxShown = 50;
 const maxSearches = 8;
 
 interface Search {
@@ -80,6 +80,12 @@ async function readLock(link: Link, name: Bytes): Promise<Lock | undefined> {
     }
     from = page.next;
   }
-  const [holder, ...waiters] = attempts.sort((a, b) => a.token - b.token);
-  return holder && { name, holder, waiters: waiters.slice(0, maxWaiters), waiting: waiters.length };
+  if (attempts.length === 0) return undefined;
+  attempts.sort((a, b) => a.token - b.token);
+  // As each client decides for itself. Those of older releases do not tell their permits.
+  const usual = attempts.find(({ permits }) => permits)?.permits ?? 1;
+  const holds = ({ permits = usual }: LockAttempt, place: number): boolean => place < Math.max(1, permits);
+  const [holders, waiters] = [attempts.filter(holds), attempts.filter((one, place) => !holds(one, place))];
+  const [holding, waiting] = [holders.length, waiters.length];
+  return { name, holders: holders.slice(0, maxShown), holding, waiters: waiters.slice(0, maxShown), waiting };
 }

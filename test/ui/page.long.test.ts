@@ -378,6 +378,14 @@ it('shows the holder of a lock and its waiters, and the next holder', async () =
   await shows(region('Locks'), 'No lock is held');
 });
 
+it('shows all holders of a semaphore', async () => {
+  const pool = db.semaphore('pool', 2);
+  const permits = [await pool.acquire(), await pool.acquire(), pool.acquire()];
+  await page.goto(`${served.url}#locks?prefix=pool`);
+  await shows(region('Locks'), /2 of 2 permits taken\s+1 waiting\s+Holder.*Holder.*Waiter 1/s);
+  for await (const permit of permits) await permit.release();
+});
+
 it('shows an open transaction in the console, and recalls lines but no password', async () => {
   await page.goto(`${served.url}#console`);
   await health('Healthy');

@@ -238,7 +238,7 @@ describe('locks', () => {
     await held.release();
     const next = await waiting;
     expect(before).toMatchObject({
-      locks: [{ name: 'jobs/nightly', holder: { token: held.token }, waiters: [{ token: next.token }] }],
+      locks: [{ name: 'jobs/nightly', holders: [{ token: held.token }], waiters: [{ token: next.token }] }],
       isComplete: true,
       searched: null,
     });

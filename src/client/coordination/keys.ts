@@ -42,16 +42,18 @@ export interface Holder {
   readonly host?: string;
   readonly pid?: number;
   readonly label?: string;
+  /** Of a semaphore with more than one. */
+  readonly permits?: number;
 }
 
 const holderMark = ' holder:';
 export const maxLabelLength = 200;
 
 /** The text after the stamp of a lock or semaphore. Throws TypeError for a label that is not allowed. */
-export function holderSuffix({ identity }: Core, label: string | undefined): string {
+export function holderSuffix({ identity }: Core, label: string | undefined, permits: number): string {
   if (label !== undefined && checkString('label', label).length > maxLabelLength)
     throw new TypeError(`label must have at most ${maxLabelLength} characters`);
-  return identity || label ? holderMark + JSON.stringify({ ...identity, label }) : '';
+  return identity || label ? holderMark + JSON.stringify({ ...identity, label, ...(permits > 1 && { permits }) }) : '';
 }
 
 /** Parses the text after a stamp, which any client may have written. `value` is that of a candidate, or empty. */
@@ -59,9 +61,10 @@ export function suffixOf(stored: Buffer): Holder & { readonly value: string } {
   const value = stored.toString('utf8', stampDigits);
   if (!value.startsWith(`${holderMark}{`)) return { value };
   try {
-    const { host, pid, label } = JSON.parse(value.slice(holderMark.length)) as Record<string, unknown>;
+    const { host, pid, label, permits } = JSON.parse(value.slice(holderMark.length)) as Record<string, unknown>;
     const text = (field: unknown) => (typeof field === 'string' ? field : undefined);
-    return { value: '', host: text(host), pid: typeof pid === 'number' ? pid : undefined, label: text(label) };
+    const number = (field: unknown) => (typeof field === 'number' ? field : undefined);
+    return { value: '', host: text(host), pid: number(pid), label: text(label), permits: number(permits) };
   } catch {
     return { value };
   }

@@ -176,7 +176,7 @@ export class Queue {
   #parse(method: string, options: LockOptions, value?: string): { ttlMs: number; suffix: string } {
     checkOptions(method, options, 'ttlMs', ...(value === undefined ? ['label'] : []));
     const ttlMs = ttlOf({ ttlMs: options.ttlMs === undefined ? this.#ttlMs : options.ttlMs });
-    return { ttlMs, suffix: value ?? holderSuffix(this.#core, options.label) };
+    return { ttlMs, suffix: value ?? holderSuffix(this.#core, options.label, this.#permits) };
   }
 
   #unreachable(): DistributedError {

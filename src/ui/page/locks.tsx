@@ -1,19 +1,18 @@
-/** The Locks view: each lock with its holder and its queue. */
-import { useState } from 'preact/hooks';
+/** The Locks view: each lock with its holders and its queue. */
 import type { Lock, LockAttempt } from '../api.js';
+import type { ViewProps } from './address.js';
 import { useQuery } from './connection.js';
 import { count, fromInput } from './format.js';
 import { Empty, Lifetime, Notice, PrefixInput, Text } from './parts.js';
 
-export function LocksView({ isShown }: { readonly isShown: boolean }) {
-  const [typed, setTyped] = useState('');
+export function LocksView({ isShown, place: { typed }, go }: ViewProps) {
   const options = { isActive: isShown, intervalMs: 1000 };
   const { reply, time, failure } = useQuery('locks', { prefix: fromInput(typed) }, options);
   return (
     <section class="card locks" aria-label="Locks">
       <h1 class="hidden">Locks</h1>
       <div class="toolbar">
-        <PrefixInput value={typed} onInput={setTyped} />
+        <PrefixInput value={typed} onInput={(text) => go({ typed: text }, 'replaceState')} />
       </div>
       {typeof reply?.searched === 'number' && (
         <p class="muted">
@@ -37,10 +36,7 @@ export function LocksView({ isShown }: { readonly isShown: boolean }) {
               <LockRow key={lock.name} lock={lock} time={time} />
             ))}
           </ul>
-          <p class="muted small">
-            The lowest token holds the lock, and its client renews the lifetime. Of a semaphore, the first waiters may
-            hold too.
-          </p>
+          <p class="muted small">The lowest tokens hold, and their clients renew the lifetimes.</p>
         </>
       )}
     </section>
@@ -70,18 +66,22 @@ function LockRow({ lock, time }: { readonly lock: Lock; readonly time: number })
       {label && <Text bytes={label} />}
     </li>
   );
-  const more = lock.waiting - lock.waiters.length;
+  const more = (n: number, state: string) => n > 0 && <li class="muted">{`and ${count(n)} more ${state}`}</li>;
+  const permits = lock.holders.find((one) => one.permits)?.permits;
   return (
     <li>
       <div>
         <h2>
           <Text bytes={lock.name} />
         </h2>
+        {permits !== undefined && <p class="muted">{`${count(lock.holding)} of ${count(permits)} permits taken`}</p>}
         <span class="muted">{lock.waiting === 0 ? 'No waiters' : `${count(lock.waiting)} waiting`}</span>
       </div>
       <ol>
-        {[lock.holder, ...lock.waiters].map(attempt)}
-        {more > 0 && <li class="muted">and {count(more)} more</li>}
+        {lock.holders.map((one) => attempt(one, 0))}
+        {more(lock.holding - lock.holders.length, 'holding')}
+        {lock.waiters.map((one, i) => attempt(one, i + 1))}
+        {more(lock.waiting - lock.waiters.length, 'waiting')}
       </ol>
     </li>
   );

@@ -81,7 +81,7 @@ function App() {
           />
         </div>
         <div class="view" hidden={view !== 'Locks'}>
-          <LocksView isShown={view === 'Locks'} />
+          <LocksView {...propsOf('Locks')} />
         </div>
         <div class="view" hidden={view !== 'Console'}>
           <ConsoleView
