@@ -236,6 +236,21 @@ export interface Activity {
   readonly missing: readonly number[];
 }
 
+// ── The console ──────────────────────────────────────────────────────────────────────────────────────────────────────
+
+/** A table as the CLI finds it in a reply. Its texts have escapes for invisible characters. */
+export interface ReplyTable {
+  readonly caption?: string;
+  readonly headings: readonly string[];
+  readonly rows: readonly (readonly {
+    readonly text: string;
+    readonly style?: string;
+    readonly isNumber?: boolean;
+  }[])[];
+  readonly footer?: string;
+  readonly source?: readonly string[];
+}
+
 // ── Requests and events ──────────────────────────────────────────────────────────────────────────────────────────────
 
 export type NodeAction = 'kill' | 'freeze' | 'continue' | 'restart';
@@ -271,7 +286,13 @@ export interface Requests {
   /** One line as typed in the CLI, on the tab's own connection. `reply` is the node's line, which may be an `ERR`. */
   console: {
     request: { tab: string; line: string; database?: number };
-    reply: { reply: string; advice?: string; inTransaction: boolean; database?: number };
+    reply: {
+      reply: string;
+      tables?: readonly ReplyTable[];
+      advice?: string;
+      inTransaction: boolean;
+      database?: number;
+    };
   };
   /** Only with `up --ui`. A killed node stays down until `restart`. */
   node: { request: { id: number; action: NodeAction }; reply: Done };

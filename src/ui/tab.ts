@@ -1,7 +1,7 @@
 /** One open page: its stream of events, its feed of changes and its console. All end with the stream. */
 import { randomUUID } from 'node:crypto';
 import type { ServerResponse } from 'node:http';
-import type { Bytes, Requests, ServerEvent } from './api.js';
+import type { Bytes, ReplyTable, Requests, ServerEvent } from './api.js';
 import { Feed } from './feed.js';
 import type { Link } from './link.js';
 import { UiError } from './problem.js';
@@ -26,6 +26,8 @@ export interface Shell {
   open(database: number, handlers: { reply(line: Buffer): void; quit(): void }): LineClient;
   /** Converts single quotes and unquoted JSON into a line of the protocol; undefined if one of them is not closed. */
   convert(typed: string): string | undefined;
+  /** Undefined unless tables show the whole reply. */
+  replyTables(line: string, reply: string): readonly ReplyTable[] | undefined;
   adviceFor(line: string, reply: string): string | undefined;
 }
 
@@ -77,6 +79,7 @@ export class Tab {
     clearTimeout(timer);
     return {
       reply,
+      tables: this.#shell.replyTables(line, reply),
       advice: this.#shell.adviceFor(line, reply),
       inTransaction: this.#console?.lacksCommit ?? false,
       database: client.database || undefined,

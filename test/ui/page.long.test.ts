@@ -306,7 +306,7 @@ describe('Keys', () => {
     await button('Remove').click();
     await shows(region('Key'), '1 field');
     await go('Console');
-    await run('HGETALL type/hash', '{\n  "city": "London"\n}');
+    await run('HGETALL type/hash', /field\s+value\s+city\s+London/);
   });
 });
 
@@ -407,6 +407,19 @@ it('shows an open transaction in the console, and recalls lines but no password'
   expect(await db.get('console/a')).toBe('1');
   await run('HELP GET', /^GET key/);
   expect(await textOf(region('Console'))).not.toContain('secret-word');
+});
+
+it("shows the CLI's tables in the console, with their cells as text", async () => {
+  const fields = Array.from({ length: 120 }, (_, n) => `f${n} 1`).join(' ');
+  await send('XADD table/s 1-1 <img> "\\u001b"', `HSET table/h ${fields}`);
+  await page.goto(`${served.url}#console`);
+  await health('Healthy');
+  await run('XREAD STREAMS table/s 0', 'table/s');
+  expect(await page.getByRole('cell').allInnerTexts()).toEqual(['1-1', '<img>', '"\\u001b"']);
+  await page.getByText('Raw reply').click();
+  await shows(page.getByRole('log'), '"table/s": [');
+  await run('HGETALL table/h', '20 rows left');
+  await run('CLIENT LIST', /id\s+addr\s+name/);
 });
 
 it('keeps the newest reply of the console in sight when the window shrinks', async () => {
@@ -528,6 +541,7 @@ describe('a problem is a sentence', () => {
     expect(await db.get('public/a')).toBe('open');
     await go('Console');
     await run('GET private', 'ERR denied');
+    await shows(page.getByRole('log'), 'for the key "private"');
   });
 
   it('while the connection to the server is lost, and the page recovers', async () => {

@@ -7,6 +7,7 @@ import { type LocalNodes, startUi } from '../../ui/ui.js';
 import { announce, CliError } from '../report.js';
 import { adviceFor } from '../shell/advice.js';
 import { ClusterClient, type ClusterClientOptions } from '../shell/cluster-client.js';
+import { replyTables } from '../shell/reply.js';
 import { Typed } from '../shell/typed.js';
 import { onOrphaned, onSignals } from '../signals.js';
 
@@ -28,6 +29,7 @@ export async function servePage(client: ClusterClientOptions, port: number, node
       open: (database, handlers) =>
         new ClusterClient({ ...client, database }, { ...handlers, note: ignore, drain: ignore, unreachable: ignore }),
       convert: (typed) => new Typed().add(typed),
+      replyTables,
       adviceFor,
     },
   });

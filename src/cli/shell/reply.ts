@@ -39,6 +39,24 @@ export function replyLines(line: string, reply: string, view: View): string[] {
   return [reply === '(nil)' ? view.paint('dim', reply) : printable(reply)];
 }
 
+/** The tables of `replyLines`, for the console of the web page. Undefined if a part of the reply is no table. */
+export function replyTables(line: string, reply: string): (Table & { caption?: string })[] | undefined {
+  const [command, json] = [nameOf(line), jsonOf(reply)];
+  const parts = (part: Json, caption?: string): ((Table & { caption?: string }) | undefined)[] => {
+    if (!(part instanceof Map)) {
+      const found = Array.isArray(part) ? tableOfList(command, part) : undefined;
+      return [found && { ...found, caption }];
+    }
+    const { plain, nested } = splitFields(part);
+    const below = nested.flatMap(([name, field]) => parts(field, caption ? `${caption} › ${bare(name)}` : bare(name)));
+    return [...plain.map((one) => ({ ...one, caption })), ...below];
+  };
+  if (json === undefined || isEmpty(json)) return undefined;
+  const whole = tableOfReply(command, subcommandOf(line), json);
+  const tables = whole ? [whole] : parts(json);
+  return tables.every((one) => one !== undefined) ? tables : undefined;
+}
+
 class Layout {
   readonly #command: string;
 

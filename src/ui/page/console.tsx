@@ -1,8 +1,9 @@
 /** The Console view: the line protocol on this tab's own connection. The history lives in memory only. */
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { ReplyTable } from '../api.js';
 import { database, failureOf, request } from './connection.js';
-import { indented, unquoted } from './format.js';
-import { Block, Empty, Text, verbatim } from './parts.js';
+import { counted, indented, unquoted } from './format.js';
+import { Block, Disclosure, Empty, Text, verbatim } from './parts.js';
 
 interface Exchange {
   readonly id: number;
@@ -10,6 +11,7 @@ interface Exchange {
   readonly line?: string;
   readonly inTransaction: boolean;
   readonly reply?: string;
+  readonly tables?: readonly ReplyTable[];
   readonly advice?: string;
   readonly isError?: boolean;
 }
@@ -22,6 +24,9 @@ interface Props {
 }
 
 const maxEntries = 200;
+const firstRows = 100;
+/** A cell of up to this many characters stays on one line. */
+const unbrokenLength = 24;
 const examples = ['SET greeting hello', 'GET greeting', 'BEGIN', 'STATUS', 'HELP'];
 /** The start of a command whose other words may be passwords. */
 const secret = /^\s*["']?(AUTH|ACL["']?\s+["']?SETUSER)["']?(?=\s)/i;
@@ -176,7 +181,58 @@ function Reply({ line = '', reply }: { readonly line?: string; readonly reply: s
   return <Block bytes={value !== undefined && indented(value) !== undefined ? value : reply} />;
 }
 
-function Exchange({ entry: { line, reply, advice, isError, inTransaction } }: { readonly entry: Exchange }) {
+function Table({ caption, headings, rows, footer, source }: ReplyTable) {
+  const [length, setLength] = useState(firstRows);
+  const aligned = headings.map((_, at) => (rows.every((row) => row[at]!.isNumber) ? 'right' : ''));
+  return (
+    <div class="table">
+      <table>
+        {caption && <caption>{caption}</caption>}
+        <thead>
+          <tr>
+            {headings.map((heading, at) => (
+              <th class={aligned[at]}>{heading}</th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.slice(0, length).map((row) => (
+            <tr>
+              {row.map(({ text, style = '' }, at) => (
+                <td class={`${aligned[at] ?? ''} ${style} ${text.length > unbrokenLength ? 'wraps' : ''}`}>
+                  {text && <Text bytes={text} />}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {rows.length > length && (
+        <button type="button" onClick={() => setLength(2 * length)}>
+          Show more ({counted(rows.length - length, 'row')} left)
+        </button>
+      )}
+      {rows.length === 0 && <p class="muted small">No rows</p>}
+      {footer && <p class="muted small">{footer}</p>}
+      {source && source.length > 0 && <Block bytes={source.join('\n')} />}
+    </div>
+  );
+}
+
+function Tables({ tables, reply }: { readonly tables: readonly ReplyTable[]; readonly reply: string }) {
+  return (
+    <>
+      {tables.map((table) => (
+        <Table {...table} />
+      ))}
+      <Disclosure summary="Raw reply">
+        <Block bytes={reply} />
+      </Disclosure>
+    </>
+  );
+}
+
+function Exchange({ entry: { line, reply, tables, advice, isError, inTransaction } }: { readonly entry: Exchange }) {
   return (
     <div class={inTransaction ? 'entry in-transaction' : 'entry'}>
       {line !== undefined && (
@@ -185,7 +241,13 @@ function Exchange({ entry: { line, reply, advice, isError, inTransaction } }: { 
         </div>
       )}
       <div class={isError ? 'reply bad' : 'reply'}>
-        {reply === undefined ? '…' : <Reply line={line} reply={reply} />}
+        {reply === undefined ? (
+          '…'
+        ) : tables ? (
+          <Tables tables={tables} reply={reply} />
+        ) : (
+          <Reply line={line} reply={reply} />
+        )}
       </div>
       {advice !== undefined && (
         <div class="muted">

@@ -104,6 +104,17 @@ export function Card(props: Parent & { title: string; class?: string; aside?: Co
   );
 }
 
+/** Renders its children only while it is open. */
+export function Disclosure({ summary, children }: Parent & { readonly summary: ComponentChildren }) {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <details onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
+      <summary>{summary}</summary>
+      {isOpen && children}
+    </details>
+  );
+}
+
 export function Figure({ label, tone, children }: Parent & { readonly label: string; readonly tone?: string }) {
   return (
     <div>
