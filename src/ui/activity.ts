@@ -2,6 +2,7 @@
 import type { Activity, Bytes, LongRequest, SlowRequest } from './api.js';
 import { Link } from './link.js';
 import type { Monitor } from './monitor.js';
+import { Subjects } from './scripts.js';
 
 const maxSlow = 100;
 /** Rates are means since the oldest reading in this window. */
@@ -19,9 +20,10 @@ interface Reading {
 
 export class ActivityReader {
   readonly #monitor: Monitor;
+  readonly #subjects = new Subjects();
   readonly #readings = new WeakMap<Link, Reading[]>();
-  /** SLOWLOG RUNNING waits for silent members, so it shares no connection with other requests. */
-  #running: Link | undefined;
+  /** SLOWLOG RUNNING waits for silent members, and SCRIPT SHOW for a leader, so they have their own connection. */
+  #patient: Link | undefined;
 
   constructor(monitor: Monitor) {
     this.#monitor = monitor;
@@ -42,23 +44,29 @@ export class ActivityReader {
   }
 
   async running(): Promise<LongRequest[]> {
-    const { address } = this.#monitor.link();
-    if (this.#running?.address !== address) {
-      this.#running?.close();
-      this.#running = new Link(address);
-    }
-    const requests = await this.#running.read<LongRequest[]>('SLOWLOG', 'RUNNING');
+    const requests = await this.#patientLink().read<LongRequest[]>('SLOWLOG', 'RUNNING');
     return requests.sort((a, b) => b['holds-reservation'] - a['holds-reservation']);
   }
 
   close(): void {
-    this.#running?.close();
+    this.#patient?.close();
+  }
+
+  #patientLink(): Link {
+    const { address } = this.#monitor.link();
+    if (this.#patient?.address !== address) {
+      this.#patient?.close();
+      this.#patient = new Link(address);
+    }
+    return this.#patient;
   }
 
   async #readNode(node: number, link: Link) {
     const entries = await link.read<SlowEntry[]>('SLOWLOG', 'GET', maxSlow);
     const slow = entries.map(([id, seconds, micros, args, address, name]): SlowRequest => {
-      return { node, id, time: 1_000 * seconds, ms: micros / 1_000, args, client: `${address} ${name}`.trim() };
+      this.#subjects.learn(this.#patientLink(), args);
+      const [subject, client] = [this.#subjects.of(args), `${address} ${name}`.trim()];
+      return { subject, node, id, time: 1_000 * seconds, ms: micros / 1_000, args, client };
     });
     const lines = (await link.read<string>('INFO', 'commandstats')).matchAll(/^cmdstat_(.+?):calls=(\d+)/gm);
     const now = { atMs: performance.now(), calls: new Map(Array.from(lines, ([, name, n]) => [name!, Number(n)])) };

@@ -203,7 +203,18 @@ export interface Lock {
 
 // ── Activity ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
+/** What the slow log groups by. `excerpt`: a script of which only the start is known. */
+export interface Subject {
+  readonly kind: 'command' | 'script' | 'excerpt' | 'function';
+  /** Of a script or an excerpt, its digest. */
+  readonly name: Bytes;
+  readonly title?: Bytes;
+  /** If the entry itself has it. */
+  readonly source?: Bytes;
+}
+
 export interface SlowRequest {
+  readonly subject: Subject;
   readonly node: number;
   readonly id: number;
   readonly time: number;
@@ -269,6 +280,8 @@ export interface Requests {
   /** Both are to be polled, and need `@admin`. `running` has the holder of the reservation first. */
   activity: { request: Done; reply: Activity };
   running: { request: Done; reply: { requests: readonly LongRequest[] } };
+  /** Of a script, or of a function's library. Null: the cluster does not have it. */
+  source: { request: Pick<Subject, 'kind' | 'name'>; reply: { source: Bytes | null } };
   /** Null: there is no such key. */
   value: { request: { key: Bytes; cursor?: string }; reply: { value: Value | null } };
   /** Fails with `conflict` if the key has changed since `revision`. Revision 0 creates a key that must be absent. */

@@ -20,6 +20,7 @@ import { Monitor } from './monitor.js';
 import { deleteBatch, Surveys } from './prefixes.js';
 import { UiError } from './problem.js';
 import * as check from './requests.js';
+import { readSource } from './scripts.js';
 import { type Shell, Tab } from './tab.js';
 
 const maxTabs = 32;
@@ -82,6 +83,10 @@ class Api implements Routes {
       deleteBatch(this.#link(request), check.bytes(request, 'prefix'), check.optionalBytes(request, 'from')),
     activity: () => this.#activity.read(),
     running: async () => ({ requests: await this.#activity.running() }),
+    source: async (request) => {
+      const kind = check.oneOf(request, 'kind', ['script', 'function']);
+      return { source: await readSource(this.#monitor.link(), kind, check.bytes(request, 'name')) };
+    },
     value: async (request) => {
       const [key, cursor] = [check.bytes(request, 'key'), check.optionalBytes(request, 'cursor')];
       return { value: await readValue(this.#link(request), key, cursor) };

@@ -345,11 +345,31 @@ describe('Activity', () => {
       await client.line('CONFIG SET slowlog-log-slower-than 0');
       await client.line(`HGET <b>${i} "a b"`);
       await client.line('CONFIG SET slowlog-log-slower-than 10000');
+      await page.getByRole('checkbox', { name: 'Group' }).uncheck();
       await shows(region('Slow log'), new RegExp(`HGET <b>${i} "a b"\\s.* node ${i + 1} · 127`));
     }
     await eventually(() => all[2]!.line('ZCARD z').then(() => textOf(region('Commands a second')))).toMatch(
       /ZCARD\s+\d/,
     );
+  });
+
+  it('groups the slow log by command and script, sorts it, and opens sources as text', async () => {
+    const source = JSON.stringify(`--[[\n  Counts <b>é</b>\n${'é'.repeat(99)}]]\nreturn '<img src=x>'`);
+    const library = JSON.stringify("#!lua name=shop\nredis.register_function('buy', function() return 1 end)");
+    for (const client of await clients()) await client.line('SLOWLOG RESET');
+    const [digest] = await send(`SCRIPT LOAD ${source}`, `FUNCTION LOAD ${library}`);
+    const calls = [`EVAL ${source} 0`, `EVALSHA ${digest} 0`, `evalsha ${digest} 0`, 'hset g a 1', 'HSET g b 1'];
+    const threshold = 'CONFIG SET slowlog-log-slower-than';
+    await send(`${threshold} 0`, ...calls, 'FCALL buy 0', `${threshold} 10000`);
+    await page.goto(`${served.url}#activity`);
+    await page.getByRole('combobox', { name: 'Order' }).selectOption('Most calls');
+    await shows(region('Slow log'), /Counts <b>é<\/b> script \w{7}\s+3 calls.*HSET\s+2 calls.*buy function\s+1 call/s);
+    await page.getByRole('combobox', { name: 'Order' }).selectOption('Newest');
+    await shows(region('Slow log'), /buy.*HSET.*Counts/s);
+    for (const name of ['buy', 'Counts']) await region('Slow log').getByText(name).click();
+    await shows(page.getByRole('figure', { name: 'Source' }), /#!lua name=shop.*return '<img src=x>'/s);
+    await send('SCRIPT FLUSH');
+    expect(await served.post('source', { kind: 'script', name: JSON.parse(digest!) })).toEqual({ source: null });
   });
 
   it('warns of a reservation, and shows its holder', async () => {

@@ -1,18 +1,14 @@
 /** The Activity view: the long requests, the rates of commands and the slow log, of all nodes. */
-import type { Activity, Bytes, LongRequest, SlowRequest } from '../api.js';
+import type { Activity, LongRequest } from '../api.js';
 import { type Live, useQuery } from './connection.js';
-import { clock, count, quoted, rounded } from './format.js';
+import { count, elapsed, rounded } from './format.js';
 import { Bar, Card, Empty, Figure, Notice, Text } from './parts.js';
+import { SlowLog } from './slow-log.js';
 
 const polling = { isActive: true, intervalMs: 1000 };
 /** Shorter reservations are routine. */
 const noticeMs = 1000;
 const maxLongShown = 5;
-const foldedLength = 80;
-
-const elapsed = (ms: number): string => (ms < 1000 ? `${rounded(ms)} ms` : `${rounded(ms / 1000)} s`);
-const asLine = (args: readonly Bytes[]): Bytes =>
-  args.map((arg) => (/^$|^"|\s/.test(arg) ? quoted(arg) : arg)).join(' ');
 
 export function ReservationNotice({ live }: { readonly live: Live }) {
   const ms = Math.max(0, ...Object.values(live.samples.at(-1)?.nodes ?? {}).map((node) => node.reservationMs));
@@ -93,42 +89,6 @@ function Rates({ rates }: Pick<Activity, 'rates'>) {
             <Text bytes={command.toUpperCase()} />
             <span class="amount">{rounded(rate)}</span>
             <Bar share={rate / total} />
-          </li>
-        ))}
-      </ol>
-    </Card>
-  );
-}
-
-/** An entry may have 4 KiB of arguments, which would push the others out of sight. */
-function Folded({ line }: { readonly line: Bytes }) {
-  const characters = [...line];
-  if (characters.length <= foldedLength) return <Text bytes={line} />;
-  return (
-    <details>
-      <summary>
-        <Text bytes={`${characters.slice(0, foldedLength).join('')}…`} />
-      </summary>
-      <p class="value">
-        <Text bytes={line} />
-      </p>
-    </details>
-  );
-}
-
-function SlowLog({ slow }: { readonly slow: readonly SlowRequest[] }) {
-  return (
-    <Card title="Slow log" class="slow" aside={<span class="muted small">all nodes, newest first</span>}>
-      {slow.length === 0 && <p class="muted">No request has reached the threshold, which is 10 ms by default.</p>}
-      <ol>
-        {slow.map(({ node, id, time, ms, args, client }) => (
-          <li key={`${node} ${id}`}>
-            <strong>{elapsed(ms)}</strong>
-            <Folded line={asLine(args)} />
-            <span class="muted small">
-              {new Date(time).toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })} {clock(time)} · node{' '}
-              {node} · <Text bytes={client} />
-            </span>
           </li>
         ))}
       </ol>

@@ -47,6 +47,9 @@ export async function request<Name extends keyof Requests>(
 
 const sleep = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
 
+/** The requests that only read. */
+type Query = 'keys' | 'folders' | 'value' | 'locks' | 'usage' | 'activity' | 'running' | 'source';
+
 interface Answer<Reply> {
   /** The last reply, which stays while a later attempt fails. */
   readonly reply?: Reply;
@@ -59,7 +62,7 @@ interface Answer<Reply> {
  * Sends a request whenever its body changes, at `refresh()`, after a failure, and at an interval if there is one. One
  * request is under way at a time, and a reply to another body is never shown.
  */
-export function useQuery<Name extends 'keys' | 'folders' | 'value' | 'locks' | 'usage' | 'activity' | 'running'>(
+export function useQuery<Name extends Query>(
   name: Name,
   body: Requests[Name]['request'],
   { isActive, intervalMs }: { readonly isActive: boolean; readonly intervalMs?: number },

@@ -5,6 +5,7 @@ export const count = (n: number): string => Math.round(n).toLocaleString('en-US'
 export const counted = (n: number, one: string, many = `${one}s`): string => `${count(n)} ${n === 1 ? one : many}`;
 /** Three significant digits. */
 export const rounded = (n: number): string => (n >= 100 ? count(n) : String(Number(n.toPrecision(n < 1 ? 2 : 3))));
+export const elapsed = (ms: number): string => (ms < 1000 ? `${rounded(ms)} ms` : `${rounded(ms / 1000)} s`);
 export const clock = (time: number): string => new Date(time).toLocaleTimeString('en-GB');
 
 export function size(bytes: number): string {

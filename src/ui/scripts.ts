@@ -1,0 +1,74 @@
+/** Tells which command, script or function an entry of the slow log belongs to, and reads their sources. */
+import { createHash } from 'node:crypto';
+import type { Bytes, Subject } from './api.js';
+import { type Link, toBuffer } from './link.js';
+import { isReply } from './problem.js';
+
+const maxKnown = 1_000;
+const titleLength = 100;
+/** How the slow log cuts an argument. */
+const excerptBytes = 128;
+const cutMark = /\.\.\. \(\d+ more bytes\)$/;
+
+const sha1 = (bytes: Buffer): string => createHash('sha1').update(bytes).digest('hex');
+const isCommand = (name: string, args: readonly Bytes[]): boolean =>
+  args.length > 1 && args[0]!.toUpperCase().replace(/_RO$/, '') === name;
+
+/** The first line with words, which is often a comment that says what the script does. */
+function titleOf(source: Bytes): Bytes {
+  const line = /^(?!#!)[ \t[=-]*(\p{L}.*)/mu.exec(source.slice(0, 1_000))?.[1] ?? '';
+  return [...line].slice(0, titleLength).join('');
+}
+
+/** Null: the cluster does not have it, or is of a release that cannot show it. */
+export async function readSource(link: Link, kind: 'script' | 'function', name: Bytes): Promise<Bytes | null> {
+  try {
+    if (kind === 'script') return await link.read<Bytes>('SCRIPT', 'SHOW', name);
+    type Library = { library_name: string; functions: { name: string }[]; library_code?: Bytes };
+    const list = (...options: string[]) => link.read<Library[]>('FUNCTION', 'LIST', ...options);
+    const owns = ({ functions }: Library) => functions.some((one) => one.name.toLowerCase() === name.toLowerCase());
+    const library = (await list()).find(owns)?.library_name;
+    return library ? ((await list('LIBRARYNAME', library, 'WITHCODE')).find(owns)?.library_code ?? null) : null;
+  } catch (error) {
+    if (['no-script', 'syntax', 'unsupported'].some((code) => isReply(error, code))) return null;
+    throw error;
+  }
+}
+
+export class Subjects {
+  /** By the digest of a script, and by that of its excerpt: clients send EVAL first, and EVALSHA from then on. */
+  readonly #scripts = new Map<string, Subject>();
+
+  /** Reads each script once. Titles are optional, so the slow log does not wait for a cluster without a leader. */
+  learn(link: Link, args: readonly Bytes[]): void {
+    if (!isCommand('EVALSHA', args)) return;
+    const script = this.of(args);
+    if (this.#scripts.has(script.name)) return;
+    if (this.#scripts.size >= maxKnown) this.#scripts.clear();
+    this.#scripts.set(script.name, script);
+    readSource(link, 'script', script.name).then(
+      (source) => source !== null && this.#add(source),
+      (error: unknown) => isReply(error, 'denied') || this.#scripts.delete(script.name),
+    );
+  }
+
+  of(args: readonly Bytes[]): Subject {
+    const [command = '', first = ''] = args;
+    if (isCommand('FCALL', args)) return { kind: 'function', name: first };
+    if (isCommand('EVALSHA', args))
+      return this.#scripts.get(first.toLowerCase()) ?? { kind: 'script', name: first.toLowerCase() };
+    if (!isCommand('EVAL', args)) return { kind: 'command', name: command.toUpperCase() };
+    const name = sha1(toBuffer(first));
+    const kind = cutMark.test(first) ? 'excerpt' : 'script';
+    return this.#scripts.get(name) ?? { kind, name, title: titleOf(first), source: first };
+  }
+
+  #add(source: Bytes): void {
+    const bytes = toBuffer(source);
+    const script: Subject = { kind: 'script', name: sha1(bytes), title: titleOf(source) };
+    this.#scripts.set(script.name, script);
+    if (bytes.length <= excerptBytes) return;
+    const mark = Buffer.from(`... (${bytes.length - excerptBytes} more bytes)`);
+    this.#scripts.set(sha1(Buffer.concat([bytes.subarray(0, excerptBytes), mark])), script);
+  }
+}
