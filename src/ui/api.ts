@@ -201,6 +201,28 @@ export interface Lock {
   readonly waiting: number;
 }
 
+// ── Queues ───────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+/** The keys in which BullMQ keeps its jobs' ids. Before version 6, a paused queue has `paused` instead of `wait`. */
+export type JobState =
+  | 'wait'
+  | 'paused'
+  | 'prioritized'
+  | 'active'
+  | 'delayed'
+  | 'waiting-children'
+  | 'completed'
+  | 'failed';
+
+export interface Queue {
+  /** `PREFIX:NAME:`, with which all its keys begin. */
+  readonly base: Bytes;
+  readonly isPaused: boolean;
+  readonly jobs: Readonly<Record<JobState, number>>;
+  /** The age of the oldest job that waits for a worker, if any. */
+  readonly oldestMs: number | null;
+}
+
 // ── Activity ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 /** What the slow log groups by. `excerpt`: a script of which only the start is known. */
@@ -296,6 +318,8 @@ export interface Requests {
     request: { prefix: Bytes };
     reply: { locks: readonly Lock[]; isComplete: boolean; searched: number | null; isCut: boolean };
   };
+  /** To be polled, like `locks`. */
+  queues: { request: { prefix: Bytes }; reply: { queues: readonly Queue[]; isComplete: boolean; isCut: boolean } };
   /** One line as typed in the CLI, on the tab's own connection. `reply` is the node's line, which may be an `ERR`. */
   console: {
     request: { tab: string; line: string; database?: number };

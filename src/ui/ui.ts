@@ -1,5 +1,5 @@
 /**
- * The server of the web page (page/), which shows a cluster, its keys, its locks and its activity.
+ * The server of the web page (page/), which shows a cluster, its keys, locks, queues and activity.
  *
  * Concept: the server is an ordinary client, with the TLS and the log-in of its process, so it can do nothing that its
  * user cannot. One monitor polls the nodes for all tabs. api.ts has the requests and events, http.ts the access checks.
@@ -19,6 +19,7 @@ import { Locks } from './locks.js';
 import { Monitor } from './monitor.js';
 import { deleteBatch, Surveys } from './prefixes.js';
 import { UiError } from './problem.js';
+import { Queues } from './queues.js';
 import * as check from './requests.js';
 import { readSource } from './scripts.js';
 import { type Shell, Tab } from './tab.js';
@@ -66,6 +67,7 @@ class Api implements Routes {
   readonly #link = (request: check.Fields) => this.#monitor.link().to(check.database(request));
   readonly #demo = new DemoLoad(() => this.#monitor.link());
   readonly #locks = new Locks();
+  readonly #queues = new Queues();
   readonly #surveys = new Surveys();
   readonly #activity: ActivityReader;
   readonly #tabs = new Map<string, Tab>();
@@ -104,6 +106,7 @@ class Api implements Routes {
       return {};
     },
     locks: (request) => this.#locks.list(this.#link(request), check.bytes(request, 'prefix')),
+    queues: (request) => this.#queues.list(this.#link(request), check.bytes(request, 'prefix')),
     console: (request) => this.#tabOf(request).run(check.line(request), check.database(request)),
     node: async (request) => {
       const action = check.oneOf(request, 'action', ['kill', 'freeze', 'continue', 'restart']);

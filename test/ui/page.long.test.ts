@@ -4,9 +4,13 @@ import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { hostname } from 'node:os';
 import { type Browser, chromium, type Locator, type Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { parseAddress } from '../../src/client/address.js';
 import { Client, connect } from '../../src/client/client.js';
+import { Link } from '../../src/ui/link.js';
+import { Queues } from '../../src/ui/queues.js';
 import { Cluster, freePort, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { queueWith } from './bullmq.js';
 import { Served, slowElections } from './served.js';
 
 const deadlineMs = 60_000;
@@ -384,6 +388,64 @@ describe('Activity', () => {
   });
 });
 
+describe('Queues', () => {
+  const hourMs = 3_600_000;
+  const node = (): string => at.split(',')[0]!;
+  const aged = (hours: number, more = {}) => ({ timestamp: Date.now() - hours * hourMs, ...more });
+
+  it("appears with BullMQ's keys, and counts the jobs of each queue by state", async () => {
+    await send('HSET user:1:meta a 1', 'SET user:2:meta 1');
+    expect(await served.post('queues', { prefix: '' })).toEqual({ queues: [], isComplete: true, isCut: false });
+    await page.goto(served.url);
+    await health('Healthy');
+    expect(await textOf(page.getByRole('navigation'))).not.toContain('Queues');
+    const worker = (await queueWith(node(), 'mail', [{}, {}, {}, aged(3), {}, { delay: hourMs }])).worker();
+    await (await worker.getNextJob('t')).moveToCompleted('', 't', false);
+    await (await worker.getNextJob('t')).moveToFailed(new Error('no'), 't', false);
+    await worker.getNextJob('t');
+    const priorities = [{ priority: 1 }, aged(5, { priority: 7 }), { priority: 7 }, { priority: 9 }];
+    const { queue } = await queueWith(node(), '<img>', priorities, { prefix: '{app}:jobs' });
+    await queue.pause();
+    await go('Locks');
+    await go('Queues');
+    await shows(
+      region('Queues'),
+      /bull:mail\s+3 h\s+2\s+0\s+1\s+1\s+0\s+1\s+1\s+\{app\}:jobs:<img> paused\s+5 h\s+0\s+4/,
+    );
+    await queue.obliterate({ force: true });
+    await eventually(() => textOf(region('Queues'))).not.toContain('{app}');
+    await page.setViewportSize({ width: 360, height: 740 });
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360);
+    await region('Queues').getByRole('link').last().click();
+    await shows(region('Key'), /bull:mail:failed.*1 member/s);
+  });
+
+  it('reads as much for a backlog as for a few jobs, in the chosen database', async () => {
+    const link = new Link({ ...parseAddress(node()), database: 5 });
+    onTestFinished(() => link.close());
+    const read = vi.spyOn(link, 'read');
+    const costs = [];
+    await (await queueWith(node(), 'nightly', [aged(26, { delay: 24 * hourMs })], { db: 5 })).queue.promoteJobs();
+    for (const length of [40, process.env.FULL_SIZE ? 20_000 : 200]) {
+      await queueWith(
+        node(),
+        'a',
+        Array.from({ length }, (_, n) => ({ priority: n % 3 })),
+        { prefix: 'a:b', db: 5 },
+      );
+      const { queues } = await new Queues().list(link, '');
+      expect(queues.map(({ base, oldestMs }) => `${base} ${Math.floor(oldestMs! / hourMs)}`)).toEqual([
+        'a:b:a: 0',
+        'bull:nightly: 2',
+      ]);
+      const replies = read.mock.settledResults.map(({ value }) => JSON.stringify(value));
+      costs.push({ commands: replies.length, words: replies.join().split(',').length });
+      read.mockClear();
+    }
+    expect(costs[1]).toEqual(costs[0]);
+  });
+});
+
 it('shows the holder of a lock and its waiters, and the next holder', async () => {
   const first = await db.lock('report', { label: '<b>May</b>\n' });
   const waiting = db.lock('report');
@@ -509,6 +571,7 @@ it("fits a phone's width in every view, and follows the dark theme", async () =>
     ['Keys', 'vvv'],
     ['Cluster', 'State hash'],
     ['Locks', 'No lock'],
+    ['Activity', 'Slow log'],
     ['Console', 'Run'],
   ]) {
     await go(view!);
@@ -546,7 +609,9 @@ describe('a problem is a sentence', () => {
     await expect(guest.post('running', {})).rejects.toMatchObject({ code: 'denied' });
     for (const name of ['usage', 'deletePrefix'] as const)
       await expect(guest.post(name, { prefix: 'p', scan: '' })).rejects.toMatchObject({ code: 'denied' });
-    for (const view of ['Locks', 'Keys']) {
+    await queueWith(at.split(',')[0]!, 'q', [{}], { prefix: 'public/jobs' });
+    expect((await guest.post('queues', { prefix: 'public/' })).queues).toMatchObject([{ jobs: { wait: 1 } }]);
+    for (const view of ['Queues', 'Locks', 'Keys']) {
       await go(view);
       await shows(region(view), /Access denied.*Type a prefix that your user may list/s);
     }

@@ -1,5 +1,5 @@
 /**
- * The page of `distributed ui`: five views over one event stream and the requests of `../api.ts`.
+ * The page of `distributed ui`: six views over one event stream and the requests of `../api.ts`.
  *
  * - Keys and values reach the document only as text nodes, with invisible characters as escapes (`parts.tsx`).
  * - The Content-Security-Policy allows only the page's own files: no inline script or style, and no font.
@@ -22,6 +22,7 @@ import { healthOf } from './health.js';
 import { KeysView } from './keys.js';
 import { LocksView } from './locks.js';
 import { Notice } from './parts.js';
+import { QueuesView, useHasQueues } from './queues.js';
 
 const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')!.href;
 
@@ -32,6 +33,8 @@ function App() {
   const [live, listeners] = useLive();
   const [view, propsOf] = useAddress();
   const [inTransaction, setInTransaction] = useState(false);
+  const hasQueues = useHasQueues(view);
+  const offered = views.filter((name) => name !== 'Queues' || hasQueues);
   const { tone, word } = healthOf(live);
   useEffect(() => {
     document.title = `${view} · ${word} · Distributed`;
@@ -45,7 +48,7 @@ function App() {
           Distributed
         </span>
         <nav aria-label="Views">
-          {views.map((name) => (
+          {offered.map((name) => (
             <a key={name} href={hashOf(name, propsOf(name).place)} aria-current={name === view ? 'page' : undefined}>
               {name}
               {name === 'Console' && inTransaction && <span class="dot" role="img" aria-label="(open transaction)" />}
@@ -73,6 +76,7 @@ function App() {
         ))}
         {view === 'Activity' ? <ActivityView /> : <ReservationNotice live={live} />}
         {view === 'Cluster' && <ClusterView live={live} />}
+        {view === 'Queues' && <QueuesView {...propsOf('Queues')} />}
         <div class="view" hidden={view !== 'Keys'}>
           <KeysView
             tab={live.tab}

@@ -1,0 +1,90 @@
+/**
+ * Finds the queues of BullMQ under a prefix. All keys of a queue begin with its base, `PREFIX:NAME:`, where PREFIX may
+ * have colons, and the hash `meta` among them marks it.
+ *
+ * Invariant: the search jumps over the rest of a queue that a page ends in, so a queue costs at most one page, however
+ * many jobs it has. Each call does bounded work, and goes on where the last one stopped.
+ */
+import type { Bytes } from './api.js';
+import { endOf, type KeyPage, type Link } from './link.js';
+import { isReply } from './problem.js';
+
+export const maxQueues = 200;
+const maxBaseParts = 8;
+/** Pages grow while they meet no queue. */
+const minPageKeys = 16;
+const maxPageKeys = 2_000;
+/** Work is counted in listed keys. */
+const workPerCall = 50_000;
+const workPerCommand = 25;
+/** The pause between two passes. */
+const pauseMsPerWork = 0.5;
+/** A node logs each denial. */
+const deniedPauseMs = 60_000;
+
+export class QueueSearch {
+  readonly bases = new Set<Bytes>();
+  isComplete = false;
+  /** Set while the user may not list the prefix. */
+  denial: unknown;
+  readonly #prefix: Bytes;
+  #from: Bytes;
+  #work = 0;
+  #notBeforeMs = 0;
+  #advancing: Promise<void> | undefined;
+
+  constructor(prefix: Bytes) {
+    this.#prefix = prefix;
+    this.#from = prefix;
+  }
+
+  async advance(link: Link): Promise<void> {
+    if (performance.now() < this.#notBeforeMs) return;
+    try {
+      this.#advancing ??= this.#walk(link);
+      await this.#advancing;
+      this.denial = undefined;
+    } catch (error) {
+      if (!isReply(error, 'denied')) throw error;
+      this.denial = error;
+      this.bases.clear();
+      this.#endPass(deniedPauseMs);
+    } finally {
+      this.#advancing = undefined;
+    }
+  }
+
+  async #walk(link: Link): Promise<void> {
+    const [end, maxWork] = [endOf(this.#prefix), this.#work + workPerCall];
+    for (let limit = minPageKeys; this.#work < maxWork; ) {
+      const { keys, next } = await link.read<KeyPage>('RANGE', this.#from, end, 'LIMIT', limit);
+      const parts = next?.split(':').slice(0, -1).slice(0, maxBaseParts) ?? [];
+      const around = parts.map((_, i) => `${parts.slice(0, i + 1).join(':')}:`).slice(1);
+      const listed = keys.filter((key) => key.endsWith(':meta')).map((key) => key.slice(0, -'meta'.length));
+      const candidates = [...listed, ...around].filter(
+        (base) => base.startsWith(this.#prefix) && !this.bases.has(base),
+      );
+      const marks = await Promise.all(candidates.map((base) => isQueue(link, base)));
+      for (const [i, base] of candidates.entries()) if (marks[i] && this.bases.size < maxQueues) this.bases.add(base);
+      this.#work += keys.length + workPerCommand * (1 + candidates.length);
+      const queue = around.find((base) => this.bases.has(base));
+      if (next === null || queue === this.#prefix || this.bases.size === maxQueues)
+        return this.#endPass(this.#work * pauseMsPerWork);
+      this.#from = queue ? endOf(queue) : next;
+      limit = queue ? minPageKeys : Math.min(maxPageKeys, 4 * limit);
+    }
+  }
+
+  #endPass(pauseMs: number): void {
+    this.isComplete = true;
+    this.#from = this.#prefix;
+    this.#work = 0;
+    this.#notBeforeMs = performance.now() + pauseMs;
+  }
+}
+
+/** BullMQ writes this field when a program opens the queue, or with the first job. */
+export const markField = 'opts.maxLenEvents';
+
+const isQueue = async (link: Link, base: Bytes): Promise<boolean> =>
+  (await link.read('TYPE', `${base}meta`)) === 'hash' && (await link.read('HEXISTS', `${base}meta`, markField)) === 1;

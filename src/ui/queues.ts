@@ -1,0 +1,91 @@
+/** Counts the jobs of BullMQ's queues. It reads the sizes and the ends of collections, so a backlog costs nothing. */
+import type { Bytes, JobState, Queue, Requests } from './api.js';
+import type { Link } from './link.js';
+import { isReply } from './problem.js';
+import { markField, maxQueues, QueueSearch } from './queue-search.js';
+
+const defaultPrefix = 'bull:';
+const maxSearches = 16;
+const maxPriorities = 16;
+/** The score of a prioritized job is its priority times this, plus a counter. */
+const priorityStep = 2 ** 32;
+const lists: readonly JobState[] = ['wait', 'paused', 'active'];
+const states: readonly JobState[] = [...lists, 'prioritized', 'delayed', 'waiting-children', 'completed', 'failed'];
+
+export class Queues {
+  /** By database and prefix. */
+  readonly #searches = new Map<string, QueueSearch>();
+
+  async list(link: Link, prefix: Bytes): Promise<Requests['queues']['reply']> {
+    // Most queues are under the default prefix: they appear at once, also for a user who may read nothing else.
+    const searches = (prefix === '' ? [defaultPrefix, ''] : [prefix]).map((one) => this.#search(link, one));
+    await Promise.all(searches.map((search) => search.advance(link)));
+    const bases = [...new Set(searches.flatMap((search) => [...search.bases]))].sort().slice(0, maxQueues);
+    const { denial, isComplete } = searches.at(-1)!;
+    if (denial && bases.length === 0) throw denial;
+    const skipForeign = (error: unknown) => (isReply(error, 'wrong-type') ? undefined : Promise.reject(error));
+    const queues = await Promise.all(bases.map((base) => readQueue(link, base).catch(skipForeign)));
+    for (const gone of bases.filter((_, i) => !queues[i])) for (const search of searches) search.bases.delete(gone);
+    const isCut = bases.length === maxQueues || denial !== undefined;
+    return { queues: queues.filter((queue) => queue !== undefined), isComplete, isCut };
+  }
+
+  #search(link: Link, prefix: Bytes): QueueSearch {
+    const id = JSON.stringify([link.address.database, prefix]);
+    const search = this.#searches.get(id) ?? new QueueSearch(prefix);
+    // The one that was used last is last.
+    this.#searches.delete(id);
+    this.#searches.set(id, search);
+    if (this.#searches.size > maxSearches) this.#searches.delete(this.#searches.keys().next().value!);
+    return search;
+  }
+}
+
+/** Undefined if the queue is gone. */
+async function readQueue(link: Link, base: Bytes): Promise<Queue | undefined> {
+  const [[mark, paused], ...sizes] = await Promise.all([
+    link.read<(Bytes | null)[]>('HMGET', `${base}meta`, markField, 'paused'),
+    ...states.map((state) => link.read<number>(lists.includes(state) ? 'LLEN' : 'ZCARD', base + state)),
+  ]);
+  if (mark === null) return undefined;
+  const jobs = Object.fromEntries(states.map((state, i) => [state, sizes[i]])) as Queue['jobs'];
+  const firsts = jobs.prioritized > 0 ? await firstOfEachPriority(link, base) : [];
+  // Jobs with the option `lifo` join at the other end.
+  const ends = (['wait', 'paused'] as const)
+    .filter((state) => jobs[state] > 0)
+    .flatMap((state) => [0, -1].map((index) => link.read<Bytes | null>('LINDEX', base + state, index)));
+  const ids = [...firsts, ...(await Promise.all(ends))].filter((id) => id !== null);
+  const ages = (await Promise.all(ids.map((id) => ageOf(link, base + id)))).filter((age) => age !== undefined);
+  return { base, isPaused: paused !== null, jobs, oldestMs: ages.length === 0 ? null : Math.max(...ages) };
+}
+
+/** Begins with the least urgent priority, whose jobs starve first. */
+async function firstOfEachPriority(link: Link, base: Bytes): Promise<Bytes[]> {
+  const one = async (command: string, from: string | number, to: string) =>
+    (await link.read<[Bytes, string][]>(command, `${base}prioritized`, from, to, 'WITHSCORES', 'LIMIT', 0, 1))[0];
+  const ids: Bytes[] = [];
+  for (let last = await one('ZREVRANGEBYSCORE', '+inf', '-inf'); last && ids.length < maxPriorities; ) {
+    const start = Math.floor(Number(last[1]) / priorityStep) * priorityStep || 0;
+    const [first, below] = await Promise.all([
+      one('ZRANGEBYSCORE', start, '+inf'),
+      one('ZREVRANGEBYSCORE', `(${start}`, '-inf'),
+    ]);
+    ids.push((first ?? last)[0]);
+    last = below;
+  }
+  return ids;
+}
+
+/** A delayed job counts from when it became due, or a nightly job would always look a day old. */
+async function ageOf(link: Link, job: Bytes): Promise<number | undefined> {
+  const [added, options] = await link.read<(Bytes | null)[]>('HMGET', job, 'timestamp', 'opts');
+  return Number(added) > 0 ? Math.max(0, Date.now() - Number(added) - delayOf(options)) : undefined;
+}
+
+function delayOf(options: Bytes | null | undefined): number {
+  try {
+    return Number((JSON.parse(options ?? '{}') as { delay?: unknown }).delay) || 0;
+  } catch {
+    return 0;
+  }
+}
