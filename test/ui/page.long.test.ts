@@ -373,7 +373,9 @@ describe('Activity', () => {
     for (const name of ['buy', 'Counts']) await region('Slow log').getByText(name).click();
     await shows(page.getByRole('figure', { name: 'Source' }), /#!lua name=shop.*return '<img src=x>'/s);
     await send('SCRIPT FLUSH');
-    expect(await served.post('source', { kind: 'script', name: JSON.parse(digest!) })).toEqual({ source: null });
+    await eventually(() => served.post('source', { kind: 'script', name: JSON.parse(digest!) })).toEqual({
+      source: null,
+    });
   });
 
   it('warns of a reservation, and shows its holder', async () => {
@@ -414,8 +416,10 @@ describe('Queues', () => {
     );
     await queue.obliterate({ force: true });
     await eventually(() => textOf(region('Queues'))).not.toContain('{app}');
-    await page.setViewportSize({ width: 360, height: 740 });
-    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360);
+    for (const width of [700, 360]) {
+      await page.setViewportSize({ width, height: 740 });
+      await eventually(() => page.evaluate('document.documentElement.scrollWidth')).toBe(width);
+    }
     await region('Queues').getByRole('link').last().click();
     await shows(region('Key'), /bull:mail:failed.*1 member/s);
   });

@@ -67,7 +67,7 @@ function Folders({ prefix, isShown, onChoose }: { prefix: Bytes; isShown: boolea
     <div class="folders">
       {reply?.folders.map((folder) => (
         <button key={folder} type="button" onClick={() => onChoose(toInput(prefix + folder))}>
-          <Text bytes={partialName(prefix) + folder} />
+          <Shortened bytes={partialName(prefix) + folder} />
         </button>
       ))}
       {reply?.isCut && <span class="muted small">Not all prefixes are shown: type the start of one.</span>}
@@ -224,6 +224,7 @@ function moveFocus(event: KeyboardEvent): void {
 }
 
 function KeyTable({ rows, time, recent, selected, open }: TableProps) {
+  const hasLifetimes = rows.some(({ ttlMs }) => ttlMs !== null);
   const revisions = new Map(recent.toReversed().map(({ key, revision }) => [key, revision]));
   return (
     <div class="scroll">
@@ -234,7 +235,7 @@ function KeyTable({ rows, time, recent, selected, open }: TableProps) {
             <th class="type">Type</th>
             <th class={rows.some(({ preview }) => preview.length > shortPreview) ? 'wide previews' : 'wide'}>Value</th>
             <th class="number">Memory</th>
-            <th class="number">Lifetime</th>
+            {hasLifetimes && <th class="number">Lifetime</th>}
           </tr>
         </thead>
         <tbody>
@@ -255,7 +256,9 @@ function KeyTable({ rows, time, recent, selected, open }: TableProps) {
               <td class="type muted">{row.type}</td>
               <td class="wide muted">{row.type === 'string' ? <Text bytes={row.preview} /> : sizeOf(row)}</td>
               <td class="number muted">{size(row.bytes)}</td>
-              <td class="number muted">{row.ttlMs === null ? '–' : <Lifetime ttlMs={row.ttlMs} time={time} />}</td>
+              {hasLifetimes && (
+                <td class="number muted">{row.ttlMs === null ? '–' : <Lifetime ttlMs={row.ttlMs} time={time} />}</td>
+              )}
             </tr>
           ))}
         </tbody>

@@ -11,6 +11,7 @@ import 'uplot/dist/uPlot.min.css';
 import './style.css';
 import './views.css';
 import './console.css';
+import './queues.css';
 import { DATABASE_COUNT } from '../../protocol/databases.js';
 import { ActivityView, ReservationNotice } from './activity.js';
 import { hashOf, useAddress, views } from './address.js';
