@@ -1,5 +1,6 @@
 /** Turns the URL and the body of a request into commands. Bytes are Latin-1 text. */
 import { commandNamed } from '../commands/table/lookup.js';
+import { argumentsIn } from '../protocol/redis-usage.js';
 import { badRequest, HttpError, maxWords } from './limits.js';
 
 export type Command = readonly string[];
@@ -9,7 +10,7 @@ export interface Call {
   readonly commands: readonly Command[];
 }
 
-export function parseCall(url: string, body: string): Call {
+export function parseCall(method: string, url: string, body: string): Call {
   if (url === '/') return { kind: 'command', commands: [new JsonBody(body).command()] };
   if (!url.startsWith('/')) throw badRequest('a path begins with /, such as /get/key');
   if (/[?&]_token=/.test(url)) throw badRequest('a token belongs in the header Authorization, not in the URL');
@@ -17,13 +18,21 @@ export function parseCall(url: string, body: string): Call {
   if (/^\/p?subscribe\//i.test(url)) return { kind: 'subscription', commands: [segmentsOf(url)] };
   const mark = url.indexOf('?');
   const path = mark < 0 ? url : url.slice(0, mark);
-  if (path === '/') return parseCall(path, body);
+  if (path === '/') return parseCall(method, path, body);
   const kind = /^\/(pipeline|multi-exec)\/?$/.exec(path)?.[1] as Call['kind'] | undefined;
   if (kind) return { kind, commands: new JsonBody(body).commands() };
   const words = segmentsOf(path);
-  if (body !== '') words.push(body);
+  if (body !== '' || ((method === 'POST' || method === 'PUT') && lacksValue(words))) words.push(body);
   if (mark >= 0) words.push(...wordsOfQuery(url.slice(mark + 1)));
   return { kind: 'command', commands: [words] };
+}
+
+/** HTTP does not tell an empty body from none. It counts if the command needs just one more argument, which is data. */
+function lacksValue(words: Command): boolean {
+  const row = commandNamed(words[0]!);
+  if (!row || Math.abs(row.arity) !== words.length + 1) return false;
+  const last = argumentsIn(row.usage).findLast(({ isOptional }) => !isOptional);
+  return /^(value|element|member|message)$/.test((last?.parts.at(-1) ?? last)?.name ?? '');
 }
 
 const segmentsOf = (path: string): string[] => path.slice(1).split('/').map(percentDecoded);

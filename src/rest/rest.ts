@@ -113,7 +113,7 @@ export class RestServer {
       client.enter('running');
       if (this.#runtime.stopping) throw stopping();
       client.session!.check();
-      await answer(client, response, parseCall(request.url!, body));
+      await answer(client, response, parseCall(request.method!, request.url!, body));
     } catch (error) {
       const { status, json } = error instanceof HttpError ? error : unknownOutcome(`its reply failed: ${error}`);
       if (response.headersSent) return void client.destroy();

@@ -100,6 +100,17 @@ it('answers pipelined requests in order', async () => {
   expect(replies.match(/\{.*?\}/g)).toEqual(['{"result":1}', '{"result":2}']);
 });
 
+it('takes an empty body for the value that the path lacks, and for nothing else', async () => {
+  expect(await call(`${url}/set/empty?NX`, '')).toEqual(result('OK'));
+  expect(await call(`${url}/get/empty`, '')).toEqual(result(''));
+  expect(await call(`${url}/set/empty/1?NX`, '')).toEqual(result(null));
+  for (const path of ['hset/empty-h/f', 'rpush/empty-l', 'sadd/empty-s', 'expire/empty?9000'])
+    expect(await call(`${url}/${path}`, '', { method: 'PUT' })).toEqual(result(1));
+  for (const path of ['del', 'rename/empty'])
+    expect(await call(`${url}/${path}`, '')).toEqual(failure(400, /wrong number/));
+  expect(await call(`${url}/set/empty`, undefined, { method: 'GET' })).toEqual(failure(400, /wrong number/));
+});
+
 it('refuses what is malformed or too large', async () => {
   for (const body of ['', '[]', '{}', '["GET",]', '["GET", null]', '["GET", "a', '["GET", "\\x"]', '["PING"]]'])
     expect(await call(url, body)).toEqual(failure(400, /^ERR expected .* at byte/));
