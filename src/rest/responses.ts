@@ -73,6 +73,8 @@ function subscribe(client: HttpConnection, response: ServerResponse, commands: r
   const session = client.session!;
   const { link } = session;
   let seconds = 0;
+  // A client that has only closed its sending side looks like one that has left.
+  const leave = (): void => void link.destroy();
   const hold = (bytes: number): boolean => client.hold(bytes) && client.heldBytes <= maxReplyBytes;
   const send = (text: string): void => {
     if (link.isClosed || session.refusal || !hold(text.length)) link.destroy();
@@ -88,14 +90,17 @@ function subscribe(client: HttpConnection, response: ServerResponse, commands: r
       if (link.isClosed) return;
       if (!response.headersSent) {
         response.writeHead(200, { 'Content-Type': 'text/event-stream', 'Cache-Control': 'no-store' });
+        client.once('end', leave);
         client.onTick = () => send(++seconds % commentSeconds === 0 ? ':\n\n' : '');
       }
       // node:http sends the headers of a response to HEAD only when it ends.
       if (response.req.method === 'HEAD') link.destroy();
       else send(eventOf(push));
+      if (client.readableEnded) leave();
     };
     const closed = (error: HttpError): void => {
       if (!response.headersSent) return void reject(error);
+      client.off('end', leave);
       client.onTick = undefined;
       client.enter('sending');
       response.end();

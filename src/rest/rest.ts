@@ -64,6 +64,8 @@ export class RestServer {
     this.#runtime = runtime;
     this.#takesAnyHost = takesAnyHost;
     this.#budget = { freeBytes: restBytes(runtime.options) };
+    // Otherwise node:http drops the responses that are due when a client closes its sending side.
+    Object.assign(this.#http, { httpAllowHalfOpen: true });
     this.#http.on('request', (request, response) => this.#enqueue(request, response));
     this.#http.on('clientError', (error, client) => (client as HttpConnection).refuse(parseError(error)));
   }

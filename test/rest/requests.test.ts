@@ -111,6 +111,15 @@ it('takes an empty body for the value that the path lacks, and for nothing else'
   expect(await call(`${url}/set/empty`, undefined, { method: 'GET' })).toEqual(failure(400, /wrong number/));
 });
 
+it('answers a client that has closed its sending side, and then closes', async () => {
+  const ask = (requests: string) => text(raw('').end(requests));
+  const replies = await ask(`POST /incrby/half ${headers}Content-Length: 1\r\n\r\n5GET /incr/half ${headers}\r\n`);
+  expect(replies.match(/\{.*?\}/g)).toEqual(['{"result":5}', '{"result":6}']);
+  expect(await ask(`POST /set/half ${headers}Content-Length: 2\r\n\r\n1`)).toMatch(/^HTTP.1.1 400/);
+  expect(await ask(`GET /get/half ${headers}\r\nGET /subscribe/half ${headers}\r\n`)).toMatch(/"6".*subscribe,half/s);
+  expect(await ask('')).toBe('');
+});
+
 it('refuses what is malformed or too large', async () => {
   for (const body of ['', '[]', '{}', '["GET",]', '["GET", null]', '["GET", "a', '["GET", "\\x"]', '["PING"]]'])
     expect(await call(url, body)).toEqual(failure(400, /^ERR expected .* at byte/));
