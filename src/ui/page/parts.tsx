@@ -1,4 +1,4 @@
-/** Small components that all views use. Keys and values reach the document only through `Text`, `Shortened` and `Block`. */
+/** Components of all views. Keys and values reach the document only through `Text`, `Shortened` and `Block`. */
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { Bytes } from '../api.js';
