@@ -12,6 +12,7 @@
  * folder-lock.ts explains how a folder is locked.
  */
 import {
+  close,
   closeSync,
   constants,
   fdatasync,
@@ -33,13 +34,45 @@ import {
   writeSync,
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { attempt, diskError, errno } from './disk-errors.js';
+import { attempt, diskError, diskFailure, errno } from './disk-errors.js';
 import { type Disk, DiskError, type DiskFile, type OpenOptions } from './env.js';
 import { lockFolder } from './locks/folder-lock.js';
 
 const LINUX = process.platform === 'linux';
 const WINDOWS = process.platform === 'win32';
 const NOTHING = new Uint8Array(0);
+
+/** Freeing a larger file may take longer than a heartbeat: a second for a few GiB. */
+const LARGE_BYTES = 128 * 1024 ** 2;
+
+/** The system frees a file without a name when its last descriptor closes. A large one is left to another thread. */
+function release(fd: number): void {
+  if (isLarge(() => fstatSync(fd))) close(fd, () => {});
+  else closeSync(fd);
+}
+
+/** Always false on Windows, where an open file cannot be replaced. */
+function isLarge(status: () => { readonly size: number } | undefined): boolean {
+  try {
+    return !WINDOWS && (status()?.size ?? 0) > LARGE_BYTES;
+  } catch {
+    return false;
+  }
+}
+
+/** Runs `work`, which takes the name from the file at `path`. The space of a large file becomes free a moment later. */
+function displacing(path: string, work: () => void): void {
+  let file: DiskFile | undefined;
+  if (isLarge(() => statSync(path, { throwIfNoEntry: false })))
+    diskFailure(() => {
+      file = open(path, { readOnly: true });
+    });
+  try {
+    work();
+  } finally {
+    file?.close();
+  }
+}
 
 class RealFile implements DiskFile {
   readonly path: string;
@@ -65,7 +98,7 @@ class RealFile implements DiskFile {
   readonly #finish = (error?: NodeJS.ErrnoException | null): void => {
     const { done } = this.#writing!;
     this.#writing = undefined;
-    if (this.#closed) closeSync(this.#fd);
+    if (this.#closed) release(this.#fd);
     else done(error ? diskError('write', this.path, error) : undefined);
   };
 
@@ -127,7 +160,7 @@ class RealFile implements DiskFile {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    if (!this.#writing) closeSync(this.#fd);
+    if (!this.#writing) release(this.#fd);
   }
 
   #check(): void {
@@ -232,8 +265,8 @@ export function realDisk(): Disk {
     open,
     read: (path, done) =>
       readFile(path, (error, bytes) => done(error ? diskError('read', path, error) : undefined, bytes ?? NOTHING)),
-    rename: (from, to) => attempt('rename', from, () => renameSync(from, to)),
-    unlink: (path) => attempt('remove', path, () => unlinkSync(path)),
+    rename: (from, to) => attempt('rename', from, () => displacing(to, () => renameSync(from, to))),
+    unlink: (path) => attempt('remove', path, () => displacing(path, () => unlinkSync(path))),
     remove: (path, done) => unlink(path, (error) => done(error ? diskError('remove', path, error) : undefined)),
     rmdir: (path) => attempt('remove', path, () => rmdirSync(path)),
     free,

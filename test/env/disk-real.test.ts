@@ -1,4 +1,4 @@
-import { constants, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { constants, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
@@ -13,6 +13,24 @@ let folders = 0;
 const newFolder = (): string => join(root, `folder-${++folders}`);
 
 diskContract('The real disk', () => ({ disk: realDisk(), folder: newFolder() }));
+
+it('writes beyond 4 GiB, and replaces and removes such a file at once, with no descriptor left', async () => {
+  const disk = realDisk();
+  const folder = newFolder();
+  disk.mkdir(folder);
+  for (const name of ['a', 'b']) {
+    const file = disk.open(join(folder, name), { create: true });
+    await new Promise((resolve) => file.write(Buffer.of(7), 2 ** 35, resolve));
+    const read = Buffer.alloc(2);
+    expect([file.readSync(read, 2 ** 35), read[0], file.size()]).toEqual([1, 7, 2 ** 35 + 1]);
+    file.close();
+  }
+  disk.rename(join(folder, 'a'), join(folder, 'b'));
+  disk.unlink(join(folder, 'b'));
+  expect(disk.list(folder)).toEqual([]);
+  const isLarge = (fd: string) => statSync(`/dev/fd/${fd}`, { throwIfNoEntry: false })?.size === 2 ** 35 + 1;
+  await until('the files are closed', 60_000, () => !readdirSync('/dev/fd').some(isLarge));
+});
 
 describe('the free space', () => {
   const ext4 = 0xef53;
