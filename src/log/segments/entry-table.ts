@@ -1,6 +1,6 @@
 /**
- * Term, length and location on disk of every entry, without its bytes. A row takes 20 bytes in typed arrays. Row i
- * describes entry base + 1 + i. The base is the entry before the first one; only its term is known.
+ * Term, length and location on disk of every entry, without its bytes. The base is the entry before the first
+ * one; only its term is known. A row takes 20 bytes in a page, so no call copies the millions of rows of a long log.
  */
 import { InvariantError } from '../../assert/assert.js';
 
@@ -11,18 +11,20 @@ interface Location {
   readonly length: number;
 }
 
-const FIRST_CAPACITY = 64;
+const PAGE_BITS = 10;
+const PAGE_ROWS = 1 << PAGE_BITS;
 
-function copyInto<T extends Float64Array | Uint32Array>(rows: T, made: T): T {
-  made.set(rows);
-  return made;
+class Page {
+  readonly terms = new Float64Array(PAGE_ROWS);
+  readonly segments = new Uint32Array(PAGE_ROWS);
+  readonly offsets = new Uint32Array(PAGE_ROWS);
+  readonly lengths = new Uint32Array(PAGE_ROWS);
 }
 
 export class EntryTable {
-  #terms = new Float64Array(FIRST_CAPACITY);
-  #segments = new Uint32Array(FIRST_CAPACITY);
-  #offsets = new Uint32Array(FIRST_CAPACITY);
-  #lengths = new Uint32Array(FIRST_CAPACITY);
+  #pages: Page[] = [];
+  /** The row of the first entry in the first page. */
+  #firstRow = 0;
   #count = 0;
   /** Index of the entry before the first. */
   base = 0;
@@ -35,16 +37,17 @@ export class EntryTable {
 
   /** Term of entry `index`, or of the base. */
   term(index: number): number {
-    return index === this.base ? this.#baseTerm : this.#terms[this.#row(index)]!;
+    return index === this.base ? this.#baseTerm : this.#page(index).terms[this.#row(index)]!;
   }
 
   length(index: number): number {
-    return this.#lengths[this.#row(index)]!;
+    return this.#page(index).lengths[this.#row(index)]!;
   }
 
   location(index: number): Location {
     const row = this.#row(index);
-    return { segment: this.#segments[row]!, offset: this.#offsets[row]!, length: this.#lengths[row]! };
+    const page = this.#page(index);
+    return { segment: page.segments[row]!, offset: page.offsets[row]!, length: page.lengths[row]! };
   }
 
   /**
@@ -55,13 +58,14 @@ export class EntryTable {
   put(index: number, term: number, length: number): void {
     const fault = this.fault(index, term);
     if (fault) throw new InvariantError(`log: ${fault}`);
-    const row = index - this.base - 1;
-    if (row >= this.#terms.length) this.#resize(0, this.#terms.length * 2);
-    this.#terms[row] = term;
-    this.#segments[row] = 0;
-    this.#offsets[row] = 0;
-    this.#lengths[row] = length;
-    this.#count = row + 1;
+    this.#count = index - this.base;
+    if (this.#firstRow + this.#count > this.#pages.length * PAGE_ROWS) this.#pages.push(new Page());
+    const row = this.#row(index);
+    const page = this.#page(index);
+    page.terms[row] = term;
+    page.segments[row] = 0;
+    page.offsets[row] = 0;
+    page.lengths[row] = length;
   }
 
   /** The reason why `put` would reject entry `index` of `term`; undefined if there is none. */
@@ -75,8 +79,9 @@ export class EntryTable {
   /** Records where the entry was written. */
   place(index: number, segment: number, offset: number): void {
     const row = this.#row(index);
-    this.#segments[row] = segment;
-    this.#offsets[row] = offset;
+    const page = this.#page(index);
+    page.segments[row] = segment;
+    page.offsets[row] = offset;
   }
 
   /** Removes all entries. The next entry is `base` + 1, and the entry before it has `term`. */
@@ -84,7 +89,8 @@ export class EntryTable {
     this.#count = 0;
     this.base = base;
     this.#baseTerm = term;
-    this.#resize(0, FIRST_CAPACITY);
+    this.#pages = [];
+    this.#firstRow = 0;
   }
 
   /** Sets the term of the base. */
@@ -99,9 +105,8 @@ export class EntryTable {
     this.#count -= from;
     this.base = base;
     this.#baseTerm = term;
-    let capacity = FIRST_CAPACITY;
-    while (capacity < this.#count) capacity *= 2;
-    this.#resize(from, capacity);
+    this.#pages.splice(0, (this.#firstRow + from) >>> PAGE_BITS);
+    this.#firstRow = (this.#firstRow + from) % PAGE_ROWS;
   }
 
   /**
@@ -113,25 +118,20 @@ export class EntryTable {
     let high = this.#count;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      const at = this.#segments[middle]!;
+      const at = this.location(this.base + 1 + middle).segment;
       if (at !== 0 && at <= segment) low = middle + 1;
       else high = middle;
     }
     return this.base + low;
   }
 
-  #row(index: number): number {
+  #page(index: number): Page {
     if (!(index > this.base && index <= this.last))
       throw new InvariantError(`log: no entry ${index}; it has ${this.base + 1} to ${this.last}`);
-    return index - this.base - 1;
+    return this.#pages[(index - this.base - 1 + this.#firstRow) >>> PAGE_BITS]!;
   }
 
-  /** Moves the rows from `from` on into new arrays of `capacity` rows. */
-  #resize(from: number, capacity: number): void {
-    const to = from + this.#count;
-    this.#terms = copyInto(this.#terms.subarray(from, to), new Float64Array(capacity));
-    this.#segments = copyInto(this.#segments.subarray(from, to), new Uint32Array(capacity));
-    this.#offsets = copyInto(this.#offsets.subarray(from, to), new Uint32Array(capacity));
-    this.#lengths = copyInto(this.#lengths.subarray(from, to), new Uint32Array(capacity));
+  #row(index: number): number {
+    return (index - this.base - 1 + this.#firstRow) & (PAGE_ROWS - 1);
   }
 }
