@@ -112,6 +112,8 @@ export class SnapshotReceiving {
       incoming.term = term;
       incoming.heardAt = now;
       if (incoming.receiver) this.#askAgain(incoming, now);
+      // Verifying a large part takes minutes. A request for nothing keeps the leader from giving up meanwhile.
+      else this.#replica.consensus.tell(from, { type: 'want', index: info.index, key, offset: info.size });
       return;
     }
     this.stop();

@@ -36,9 +36,18 @@ const longestPauseMs = 2_000;
 const patienceMs = 10_000;
 /**
  * After a transfer the log keeps the entries after the snapshot for this long, so that the member can continue from
- * there.
+ * there. The time begins again whenever the member has got more of them.
  */
 const afterwardsMs = 10_000;
+/** Bounds that time for a member that never catches up, by the size of its snapshot: 4 minutes for each GiB. */
+const catchUpMsPerByte = 240_000 / 1024 ** 3;
+
+/** A member that needs the entries after `index`, which the log keeps `until` a time, and at most to `deadline`. */
+interface Arrived {
+  index: number;
+  until: number;
+  readonly deadline: number;
+}
 
 interface Sending {
   readonly to: NodeId;
@@ -56,6 +65,7 @@ interface Sending {
 
 interface Owner {
   readonly wrong: boolean;
+  readonly isTaking: boolean;
   take(): void;
 }
 
@@ -70,7 +80,7 @@ export class SnapshotSending {
    * again.
    */
   readonly #announced = new Map<NodeId, number>();
-  readonly #arrived = new Map<NodeId, { readonly index: number; readonly until: number }>();
+  readonly #arrived = new Map<NodeId, Arrived>();
 
   constructor(replica: Replica, snapshots: Owner) {
     this.#replica = replica;
@@ -79,7 +89,7 @@ export class SnapshotSending {
 
   /**
    * The log must keep all entries after this index: the lowest last entry of the snapshots that are being sent, or
-   * arrived a moment ago.
+   * the last entry of a member that catches up after one.
    */
   get needed(): number {
     const now = this.#replica.now();
@@ -121,11 +131,25 @@ export class SnapshotSending {
 
   /** Repeats offers, and fails orders without progress. */
   tick(now: number): void {
+    if (this.#arrived.size > 0) this.#followArrived(now);
     if (this.#sendings.size === 0) return;
     for (const sending of [...this.#sendings.values()]) this.#proceed(sending, now);
   }
 
+  #followArrived(now: number): void {
+    const peers = this.#replica.raft?.peers();
+    for (const [to, arrived] of this.#arrived) {
+      const match = peers?.find(({ id }) => id === to)?.match ?? 0;
+      if (now >= arrived.until) this.#arrived.delete(to);
+      else if (match > arrived.index) {
+        arrived.index = match;
+        arrived.until = Math.min(now + afterwardsMs, arrived.deadline);
+      }
+    }
+  }
+
   #proceed(sending: Sending, now: number): void {
+    if (!sending.what && this.#snapshots.isTaking) sending.movedAt = now;
     if (now - sending.movedAt >= patienceMs) {
       this.#replica.options.log('warn', `gave up sending node ${sending.to} a snapshot: no progress`, {
         event: 'snapshot.sending-stalled',
@@ -174,7 +198,11 @@ export class SnapshotSending {
     const { info, key, reader } = sending.what!;
     const { consensus, store } = this.#replica;
     const now = this.#replica.now();
-    if (offset >= info.size) return;
+    if (offset >= info.size) {
+      // The member still verifies what it has from an earlier transfer.
+      sending.movedAt = now;
+      return;
+    }
     if (offset !== sending.offset) {
       sending.offset = offset;
       sending.movedAt = now;
@@ -218,7 +246,8 @@ export class SnapshotSending {
   #answer(sending: Sending, ok: boolean): void {
     const index = sending.what?.info.index ?? 0;
     const until = this.#replica.now() + afterwardsMs;
-    if (sending.what) this.#arrived.set(sending.to, { index, until });
+    if (sending.what)
+      this.#arrived.set(sending.to, { index, until, deadline: until + catchUpMsPerByte * sending.what.info.size });
     this.#drop(sending.to);
     if (!sending.ordered) return;
     this.#replica.consensus.raftForInput()?.snapshotSent(sending.to, ok, index);
