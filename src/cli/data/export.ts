@@ -3,7 +3,7 @@
  * node nothing.
  *
  * Strings are written as they arrive. The head and the pages of a collection or a large string come in any order, so
- * they are kept in memory until the stream has ended, and are then read by the code that a node would run.
+ * they are kept in a spool until the stream has ended, and are then read by the code that a node would run.
  *
  * A node with databases says so before the stream. Otherwise they may have been enabled since, and the few keys with
  * the mark are kept too, until the settings have come.
@@ -29,6 +29,7 @@ import { isOfNode, SETTINGS_KEY } from '../../store/config.js';
 import { CliError, tell } from '../report.js';
 import { type Download, download } from './download.js';
 import { type ExportedKey, type ExportFormat, jsonFormat, RdbFormat } from './export-formats.js';
+import { Spool } from './spool.js';
 import { counted, interruptible, print, withProgress } from './streams.js';
 
 /** The last date that JavaScript can write. */
@@ -103,12 +104,13 @@ export class Exporter {
   }
 
   #stringsIn(chunk: Buffer): string {
+    const { heads, pages, spool } = this.#kept;
     let text = '';
     for (const record of recordsIn(chunk)) {
       const { at, keyLength, valueLength, deadline, kind } = record;
       const key = chunk.subarray(at, at + keyLength);
       const value = chunk.subarray(at + keyLength, at + keyLength + valueLength);
-      if (kind === Kind.page) this.#kept.pages.set(key.toString('latin1'), Buffer.from(value));
+      if (kind === Kind.page) pages.set(key.toString('latin1'), spool.add(value, keyLength));
       if (kind === Kind.system && isOfNode(key.toString('latin1')))
         this.#nodeRecords.set(key.toString('latin1'), Buffer.from(value));
       if (kind === Kind.system && key.toString('latin1') === SETTINGS_KEY)
@@ -118,7 +120,7 @@ export class Exporter {
       const isAmbiguous = this.#hasDatabases === undefined && isMarked(startOf(key));
       const about = this.#ifWanted(key, deadline);
       if (isAmbiguous || (about && type !== ValueType.string))
-        this.#kept.heads.set(key.toString('latin1'), { type, deadline, bytes: Buffer.from(value) });
+        heads.set(key.toString('latin1'), { type, deadline, position: spool.add(value, keyLength) });
       else if (about) {
         text += this.#format.string(about, value);
         this.keys++;
@@ -170,18 +172,23 @@ const startOf = (stored: Buffer): string =>
 const dateOf = (deadline: number, { state, dateMs }: BackupHeader): number | undefined =>
   deadline === 0 ? undefined : Math.min(dateMs + deadline - state.logTimeMs, maxDateMs);
 
-/** Heads and pages, as a state for commands that read one key. Buffers keep the data off the heap of JavaScript. */
+/** Heads and pages, as a state for commands that read one key. */
 class Kept implements Source {
-  readonly heads = new Map<string, { readonly type: ValueType; readonly deadline: number; readonly bytes: Buffer }>();
-  readonly pages = new Map<string, Buffer>();
+  readonly heads = new Map<
+    string,
+    { readonly type: ValueType; readonly deadline: number; readonly position: number }
+  >();
+  readonly pages = new Map<string, number>();
+  readonly spool = new Spool();
 
   read(key: string): ReturnType<Source['read']> {
     const head = this.heads.get(key);
-    return head && { type: head.type, deadline: head.deadline, value: head.bytes.toString('latin1'), revision: 1 };
+    return head && { type: head.type, deadline: head.deadline, value: this.spool.read(head.position), revision: 1 };
   }
 
   page(key: string): string | undefined {
-    return this.pages.get(key)?.toString('latin1');
+    const position = this.pages.get(key);
+    return position === undefined ? undefined : this.spool.read(position);
   }
 
   keys(): never {

@@ -1,0 +1,74 @@
+/** Values that an export needs again at its end: the newest in memory, and the others in a temporary file. */
+import { randomBytes } from 'node:crypto';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { getHeapStatistics } from 'node:v8';
+import { DiskError, type DiskFile } from '../../env/env.js';
+import { realDisk } from '../../env/real-disk.js';
+import { CliError } from '../report.js';
+
+const LENGTH_BYTES = 4;
+/** The caller keeps a key and a position for each value, in a Map, which ends at 2^24 entries. */
+const heapBytesOfValue = 200;
+const maxValues = 16_000_000;
+
+export class Spool {
+  readonly #buffer: Buffer;
+  #filled = 0;
+  /** Has no name, so it goes when the process ends, however that happens. */
+  #file: DiskFile | undefined;
+  #fileBytes = 0;
+  #count = 0;
+  #freeHeapBytes = 0.75 * getHeapStatistics().heap_size_limit;
+
+  /** `bufferBytes`: more than the largest value. */
+  constructor(bufferBytes = 64 * 1024 ** 2) {
+    this.#buffer = Buffer.allocUnsafe(bufferBytes);
+  }
+
+  /** Returns the position for `read`. Throws CliError. */
+  add(value: Uint8Array, keyBytes: number): number {
+    this.#freeHeapBytes -= heapBytesOfValue + keyBytes;
+    if (++this.#count > maxValues || this.#freeHeapBytes < 0)
+      throw new CliError('too many collections for the memory here; export by prefixes, or on a larger machine');
+    if (this.#filled + LENGTH_BYTES + value.length > this.#buffer.length) this.#flush();
+    const at = this.#filled;
+    this.#buffer.set(value, this.#buffer.writeUInt32LE(value.length, at));
+    this.#filled += LENGTH_BYTES + value.length;
+    return this.#fileBytes + at;
+  }
+
+  /** The value as Latin-1 text. */
+  read(position: number): string {
+    const length = this.#bytesAt(position, LENGTH_BYTES).readUInt32LE();
+    return this.#bytesAt(position + LENGTH_BYTES, length).toString('latin1');
+  }
+
+  #bytesAt(position: number, length: number): Buffer {
+    const at = position - this.#fileBytes;
+    if (at >= 0) return this.#buffer.subarray(at, at + length);
+    const bytes = Buffer.allocUnsafe(length);
+    this.#withFile((file) => file.readSync(bytes, position));
+    return bytes;
+  }
+
+  #flush(): void {
+    this.#withFile((file) => file.writeSync(this.#buffer.subarray(0, this.#filled), this.#fileBytes));
+    this.#fileBytes += this.#filled;
+    this.#filled = 0;
+  }
+
+  #withFile(work: (file: DiskFile) => void): void {
+    try {
+      if (!this.#file) {
+        const path = join(tmpdir(), `distributed-export-${randomBytes(8).toString('hex')}`);
+        this.#file = realDisk().open(path, { create: true, exclusive: true });
+        realDisk().unlink(path);
+      }
+      work(this.#file);
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      throw new CliError(`${error.message}; set TMPDIR to a folder with space for the cluster's collections`);
+    }
+  }
+}
