@@ -83,6 +83,7 @@ export class Applier {
   #awaitsSnapshot(): boolean {
     const { store, env, wake } = this.#replica;
     if (!store.takeSnapshotWait?.()) return false;
+    this.#replica.snapshots.lacksMemory();
     this.#retry?.cancel();
     this.#retry = env.timers.after(retryMs, wake);
     return true;
@@ -172,6 +173,7 @@ export class Applier {
     const { snapshots, store } = this.#replica;
     this.#waitsForMemory = snapshots.pinned;
     if (!this.#waitsForMemory) throw outOfMemory(`entry ${store.applied + 1}`);
+    snapshots.lacksMemory();
   }
 
   /** No snapshot keeps old versions any more. The node's loop frees them. */

@@ -3,15 +3,14 @@
  *
  *     read index ─▶ applied ─▶ answer ─▶ a snapshot that includes the index ─▶ its file, block by block ─▶ end
  *
- * A disk without space for a new snapshot sends its last one and the applied entries behind it, which the saving side
- * turns into one state (transfer.ts has the frames).
+ * A node without disk space for a snapshot sends the same frames (transfer.ts) from its memory (pinned-state.ts).
  *
  * ## Invariants
  *
  * - The node asks for the read index after the request has arrived, and sends a state at or after that index. So a
  *   backup holds every write that was acknowledged before it began, whatever `--read` says.
- * - All that is sent comes from the disk, one block at a time, when the socket has taken the one before. A slow reader
- *   pins no revision and keeps no entry in the log. If the log needs what it has not read yet, its backup fails.
+ * - The node sends one block at a time, when the socket has taken the one before. A slow reader keeps no entry in the
+ *   log, and delays no write. If the node needs the disk space or the memory of what is not read yet, the backup fails.
  * - The permission is checked again before each step, because a node that was behind may not have known the users.
  */
 
@@ -19,12 +18,12 @@ import type { Socket, Timer } from '../../env/env.js';
 import { toHex } from '../../log/bytes.js';
 import { BLOCK_CONTENT } from '../../log/snapshots/snapshot-file.js';
 import { LogError, type SnapshotReader } from '../../log/types.js';
-import { recordToApply } from '../../store/rounds.js';
 import type { SnapshotState } from '../../store/snapshot.js';
 import { versionIn } from '../membership/versions.js';
 import { NodeError } from '../options.js';
 import type { Replica } from '../replica.js';
 import { settingsIn } from '../settings.js';
+import type { PinnedState } from '../snapshots/pinned-state.js';
 import { decodeSnapshotMeta } from '../snapshots/snapshot-meta.js';
 import { FrameEncoder, FrameKind } from './file.js';
 import { SAVED } from './transfer.js';
@@ -35,7 +34,7 @@ export const maxTransfers = 8;
 const pollMs = 20;
 /** While a snapshot is being written, the saving side gets a sign of life this often. */
 const aliveMs = 1_000;
-/** After this time without a new snapshot, the node sends the last one and its log. */
+/** A snapshot may take any time, but not this long for one step. */
 const snapshotPatienceMs = 120_000;
 
 /** Why the client may not have the state; undefined if it may. */
@@ -98,13 +97,14 @@ class Transfer {
   readonly #client: string;
   readonly #refusal: Refusal;
   readonly #closed: (isSaved: boolean) => void;
-  readonly #encoder = new FrameEncoder();
+  readonly #encoder: FrameEncoder;
   readonly #steps = this.#run();
   #phase: 'barrier' | 'frames' | 'sent' | 'failed' | 'closed' = 'barrier';
   /** The number of the open request for a read index. */
   #readId: number | undefined;
   #barrier: Barrier | undefined;
   #reader: SnapshotReader | undefined;
+  #pinned: PinnedState | undefined;
   #timer: Timer | undefined;
   #awaitsDrain = false;
   /** The beginning of what the client has sent after its request. */
@@ -113,6 +113,7 @@ class Transfer {
   constructor(replica: Replica, socket: Socket, client: string, refusal: Refusal, closed: (isSaved: boolean) => void) {
     this.#replica = replica;
     this.#socket = socket;
+    this.#encoder = new FrameEncoder(replica.store.crc32c);
     this.#client = client;
     this.#refusal = refusal;
     this.#closed = closed;
@@ -156,6 +157,7 @@ class Transfer {
     this.#timer?.cancel();
     this.#reader?.close();
     this.#reader = undefined;
+    this.#pinned?.close();
     if (this.#readId !== undefined) this.#replica.raft?.cancelRead(this.#readId);
   }
 
@@ -210,13 +212,8 @@ class Transfer {
     const barrier = yield* this.#catchUp();
     this.#phase = 'frames';
     yield lineOf({ done: true, databases });
-    yield* this.#awaitSnapshot(barrier.index);
-    this.#reader = this.#replica.log.openSnapshot();
-    const contents = this.#reader && decodeSnapshotMeta(this.#reader.info);
-    if (contents && contents.state.applied >= barrier.index) {
-      yield this.#header(contents.state, contents.version, barrier);
-      yield* this.#snapshot();
-    } else yield* this.#snapshotAndLog(contents?.state, barrier);
+    yield* this.#awaitState(barrier.index);
+    yield* this.#pinned ? this.#fromMemory(this.#pinned, barrier) : this.#fromDisk(barrier);
     const end = this.#encoder.frame(FrameKind.end);
     // Not yielded: the client may report success as soon as it has these bytes.
     this.#socket.write(end);
@@ -239,17 +236,23 @@ class Transfer {
     return this.#barrier;
   }
 
-  /** Waits until the disk has a snapshot that includes entry `index`, or cannot get one. */
-  *#awaitSnapshot(index: number): Steps {
+  /** Waits until the disk has a snapshot that includes entry `index`. If it cannot get one, pins the state. */
+  *#awaitState(index: number): Steps {
     const replica = this.#replica;
     const { log, snapshots, store, env, options } = replica;
-    const deadline = replica.now() + snapshotPatienceMs;
-    while ((log.snapshot?.index ?? 0) < index && replica.now() < deadline) {
-      if (!snapshots.isTaking && !replica.applier.isBusy) {
-        // A snapshot that may not fit would take the space that the log needs.
-        if (log.hasSpace && env.disk.free(options.dataDir) >= store.stats().logicalBytes) snapshots.take();
-        if (!snapshots.isTaking) return;
+    let hasTried = false;
+    while ((log.snapshot?.index ?? 0) < Math.max(index, 1)) {
+      // A snapshot that may not fit would take the space that the log needs.
+      const mayBegin = !hasTried && !snapshots.isTaking && log.hasSpace;
+      if (mayBegin && env.disk.free(options.dataDir) >= store.stats().logicalBytes) {
+        snapshots.take();
+        hasTried = snapshots.isTaking;
       }
+      const isStuck = snapshots.stalledMs > snapshotPatienceMs;
+      if (!snapshots.isTaking || isStuck) this.#pinned = snapshots.pin();
+      if (this.#pinned) return;
+      if (isStuck)
+        throw new NodeError(`its disk has written nothing of a snapshot for ${snapshotPatienceMs / 1_000} s`);
       yield replica.now() - this.movedAt >= aliveMs ? this.#encoder.frame(FrameKind.alive) : undefined;
     }
   }
@@ -262,38 +265,25 @@ class Transfer {
     return this.#encoder.header({ dataVersion, dateMs, savedMs: Math.max(dateMs, wallMs), cluster, state });
   }
 
-  *#snapshot(): Steps {
-    const reader = this.#reader;
+  *#fromDisk(barrier: Barrier): Steps {
+    const reader = this.#replica.log.openSnapshot()!;
+    this.#reader = reader;
+    const { state, version } = decodeSnapshotMeta(reader.info)!;
+    yield this.#header(state, version, barrier);
     const block = new Uint8Array(BLOCK_CONTENT);
-    for (let offset = 0; reader && offset < reader.size; offset += block.length)
+    for (let offset = 0; offset < reader.size; offset += block.length)
       yield this.#encoder.frame(FrameKind.records, block.subarray(0, reader.read(offset, block)));
   }
 
-  /** `base`: the state of the last snapshot; undefined if the node has taken none yet. */
-  *#snapshotAndLog(base: SnapshotState | undefined, barrier: Barrier): Steps {
-    const { store, log } = this.#replica;
-    const { applied, revision, stateHash, keys, logicalBytes, limitBytes, checkpoint } = store.stats();
-    const state = {
-      applied,
-      revision,
-      stateHash,
-      keys,
-      logicalBytes,
-      limitBytes,
-      logTimeMs: store.logTime,
-      checkpoint,
-    };
-    const version = versionIn(store);
-    yield this.#encoder.frame(FrameKind.snapshot, lineOf({ base }));
-    yield this.#header(state, version, barrier);
-    yield* this.#snapshot();
-    for (let next = (base?.applied ?? 0) + 1; next <= applied; ) {
-      if (next < log.firstIndex() || applied > log.lastIndex())
-        throw new NodeError('its log has dropped entries that were not sent yet');
-      const entries = log.entries(next, applied, BLOCK_CONTENT);
-      next += entries.length;
-      const records = entries.map((entry) => recordToApply(entry, log, log.lastIndex()));
-      yield Buffer.concat(records.map((record) => this.#encoder.frame(FrameKind.entry, record)));
-    }
+  *#fromMemory(pinned: PinnedState, barrier: Barrier): Steps {
+    const { options, store } = this.#replica;
+    const client = this.#client;
+    options.log('info', `cannot write a snapshot, so ${client} gets its backup from memory`, {
+      event: 'backup.from-memory',
+      client,
+    });
+    yield this.#header(pinned.state, versionIn(store), barrier);
+    for (let chunk = pinned.next(BLOCK_CONTENT); chunk; chunk = pinned.next(BLOCK_CONTENT))
+      yield this.#encoder.frame(FrameKind.records, chunk);
   }
 }

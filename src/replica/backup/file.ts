@@ -69,6 +69,12 @@ export const dateOf = ({ savedMs, dateMs }: BackupHeader): string => dateText(sa
 export class FrameEncoder {
   #crc = 0;
   #hasBegun = false;
+  readonly #checksum: typeof crc32c;
+
+  /** A node passes the faster CRC32C of its store. */
+  constructor(checksum = crc32c) {
+    this.#checksum = checksum;
+  }
 
   /** The bytes of the next frame; before the first one, also the start of the file. */
   frame(kind: number, body: Uint8Array = new Uint8Array(0)): Uint8Array {
@@ -76,7 +82,7 @@ export class FrameEncoder {
     const bytes = Buffer.allocUnsafe(at + HEAD_BYTES + body.length);
     if (!this.#hasBegun) putU32(bytes, bytes.write(MAGIC, 'latin1'), FORMAT);
     this.#hasBegun = true;
-    this.#crc = crc32c(body, this.#crc);
+    this.#crc = this.#checksum(body, this.#crc);
     putU32(bytes, at, kind);
     putU32(bytes, at + 4, body.length);
     putU32(bytes, at + 8, this.#crc);

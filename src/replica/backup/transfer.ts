@@ -5,7 +5,7 @@
  * exchange. After `{"done":true}` the frames of file.ts follow, in one of two orders:
  *
  *     alive*  header  records*  end                        a snapshot
- *     alive*  snapshot  header  records*  entry*  end      an older snapshot, and the log behind it
+ *     alive*  snapshot  header  records*  entry*  end      an older snapshot and its log: only nodes up to 0.5
  *
  * Here `records` are pieces of a snapshot's content that may end inside an entry. `snapshot` is `{"base":…}`, the state
  * of those records, without `base` if there are none. `entry` is a record of the log. `header` always describes the

@@ -34,6 +34,7 @@ import { BLOCK_CONTENT, MAX_WRITE_BLOCKS } from '../../log/snapshots/snapshot-fi
 import { LogError, type NewSnapshot, type SnapshotWriter } from '../../log/types.js';
 import { versionIn } from '../membership/versions.js';
 import type { Replica } from '../replica.js';
+import { PinnedState } from './pinned-state.js';
 import { encodeSnapshotMeta, NONCE_BYTES } from './snapshot-meta.js';
 
 /** Bytes of a step on a quiet node, and at most. */
@@ -60,6 +61,8 @@ const minLogRatio = 1 / 2;
 const maxLogRatio = 2;
 /** Beyond the lower multiple, the log takes only this share of what the disk allows, which others may use too. */
 const spareShare = 1 / 4;
+/** Nor more than this, so that the replay does not dominate the start of a node with much data. */
+const maxSpareBytes = 4 * 1024 ** 3;
 /** A snapshot has at least this share of the logical bytes. Exported for its test. */
 export const minShare = 0.43;
 /**
@@ -90,6 +93,10 @@ export class SnapshotTaking {
   /** Bytes of entries that the store received since the last `look`. */
   #bytesSinceCheck = 0;
   #taking: Taking | undefined;
+  /** When the snapshot under way last made a step. */
+  movedAt = 0;
+  /** The last state that was pinned for a backup. */
+  forBackup: PinnedState | undefined;
   /** Begins no snapshot. */
   #suspended = false;
   /** The snapshots in a row that found no space: how many, when the last one did, and the `#freeShare` after it. */
@@ -109,9 +116,17 @@ export class SnapshotTaking {
     return this.#taking !== undefined;
   }
 
-  /** The store keeps old versions for the snapshot under way. */
+  /** The store keeps old versions for the snapshot under way, or for a backup. */
   get pinned(): boolean {
-    return this.#taking?.pinned ?? false;
+    return Boolean(this.#taking?.pinned || this.forBackup?.isOpen);
+  }
+
+  /** Undefined: the store's snapshot is not free now. The store must not be in the middle of an entry. */
+  pin(): PinnedState | undefined {
+    this.forBackup?.closeIfStalled();
+    if (this.pinned || this.#suspended) return undefined;
+    this.forBackup = new PinnedState(this.#replica);
+    return this.forBackup;
   }
 
   /** The store receives this many bytes of entries. */
@@ -132,7 +147,9 @@ export class SnapshotTaking {
     const { log, options } = this.#replica;
     const [snapshotBytes, diskBytes] = [log.snapshot?.size ?? 0, log.freeSpace.logBytes];
     // A disk of unknown size may have nothing to spare: that of `--ephemeral` is the node's memory.
-    const spareBytes = Number.isFinite(diskBytes) ? Math.min(maxLogRatio * snapshotBytes, spareShare * diskBytes) : 0;
+    const spareBytes = Number.isFinite(diskBytes)
+      ? Math.min(maxLogRatio * snapshotBytes, spareShare * diskBytes, maxSpareBytes)
+      : 0;
     return Math.min(Math.max(options.snapshotLogBytes, minLogRatio * snapshotBytes, spareBytes), diskBytes);
   }
 
@@ -159,6 +176,10 @@ export class SnapshotTaking {
     const now = env.clock.monotonic();
     if (this.#taking || this.#suspended || !this.#mayFit(now)) return;
     if (store.applied < Math.max(1, log.snapshot?.index ?? 0)) return;
+    // A backup keeps the store's snapshot, unless the log waits for one that will fit.
+    this.forBackup?.closeIfStalled();
+    if (this.pinned && !(log.freeSpace.pressed && this.#freeShare >= 1)) return;
+    this.forBackup?.close('it needs a snapshot to free disk space');
     const state = store.snapshotBegin();
     const { identity } = log.folder;
     const contents = { state, members: roster.applied, version: versionIn(store) };
@@ -195,6 +216,7 @@ export class SnapshotTaking {
   /** Abandons the snapshot under way, and begins none until `resume`. */
   suspend(): void {
     this.#suspended = true;
+    this.forBackup?.close();
     const taking = this.#taking;
     if (!taking) return;
     taking.writer.abort();
@@ -207,6 +229,7 @@ export class SnapshotTaking {
 
   /** Writes the next chunk after pending I/O. */
   #next(taking: Taking): void {
+    this.movedAt = this.#replica.env.clock.monotonic();
     this.#replica.env.timers.defer(() => {
       if (this.#taking === taking) this.#replica.guard(() => this.#step(taking));
     });

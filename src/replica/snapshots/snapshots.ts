@@ -30,6 +30,7 @@ import type { NodeId, Message as RaftMessage, Ready } from '../../raft/types.js'
 import type { RebuildRequest, SnapshotMessage } from '../../transport/types.js';
 import type { Replica } from '../replica.js';
 import { Backlog } from './backlog.js';
+import type { PinnedState } from './pinned-state.js';
 import { Rebuild } from './rebuild.js';
 import { Restore } from './restore.js';
 import type { SnapshotContents } from './snapshot-meta.js';
@@ -103,7 +104,22 @@ export class Snapshots {
     return this.#taking.isUnderWay;
   }
 
-  /** The store keeps old versions for the snapshot that the node is taking. */
+  /** For how long the snapshot under way has waited for the disk; 0 if there is none. */
+  get stalledMs(): number {
+    return this.isTaking ? this.#replica.now() - this.#taking.movedAt : 0;
+  }
+
+  /** Pins the state for a backup; undefined if that is not possible now. */
+  pin(): PinnedState | undefined {
+    return this.#replica.applier.isBusy ? undefined : this.#taking.pin();
+  }
+
+  /** An entry waits for the memory of old versions. It may wait for the disk, but never for a client. */
+  lacksMemory(): void {
+    this.#taking.forBackup?.close('its disk is full, and writes need the memory that the backup holds');
+  }
+
+  /** The store keeps old versions for a snapshot or a backup. */
   get pinned(): boolean {
     return this.#taking.pinned;
   }

@@ -1,11 +1,15 @@
 /** A node sends its state for a backup: from any member, on a full disk, to slow readers, to administrators only. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { Login } from '../../../src/protocol/cluster.js';
 import { maxTransfers } from '../../../src/replica/backup/backups.js';
+import { FrameEncoder, FrameKind } from '../../../src/replica/backup/file.js';
+import { receiveBackup } from '../../../src/replica/backup/transfer.js';
 import type { NodeOptions } from '../../../src/replica/options.js';
 import type { NodeRuntime } from '../../../src/server/main.js';
 import { BackupClient } from '../../../src/sim/backup-client.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+import { SimDisk } from '../../../src/sim/disk.js';
+import { JsStore } from '../../../src/store/twin/js-store.js';
 
 async function start(seed: string, options: Partial<NodeOptions> = {}): Promise<SimCluster> {
   const cluster = new SimCluster(seed, ['wasm', 'js', 'wasm'], { segmentBytes: 65_536, ...options });
@@ -74,9 +78,46 @@ describe('a backup', () => {
     for (const node of cluster.nodes) {
       const { values, isFromLog } = await (await save(cluster, node)).state();
       expect([[...values.keys()].sort(), values.get('large')!.length]).toEqual([['begun', 'large', 'last'], 600_000]);
-      expect(isFromLog).toBe(true);
+      expect([isFromLog, partsOf(node).replica.snapshots.pinned]).toEqual([false, false]);
     }
     cluster.assertHealthy();
+  });
+
+  it.each([
+    ['waits for a snapshot that takes minutes', 30_000, true],
+    ['fails if the snapshot is stuck', 500_000, false],
+  ])('%s', async (seed, writeMs, isComplete) => {
+    const cluster = new SimCluster(seed, ['wasm']);
+    const { diskOptions, host } = cluster.node(1);
+    cluster.node(1).disk = new SimDisk({ ...diskOptions, after: (ms, done) => void host.timers.after(ms, done) });
+    cluster.startAll();
+    await set(cluster, 'large', 'v'.repeat(600_000));
+    await set(cluster, 'other', 'v'.repeat(600_000));
+    cluster.node(1).disk.latency = (path) => (path.includes('.snap') ? writeMs : 0);
+    const client = new BackupClient(cluster, cluster.node(1));
+    await cluster.until(() => client.isOver, 300_000);
+    expect(cluster.now).toBeGreaterThan(120_000);
+    if (isComplete) expect((await client.state()).isFromLog).toBe(false);
+    else await expect(client.state()).rejects.toThrow(/has written nothing/);
+  });
+
+  it('is made of the snapshot and the log that an older node sends', async () => {
+    const cluster = await start('older');
+    const node = cluster.node(1);
+    const base = await (await save(cluster, node)).backup();
+    await set(cluster, 'last', '2');
+    const { header } = await (await save(cluster, node)).backup();
+    const encoder = new FrameEncoder();
+    const frames = [encoder.frame(FrameKind.snapshot, Buffer.from(JSON.stringify({ base: base.header.state })))];
+    frames.push(encoder.header(header));
+    for await (const chunk of base.chunks) frames.push(encoder.frame(FrameKind.records, chunk));
+    const entries = partsOf(node).replica.log.entries(base.header.state.applied + 1, header.state.applied, 65_536);
+    frames.push(...entries.map(({ bytes }) => encoder.frame(FrameKind.entry, bytes)), encoder.frame(FrameKind.end));
+    const store = new JsStore({ identity: new Uint8Array(16), starts: 1, nonce: 0, seed: new Uint8Array(16) });
+    let text = '';
+    for await (const chunk of (await receiveBackup(frames, 'node', async () => store)).chunks)
+      text += Buffer.from(chunk);
+    expect(text).toContain('last2');
   });
 });
 
@@ -101,6 +142,43 @@ describe('a reader that stalls', () => {
     client.socket.resume();
     await cluster.until(() => client.isOver);
     expect((await client.state()).values.get('key0')![0]).toBe('a');
+  });
+
+  async function stalledOnFullDisk(seed: string) {
+    const cluster = new SimCluster(seed, ['wasm']);
+    cluster.startAll();
+    for (let i = 0; i < 6; i++) await set(cluster, `key${i}`, 'a'.repeat(500_000));
+    const node = cluster.node(1);
+    node.disk.capacity = 0;
+    const client = new BackupClient(cluster, node);
+    client.socket.pause();
+    await cluster.until(() => partsOf(node).replica.snapshots.pinned);
+    const finish = async () => {
+      client.socket.resume();
+      await cluster.until(() => client.isOver);
+      return client.state();
+    };
+    return { cluster, node, finish };
+  }
+
+  it('gets its moment from a full disk', async () => {
+    const { cluster, node, finish } = await stalledOnFullDisk('moment');
+    for (let i = 0; i < 6; i++) expect(await cluster.ask(node, `DEL key${i}`)).not.toMatch(/ERR/);
+    expect((await finish()).values.size).toBe(6);
+  });
+
+  it('gives way to the next backup from a full disk', async () => {
+    const { cluster, node, finish } = await stalledOnFullDisk('next');
+    await cluster.sleep(10_000);
+    expect((await save(cluster, node)).isComplete).toBe(true);
+    await expect(finish()).rejects.toThrow(/read nothing for 30 s/);
+  });
+
+  it('gives way to an entry that needs its memory', async () => {
+    const { cluster, node, finish } = await stalledOnFullDisk('memory');
+    vi.spyOn(partsOf(node).replica.store, 'apply').mockReturnValueOnce('no-memory');
+    expect(await cluster.ask(node, 'DEL key0')).not.toMatch(/ERR|UNKNOWN/);
+    await expect(finish()).rejects.toThrow(/writes need the memory/);
   });
 
   it('gives way to new backups: the node has not sent it everything', async () => {

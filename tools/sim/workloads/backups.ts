@@ -18,7 +18,7 @@ const backupRestMs = 1_200;
 const patienceMs = 8_000;
 
 export class Backups {
-  readonly counts = { backups: 0, 'backups from the log': 0 };
+  readonly counts = { backups: 0, 'backups from memory': 0 };
   readonly #works: Works;
   readonly #random: SeededRandom;
   #acknowledged = 0;
@@ -75,10 +75,13 @@ export class Backups {
     const { timers } = stage.cluster.clients;
     const name = `the backup of node ${node.id} that began at ${stage.world.now.toFixed(1)}`;
     const acknowledged = this.#acknowledged;
+    const firstLine = node.lines.length;
     const timer = timers.after(patienceMs, () => client.close());
     const client = new BackupClient(stage.cluster, node, () => {
       timer.cancel();
       if (client.isComplete) this.#check(client, name, acknowledged).catch(stage.fail);
+      if (client.isComplete && node.lines.slice(firstLine).some((line) => line.endsWith('backup from memory')))
+        this.counts['backups from memory']++;
       done();
     });
     if (!this.#random.chance(0.2)) return;
@@ -88,12 +91,11 @@ export class Backups {
 
   async #check(client: BackupClient, name: string, acknowledged: number): Promise<void> {
     const sent = this.#acknowledged + 1;
-    const { values, isFromLog } = await client.state().catch((error: Error) => {
+    const { values } = await client.state().catch((error: Error) => {
       throw new Violation('backup', `${name}: ${error.message}`);
     });
     const ring = Array.from({ length: ringSize }, (_, at) => Number(values.get(keyAt(at)) ?? 0));
     checkBackup({ name, ring, acknowledged, sent });
     this.counts.backups++;
-    if (isFromLog) this.counts['backups from the log']++;
   }
 }

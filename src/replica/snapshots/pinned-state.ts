@@ -1,0 +1,48 @@
+/**
+ * The store's state for a backup, read from memory at the pace of a client, when the disk has no space for a snapshot.
+ *
+ * It takes the store's one snapshot, and keeps old versions. So the node revokes it when it needs either.
+ */
+import type { SnapshotState } from '../../store/snapshot.js';
+import { NodeError } from '../options.js';
+import type { Replica } from '../replica.js';
+
+/** A client that has read nothing for so long gives way to any other use of the snapshot. */
+const stalledMs = 30_000;
+
+export class PinnedState {
+  readonly state: SnapshotState;
+  readonly #replica: Replica;
+  #readAt: number;
+  #whyClosed: string | undefined;
+
+  /** The store must not be in the middle of an entry. */
+  constructor(replica: Replica) {
+    this.#replica = replica;
+    this.state = replica.store.snapshotBegin();
+    this.#readAt = replica.now();
+  }
+
+  get isOpen(): boolean {
+    return this.#whyClosed === undefined;
+  }
+
+  /** Like `Store.snapshotNext`. Throws NodeError after `close`. */
+  next(maxBytes: number): Uint8Array | undefined {
+    if (this.#whyClosed !== undefined) throw new NodeError(this.#whyClosed);
+    this.#readAt = this.#replica.now();
+    return this.#replica.store.snapshotNext(maxBytes);
+  }
+
+  closeIfStalled(): void {
+    if (this.#replica.now() - this.#readAt >= stalledMs)
+      this.close(`its disk is full, and this program read nothing for ${stalledMs / 1_000} s`);
+  }
+
+  close(why = 'it stops, or replaces its state'): void {
+    if (!this.isOpen) return;
+    this.#whyClosed = why;
+    this.#replica.store.snapshotEnd();
+    this.#replica.applier.memoryIsFree();
+  }
+}
