@@ -36,6 +36,7 @@ export type { WatchEvent, WatchOptions } from './coordination/watch.js';
 export type { CallOptions, Fence } from './core/core.js';
 export { DistributedError, type ErrorCode } from './core/errors.js';
 export type { DbEvents, DbState } from './core/health.js';
+export type { Trace } from './core/tracing.js';
 export type { Atomic, AtomicResult, Condition } from './db/atomic.js';
 export type { ListEnd, RankOptions, Scored } from './db/collections.js';
 export type { CommandArguments, CommandOptions, CommandReply } from './db/command.js';

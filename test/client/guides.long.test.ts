@@ -94,6 +94,41 @@ it('live configuration: the program follows changes, and survives a bad value', 
   await prints(run, 'page size: 20\nignored: pageSize');
 });
 
+it('tracing: the SDK exports one trace, whose transaction has outlived the leader', async () => {
+  const leader = await cluster.leader(60_000);
+  // It kills the node of the transaction, which is the leader unless a busy machine has caused an election.
+  const prelude = `let port, runs = 0;
+    const pids = ${JSON.stringify(Object.fromEntries(cluster.nodes.map(({ port, pid }) => [port, pid])))};
+    console.dir = (span) => { port = span.attributes['server.port']; console.log(JSON.stringify(span)); };`;
+  const kill = "if (runs++ === 0) for (process.kill(pids[port], 'SIGKILL'); ; ) await tx.get('orders');";
+  const edit = (code: string) =>
+    (prelude + code)
+      .replace(/connect\(.*\)/, `connect('${leader.address}', { timeoutMs: 60_000 })`)
+      .replace("tx.increment('orders');", `$& ${kill}`);
+  const run = start('tracing', edit);
+  expect(await run.finish(120_000), run.stderr).toMatchObject({ code: 0 });
+  const killed = await until('the end of the node', 60_000, () => cluster.nodes.find((node) => node.run?.exit));
+  await killed.start();
+  expect(run.stdout).not.toMatch(/green tea|cart|orders/);
+  const spans = run.stdout.match(/.+/g)!.map((line) => JSON.parse(line));
+  const last = (name: string) => spans.findLast((span) => span.name === name);
+  const parents = {
+    SET: 'checkout',
+    withLock: 'checkout',
+    transaction: 'checkout',
+    DELEX: 'withLock',
+    COMMIT: 'transaction',
+  };
+  for (const [name, parent] of Object.entries(parents))
+    expect(last(name).parentSpanContext.spanId).toBe(last(parent).id);
+  expect(last('withLock').attributes).toMatchObject({ 'distributed.lock.name': 'stock' });
+  const { attributes } = last('transaction');
+  expect(attributes).toMatchObject({ 'distributed.outcome': 'ok', 'server.address': '127.0.0.1' });
+  expect(cluster.nodes.filter((node) => node !== killed).map(({ port }) => port)).toContain(attributes['server.port']);
+  expect(attributes['distributed.attempts']).toBeGreaterThan(1);
+  expect(spans).toContainEqual(expect.objectContaining({ name: 'GET', status: { code: 2 } }));
+});
+
 // The last test, because it replaces the cluster.
 it('health: the probe follows a failover and an outage, and the program exits after a restore', async () => {
   const port = await freePort();

@@ -13,8 +13,9 @@
  * - Every key that is written is deleted, unless the client loses the cluster for good. Then it expires.
  */
 import { onAbort } from '../core/abort.js';
-import type { CallOptions, Core } from '../core/core.js';
+import type { CallOptions, Core, RequestOptions } from '../core/core.js';
 import { DistributedError, hasCode } from '../core/errors.js';
+import { lockTracer, parentTrace, type Trace } from '../core/tracing.js';
 import { checkInteger, checkNames, checkOptions, wrong } from '../db/arguments.js';
 import { Subscription } from './feed.js';
 import { pagesOf } from './follow.js';
@@ -68,6 +69,14 @@ class Attempt extends RenewedKey implements Lock {
   }
 }
 
+/** One call that asks for a lock. */
+interface Request {
+  readonly ttlMs: number;
+  readonly suffix: string;
+  readonly startedMs: number;
+  readonly trace: Trace | undefined;
+}
+
 interface Listing {
   readonly stamps: ReadonlyMap<string, number>;
   /** The lowest of its pages. */
@@ -92,6 +101,7 @@ function explained(error: unknown, { aborted, reason }: AbortSignal): unknown {
 export class Queue {
   readonly prefix: string;
   readonly #core: Core;
+  readonly #name: string;
   readonly #title: string;
   readonly #permits: number;
   readonly #ttlMs: number;
@@ -99,7 +109,8 @@ export class Queue {
   constructor({ core, prefix }: Place, kind: string, name: string, permits = 1, defaults: LeaseOptions = {}) {
     this.prefix = queueOf(prefix, name);
     this.#core = core;
-    this.#title = `the ${kind} ${JSON.stringify(prefix + name)}`;
+    this.#name = prefix + name;
+    this.#title = `the ${kind} ${JSON.stringify(this.#name)}`;
     this.#permits = checkInteger('permits', permits, 1);
     checkNames(kind, defaults, ['ttlMs']);
     this.#ttlMs = ttlOf(defaults);
@@ -107,16 +118,20 @@ export class Queue {
 
   /** `value` is that of a candidate. `onWait` gets the means to end the wait. */
   acquire(method: string, options: LockOptions = {}, value?: string, onWait?: (wait: Wait) => void): Promise<Attempt> {
-    const { ttlMs, suffix } = this.#parse(method, options, value);
+    const request = this.#parse(method, options, value);
+    return lockTracer.run(request.trace, () => this.#acquire(request, options, onWait));
+  }
+
+  #acquire(request: Request, options: LockOptions, onWait?: (wait: Wait) => void): Promise<Attempt> {
     let isQueued = false;
-    const wait = new Wait(this.#core, options, () =>
-      isQueued ? new DistributedError('lock-taken', `${this.#title} is still taken`) : this.#unreachable(),
-    );
+    const late = () =>
+      isQueued ? new DistributedError('lock-taken', `${this.#title} is still taken`) : this.#unreachable();
+    const wait = new Wait(this.#core, options, late, request.trace);
     onWait?.(wait);
     return wait.run(async () => {
       for (;;) {
         isQueued = false;
-        const attempt = await this.#attempt(ttlMs, suffix, wait, (attempt, before, revision) => {
+        const attempt = await this.#attempt(request, wait, (attempt, before, revision) => {
           isQueued = true;
           return this.#change(attempt, before, revision, wait);
         });
@@ -126,57 +141,67 @@ export class Queue {
   }
 
   tryAcquire(method: string, options: LockOptions = {}): Promise<Lock | undefined> {
-    const { ttlMs, suffix } = this.#parse(method, options);
+    const request = this.#parse(method, options);
+    return lockTracer.run(request.trace, () => this.#tryAcquire(request, options));
+  }
+
+  #tryAcquire(request: Request, options: LockOptions): Promise<Lock | undefined> {
     const { signal, timeoutMs = this.#core.timeoutMs } = options;
-    const wait = new Wait(this.#core, { signal, timeoutMs }, () => this.#unreachable());
+    const wait = new Wait(this.#core, { signal, timeoutMs }, () => this.#unreachable(), request.trace);
     return wait.run(async () => {
       for (let isTaken = false; !isTaken; ) {
-        const attempt = await this.#attempt(ttlMs, suffix, wait, async (attempt) => {
+        const attempt = await this.#attempt(request, wait, async (attempt) => {
           isTaken = true;
           // Until its key is gone, this attempt would make the lock look taken to others.
           await attempt.release(wait.options).catch(() => {});
         });
         if (attempt?.held) return attempt;
       }
+      if (request.trace) request.trace.outcome = 'lock-taken';
       return undefined;
     });
   }
 
   with<R>(method: string, ...args: WorkArguments<R>): Promise<R> {
-    const [options, work] = args.length === 1 ? [undefined, args[0]] : args;
+    const [options = {}, work] = args.length === 1 ? [undefined, args[0]] : args;
     if (typeof work !== 'function') throw wrong(`the last argument of ${method}`, 'a function', work);
-    return this.acquire(method, options).then((lock) => this.#runWith(lock, work));
+    const request = this.#parse(method, options);
+    const run = (lock: Attempt) => this.#runWith(lock, work, { [parentTrace]: request.trace });
+    return lockTracer.run(request.trace, () => this.#acquire(request, options).then(run));
   }
 
-  async #runWith<R>(lock: Attempt, work: Work<R>): Promise<R> {
+  async #runWith<R>(lock: Attempt, work: Work<R>, ofRelease: RequestOptions): Promise<R> {
     this.#core.signal.throwIfAborted();
     const done = lock.outlastClose();
     try {
-      return await this.#workAndRelease(lock, work);
+      return await this.#workAndRelease(lock, work, ofRelease);
     } finally {
       done();
     }
   }
 
-  async #workAndRelease<R>(lock: Attempt, work: Work<R>): Promise<R> {
+  async #workAndRelease<R>(lock: Attempt, work: Work<R>, ofRelease: RequestOptions): Promise<R> {
     let result: R;
     try {
       result = await work(lock);
     } catch (error) {
       const failure = explained(error, lock.signal);
-      await lock.release().catch(() => {});
+      await lock.release(ofRelease).catch(() => {});
       throw failure;
     }
     if (!lock.isKept && this.#core.signal.aborted) throw lock.signal.reason;
     // A release that fails goes on in the background, and the work was done under the lock.
-    if (await lock.release().catch(() => true)) return result;
+    if (await lock.release(ofRelease).catch(() => true)) return result;
     throw new DistributedError('lock-lost', `${this.#title} was lost before the work had ended`, { definite: false });
   }
 
-  #parse(method: string, options: LockOptions, value?: string): { ttlMs: number; suffix: string } {
+  #parse(method: string, options: LockOptions, value?: string): Request {
     checkOptions(method, options, 'ttlMs', ...(value === undefined ? ['label'] : []));
     const ttlMs = ttlOf({ ttlMs: options.ttlMs === undefined ? this.#ttlMs : options.ttlMs });
-    return { ttlMs, suffix: value ?? holderSuffix(this.#core, options.label, this.#permits) };
+    const { database } = this.#core;
+    const trace = lockTracer.isOn ? { operation: method, name: this.#name, database, attempts: 0 } : undefined;
+    const suffix = value ?? holderSuffix(this.#core, options.label, this.#permits);
+    return { ttlMs, suffix, startedMs: this.#core.now(), trace };
   }
 
   #unreachable(): DistributedError {
@@ -185,11 +210,11 @@ export class Queue {
 
   /** Returns the attempt if it holds, and undefined if it has lost its key. Calls `blocked` until one of both is so. */
   async #attempt(
-    ttlMs: number,
-    suffix: string,
+    { ttlMs, suffix, startedMs, trace }: Request,
     wait: Wait,
     blocked: (attempt: Attempt, before: readonly string[], revision: number) => Promise<void>,
   ): Promise<Attempt | undefined> {
+    if (trace) trace.attempts++;
     const writing = this.#write(ttlMs, suffix, wait);
     let first: Promise<Listing> | undefined = this.#list(wait, true);
     first.catch(() => {});
@@ -206,6 +231,7 @@ export class Queue {
         holds = before.length < this.#permits;
         if (!holds) await blocked(attempt, before, revision);
       }
+      if (trace && holds) trace.waitedMs = this.#core.now() - startedMs;
       return holds ? attempt : undefined;
     } finally {
       if (!holds) attempt?.release().catch(() => {});

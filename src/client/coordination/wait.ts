@@ -1,6 +1,7 @@
 import { onAbort } from '../core/abort.js';
-import type { CallOptions, Core } from '../core/core.js';
+import type { CallOptions, Core, RequestOptions } from '../core/core.js';
 import { cancelled, DistributedError } from '../core/errors.js';
+import { parentTrace, type Trace } from '../core/tracing.js';
 
 /** Timers of Node.js fire at once if they are set for longer. */
 export const maxTimerMs = 2 ** 31 - 1;
@@ -20,13 +21,14 @@ export class Wait {
   readonly #cleanups: (() => void)[] = [];
   readonly signal = this.#controller.signal;
   /** Options for the requests of the call, which have no deadline of their own. */
-  readonly options: CallOptions = { signal: this.signal, timeoutMs: Number.POSITIVE_INFINITY };
+  readonly options: RequestOptions;
 
   /**
    * `late` makes the error for the deadline. Without `timeoutMs` there is none, except that of a client that has never
    * reached its cluster: its addresses are probably wrong.
    */
-  constructor(core: Core, { signal, timeoutMs }: CallOptions, late: () => DistributedError) {
+  constructor(core: Core, { signal, timeoutMs }: CallOptions, late: () => DistributedError, trace?: Trace) {
+    this.options = { signal: this.signal, timeoutMs: Number.POSITIVE_INFINITY, [parentTrace]: trace };
     const limitMs = timeoutMs ?? (core.wasReached ? Number.POSITIVE_INFINITY : core.timeoutMs);
     if (limitMs <= maxTimerMs) {
       const timer = core.after(limitMs, () => {

@@ -1,7 +1,9 @@
 /** A request of a pipeline, from the call until its promise is settled. */
 import { encodeLine, encodeText, type Word } from '../words.js';
+import type { RequestOptions } from './core.js';
 import { type DistributedError, withUnknownOutcome } from './errors.js';
 import type { Answer } from './reply.js';
+import { parentTrace, type Trace } from './tracing.js';
 
 /**
  * - `read` changes nothing, and is sent again as it is.
@@ -15,6 +17,12 @@ export type Kind = 'read' | 'idempotent' | 'write' | 'commit' | 'fence' | 'unrep
 
 /** Returns a line with its newline. It is called for each sending, so the line may state a time that is left. */
 export type Encoder = () => string | Buffer;
+
+/** Undefined for a request that the application has not asked for. */
+export function traceOfCall(words: readonly Word[], database: number, options: RequestOptions): Trace | undefined {
+  if (options.isBackground || options.isUpkeep) return undefined;
+  return { operation: `${words[0]}`, database, parent: options[parentTrace], attempts: 0 };
+}
 
 export class Call {
   readonly kind: Kind;
@@ -31,6 +39,7 @@ export class Call {
   sendings = 0;
   isSettled = false;
   isBackground = false;
+  trace: Trace | undefined;
   stopListening: (() => void) | undefined;
   #resolve!: (answer: Answer) => void;
   #reject!: (error: unknown) => void;

@@ -13,6 +13,7 @@
 import type { Word } from '../words.js';
 import type { Identity, Timer } from './platform.js';
 import type { Answer } from './reply.js';
+import type { parentTrace, Trace } from './tracing.js';
 
 export interface CallOptions {
   /** Ends the call with the code `cancelled`. */
@@ -22,8 +23,11 @@ export interface CallOptions {
 }
 
 export interface RequestOptions extends CallOptions {
-  /** No caller waits for it, so it does not keep the process alive. */
+  /** No caller waits for it, so it does not keep the process alive, and is not traced. */
   readonly isBackground?: true;
+  /** The client's own upkeep, which is not traced. */
+  readonly isUpkeep?: true;
+  readonly [parentTrace]?: Trace | undefined;
 }
 
 /** A lock, or anything else that holds as long as a key has a value. The key is complete: no space adds its prefix. */

@@ -10,6 +10,7 @@
  */
 import type { Word } from '../words.js';
 import { onAbort } from './abort.js';
+import { traceOfCall } from './call.js';
 import type { CallOptions, Channel, Core, RequestOptions } from './core.js';
 import { cancelled, DistributedError } from './errors.js';
 import type { Failure } from './greeting.js';
@@ -18,6 +19,7 @@ import { Members, type MembersOptions } from './members.js';
 import { Pipeline, type PipelineHost } from './pipeline.js';
 import type { Platform, Timer } from './platform.js';
 import type { Answer } from './reply.js';
+import { callTracer } from './tracing.js';
 
 export interface EngineOptions
   extends Pick<MembersOptions, 'platform' | 'addresses' | 'login' | 'database' | 'isAlone'> {
@@ -152,28 +154,34 @@ export class Engine implements Core {
   }
 
   read(words: readonly Word[], options?: RequestOptions): Promise<Answer> {
-    return this.#ended ? Promise.reject(this.#ended) : this.#main.call('read', words, options);
+    return this.#ended ? this.#refuse(words, options) : this.#main.call('read', words, options);
   }
 
   write(words: readonly Word[], options?: RequestOptions): Promise<Answer> {
-    return this.#ended ? Promise.reject(this.#ended) : this.#main.call('write', words, options);
+    return this.#ended ? this.#refuse(words, options) : this.#main.call('write', words, options);
   }
 
   /** Sends a command that has an effect but takes no sequence, such as PUBLISH. It happens at most once. */
   sendOnce(words: readonly Word[], options?: CallOptions): Promise<Answer> {
-    return this.#ended ? Promise.reject(this.#ended) : this.#main.call('unrepeatable', words, options);
+    return this.#ended ? this.#refuse(words, options) : this.#main.call('unrepeatable', words, options);
+  }
+
+  /** Traces show what a service still asks of a client that has ended. */
+  #refuse(words: readonly Word[], options: RequestOptions = {}): Promise<Answer> {
+    const trace = callTracer.isOn ? traceOfCall(words, this.database, options) : undefined;
+    return callTracer.run(trace, () => Promise.reject(this.#ended));
   }
 
   renew(words: readonly Word[], timeoutMs: number, isWanted: () => boolean): Promise<Answer> {
     const deadlineMs = this.now() + timeoutMs;
-    const bypass = () => this.#writeOnBypass(words, { timeoutMs: deadlineMs - this.now() });
+    const bypass = () => this.#writeOnBypass(words, { timeoutMs: deadlineMs - this.now(), isUpkeep: true });
     if (this.#main.isHeld) return bypass();
     return new Promise((resolve, reject) => {
       const repeat = (): void => {
         if (isWanted()) bypass().then(resolve, reject);
       };
       this.#renewals.add(repeat);
-      void this.write(words, { timeoutMs })
+      void this.write(words, { timeoutMs, isUpkeep: true })
         .then(resolve, reject)
         .then(() => this.#renewals.delete(repeat));
     });
@@ -184,7 +192,7 @@ export class Engine implements Core {
     this.#renewals.clear();
   }
 
-  async #writeOnBypass(words: readonly Word[], options: CallOptions): Promise<Answer> {
+  async #writeOnBypass(words: readonly Word[], options: RequestOptions): Promise<Answer> {
     if (this.#ended) throw this.#ended;
     this.#bypass ??= this.#take();
     const pipeline = this.#bypass;

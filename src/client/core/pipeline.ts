@@ -22,7 +22,7 @@ import { type ErrorReply, isErrorReply, parseError, parseScriptError } from '../
 import { saysNothingOfEarlier } from '../sequences.js';
 import type { Word } from '../words.js';
 import { onAbort } from './abort.js';
-import { Call, type Encoder, type Kind, Packet } from './call.js';
+import { Call, type Encoder, type Kind, Packet, traceOfCall } from './call.js';
 import type { RequestOptions } from './core.js';
 import { cancelled, DistributedError, refusalOf } from './errors.js';
 import type { Failure, Found } from './greeting.js';
@@ -31,6 +31,7 @@ import type { Members } from './members.js';
 import type { Platform, Timer } from './platform.js';
 import { type Answer, parseAnswer } from './reply.js';
 import { longestLine, Session } from './session.js';
+import { callTracer, parentTrace, traceSending } from './tracing.js';
 import { Watchdog } from './watchdog.js';
 
 export interface PipelineHost {
@@ -155,8 +156,19 @@ export class Pipeline {
 
   call(kind: Kind, words: readonly Word[] | Encoder, options?: RequestOptions): Promise<Answer> {
     const nowMs = this.#platform.now();
-    const signal = options?.signal;
     const call = new Call(kind, words, nowMs + (options?.timeoutMs ?? this.#host.timeoutMs));
+    const isTraced = (callTracer.isOn || options?.[parentTrace]) && typeof words !== 'function';
+    return isTraced ? this.#traced(call, words, nowMs, options) : this.#enqueue(call, nowMs, options);
+  }
+
+  #traced(call: Call, words: readonly Word[], nowMs: number, options: RequestOptions = {}): Promise<Answer> {
+    const { database = 0 } = this.#host.members.options;
+    if (!this.#host.isPolling && call.kind !== 'fence') call.trace = traceOfCall(words, database, options);
+    return callTracer.run(call.trace, () => this.#enqueue(call, nowMs, options));
+  }
+
+  #enqueue(call: Call, nowMs: number, options: RequestOptions | undefined): Promise<Answer> {
+    const signal = options?.signal;
     const refusal = this.#ended ?? (signal?.aborted ? cancelled(signal) : this.#refusal(call, nowMs));
     if (refusal) {
       call.reject(refusal);
@@ -204,7 +216,7 @@ export class Pipeline {
     this.#timer?.keepAlive?.(true);
     if (this.#open > 0) await new Promise<void>((resolve) => this.#onIdle.push(resolve));
     if (this.#isBound && this.#session.state === 'has' && this.#node?.replies === 'OK' && this.#owed.length === 0)
-      await this.call('bound', ['SESSION', 'CLOSE'], { timeoutMs: 1_000 }).catch(() => {});
+      await this.call('bound', ['SESSION', 'CLOSE'], { timeoutMs: 1_000, isUpkeep: true }).catch(() => {});
     this.end(error);
   }
 
@@ -269,6 +281,7 @@ export class Pipeline {
     }
     packet.add(call.encode?.() ?? call.line);
     call.sendings++;
+    if (call.trace) traceSending(call.trace, this.#link.wire!.address);
     this.#owed.push(call);
     return true;
   }

@@ -5,11 +5,12 @@
  * is lost is sent again under its sequence, and the cluster says whether it happened, or fences it.
  */
 import { onAbort } from '../core/abort.js';
-import type { CallOptions, Fence } from '../core/core.js';
+import type { CallOptions, Fence, RequestOptions } from '../core/core.js';
 import type { Engine } from '../core/engine.js';
 import { cancelled, DistributedError, hasCode, withUnknownOutcome } from '../core/errors.js';
 import type { Pipeline } from '../core/pipeline.js';
 import type { Answer } from '../core/reply.js';
+import { parentTrace, type Trace, transactionTracer } from '../core/tracing.js';
 import type { Word } from '../words.js';
 import { checkOptions, checkString, fenceOf, wrong } from './arguments.js';
 import { lockLost } from './atomic.js';
@@ -39,6 +40,7 @@ export class Transaction extends Keys<string> {
   }
 }
 
+type AttemptOptions = RequestOptions & { readonly signal: AbortSignal };
 type Body<R> = (tx: Transaction) => R | PromiseLike<R>;
 
 const unanswered = () => new DistributedError('unreachable', 'the transaction got no answer before its deadline');
@@ -46,7 +48,10 @@ const unanswered = () => new DistributedError('unreachable', 'the transaction go
 export function transact<R>(engine: Engine, body: Body<R>, options: TransactionOptions | undefined): Promise<R> {
   if (typeof body !== 'function') throw wrong('the first argument of transaction', 'a function', body);
   checkOptions('transaction', options, 'fence');
-  return new TransactionCall(engine, body, fenceOf(options)).start(options);
+  const { database } = engine;
+  const trace = transactionTracer.isOn ? { operation: 'transaction', database, attempts: 0 } : undefined;
+  const call = new TransactionCall(engine, body, fenceOf(options), trace);
+  return transactionTracer.run(trace, () => call.start(options));
 }
 
 /** One call of `transaction`, with all its attempts. */
@@ -56,14 +61,15 @@ class TransactionCall<R> {
   readonly #fence: Fence | undefined;
   /** Aborts at the deadline, or with the caller's signal. */
   readonly #controller = new AbortController();
-  readonly #options = { signal: this.#controller.signal, timeoutMs: Number.POSITIVE_INFINITY };
+  readonly #options: AttemptOptions;
   #attempt: Attempt | undefined;
   #conflict: DistributedError | undefined;
 
-  constructor(engine: Engine, body: Body<R>, fence: Fence | undefined) {
+  constructor(engine: Engine, body: Body<R>, fence: Fence | undefined, trace: Trace | undefined) {
     this.#engine = engine;
     this.#body = body;
     this.#fence = fence;
+    this.#options = { signal: this.#controller.signal, timeoutMs: Number.POSITIVE_INFINITY, [parentTrace]: trace };
   }
 
   async start({ signal, timeoutMs = this.#engine.timeoutMs }: CallOptions = {}): Promise<R> {
@@ -92,7 +98,9 @@ class TransactionCall<R> {
   }
 
   async #repeat(pipeline: Pipeline): Promise<R> {
+    const trace = this.#options[parentTrace];
     for (;;) {
+      if (trace) trace.attempts++;
       await pipeline.call('begin', ['BEGIN'], this.#options).catch((error: unknown) => {
         // The node may yet begin it.
         pipeline.reset();
@@ -120,12 +128,12 @@ class Attempt implements Target {
   failure: unknown;
   readonly reportsErrors = true;
   readonly #pipeline: Pipeline;
-  readonly #options: CallOptions & { readonly signal: AbortSignal };
+  readonly #options: AttemptOptions;
   readonly #pending = new Set<Promise<unknown>>();
   #state: 'running' | 'returned' | 'committing' | 'ended' = 'running';
   #hasWritten = false;
 
-  constructor(pipeline: Pipeline, options: CallOptions & { readonly signal: AbortSignal }) {
+  constructor(pipeline: Pipeline, options: AttemptOptions) {
     this.#pipeline = pipeline;
     this.#options = options;
   }
@@ -138,7 +146,8 @@ class Attempt implements Target {
   read(words: readonly Word[], options?: CallOptions): Promise<Answer> {
     if (this.#state !== 'running')
       return Promise.reject(new DistributedError('closed', 'this transaction has ended; await its calls within it'));
-    const call = this.#pipeline.call('bound', words, options ?? this.#options);
+    const own = options && { ...options, [parentTrace]: this.#options[parentTrace] };
+    const call = this.#pipeline.call('bound', words, own ?? this.#options);
     const pending: Promise<unknown> = call.then(
       () => this.#pending.delete(pending),
       (error: unknown) => {

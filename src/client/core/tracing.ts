@@ -1,0 +1,87 @@
+/**
+ * Publishes calls, transactions and locks on tracing channels of `node:diagnostics_channel`.
+ *
+ * The events are those of `tracePromise`, which is not used because it would put each result in the message.
+ *
+ * Invariants: a message has no key, value or argument of a call. Without a subscriber, none is made.
+ */
+import { type TracingChannel, tracingChannel } from 'node:diagnostics_channel';
+import type { Address } from '../address.js';
+import { DistributedError, type ErrorCode } from './errors.js';
+
+/** The message of all events of one operation. docs/client.md describes the fields. */
+export interface Trace {
+  readonly operation: string;
+  readonly database: number;
+  /** The transaction or lock that has made this call. */
+  readonly parent?: Trace | undefined;
+  /** Of a lock, with the prefix of its space. */
+  readonly name?: string;
+  attempts: number;
+  serverAddress?: string;
+  serverPort?: number;
+  /** The time until a lock was acquired. */
+  waitedMs?: number;
+  outcome?: 'ok' | 'threw' | ErrorCode;
+  error?: unknown;
+}
+
+/** The option of a request that holds its `parent`. A symbol passes the checks for unknown options. */
+export const parentTrace = Symbol('parentTrace');
+
+class Tracer {
+  readonly #channel: TracingChannel<unknown, Trace>;
+
+  constructor(name: string) {
+    this.#channel = tracingChannel(`distributed:${name}`);
+  }
+
+  /** A tracing channel has no `hasSubscribers` of its own in early releases of Node.js 20. */
+  get isOn(): boolean {
+    const { start, end, asyncStart, asyncEnd, error } = this.#channel;
+    return (
+      start.hasSubscribers ||
+      end.hasSubscribers ||
+      asyncStart.hasSubscribers ||
+      asyncEnd.hasSubscribers ||
+      error.hasSubscribers
+    );
+  }
+
+  /** `work` rejects, but never throws. It may set the outcome of a success. */
+  run<R>(trace: Trace | undefined, work: () => Promise<R>): Promise<R> {
+    if (!trace) return work();
+    const { start, end, asyncStart, asyncEnd, error } = this.#channel;
+    const traced = async (): Promise<R> => {
+      try {
+        const working = work();
+        end.publish(trace);
+        const result = await working;
+        trace.outcome ??= 'ok';
+        return result;
+      } catch (reason) {
+        trace.outcome = reason instanceof DistributedError ? reason.code : 'threw';
+        trace.error = reason;
+        error.publish(trace);
+        throw reason;
+      } finally {
+        asyncStart.publish(trace);
+        asyncEnd.publish(trace);
+      }
+    };
+    return start.runStores(trace, traced);
+  }
+}
+
+export const callTracer = new Tracer('call');
+export const transactionTracer = new Tracer('transaction');
+export const lockTracer = new Tracer('lock');
+
+/** Notes that a call leaves for a node. */
+export function traceSending(trace: Trace, { host, port }: Address): void {
+  trace.attempts++;
+  for (let one: Trace | undefined = trace; one; one = one.parent) {
+    one.serverAddress = host;
+    one.serverPort = port;
+  }
+}
