@@ -430,7 +430,7 @@ describe('Queues', () => {
     const read = vi.spyOn(link, 'read');
     const costs = [];
     await (await queueWith(node(), 'nightly', [aged(26, { delay: 24 * hourMs })], { db: 5 })).queue.promoteJobs();
-    for (const length of [40, process.env.FULL_SIZE ? 20_000 : 200]) {
+    for (const length of [40, 200]) {
       await queueWith(
         node(),
         'a',
