@@ -9,8 +9,8 @@
  *
  * - The node asks for the read index after the request has arrived, and sends a state at or after that index. So a
  *   backup holds every write that was acknowledged before it began, whatever `--read` says.
- * - The node sends one block at a time, when the socket has taken the one before. A slow reader keeps no entry in the
- *   log, and delays no write. If the node needs the disk space or the memory of what is not read yet, the backup fails.
+ * - The node sends one block at a time, when the socket has taken the one before. A slow reader delays no write: if
+ *   the node needs the disk space or the memory of what is not read yet, the backup fails.
  * - The permission is checked again before each step, because a node that was behind may not have known the users.
  */
 

@@ -126,6 +126,7 @@ describe('a recovery', () => {
     stop(cluster, ...cluster.nodes);
     await cluster.sleep(100);
     expect(Object.keys(filesIn(cluster.node(3).disk)).join()).toContain('snapshot');
+    await expect(recover(cluster, cluster.node(3), { memoryBytes: 1_000 })).rejects.toThrow(/does not fit the memory/);
     expect(await recover(cluster, cluster.node(3))).toMatchObject({ keys: 32 });
   });
 
