@@ -220,6 +220,9 @@ function orderTests(make: MakeHarness): void {
     expect(() => h.store.apply()).toThrow(/under way/);
     expect(() => h.store.run(set('a', '1'))).toThrow(/under way/);
     expect(() => h.store.snapshotBegin()).toThrow(/under way/);
+    // A load may begin again, without the records that it has got.
+    for (const chunk of snapshot.chunks) h.store.loadChunk(chunk);
+    h.store.loadBegin();
     for (const chunk of snapshot.chunks) expect(h.store.loadChunk(chunk)).toBe(true);
     expect(h.store.loadEnd(snapshot.state)).toBe('ok');
     expect(h.store.apply()).toBe('done');
