@@ -1,43 +1,93 @@
-/** Where an ordinary client of a cluster finds its nodes. */
+/**
+ * How every command finds its cluster: by `--at`, `--data-dir`, DISTRIBUTED_PEERS, the data folders here, or the ports
+ * of `up`, in this order.
+ *
+ * Invariant: a command that has found a cluster in an earlier release finds the same one. There, clients looked for no
+ * folder, and `cli` and `status` read no DISTRIBUTED_AT. So these two ways yield to a node on the ports of `up`.
+ */
 import type { Command } from 'commander';
-import { type Address, parseAddress } from '../client/address.js';
+import { type Address, formatAddress, parseAddress, withoutLogin } from '../client/address.js';
 import { DATABASE_COUNT } from '../protocol/databases.js';
 import { usualNodes } from './call.js';
 import { option } from './flag.js';
-import { addLogin } from './login.js';
-import { CliError } from './report.js';
+import { addLogin, chooseFolder, localNodes } from './login.js';
+import { CliError, tell } from './report.js';
 import { addTls } from './tls.js';
 import * as values from './values.js';
 
-export const nodesToTry =
-  'nodes to try, as host:port or redis://… (default: those in DISTRIBUTED_PEERS, else 127.0.0.1:8080, 8081 and 8082)';
-
-/** The members in DISTRIBUTED_PEERS; without it, the nodes of `distributed up`. */
-export function defaultAddresses(): readonly Address[] {
-  const list = process.env.DISTRIBUTED_PEERS;
-  if (!list) return usualNodes;
-  try {
-    return values.peers(list).map((peer) => parseAddress(peer.address));
-  } catch (error) {
-    throw new CliError(`'${list}' from env 'DISTRIBUTED_PEERS' is invalid. ${(error as Error).message}`, 2);
-  }
-}
+const atHelp =
+  'nodes to try, as host:port,… or redis://… (default: those in DISTRIBUTED_PEERS, else those whose data folder is here, or 127.0.0.1:8080, 8081 and 8082)';
+const dataDirHelp = 'data folder of a node on this machine, or of `up`: finds the node, and needs no log-in';
 
 export interface AtFlags {
-  readonly at?: readonly Address[];
+  /** The nodes that were named or found. */
+  readonly at: readonly Address[];
   /** Also set by a URL. */
   readonly db?: number;
+}
+
+/** An `administrator` always logs in by a node's data folder if it can; a `client` only if that is its way in. */
+type Role = 'client' | 'administrator';
+
+interface Target {
+  readonly nodes: readonly Address[];
+  readonly usesFolder?: boolean;
 }
 
 export const dbFlag = (help = 'the database, 0 to 15 (default: 0)') =>
   option('--db <n>', help, values.integer(0, DATABASE_COUNT - 1));
 
-/** Adds `--at`, `--db`, and the TLS and log-in flags, whose values `usualTls` and `loginFor` have. */
-export function addAt(command: Command): Command {
-  command.addOption(option('--at <list>', nodesToTry, values.addressList).env('DISTRIBUTED_AT'));
-  addTls(command.addOption(dbFlag()));
-  addLogin([command], false);
+/** Adds `--at`, `--data-dir`, and the TLS and log-in flags, whose values `tlsFor` and `loginFor` have. */
+export function addAt(command: Command, role: Role): Command {
+  const at = option('--at <list>', atHelp, values.addressList);
+  command.addOption(takesAddresses(command) ? at : at.env('DISTRIBUTED_AT'));
+  // Not `flag`: DISTRIBUTED_DATA_DIR adds a place to the usual ones, and this flag replaces them.
+  addTls(command.addOption(option('--data-dir <folder>', dataDirHelp, values.folder)));
+  let target: Target;
+  command.hook('preAction', async () => {
+    target = named(command, role) ?? (await found(role));
+    command.setOptionValue('at', target.nodes);
+  });
+  addLogin(command, () => role === 'administrator' || target.usesFolder === true);
   return command;
 }
 
-export const addressesOf = ({ at }: AtFlags): readonly Address[] => at ?? defaultAddresses();
+const takesAddresses = (command: Command): boolean => command.registeredArguments[0]?.name() === 'addresses';
+
+function named(command: Command, role: Role): Target | undefined {
+  const { at = [], dataDir } = command.opts<{ at?: readonly Address[]; dataDir?: string }>();
+  const nodes = [...(takesAddresses(command) ? (command.processedArgs[0] as Address[]) : []), ...at];
+  if (dataDir === undefined) return nodes.length > 0 ? { nodes } : undefined;
+  chooseFolder(dataDir);
+  // `del --data-dir drill` must not reach the cluster that a variable names.
+  const isOverridden = role === 'client' && command.getOptionValueSource('at') === 'env';
+  return { nodes: nodes.length === 0 || isOverridden ? localNodes() : nodes, usesFolder: true };
+}
+
+async function found(role: Role): Promise<Target> {
+  const local = localNodes();
+  const peers = fromVariable('DISTRIBUTED_PEERS', values.peers)?.map(({ address }) => parseAddress(address));
+  if (peers) return { nodes: role === 'client' ? peers : [...peers, ...local.filter((one) => !isIn(peers, one))] };
+  if (role === 'administrator' && local.length > 0) return { nodes: local };
+  if (local.length === 0 && !process.env.DISTRIBUTED_AT) return { nodes: usualNodes };
+  const usual = await (await import('./probe.js')).probe(usualNodes);
+  if (!usual) {
+    const nodes = fromVariable('DISTRIBUTED_AT', values.addressList);
+    return nodes ? { nodes } : { nodes: local, usesFolder: true };
+  }
+  if (process.stderr.isTTY && !isIn(local, usual.address))
+    tell(`using the node at ${formatAddress(usual.address)}; for another, pass --at or --data-dir`);
+  return { nodes: usualNodes, usesFolder: usual.refuses };
+}
+
+const isIn = (list: readonly Address[], { host, port }: Address): boolean =>
+  list.some((one) => one.host === host && one.port === port);
+
+function fromVariable<T>(name: string, parse: (text: string) => T): T | undefined {
+  const text = process.env[name];
+  try {
+    return text ? parse(text) : undefined;
+  } catch (error) {
+    throw new CliError(`'${withoutLogin(text!)}' from env '${name}' is invalid. ${(error as Error).message}`, 2);
+  }
+}

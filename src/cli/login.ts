@@ -2,7 +2,7 @@
  * The user of a command that connects to nodes: that of `--user` or of the environment, whose password is asked for if
  * it is not there either. No flag takes a password, because other users of the machine see arguments; a URL may.
  *
- * Commands that administer a cluster need none of that on the machine of a node, if they may read its data folder
+ * Commands need none of that on the machine of a node, if they may read its data folder
  * (src/server/users/local-admin.ts).
  */
 import { createHmac, randomBytes } from 'node:crypto';
@@ -16,30 +16,20 @@ import { type Login, useLogin } from '../client/login.js';
 import { knowTls, type TlsOptions, useTls, usualTls } from '../client/tls.js';
 import { databasesOf } from '../client/url.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
-import { flag, option } from './flag.js';
+import { flag } from './flag.js';
 import { CliError } from './report.js';
 import { usualDataDir } from './serve/folders.js';
-import * as values from './values.js';
+import type * as values from './values.js';
 
-const dataDirHelp = 'data folder of a node on this machine, or of `up`: finds the node, and needs no log-in';
-
-/**
- * Gives each of these commands the flag `--user`. `isLocal`: they may be the administrator of this machine, and get
- * `--data-dir` too.
- */
-export function addLogin(commands: readonly Command[], isLocal: boolean): void {
-  for (const command of commands) {
-    command.addOption(flag('--user <name>', 'log in as this user; the password is asked for'));
-    // Not `flag`: DISTRIBUTED_DATA_DIR adds a place to the usual ones, and this flag replaces them.
-    if (isLocal) command.addOption(option('--data-dir <folder>', dataDirHelp, values.folder));
-    command.hook('preAction', async (_, { opts }) => {
-      const { user, dataDir } = opts.call(command) as { readonly user?: string; readonly dataDir?: string };
-      if (dataDir !== undefined) chooseFolder(dataDir);
-      const url = applyUrls(command);
-      if (url && (user === undefined || user === url.user)) await logInAs(url.user, isLocal, url.password);
-      else await logInAs(user, isLocal);
-    });
-  }
+/** Adds the flag `--user`. `isLocal`: whether the command may be the administrator of this machine. */
+export function addLogin(command: Command, isLocal: () => boolean): void {
+  command.addOption(flag('--user <name>', 'log in as this user; the password is asked for'));
+  command.hook('preAction', async () => {
+    const { user } = command.opts<{ user?: string }>();
+    const url = applyUrls(command);
+    if (url && (user === undefined || user === url.user)) await logInAs(url.user, isLocal(), url.password);
+    else await logInAs(user, isLocal());
+  });
 }
 
 /** Turns on TLS and sets `--db` as the URLs among a command's nodes say. Returns the first that names a user. */
@@ -118,9 +108,9 @@ export function logInToOwn(dataDir: string): void {
 }
 
 /** The folder of `--data-dir`. No other folder counts then, because its nodes may belong to another cluster. */
-export let chosenFolder: string | undefined;
+let chosenFolder: string | undefined;
 
-function chooseFolder(dataDir: string): void {
+export function chooseFolder(dataDir: string): void {
   chosenFolder = dataDir;
   if (localNodes().length > 0) return;
   throw new CliError(

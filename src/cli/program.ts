@@ -22,16 +22,16 @@ import { addCache } from './admin/cache-commands.js';
 import { addCert } from './admin/cert.js';
 import { addRecover, addRestore } from './admin/restore-commands.js';
 import { addUser } from './admin/user-commands.js';
-import { type AtFlags, dbFlag, defaultAddresses, nodesToTry } from './at.js';
-import { helpAsCalled, noteCluster, usualNodes } from './call.js';
+import { type AtFlags, addAt, dbFlag } from './at.js';
+import { helpAsCalled, noteCluster } from './call.js';
 import { addBackup, addMigration } from './data/commands.js';
 import { addPassedFlags, flag, flagOf, flagsOf, option, readFlags } from './flag.js';
 import { refuseForeignFlags } from './foreign-flags.js';
-import { chosenFolder, localNodes, logInToOwn } from './login.js';
+import { addLogin, logInToOwn } from './login.js';
 import { CliError, exitCodeOf, tell } from './report.js';
 import { addUi } from './serve/ui-command.js';
 import { commandOf } from './shell/completion.js';
-import { addClientTls, tlsOfNode } from './tls.js';
+import { addTls, addTlsOfEnvironment, tlsOfNode } from './tls.js';
 import * as values from './values.js';
 import { addVerbs } from './verbs/commands.js';
 
@@ -121,14 +121,13 @@ function makeProgram(finish: (code: number) => void): Command {
   addUi(program);
   addStatus(program, finish);
   addCluster(program, finish);
-  addUser(program, finish, administrationAddresses);
-  addCache(program, nodesToAsk, administrationAddresses);
+  addUser(program, finish);
+  addCache(program);
   addCert(program);
-  addRestore(addBackup(program, administrationAddresses));
+  addRestore(addBackup(program));
   addRecover(program);
-  addMigration(program, administrationAddresses);
+  addMigration(program);
   addBench(program);
-  addClientTls(program);
   // Last, because subcommands copy the settings of the program, and only a node may allow excess arguments.
   addNode(program, finish);
   return program;
@@ -296,6 +295,7 @@ function addUp(program: Command, finish: (code: number) => void): void {
         values.folder,
       ),
     );
+  addTlsOfEnvironment(up);
   const nodeFlags = addPassedFlags(up, optionTable);
   const defaultText = 'warn; on a terminal: error, and why a node cannot serve';
   up.addOption(flagOf({ ...launchOptionTable.logLevel, default: undefined, defaultText }))
@@ -315,20 +315,7 @@ function addUp(program: Command, finish: (code: number) => void): void {
 
 // ── Clients ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-const nodesToAsk =
-  'nodes to try, as host:port (default: those in DISTRIBUTED_PEERS, else those whose data folder is here, else 127.0.0.1:8080, 8081 and 8082)';
-
-/**
- * The nodes that a command of an administrator asks: those of this machine whose data folder is here, and the usual
- * ones only where there are none. Others may belong to another cluster.
- */
-function administrationAddresses(): readonly Address[] {
-  const local = localNodes();
-  if (chosenFolder || !process.env.DISTRIBUTED_PEERS) return local.length > 0 ? local : usualNodes;
-  const usual = defaultAddresses();
-  const isNew = ({ host, port }: Address) => !usual.some((one) => one.host === host && one.port === port);
-  return [...usual, ...local.filter(isNew)];
-}
+const addressesHelp = 'nodes to try, as for --at';
 
 /** A hint for a user who types `distributed incr a`, as with other stores. */
 const howToSend = (line: string): string => `to send a command: echo '${line}' | distributed cli`;
@@ -338,9 +325,6 @@ function nodeAddresses(text: string, previous: readonly Address[] | undefined): 
   if (commandOf(text)) throw new InvalidArgumentError(`The arguments are addresses; ${howToSend(`${text} …`)}`);
   return values.nodes(text, previous);
 }
-
-/** For commands whose arguments are addresses, so that the flag of all other commands works too. */
-const atFlag = () => option('--at <list>', 'addresses as host:port,…, like the arguments', values.addressList);
 
 interface CliFlags extends AtFlags {
   readonly raw?: true;
@@ -377,22 +361,25 @@ Exit codes: 0 success; 1 no node could be reached or, from a pipe, a reply was E
 input ended in a transaction, or the output failed; 2 wrong usage.`;
 
 function addCli(program: Command, finish: (code: number) => void): void {
-  program
+  const cli = program
     .command('cli')
     .summary('send commands to a cluster, from a terminal or a pipe')
     .description('Sends commands to a cluster and prints the replies.')
-    .argument('[addresses...]', nodesToTry, nodeAddresses)
-    .addOption(atFlag())
+    .argument('[addresses...]', addressesHelp, nodeAddresses);
+  addAt(cli, 'client')
     .addOption(dbFlag())
     .addOption(timeoutFlag())
     .addOption(reconnectFlag())
     .option('--raw', 'on a terminal, show each reply as the line of the protocol')
     .addHelpText('after', cliHelp)
-    .action(async (args: readonly Address[], flags: CliFlags) => {
-      const given = [...args, ...(flags.at ?? [])];
+    .action(async (_, flags: CliFlags) => {
       const { runCli } = await import('./shell/cli.js');
-      const addresses = given.length > 0 ? given : defaultAddresses();
-      const options = { addresses, database: flags.db, timeoutMs: flags.timeout, reconnectMs: flags.reconnect };
+      const options = {
+        addresses: flags.at,
+        database: flags.db,
+        timeoutMs: flags.timeout,
+        reconnectMs: flags.reconnect,
+      };
       finish(await runCli(options, flags.raw === true));
     });
 }
@@ -405,19 +392,17 @@ Exit codes: 0 the cluster serves, even if some members are dead, or memory or a 
 after the same entries; 2 wrong usage.`;
 
 function addStatus(program: Command, finish: (code: number) => void): void {
-  program
+  const status = program
     .command('status')
     .summary('show the members of a cluster')
     .description('Gets the members of a cluster from a node, and then the status of each member.')
-    .argument('[addresses...]', nodesToAsk, values.nodes)
-    .addOption(atFlag())
+    .argument('[addresses...]', addressesHelp, values.nodes);
+  addAt(status, 'administrator')
     .option('--json', 'print JSON')
     .addHelpText('after', statusHelp)
-    .action(async (args: readonly Address[], flags: ClusterFlags) => {
-      const given = [...args, ...(flags.at ?? [])];
+    .action(async (_, flags: ClusterFlags) => {
       const { runStatus } = await import('./admin/status.js');
-      const addresses = given.length > 0 ? given : administrationAddresses();
-      finish(await runStatus(addresses, flags.json === true, (text) => process.stdout.write(text), tell));
+      finish(await runStatus(flags.at, flags.json === true, (text) => process.stdout.write(text), tell));
     });
 }
 
@@ -436,8 +421,7 @@ A node joins with 'distributed --id 4 --port 8083 --join 127.0.0.1:8080'. It bec
 has caught up.
 Exit codes: 0 done; 1 refused, no node could be reached, or the outcome is unknown; 2 wrong usage.`;
 
-interface ClusterFlags {
-  readonly at?: readonly Address[];
+interface ClusterFlags extends AtFlags {
   readonly json?: boolean;
 }
 
@@ -447,57 +431,43 @@ function addCluster(program: Command, finish: (code: number) => void): void {
     .summary('add and remove members, transfer leadership, set the memory limit')
     .description('Shows and changes the members of a cluster and its memory limit.')
     .addHelpText('after', clusterHelp);
-  const at = () => option('--at <list>', nodesToAsk, values.addressList).env('DISTRIBUTED_AT');
+  const subcommand = (name: string, parent = cluster) => addAt(parent.command(name), 'administrator');
   const id = values.integer(...nodeOptionTable.id.bounds);
   const act = async (flags: ClusterFlags, request: ClusterRequest): Promise<void> => {
     const { runCluster } = await import('./admin/cluster.js');
-    const addresses = flags.at ?? administrationAddresses();
-    noteCluster(addresses.map(formatAddress));
-    finish(await runCluster(addresses, request, flags.json === true));
+    noteCluster(flags.at.map(formatAddress));
+    finish(await runCluster(flags.at, request, flags.json === true));
   };
-  cluster
-    .command('status')
+  subcommand('status')
     .description('Shows the members as the leader knows them, including invited and removed ones.')
-    .addOption(at())
     .option('--json', 'print JSON')
     .action((flags: ClusterFlags) => act(flags, { request: 'status' }));
-  cluster
-    .command('add')
+  subcommand('add')
     .description('Invites a node to join, even if its id was removed before. Prints how to start the node.')
     .argument('<id>', 'number of the node (its --id)', id)
     .argument('<address>', 'host:port at which the members will reach the node', values.memberAddress)
-    .addOption(at())
     .action((n: number, address: Address, flags: ClusterFlags) =>
       act(flags, { request: 'add', id: n, address: formatAddress(address) }),
     );
-  cluster
-    .command('remove')
+  subcommand('remove')
     .description('Removes a member. Its node stops, and its id cannot join again until it is added.')
     .argument('<id>', 'number of the member', id)
-    .addOption(at())
     .action((n: number, flags: ClusterFlags) => act(flags, { request: 'remove', id: n }));
-  cluster
-    .command('transfer')
+  subcommand('transfer')
     .description('Transfers leadership to a voter; without an id, to the voter whose log is most complete.')
     .argument('[id]', 'number of the voter', id)
-    .addOption(at())
     .action((to: number | undefined, flags: ClusterFlags) =>
       act(flags, to === undefined ? { request: 'transfer' } : { request: 'transfer', to }),
     );
-  cluster
-    .command('memory-limit')
+  subcommand('memory-limit')
     .description('Sets how much memory the data may take on each member.')
     .argument('<size>', 'such as 3GiB', values.size(...nodeOptionTable.memoryLimitBytes.bounds))
-    .addOption(at())
     .action((bytes: number, flags: ClusterFlags) => act(flags, { request: 'limit', bytes }));
-  cluster
-    .command('databases')
-    .description('Gives an upgraded cluster the databases 1 to 15.')
-    .command('enable')
+  const databases = cluster.command('databases').description('Gives an upgraded cluster the databases 1 to 15.');
+  subcommand('enable', databases)
     .description(
       'Lets SELECT succeed, for good, and disconnects the clients whose SELECT was refused. Needs all members.',
     )
-    .addOption(at())
     .action((flags: ClusterFlags) => act(flags, { request: 'databases' }));
 }
 
@@ -548,7 +518,7 @@ Examples:
   distributed bench cluster 127.0.0.1:8080 127.0.0.1:8081 --clients 50 --pipeline 32`;
 
 function addBenchCluster(bench: Command): void {
-  bench
+  const command = bench
     .command('cluster')
     .summary('measure a cluster over the network')
     .description('Measures throughput and latency of a cluster.')
@@ -572,4 +542,6 @@ function addBenchCluster(bench: Command): void {
       const { benchCluster } = await import('../bench/bench.js');
       await benchCluster(given, flags);
     });
+  addTls(command);
+  addLogin(command, () => false);
 }

@@ -8,44 +8,17 @@ import type { launchOptionTable, OptionValues } from '../replica/option-table.js
 import { NodeError, type NodeLog } from '../replica/options.js';
 import { makeTls as makeNodeTls, type NodeTls, policyOf } from '../server/tls.js';
 import { flag } from './flag.js';
-import { addLogin } from './login.js';
 import { CliError } from './report.js';
 import * as values from './values.js';
 
 type TlsFlags = OptionValues<typeof launchOptionTable, { default: unknown }>;
 
-/** Adds the TLS and log-in flags to each command that connects to nodes. */
-export function addClientTls(program: Command): void {
-  const [cluster, bench] = ['cluster', 'bench'].map((name) => program.commands.find((one) => one.name() === name)!);
-  const ofCluster = cluster!.commands.flatMap((one) => (one.commands.length > 0 ? one.commands : [one]));
-  const clients = [
-    ...program.commands.filter((one) => one.name() === 'cli' || one.name() === 'status'),
-    ...ofCluster,
-    ...bench!.commands.filter((one) => one.name() === 'cluster'),
-  ];
-  const ofAdministrators = program.commands.flatMap((one) => (/^(user|cache)$/.test(one.name()) ? one.commands : []));
-  const administration = [
-    ...ofAdministrators,
-    ...clients.filter((one) => one.name() === 'status' || ofCluster.includes(one)),
-  ];
-  for (const client of [...clients, ...ofAdministrators]) addTls(client);
-  addLogin(
-    clients.filter((one) => !administration.includes(one)),
-    false,
-  );
-  addLogin(administration, true);
-  // `up` has no such flags, because its nodes get theirs from the environment.
-  const up = program.commands.find((one) => one.name() === 'up')!;
+/** `up` has no TLS flags, because its nodes get theirs from the environment. */
+export function addTlsOfEnvironment(up: Command): void {
   up.hook('preAction', () => {
     const { DISTRIBUTED_TLS_CA: tlsCa, DISTRIBUTED_TLS_CERT: tlsCert, DISTRIBUTED_TLS_KEY: tlsKey } = process.env;
     useTlsOf({ tlsCa, tlsCert, tlsKey });
   });
-}
-
-/** Adds the TLS and log-in flags to a command that may be the administrator of this machine. */
-export function addAdministration(command: Command): void {
-  addTls(command);
-  addLogin([command], true);
 }
 
 export function addTls(client: Command): void {

@@ -184,7 +184,7 @@ it.each([
 it('are found by --data-dir, which takes precedence over the environment', async () => {
   const dataDir = ['--data-dir', cluster.nodes[0]!.directory];
   const env = { DISTRIBUTED_DATA_DIR: at('ca.pem'), DISTRIBUTED_PEERS: `1=${second}` };
-  for (const command of [['user', 'list'], ['cluster', 'status'], ['status']])
+  for (const command of [['user', 'list'], ['cluster', 'status'], ['status'], ['du']])
     await until(`${command.join(' ')} succeeds`, 30_000, async () => {
       const { code, stderr } = await runProgram([...command, ...dataDir], { env });
       expect(stderr).not.toMatch(/unknown option|log in first|TLS/);

@@ -22,6 +22,12 @@ export function ownProcessIds(): readonly string[] {
   return unshare('--net', '--pid', '--fork', '--kill-child', '--mount-proc');
 }
 
+/** A prefix that runs a command in the network of a process that was started with `ownNetwork`. */
+export function networkOf(pid: number): readonly string[] {
+  const user = permissions?.length ? ['--user', '--preserve-credentials'] : [];
+  return ['nsenter', '--target', `${pid}`, ...user, '--net'];
+}
+
 function unshare(...flags: readonly string[]): readonly string[] {
   if (!permissions) throw new Error('this needs user namespaces (unshare --user --net) or root');
   return ['unshare', ...permissions, ...flags];

@@ -1,10 +1,7 @@
 /** The commands `distributed cache …` and their flags. */
 import { type Command, InvalidArgumentError } from 'commander';
-import type { Address } from '../../client/address.js';
 import { cachePrefixForm, isCachePrefix } from '../../protocol/cluster.js';
-import { type AtFlags, dbFlag } from '../at.js';
-import { option } from '../flag.js';
-import * as values from '../values.js';
+import { type AtFlags, addAt, dbFlag } from '../at.js';
 
 const cacheHelp = `
 When memory runs short, the least used keys of caches are evicted, and no others.
@@ -29,17 +26,14 @@ function checkedPrefix(prefix: string): string {
   throw new InvalidArgumentError(`It should be ${cachePrefixForm}; for all keys, pass --all.`);
 }
 
-export function addCache(program: Command, nodesToAsk: string, usualAddresses: () => readonly Address[]): void {
+export function addCache(program: Command): void {
   const cache = program
     .command('cache')
     .summary('declare which keys may be evicted')
     .description('Shows and changes the caches of a cluster: the prefixes whose keys may be evicted.')
     .addHelpText('after', cacheHelp);
   const subcommand = (name: string, description: string): Command =>
-    cache
-      .command(name)
-      .description(description)
-      .addOption(option('--at <list>', nodesToAsk, values.addressList).env('DISTRIBUTED_AT'));
+    addAt(cache.command(name), 'administrator').description(description);
   const change = (name: 'add' | 'remove', description: string): Command =>
     subcommand(name, description)
       .argument('[prefix]', 'how the keys begin', checkedPrefix)
@@ -51,18 +45,12 @@ export function addCache(program: Command, nodesToAsk: string, usualAddresses: (
             command.error('error: --all means all databases, so it takes no --db or URL with a number');
           if (all === (prefix !== undefined || Boolean(db)))
             command.error('error: pass either a prefix or --all; for a whole database, --db 1 to 15');
-          await (await import('./cache.js'))[name](
-            at ?? usualAddresses(),
-            { prefix: prefix ?? '', db: db || undefined },
-            yes,
-          );
+          await (await import('./cache.js'))[name](at, { prefix: prefix ?? '', db: db || undefined }, yes);
         },
       );
   change('add', 'Lets the keys with a prefix be evicted.').option('--yes', 'do not ask if there are such keys already');
   change('remove', 'Makes the keys of a cache ordinary data. It deletes none.');
   subcommand('list', "Shows the caches, with their evictions since the leader's process started.")
     .option('--json', 'print JSON')
-    .action(async ({ at, json = false }: CacheFlags) =>
-      (await import('./cache.js')).list(at ?? usualAddresses(), json),
-    );
+    .action(async ({ at, json = false }: CacheFlags) => (await import('./cache.js')).list(at, json));
 }

@@ -1,10 +1,9 @@
 /** The commands `distributed user …` and their flags. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { Address } from '../../client/address.js';
 import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
+import { type AtFlags, addAt } from '../at.js';
 import { askSecrets } from '../login.js';
 import { CliError, table } from '../report.js';
-import * as values from '../values.js';
 
 const userHelp = `
 On the machine of a node, these commands need no log-in if they may read its data folder
@@ -29,10 +28,6 @@ interface AddFlags {
 /** Sends a subcommand of ACL to the nodes that the flags of `command` name. */
 type Send = (command: Command, ...words: readonly string[]) => Promise<unknown>;
 
-const at = () =>
-  new Option('--at <list>', 'nodes to try (default: those in DISTRIBUTED_PEERS, else those of this machine)')
-    .argParser(values.addressList)
-    .env('DISTRIBUTED_AT');
 const prefixes = (flags: string, description: string) =>
   new Option(flags, description).argParser((prefix: string, before: readonly string[] = []) => {
     if (!prefix.includes('*')) return [...before, prefix];
@@ -60,11 +55,7 @@ const change = async (
   say(`${done}${noteIn(await send(command, 'SETUSER', name, ...rules))}`);
 };
 
-export function addUser(
-  program: Command,
-  finish: (code: number) => void,
-  usualAddresses: () => readonly Address[],
-): void {
+export function addUser(program: Command, finish: (code: number) => void): void {
   const user = program
     .command('user')
     .summary('add, change and remove users')
@@ -73,19 +64,18 @@ export function addUser(
     .addHelpText('after', userHelp);
   const send = async (command: Command, ...words: readonly string[]) => {
     const { sendAcl } = await import('./user.js');
-    const { at: given } = command.opts<{ readonly at?: readonly Address[] }>();
-    const reply = await sendAcl(given ?? usualAddresses(), ...words);
+    const reply = await sendAcl(command.opts<AtFlags>().at, ...words);
     finish(0);
     return reply;
   };
   for (const add of [listAndAdd, passwordAndToken, rulesAndRemove]) add(user, send);
+  for (const command of user.commands) addAt(command, 'administrator');
 }
 
 function listAndAdd(user: Command, send: Send): void {
   user
     .command('list')
     .description('Shows the users and their permissions.')
-    .addOption(at())
     .action(async (_: object, command: Command) => {
       const lines = (await send(command, 'LIST')) as readonly string[];
       const rows = lines.map((line) => {
@@ -102,7 +92,6 @@ function listAndAdd(user: Command, send: Send): void {
     .addOption(prefixes('--read <prefix>', 'allow reading keys with this prefix; may be repeated'))
     .addOption(prefixes('--channels <prefix>', 'allow channels with this prefix; may be repeated'))
     .option('--admin', 'grant all permissions')
-    .addOption(at())
     .action(async (name: string, flags: AddFlags, command: Command) => {
       const rules = rulesOf(flags);
       const isNew = (await send(command, 'GETUSER', name)) === null;
@@ -117,7 +106,6 @@ function passwordAndToken(user: Command, send: Send): void {
     .description("Rotates a user's password, and revokes the old passwords and tokens.")
     .argument('<name>', 'name of the user')
     .option('--keep', 'keep the old passwords valid until this command runs without --keep')
-    .addOption(at())
     .action(async (name: string, { keep }: { readonly keep?: boolean }, command: Command) => {
       await expectUser(send, command, name);
       const password = await newPassword(name);
@@ -128,7 +116,6 @@ function passwordAndToken(user: Command, send: Send): void {
     .command('token')
     .description('Makes a token for programs of this user, beside its passwords, and prints it.')
     .argument('<name>', 'name of the user')
-    .addOption(at())
     .action(async (name: string, _: object, command: Command) => {
       await expectUser(send, command, name);
       const secret = String(await send(command, 'GENPASS'));
@@ -148,7 +135,6 @@ function rulesAndRemove(user: Command, send: Send): void {
     .passThroughOptions()
     .argument('<name>', 'name of the user')
     .argument('<rules...>', 'rules, applied in this order')
-    .addOption(at())
     .action(async (name: string, rules: readonly string[], _: object, command: Command) => {
       const late = rules.find((rule) => rule.startsWith('--'));
       if (late !== undefined)
@@ -165,7 +151,6 @@ function rulesAndRemove(user: Command, send: Send): void {
     .command('remove')
     .description('Removes a user. Its connections end.')
     .argument('<name>', 'name of the user')
-    .addOption(at())
     .action(async (name: string, _: object, command: Command) => {
       const reply = await send(command, 'DELUSER', name, TELL_UNCONFIRMED);
       if (reply === 0) throw new CliError(`there is no user ${name}`);

@@ -1,13 +1,12 @@
 /** The commands `distributed backup`, `export` and `import`, and their flags. */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import type { Command } from 'commander';
-import { type Address, withoutLogin } from '../../client/address.js';
+import { withoutLogin } from '../../client/address.js';
 import type { TlsOptions } from '../../client/tls.js';
 import { type Dialect, writtenVersions } from '../../commands/rdb/format.js';
-import { type AtFlags, dbFlag } from '../at.js';
+import { type AtFlags, addAt, dbFlag } from '../at.js';
 import { option } from '../flag.js';
 import { CliError, tell } from '../report.js';
-import { addAdministration } from '../tls.js';
 import * as values from '../values.js';
 import type { ImportOptions } from './import.js';
 import type { Findings, Source } from './source.js';
@@ -62,19 +61,10 @@ interface ImportFlags extends AtFlags, ImportOptions {
   readonly redisKey?: string;
 }
 
-/** The nodes to ask if `--at` names none. */
-type UsualNodes = () => readonly Address[];
-
-/** Gives a command the flags with which it finds a cluster and logs in. */
-function connecting(command: Command): Command {
-  const help = 'nodes to try (default: those in DISTRIBUTED_PEERS, else those of this machine)';
-  command.addOption(option('--at <list>', help, values.addressList).env('DISTRIBUTED_AT'));
-  addAdministration(command);
-  return command;
-}
+const connecting = (command: Command): Command => addAt(command, 'administrator');
 
 /** Returns the command `backup`. */
-export function addBackup(program: Command, usual: UsualNodes): Command {
+export function addBackup(program: Command): Command {
   const backup = program
     .command('backup')
     .summary('save, verify and restore backups')
@@ -83,7 +73,7 @@ export function addBackup(program: Command, usual: UsualNodes): Command {
   connecting(backup.command('save'))
     .description('Saves the state of a running cluster. The file appears when it is complete.')
     .argument('<file>', 'where to save it; - for standard output', values.file)
-    .action(async (file: string, { at }: AtFlags) => (await import('./backup.js')).saveBackup(at ?? usual(), file));
+    .action(async (file: string, { at }: AtFlags) => (await import('./backup.js')).saveBackup(at, file));
   backup
     .command('verify')
     .description('Reads all of a backup, and prints its date, revision, keys and data version.')
@@ -95,7 +85,7 @@ export function addBackup(program: Command, usual: UsualNodes): Command {
   return backup;
 }
 
-export function addMigration(program: Command, usual: UsualNodes): void {
+export function addMigration(program: Command): void {
   connecting(program.command('export'))
     .summary('write keys as JSON Lines or RDB')
     .description('Writes the keys of one moment to standard output, as JSON Lines or RDB.')
@@ -109,7 +99,7 @@ export function addMigration(program: Command, usual: UsualNodes): void {
     )
     .addHelpText('after', exportHelp)
     .action(async (prefix: string, { at, db, rdb, rdbFormat }: ExportFlags) =>
-      (await import('./export.js')).exportKeys(at ?? usual(), prefix, db, rdbFormat ?? (rdb ? 'redis-7.0' : undefined)),
+      (await import('./export.js')).exportKeys(at, prefix, db, rdbFormat ?? (rdb ? 'redis-7.0' : undefined)),
     );
   connecting(program.command('import'))
     .summary('copy keys from RDB, JSON Lines, Redis or etcd')
@@ -126,7 +116,7 @@ export function addMigration(program: Command, usual: UsualNodes): void {
     .addHelpText('after', importHelp)
     .action(async (source: string, flags: ImportFlags) => {
       const { importKeys } = await import('./import.js');
-      await importKeys(flags.at ?? usual(), (findings) => openSource(source, flags, findings), flags);
+      await importKeys(flags.at, (findings) => openSource(source, flags, findings), flags);
     });
 }
 

@@ -1,6 +1,6 @@
 /** The command `distributed ui`, and the flags of `up` for the same page. */
 import type { Command } from 'commander';
-import { type AtFlags, addAt, addressesOf } from '../at.js';
+import { type AtFlags, addAt, dbFlag } from '../at.js';
 import { option } from '../flag.js';
 import * as values from '../values.js';
 
@@ -23,7 +23,8 @@ export function addUi(program: Command): void {
     .find((command) => command.name() === 'up')!
     .option('--ui', 'also serve a web page, which can kill, freeze and restart the nodes')
     .addOption(portFlag('--ui-port'));
-  addAt(program.command('ui'))
+  addAt(program.command('ui'), 'client')
+    .addOption(dbFlag())
     .summary('serve a web page that shows a cluster, its keys and its locks')
     .description('Serves a web page on 127.0.0.1, as a client of a cluster.')
     .addOption(portFlag('--port'))
@@ -31,7 +32,7 @@ export function addUi(program: Command): void {
     .action(async (flags: AtFlags & { readonly port?: number }) => {
       const { runUi } = await import('./ui.js');
       await runUi(
-        { addresses: addressesOf(flags), database: flags.db, timeoutMs: undefined, reconnectMs: 5_000 },
+        { addresses: flags.at, database: flags.db, timeoutMs: undefined, reconnectMs: 5_000 },
         flags.port ?? 0,
       );
     });

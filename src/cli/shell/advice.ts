@@ -19,6 +19,10 @@ const replacements: readonly (readonly [RegExp, string])[] = [
   [/^MONITOR$/, 'MONITOR needs a client of Redis, such as redis-cli'],
 ];
 
+/** The commands of the program that no node has, and all that follows the program's name. */
+const ofShell =
+  /^\s*(?:(?:npx\s+)?distributed\s+(\S+)|(backup|bench|cache|cert|du|export|import|list|lock|recover|ui|user)(?!\S))(.*)/i;
+
 /** For the options of SET and DELEX that the line protocol lacks. */
 const substitutes: Readonly<Record<string, string>> = {
   GET: 'GETSET key value',
@@ -31,6 +35,8 @@ export function adviceFor(line: string, reply: string): string | undefined {
   const name = nameOf(line);
   const replacement = replacements.find(([names]) => names.test(name))?.[1];
   if (replacement && reply.startsWith('ERR syntax unknown command')) return asCalled(replacement);
+  const [, named, verb = named, rest] = (reply.startsWith('ERR syntax unknown command') && ofShell.exec(line)) || [];
+  if (verb) return asCalled(`this command belongs in a shell: distributed ${verb.toLowerCase()}${rest}`);
   if (reply.startsWith('ERR in-transaction ') && redisOnLine.get(name.toLowerCase())?.takesSequence)
     return 'to run such commands in one step, use EVAL outside the transaction, or MULTI in a client of Redis';
   if (reply.startsWith('ERR denied ')) return deniedKeys(keysOfLine(line), reply);

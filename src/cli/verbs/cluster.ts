@@ -5,27 +5,27 @@ import { Engine } from '../../client/core/engine.js';
 import { DistributedError, hasCode, replyOf } from '../../client/core/errors.js';
 import { realPlatform } from '../../client/core/real-platform.js';
 import { loginFor } from '../../client/login.js';
-import { usualTls } from '../../client/tls.js';
-import { addressesOf } from '../at.js';
+import { tlsFor } from '../../client/tls.js';
 import { CliError, logInFirst, noNode } from '../report.js';
 import type { VerbFlags } from './flags.js';
 
 /** Runs `work` with a client, and closes it. If no address can be reached at the start, that is an error at once. */
 export async function withCluster<R>(flags: VerbFlags, work: (core: Engine) => Promise<R>): Promise<R> {
-  const addresses = addressesOf(flags);
+  const addresses = flags.at;
   const failures = new Map<string, { text: string }>();
   const open = (address: Address, timeoutMs: number): Promise<Connection> =>
-    Connection.dial(address, timeoutMs, { tls: usualTls() }).catch((error: Error) => {
+    Connection.dial(address, timeoutMs, { tls: tlsFor(address) }).catch((error: Error) => {
       failures.set(formatAddress(address), { text: error.message });
       if (!core.wasReached && addresses.every((one) => failures.has(formatAddress(one))))
         core.end(new DistributedError('unreachable', noNode([...failures.values()])));
       throw error;
     });
-  const login = loginFor(addresses[0]!);
+  // A malformed token throws here, not in the search for a node.
+  loginFor(addresses[0]!);
   const core: Engine = new Engine({
     platform: realPlatform(open),
     addresses,
-    login,
+    login: loginFor,
     database: flags.db,
     timeoutMs: flags.timeout,
   });

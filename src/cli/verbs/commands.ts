@@ -1,7 +1,7 @@
 /** The command lines of the commands for shell scripts: `get`, `set`, `del`, `list`, `du`, `watch` and `lock`. */
 
 import { type Command, InvalidArgumentError } from 'commander';
-import { addAt } from '../at.js';
+import { addAt, dbFlag } from '../at.js';
 import { option } from '../flag.js';
 import { exitOnErrorWith } from '../report.js';
 import * as values from '../values.js';
@@ -32,7 +32,7 @@ export function addVerbs(program: Command, finish: Finish): void {
     const timeout = option('--timeout <time>', 'how long a request may take', values.duration(10, 3_600_000));
     // The first hook, because those of `addAt` may fail.
     const command = program.command(name).hook('preAction', () => exitOnErrorWith(onError));
-    return addAt(command.summary(summary)).addOption(timeout.default(10_000, '10s'));
+    return addAt(command.summary(summary), 'client').addOption(dbFlag()).addOption(timeout.default(10_000, '10s'));
   };
   addGet(verb('get', 'print the value of a key'), finish);
   addSet(verb('set', 'set a key'), finish);

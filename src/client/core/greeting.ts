@@ -65,7 +65,8 @@ export function greet(wire: Wire, { login, database, isRaw }: Greeting, done: (r
       if (!isLoggedIn) {
         isLoggedIn = true;
         // Another product may repeat the line that it got, which has the password.
-        if (line !== 'OK') end(line.startsWith('ERR ') ? refused(wire.address, line) : foreign(wire.address, ''));
+        if (line !== 'OK' && !login?.isOptional)
+          end(line.startsWith('ERR ') ? refused(wire.address, line) : foreign(wire.address, ''));
       } else if (lines.push(line) === 1 && membersOf(line) === undefined) end(refused(wire.address, line));
       else if (lines.length === commands.length)
         end(database && lines.pop() !== 'OK' ? refused(wire.address, explainSelect(line)) : found(wire, lines));

@@ -1,14 +1,16 @@
 /** Tries addresses in order until a node answers that knows a leader. */
 import { type Address, formatAddress } from '../address.js';
 import { ConnectionError } from '../connection.js';
-import { loginMs } from '../login.js';
+import { type Login, loginMs } from '../login.js';
 import { type Failure, type Found, type Greeting, greet } from './greeting.js';
 import type { Platform, Timer, Wire } from './platform.js';
 
 /** A node is skipped if it takes longer than this to accept the connection, or to answer on it. */
 const greetMs = 2_000;
 
-export interface SearchOptions extends Greeting {
+export interface SearchOptions extends Omit<Greeting, 'login'> {
+  /** A function is asked for each connection, because a node takes the proof of its data folder only once. */
+  readonly login?: Login | ((address: Address) => Login | undefined) | undefined;
   readonly platform: Platform;
   /** The next address is tried too if one has not answered after this time. Undefined: one at a time. */
   readonly staggerMs?: number;
@@ -84,11 +86,12 @@ export class Search {
       this.#close(wire);
       this.#failed(failure, position);
     };
-    const limitMs = this.#options.login ? loginMs : greetMs;
+    const login = typeof this.#options.login === 'function' ? this.#options.login(address) : this.#options.login;
+    const limitMs = login ? loginMs : greetMs;
     const text = `${formatAddress(address)}: no answer within ${limitMs} ms`;
     const timer = platform.after(limitMs, () => fail({ address, text, isUnready: true }));
     this.#wires.set(wire, timer);
-    greet(wire, this.#options, (result) => {
+    greet(wire, { ...this.#options, login }, (result) => {
       timer.cancel();
       if (!isFound(result)) return fail(result);
       const objection = this.#wanted.objection(result);
