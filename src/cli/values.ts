@@ -8,6 +8,7 @@ import { type Address, AddressError, formatAddress, isGroup, isWildcard, parseAd
 import { isUrl, parseUrl } from '../client/url.js';
 import { cacheListForm, isCacheList } from '../protocol/cluster.js';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
+import { bytesByUnit, parseSize } from '../protocol/size.js';
 import type { PeerAddress } from '../replica/options.js';
 
 /** A whole number in a range. */
@@ -43,22 +44,10 @@ export function duration(minMs: number, maxMs: number): (text: string) => number
   };
 }
 
-const bytes: Readonly<Record<string, number>> = {
-  '': 1,
-  b: 1,
-  kb: 1e3,
-  mb: 1e6,
-  gb: 1e9,
-  kib: 1024,
-  mib: 1024 ** 2,
-  gib: 1024 ** 3,
-};
-
 /** A size such as 1000000, 512MiB or 2GiB, as bytes in a range. */
 export function size(min: number, max: number): (text: string) => number {
   return (text) => {
-    const match = /^(\d{1,15}(?:\.\d{1,3})?)(|b|[kmg]i?b)$/i.exec(text);
-    const value = match ? Math.floor(Number(match[1]) * bytes[match[2]!.toLowerCase()]!) : Number.NaN;
+    const value = parseSize(text);
     if (!(value >= min && value <= max))
       throw new InvalidArgumentError(`It should be a size from ${inUnits(min)} to ${inUnits(max)}.`);
     return value;
@@ -67,8 +56,8 @@ export function size(min: number, max: number): (text: string) => number {
 
 /** Formats a size for the user: 1048576 as 1MiB. */
 export function inUnits(size: number): string {
-  const unit = ['GiB', 'MiB', 'KiB'].find((name) => size > 0 && size % bytes[name.toLowerCase()]! === 0);
-  return unit ? `${size / bytes[unit.toLowerCase()]!}${unit}` : `${size} ${size === 1 ? 'byte' : 'bytes'}`;
+  const unit = ['GiB', 'MiB', 'KiB'].find((name) => size > 0 && size % bytesByUnit[name.toLowerCase()]! === 0);
+  return unit ? `${size / bytesByUnit[unit.toLowerCase()]!}${unit}` : `${size} ${size === 1 ? 'byte' : 'bytes'}`;
 }
 
 /**

@@ -13,6 +13,7 @@ import type { RestServer } from '../rest/rest.js';
 import { defaultNodeOptions, type NodeRuntime, startRuntime } from '../server/main.js';
 import type { SimDisk } from '../sim/disk.js';
 import { inMemory, memoryDisk } from './in-memory.js';
+import type { Settings } from './messages.js';
 import { NodeProcess } from './process.js';
 
 const host = '127.0.0.1';
@@ -35,6 +36,7 @@ export class TestCluster {
   readonly #machines: Machine[] = [];
   readonly #env: Env = realEnv();
   #wallShiftMs = 0;
+  #memoryLimitBytes: number | undefined;
 
   get addresses(): string[] {
     return this.#machines.map(({ listener }) => `${host}:${listener.port}`);
@@ -44,9 +46,16 @@ export class TestCluster {
     return this.#machines.flatMap(({ restListener }) => (restListener ? `http://${host}:${restListener.port}` : []));
   }
 
-  async start(nodes: number, caches: readonly string[], hasRest = false): Promise<void> {
+  get hasRedisClients(): boolean {
+    return this.#running.some(({ node }) =>
+      [...node.connections.clients()].some(({ protocol }) => protocol !== 'line'),
+    );
+  }
+
+  async start({ nodes, caches, rest, memoryLimitBytes }: Settings): Promise<void> {
+    this.#memoryLimitBytes = memoryLimitBytes;
     try {
-      for (let id = 1; id <= nodes; id++) await this.#addMachine(id, hasRest);
+      for (let id = 1; id <= nodes; id++) await this.#addMachine(id, rest);
       for (const machine of this.#machines) await this.#boot(machine, caches);
       await this.#until(() =>
         this.#running.every(({ replica, links }) => replica.raft && links.up.length === nodes - 1),
@@ -90,6 +99,7 @@ export class TestCluster {
       ...(peers.length > 1 ? { peers } : { staysAlone: true }),
       id,
       caches,
+      memoryLimitBytes: this.#memoryLimitBytes ?? defaultNodeOptions.memoryLimitBytes,
       host,
       port: listener.port,
       ...(restListener && { restPort: restListener.port }),

@@ -8,17 +8,22 @@
  * Invariants: this file uses no timer and no clock. Only messages to the thread control a server, so no client on the
  * network can. The thread keeps the process alive only while a call waits for it.
  */
+/// <reference types="node" preserve="true" />
+import { channel } from 'node:diagnostics_channel';
 import { inspect } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { packageFile } from '../env/package-files.js';
-import { cacheListForm, isCacheList } from '../protocol/cluster.js';
-import type { Action, FromThread, ToThread } from './messages.js';
+import { cacheListForm, isCacheList, MAX_LIMIT_BYTES } from '../protocol/cluster.js';
+import { parseSize } from '../protocol/size.js';
+import type { Action, FromThread, Settings, ToThread } from './messages.js';
 
 export interface TestServerOptions {
   /** The size of the cluster: 1, the default, or 3 or 5 for tests of failover. */
   readonly nodes?: number;
   /** The prefixes whose keys may be evicted, or `*` for all keys. */
   readonly caches?: readonly string[];
+  /** The memory limit for the data: bytes, or a size such as `'16MiB'`. */
+  readonly memoryLimit?: number | string;
   /** Serves commands over HTTP too, for Upstash's clients. */
   readonly rest?: boolean;
 }
@@ -59,6 +64,14 @@ export interface RestTestServer extends TestServer {
 /** A century. */
 const maxAdvanceMs = 36_525 * 86_400_000;
 
+/**
+ * Jest, and Vitest's `vm` pools, run one file of tests after the other, each with its own global object and copy
+ * of this module. They tell no module that its file is over, so each new thread tells the earlier ones. A global set-up
+ * runs without the matchers of `expect`, and keeps its server.
+ */
+const threadStarts = channel('distributed:test-server:thread');
+const isInTestFile = (): boolean => Symbol.for('$$jest-matchers-object') in globalThis;
+
 class ServerThread {
   /** Why the thread takes no more calls. */
   ended: string | undefined;
@@ -71,7 +84,16 @@ class ServerThread {
   constructor() {
     this.#worker.on('error', (error) => this.#end(`the test server has failed: ${error.message}`));
     this.#worker.on('message', (message: FromThread) => this.#receive(message));
+    if (!isInTestFile()) return;
+    threadStarts.publish(globalThis);
+    threadStarts.subscribe(this.#onThreadStart);
   }
+
+  readonly #onThreadStart = (itsGlobal: unknown): void => {
+    if (itsGlobal === globalThis) return;
+    threadStarts.unsubscribe(this.#onThreadStart);
+    this.#worker.postMessage('abandoned' satisfies ToThread);
+  };
 
   call(server: number, action: Action): Promise<readonly string[]> {
     return new Promise((resolve, reject) => {
@@ -97,6 +119,7 @@ class ServerThread {
 
   #end(reason: string): void {
     this.ended = reason;
+    threadStarts.unsubscribe(this.#onThreadStart);
     for (const { reject } of this.#calls.values()) reject(new Error(reason));
     this.#calls.clear();
     void this.#worker.terminate();
@@ -110,11 +133,11 @@ let lastServer = 0;
 export function startTestServer(options: TestServerOptions & { readonly rest: true }): Promise<RestTestServer>;
 export function startTestServer(options?: TestServerOptions): Promise<TestServer>;
 export async function startTestServer(options: TestServerOptions = {}): Promise<TestServer> {
-  const { nodes, caches, rest } = checked(options);
+  const settings = checked(options);
   if (shared === undefined || shared.ended !== undefined) shared = new ServerThread();
   const [thread, id] = [shared, ++lastServer];
-  const addresses = await thread.call(id, { type: 'start', nodes, caches, rest });
-  const restUrls = rest && (await thread.call(id, { type: 'rest-urls' }));
+  const addresses = await thread.call(id, { type: 'start', settings });
+  const restUrls = settings.rest && (await thread.call(id, { type: 'rest-urls' }));
   let stopping: Promise<unknown> | undefined;
   const call = async (action: Action): Promise<readonly string[]> => {
     if (stopping) throw new Error('the test server has stopped; start another with startTestServer()');
@@ -139,19 +162,27 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
   };
 }
 
-function checked(options: TestServerOptions): Required<TestServerOptions> {
+function checked(options: TestServerOptions): Settings {
   if (typeof options !== 'object' || options === null)
     throw new TypeError(`startTestServer takes options such as { nodes: 3 }, not ${inspect(options)}`);
-  const { nodes = 1, caches = [], rest = false, ...others } = options;
+  const { nodes = 1, caches = [], rest = false, memoryLimit, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined)
-    throw new TypeError(`startTestServer has no option '${unknown}'; it has nodes, caches and rest`);
+    throw new TypeError(`startTestServer has no option '${unknown}'; it has nodes, caches, memoryLimit and rest`);
   if (typeof rest !== 'boolean')
     throw new TypeError(`the option 'rest' of startTestServer is true or false, not ${inspect(rest)}`);
   if (!isCacheList(caches))
     throw new TypeError(`the option 'caches' of startTestServer is ${cacheListForm}, not ${inspect(caches)}`);
-  if ([1, 3, 5].includes(nodes)) return { nodes, caches, rest };
+  if ([1, 3, 5].includes(nodes)) return { nodes, caches, rest, memoryLimitBytes: checkedLimit(memoryLimit) };
   throw new TypeError(`the option 'nodes' of startTestServer is 1, 3 or 5, not ${inspect(nodes)}`);
+}
+
+function checkedLimit(limit: TestServerOptions['memoryLimit']): number | undefined {
+  const bytes = typeof limit === 'string' ? parseSize(limit) : limit;
+  if (bytes === undefined || (Number.isInteger(bytes) && bytes >= 2 ** 20 && bytes <= MAX_LIMIT_BYTES)) return bytes;
+  throw new TypeError(
+    `the option 'memoryLimit' of startTestServer is bytes or a size, from '1MiB' to '3GiB', not ${inspect(limit)}`,
+  );
 }
 
 function checkedMs(ms: number): number {

@@ -13,13 +13,21 @@ const idle = setTimeout(() => servers.size === 0 && tell({ type: 'idle' }), idle
 async function act(cluster: TestCluster, action: Action): Promise<readonly string[]> {
   if (action.type === 'kill' || action.type === 'freeze') return [await cluster.haltLeader(action.type)];
   if (action.type === 'rest-urls') return cluster.restUrls;
-  if (action.type === 'start') await cluster.start(action.nodes, action.caches, action.rest);
+  if (action.type === 'start') await cluster.start(action.settings);
   else if (action.type === 'advance') await cluster.advanceTime(action.ms);
   else await cluster[action.type]();
   return cluster.addresses;
 }
 
-parentPort!.on('message', ({ call, server: id, action }: ToThread) => {
+/** A forgotten client of Redis would reconnect for ever: it would log into later tests, or reach their servers. */
+function endWithoutClients(): void {
+  if (![...servers.values()].some(({ cluster }) => cluster.hasRedisClients)) tell({ type: 'idle' });
+  setTimeout(endWithoutClients, idleMs);
+}
+
+parentPort!.on('message', (message: ToThread) => {
+  if (message === 'abandoned') return endWithoutClients();
+  const { call, server: id, action } = message;
   if (action.type === 'start') servers.set(id, { cluster: new TestCluster(), lastCall: Promise.resolve() });
   const server = servers.get(id)!;
   server.lastCall = server.lastCall.then(async () => {

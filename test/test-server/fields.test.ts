@@ -6,7 +6,7 @@ import { RespConnection } from '../redis/play.js';
 
 it('advanceTime resolves when the fields that it has made due are deleted', async () => {
   const cluster = new TestCluster();
-  await cluster.start(1, []);
+  await cluster.start({ nodes: 1, caches: [], rest: false, memoryLimitBytes: undefined });
   onTestFinished(() => cluster.stop());
   const connection = new RespConnection(parseAddress(cluster.addresses[0]!).port);
   const ask = (...args: string[]) => {

@@ -80,6 +80,31 @@ it.each([
   expect(await outputOf('timers.test.js', code, program, ...args, 'timers.test.js')).toContain('1 passed');
 });
 
+it('ends the forgotten server of an earlier Jest file, but not that of the global set-up; await using stops one', async () => {
+  const typed = `import { startTestServer } from 'distributed/test';
+    export async function disposed() { await using server = await startTestServer(); return server; }`;
+  // Without the library esnext.disposable.
+  const flags = ['--strict', '--module', 'nodenext', '--target', 'es2022', '--lib', 'es2022', 'using.cts'];
+  expect(await outputOf('using.cts', typed, join(root, 'node_modules/typescript/bin/tsc'), ...flags)).toBe('');
+  const start = "(await require('distributed/test').startTestServer()).address";
+  writeFileSync(join(cwd, 'setup.js'), `module.exports = async () => { process.env.SHARED = ${start}; };`);
+  const code = `const fs = require('node:fs');
+    const { Client } = require('distributed/client');
+    const serves = (address) => Client.connect(address).then((client) => !client.close(), () => false);
+    test('forgets', async () => {
+      const own = ${start};
+      jest.resetModules();
+      await expect((await require('./using.cjs').disposed()).reset()).rejects.toThrow('has stopped');
+      while (fs.existsSync('earlier') && (await serves(fs.readFileSync('earlier', 'utf8'))))
+        await new Promise((wake) => setTimeout(wake, 100));
+      expect([await serves(own), await serves(process.env.SHARED)]).toEqual([true, true]);
+      fs.writeFileSync('earlier', own);
+    }, 120_000);`;
+  writeFileSync(join(cwd, 'forgets-1.test.js'), code);
+  const args = ['forgets-', '--runInBand', '--globalSetup=./setup.js', '--cacheDirectory=.cache'];
+  expect(await outputOf('forgets-2.test.js', code, 'node_modules/jest/bin/jest.js', ...args)).toContain('2 passed');
+});
+
 it("runs the README's lines", async () => {
   const shown = blocksOf('README.md').find((code) => code.includes('startTestServer'));
   const code = `import { Redis } from 'ioredis';\n${shown}console.log(await redis.get('session')); await redis.quit();`;

@@ -74,6 +74,18 @@ it('finishes earlier calls in stop(), closes connections, and refuses later call
   await expect(server.reset()).rejects.toThrow('the test server has stopped; start another');
 });
 
+it('evicts and refuses at its memoryLimit, also after a restart', async () => {
+  const server = await started({ memoryLimit: '2MiB', caches: ['c/'] });
+  await server.killLeader();
+  await server.restart();
+  const client = await clientOf(server.address);
+  const fill = async (prefix: string): Promise<void> => {
+    for (let i = 0; i < 60; i++) await client.set(prefix + i, 'x'.repeat(50_000));
+  };
+  await fill('c/');
+  await expect(fill('d/')).rejects.toMatchObject({ code: 'out-of-memory' });
+});
+
 it('starts and resets quickly', async () => {
   const code = `const times = [performance.now()];
     const server = await startTestServer();
@@ -91,6 +103,8 @@ it('starts and resets quickly', async () => {
 it.each([
   [3, 'takes options such as'],
   [{ port: 1 }, "has no option 'port'"],
+  [{ memoryLimit: 16 }, "from '1MiB' to '3GiB', not 16"],
+  [{ memoryLimit: 'much' }, "not 'much'"],
   [{ nodes: 2 }, 'is 1, 3 or 5, not 2'],
 ])('refuses the options %j', async (options, message) => {
   await expect(startTestServer(options as object)).rejects.toThrow(message);
