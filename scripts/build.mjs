@@ -18,6 +18,7 @@ import {
   distBuilds,
   filesUnder,
   hashInputs,
+  isBuilt,
   libraryModules,
   modulesOf,
   outputsOf,
@@ -85,15 +86,12 @@ async function compileProgram() {
 /**
  * Compiles the library a second time, into dist/cjs/, for a `require` that cannot load ES modules: that of Jest, and of
  * Node.js before 20.19. `import.meta.url` becomes the URL of the ES module, so both find the same kernel and threads.
- * The declarations are there too, because their folder tells TypeScript that they describe CommonJS.
+ * The program's declarations are copied there, because their folder tells TypeScript that they describe CommonJS.
  */
 async function compileCommonJs() {
   const format = ['--module', 'commonjs', '--moduleResolution', 'bundler', '--verbatimModuleSyntax', 'false'];
-  const flags = [...format, '--noCheck', '--outDir', 'dist/cjs'];
-  await Promise.all([
-    tsc('.', ...flags, '--declaration', 'false', '--removeComments'),
-    tsc('.', ...flags, '--emitDeclarationOnly'),
-  ]);
+  await tsc('.', ...format, '--noCheck', '--outDir', 'dist/cjs', '--declaration', 'false', '--removeComments');
+  for (const name of libraryModules(root)) cpSync(join(root, `dist/${name}.d.ts`), join(root, `dist/cjs/${name}.d.ts`));
   writeFileSync(join(root, 'dist/cjs/package.json'), '{ "type": "commonjs" }\n');
   for (const name of libraryModules(root))
     rewrite(`dist/cjs/${name}.js`, (code, dist) => {
@@ -134,6 +132,7 @@ async function make(what, builds, compile) {
 const names = process.argv.length > 2 ? process.argv.slice(2) : allBuilds(root);
 const unknown = names.find((name) => !allBuilds(root).includes(name));
 if (unknown !== undefined) fail(`there is no build '${unknown}', only ${allBuilds(root).join(', ')}`);
+if (names.includes('commonjs') && !names.includes('program') && !isBuilt(root, 'program')) names.push('program');
 
 const typeScript = names.filter((name) => ['program', 'commonjs', 'tools'].includes(name));
 const page = names.filter((name) => name === 'page');

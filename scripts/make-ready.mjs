@@ -2,7 +2,7 @@
  * Makes a clone ready: installs and builds what is missing or outdated. If nothing is, it takes well under half a
  * second. It runs before `npm start` and `npm test`, so it uses only Node.js itself. With `--runtime` it installs and
  * builds only what a node needs to run, in a third of the time, and with `--tools` also tools/. With `--page` it builds
- * the web page, with `--package` what the package holds, and without a flag all. For these it installs everything.
+ * the web page, with `--package` what the package holds, and without a flag all, with the packages of tests.
  *
  * Contents decide what is outdated, never the times of files, because a check-out, a copy or another clock changes
  * those:
@@ -13,11 +13,11 @@
  * A lock file lets one process work at a time. A process that has waited for it checks again, and then finds nothing to
  * do.
  */
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { withLock } from './lock.mjs';
-import { install, isInstalled, needsAll, needsRuntime, run, say } from './packages.mjs';
+import { compilers, compilersWithPage, install, isInstalled, run, say } from './packages.mjs';
 import { allBuilds, isBuilt, packageBuilds, runtimeBuilds } from './stamp.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -30,8 +30,20 @@ function wasJustInstalled() {
   return event === 'prepare' && folder !== undefined && resolve(folder) === resolve(root);
 }
 
+/** npm hides the output of a dependency's scripts, so its user would see only a spinner. */
+function showProgress(text) {
+  const { npm_lifecycle_event: event, npm_config_loglevel: level } = process.env;
+  if (event !== 'prepare' || level === 'silent' || process.stderr.isTTY) return;
+  try {
+    writeFileSync('/dev/tty', `\rdistributed: ${text}\n`, { flag: 'r+' });
+  } catch {
+    // There is no terminal.
+  }
+}
+
+const titles = { program: 'the program', commonjs: 'CommonJS', page: 'the web page', release: 'the kernel' };
+
 const [flag] = process.argv.slice(2);
-const isNeeded = flag === '--runtime' || flag === '--tools' ? needsRuntime : needsAll;
 // A program may have installed this clone by its path, and an old library does not work with a new kernel.
 const library = existsSync(join(root, 'dist', 'cjs')) ? ['commonjs'] : [];
 const buildsByFlag = {
@@ -41,16 +53,21 @@ const buildsByFlag = {
   '--package': packageBuilds,
 };
 const wanted = buildsByFlag[flag] ?? allBuilds(root);
+const needed = buildsByFlag[flag] && (wanted.includes('page') ? compilersWithPage : compilers);
 const stale = () => wanted.filter((build) => !isBuilt(root, build));
 
-if (wasJustInstalled() && !isInstalled(root, isNeeded)) {
+if (wasJustInstalled() && !isInstalled(root, needed)) {
   if (stale().length > 0)
     say('not built, because development dependencies were left out; `npm start` installs them, and builds');
-} else if (!isInstalled(root, isNeeded) || stale().length > 0) {
+} else if (!isInstalled(root, needed) || stale().length > 0) {
   await withLock(join(root, '.cache', 'prepare.lock'), say, () => {
-    if (!isInstalled(root, isNeeded)) install(root, isNeeded);
+    if (!isInstalled(root, needed)) {
+      showProgress('installing the tools for its build');
+      install(root, needed);
+    }
     const builds = stale();
     if (builds.length === 0) return;
+    showProgress(`building ${builds.map((build) => titles[build] ?? build).join(', ')}; this happens once`);
     run('building', process.execPath, [join(root, 'scripts', 'build.mjs'), ...builds]);
   });
 }

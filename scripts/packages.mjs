@@ -23,23 +23,23 @@ function packagesOf(lockfile) {
   }
 }
 
-/** What the build uses. The other development dependencies are for tests. */
-const compilers = ['@types/node', 'assemblyscript', 'msgpackr', 'typescript'];
+/** The development dependencies that builds use. The others are for tests. */
+export const compilers = ['@types/node', 'assemblyscript', 'msgpackr', 'typescript'];
+export const compilersWithPage = [...compilers, 'preact', 'uplot', 'vite'];
 
-export const needsAll = () => true;
-export const needsRuntime = (path, { dev }) => !dev || compilers.includes(path.replace('node_modules/', ''));
+const folderOf = (name) => `node_modules/${name}`;
 
 /**
- * Whether node_modules has what package-lock.json lists, as far as it is needed. Optional packages may be absent,
- * because they are for other systems.
+ * Whether node_modules has what package-lock.json lists, of the development dependencies `only` these, if given.
+ * Optional packages may be absent, because they are for other systems.
  */
-export function isInstalled(folder, isNeeded = needsAll) {
+export function isInstalled(folder, only) {
   const wanted = packagesOf(join(folder, 'package-lock.json'));
   const present = packagesOf(join(folder, 'node_modules/.package-lock.json'));
   if (!wanted || !present) return false;
   return Object.entries(wanted).every(([path, entry]) => {
     if (path === '') return true;
-    if (!present[path]) return entry.optional === true || !isNeeded(path, entry);
+    if (!present[path]) return entry.optional === true || (entry.dev && only?.every((name) => folderOf(name) !== path));
     return present[path].version === entry.version && existsSync(join(folder, path, 'package.json'));
   });
 }
@@ -53,24 +53,29 @@ export function run(what, command, args, cwd = root) {
   process.exit(1);
 }
 
-/** Arguments for npm to install all packages, or, into an empty folder, only those that a first start needs. */
-function whatToInstall(folder, isNeeded) {
-  if (isNeeded !== needsRuntime || existsSync(join(folder, 'node_modules'))) return ['ci', '--include=dev'];
+/**
+ * Arguments for npm. `ci` deletes node_modules and installs everything. `install` adds only what is missing, but would
+ * remove the development dependencies that it is not told of.
+ */
+function whatToInstall(folder, only) {
   const packages = packagesOf(join(folder, 'package-lock.json'));
-  const named = compilers.map((name) => `${name}@${packages[`node_modules/${name}`].version}`);
+  const all = Object.keys(packages?.[''].devDependencies ?? {});
+  const isKept = (name) => !only.includes(name) && existsSync(join(folder, folderOf(name)));
+  if (!only || all.some(isKept)) return ['ci', '--include=dev'];
+  const named = all.filter((name) => only.includes(name)).map((name) => `${name}@${packages[folderOf(name)].version}`);
   return ['install', '--omit=dev', '--no-save', '--save-prod', ...named];
 }
 
-export function install(folder, isNeeded = needsAll) {
+export function install(folder, only) {
   // No dependency needs its install script, because the program does not use msgpackr's native addon.
   // Some packages for Redis name a newer Node.js than they need.
   const quietly = ['--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error', '--engine-strict=false'];
   // npm may run this while it packs this folder, or installs it into another one. Its settings there do not apply here.
-  const args = [...whatToInstall(folder, isNeeded), '--no-global', '--no-dry-run', ...quietly];
+  const args = [...whatToInstall(folder, only), '--no-global', '--no-dry-run', ...quietly];
   const npm = process.env.npm_execpath;
   if (npm?.endsWith('.js')) run('installing dependencies', process.execPath, [npm, ...args], folder);
   else run('installing dependencies', 'npm', args, folder);
-  if (isInstalled(folder, isNeeded)) return;
+  if (isInstalled(folder, only)) return;
   say('failed: node_modules is not what package-lock.json asks for; is package.json newer than package-lock.json?');
   process.exit(1);
 }

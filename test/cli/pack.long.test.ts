@@ -83,6 +83,17 @@ function makeClone(): string {
   return clone;
 }
 
+/**
+ * A clone with the kernel of this one, which is most of a build. Its stamp proves that the sources are the same. The
+ * installation from git runs the same script without it, and so does `npm start`.
+ */
+function makeCloneWithKernel(): string {
+  const clone = makeClone();
+  for (const name of ['release.wasm', 'release.wat', 'release.stamp.json', 'numbers'])
+    cpSync(join(root, 'build', name), join(clone, 'build', name), { recursive: true });
+  return clone;
+}
+
 /** Makes a repository with one commit of these files. Returns its address for npm. */
 function makeRepository(): string {
   const clone = makeClone();
@@ -95,7 +106,7 @@ function makeRepository(): string {
 
 async function makeTarball(): Promise<string> {
   const there = folder();
-  const packed = JSON.parse(await npm(makeClone(), 'pack', '--json', '--pack-destination', there)) as {
+  const packed = JSON.parse(await npm(makeCloneWithKernel(), 'pack', '--json', '--pack-destination', there)) as {
     filename: string;
     files: { path: string }[];
   }[];
@@ -167,10 +178,10 @@ async function expectPage(program: Running): Promise<void> {
 
 describe('the package', () => {
   it.each([
-    ['tarball of a fresh clone', makeTarball, [[], ['node']]],
+    ['tarball of a clone', makeTarball, [[], ['node']]],
     ['git repository', makeRepository, [[], ['node']]],
     // npm only links a folder. So a program that lists the types of Node.js has to install them itself.
-    ['folder of a fresh clone', makeClone, [[]]],
+    ['folder of a clone', makeCloneWithKernel, [[]]],
   ])('runs a node and a program when it is installed from a %s', { timeout: 600_000 }, async (_, make, lists) => {
     const there = folder();
     writeFileSync(join(there, 'package.json'), '{ "private": true, "type": "module" }');

@@ -10,6 +10,7 @@ import {
   mkdirSync,
   readFileSync,
   rmSync,
+  statSync,
   symlinkSync,
   utimesSync,
   writeFileSync,
@@ -327,7 +328,7 @@ describe('prepare', () => {
     expect(existsSync(join(folder, 'node_modules/commander/package.json'))).toBe(true);
   });
 
-  it('installs only the compilers for a start, and the packages for tests when they are needed', async () => {
+  it('installs only the compilers for a start, adds what an installation lacks, and the packages for tests last', async () => {
     const folder = project();
     const has = (name: string) => existsSync(join(folder, 'node_modules', name, 'package.json'));
     rmSync(join(folder, 'node_modules'));
@@ -335,6 +336,17 @@ describe('prepare', () => {
     expect(await prepare(folder, '--runtime')).toMatchObject({ code: 0 });
     expect(['commander', 'assemblyscript', 'vitest', 'vite'].map(has)).toEqual([true, true, false, false]);
     expect(await prepare(folder, '--runtime')).toMatchObject({ code: 0, text: '' });
+
+    const kept = ['node_modules/typescript/package.json', 'dist/cli/main.js', 'build/release.wasm'];
+    const times = () => kept.map((path) => statSync(join(folder, path)).ctimeMs);
+    const [before, app] = [times(), temporaryFolder()];
+    folders.push(app);
+    writeFileSync(join(app, 'package.json'), '{}');
+    const onTerminal = ['-qec', `npm install --no-audit --loglevel=notice '${folder}'`, '/dev/null'];
+    const { stdout } = await promisify(execFile)('script', onTerminal, { cwd: app });
+    expect(stdout).toMatch(/distributed: installing the tools.*distributed: building CommonJS, the web page;/s);
+    expect([times(), has('vite'), has('vitest')]).toEqual([before, true, false]);
+
     expect((await prepare(folder)).text).toMatch(/^prepare: installing dependencies\n/);
     expect(['commander', 'assemblyscript', 'vitest', 'vite'].map(has)).toEqual([true, true, true, true]);
     expect(readFileSync(join(folder, 'package-lock.json'), 'utf8')).toBe(lockfile);
@@ -344,10 +356,9 @@ describe('prepare', () => {
     const folder = project();
     keepPackages(folder, ['commander', 'typescript', ...ofMsgpackr]);
     rmSync(join(folder, 'node_modules'));
-    // Into an existing folder it installs what the lockfile lists, which is little here.
-    mkdirSync(join(folder, 'node_modules'));
     const { stdout } = await promisify(execFile)('npm', ['pack', '--dry-run', '--json'], { cwd: folder });
     expect(stdout).toContain('"dist/cli/main.js"');
+    expect(stdout).toContain('"build/release.wasm"');
   });
 
   it('installs nothing if npm itself has just installed this folder without the compilers', async () => {
