@@ -18,6 +18,8 @@ export * from './apply/operations/command';
 export * from './apply/operations/commit';
 export * from './apply/operations/list';
 export * from './apply/load';
+export { freeItem, isCleaningDue, isItem, moveItem, nextToClean, putItem, reserveItem } from './memory/arenas';
+export { itemOwner, readItem } from './memory/arenas';
 export * from './apply/space';
 export * from './apply/operations/operate';
 export { RANGE_STATE } from './apply/operations/range';

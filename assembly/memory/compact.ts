@@ -2,8 +2,6 @@
  * Compaction: moves records out of sparse pages when physical memory runs low, so that a load which fills, deletes and
  * refills with values of another size can continue for ever.
  *
- *     bytes at SCRATCH: one for each block of the page that is being emptied, 1: the block is free
- *
  * The pages that an entry reserves (apply/space.ts) must be free *in a row*, so compaction has to empty sparse
  * pages that are neighbours. It examines all windows of the required length that hold only records and free
  * pages. Of those whose records fit elsewhere it takes the one with the least to copy, and puts it behind a fence
@@ -18,18 +16,19 @@
  * snapshot that is being written learns of every record that moves, and releases the versions that it has already
  * written (`snapshot.ts`).
  *
- * When moving records does not free enough memory, compaction asks for the revisions that clients hold (`holders.ts`):
- * first those of listings, then those of open transactions, beginning with the one that was idle longest. After
- * that, compaction waits for the snapshot that is being written.
+ * When moving records does not free enough memory, compaction has values spilled (`spill.ts`). Then it asks for the
+ * revisions that clients hold (`holders.ts`): first those of listings, then those of open transactions, beginning with
+ * the one that was idle longest. After that, it waits for the snapshot that is being written.
  *
  * No replicated data contains an address, so compaction changes no reply, no hash and no logical size. It works in
  * slices. Between two slices all invariants hold: clients may allocate, read, and begin transactions and snapshots.
  */
 import * as alloc from './alloc';
-import { NODE_MARK, TreapNode } from '../table/expiry';
-import { COMPACT_STATE, SCRATCH_BASE } from '../layout';
+import { blockBytesIn, isUsedBlock, listBlocks, nodeInBlock, recordInBlock } from './blocks';
+import { demandSpilling, spillOwed } from './spill';
+import { COMPACT_STATE } from '../layout';
 import { moveNode } from '../order/tree';
-import { IndexNode, NODE_OF_ORDER, UNLINKED_NODE } from '../order/node';
+import { IndexNode, UNLINKED_NODE } from '../order/node';
 import { check, FAIL_COMPACT } from './memory';
 import {
   firstHeapPage, growWhole, heap, KIND_BLOCKS, KIND_FENCED_RUN, KIND_FREE, KIND_HELD, PAGE_BYTES, pageBudget, pageEntry,
@@ -38,7 +37,7 @@ import {
 import { isPending, movePending } from '../table/pending';
 import { anyReaders } from '../table/readers';
 import { requestRelease, askPending } from '../table/holders';
-import { asRecord, NODE_BYTES, recHash, RecordHeader } from '../table/record';
+import { recHash, RecordHeader } from '../table/record';
 import { snapshotReleases } from '../table/snapshot';
 import { sweep } from '../table/sweep';
 import { locateRecord, slotRecord, tableBytes } from '../table/table';
@@ -99,6 +98,7 @@ export function makeFreeRun(need: u32): u32 {
   if (outcome != NO_MEMORY) return outcome;
   if (askPending() || (compaction.waits != 0 && snapshotRunning())) return WAIT;
   if (beginWindow(need)) return MORE;
+  if (demandSpilling(need)) return endSearch(MORE);
   if (requestRelease()) return endSearch(WAIT);
   endSearch(NO_MEMORY);
   if (!snapshotRunning()) return NO_MEMORY;
@@ -123,6 +123,7 @@ function freeSome(need: u32): u32 {
   openGate();
   if (sweep()) return MORE;
   removeDeletions();
+  if (!compacting() && spillOwed()) return MORE;
   if (!compacting() && reserve(need)) return endSearch(DONE);
   if (anyReaders()) nextEpoch();
   if (!allJudged()) return MORE;
@@ -307,41 +308,28 @@ function isEmpty(): bool {
 
 /** Moves all records out of the segment that begins with `page`. False when memory for a copy is lacking. */
 function emptySegment(page: u32): bool {
-  const entry = pageEntry(page);
-  const kind = entry.kind;
-  const base = page << 16;
-  if (kind == KIND_HELD) return true;
-  if (kind == KIND_FENCED_RUN) return moveBlock(base);
-  const bytes = alloc.classBytes(alloc.listClass(<u32>entry.list));
-  const bump = entry.bump;
-  const end = bump != 0 ? bump : base + (PAGE_BYTES / bytes) * bytes;
-  memory.fill(SCRATCH_BASE, 0, PAGE_BYTES / bytes);
-  for (let free = entry.length; free != 0; free = load<u32>(free)) {
-    store<u8>(SCRATCH_BASE + (free - base) / bytes, 1);
-  }
-  for (let block = base, i: u32 = 0; block < end; block += bytes, i++) {
-    if (load<u8>(SCRATCH_BASE + i) == 0 && !moveBlock(block)) return false;
+  if (pageEntry(page).kind == KIND_HELD) return true;
+  const bytes = blockBytesIn(page);
+  for (let i: u32 = 0, n = listBlocks(page); i < n; i++) {
+    if (isUsedBlock(i) && !moveBlock((page << 16) + i * bytes)) return false;
   }
   return true;
 }
 
 /** Moves what is in a block. False when memory for the copy is lacking. */
 function moveBlock(block: u32): bool {
-  const start = CHECKS ? block + alloc.GUARD_BEFORE : block;
-  const kind = changetype<IndexNode>(start).kind;
-  if (!(kind == NODE_OF_ORDER || kind == UNLINKED_NODE ? moveOrderNode(start, kind) : moveAny(start))) return false;
+  const record = recordInBlock(block);
+  if (!(record ? moveAny(record) : moveOrderNode(nodeInBlock(block)))) return false;
   compaction.moved++;
   return true;
 }
 
 /** Moves a node of the index of keys, unless it only waits until no reader can use it. */
-function moveOrderNode(node: u32, kind: u32): bool {
-  return kind == UNLINKED_NODE || moveNode(changetype<IndexNode>(node));
+function moveOrderNode(node: IndexNode): bool {
+  return node.kind == UNLINKED_NODE || moveNode(node);
 }
 
-/** Moves the record in the block that begins at `start`. */
-function moveAny(start: u32): bool {
-  const record = asRecord(changetype<TreapNode>(start).marked == NODE_MARK ? start + NODE_BYTES : start);
+function moveAny(record: RecordHeader): bool {
   // The record has a copy already and waits until no reader can use it.
   if (record.isLoose) return true;
   if (isPending(record)) return movePending(record);

@@ -43,6 +43,7 @@ export const FAIL_REQUESTS: u32 = 21;
 export const FAIL_SEQUENCE: u32 = 22;
 export const FAIL_NAME: u32 = 23;
 export const FAIL_ORDER: u32 = 24;
+export const FAIL_ARENAS: u32 = 25;
 
 /** Throws an error in the host unless `condition` holds. For invariants only: bad input gets an error reply instead. */
 export function check(condition: bool, code: u32): void {

@@ -55,7 +55,7 @@ export class PageBudget {
   isPerUnit: u32; // 1: they are enough for one operation only (apply/space.ts)
   softLimit: u32; // soft limit in pages, set by the host; 0: none
   hardLimit: u32; // hard limit in pages, for when the soft limit is not enough
-  regions: u32; // pages of the fronts' regions, for which the limits do not count
+  regions: u32; // pages of the regions of fronts and arenas, for which the limits do not count
 }
 export const pageBudget = changetype<PageBudget>(PAGES_STATE + <u32>offsetof<Heap>() + 4 * 17);
 
@@ -163,7 +163,7 @@ export function raiseLimit(n: u32): bool {
   return true;
 }
 
-/** Allocates a front's region of `n` pages, beyond the limits. Returns the number of the first, or 0. */
+/** Allocates a region of `n` pages, beyond the limits. Returns the number of the first, or 0. */
 export function allocateRegion(n: u32): u32 {
   moveLimits(n);
   const page = allocatePages(n);
@@ -213,6 +213,8 @@ export function allocatePages(n: u32): u32 {
 /** Frees a whole run that `allocatePages` returned. */
 export function releasePages(page: u32, n: u32): void {
   check(page >= firstHeapPage() && page + n <= totalPages(), FAIL_FREE);
+  // The entry may end up inside a run, where the hand of spill.ts would take it for records.
+  pageEntry(page).kind = KIND_NONE;
   freeRun(page, n);
 }
 

@@ -5,10 +5,11 @@
  * Compaction finds other records through their slot or their pin. To move pending ones, it needs `markPending` first.
  */
 import { markNode } from './expiry';
-import { freeRecord, RecordHeader } from './record';
+import { RecordHeader } from './record';
 import { copyOf } from './version';
 import { PENDING_STATE } from '../layout';
 import { none } from '../memory/memory';
+import { freeRecord } from './value';
 
 @unmanaged
 export class PendingRecords {

@@ -14,6 +14,7 @@ import { granule, listRange, SCAN_END } from './scan';
 import { nextEpoch, published, reclaim, removeDeletions, removeLater } from './version';
 import { isWiped, wipes } from './wipe';
 import { snapshotPassed } from './snapshot-state';
+import { cleanSome } from '../memory/spill';
 
 /** Maximum number of keys that one step can list: a range, and keys that the table has put behind it. */
 const MAX_LISTED: u32 = SCAN_SIZE / 4;
@@ -40,9 +41,9 @@ function unseenTo(): u64 {
   return !pinBelow(pinned.revision) ? snapshotPassed(pinned) : 0;
 }
 
-/** Frees some old versions or wiped records. True if there may be more that can be freed now. */
+/** Frees some old versions, wiped records or segments of the arenas. True if more may be freed now. */
 export function sweep(): bool {
-  return reclaim(VERSIONS) || sweepWiped();
+  return reclaim(VERSIONS) || sweepWiped() || cleanSome();
 }
 
 function sweepWiped(): bool {

@@ -38,12 +38,13 @@ tls:
   cert: node-$(DISTRIBUTED_ID).pem
   key: node-$(DISTRIBUTED_ID).key
 
-# The volume of each node. Kubernetes does not let these change after the installation.
+# The volume of each node: three times the data or more. Kubernetes does not let these change after the installation.
 storage:
   size: 4Gi
   className: ''
 
-# 1Gi of memory holds 393 MiB of data: see docs/configuration.md. A CPU limit would delay heartbeats.
+# 1Gi of memory holds 393 MiB of data. From 8Gi on it holds half its size, up to 32 GiB, once the memory limit is raised
+# (docs/configuration.md). A CPU limit would delay heartbeats.
 resources:
   requests:
     cpu: 250m

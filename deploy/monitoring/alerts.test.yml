@@ -187,6 +187,18 @@ tests:
             exp_annotations: { summary: 'The data of distributed is near the memory limit.' }
   - interval: 1m
     input_series:
+      - { series: 'distributed_memory_keys_bytes{job="distributed", instance="n1"}', values: '900x10' }
+      - { series: 'distributed_memory_keys_limit_bytes{job="distributed", instance="n1"}', values: '1000x10' }
+      - { series: 'distributed_memory_keys_bytes{job="distributed-small", instance="n1"}', values: '900x10' }
+      - { series: 'distributed_memory_keys_limit_bytes{job="distributed-small", instance="n1"}', values: '0x10' }
+    alert_rule_test:
+      - alertname: DistributedKeysNearLimit
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed }
+            exp_annotations: { summary: 'The keys of distributed are near their limit.' }
+  - interval: 1m
+    input_series:
       - { series: 'distributed_disk_free_bytes{job="distributed", instance="n1"}', values: '1000000000x10' }
       - { series: 'distributed_memory_logical_bytes{job="distributed", instance="n1"}', values: '500000000x10' }
       - { series: 'distributed_disk_free_bytes{job="distributed-healthy", instance="n1"}', values: '1000000000x10' }

@@ -99,6 +99,17 @@ groups:
           severity: warning
         annotations:
           summary: 'The data of {{ $labels.job }} is near the memory limit.'
+      - alert: DistributedKeysNearLimit
+        expr: |
+          max by (job) (
+            distributed_memory_keys_bytes / (distributed_memory_keys_limit_bytes > 0)
+              unless distributed_memory_evictable == 1
+          ) > 0.85
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The keys of {{ $labels.job }} are near their limit.'
       - alert: DistributedDiskSpaceLow
         expr: distributed_disk_free_bytes < 2 * distributed_memory_logical_bytes + 128 * 1024 * 1024
         for: 5m

@@ -129,6 +129,9 @@ export interface Changes {
   readonly bytes: number;
   /** Logical bytes that the state gains; negative: loses. What a wipe frees is not counted. */
   readonly growth: number;
+  /** As `Totals` has them. */
+  readonly residentGrowth: number;
+  readonly grossResidentGrowth: number;
   /** It only deletes keys and shrinks collections, so a full disk admits the request. */
   readonly onlyDeletes: boolean;
   /** Of the reserve above the memory limit. It has some if it consumes a queue, adds no data, or has `allow-oom`. */
@@ -558,10 +561,23 @@ export class Keyspace {
     const pages = this.#finishPages(kept, totals);
     const trash = this.#finishTrash(kept, totals);
     const onlyDeletes = !hasPuts || (mayShrink && totals.exactGrowth < 0 && totals.newBytes <= maxRebalancedBytes);
-    const { bytes, growth } = totals;
-    if (growth > 0 && totals.addsNoData) this.grant(Quarters.consumers);
+    const { bytes, growth, residentGrowth, grossResidentGrowth } = totals;
+    if (Math.max(growth, residentGrowth) > 0 && totals.addsNoData) this.grant(Quarters.consumers);
     const events = this.#events.encoded;
-    return { wipes, effects, pages, trash, messages, events, bytes, growth, onlyDeletes, quarters: this.#quarters };
+    return {
+      wipes,
+      effects,
+      pages,
+      trash,
+      messages,
+      events,
+      bytes,
+      growth,
+      residentGrowth,
+      grossResidentGrowth,
+      onlyDeletes,
+      quarters: this.#quarters,
+    };
   }
 
   /** The ids in the heads that the request leaves. */

@@ -2,7 +2,8 @@
 
 import type { Rope } from '../format/rope.js';
 import { addCost } from '../lua/deferred-cost.js';
-import { pageBytesOf, type ValueType } from '../store/collections.js';
+import { PAGE_KEY_BYTES, pageBytesOf, type ValueType } from '../store/collections.js';
+import { residentSize } from '../store/resident.js';
 import { logicalSize } from '../store/store.js';
 import { SortedKeys } from './listing/sorted-keys.js';
 
@@ -117,12 +118,18 @@ export class Layer {
   }
 }
 
+const residentOf = (key: string, length: number | undefined): number =>
+  length === undefined ? 0 : residentSize(key.length, length);
+
 /** The sums of a request's effects. */
 export class Totals {
   bytes = 0;
   growth = 0;
   /** As `growth`, without the rounding to sizes of blocks, which hides small changes. */
   exactGrowth = 0;
+  /** The change of the resident bytes; and the same without the records that lower them. */
+  residentGrowth = 0;
+  grossResidentGrowth = 0;
   /** Of the records that did not exist, which the log takes whole. */
   newBytes = 0;
   /** Logical bytes that the request leaves to the trash; infinite if unknown. */
@@ -139,11 +146,15 @@ export class Totals {
   drop(key: string, head: string): void {
     const bytes = logicalSize(key.length, head.length);
     this.growth += bytes;
+    this.residentGrowth += residentSize(PAGE_KEY_BYTES, head.length);
     this.trashBytes += bytes + pageBytesOf(head);
   }
 
   add(key: string, value: string | undefined, oldLength: number | undefined): void {
     this.bytes += bytesOf(key, value);
+    const resident = residentOf(key, value?.length) - residentOf(key, oldLength);
+    this.residentGrowth += resident;
+    this.grossResidentGrowth += Math.max(resident, 0);
     if (value !== undefined) this.#count(1, key, value.length);
     if (oldLength !== undefined) this.#count(-1, key, oldLength);
     else this.newBytes += value?.length ?? 0;

@@ -5,7 +5,7 @@
  * Invariant: no limit is lower than that of data version 7.
  */
 
-import { REDIS_7_4_VERSION } from '../protocol/data-versions.js';
+import { ARENA_VERSION, REDIS_7_4_VERSION } from '../protocol/data-versions.js';
 import type { DatabaseMode } from '../protocol/databases.js';
 import { upgradeRemedy } from '../protocol/resp.js';
 import { LARGE_VERSION } from '../store/rounds.js';
@@ -15,6 +15,8 @@ export interface Limits {
   /** The cluster's data version has large values, rounds of several entries, and subtrees in the trash. */
   readonly hasLargeVersion: boolean;
   readonly hasFieldLifetimes: boolean;
+  /** The cluster's data version can have a resident limit. */
+  readonly hasArenaVersion: boolean;
   readonly databases: DatabaseMode;
   /** The classes of writes whose events are on, a letter each. */
   readonly eventClasses: string;
@@ -41,6 +43,7 @@ export function limitsOf(version: number, limitBytes = 0, memoryBytes = Number.P
   return {
     hasLargeVersion,
     hasFieldLifetimes: version >= REDIS_7_4_VERSION,
+    hasArenaVersion: version >= ARENA_VERSION,
     databases: 'off',
     eventClasses: '',
     valueBytes: hasLargeVersion ? shareOf(dataBytes, 1 / 8, 1, 64) : MIB,
@@ -52,7 +55,7 @@ export function limitsOf(version: number, limitBytes = 0, memoryBytes = Number.P
 }
 
 /** Those of a large cluster with the newest data version. */
-export const maxLimits = limitsOf(REDIS_7_4_VERSION);
+export const maxLimits = limitsOf(ARENA_VERSION);
 
 /** Of a request or a queue of MULTI, which the node that was asked holds in its memory. */
 export const requestBytesOf = ({ commitBytes, replyBytes }: Limits): number => Math.min(commitBytes, 2 * replyBytes);

@@ -136,7 +136,7 @@ export function checkedOptions(
 /** Lowers the limits to what the store, the machine or container, and the system allow, as the command line does. */
 function resourceLimits({ memoryLimitBytes, memoryBytes, maxConnections }: PlainOptions, log: NodeLog) {
   if (memoryLimitBytes > MAX_LIMIT_BYTES)
-    log('warn', `memoryLimitBytes is lowered from ${memoryLimitBytes} to its maximum, ${MAX_LIMIT_BYTES} (3GiB)`, {
+    log('warn', `memoryLimitBytes is lowered from ${memoryLimitBytes} to its maximum, ${MAX_LIMIT_BYTES} (32GiB)`, {
       event: 'memory.option-lowered',
       limitBytes: MAX_LIMIT_BYTES,
     });

@@ -17,6 +17,9 @@ export function connectionLimit(maxConnections: number, limits = readLimits()): 
   return { maxConnections: Math.max(1, soft - ownDescriptors), maxFiles: soft };
 }
 
+/** Whether `ulimit -v` is set. */
+export const hasAddressLimit = (): boolean => /^Max address space\s+\d/m.test(readLimits());
+
 /** The resource limits of this process as a table; empty on a system without `/proc`. */
 function readLimits(): string {
   try {

@@ -8,7 +8,8 @@
  *     task      kind + 8 × database; session, or 0; with a session: sequence, lowest, ordered
  *               a call: its part, or for an EXEC its parts and checks; answers
  *               a commit: checks, absent pages, ranges, count + 1 or 0, effects, lifetimes, log time, wipes,
- *               intent, growth, line; if its kind is 8 higher: the classes of events that were on, and its events
+ *               intent, growth, line; if its kind is 8 higher: the classes of events that were on, and its events;
+ *               if it is 16 higher: its resident growth
  *               a chain: a commit; reservation, footprints, pieces, index, from time, until time
  *     part      0 and the list of words; or for a script its flags, its source, digest or function, keys, arguments
  *     results   a text for each batch of the round. In it, for each run: replies, messages, stop, details
@@ -51,6 +52,10 @@ const RUNS_AT = HEADER_BYTES + 40;
 
 const Kind = { end: 0, single: 1, exec: 2, commit: 3, chain: 4 } as const;
 const kinds = 8;
+/** Added to the kind of a commit that has these fields. */
+const CommitFlag = { events: 8, resident: 16 } as const;
+const flagsOf = ({ eventClasses, residentGrowth }: Commit): number =>
+  (eventClasses ? CommitFlag.events : 0) | (residentGrowth === undefined ? 0 : CommitFlag.resident);
 const ScriptFlag = { script: 1, readOnly: 2, digest: 4, function: 8 } as const;
 
 const encodings: readonly (Encoding | undefined)[] = [
@@ -120,7 +125,7 @@ export class BatchWriter extends Writer {
 
   #task(task: Task): void {
     const { sequenced } = task;
-    if ('checks' in task) this.number((task.chain ? Kind.chain : Kind.commit) + (task.eventClasses ? kinds : 0));
+    if ('checks' in task) this.number((task.chain ? Kind.chain : Kind.commit) + flagsOf(task));
     else this.number(('parts' in task.program ? Kind.exec : Kind.single) + kinds * (task.database ?? 0));
     this.number(sequenced?.session ?? 0);
     if (sequenced) for (const n of [sequenced.sequence, sequenced.lowest, Number(sequenced.ordered)]) this.number(n);
@@ -178,6 +183,7 @@ export class BatchWriter extends Writer {
     this.number(2 * Math.abs(commit.growth) + Number(commit.growth < 0));
     this.text(commit.line);
     if (commit.eventClasses) for (const text of [commit.eventClasses, commit.events]) this.text(text);
+    if (commit.residentGrowth !== undefined) this.number(commit.residentGrowth);
     if (commit.chain) for (const field of chainFields) this.number(commit.chain[field]);
   }
 
@@ -283,7 +289,8 @@ class BatchReader extends Reader {
     const [counted, effects, lifetimes] = [this.number(), this.text(), this.text()];
     const [logTime, wipes, intent] = [this.number(), this.number() === 1, this.number()];
     const [signed, line] = [this.number(), this.text()];
-    const [eventClasses, events] = kind > kinds ? [this.text(), this.text()] : ['', ''];
+    const [eventClasses, events] = kind & CommitFlag.events ? [this.text(), this.text()] : ['', ''];
+    const residentGrowth = kind & CommitFlag.resident ? this.number() : undefined;
     const count = counted === 0 ? undefined : counted - 1;
     const growth = signed % 2 === 0 ? signed / 2 : (1 - signed) / 2;
     return {
@@ -298,6 +305,7 @@ class BatchReader extends Reader {
       onlyDeletes: intent === onlyDeletesIntent,
       quarters: Object.values(Quarters).find((quarters) => quarters === intent) ?? Quarters.none,
       growth,
+      residentGrowth,
       sequenced,
       line,
       eventClasses,

@@ -48,6 +48,8 @@ export interface Listed {
 export interface CommitSummary extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes' | 'quarters' | 'events'> {
   /** The classes that were on when it ran. */
   readonly eventClasses: string;
+  /** The gross growth, because its deletions may be applied last. Undefined before ARENA_VERSION. */
+  readonly residentGrowth?: number | undefined;
 }
 
 /** What an optimistic run has read and written (long/commit.ts). It takes effect if its reads still hold. */

@@ -110,10 +110,13 @@ export class Round {
   /** Logical bytes of the state with the writes so far, and their limit. */
   #usedBytes: number;
   readonly #limitBytes: number;
+  /** The same for the resident bytes. */
+  #residentBytes: number;
+  readonly #residentLimitBytes: number;
 
   constructor(executor: Executor, surroundings: Surroundings, fallback?: Fallback) {
     const { store } = executor.replica;
-    const { logicalBytes, limitBytes } = store.stats();
+    const { logicalBytes, limitBytes, residentBytes, residentLimitBytes } = store.stats();
     this.#executor = executor;
     this.#fallback = fallback;
     this.#keyspace = new Keyspace(executor.hits.source, surroundings);
@@ -124,6 +127,8 @@ export class Round {
       this.#events = new EventWriter(firstRevision(store, surroundings.logTime));
     this.#usedBytes = logicalBytes;
     this.#limitBytes = limitBytes;
+    this.#residentBytes = residentBytes;
+    this.#residentLimitBytes = residentLimitBytes;
   }
 
   get #bytes(): number {
@@ -159,7 +164,7 @@ export class Round {
     assert(this.#sequences.size === 0, 'round: keys are evicted after a batch');
     const { evictor, replica, reservations } = this.#executor;
     const maxBytes = Math.min(enoughBytes / 2, replica.freeSpace.accepted.deletionBytes - this.#bytes);
-    const { keys, freedBytes } = evictor.beginRound(this.#keyspace.logTime, maxBytes);
+    const { keys, freedBytes, freedResidentBytes } = evictor.beginRound(this.#keyspace.logTime, maxBytes);
     for (const key of keys) this.#keyspace.evict(key);
     if (
       this.#writer.request(
@@ -169,6 +174,7 @@ export class Round {
     )
       this.#hasFreed = true;
     this.#usedBytes -= freedBytes;
+    this.#residentBytes -= freedResidentBytes;
     // The holder's commit is checked against applied entries only.
     this.#isClosed = keys.some((key) => reservations.keys?.hasKey(key));
   }
@@ -209,7 +215,7 @@ export class Round {
     const results = this.#results.finish();
     const hasWorked = this.#sequences.size > 0 || this.#hasFreed;
     if (!hasWorked || !this.#writer.fits([], results.length)) return [];
-    this.#executor.evictor.endRound(this.#usedBytes);
+    this.#executor.evictor.endRound(this.#usedBytes, this.#residentBytes);
     return [this.#writer.finish(results, this.#pieces.length), ...this.#pieces];
   }
 
@@ -275,9 +281,18 @@ export class Round {
 
   /** Undefined: a check has failed. */
   #commit(commit: Commit): TaskResult | Exclude<CallResult, TaskResult> | undefined {
-    const { checks, ranges, chain, wipes, growth, onlyDeletes, quarters } = commit;
+    const {
+      checks,
+      ranges,
+      chain,
+      wipes,
+      growth,
+      residentGrowth = Math.max(growth, 0),
+      onlyDeletes,
+      quarters,
+    } = commit;
     const events = this.#eventsOf(commit);
-    const changes = { ...noChanges, events, wipes, growth, onlyDeletes, quarters };
+    const changes = { ...noChanges, events, wipes, growth, residentGrowth, onlyDeletes, quarters };
     if (chain) {
       const pieces = this.#executor.reservations.piecesOf(chain, this.#keyspace.logTime);
       return pieces === 'early' ? { stop: 'reserved', details: [] } : pieces && { reply: ok, changes, pieces };
@@ -311,13 +326,11 @@ export class Round {
     const isCommit = encoded !== undefined || pieces !== undefined;
     const effects = isCommit ? [] : effectsOf(changes);
     if (noted) effects.push(noted.effect);
-    const growth = changes.growth + (noted?.growth ?? 0);
-    const usedBytes = (changes.wipes ? 0 : this.#usedBytes) + growth;
-    if (!changes.onlyDeletes && growth > 0) {
-      if (this.#executor.evictor.defers(usedBytes, growth)) return 'later';
-      if (!this.#fits(usedBytes, changes))
-        return failure(this.#executor.evictor.lacksDisk ? 'diskFull' : 'outOfMemory');
-    }
+    const notedBytes = noted?.growth ?? 0;
+    const usedBytes = (changes.wipes ? 0 : this.#usedBytes) + changes.growth + notedBytes;
+    const residentBytes = (changes.wipes ? 0 : this.#residentBytes) + changes.residentGrowth + notedBytes;
+    const refusal = !changes.onlyDeletes && this.#judgeMemory(changes, notedBytes, usedBytes, residentBytes);
+    if (refusal) return refusal;
     let messageBytes = eventBytes(changes.events);
     for (const { channel, text } of changes.messages) messageBytes += framingBytes + channel.length + text.length;
     let bytes = effectBytes(effects) + (encoded?.bytes ?? 0) + encodedBytes(reply) + messageBytes;
@@ -344,10 +357,24 @@ export class Round {
     this.#executor.fieldExpiry.written(this.#keyspace, changes, encoded, pieces);
     this.#isClosed = isCommit;
     this.#usedBytes = usedBytes;
+    this.#residentBytes = residentBytes;
     if (noted) this.#sessions.set(noted.effect.number, noted.effect.record);
     for (const message of changes.messages) progress.messages.push(message);
     this.#resultBytes += messageBytes;
     return this.#reply(progress, reply);
+  }
+
+  /** An error or a stop, unless a request may leave the state with so many logical and resident bytes. */
+  #judgeMemory(changes: Changes, notedBytes: number, usedBytes: number, residentBytes: number) {
+    const { evictor } = this.#executor;
+    const growth = changes.growth + notedBytes;
+    const residentGrowth = this.#residentLimitBytes === 0 ? 0 : changes.residentGrowth + notedBytes;
+    if (growth <= 0 && residentGrowth <= 0) return undefined;
+    if (evictor.defers(usedBytes, residentBytes, Math.max(growth, residentGrowth))) return 'later';
+    if (growth > 0 && !this.#fits(usedBytes, changes)) return failure(evictor.lacksDisk ? 'diskFull' : 'outOfMemory');
+    const share = changes.residentGrowth <= 0 ? Quarters.sessions : changes.quarters;
+    if (residentGrowth <= 0 || residentBytes <= ceilingOf(this.#residentLimitBytes, 0, share)) return undefined;
+    return failure(evictor.lacksDisk ? 'diskFull' : 'tooManyKeys');
   }
 
   /** Whether a request may leave the state with so many logical bytes. */

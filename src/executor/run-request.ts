@@ -158,6 +158,8 @@ export const noChanges: Changes = {
   events: '',
   bytes: 0,
   growth: 0,
+  residentGrowth: 0,
+  grossResidentGrowth: 0,
   onlyDeletes: true,
   quarters: 0,
 };

@@ -27,6 +27,7 @@ const texts: Readonly<Record<number, string>> = {
   22: 'a sequence number is out of order',
   23: 'the table has no key of that name, or no name left for a key',
   24: 'the index of keys and the table do not hold the same keys',
+  25: 'the arenas and the stubs of spilled values do not match',
   201: 'the open entry does not fit in its region',
   203: 'a connection record is inconsistent',
   204: 'a transaction record is inconsistent',

@@ -426,6 +426,9 @@ export const messages = {
   outOfMemory:
     'ERR out-of-memory the memory limit is reached; delete keys, or raise it with: ' +
     'distributed cluster memory-limit SIZE; or let keys be evicted: distributed cache add PREFIX',
+  tooManyKeys:
+    'ERR out-of-memory there are too many keys, and a higher memory limit does not help; delete keys, ' +
+    'or let them be evicted: distributed cache add PREFIX',
   noLeader: 'ERR no-leader no leader answered within the time-out; nothing was done',
   readTimeout: 'ERR timeout no majority answered within the time-out; nothing was done',
   writeTimeout: 'UNKNOWN timeout no majority answered within the time-out; the write may still take effect',

@@ -29,6 +29,9 @@ const shared: Partial<Record<MessageName, string>> = {
   wrongType: '-WRONGTYPE Operation against a key holding the wrong kind of value',
   outOfMemory:
     "-OOM command not allowed when used memory > 'maxmemory'. To let keys be evicted: distributed cache add PREFIX",
+  tooManyKeys:
+    '-OOM there are too many keys, and a higher memory limit does not help. ' +
+    'To let keys be evicted: distributed cache add PREFIX',
   noLeader: '-CLUSTERDOWN no leader answered within the time-out; nothing was done',
   readTimeout: '-CLUSTERDOWN no majority answered within the time-out; nothing was done',
   overloaded: '-TRYAGAIN this node has more to do than it can do in time; nothing was done',

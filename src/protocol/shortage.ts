@@ -12,7 +12,13 @@ const maxValueBytes = 1024 ** 2;
 /** The part of STATUS that tells of shortages. Nodes of earlier versions lack the optional fields. */
 export interface Resources {
   readonly id: number;
-  readonly memory: { readonly logical: number; readonly limit: number; readonly level?: MemoryLevel };
+  readonly memory: {
+    readonly logical: number;
+    readonly limit: number;
+    readonly resident?: number;
+    readonly residentLimit?: number;
+    readonly level?: MemoryLevel;
+  };
   readonly disk?: { readonly full: boolean; readonly majorityFull: boolean };
 }
 
@@ -30,7 +36,14 @@ export function memoryLevelOf(logical: number, limit: number): MemoryLevel {
   return logical >= fullShare * limit && limit - logical < maxValueBytes ? 'full' : 'near';
 }
 
-export function memoryText(level: 'near' | 'full', logical: number, limit: number): string {
+export function memoryText(level: 'near' | 'full', memory: Resources['memory']): string {
+  const { logical, limit, resident = 0, residentLimit = 0 } = memory;
+  if (residentLimit > 0 && resident * limit > logical * residentLimit) {
+    const share = `they take ${Math.round((100 * resident) / residentLimit)} % of their ${formatBytes(residentLimit)}`;
+    const what =
+      level === 'full' ? `too many keys: ${share}, and new ones are refused` : `nearly too many keys: ${share}`;
+    return `there are ${what}; delete keys, because a higher memory limit does not help`;
+  }
   const share = `the data takes ${Math.round((100 * logical) / limit)} % of ${formatBytes(limit)}`;
   const what =
     level === 'full'
@@ -53,7 +66,7 @@ function memoryShortage(members: readonly Resources[]): Shortage[] {
     const { memory } = members.find(({ memory: m }) => (m.level ?? memoryLevelOf(m.logical, m.limit)) === level) ?? {};
     if (!memory) continue;
     const title = level === 'full' ? 'Memory full' : 'Memory low';
-    return [{ title, text: memoryText(level, memory.logical, memory.limit), refusesWrites: level === 'full' }];
+    return [{ title, text: memoryText(level, memory), refusesWrites: level === 'full' }];
   }
   return [];
 }

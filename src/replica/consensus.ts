@@ -10,10 +10,12 @@
 
 import { HEADER_BYTES } from '../format/format.js';
 import { writeRecordHeader } from '../log/record.js';
+import { ARENA_VERSION } from '../protocol/data-versions.js';
 import { DATABASE_VERSION } from '../protocol/databases.js';
 import { Raft } from '../raft/raft.js';
 import type { Membership, MembershipRefusal, NodeId, Proposal, Ready, TransferRefusal } from '../raft/types.js';
 import { type Config, USERS_VERSION } from '../store/config.js';
+import { HEAP_LIMIT_BYTES } from '../store/resident.js';
 import { EntryType } from '../store/store.js';
 import type { PeerMessage } from '../transport/types.js';
 import { foundingLimit } from './health/memory.js';
@@ -175,8 +177,9 @@ export class Consensus {
     const { env, store, log, options, versions } = this.#replica;
     const founders = log.founding!.members;
     const members = formatMembers(foundingMembers(founders));
-    const limitBytes = foundingLimit(options);
     const version = versions.founding(founders.map(({ id }) => id));
+    const maxBytes = (version ?? 0) >= ARENA_VERSION && this.#replica.capacity.arenaLimit;
+    const limitBytes = foundingLimit(options, maxBytes || HEAP_LIMIT_BYTES);
     const settings = (version ?? 0) >= DATABASE_VERSION ? { settings: formatSettings({ databases: 'on' }) } : {};
     // On a network with TLS, nothing is allowed before an administrator has allowed it. Every program that knows TLS
     // knows users.

@@ -15,7 +15,7 @@ import type { Crc32c } from '../log/types.js';
 import { formatAddress } from '../protocol/address.js';
 import { ForgottenError } from '../raft/invariant.js';
 import { checkFlags, isInUse, openFolder, ownAddress, whenFree, withJoin } from '../replica/folder.js';
-import { ringBytes, softHeapBytes } from '../replica/health/memory.js';
+import { arenaBytes, ringBytes, softHeapBytes } from '../replica/health/memory.js';
 import type { ReplicaHost } from '../replica/host.js';
 import { Links } from '../replica/links.js';
 import { Arrival } from '../replica/membership/arrival.js';
@@ -111,6 +111,7 @@ async function openData(env: Env, options: NodeOptions): Promise<Pick<NodeRuntim
       seed: env.random.bytes(16),
       now: () => env.clock.monotonic(),
       heapBytes: softHeapBytes(options.memoryBytes),
+      arenas: { bytes: arenaBytes(options.memoryBytes) },
       ringBytes: ringBytes(options),
     });
     checksum = store.crc32c;

@@ -11,6 +11,7 @@
  * |---|---|
  * | `limit` | u64: the limit of logical bytes |
  * | `excess` | u64: the logical bytes between the limit and the reserve (reserve.ts); from RESERVE_VERSION on |
+ * | `heap` | u64: the limit of resident bytes (resident.ts); from ARENA_VERSION on |
  * | `members` | at most 65,536 bytes, which only the node interprets (src/replica/membership/members.ts) |
  * | `version` | u64: the version by which nodes apply the entries after this one (src/replica/membership/versions.ts) |
  * | `users` | at most 65,536 bytes, which only the node interprets (src/replica/users/users.ts) |
@@ -24,6 +25,7 @@ import { HEADER_BYTES, pad4 } from '../format/format.js';
 
 export const LIMIT_KEY = 'limit';
 export const EXCESS_KEY = 'excess';
+export const RESIDENT_KEY = 'heap';
 export const MEMBERS_KEY = 'members';
 export const VERSION_KEY = 'version';
 export const USERS_KEY = 'users';
@@ -46,6 +48,8 @@ export interface Config {
   readonly limitBytes?: number;
   /** 0 … 2^53 - 1. */
   readonly excessBytes?: number | undefined;
+  /** 0 … 2^53 - 1; 0: no limit. */
+  readonly residentLimitBytes?: number | undefined;
   /** At most 65,536 bytes. */
   readonly members?: Uint8Array;
   /** 1 … 2^53 - 1. */
@@ -75,6 +79,7 @@ export const scriptKey = (place: number): string => SCRIPT_PREFIX + place.toStri
 export function encodeConfig({
   limitBytes,
   excessBytes,
+  residentLimitBytes,
   members,
   version,
   users,
@@ -85,6 +90,8 @@ export function encodeConfig({
   const parts: Uint8Array[] = [];
   if (limitBytes !== undefined) parts.push(encodeRecord(LIMIT_KEY, numberValue('the memory limit', limitBytes, 0)));
   if (excessBytes !== undefined) parts.push(encodeRecord(EXCESS_KEY, numberValue('the excess', excessBytes, 0)));
+  if (residentLimitBytes !== undefined)
+    parts.push(encodeRecord(RESIDENT_KEY, numberValue('the resident limit', residentLimitBytes, 0)));
   if (members !== undefined) parts.push(encodeRecord(MEMBERS_KEY, fitting('the members', members)));
   if (version !== undefined) parts.push(encodeRecord(VERSION_KEY, numberValue('the version', version, 1)));
   if (users !== undefined) parts.push(encodeRecord(USERS_KEY, fitting('the users', users)));
@@ -190,7 +197,7 @@ function isKnown(key: string, valueLength: number): boolean {
 }
 
 /** Whether the value of this key is a u64. */
-export const holdsNumber = (key: string): boolean => key === LIMIT_KEY || key === EXCESS_KEY || key === VERSION_KEY;
+export const holdsNumber = (key: string): boolean => [LIMIT_KEY, EXCESS_KEY, RESIDENT_KEY, VERSION_KEY].includes(key);
 
 /** Whether only the node interprets the value of this key. */
 export function isOfNode(key: string): boolean {

@@ -51,6 +51,7 @@ export const Plain = {
   valuesCarried: 10,
   replyLost: 14,
   wrongType: 15,
+  tooManyKeys: 16,
 } as const;
 export const plain = Object.keys(Plain) as (keyof typeof Plain)[];
 /** Outcomes with data. */
@@ -166,7 +167,7 @@ export function isGoodSession(key: string, value: string): boolean {
     if (value.length - at < ANSWER_BYTES) return false;
     const above = value.charCodeAt(at);
     const outcome = value.charCodeAt(at + 1);
-    if (above < minAbove || outcome > Plain.wrongType) return false;
+    if (above < minAbove || outcome > Plain.tooManyKeys) return false;
     at += ANSWER_BYTES;
     if (outcome === Outcome.conflict && !(value.charCodeAt(at) <= QUOTED_KEY_BYTES)) return false;
     if (outcome === Outcome.line && !(lineLength(value, at) <= MAX_KEPT_REPLY)) return false;

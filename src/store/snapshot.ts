@@ -75,7 +75,7 @@ export interface Snapshots {
    * waiting reads will be answered from the loaded state. Open transactions are rolled back as by `expire`. A load
    * that is under way is abandoned.
    */
-  loadBegin(): void;
+  loadBegin(expected?: SnapshotState): void;
   /** Loads a chunk. False when the chunk is malformed or memory is short; the load has then failed. */
   loadChunk(chunk: Uint8Array): boolean;
   /**

@@ -46,7 +46,7 @@ export class WasmKeys {
   /** See `Store.read`. `kind`: 0 for a user's record of any type, or else one of `Kind`. */
   read(key: string, kind: number, timeMs: number, pinnedRevision = 0): Found | undefined {
     if (key.length > MAX_STORED_KEY_BYTES) return undefined;
-    const length = this.kernel.exports.findValue!(this.putKey(key), kind, timeMs, pinnedRevision);
+    const length = this.kernel.exports.findValue!(this.putKey(key), kind, timeMs, pinnedRevision, 0);
     if (length < 0) return undefined;
     const { argsAt, f64 } = this;
     const value = this.text(this.u32[argsAt / 4]!, length);
@@ -130,7 +130,7 @@ export class WasmKeys {
 
   /** See `Store.revisionOf`. */
   revisionOf(key: string, timeMs: number): number {
-    if (key.length > MAX_STORED_KEY_BYTES || this.kernel.exports.findValue!(this.putKey(key), 0, timeMs, 0) < 0)
+    if (key.length > MAX_STORED_KEY_BYTES || this.kernel.exports.findValue!(this.putKey(key), 0, timeMs, 0, 1) < 0)
       return 0;
     return this.f64[this.argsAt / 8 + 1]!;
   }

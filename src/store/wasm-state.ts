@@ -17,6 +17,7 @@ import { type Config, encodeConfig } from './config.js';
 import { crc32c as crc32cInScript } from './crc32c.js';
 import { originBytes } from './origins.js';
 import type { Pin } from './pinned.js';
+import { mayExceedHeap } from './resident.js';
 import { RingReader } from './ring-reader.js';
 import {
   isState,
@@ -79,7 +80,8 @@ export class WasmState {
   /** For `maximumPages`, see `KernelOptions`. Throws RangeError when there is no address space for another kernel. */
   constructor(options: StoreOptions, limits: StoreLimits, build: 'release' | 'debug', maximumPages: number) {
     this.limits = limits;
-    this.kernel = loadKernel({ seed: options.seed, build, maximumPages, heapBytes: options.heapBytes });
+    const { seed, heapBytes, arenas } = options;
+    this.kernel = loadKernel({ seed, build, maximumPages, heapBytes, arenas });
     this.exports = this.kernel.exports;
     this.u8 = this.kernel.u8;
     this.u32 = this.kernel.u32;
@@ -303,7 +305,7 @@ export class WasmState {
 
   system(key: string): Uint8Array | undefined {
     this.u8.set(Buffer.from(key, 'latin1'), this.argsAt);
-    const length = this.exports.findValue!(key.length, 1, 0, 0);
+    const length = this.exports.findValue!(key.length, 1, 0, 0, 0);
     if (length < 0) return undefined;
     const from = this.u32[this.argsAt / 4]!;
     return this.kernel.u8.slice(from, from + length);
@@ -352,8 +354,12 @@ export class WasmState {
     return this.exports.countKeys!(timeMs);
   }
 
-  capacity(): number {
-    return this.exports.capacity!();
+  get maxArenaBytes(): number {
+    return this.exports.maxArenaBytes!();
+  }
+
+  capacity(isResident = false): number {
+    return this.exports.capacity!(Number(isResident));
   }
 
   /** With the counters of a front. The leader asks once a round, so this makes the result in one step. */
@@ -369,6 +375,9 @@ export class WasmState {
       expiringKeys: this.f64[at / 8 + 12]!,
       logicalBytes: numbers[3]!,
       limitBytes: numbers[4]!,
+      residentBytes: this.f64[at / 8 + 13]!,
+      residentLimitBytes: this.f64[at / 8 + 14]!,
+      arenaBytes: this.f64[at / 8 + 15]!,
       usedBytes: numbers[5]!,
       reservedBytes: numbers[6]!,
       checkpoint: { index: numbers[7]!, stateHash: hex(hashes[2]!, hashes[3]!) },
@@ -406,11 +415,11 @@ export class WasmState {
     this.exports.snapshotEnd!();
   }
 
-  loadBegin(): void {
+  loadBegin(expected?: SnapshotState): void {
     this.guard.beginLoad(this.exports.nothingStaged!() !== 0);
     for (const front of this.fronts) front.releaseRevisions();
     this.releasePins();
-    this.exports.loadBegin!();
+    this.exports.loadBegin!(Number(expected !== undefined && mayExceedHeap(expected)));
   }
 
   loadChunk(chunk: Uint8Array): boolean {

@@ -168,9 +168,10 @@ function rareFields(message: PeerMessage): Field[] {
     const { term, logTime, stateHash, size, count } = message.info;
     fields.push(term, logTime, stateHash, size, count);
   } else if (message.type === 'freeSpace') {
-    const { holds, freeSpace } = message;
+    const { holds, freeSpace, arenaLimit } = message;
     if (freeSpace) fields.push(holds, freeSpace.entryBytes, freeSpace.deletionBytes);
     else if (holds > 0) fields.push(holds);
+    if (freeSpace && arenaLimit) fields.push(arenaLimit);
   }
   return fields;
 }
@@ -371,6 +372,7 @@ export class MessageReader {
         ...message,
         holds,
         ...(f.more ? { freeSpace: { entryBytes: f.integer(), deletionBytes: f.integer() } } : {}),
+        ...(f.more ? { arenaLimit: f.integer() } : {}),
       };
     }
     if (!f.more) return message;

@@ -80,6 +80,8 @@ export interface SpaceNotice extends Addressed {
    * away. Older versions of the program neither send nor read this field.
    */
   readonly holds: number;
+  /** The highest memory limit that its arenas allow; undefined: it has none. */
+  readonly arenaLimit?: number | undefined;
   /**
    * From the leader: the space that a majority has. From another node: its own. Undefined in a message from an older
    * version, which only says whether there is any space.

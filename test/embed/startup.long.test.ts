@@ -41,8 +41,8 @@ describe('the limits of an embedded node', () => {
     });
     await node.ready();
     expect(warnings).toEqual([
-      'memoryLimitBytes is lowered from 107374182400 to its maximum, 3221225472 (3GiB)',
-      'the memory limit of the new cluster is 147MiB, not 3072MiB: this process may use 512MiB',
+      'memoryLimitBytes is lowered from 107374182400 to its maximum, 34359738368 (32GiB)',
+      'the memory limit of the new cluster is 147MiB, not 32768MiB: this process may use 512MiB',
     ]);
   });
 

@@ -18,6 +18,7 @@ test.each([
   expect(wat).not.toMatch(/^\s*\(data\b/m);
   const imports = [...wat.matchAll(/^\s*\(import "(\w+)" "(\w+)"/gm)].map((match) => `${match[1]}.${match[2]}`);
   expect(imports.sort()).toEqual([
+    ...['commit', 'copy', 'length', 'owner', 'read', 'setOwner', 'write'].map((name) => `arenas.${name}`),
     'env.fail',
     'env.failed',
     'env.judge',

@@ -2,7 +2,8 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { describe, expect, test } from 'vitest';
-import { builds, bytesOf, commit, Dice, del, set, TestKernel, wipe } from './support.js';
+import { spillAll } from '../store/harness.js';
+import { type Build, bytesOf, commit, Dice, del, Snapshot, set, TestKernel, wipe } from './support.js';
 
 /** `READER_SECONDS` makes it run longer. */
 const seconds = Number(process.env.READER_SECONDS ?? 15);
@@ -23,8 +24,8 @@ class PairWriter {
   #maximum = 500;
   #grows = true;
 
-  constructor(build: (typeof builds)[number]) {
-    this.kernel = new TestKernel(build);
+  constructor(build: Build, spills: boolean) {
+    this.kernel = new TestKernel(build, 1, 0, spills ? { ...spillAll, segmentBytes: 2_048 } : undefined);
     this.kernel.call('allowReaders');
     this.kernel.call('publish');
   }
@@ -44,8 +45,21 @@ class PairWriter {
     if (dice.below(20_000) === 0) this.kernel.run(wipe());
     if (dice.below(10) === 0) this.kernel.call('sweep');
     if (this.#number % 4_000 !== 0) return;
+    if (this.#number % 20_000 === 4_000) this.#reload();
     this.#maximum = Math.min(PAIRS, this.#maximum * 2);
     if (this.#number % 40_000 === 0) this.#grows = !this.#grows;
+  }
+
+  /** Replaces the state by its own snapshot. */
+  #reload(): void {
+    const { kernel } = this;
+    const [snapshot, revision] = [new Snapshot(kernel), kernel.call64('published')];
+    while (snapshot.running) snapshot.step(50_000);
+    kernel.call('loadBegin');
+    for (const chunk of snapshot.chunks) expect(kernel.call('loadChunk', kernel.put(chunk), chunk.length)).toBe(0);
+    kernel.call64('setMoment', revision, 0n, 0n);
+    kernel.call('returnReaders');
+    kernel.call('publish');
   }
 
   /** Moves the newest record of a key, as compaction does. */
@@ -61,11 +75,15 @@ class PairWriter {
   }
 }
 
-describe.each(builds)('threads that read, %s', (build) => {
+describe.each([
+  ['test-debug', false],
+  ['test-release', false],
+  ['test-release', true],
+] as const)('threads that read, %s, values spilled: %s', (build, spills) => {
   test(
     'see whole pairs of one moment while a writer changes them',
     async () => {
-      const writer = new PairWriter(build);
+      const writer = new PairWriter(build, spills);
       const stop = new Int32Array(new SharedArrayBuffer(4));
       const workers = Array.from({ length: threads }, () => {
         const handle = { kernel: writer.kernel.kernel.shared, desk: writer.kernel.call('newReaderSlot') >>> 0 };
@@ -75,7 +93,7 @@ describe.each(builds)('threads that read, %s', (build) => {
       });
       const reports = workers.map(async (worker) => (await once(worker, 'message'))[0] as Report);
       const until = performance.now() + seconds * 1_000;
-      while (performance.now() < until) {
+      while (performance.now() < until || writer.steps <= 5_000) {
         for (let i = 0; i < 500; i++) writer.step();
         await new Promise((resolve) => setImmediate(resolve));
       }
@@ -83,8 +101,7 @@ describe.each(builds)('threads that read, %s', (build) => {
       const ended = await Promise.all(reports);
       expect(ended.map(({ error }) => error)).toEqual(ended.map(() => undefined));
       for (const { found } of ended) expect(found).toBeGreaterThan(0);
-      expect(writer.steps).toBeGreaterThan(1_000);
     },
-    seconds * 1_000 + 60_000,
+    seconds * 1_000 + 300_000,
   );
 });

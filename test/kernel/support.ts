@@ -2,6 +2,7 @@
 import { type Kernel, loadKernel } from '../../src/kernel/kernel.js';
 import { keyLengthIn } from '../../src/store/snapshot.js';
 import { operation } from '../store/payloads.js';
+import { type ArenaOptions } from '../../src/kernel/arenas.js';
 
 export { operation };
 
@@ -167,8 +168,8 @@ export class TestKernel {
   readonly at: number;
   private readonly outputBlocks: number;
 
-  constructor(build: Build, seed = 1, maximumPages = 0) {
-    this.kernel = loadKernel({ build, seed: new Uint8Array(16).fill(seed), maximumPages });
+  constructor(build: Build, seed = 1, maximumPages = 0, arenas?: ArenaOptions) {
+    this.kernel = loadKernel({ build, seed: new Uint8Array(16).fill(seed), maximumPages, arenas });
     this.at = this.kernel.constant('STAGE_BASE') + this.kernel.constant('STAGE_SIZE') / 2;
     this.call('limitReads', 8 << 20);
     this.run(get('nothing'));

@@ -7,13 +7,14 @@ import { MIB, patienceMs, type Task } from './task.js';
 
 const memoryMiB = 512;
 const container = `data:text/javascript,${encodeURIComponent(`process.constrainedMemory = () => ${memoryMiB * MIB}`)}`;
+const spilling = new URL('../support/spilling.mjs', import.meta.url).href;
 /** Less than 32 MiB apart, so that writes wait for evictions instead of failing. */
 export const limitsMiB = [80, 56] as const;
 /** Without `g` and `$`, so that plain writes stay in the kernel. */
 export const eventClasses = 'Exs';
 export const clusterOptions: ClusterOptions = {
   idle: true,
-  nodeArgs: ['--import', container],
+  nodeArgs: ['--import', container, ...(process.env.SOAK_SPILL ? ['--import', spilling] : [])],
   args: ['--log-format', 'json', '--memory-limit', `${limitsMiB[0]}MiB`, '--cache', 'cache/'],
 };
 

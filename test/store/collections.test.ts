@@ -11,7 +11,7 @@ import { EntryType } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Dice } from './dice.js';
-import { Harness, testOptions } from './harness.js';
+import { Harness, spillAll, testOptions } from './harness.js';
 import { Pair } from './pair.js';
 import { commit, configPayload, dataPayload, del, joinAll, peer, persist, set, setFor, u64 } from './payloads.js';
 import { RandomSteps } from './random-steps.js';
@@ -113,7 +113,7 @@ describe('both stores', () => {
   it.each(seeds)('have the same heads, pages and trash after random entries, seed %i', (seed) => {
     const dice = new Dice(seed);
     const make = (n: number) =>
-      new Pair(new JsStore(testOptions(n)), new WasmStore(testOptions(n), 'debug', HEAP_BEGINS + 420));
+      new Pair(new JsStore(testOptions(n)), new WasmStore({ ...testOptions(n), arenas: seed % 2 === 0 ? spillAll : undefined }, 'debug', HEAP_BEGINS + 420));
     const pair = make(1);
     const work = new Workload(dice, pair, BigInt(6 + (seed % 3)));
     let taken: Taken[] | undefined;

@@ -45,6 +45,75 @@ function fillWithSessions(h: Harness): number {
 export function reserveContract(make: MakeHarness): void {
   describe('the reserve', () => reserveTests(make));
   describe('trash at the memory limit', () => trashTests(make));
+  describe('the resident limit', () => residentTests(make));
+}
+
+function residentTests(make: MakeHarness): void {
+  const long = 'v'.repeat(5_000);
+  const tooMany = /^ERR out-of-memory there are too many keys, and a higher memory limit does not help.*\n$/;
+
+  /** A store whose resident limit is just what it holds. */
+  function crowded() {
+    const h = make();
+    configure(h, 'version', 12);
+    configure(h, 'heap', 0);
+    apply(h);
+    const client = h.open();
+    h.send(client, `SET large ${long}\nSET tiny 1\n`);
+    const resident = h.store.stats().residentBytes;
+    configure(h, 'heap', resident);
+    return { h, resident, send: (lines: string) => h.send(client, lines) };
+  }
+
+  test.each([
+    [4, 0, 64],
+    [4, 20, 80],
+    [4, 21, 96],
+    [4, 2 ** 20, 96],
+    [4, 2 ** 20 + 1, 17 * 65_536 + 16],
+    [17, 900, 112],
+    [22_000, 50_000, 22_544],
+  ])('counts a key of %i bytes with a value of %i as %i', (keyLength, valueLength, size) => {
+    const h = make();
+    apply(h);
+    const before = h.store.stats().residentBytes;
+    apply(h, set('k'.repeat(keyLength), 'v'.repeat(valueLength)));
+    expect(h.store.stats().residentBytes - before).toBe(size);
+    apply(h, del('k'.repeat(keyLength)));
+    expect(h.store.stats().residentBytes).toBe(before);
+  });
+
+  test('refuses new keys, but lets large values grow and shrink, and deletions make space', () => {
+    const { send } = crowded();
+    for (const line of ['SET new 1', 'INCR new', `SET tiny ${long}`, `CAS tiny 1 ${long}`])
+      expect(send(`${line}\n`), line).toMatch(tooMany);
+    expect(send(`SET large ${long}${long}\nSET large 1\nDEL tiny\nSET new 1\n`)).toBe('OK\nOK\n(integer) 1\nOK\n');
+  });
+
+  test.each([
+    ['COMMIT', (n: number) => commit([], del('large'), ...many((i) => set(`k${i}`, ''), n))],
+    ['EXEC', (n: number) => list([], step('large', { does: 'delete' }), ...many((i) => step(`k${i}`, { does: { put: '' } }), n))],
+  ])('lets a large value pay only for its key in %s', (_, swap) => {
+    const { h } = crowded();
+    const used = apply(h);
+    expect(apply(h, swap(2))).toBe(used);
+    expect(apply(h, swap(1))).toBeLessThan(used);
+  });
+
+  test('has a reserve that no excess raises, and holds after a snapshot with its error in a session', () => {
+    const { h, resident, send } = crowded();
+    configure(h, 'excess', 1e9);
+    send('SESSION\n');
+    expect(send('SEQ 1 SET new 1\n')).toMatch(tooMany);
+    expect(send('SEQ 1 SET new 1\n')).toMatch(tooMany);
+    const other = make();
+    expect(load(other.store, take(h.store))).toBe('ok');
+    other.records.push(...h.records);
+    for (const each of [h, other]) {
+      fillWithSessions(each);
+      expect(resident + 4 * QUARTER - each.store.stats().residentBytes).toSatisfy((left: number) => left >= 0 && left < 80);
+    }
+  });
 }
 
 function reserveTests(make: MakeHarness): void {

@@ -7,7 +7,7 @@ import { EntryType, type GiveUp, type StoreLimits, type StoreOptions } from '../
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Dice } from './dice.js';
-import { testOptions } from './harness.js';
+import { spillAll, testOptions } from './harness.js';
 import { Pair } from './pair.js';
 import { configPayload, dataPayload, type TestOrigin, u64 } from './payloads.js';
 import { RandomInput } from './random-input.js';
@@ -248,6 +248,8 @@ class Session {
       { key: 'members', value: members },
       { key: 'version', value: u64(BigInt(dice.of(1, 2, 2 ** 40))) },
     ];
+    const resident = dice.of(0n, 0n, 1_500n, 4_000n);
+    pair.commitPayload(configPayload({ key: 'heap', value: u64(resident) }), EntryType.config, `heap ${resident}`);
     const payload = configPayload(...settings.slice(dice.below(3), 1 + dice.below(3)));
     const damaged = dice.once(3) ? input.damaged(payload) : payload;
     // No leader proposes a limit of 2^53 or more, and no snapshot could state it.
@@ -280,7 +282,7 @@ describe('both stores give the same bytes', () => {
     const { pair, checked, jumps } = play(
       seed,
       CALLS_A_SEED,
-      (options) => new Pair(new JsStore(options), new WasmStore(options, build)),
+      (options) => new Pair(new JsStore(options), new WasmStore({ ...options, arenas: seed % 3 === 0 ? undefined : spillAll }, build)),
     );
     done.checked += checked;
     done.jumps += jumps;

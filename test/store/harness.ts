@@ -222,3 +222,6 @@ export function testOptions(n = 1): { identity: Uint8Array; starts: number; nonc
   const identity = new Uint8Array(16).fill(n);
   return { identity, starts: 1, nonce: 0x1234_0000 + n, seed: new Uint8Array(16).fill(7 * n) };
 }
+
+/** Every value is spilled after its entry, into segments so small that they are soon cleaned and reused. */
+export const spillAll = { bytes: 8 * 1024 ** 2, segmentBytes: 8_192, heapBudgetBytes: 0, isForced: true };

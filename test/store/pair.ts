@@ -353,7 +353,7 @@ export class Pair {
     this.both(
       'stats',
       (store) => {
-        const { usedBytes, reservedBytes, ...rest } = store.stats();
+        const { usedBytes, reservedBytes, arenaBytes, ...rest } = store.stats();
         return rest;
       },
       (stats) => JSON.stringify(stats),

@@ -7,7 +7,7 @@ import { EntryType, originKey } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Dice } from './dice.js';
-import { Harness, testOptions, textOf } from './harness.js';
+import { Harness, spillAll, testOptions, textOf } from './harness.js';
 import { Pair } from './pair.js';
 import * as payloads from './payloads.js';
 import { RandomSteps } from './random-steps.js';
@@ -33,7 +33,7 @@ class Play {
     this.dice = new Dice(seed);
     this.pair = new Pair(
       new JsStore(testOptions()),
-      new WasmStore(testOptions(), seed % 4 === 0 ? 'debug' : 'release'),
+      new WasmStore({ ...testOptions(), arenas: seed % 3 === 0 ? undefined : spillAll }, seed % 4 === 0 ? 'debug' : 'release'),
     );
     this.steps = new RandomSteps(
       this.dice,
@@ -116,7 +116,7 @@ class Play {
     if (choice < 9) pair.run(payloads.joinAll(dice.many(1, 8, () => this.command(false))));
     else if (choice < 17) this.entry(...dice.many(1, 8, () => (dice.once(4) ? this.sequenced() : this.command(false))));
     else if (choice < 19) this.damagedEntry();
-    else this.configure('limit', BigInt(dice.of(0, 0, 1, 1_500, 3_000, 6_000)));
+    else this.configure(dice.of('limit', 'limit', 'heap'), BigInt(dice.of(0, 0, 1, 1_500, 3_000, 6_000)));
     pair.compare();
   }
 }

@@ -6,6 +6,8 @@
  * Runs differ on purpose ("swarm testing", Groce et al. 2012): each uses only some kinds of faults, at its own rate. An
  * effect that is rare when all kinds occur together is common when few others do.
  */
+
+import type { ArenaOptions } from '../../src/kernel/arenas.js';
 import type { Thresholds } from '../../src/replica/options.js';
 import { type Conditions, calm } from '../../src/sim/network.js';
 import { SeededRandom } from '../../src/sim/random.js';
@@ -181,4 +183,12 @@ function schedule(random: SeededRandom, ms: number, kinds: readonly string[]): P
     faults.push({ number: faults.length, kind, at, lasts: random.between(50, longest), seed: random.word() });
   }
   return faults;
+}
+
+/** A node spills all of its values, some, or none. Its segments are tiny, so that they are cleaned and fill up. */
+export function arenasOf({ seed, isNearlyFull }: Plan, id: number): ArenaOptions | undefined {
+  const heapBudgetBytes = new SeededRandom(`${seed}/arenas/${id}`).pick([0, 65_536, -1, -1, -1]);
+  // Spilling would relieve the heaps that are meant to run full.
+  if (heapBudgetBytes < 0 || isNearlyFull) return undefined;
+  return { bytes: 128 * 4_096, segmentBytes: 4_096, heapBudgetBytes, isForced: true };
 }

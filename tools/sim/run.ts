@@ -21,6 +21,7 @@ import { Violation } from './check/violation.js';
 import { faultKind } from './faults/faults.js';
 import { observerFor } from './observe.js';
 import type { Plan, PlannedFault } from './plan.js';
+import { arenasOf } from './plan.js';
 import { folderNumbers, Stage } from './stage.js';
 import { Backups } from './workloads/backups.js';
 import { Bulk } from './workloads/bulk.js';
@@ -250,7 +251,7 @@ class SeedRun {
       ...(this.#plan.hasCache && { memoryLimitBytes: cacheLimitBytes }),
       // The scripts of the workloads need threads at a tenth of the usual steps.
       ...(!this.#plan.hasMediumScripts && { thresholds: { ...this.#plan.options.thresholds, scriptSteps: 250_000 } }),
-      makeStore: (options) => this.#makeStore(store, options),
+      makeStore: (options) => this.#makeStore(store, { ...options, arenas: arenasOf(this.#plan, id) }),
     };
   }
 

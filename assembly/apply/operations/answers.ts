@@ -70,6 +70,7 @@ export const ANSWER_FAILED: u32 = 12;
 const ANSWER_LINE: u32 = 13;
 const ANSWER_LOST: u32 = 14;
 const ANSWER_WRONG_TYPE: u32 = 15;
+const ANSWER_TOO_MANY_KEYS: u32 = 16;
 /** A line up to this length takes no more space than a conflict. Any other is long. */
 const SHORT_LINE: u32 = 63;
 
@@ -78,6 +79,7 @@ export function errorAnswer(error: u32, length: u32): u32 {
   if (error == Err.NOT_INTEGER) return ANSWER_NOT_INTEGER;
   if (error == Err.OVERFLOW) return ANSWER_OVERFLOW;
   if (error == Err.OUT_OF_MEMORY) return ANSWER_OUT_OF_MEMORY;
+  if (error == Err.TOO_MANY_KEYS) return ANSWER_TOO_MANY_KEYS;
   if (error == Err.FENCED) return ANSWER_FENCED;
   if (error == Err.VALUE_GROWN) return ANSWER_VALUE_GROWN;
   if (error == Err.VALUES_CARRIED) return ANSWER_VALUES_CARRIED;
@@ -106,6 +108,7 @@ function errorOf(code: u32): u32 {
   if (code == ANSWER_NOT_INTEGER) return Err.NOT_INTEGER;
   if (code == ANSWER_OVERFLOW) return Err.OVERFLOW;
   if (code == ANSWER_OUT_OF_MEMORY) return Err.OUT_OF_MEMORY;
+  if (code == ANSWER_TOO_MANY_KEYS) return Err.TOO_MANY_KEYS;
   if (code == ANSWER_VALUE_GROWN) return Err.VALUE_GROWN;
   if (code == ANSWER_WRONG_TYPE) return Err.WRONG_TYPE;
   if (code == ANSWER_LOST) return Err.REPLY_LOST;
@@ -285,7 +288,7 @@ export function goodSession(key: u32, value: u32, bytes: u32): bool {
     if (end - answer < A_DATA) return false;
     const above = <u32>load<u8>(answer, A_ABOVE);
     const code = <u32>load<u8>(answer, A_CODE);
-    if (above < minimum || code > ANSWER_WRONG_TYPE) return false;
+    if (above < minimum || code > ANSWER_TOO_MANY_KEYS) return false;
     if (code == ANSWER_LINE) {
       if (end - answer < A_DATA + 2) return false;
       const length = <u32>load<u16>(answer, A_DATA);

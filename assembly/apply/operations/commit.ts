@@ -12,7 +12,7 @@ import * as command from './command';
 import { Err } from '../errors';
 import * as list from './list';
 import { compareRange, isRange, RANGE_FAILS, RANGE_HOLDS } from './range';
-import { committedKind, fits, freedBy, liveIn, recordIn, sizeOf, writeOperation } from './records';
+import { committedKind, freedBy, liveIn, recordIn, refusalOf, sizeOf, writeOperation } from './records';
 import { isWrongType, stepHolds } from './step';
 import { HEAD, operationBytes } from '../validate';
 import { Op, OpFlag } from '../../format';
@@ -24,6 +24,7 @@ import { logicalSize } from '../../table/record';
 import { growSome, locate } from '../../table/table';
 import { newest, nextRevision, removeRecord } from '../../table/version';
 import { asOperation } from './step-format';
+import { residentOf, residentSize } from '../../table/resident';
 
 /** The state of a comparison of ranges is behind it (range.ts). */
 @unmanaged
@@ -34,6 +35,7 @@ class CommitState {
   checks: u32; // checks that remain
   operations: u32; // address of the first operation
   growth: i64; // logical bytes that the operations add
+  residentGrowth: i64;
   revision: u64; // revision of all its writes
 }
 const state = changetype<CommitState>(COMMIT_STATE);
@@ -94,12 +96,12 @@ export function commitSome(at: u32, budget: i32): i32 {
       endCommit(at);
       command.endDone();
       return left - 1;
-    } else if (withinLimit()) {
+    } else if (refusal() == 0) {
       state.revision = nextRevision();
       startPass(WRITE_PASS, state.operations);
     } else {
       endCommit(at);
-      command.endError(Err.OUT_OF_MEMORY);
+      command.endError(refusal());
       return left - 1;
     }
     if (state.place > before) left -= <i32>((state.place - before) >> 10);
@@ -111,7 +113,7 @@ export function commitSome(at: u32, budget: i32): i32 {
 function commitBegin(at: u32): bool {
   state.checks = asOperation(at).keyLength;
   state.end = at + HEAD + asOperation(at).valueLength;
-  state.growth = 0;
+  state.growth = state.residentGrowth = 0;
   const body = at + HEAD;
   const isGuarded = <u32>asOperation(at).flags == OpFlag.GUARD;
   startPass(CHECKS_PASS, isGuarded ? body + operationBytes(body) : body);
@@ -176,9 +178,8 @@ function conflict(at: u32, failed: u32): void {
   command.endConflict(key, length);
 }
 
-function withinLimit(): bool {
-  const growth = state.growth;
-  return growth <= 0 || fits(0, <u64>growth);
+function refusal(): u32 {
+  return refusalOf(state.growth, state.residentGrowth, 0);
 }
 
 /** Does one window of checks. Returns their number, or -1 when one has failed, to which `state.place` then points. */
@@ -209,7 +210,7 @@ function checkWindow(at: u32): i32 {
   return <i32>n;
 }
 
-/** Adds the change in logical bytes that a window of operations would make. */
+/** Adds the change in logical and resident bytes that a window of operations would make. */
 function measureWindow(at: u32): i32 {
   const n = fillWindow(at, state.end);
   touchWindow(n);
@@ -221,8 +222,11 @@ function measureWindow(at: u32): i32 {
     const keyLen = asOperation(p).keyLength;
     const data = keyLen + asOperation(p).valueLength;
     const slot = windowSlot(entry, p + HEAD, keyLen);
-    if (<u32>asOperation(p).code != Op.SET) growth -= <i64>freedBy(liveIn(slot));
-    else {
+    if (<u32>asOperation(p).code != Op.SET) {
+      growth -= <i64>freedBy(liveIn(slot));
+      state.residentGrowth -= <i64>residentOf(liveIn(slot));
+    } else {
+      state.residentGrowth += <i64>residentSize(keyLen, data - keyLen) - <i64>residentOf(recordIn(slot));
       const keepsHead = (<u32>asOperation(p).flags & OpFlag.KEEP_TYPE) != 0;
       growth += <i64>logicalSize(data) - <i64>(keepsHead ? sizeOf(recordIn(slot)) : freedBy(recordIn(slot)));
     }

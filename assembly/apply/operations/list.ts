@@ -22,7 +22,7 @@ import { commandState } from './command';
 import { Err } from '../errors';
 import * as outcomes from '../outcomes';
 import { admitLarge, putString } from '../reads';
-import { finishRecord, fitsReserve, FOR_LOCKS, recordIn } from './records';
+import { finishRecord, FOR_LOCKS, recordIn, refusalOf } from './records';
 import {
   acceptCarried, carryOutcome, decideStep, FAILED, freedByStep, isWrongType, lengthAfter, newKind, newStepRecord,
   OUTCOME_BYTES, quartersFor, setOutcome, stepCommand, stepHolds, stepOutcome, StepState, stepState, UNCHANGED, WRITTEN,
@@ -37,12 +37,14 @@ import { owedPages, pageBudget } from '../../memory/pages';
 import { hashKey } from '../../table/hash';
 import { CURRENT, isLarge, stringLength } from '../../table/large';
 import {
-  asRecord, expired, FLAG_DELETED, flagsOf, freeRecord, kindOf, logicalSize, newRecord, RecordHeader,
+  asRecord, expired, FLAG_DELETED, flagsOf, kindOf, logicalSize, newRecord, RecordHeader,
 } from '../../table/record';
 import { pending } from '../../table/pending';
 import { growSome, locate } from '../../table/table';
 import { anyToWipe, newest, nextRevision, putRecord, removeRecord, wipe } from '../../table/version';
 import { wipes } from '../../table/wipe';
+import { residency, residentOf, residentSize } from '../../table/resident';
+import { freeRecord } from '../../table/value';
 
 @unmanaged
 class ListState {
@@ -57,6 +59,7 @@ class ListState {
   index: u32; // index of the new records
   mask: u32; // its mask
   growth: i64; // logical bytes that the new records add
+  residentGrowth: i64;
   revision: u64; // revision of the new records
   quarters: u32; // quarters of the reserve that all of them may use
   owed: u32; // pages that the entry might still allocate when the COMMIT began
@@ -94,7 +97,7 @@ export function listBegin(at: u32, end: u32, repliesEach: bool): void {
   pending.last = none<RecordHeader>();
   state.wipes = 0;
   state.wiped = none<RecordHeader>();
-  state.growth = 0;
+  state.growth = state.residentGrowth = 0;
   state.quarters = FOR_LOCKS;
   state.held = 0;
   state.anyFailed = 0;
@@ -204,8 +207,10 @@ function carryOut(at: u32): u32 {
   if (change != UNCHANGED) {
     const block = change == WRITTEN ? newStepRecord(at, record) : newDeletion(at, keyLen);
     state.growth -= <i64>freedByStep(at, change, old);
+    state.residentGrowth -= <i64>residentOf(old);
     if (change == WRITTEN) {
       state.growth += <i64>logicalSize(keyLen + stepState.length);
+      state.residentGrowth += <i64>residentSize(keyLen, stepState.length);
       state.quarters = min(state.quarters, quartersFor(at));
     }
     addRecord(hash, block, keyLen | (change == WRITTEN ? flagsOf(newKind(at, record)) : FLAG_DELETED));
@@ -226,6 +231,7 @@ function wipeAll(): void {
   if (!pending.first && state.wipes == 0 && !anyToWipe()) return;
   memory.fill(state.index, 0, (state.mask + 1) << 2);
   state.growth = <i64>(wipes.logical - newest.logical);
+  state.residentGrowth = state.growth + <i64>residency.spillable;
   state.wipes = 1;
   state.wiped = pending.last;
 }
@@ -250,8 +256,8 @@ function endStep(at: u32): void {
 
 /** Decides the COMMIT after its last step. GOES_ON, or the error if it has no effect. */
 function endSteps(): u32 {
-  const growth = state.growth;
-  if (growth > 0 && !fitsReserve(0, <u64>growth, state.quarters)) return refuse(Err.OUT_OF_MEMORY);
+  const error = refusalOf(state.growth, state.residentGrowth, state.quarters);
+  if (error != 0) return refuse(error);
   free(state.index);
   acceptCarried();
   if ((addressOf(pending.first) | state.wipes) != 0) {

@@ -19,7 +19,7 @@ class RangeState extends Digest {
   underWay: u32; // 1: some are compared
   lastLength: u32; // length of the last one, a copy of which is at RANGE_KEY
 }
-export const RANGE_STATE: usize = COMMIT_STATE + 40;
+export const RANGE_STATE: usize = COMMIT_STATE + 48;
 const state = changetype<RangeState>(RANGE_STATE);
 
 /** Keys that one call examines. */

@@ -13,6 +13,8 @@ import { pageBytes, pagesId } from '../../table/trash';
 import { newest, putRecord } from '../../table/version';
 import { isWiped } from '../../table/wipe';
 import { asOperation } from './step-format';
+import { residency, residentOf, residentSize } from '../../table/resident';
+import { Err } from '../errors';
 
 @unmanaged
 export class Limits {
@@ -65,11 +67,12 @@ export function freedBy(record: RecordHeader): u64 {
   if (validation.version < <u32>CACHE_VERSION) return 0;
   const beyond = newest.logical - min(newest.logical, newest.limit);
   const used = beyond - min(beyond, limits.excess);
-  return min(pageBytes(record), reserveBytes(FOR_CONSUMERS) - min(reserveBytes(FOR_CONSUMERS), used));
+  const share = reserveBytes(FOR_CONSUMERS, newest.limit);
+  return min(pageBytes(record), share - min(share, used));
 }
 
-function reserveBytes(quarters: u32): u64 {
-  return <u64>quarters * min(max(newest.limit >> 6, MIN_QUARTER_BYTES), MAX_QUARTER_BYTES);
+function reserveBytes(quarters: u32, limit: u64): u64 {
+  return <u64>quarters * min(max(limit >> 6, MIN_QUARTER_BYTES), MAX_QUARTER_BYTES);
 }
 
 /** Reserves logical bytes, which `fits` counts as used. */
@@ -78,26 +81,40 @@ export function reserveLogical(bytes: u64): void {
 }
 
 /**
- * Whether the memory limit allows the logical size to change by `after` - `before`.
+ * Whether the memory limit allows the logical size to grow by `growth`.
  *
  * Logical sizes do not count what a key costs in the index of keys. If they did, a full cluster would refuse writes
  * after an upgrade. Memory is judged apart: each member estimates how much it can hold, index and tables included
- * (memory/capacity.ts), and the leader lowers the limit to their minimum. Even the worst case fits: the largest
- * limit, 3 GiB, full of the smallest records, which are 50.3 million, takes 3.6 of the kernel's 4.3 GB.
+ * (memory/capacity.ts), and the leader lowers the limit to their minimum. The largest resident size, 3 GiB, full of
+ * the smallest records, which are 50.3 million, takes 3.6 of the kernel's 4.3 GB.
  */
-export function fits(before: u64, after: u64): bool {
+export function fits(growth: u64): bool {
   const limit = newest.limit;
-  if (limit == 0 || after <= before) return true;
-  return newest.logical + limits.answer - before + after <= limit;
+  return limit == 0 || newest.logical + limits.answer + growth <= limit;
 }
 
 /** The same for a write that may use so many quarters of the reserve. */
-export function fitsReserve(before: u64, after: u64, quarters: u32): bool {
-  if (fits(before, after)) return true;
+function fitsReserve(growth: u64, quarters: u32): bool {
+  if (fits(growth)) return true;
   if (quarters == 0 || validation.version < <u32>RESERVE_VERSION) return false;
-  const reserve = reserveBytes(quarters);
-  const beyond = newest.logical + limits.answer - before + after - newest.limit;
+  const reserve = reserveBytes(quarters, newest.limit);
+  const beyond = newest.logical + limits.answer + growth - newest.limit;
   return beyond <= reserve || beyond - reserve <= limits.excess;
+}
+
+/** The error for a write that changes the logical and the resident size by so much; 0: both limits allow it. */
+export function refusalOf(growth: i64, residentGrowth: i64, quarters: u32): u32 {
+  if (growth > 0 && !fitsReserve(<u64>growth, quarters)) return Err.OUT_OF_MEMORY;
+  const limit = residency.limit;
+  if (limit == 0 || residentGrowth <= 0) return 0;
+  const after = newest.logical - residency.spillable + <u64>residentGrowth;
+  return after <= limit || after - limit <= reserveBytes(quarters, limit) ? 0 : Err.TOO_MANY_KEYS;
+}
+
+/** The same for a write of one key, whose `old` record may be 0, and counts as `freed` logical bytes. */
+export function writeRefusal(old: RecordHeader, freed: u64, keyLen: u32, valueLen: u32, quarters: u32): u32 {
+  const growth = <i64>logicalSize(keyLen + valueLen) - <i64>freed;
+  return refusalOf(growth, <i64>residentSize(keyLen, valueLen) - <i64>residentOf(old), quarters);
 }
 
 /** Allocates a record whose key and value have `data` bytes together. `makeSpace` has reserved the memory. */

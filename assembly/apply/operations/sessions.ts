@@ -25,7 +25,7 @@ import {
   commandState, endDone, endError, endInteger, endRefused, endRepeated, offerSession, setSequenced,
 } from './command';
 import { Err } from '../errors';
-import { fitsReserve, FOR_SESSIONS, liveIn, sizeOf } from './records';
+import { FOR_SESSIONS, liveIn, refusalOf, sizeOf } from './records';
 import { asOperation, valueEffect } from './step-format';
 import { Effect, Op, OpFlag } from '../../format';
 import { HEAD, maxAnswer, operationBytes, SESSION_WINDOW } from '../validate';
@@ -56,7 +56,9 @@ function closeSession(number: u64): void {
 /** Creates a session. Its number is the revision of its record. */
 function createSession(owner: u64): void {
   const bytes = answers.headBytes(owner);
-  if (!fitsReserve(0, logicalSize(answers.SESSION_KEY_BYTES + bytes), FOR_SESSIONS)) return endError(Err.OUT_OF_MEMORY);
+  const size = <i64>logicalSize(answers.SESSION_KEY_BYTES + bytes);
+  const error = refusalOf(size, size, FOR_SESSIONS);
+  if (error != 0) return endError(error);
   const number = nextRevision();
   growSome();
   const slot = answers.findSession(number);
@@ -107,7 +109,8 @@ function beginSequenced(at: u32): void {
   const bytes = answers.keptBytes(value, end, lowest) + maxAnswer(asOperation(command).code);
   const after = <u64>logicalSize(answers.SESSION_KEY_BYTES + bytes);
   const judged = mayBeRefused(command);
-  if (judged && !fitsReserve(before, after, FOR_SESSIONS)) return skipCommand(command, Err.OUT_OF_MEMORY, 0);
+  const error: u32 = judged ? refusalOf(<i64>(after - before), <i64>(after - before), FOR_SESSIONS) : 0;
+  if (error != 0) return skipCommand(command, error, 0);
   answers.expectAnswer(number, own, lowest);
   setSequenced(judged && after > before ? after - before : 0);
   commandState.place = at + operationBytes(at);
@@ -135,7 +138,7 @@ function mayWrite(from: u32, end: u32): bool {
 /** Ends the command at `command` with an error, without applying any of its operations. */
 function skipCommand(command: u32, error: u32, number: u64): void {
   commandState.place = afterCommand(command);
-  if (error == Err.OUT_OF_MEMORY) endError(error);
+  if (error == Err.OUT_OF_MEMORY || error == Err.TOO_MANY_KEYS) endError(error);
   else endRefused(error, number);
 }
 

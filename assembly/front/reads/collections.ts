@@ -32,6 +32,7 @@ import { pad4 } from '../../memory/memory';
 import { noteLookup } from '../../table/hits';
 import { countLookups } from '../../table/key-counts';
 import { RecordHeader } from '../../table/record';
+import { wholeValue } from '../../table/value';
 
 /** The entries of a listing in the order of its reply, behind the open tree. No root has more. */
 const F_ORDER: usize = F_SCRATCH + 64;
@@ -160,7 +161,7 @@ function putElement(tree: Tree, length: u32, end: u32, maxBytes: u32): bool {
   if (length == PageFormat.LARGE_MARK) {
     const page = referencedPage(tree, end - PageFormat.REFERENCE_BYTES);
     if (!page) return false;
-    start = page.value;
+    start = wholeValue(page);
     length = page.valueLength;
   }
   if (replyBytes() + length > maxBytes) return false;

@@ -11,12 +11,16 @@ import { none } from '../../memory/memory';
 import { KIND_PAGE, RecordHeader } from '../../table/record';
 import { PAGE_KEY_BYTES } from '../../table/trash';
 import { findAt, published, publishedTime } from '../../table/version';
+import { wholeValue } from '../../table/value';
 
 /** Results of `findEntry` beside entries. */
 export const ABSENT: u32 = 0;
 export const UNREADABLE: u32 = 1;
 /** The result of a comparison that gives up. */
 const NO_ORDER = i32.MAX_VALUE;
+/** For spilled pages. A search needs the root, a page below it, and a large element at the same time. */
+const ROOT_BUFFER: u32 = 1;
+const CHILD_BUFFER: u32 = 2;
 
 /** The collection that was opened last. */
 @unmanaged
@@ -40,9 +44,10 @@ export function openTree(head: RecordHeader): Tree | null {
   tree.height = tree.root = tree.rootEnd = tree.size = tree.metaBytes = 0;
   tree.hasSide = false;
   if (!head) return tree;
-  const end = head.value + head.valueLength;
-  tree.id = load<u64>(head.value);
-  let at = head.value + PageFormat.ID_BYTES + (tree.id == 0 ? 0 : PageFormat.STATE_BYTES);
+  const start = wholeValue(head, ROOT_BUFFER);
+  const end = start + head.valueLength;
+  tree.id = load<u64>(start);
+  let at = start + PageFormat.ID_BYTES + (tree.id == 0 ? 0 : PageFormat.STATE_BYTES);
   const height: u32 = load<u8>(at++);
   let size: u32 = 0;
   for (tree.root = at; at < end && <u32>load<u8>(at) != PageFormat.END_MARK; at = entryEnd(at))
@@ -116,7 +121,7 @@ function compareLargeKey(tree: Tree, entry: u32, key: u32, length: u32): i32 {
   if (order == 0 && length > PageFormat.PREFIX_BYTES) {
     const page = referencedPage(tree, entry + 2 + PageFormat.PREFIX_BYTES);
     if (!page) return NO_ORDER;
-    order = compareBytes(page.value, key, length);
+    order = compareBytes(wholeValue(page), key, length);
   }
   return order != 0 ? order : 1;
 }
@@ -138,7 +143,7 @@ export function findEntry(tree: Tree, key: u32, length: u32): u32 {
     if (height == 0) return order == 0 ? floor : ABSENT;
     const child = floor == 0 ? none<RecordHeader>() : pageOf(tree, load<u32>(keyEnd(floor)));
     if (!child || child.valueLength == 0) break;
-    at = child.value;
+    at = wholeValue(child, CHILD_BUFFER);
     end = at + child.valueLength;
   }
   return UNREADABLE;

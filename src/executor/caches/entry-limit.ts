@@ -3,6 +3,7 @@
  * space, each node seals entries that are small enough to fit into it.
  */
 
+import { nearerLimit } from '../../store/resident.js';
 import type { Executor } from '../executor.js';
 import { EvictableScan } from './evictable.js';
 
@@ -38,9 +39,9 @@ export class EntryLimit {
   /** A lower bound for the logical bytes that are free or evictable, unless they are ample. */
   #space(): number {
     const { caches, replica } = this.#executor;
-    const { limitBytes, logicalBytes } = replica.store.stats();
+    const { limitBytes, bytes } = nearerLimit(replica.store.stats());
     if (caches.list.length === 0 || limitBytes === 0) return ampleBytes;
-    const freeBytes = Math.max(limitBytes - logicalBytes, 0);
+    const freeBytes = Math.max(limitBytes - bytes, 0);
     const scan = new EvictableScan(replica.store, caches.ranges, maxScannedKeys);
     scan.hasAtLeast(ampleBytes - freeBytes);
     return freeBytes + scan.bytes;

@@ -25,6 +25,9 @@
  * - Each plain entry is expected before it is admitted, and is admitted once.
  * - No more is set aside than the claim needs.
  *
+ * Where the resident limit is the nearer one, the data counts as large as leaves the same space.
+ * A victim then frees less than its size, so it takes more rounds to reach the target.
+ *
  * While a lower limit is announced (lowering.ts), target and mark are already those of that limit.
  *
  * Caveat: no write waits while the data is far above the limit, because renewals of locks would wait too.
@@ -35,6 +38,7 @@ import { HEAD_BYTES, pad4 } from '../../format/format.js';
 import { isLockKey } from '../../protocol/lock-keys.js';
 import type { Proposal } from '../../raft/types.js';
 import { growthOf } from '../../store/entry-operations.js';
+import { residentSize } from '../../store/resident.js';
 import { logicalSize } from '../../store/store.js';
 import type { Executor } from '../executor.js';
 import { EvictableScan, hasPages, trashBytesIn, trashBytesOf } from './evictable.js';
@@ -53,8 +57,8 @@ const claimMs = 1_000;
 const pauseMs = 100;
 
 /** The levels of the drawing. The margin is for the records of sessions, origins and settings. */
-function levelsOf(limit: number) {
-  const headroom = Math.min(limit / 32, 16 * MIB);
+function levelsOf(limit: number, residentLimit = 0) {
+  const headroom = Math.min(limit / 32, (residentLimit || limit) / 32, 16 * MIB);
   const mark = limit - headroom;
   return { limit, ceiling: limit - headroom / 4, mark, target: mark - Math.min(headroom / 2, MIB / 4) };
 }
@@ -81,10 +85,12 @@ interface RoundState {
 export class Evictor {
   readonly #executor: Executor;
   readonly #growths = new WeakMap<Proposal, ReturnType<typeof growthOf>>();
-  /** The applied index of the next two fields. */
+  /** The applied index of the next three fields. */
   #measuredAt = -1;
   #usedBytes = 0;
   #levels = levelsOf(0);
+  /** What turns resident bytes into effective ones. */
+  #residentOffset = 0;
   /** Upper bound for the logical bytes after the last entry of the log, which holds in `#term`. */
   #bound = 0;
   #term = 0;
@@ -120,17 +126,23 @@ export class Evictor {
   #measure(): boolean {
     const { replica, caches } = this.#executor;
     if (this.#measuredAt !== replica.store.applied || this.#lowering?.to !== caches.nextLimit) {
-      const { applied, logicalBytes, limitBytes } = replica.store.stats();
+      const { applied, logicalBytes, limitBytes, residentBytes, residentLimitBytes } = replica.store.stats();
       const { nextLimit } = caches;
       if (this.#lowering?.to !== nextLimit) {
         this.#lowering = nextLimit ? new Lowering(nextLimit, logicalBytes) : undefined;
         this.#round = undefined;
       }
-      const { mark, target } = levelsOf(nextLimit ?? limitBytes);
-      this.#levels = { ...levelsOf(Math.min(this.#lowering?.allowedBytes ?? limitBytes, limitBytes)), mark, target };
-      [this.#measuredAt, this.#usedBytes] = [applied, logicalBytes];
+      const { mark, target } = levelsOf(nextLimit ?? limitBytes, residentLimitBytes);
+      const allowedBytes = Math.min(this.#lowering?.allowedBytes ?? limitBytes, limitBytes);
+      this.#levels = { ...levelsOf(allowedBytes, residentLimitBytes), mark, target };
+      this.#residentOffset = (nextLimit ?? limitBytes) - (residentLimitBytes || Number.POSITIVE_INFINITY);
+      [this.#measuredAt, this.#usedBytes] = [applied, this.#effective(logicalBytes, residentBytes)];
     }
     return this.#levels.limit > 0;
+  }
+
+  #effective(logicalBytes: number, residentBytes: number): number {
+    return Math.max(logicalBytes, residentBytes + this.#residentOffset);
   }
 
   /** Sets an announced limit once the data is within it, or cannot get there. Called after each loop iteration. */
@@ -173,7 +185,7 @@ export class Evictor {
   }
 
   /** Chooses the victims of a round, whose effects may take `maxBytes`. `freedBytes`: without their trash. */
-  beginRound(logTime: number, maxBytes: number): { readonly keys: readonly string[]; readonly freedBytes: number } {
+  beginRound(logTime: number, maxBytes: number) {
     const { replica } = this.#executor;
     assert(this.#measuredAt === replica.raft!.lastIndex, 'evictor: victims are chosen on an old state');
     if (!this.#scan?.resume()) this.#scan = undefined;
@@ -193,7 +205,7 @@ export class Evictor {
   #choose(round: RoundState, wantedBytes: number, logTime: number, maxBytes: number) {
     const source = victims(this.#executor, logTime, this.#claim !== undefined);
     const keys: string[] = [];
-    let [freedBytes, effectBytes] = [0, 0];
+    let [freedBytes, freedResidentBytes, effectBytes] = [0, 0, 0];
     while (round.evictedBytes < wantedBytes && keys.length < maxRoundKeys) {
       const { done, value: key } = source.next();
       effectBytes += done ? 0 : HEAD_BYTES + pad4(key.length);
@@ -206,27 +218,30 @@ export class Evictor {
       assert(this.#isEvictable(key), 'evictor: a victim is outside the caches, or the key of a lock');
       const bytes = hasPages(found) ? trashBytesOf(found.value) : logicalSize(key.length, found.value.length);
       if (hasPages(found)) round.trashBytes += bytes;
-      else freedBytes += bytes;
+      else {
+        freedBytes += bytes;
+        freedResidentBytes += residentSize(key.length, found.value.length);
+      }
       round.evictedBytes += bytes;
       keys.push(key);
     }
-    return { keys, freedBytes };
+    return { keys, freedBytes, freedResidentBytes };
   }
 
   #isEvictable(key: string): boolean {
     return this.#executor.caches.list.some(({ prefix }) => key.startsWith(prefix)) && !isLockKey(key);
   }
 
-  /** The round is appended, and leaves at most so many logical bytes. */
-  endRound(usedBytes: number): void {
-    this.#bound = usedBytes;
+  /** The round is appended, and leaves at most so many logical and resident bytes. */
+  endRound(usedBytes: number, residentBytes: number): void {
+    this.#bound = this.#effective(usedBytes, residentBytes);
   }
 
-  /** Whether a task that would leave `usedBytes`, by adding `growth`, has to come again in a later round. */
-  defers(usedBytes: number, growth: number): boolean {
+  /** Whether a task that would leave so many bytes, by adding `growth`, has to come again in a later round. */
+  defers(usedBytes: number, residentBytes: number, growth: number): boolean {
     if (!this.isActive) return false;
     assert(this.#round !== undefined, 'evictor: a task is judged before the victims are chosen');
-    const lack = usedBytes + this.#setAsideFor(growth) - this.#levels.limit;
+    const lack = this.#effective(usedBytes, residentBytes) + this.#setAsideFor(growth) - this.#levels.limit;
     const waits = this.#decide(growth, lack > 0 && this.#canFree(lack));
     if (lack <= 0) this.#round.addedBytes += growth;
     return waits;

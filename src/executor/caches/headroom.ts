@@ -4,6 +4,7 @@
  */
 
 import { nearShare } from '../../protocol/shortage.js';
+import { nearerLimit } from '../../store/resident.js';
 import type { Executor } from '../executor.js';
 import { EvictableScan } from './evictable.js';
 
@@ -27,8 +28,8 @@ export class EvictionHeadroom {
     const { store } = replica;
     if (caches.list.length === 0 || store.loading || (!this.#scan && this.#scannedAt === store.applied)) return;
     if (!this.#scan?.resume()) [this.#scan, this.#scannedAt] = [new EvictableScan(store, caches.ranges), store.applied];
-    const { logicalBytes, limitBytes } = store.stats();
-    const isEnough = limitBytes === 0 || this.#scan.hasAtLeast(logicalBytes - nearShare * limitBytes);
+    const { bytes, limitBytes } = nearerLimit(store.stats());
+    const isEnough = limitBytes === 0 || this.#scan.hasAtLeast(bytes - nearShare * limitBytes);
     if (isEnough !== undefined) [this.#isTooSmall, this.#scan] = [!isEnough, undefined];
   }
 }

@@ -118,7 +118,9 @@ function pieceOf(writer: RoundWriter, { reads, keyspace }: WritingRun): Piece {
 
 function summaryOf({ changes, keyspace }: WritingRun): CommitSummary {
   const { wipes, growth, onlyDeletes, quarters, events } = changes;
-  return { wipes, growth, onlyDeletes, quarters, events, eventClasses: keyspace.limits.eventClasses };
+  const { eventClasses, hasArenaVersion } = keyspace.limits;
+  const residentGrowth = hasArenaVersion ? changes.grossResidentGrowth : undefined;
+  return { wipes, growth, residentGrowth, onlyDeletes, quarters, events, eventClasses };
 }
 
 export function chainOf(run: WritingRun, pieceBytes: number): Chain {

@@ -12,6 +12,10 @@
  *
  *     member  capacity of its store ─▶ leader  smallest of all voters ─▶ limit, in an entry
  *
+ * Under a limit above 3 GiB, a member with arenas holds what these allow, whatever the data is. Its heap then bounds
+ * only the resident bytes (src/store/resident.ts). All such heaps are equal, so the leader's own estimate sets their
+ * limit. No operator can enlarge a heap, so that limit also rises again by itself.
+ *
  * ## Invariants
  *
  * - Nothing here decides what an entry does. Only the limit in the log does, whatever memory a member has.
@@ -24,13 +28,22 @@
  * than that. A member with an older program does not report its memory.
  */
 
+import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
+import { HEAP_LIMIT_BYTES } from '../../store/resident.js';
 import type { SpaceNotice } from '../../transport/types.js';
 import type { Goal } from '../membership/changes.js';
-import { dueExcess, excessGoal, limitGoal } from '../membership/changes.js';
+import {
+  dueExcess,
+  excessGoal,
+  gradualLimitGoal,
+  lacksResidentLimit,
+  limitGoal,
+  residentLimitGoal,
+} from '../membership/changes.js';
 import type { Replica } from '../replica.js';
 import { nextLimitIn } from '../settings.js';
-import { inMiB, MIB } from './memory.js';
+import { arenaLimit, inMiB, MIB } from './memory.js';
 
 /** From this share of the capacity on, the leader lowers the limit. */
 const closeShare = 0.9;
@@ -38,12 +51,16 @@ const closeShare = 0.9;
  * The leader leaves a limit that is above the capacity by less than this factor, because the estimate varies a little.
  */
 const tolerance = 1.05;
+/** Less, because new values need the heap's spare memory too. */
+const residentTolerance = 1.01;
 /** How long a member's report counts. */
 const reportValidMs = 5_000;
 
 export class Capacity {
   readonly #replica: Replica;
   readonly #reports = new Map<NodeId, { readonly bytes: number; readonly at: number }>();
+  /** Of the members that have reported; 0: it has no arenas. */
+  readonly #arenaLimits = new Map<NodeId, number>();
   #now = 0;
   /** Logical bytes that this node can hold; 0: unknown, or far more than there are. */
   own = 0;
@@ -56,10 +73,44 @@ export class Capacity {
     this.#replica = replica;
   }
 
+  /** The highest memory limit that this node's arenas allow; 0: it has none. */
+  get arenaLimit(): number {
+    return arenaLimit(this.#replica.store.maxArenaBytes);
+  }
+
+  #arenaLimitOf(id: NodeId): number | undefined {
+    return id === this.#replica.id ? this.arenaLimit : this.#arenaLimits.get(id);
+  }
+
+  /** Logical bytes of data like the present that this node can hold; 0: unknown. */
+  measure(): number {
+    const { store } = this.#replica;
+    return (store.stats().residentLimitBytes > 0 && this.arenaLimit) || Math.floor(store.capacity());
+  }
+
+  /** Sets the limit that an operator asks for. Only a rise above what a heap holds can be refused. */
+  limitGoal(bytes: number): Goal {
+    const { store } = this.#replica;
+    return (members) => {
+      const error = bytes > Math.max(HEAP_LIMIT_BYTES, store.stats().limitBytes) && this.#obstacleTo(bytes);
+      return error ? { kind: 'refused', error, again: false } : gradualLimitGoal(store, bytes)(members);
+    };
+  }
+
+  #obstacleTo(bytes: number): string | undefined {
+    const id = memberIds(this.#replica.consensus.membership).find((id) => (this.#arenaLimitOf(id) ?? bytes) < bytes);
+    if (id === undefined) return undefined;
+    const most = this.#arenaLimitOf(id);
+    const remedy = `give it ${Math.ceil((2 * bytes) / (1024 * MIB))}GiB of memory`;
+    if (most) return `node ${id} is too small for a limit above ${inMiB(most)}; ${remedy}`;
+    return `node ${id} is too small for a limit above 3GiB; ${remedy}, and run it without ulimit -v and --store js`;
+  }
+
   /** Notes a member's report. */
   heard(notice: SpaceNotice): void {
     const { from, holds } = notice;
     this.#replica.freeSpace.heard(notice);
+    this.#arenaLimits.set(from, notice.arenaLimit ?? 0);
     if (holds > 0) this.#reports.set(from, { bytes: holds, at: this.#now });
     else this.#reports.delete(from);
   }
@@ -69,7 +120,7 @@ export class Capacity {
     this.#now = now;
     const { store, raft } = this.#replica;
     const { logicalBytes, limitBytes } = store.stats();
-    const capacity = Math.floor(store.capacity());
+    const capacity = this.measure();
     this.own = logicalBytes > capacity / 2 ? capacity : 0;
     if (this.own > 0) this.#warn(limitBytes);
     if (raft?.role === 'leader') this.#limit(logicalBytes, limitBytes);
@@ -93,14 +144,10 @@ export class Capacity {
   #limit(logicalBytes: number, limitBytes: number): void {
     const { options, store, raft } = this.#replica;
     const { voters } = raft!.membership.membership;
-    let smallest = { id: options.id, bytes: this.own || Number.POSITIVE_INFINITY };
-    for (const id of voters) {
-      const report = this.#reports.get(id);
-      if (report && this.#now - report.at < reportValidMs && report.bytes < smallest.bytes)
-        smallest = { id, bytes: report.bytes };
-    }
-    const { id, bytes } = smallest;
-    if (this.#isChanging) return;
+    if (this.#isChanging || this.#adjustResidentLimit()) return;
+    const { id, bytes } = [options.id, ...voters]
+      .map((id) => ({ id, bytes: this.#capacityOf(id) || Number.POSITIVE_INFINITY }))
+      .reduce((smallest, other) => (other.bytes < smallest.bytes ? other : smallest));
     if (!isAbove(limitBytes, bytes) || logicalBytes < closeShare * bytes) {
       if (dueExcess(store) !== undefined) this.#change(excessGoal(store));
       return;
@@ -113,6 +160,31 @@ export class Capacity {
     );
     const limit = Math.max(MIB, Math.floor(bytes / MIB) * MIB);
     this.#change(limitGoal(store, Math.min(limit, nextLimitIn(store) ?? limit)));
+  }
+
+  /** 0: unknown. A report may be from before the resident limit, so the arenas come first. */
+  #capacityOf(id: NodeId): number {
+    const report = this.#reports.get(id);
+    const reported = report && this.#now - report.at < reportValidMs ? report.bytes : 0;
+    const holds = id === this.#replica.id ? this.own : reported;
+    const withArenas = this.#arenaLimitOf(id);
+    if (withArenas === undefined || this.#replica.store.stats().residentLimitBytes === 0) return holds;
+    return withArenas || holds || HEAP_LIMIT_BYTES;
+  }
+
+  /** Never goes below the resident bytes, so the reserve stays usable. Returns whether it has begun a change. */
+  #adjustResidentLimit(): boolean {
+    const { store } = this.#replica;
+    const { limitBytes, residentBytes, residentLimitBytes } = store.stats();
+    let next = lacksResidentLimit(store, limitBytes) ? HEAP_LIMIT_BYTES : 0;
+    const capacity = residentLimitBytes > 0 && this.arenaLimit > 0 ? Math.floor(store.capacity(true)) : 0;
+    if (capacity > 0 && residentBytes > Math.min(capacity, residentLimitBytes) / 2) {
+      const due = Math.min(Math.max(capacity, residentBytes), HEAP_LIMIT_BYTES);
+      const isTooLow = Math.min(capacity, HEAP_LIMIT_BYTES) > tolerance * residentLimitBytes;
+      if (isTooLow || residentLimitBytes > residentTolerance * due) next = due;
+    }
+    if (next > 0) this.#change(residentLimitGoal(store, next));
+    return next > 0;
   }
 
   #change(goal: Goal): void {

@@ -208,7 +208,8 @@ export class ClusterSpace {
     if (peer === 0 || peer === id || (peer !== this.#leader && !leads)) return;
     const freeSpace = leads ? this.#accepted : log.freeSpace;
     const majority = !leads || freeSpace.entryBytes > 0;
-    consensus.tell(peer, { type: 'freeSpace', own: this.#hasOwnSpace, majority, freeSpace, holds: capacity.own });
+    const { own: holds, arenaLimit } = capacity;
+    consensus.tell(peer, { type: 'freeSpace', own: this.#hasOwnSpace, majority, freeSpace, holds, arenaLimit });
   }
 
   #look(): void {

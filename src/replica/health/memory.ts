@@ -11,11 +11,15 @@
  *     long replies and messages                 16 to 256   `longOutputBytes`
  *     large requests                            8 to 128    src/server/clients/intake.ts
  *     bodies and replies over HTTP              32 to 128   `restBytes`
+ *     arenas, from 6 GiB on                     see there   `arenaBytes`
  *     threads of long requests                  the rest    `threadCount`, src/env/real-thread-main.ts
  *
  * The lower figures are for 256 MiB. The peaks are not reserved side by side, which would leave a small node no memory
  * for data. So threads, which may take most, end their request before the process runs out of memory.
  */
+
+import { MAX_LIMIT_BYTES } from '../../protocol/cluster.js';
+import { HEAP_LIMIT_BYTES } from '../../store/resident.js';
 import { NodeError, type NodeOptions } from '../options.js';
 
 export const MIB = 1024 ** 2;
@@ -46,6 +50,21 @@ export function heapBytes(memoryBytes: number | undefined): number | undefined {
 export function softHeapBytes(memoryBytes: number | undefined): number | undefined {
   const bytes = heapBytes(memoryBytes);
   return bytes && bytes - Math.min(burstBytes, Math.floor((bytes - minHeapBytes) / 7));
+}
+
+/**
+ * The highest memory limit of a store with arenas of this size; 0: they add nothing. A third of them is for garbage and
+ * old versions.
+ */
+export function arenaLimit(bytes = 0): number {
+  const limit = Math.floor((safeLimitBytes + (2 * bytes) / 3) / MIB) * MIB;
+  return limit > HEAP_LIMIT_BYTES ? Math.min(limit, MAX_LIMIT_BYTES) : 0;
+}
+
+/** What the largest heap leaves. Neither gives memory back, so they cannot share any. */
+export function arenaBytes(memoryBytes = 0): number {
+  const bytes = Math.floor(memoryBytes * (1 - ownShare) - ownBytes - largestHeapBytes);
+  return arenaLimit(bytes) > 0 ? bytes : 0;
 }
 
 type Sized = Pick<NodeOptions, 'memoryBytes'>;
@@ -87,17 +106,18 @@ export const fitsAnotherThread = ({ memoryBytes = Number.POSITIVE_INFINITY }: Si
 /** Bytes of objects and buffers that may arise from one full garbage collection to the next. */
 export const garbageBytes = (options: Sized): number => shareOf(options, 1 / 20, 24, 64);
 
-/** A memory limit that fits into this memory whatever the data is; undefined: the memory does not bound the store. */
+/** A memory limit that fits into this memory whatever the data is; undefined: the memory does not bound the heap. */
 export function fittingLimit(memoryBytes: number | undefined): number | undefined {
   const heap = heapBytes(memoryBytes);
   return heap === undefined ? undefined : Math.floor((heap * safeLimitBytes) / largestHeapBytes / MIB) * MIB;
 }
 
 /** The memory limit of a new cluster: the one in the options, or less if that might not fit into this node's memory. */
-export function foundingLimit({ memoryBytes, memoryLimitBytes, log }: NodeOptions): number {
-  const fits = fittingLimit(memoryBytes);
-  if (fits === undefined || fits >= memoryLimitBytes) return memoryLimitBytes;
-  const has = `this process may use ${inMiB(memoryBytes!)}`;
+export function foundingLimit({ memoryBytes, memoryLimitBytes, log }: NodeOptions, maxBytes: number): number {
+  const fits = fittingLimit(memoryBytes) ?? maxBytes;
+  if (fits >= memoryLimitBytes) return memoryLimitBytes;
+  const isSmall = memoryBytes !== undefined && arenaLimit(arenaBytes(memoryBytes)) <= fits;
+  const has = isSmall ? `this process may use ${inMiB(memoryBytes)}` : 'a founder has no arenas for more';
   log('warn', `the memory limit of the new cluster is ${inMiB(fits)}, not ${inMiB(memoryLimitBytes)}: ${has}`, {
     event: 'memory.founding-limit-lowered',
     limitBytes: fits,

@@ -8,6 +8,7 @@
 
 import { Alarm } from '../../env/alarm.js';
 import { diskRemedy, formatBytes, type MemoryLevel, memoryLevelOf, memoryText } from '../../protocol/shortage.js';
+import { nearerLimit } from '../../store/resident.js';
 import type { Replica } from '../replica.js';
 import { MIB } from './memory.js';
 
@@ -50,19 +51,15 @@ export class Shortages {
     const now = env.clock.monotonic();
     const errors = store.tally?.().errors;
     const count = (kind: string): number => (errors?.[kind] ?? 0) + (meters.errors.get(kind) ?? 0);
-    const { logicalBytes, limitBytes } = store.stats();
+    const { bytes, limitBytes } = nearerLimit(store.stats());
     const { entryBytes } = freeSpace.accepted;
-    const left = limitBytes - logicalBytes;
+    const left = limitBytes - bytes;
     const lacksMemory = this.#memory.refusals.persist(count('out-of-memory'), left, freedShare * limitBytes, now);
     const lacksDisk = this.#disks.refusals.persist(count('disk-full'), entryBytes, 0, now) && !freeSpace.cutOff;
     // One write that takes half the limit is no sign of a shortage.
     const isFull = lacksMemory && limitBytes > 0 && left < limitBytes / 2;
     return {
-      memory: this.#replica.application.evictingHelps
-        ? 'ok'
-        : isFull
-          ? 'full'
-          : memoryLevelOf(logicalBytes, limitBytes),
+      memory: this.#replica.application.evictingHelps ? 'ok' : isFull ? 'full' : memoryLevelOf(bytes, limitBytes),
       disk: {
         full: log.freeSpace.entryBytes <= (lacksDisk ? entryBytes : 0),
         majorityFull: entryBytes === 0 || lacksDisk,
@@ -79,7 +76,7 @@ export class Shortages {
 
   #logMemory(level: MemoryLevel): void {
     const { log } = this.#replica.options;
-    const { logicalBytes, limitBytes } = this.#replica.store.stats();
+    const { logicalBytes, limitBytes, residentBytes, residentLimitBytes } = this.#replica.store.stats();
     const fields = { logicalBytes, limitBytes };
     if (level === 'ok') {
       const what = `${formatBytes(logicalBytes)} of ${formatBytes(limitBytes)}`;
@@ -89,7 +86,13 @@ export class Shortages {
       log('info', `${why} again: ${what}`, { event: 'memory.freed', ...fields });
       return;
     }
-    const text = memoryText(level, logicalBytes, limitBytes);
+    const sizes = {
+      logical: logicalBytes,
+      limit: limitBytes,
+      resident: residentBytes,
+      residentLimit: residentLimitBytes,
+    };
+    const text = memoryText(level, sizes);
     if (level === 'near') log('warn', text, { event: 'memory.near-limit', ...fields });
     else log('warn', text, { event: 'memory.full', unavailable: true, ...fields });
   }

@@ -15,29 +15,20 @@ import {
   type MemberKind,
   parseRequest,
 } from '../../protocol/cluster.js';
-import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
+import { ARENA_VERSION, REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
 import { DATABASE_VERSION, storedKey } from '../../protocol/databases.js';
 import { eventClassesIn, hasNewerClass } from '../../protocol/event-classes.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 import { CACHE_VERSION, USERS_VERSION } from '../../store/config.js';
+import { HEAP_LIMIT_BYTES } from '../../store/resident.js';
 import { handOver } from '../health/handover.js';
 import { aloneReason } from '../options.js';
 import type { Replica } from '../replica.js';
 import { nextLimitIn } from '../settings.js';
 import { hasParameters, PARAMETERS_VERSION } from '../users/secrets.js';
 import { askStatus } from './ask.js';
-import {
-  addGoal,
-  cacheGoal,
-  eventsGoal,
-  type Goal,
-  gradualLimitGoal,
-  joinGoal,
-  removeGoal,
-  scriptGoal,
-  userGoal,
-} from './changes.js';
+import { addGoal, cacheGoal, eventsGoal, type Goal, joinGoal, removeGoal, scriptGoal, userGoal } from './changes.js';
 import { originIn } from './incarnations.js';
 import { findMember, Kind, type Member, pendingAddress, takesPart } from './members.js';
 
@@ -78,6 +69,8 @@ export function answerRequest(replica: Replica, line: string, answer: (line: str
     reply(lacking(replica, request.request, DATABASE_VERSION));
   else if (hasWriteEvents(request) && replica.versions.active < REDIS_7_4_VERSION)
     reply(lacking(replica, 'events of writes', REDIS_7_4_VERSION));
+  else if (request.request === 'limit' && request.bytes > HEAP_LIMIT_BYTES && replica.versions.active < ARENA_VERSION)
+    reply(lacking(replica, 'memory limits above 3GiB', ARENA_VERSION));
   else if (request.request === 'databases') void replica.application.databases.enable().then(reply);
   else if (hasNewHash(request) && replica.versions.active < PARAMETERS_VERSION) reply(withoutParameters);
   else if (request.request === 'transfer') void transfer(replica, request.to ?? 0, reply);
@@ -191,8 +184,8 @@ function answerTo(replica: Replica, request: Change): object {
   return { done: true, kind: kindNames[member && takesPart(member) ? member.kind : Kind.invited] };
 }
 
-function goalOf({ id: own, env, store, users, application }: Replica, raft: Raft, request: Change): Goal {
-  if (request.request === 'limit') return gradualLimitGoal(store, request.bytes);
+function goalOf({ id: own, env, store, users, application, capacity }: Replica, raft: Raft, request: Change): Goal {
+  if (request.request === 'limit') return capacity.limitGoal(request.bytes);
   if (request.request === 'events') return eventsGoal(store, eventClassesIn(request.classes ?? ''));
   // The answer waits until the newest settings are applied.
   if (request.request === 'caches') return () => ({ kind: 'reached' });

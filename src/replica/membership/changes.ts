@@ -15,11 +15,13 @@ import { sha1 } from '../../env/sha1.js';
 import { equalBytes } from '../../log/bytes.js';
 import { isLoopback, parseAddress } from '../../protocol/address.js';
 import { MAX_CACHES } from '../../protocol/cluster.js';
+import { ARENA_VERSION } from '../../protocol/data-versions.js';
 import { type DatabaseMode, isMarked, noDatabases } from '../../protocol/databases.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 import { type Config, EXCESS_KEY } from '../../store/config.js';
 import { ceilingOf, excessIn, excessOver, Quarters, RESERVE_VERSION } from '../../store/reserve.js';
+import { HEAP_LIMIT_BYTES } from '../../store/resident.js';
 import type { Store } from '../../store/store.js';
 import { flagsToListenAt, type PeerAddress } from '../options.js';
 import type { Replica } from '../replica.js';
@@ -58,7 +60,10 @@ type Verdict =
   | { readonly kind: 'step'; readonly next: Members; readonly log: string; readonly settings?: Settings };
 
 /** What a step sets beside the members. */
-type Settings = Pick<Config, 'limitBytes' | 'excessBytes' | 'users' | 'settings' | 'scripts' | 'libraries'>;
+type Settings = Pick<
+  Config,
+  'limitBytes' | 'excessBytes' | 'residentLimitBytes' | 'users' | 'settings' | 'scripts' | 'libraries'
+>;
 
 export type Goal = (members: Members) => Verdict;
 
@@ -289,8 +294,22 @@ export function limitGoal(store: Store, limitBytes: number): Goal {
     if (stats.limitBytes === limitBytes && !lowering) return reached;
     const excess = excessOver(limitBytes, stats.logicalBytes);
     const excessBytes = versionIn(store) >= RESERVE_VERSION && excess !== excessIn(store) ? excess : undefined;
-    const settings = { limitBytes, excessBytes, settings: lowering && formatSettings(others) };
+    const residentLimitBytes = lacksResidentLimit(store, limitBytes) ? HEAP_LIMIT_BYTES : undefined;
+    const settings = { limitBytes, excessBytes, residentLimitBytes, settings: lowering && formatSettings(others) };
     return { kind: 'step', next: members, log: `the memory limit becomes ${limitBytes}`, settings };
+  };
+}
+
+/** Whether this memory limit needs a resident limit, and the cluster has none yet. It never loses one. */
+export function lacksResidentLimit(store: Store, limitBytes: number): boolean {
+  return limitBytes > HEAP_LIMIT_BYTES && versionIn(store) >= ARENA_VERSION && store.stats().residentLimitBytes === 0;
+}
+
+export function residentLimitGoal(store: Store, residentLimitBytes: number): Goal {
+  return (members) => {
+    if (store.stats().residentLimitBytes === residentLimitBytes) return reached;
+    const log = `the limit for keys becomes ${residentLimitBytes}`;
+    return { kind: 'step', next: members, log, settings: { residentLimitBytes } };
   };
 }
 

@@ -179,6 +179,21 @@ export const metricTable: readonly MetricRow[] = [
   metric('memory_logical_bytes', 'The size of the data, as the limit counts it.', (_, { stats }) => stats.logicalBytes),
   metric('memory_limit_bytes', 'The memory limit of the cluster.', (_, { stats }) => stats.limitBytes),
   metric(
+    'memory_keys_bytes',
+    'The part of the data that cannot leave the heap: keys, and the first bytes of values.',
+    (_, { stats }) => stats.residentBytes,
+  ),
+  metric(
+    'memory_keys_limit_bytes',
+    'The limit of that part; 0 until the memory limit is raised above 3 GiB.',
+    (_, { stats }) => stats.residentLimitBytes,
+  ),
+  metric(
+    'memory_spilled_bytes',
+    'Values that this node has moved out of the heap.',
+    (_, { stats }) => stats.arenaBytes,
+  ),
+  metric(
     'memory_evictable',
     '1 if there are caches, and the data outside them is below 85 % of the limit.',
     ({ application }) => Number(application.evictingHelps),
@@ -196,7 +211,7 @@ export const metricTable: readonly MetricRow[] = [
   metric(
     'memory_capacity_bytes',
     'The logical size of data like the present that this node can hold, if that is known.',
-    ({ store }) => finite(Math.floor(store.capacity())) || undefined,
+    ({ capacity }) => finite(capacity.measure()) || undefined,
   ),
   metric('memory_used_bytes', 'Memory that records and tables really take.', (_, { stats }) => stats.usedBytes),
   metric('disk_free_bytes', 'Free space on the disk of the data folder.', freeBytes),

@@ -4,10 +4,11 @@ import { join } from '../../log/files.js';
 import { readMeta } from '../../log/meta.js';
 import { contentOf, finishReplacement, isBeingReplaced } from '../../log/recovery/replacement.js';
 import { crc32c } from '../../store/crc32c.js';
+import { HEAP_LIMIT_BYTES } from '../../store/resident.js';
 import type { Store } from '../../store/store.js';
 import { type BackupHeader, BackupReader } from '../backup/file.js';
 import { isInUse } from '../folder.js';
-import { fittingLimit, heapBytes } from '../health/memory.js';
+import { arenaBytes, arenaLimit, fittingLimit, heapBytes } from '../health/memory.js';
 import { readNote } from '../membership/notes.js';
 import { NodeError } from '../options.js';
 import { LoadProgress } from '../snapshots/progress.js';
@@ -85,7 +86,7 @@ function load(env: Env, options: RestoreOptions): { header: BackupHeader; store:
     const refusal = tooLarge(file, state.logicalBytes, memoryBytes, 'restore');
     if (state.logicalBytes > Math.min(heap, memoryBytes ?? heap)) throw refusal;
     const store = emptyStore(env, options);
-    store.loadBegin();
+    store.loadBegin(state);
     const progress = new LoadProgress(env.clock, options.log);
     for (let chunk = reader.next(); chunk && store.loadChunk(chunk); chunk = reader.next())
       progress.report('backup', reader.share);
@@ -104,6 +105,6 @@ function load(env: Env, options: RestoreOptions): { header: BackupHeader; store:
  * out how much of such data it can hold (capacity.ts).
  */
 function limitFor({ state }: BackupHeader, { memoryBytes }: RestoreOptions): number {
-  const fits = fittingLimit(memoryBytes);
+  const fits = fittingLimit(memoryBytes) ?? (memoryBytes && (arenaLimit(arenaBytes(memoryBytes)) || HEAP_LIMIT_BYTES));
   return fits !== undefined && fits < state.limitBytes && state.logicalBytes < fits ? fits : state.limitBytes;
 }

@@ -22,7 +22,7 @@ import { type Done, LogError } from '../../log/types.js';
 import { LIMIT_KEY, MEMBERS_KEY } from '../../store/config.js';
 import { originKey, type Store, type StoreOptions } from '../../store/store.js';
 import { WasmStore } from '../../store/wasm-store.js';
-import { heapBytes, inMiB } from '../health/memory.js';
+import { arenaBytes, heapBytes, inMiB } from '../health/memory.js';
 import { successorId } from '../membership/lineage.js';
 import { formatMembers, foundingMembers, pendingAddress } from '../membership/members.js';
 import { versionIn } from '../membership/versions.js';
@@ -73,7 +73,8 @@ export interface Successor {
 /** A store to load the old state into. It seals no entry. */
 export function emptyStore({ random }: Env, { memoryBytes, makeStore }: SuccessorOptions): Store {
   const origin = { identity: random.bytes(16), starts: 0, nonce: 0 };
-  const options = { ...origin, seed: random.bytes(16), heapBytes: heapBytes(memoryBytes) };
+  const arenas = { bytes: arenaBytes(memoryBytes) };
+  const options = { ...origin, seed: random.bytes(16), heapBytes: heapBytes(memoryBytes), arenas };
   return makeStore?.(options) ?? new WasmStore(options);
 }
 

@@ -45,7 +45,7 @@ export class Restore {
     this.#reader = reader;
     this.#state = contents.state;
     this.index = reader.info.index;
-    store.loadBegin();
+    store.loadBegin(contents.state);
   }
 
   /** Loads a slice; true when the store has all of it. Throws NodeError, LogError `corrupt`, `disk`. */

@@ -74,10 +74,11 @@ function status(node: Node) {
     memory: {
       logical: stats.logicalBytes,
       limit: stats.limitBytes,
+      ...(stats.residentLimitBytes > 0 && { resident: stats.residentBytes, residentLimit: stats.residentLimitBytes }),
       used: stats.usedBytes,
       reserved: stats.reservedBytes,
       /** Bytes of data like the present data that the node can hold; 0: not known. */
-      capacity: Math.floor(store.capacity()),
+      capacity: node.replica.capacity.measure(),
       level,
     },
     disk,

@@ -17,6 +17,7 @@ import {
   isOfNode,
   LIMIT_KEY,
   MAX_MEMBERS_BYTES,
+  RESIDENT_KEY,
   VERSION_KEY,
 } from '../config.js';
 import { lastSequence, originBytes } from '../origins.js';
@@ -81,6 +82,8 @@ export class Applier {
   readonly hash = new HashSum();
   limitBytes = 0;
   logicalBytes = 0;
+  residentBytes = 0;
+  residentLimitBytes = 0;
   /** The version by which the next entry is judged. */
   version = 1;
   checkpoint = { index: 0, stateHash: '0'.repeat(16) };
@@ -381,6 +384,7 @@ export class Applier {
       this.system.write(key, Buffer.from(value).toString('latin1'));
       if (key === LIMIT_KEY) this.operations.limitBytes = readU64(value, 0);
       if (key === EXCESS_KEY) this.operations.excessBytes = readU64(value, 0);
+      if (key === RESIDENT_KEY) this.operations.residentLimitBytes = readU64(value, 0);
       if (key === VERSION_KEY) this.version = readU64(value, 0);
     }
   }
@@ -399,6 +403,8 @@ export class Applier {
     this.hash.hi = table.hash.hi;
     this.logicalBytes = table.logicalBytes;
     this.limitBytes = this.operations.limitBytes;
+    this.residentBytes = table.residentBytes;
+    this.residentLimitBytes = this.operations.residentLimitBytes;
     this.checkpoint = this.lastCheckpoint;
   }
 
@@ -437,6 +443,7 @@ export class Applier {
     this.table.time = logTimeMs;
     this.operations.limitBytes = limitBytes;
     this.operations.excessBytes = this.loadedNumber(EXCESS_KEY);
+    this.operations.residentLimitBytes = this.loadedNumber(RESIDENT_KEY);
     this.version = this.loadedNumber(VERSION_KEY) || 1;
     this.index = applied;
     this.lastStaged = applied;

@@ -21,6 +21,7 @@ import { RangeCheck } from './ranges.js';
 import { newSessionSize, type Sessions } from './sessions.js';
 import { isCollection, isHead, Steps } from './steps.js';
 import type { Table, TableRecord } from './table.js';
+import { residentChange } from './table.js';
 import { parseInteger } from './text.js';
 
 /** Receives the progress of each command, in order. */
@@ -53,6 +54,7 @@ export class Operations {
   /** The replicated limit of logical bytes, as of the entry being applied; 0: none. */
   limitBytes = 0;
   excessBytes = 0;
+  residentLimitBytes = 0;
   /** Number of keys checked for conflicts, and of commands carried out. */
   checked = 0;
   commands = 0;
@@ -76,6 +78,7 @@ export class Operations {
   private operationsAt = 0;
   private checks = 0;
   private growth = 0;
+  private residentGrowth = 0;
   private commitRevision = 0;
   /** The current command has a sequence, so its outcome will be noted; and the logical bytes reserved for that note. */
   private sequenced = false;
@@ -183,7 +186,8 @@ export class Operations {
   }
 
   private register(owner: number): string {
-    if (!this.fits(newSessionSize(owner), Quarters.sessions)) return this.texts.fixed.outOfMemory;
+    const refusal = this.refusal(newSessionSize(owner), newSessionSize(owner), Quarters.sessions);
+    if (refusal) return refusal;
     this.table.revision++;
     const number = this.sessions.register(owner);
     this.sink.session(number);
@@ -212,9 +216,11 @@ export class Operations {
     const isJudged = mayBeRefused(view, this.at);
     if ('reply' in verdict) {
       this.skipCommand(verdict.reply);
-    } else if (isJudged && !this.fits(verdict.growth, Quarters.sessions)) {
-      this.skipCommand(this.texts.fixed.outOfMemory);
-    } else {
+      return;
+    }
+    const refusal = isJudged && this.refusal(verdict.growth, verdict.growth, Quarters.sessions);
+    if (refusal) this.skipCommand(refusal);
+    else {
       this.sequenced = true;
       this.reservedNoteBytes = isJudged ? Math.max(0, verdict.growth) : 0;
     }
@@ -249,7 +255,7 @@ export class Operations {
   /**
    * Whether the state may grow by `growth` logical bytes. The bytes reserved for the note of the outcome count as used.
    */
-  private fits(growth: number, quarters: Quarters = Quarters.none): boolean {
+  private fits(growth: number, quarters: Quarters): boolean {
     if (growth <= 0) return true;
     const ceiling = ceilingOf(
       this.limitBytes,
@@ -257,6 +263,17 @@ export class Operations {
       this.version >= RESERVE_VERSION ? quarters : Quarters.none,
     );
     return this.table.logicalBytes + this.reservedNoteBytes + growth <= ceiling;
+  }
+
+  /** The error for a write that changes the logical and the resident size by so much, unless both limits allow it. */
+  private refusal(growth: number, residentGrowth: number, quarters: Quarters = Quarters.none): string | undefined {
+    if (!this.fits(growth, quarters)) return this.texts.fixed.outOfMemory;
+    const space = ceilingOf(this.residentLimitBytes, 0, quarters) - this.table.residentBytes;
+    return residentGrowth > Math.max(space, 0) ? this.texts.fixed.tooManyKeys : undefined;
+  }
+
+  private writeRefusal(key: string, record: TableRecord | undefined, valueLength: number): string | undefined {
+    return this.refusal(this.change(key, record, valueLength), residentChange(key, record, valueLength));
   }
 
   /** For `Table.freedBy`: what is free of the consumers' share of the reserve. */
@@ -274,7 +291,8 @@ export class Operations {
   }
 
   private set(key: string, record: TableRecord | undefined, keyAt: number, valueLength: number, flags: number): string {
-    if (!this.fits(this.change(key, record, valueLength))) return this.texts.fixed.outOfMemory;
+    const refusal = this.writeRefusal(key, record, valueLength);
+    if (refusal) return refusal;
     this.table.revision++;
     this.write(key, record, keyAt, valueLength, this.table.revision, flags);
     return OK;
@@ -310,7 +328,8 @@ export class Operations {
 
   /** Writes a value that does not follow its key in the entry. */
   private writeBuilt(key: string, record: TableRecord | undefined, value: string, deadline: number): string {
-    if (!this.fits(this.change(key, record, value.length))) return this.texts.fixed.outOfMemory;
+    const refusal = this.writeRefusal(key, record, value.length);
+    if (refusal) return refusal;
     this.table.write(key, { type: 0, value, revision: ++this.table.revision, deadline });
     return OK;
   }
@@ -376,7 +395,8 @@ export class Operations {
     const { steps, table, texts } = this;
     if (steps.tooManyBytes) return texts.fixed.valuesCarried;
     const quarters = steps.writesOnlyLocks ? Quarters.locks : Quarters.none;
-    if (!this.fits(steps.growth(this.trashCredit), quarters)) return texts.fixed.outOfMemory;
+    const refusal = this.refusal(steps.growth(this.trashCredit), steps.residentGrowth, quarters);
+    if (refusal) return refusal;
     steps.accept();
     if (steps.states.size > 0 || steps.wipes) this.commitRevision = ++table.revision;
     if (steps.wipes) table.wipe(table.revision);
@@ -402,7 +422,7 @@ export class Operations {
     this.at += HEAD_BYTES;
     this.bodyEnd = this.at + bodyLength;
     this.checks = checks;
-    this.growth = 0;
+    this.growth = this.residentGrowth = 0;
     this.phase = CommitPhase.check;
     if (flags !== OpFlag.guard) return;
     this.steps.beginCommand();
@@ -437,11 +457,15 @@ export class Operations {
       this.commitOperation();
     } else if (this.phase === CommitPhase.write) {
       this.endCommit(OK);
-    } else if (this.fits(this.growth)) {
+    } else this.decideCommit();
+  }
+
+  private decideCommit(): void {
+    const refusal = this.refusal(this.growth, this.residentGrowth);
+    if (refusal) this.endCommit(refusal);
+    else {
       this.commitRevision = ++this.table.revision;
       this.nextPass(CommitPhase.write);
-    } else {
-      this.endCommit(this.texts.fixed.outOfMemory);
     }
   }
 
@@ -512,8 +536,10 @@ export class Operations {
     const there = isSet || table.live(record) !== undefined;
     if (!there) return;
     const keepsHead = (flags & OpFlag.keepType) !== 0;
-    if (this.phase === CommitPhase.judge) this.growth += this.change(key, record, isSet ? valueLength : -1, keepsHead);
-    else if (isSet) this.write(key, record, keyAt, valueLength, this.commitRevision, flags);
+    if (this.phase === CommitPhase.judge) {
+      this.growth += this.change(key, record, isSet ? valueLength : -1, keepsHead);
+      this.residentGrowth += residentChange(key, record, isSet ? valueLength : -1);
+    } else if (isSet) this.write(key, record, keyAt, valueLength, this.commitRevision, flags);
     else table.remove(key, record!, this.commitRevision);
   }
 }

@@ -21,6 +21,7 @@ import type { Texts } from '../texts.js';
 import type { EntryView } from './entry-view.js';
 import { shown } from './large.js';
 import type { Table } from './table.js';
+import { residentChange } from './table.js';
 import { parseInteger } from './text.js';
 
 /** Carried bytes that an entry may have. */
@@ -132,6 +133,15 @@ export class Steps {
       if (!this.wipes) growth -= table.freedBy(key, table.record(key), isHead(state) ? undefined : trashCredit);
       if (state !== undefined) growth += logicalSize(key.length, state.value.length);
     }
+    return growth;
+  }
+
+  /** The same for the resident bytes. */
+  get residentGrowth(): number {
+    const { table, wipes } = this;
+    let growth = wipes ? table.systemBytes - table.residentBytes : 0;
+    for (const [key, state] of this.states)
+      growth += residentChange(key, wipes ? undefined : table.record(key), state?.value.length ?? -1);
     return growth;
   }
 

@@ -32,6 +32,7 @@
 
 import { HashSum, StateHasher } from '../../format/state-hash.js';
 import { ID_BYTES, Kind, noPages, pageBytesOf, pageKey, trashEndKey, trashId, type ValueType } from '../collections.js';
+import { residentSize } from '../resident.js';
 import { type Found, logicalSize } from '../store.js';
 import { type Due, ExpiryIndex } from './expiry.js';
 
@@ -109,6 +110,7 @@ export class Table {
   expiringKeys = 0;
   /** Logical bytes and state hash of all current records. The users' table has those of all three. */
   logicalBytes = 0;
+  residentBytes = 0;
   readonly hash = new HashSum();
   /** The part of them that a wipe leaves. */
   systemBytes = 0;
@@ -203,7 +205,7 @@ export class Table {
     const keyLength = key.length;
     if (deadline !== 0) this.expiry.add({ deadline, revision, key, system: this.kind === Kind.system });
     this.users.hash.add(lo, hi);
-    this.countBytes(logicalSize(keyLength, value.length));
+    this.countBytes(1, keyLength, value.length);
     this.textBytes += keyLength + value.length;
     if (record === undefined) {
       this.map.set(key, new TableRecord(value, revision, lo, hi, deadline, type));
@@ -274,7 +276,9 @@ export class Table {
     this.pages.write(pageKey(trashId, number), { type: 0, value, revision, deadline: 0 });
   }
 
-  private countBytes(bytes: number): void {
+  private countBytes(sign: 1 | -1, keyLength: number, valueLength: number): void {
+    const bytes = sign * logicalSize(keyLength, valueLength);
+    this.users.residentBytes += this.kind === Kind.system ? bytes : sign * residentSize(keyLength, valueLength);
     this.users.logicalBytes += bytes;
     if (this.kind === Kind.system) this.users.systemBytes += bytes;
   }
@@ -284,7 +288,7 @@ export class Table {
     const { deadline, revision } = record;
     if (deadline !== 0) this.expiry.remove({ deadline, revision, key, system: this.kind === Kind.system });
     this.users.hash.subtract(record.lo, record.hi);
-    this.countBytes(-logicalSize(keyLength, valueLength));
+    this.countBytes(-1, keyLength, valueLength);
     this.textBytes -= keyLength + valueLength;
   }
 
@@ -330,6 +334,7 @@ export class Table {
     this.keys = 0;
     this.expiry.clear();
     this.logicalBytes = 0;
+    this.residentBytes = 0;
     this.systemBytes = 0;
     this.hash.lo = 0;
     this.hash.hi = 0;
@@ -426,4 +431,10 @@ function visible(record: TableRecord, revision: number, time: number): Found | u
   let state: TableRecord | Version | undefined = record;
   while (state !== undefined && state.revision > revision) state = state.older;
   return state === undefined || state.value === undefined || hasExpired(state, time) ? undefined : (state as Found);
+}
+
+/** The change of the resident bytes when a key with this record gets a value of that length (-1: is deleted). */
+export function residentChange(key: string, record: TableRecord | undefined, valueLength: number): number {
+  const sizeOf = (length: number): number => (length < 0 ? 0 : residentSize(key.length, length));
+  return sizeOf(valueLength) - sizeOf(record?.value?.length ?? -1);
 }

@@ -74,7 +74,7 @@ describe('the memory limit of a new cluster', () => {
   const founded = (memoryBytes: number | undefined, memoryLimitBytes: number = defaultNodeOptions.memoryLimitBytes) => {
     const log = (_: string, text: string) => lines.push(text);
     const options = { ...defaultNodeOptions, dataDir: '/data', log, memoryLimitBytes };
-    return foundingLimit(memoryBytes === undefined ? options : { ...options, memoryBytes });
+    return foundingLimit(memoryBytes === undefined ? options : { ...options, memoryBytes }, 3_072 * MiB);
   };
 
   it('is the one in the options if the process has enough memory', () => {

@@ -69,9 +69,9 @@ describe('the memory limit of a running cluster', () => {
 
   it('is refused if no node could hold so much', async () => {
     const cluster = await three('refused');
-    for (const bytes of [0, 0.5, 3 * 1024 ** 3 + 1, '1GiB'])
+    for (const bytes of [0, 0.5, 32 * 1024 ** 3 + 1, '1GiB'])
       expect(await change(cluster, { request: 'limit', bytes })).toEqual({
-        error: 'the request makes no sense: bytes is not an integer from 1 to 3221225472',
+        error: 'the request makes no sense: bytes is not an integer from 1 to 34359738368',
         leader: null,
         again: false,
       });

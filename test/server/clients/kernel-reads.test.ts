@@ -1,7 +1,10 @@
 /** The reads that the kernel answers in place of the executor, which is their reference: it runs all of an EXEC. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Dispatcher } from '../../../src/executor/dispatcher.js';
+import type { StoreOptions } from '../../../src/store/store.js';
+import { WasmStore } from '../../../src/store/wasm-store.js';
 import { Queues } from '../../commands/collections/queues.js';
+import { spillAll } from '../../store/harness.js';
 import { type Command, RawClient } from './raw-client.js';
 
 const times = <T>(length: number, make: (n: number) => T): T[] => Array.from({ length }, (_, n) => make(n));
@@ -27,7 +30,9 @@ async function compare(client: RawClient, reads: readonly Command[]): Promise<vo
 const seeds = times(process.env.FULL_SIZE ? 40 : 2, (seed) => seed);
 
 it.each(seeds)('replies as the executor does, at the borders of the page format: seed %i', async (seed) => {
-  const cluster = await Queues.start(`borders ${seed}`, { thresholds: { inlineBytes: 20_000 } });
+  const arenas = seed % 2 === 1 ? spillAll : undefined;
+  const makeStore = (options: StoreOptions) => new WasmStore({ ...options, arenas });
+  const cluster = await Queues.start(`borders ${seed}`, { makeStore, thresholds: { inlineBytes: 20_000 } });
   const { random } = cluster;
   const client = new RawClient(cluster, 2);
   await client.ask(`HELLO ${2 + (seed % 2)}`, `SELECT ${seed % 3}`, 'SET string 1', 'XADD stream * f v');

@@ -1,0 +1,54 @@
+/**
+ * The *resident* size: the logical bytes that stay in the heap when every value is spilled (docs/internals/formats.md,
+ * "Resident size"). It is replicated, so it depends on lengths alone, never on what this node has spilled. The rest of
+ * the logical size is *spillable*.
+ */
+import { logicalSize, RecordHeader } from './record';
+import { STUB_VALUE_BYTES, stubBytes } from './value';
+import { RESIDENT_STATE } from '../layout';
+import { MAX_ITEM_BYTES } from '../memory/arenas';
+
+@unmanaged
+export class Residency {
+  spillable: u64; // of the records that the logical size counts
+  spilled: u64; // the part of it whose records are stubs on this node
+  limit: u64; // of the resident size, replicated; 0: none, and nothing is spilled
+  publishedBytes: u64; // the resident size
+  publishedLimit: u64;
+}
+export const residency = changetype<Residency>(RESIDENT_STATE);
+
+/** More than any key of a client, and a stub with it fits into STUB_PAGES. */
+const MAX_STUB_KEY_BYTES: u32 = 96 << 10;
+export const STUB_PAGES: u32 = 2;
+
+/** The resident size of a user's record or a page. */
+export function residentSize(keyLen: u32, valueLen: u32): u32 {
+  const data = keyLen + valueLen;
+  return logicalSize(valueLen > MAX_ITEM_BYTES || keyLen > MAX_STUB_KEY_BYTES ? data : min(data, stubBytes(keyLen)));
+}
+
+/** The same of a record that may be 0. */
+export function residentOf(record: RecordHeader): u32 {
+  return record ? residentSize(record.keyLength, record.valueLength) : 0;
+}
+
+/** The logical bytes that spilling saves; 0: the record stays as it is. */
+export function spillableOf(record: RecordHeader): u32 {
+  return record.isSystem ? 0 : logicalSize(record.keyLength + record.valueLength) - residentOf(record);
+}
+
+/** A record enters the logical size (`sign` 1), or leaves it (-1). */
+// @ts-ignore: decorator
+@inline
+export function countSpillable(record: RecordHeader, sign: i64): void {
+  if (record.valueWord <= STUB_VALUE_BYTES) return;
+  const bytes = sign * <i64>spillableOf(record);
+  residency.spillable += bytes;
+  if (record.isSpilled) residency.spilled += bytes;
+}
+
+/** All users' records and pages are gone. */
+export function resetSpillable(): void {
+  residency.spillable = residency.spilled = 0;
+}

@@ -1,0 +1,94 @@
+/**
+ * The value of a record, wherever it is. The record of a spilled value (memory/spill.ts) is a *stub*:
+ *
+ *     header | key | the first KEPT_BYTES of the value | padding to 4 | u32 handle of its item (memory/arenas.ts)
+ *
+ * So `record.value` serves for system records, which are never spilled, and for the first KEPT_BYTES of any value: an
+ * integer, or the id and the size of a collection's pages.
+ */
+import { kindOf, recBlock, RecordHeader, SPILLED } from './record';
+import { stateHash } from './statehash';
+import { free } from '../memory/alloc';
+import { freeItem, itemBuffer, putItem, readItem } from '../memory/arenas';
+import { addressOf, check, copy, equal, FAIL_ARENAS, pad4 } from '../memory/memory';
+
+const KEPT_BYTES: u32 = 20;
+/** What a stub has in place of the value. */
+export const STUB_VALUE_BYTES: u32 = KEPT_BYTES + 4;
+
+/** The bytes of a stub after its header. */
+export function stubBytes(keyLen: u32): u32 {
+  return pad4(keyLen) + STUB_VALUE_BYTES;
+}
+
+/** The bytes of any record after its header. */
+export function storedBytes(record: RecordHeader): u32 {
+  return record.isSpilled ? stubBytes(record.keyLength) : record.keyLength + record.valueLength;
+}
+
+/** The address of a stub's handle. */
+export function handleAt(stub: RecordHeader): u32 {
+  return stub.key + stubBytes(stub.keyLength) - 4;
+}
+
+/** Completes a stub that has its header, after `reserveItem`. `data` is the address of the key, then the value. */
+export function fillStub(stub: RecordHeader, data: u32): void {
+  copy(stub.key, data, stub.keyLength + KEPT_BYTES);
+  store<u32>(handleAt(stub), putItem(addressOf(stub), data + stub.keyLength, stub.valueLength));
+  stub.valueWord |= SPILLED;
+}
+
+// @ts-ignore: decorator
+@inline
+export function freeValue(record: RecordHeader): void {
+  if (record.isSpilled) freeItem(load<u32>(handleAt(record)), record.valueLength);
+}
+
+/** Frees a record whose header is filled in, with its value. */
+export function freeRecord(record: RecordHeader): void {
+  freeValue(record);
+  free(recBlock(record));
+}
+
+/** Copies `n` bytes of a value, from `offset` on. */
+export function copyValue(to: u32, record: RecordHeader, offset: u32, n: u32): void {
+  if (record.isSpilled) readItem(load<u32>(handleAt(record)), offset, to, n);
+  else copy(to, record.value + offset, n);
+}
+
+/** Copies `n` bytes of key and value, one after the other, from `offset` on. */
+export function copyData(to: u32, record: RecordHeader, offset: u32, n: u32): void {
+  if (!record.isSpilled) return copy(to, record.key + offset, n);
+  const ofKey = min(n, record.keyLength - min(offset, record.keyLength));
+  copy(to, record.key + offset, ofKey);
+  if (n > ofKey) copyValue(to + ofKey, record, offset + ofKey - record.keyLength, n - ofKey);
+}
+
+/** The address of the whole value. That of a spilled one is valid until the next call with this `buffer`, 0 to 2. */
+// @ts-ignore: decorator
+@inline
+export function wholeValue(record: RecordHeader, buffer: u32 = 0): u32 {
+  return record.isSpilled ? fetchValue(record, buffer) : record.value;
+}
+
+function fetchValue(stub: RecordHeader, buffer: u32): u32 {
+  copyValue(itemBuffer(buffer), stub, 0, stub.valueLength);
+  return itemBuffer(buffer);
+}
+
+/** Whether a value begins with the `n` bytes at `p`. It must have so many. */
+export function valueEquals(record: RecordHeader, p: u32, n: u32): bool {
+  if (record.isSpilled && !equal(record.value, p, min(n, KEPT_BYTES))) return false;
+  return equal(wholeValue(record), p, n);
+}
+
+/**
+ * Hashes the value of a stub again, in the debug build. Replicas compare the hashes from the time of the write, so they
+ * would not notice a damaged item. A superseded version has no hash any more.
+ */
+export function verifyStub(r: RecordHeader): void {
+  if (!CHECKS || !r.isSpilled || r.next || r.isLoose) return;
+  copyData(itemBuffer(0), r, 0, r.keyLength + r.valueLength);
+  const hash = stateHash(itemBuffer(0), r.keyLength, r.valueLength, kindOf(r.keyWord), r.revision, r.deadline);
+  check(hash == r.stateHash, FAIL_ARENAS);
+}

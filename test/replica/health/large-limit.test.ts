@@ -1,0 +1,112 @@
+/** Memory limits above 3 GiB on simulated clusters, whose heaps claim to hold only 1 MiB of keys. */
+import { expect, it } from 'vitest';
+import { arenaBytes, arenaLimit, MIB } from '../../../src/replica/health/memory.js';
+import { SimCluster } from '../../../src/sim/cluster.js';
+import type { StoreOptions } from '../../../src/store/store.js';
+import { WasmStore } from '../../../src/store/wasm-store.js';
+import { change } from '../../support/sim-clusters.js';
+
+const GIB = 1024 * MIB;
+const tooMany = /OOM there are too many keys, and a higher memory limit does not help/;
+const value = 'v'.repeat(500);
+const times = <T>(count: number, make: (n: number) => T): T[] => Array.from({ length: count }, (_, n) => make(n));
+
+async function started(memoryGiB: readonly number[], memoryLimitBytes = 2 * GIB, newest = 12) {
+  const stores: WasmStore[] = [];
+  const heap = { capacity: MIB };
+  const makeStore = (options: StoreOptions) => {
+    const store = new WasmStore({ ...options, arenas: { ...options.arenas!, heapBudgetBytes: stores.length * MIB } });
+    stores.push(store);
+    const capacity = (isResident?: boolean) => (isResident ? heap.capacity : 0);
+    return Object.assign(store, { capacity, versions: { oldest: 1, newest } });
+  };
+  const cluster = new SimCluster(
+    'large',
+    memoryGiB.map(() => 'wasm'),
+    { makeStore, memoryLimitBytes },
+  );
+  for (const node of cluster.nodes) cluster.start(node, { memoryBytes: memoryGiB[node.id - 1]! * GIB });
+  const client = cluster.client(await cluster.leader(), 'resp');
+  await cluster.sleep(3_000);
+  /** Returns the errors. */
+  const send = async (lines: readonly string[]): Promise<string[]> => {
+    const replies: (string | undefined)[] = [];
+    for (const line of lines) client.send(line, (reply) => void replies.push(reply));
+    await client.ask('PING');
+    return replies.map((reply) => reply ?? 'UNKNOWN').filter((reply) => /^(ERR|UNKNOWN)/.test(reply));
+  };
+  const limit = (gib: number) => change(cluster, { request: 'limit', bytes: gib * GIB });
+  return { cluster, client, stores, heap, send, limit, stats: () => stores[0]!.stats() };
+}
+
+/** A cluster whose leader has lowered the resident limit to 1 MiB. */
+async function crowded() {
+  const scene = await started([16, 16, 16]);
+  expect(await scene.limit(8)).toEqual({ done: true });
+  expect(await scene.send(times(6_000, (n) => `SET old${n} ${value}`))).toEqual([]);
+  await scene.cluster.until(() => scene.stats().residentLimitBytes === MIB);
+  return scene;
+}
+
+it('twice the limit is enough memory', () => {
+  expect([1, 4.4, 5.9].map((gib) => arenaBytes(gib * GIB))).toEqual([0, 0, 0]);
+  for (const gib of [3.1, 4, 8, 16, 32])
+    expect(arenaLimit(arenaBytes(2 * gib * GIB))).toBeGreaterThanOrEqual(gib * GIB);
+});
+
+it.each([
+  [[16, 16, 8], 12, /^node 3 is too small for a limit above 43..MiB; give it 16GiB of memory$/],
+  [[16, 5, 16], 12, /^node 2 is too small for a limit above 3GiB; give it 16GiB of memory, and/],
+  [[16, 16, 16], 11, /knows no memory limits above 3GiB; upgrade all members first/],
+])('nodes of %j GiB with data version %i refuse 8 GiB, and take 3', async (memoryGiB, newest, error) => {
+  const { limit, stats } = await started(memoryGiB, 2 * GIB, newest);
+  expect(await limit(8)).toMatchObject({ error: expect.stringMatching(error) });
+  expect(await limit(3)).toEqual({ done: true });
+  expect(stats().residentLimitBytes).toBe(0);
+});
+
+it.each([
+  [16, 8 * GIB, 3 * GIB],
+  [5, 3 * GIB, 0],
+])('a node of %i GiB is founded with 8 GiB', async (gib, limitBytes, residentLimitBytes) => {
+  expect((await started([gib], 8 * GIB)).stats()).toMatchObject({ limitBytes, residentLimitBytes });
+});
+
+it('too many keys are refused on every path, with a warning, while the way out stays open', async () => {
+  const { cluster, client, stores, heap, send, stats } = await crowded();
+  expect(await send([`SET large ${'v'.repeat(900_000)}`, 'RPUSH jobs a b'])).toEqual([]);
+  expect((await send(times(9_000, (n) => `SET ${n} 1`))).at(-1)).toMatch(tooMany);
+  const swap = (keys: number) =>
+    `EVAL redis.call('DEL','large')for\ti=1,(${keys})do\tredis.call('SET','n'..i,'')end 0`;
+  for (const line of ['HSET new f v', 'MSET x 1 y 2', swap(2_500), swap(13_000)])
+    expect(await client.ask(line), line).toMatch(tooMany);
+  expect(MIB - stats().residentBytes).toSatisfy((left: number) => left >= 0 && left < 64);
+  await cluster.until(() => cluster.node(1).lines.some((line) => line.includes('there are too many keys')));
+  expect(
+    await send([
+      `APPEND old1 ${value}`,
+      'SET old2 1',
+      'LMOVE jobs active LEFT RIGHT',
+      'DEL old3 old4 old5',
+      'HSET new f v',
+    ]),
+  ).toEqual([]);
+  heap.capacity = 2 * MIB;
+  await cluster.until(() => stats().residentLimitBytes === 2 * MIB);
+  expect(await send([swap(13_000)])).toEqual([]);
+  await cluster.sleep(1_000);
+  expect(new Set(stores.map((store) => `${store.stats().stateHash} ${store.stats().residentBytes}`)).size).toBe(1);
+  expect(new Set(stores.map((store) => store.stats().arenaBytes)).size).toBeGreaterThan(1);
+  cluster.assertHealthy();
+});
+
+it('a cache evicts for too many keys, and stays nearly full', async () => {
+  const { cluster, client, send, stats } = await crowded();
+  await change(cluster, { request: 'cache', evicts: true, prefix: btoa('c/') });
+  for (const write of [`SET c/a# ${value}`, 'SET c/b# 1', `HSET c/c# f ${value}`, 'SADD c/d# 1'])
+    for (let at = 0; at < 6_000; at += 200)
+      expect(await send(times(200, (n) => write.replace('#', `${at + n}`))), write).toEqual([]);
+  expect(stats().residentBytes / MIB).toSatisfy((share: number) => share > 0.85 && share <= 1);
+  expect(await client.ask('EXISTS old0 old5999')).toBe('(integer) 2');
+  cluster.assertHealthy();
+});

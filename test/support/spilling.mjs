@@ -1,0 +1,6 @@
+/** With `node --import`: the node spills every value, whatever its memory limit is. */
+import { defaultNodeOptions } from '../../dist/replica/options.js';
+import { WasmStore } from '../../dist/store/wasm-store.js';
+
+const arenas = { bytes: 2 ** 30, segmentBytes: 2 ** 20, heapBudgetBytes: 0, isForced: true };
+defaultNodeOptions.makeStore = (options) => new WasmStore({ ...options, arenas });
