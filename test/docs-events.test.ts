@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { filesUnder, read, root } from './support/sources.js';
 
-const page = read('docs/monitoring.md');
+const page = read('docs/operating/monitoring.md');
 const marked = /(?<=<!-- events -->\n)[\s\S]*(?=<!-- \/events -->)/;
 const listed = [...marked.exec(page)![0].matchAll(/^\| `(\S+)` \| (.*) \|$/gm)].flatMap(([, subject, names]) =>
   names!.split(', ').map((name) => `${subject}.${name.replaceAll('`', '')}`),
@@ -29,5 +29,5 @@ it('the docs list every event', async () => {
   await expect(
     page.replace(marked, `| subject | what happened |\n|---|---|\n${rows.join('')}`),
     'to add the new events, run: npx vitest run test/docs-events.test.ts -u',
-  ).toMatchFileSnapshot(join(root, 'docs/monitoring.md'));
+  ).toMatchFileSnapshot(join(root, 'docs/operating/monitoring.md'));
 });

@@ -81,7 +81,7 @@ describe('the reader', () => {
 
   it('finds the table of commands as it is in the program', async () => {
     const { commands, signature } = await import('../src/protocol/commands.js');
-    const page = /<!-- commands -->[\s\S]*<!-- \/commands -->/.exec(read('docs/commands.md'))![0];
+    const page = /<!-- commands -->[\s\S]*<!-- \/commands -->/.exec(read('docs/reference/commands.md'))![0];
     const cell = (text: string) => text.replaceAll('|', '\\|');
     const row = (command: (typeof commands)[number]) =>
       `| \`${cell(signature(command))}\` | ${cell(command.summary)} | ${cell(command.replies)} |`;
@@ -99,11 +99,11 @@ describe('the reader', () => {
       groups.set(group, `${groups.get(group) ?? ''} \`${name}\``);
     }
     const rows = [...groups].map(([group, names]) => `- **${group}**:${names}\n`);
-    expect(read('docs/commands.md').replaceAll('\n  ', ' ')).toContain(`\n\n${rows.join('')}\n`);
+    expect(read('docs/reference/commands.md').replaceAll('\n  ', ' ')).toContain(`\n\n${rows.join('')}\n`);
   });
 
   it('finds every flag of `up` and the clients with its environment variable', async () => {
-    const page = read('docs/configuration.md');
+    const page = read('docs/reference/configuration.md');
     const program = read('src/cli/program.ts') + read('src/cli/tls.ts');
     const flags = [...program.matchAll(/flag\(\s*'--([a-z-]+)/g)].map((match) => match[1]!);
     expect(flags.length).toBeGreaterThan(5);

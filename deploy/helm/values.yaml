@@ -44,7 +44,7 @@ storage:
   className: ''
 
 # 1Gi of memory holds 393 MiB of data. From 8Gi on it holds half its size, up to 32 GiB, once the memory limit is raised
-# (docs/configuration.md). A CPU limit would delay heartbeats.
+# (docs/reference/configuration.md). A CPU limit would delay heartbeats.
 resources:
   requests:
     cpu: 250m

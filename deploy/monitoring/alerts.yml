@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. docs/monitoring.md says what each alert means, and what to do.
+# Alert rules for Prometheus. docs/operating/monitoring.md says what each alert means, and what to do.
 # They assume one job for each cluster, with "distributed" in its name.
 groups:
   - name: distributed

@@ -154,7 +154,7 @@ export const nodeOptionTable = {
     flag: '--advertise <address>',
     type: 'address',
     help: 'host:port that peers and Redis clients are told, if not --host and --port',
-    docs: '`host:port` that peers and Redis clients [are told](operating.md#addresses), if not `--host` and `--port`',
+    docs: 'the `host:port` that [others dial](../operating/operating.md#addresses), if not `--host` and `--port`',
   },
   /** The folder for the node's data. */
   dataDir: {
@@ -185,7 +185,7 @@ export const nodeOptionTable = {
     flag: '--moved',
     type: 'switch',
     help: 'this member has a new address, and its old process is gone; --peers or --join say where others are',
-    docs: 'this member has [a new address](operating.md#move-members-to-new-addresses), and its old process is gone',
+    docs: '[a new address](../operating/operating.md#move-members-to-new-addresses); the old process is gone',
   },
   /**
    * The node, host:port, that a new node asks to admit it if it is not node 1, has neither `peers` nor `join`, and
@@ -275,7 +275,7 @@ export const nodeOptionTable = {
     flag: '--cache <prefixes>',
     type: 'prefixes',
     help: 'prefixes whose keys a new cluster may evict: pages/,api/; * for all keys',
-    docs: 'the [caches](caches.md) of a new cluster',
+    docs: 'the [caches](../operating/caches.md) of a new cluster',
     up: true,
   },
   /** Bytes of memory that the process may use; pass less than the machine has to leave some for your program. */
@@ -283,7 +283,7 @@ export const nodeOptionTable = {
     type: 'size',
     bounds: [MiB, Number.MAX_SAFE_INTEGER],
     defaultText: 'that of the machine or container',
-    help: '[memory](configuration.md#a-node) that the node may use; pass less to leave some for your program',
+    help: '[memory](../reference/configuration.md#a-node) for the node; pass less to leave some for your program',
   },
   /** The log may grow to this many bytes before the node takes a snapshot and shortens it. */
   snapshotLogBytes: {
@@ -300,7 +300,7 @@ export const nodeOptionTable = {
     bounds: [256, 256 * MiB],
     defaultText: 'memory / 128, 2MiB to 32MiB',
     help: 'memory for the latest changes, from which watches resume',
-    docs: 'memory for the [latest changes](changes.md#the-ring), from which watches resume',
+    docs: 'memory for the [latest changes](../reference/changes.md#the-ring), from which watches resume',
     up: true,
   },
   /** The maximum number of connected clients; others get `ERR busy`. Each connection takes a file descriptor. */
@@ -316,7 +316,7 @@ export const nodeOptionTable = {
     type: 'masterName',
     default: 'mymaster',
     help: 'name of the master for clients of Redis Sentinel',
-    docs: 'name of the master for [clients of Redis Sentinel](redis.md#sentinel), the same on all nodes',
+    docs: 'name of the master for [clients of Redis Sentinel](../reference/redis.md#sentinel), the same on all nodes',
   },
 } as const satisfies Record<string, OptionRow>;
 
@@ -337,7 +337,7 @@ export const launchOptionTable = {
     flag: '--ephemeral',
     type: 'switch',
     help: 'run a server for tests: alone, in memory, and nothing is kept',
-    docs: 'run [a server for tests](test-server.md#in-a-shell-or-a-ci-job): alone, in memory, and nothing is kept',
+    docs: 'run [a server for tests](../guides/test-server.md#in-a-shell-or-a-ci-job): alone, and only in memory',
     env: false,
     api: false,
   },
@@ -362,7 +362,7 @@ export const launchOptionTable = {
     choices: ['text', 'json'],
     default: 'text',
     help: 'format of the log: text, or one JSON object a line',
-    docs: 'format of the [log](monitoring.md#logs)',
+    docs: 'format of the [log](../operating/monitoring.md#logs)',
     api: false,
   },
   /** Allows a host that other machines can reach. The node then serves every client that reaches its port. */
@@ -370,15 +370,15 @@ export const launchOptionTable = {
     flag: '--insecure',
     type: 'switch',
     help: 'allow an address that other machines can reach, without authentication',
-    docs: 'serve other machines without a certificate or [user](security.md#users)',
+    docs: 'serve other machines without a certificate or [user](../operating/security.md#users)',
   },
   /** Makes the node speak TLS. */
-  tls: { type: 'tls', help: 'the files for [TLS](security.md)' },
+  tls: { type: 'tls', help: 'the files for [TLS](../operating/security.md)' },
   tlsCert: {
     flag: '--tls-cert <file>',
     type: 'file',
     help: "the node's certificate; with it, the node speaks TLS",
-    docs: "the node's certificate; with it, the node speaks [TLS](security.md)",
+    docs: "the node's certificate; with it, the node speaks [TLS](../operating/security.md)",
     api: 'tls.cert',
   },
   tlsKey: { flag: '--tls-key <file>', type: 'file', help: 'the key of that certificate', api: 'tls.key' },
@@ -400,7 +400,7 @@ export const launchOptionTable = {
     choices: tlsModes,
     defaultText: 'require',
     help: 'for migrating a running cluster to TLS',
-    docs: 'for [migrating a running cluster](security.md#bring-tls-to-a-running-cluster) to TLS',
+    docs: 'for [migrating a running cluster](../operating/security.md#bring-tls-to-a-running-cluster) to TLS',
     api: 'tls.mode',
   },
   /**

@@ -238,7 +238,7 @@ it('counts overwritten keys; --dry-run writes nothing, and --strict fails for a 
 });
 
 describe('permissions', () => {
-  const page = readFileSync(new URL('../../docs/migrating.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/operating/migrating.md', import.meta.url), 'utf8');
   const wordsOnPage = (pattern: RegExp): string[] => pattern.exec(page)![1]!.split(' ');
   const asImporter = { REDISCLI_AUTH: 'password', DISTRIBUTED_USER: 'importer', DISTRIBUTED_PASSWORD: 'secret-enough' };
 

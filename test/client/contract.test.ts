@@ -1,7 +1,7 @@
 /**
- * What the client promises (docs/client.md, docs/commands.md), on each way to a node: over TCP to a node that runs by
- * itself, and over a message port to one inside this program. Both are tried as they are installed. The expectations
- * are written by hand from the docs, so a difference between the two cannot hide.
+ * What the client promises (docs/reference/client.md, docs/reference/commands.md), on each way to a node: over TCP to a
+ * node that runs by itself, and over a message port to one inside this program. Both are tried as they are installed.
+ * The expectations are written by hand from the docs, so a difference between the two cannot hide.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { Word } from '../../dist/client/client.js';

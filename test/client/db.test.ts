@@ -1,4 +1,4 @@
-/** The calls of a `connect` client (docs/client.md), against simulated nodes. */
+/** The calls of a `connect` client (docs/reference/client.md), against simulated nodes. */
 import { describe, expect, it } from 'vitest';
 import { connect, type Db } from '../../src/client/client.js';
 import { type SimCluster, type SimulateOptions, simulate } from '../../src/sim/sim.js';

@@ -1,7 +1,7 @@
 /** The built declarations and the programs of the docs, under the tsconfig.json that `tsc --init` writes. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { removeFolder, temporaryFolder } from '../support/cluster.js';
 import { filesUnder, read, root } from '../support/sources.js';
@@ -45,7 +45,7 @@ it('exactOptionalPropertyTypes causes no error', () => {
   writeFileSync(join(cwd, 'db.d.ts'), "declare const db: ReturnType<typeof import('distributed/client').connect>;");
   for (const page of ['README.md', ...filesUnder('docs', '.md')]) {
     const blocks = [...read(page).matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, code]) => code);
-    if (blocks.length > 0) writeFileSync(join(cwd, `${basename(page)}.ts`), blocks.join(''));
+    if (blocks.length > 0) writeFileSync(join(cwd, `${page.replaceAll('/', '-')}.ts`), blocks.join(''));
   }
   writeFileSync(join(cwd, 'planted.ts'), 'export const planted: { a?: 1 } = { a: undefined };');
   tsc('--init');

@@ -1,6 +1,6 @@
 /**
- * Passwords, certificates and authorities are exchanged while clients write, as docs/security.md says. Each write is
- * there once, also those of clients that lost their connection and asked again.
+ * Passwords, certificates and authorities are exchanged while clients write, as docs/operating/security.md says. Each
+ * write is there once, also those of clients that lost their connection and asked again.
  */
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:tls';

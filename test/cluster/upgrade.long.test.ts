@@ -159,7 +159,11 @@ it('ioredis on /1 keeps its keys through an upgrade from e03d795, and gets them 
   const reconnected = new Promise((resolve) => program.once('ready', resolve));
   expect((await runProgram(['cluster', 'databases', 'enable', '--at', address])).stdout).toContain('SELECT 1');
   await reconnected;
-  await admin.eval(/EVAL "(.*)" 0/.exec(readFileSync(join(root, 'docs/upgrading.md'), 'utf8'))![1], 0, 'bull:*');
+  await admin.eval(
+    /EVAL "(.*)" 0/.exec(readFileSync(join(root, 'docs/operating/upgrading.md'), 'utf8'))![1],
+    0,
+    'bull:*',
+  );
   expect([await program.llen('bull:jobs'), await admin.dbsize()]).toEqual([3, 0]);
 });
 

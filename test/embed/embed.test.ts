@@ -256,9 +256,9 @@ describe('an embedded node', () => {
   });
 });
 
-test('the example in docs/embedding.md runs as it is, and prints the rate of each worker', async () => {
+test('the example in docs/guides/embedding.md runs as it is, and prints the rate of each worker', async () => {
   const folder = newFolder();
-  const [, code] = /```ts\n([\s\S]*?)```/.exec(readFileSync(join(root, 'docs/embedding.md'), 'utf8'))!;
+  const [, code] = /```ts\n([\s\S]*?)```/.exec(readFileSync(join(root, 'docs/guides/embedding.md'), 'utf8'))!;
   writeFileSync(join(folder, 'app.mjs'), code!);
   mkdirSync(join(folder, 'node_modules'));
   symlinkSync(root, join(folder, 'node_modules/distributed'));

@@ -105,9 +105,9 @@ describe('a reader before the first leader', () => {
   });
 });
 
-it('the three processes of docs/embedding.md run as they are', async () => {
+it('the three processes of docs/guides/embedding.md run as they are', async () => {
   const folder = newFolder();
-  const page = readFileSync(join(root, 'docs/embedding.md'), 'utf8');
+  const page = readFileSync(join(root, 'docs/guides/embedding.md'), 'utf8');
   const shown = /## Three processes[\s\S]*?```ts\n([\s\S]*?)```/.exec(page)![1]!;
   const ports = [await freePort(), await freePort(), await freePort()];
   writeFileSync(join(folder, 'app.mjs'), shown.replace('[7001, 7002, 7003]', JSON.stringify(ports)));

@@ -145,9 +145,9 @@ it('the docs list every metric', async () => {
     ({ name, label, type, help }) => `| \`${name}${label ? `{${label}}` : ''}\` | ${type} | ${help} |\n`,
   );
   const marked = /(?<=<!-- metrics -->\n)[\s\S]*(?=<!-- \/metrics -->)/;
-  const page = read('docs/monitoring.md').replace(
+  const page = read('docs/operating/monitoring.md').replace(
     marked,
     `| metric | type | meaning |\n|---|---|---|\n${rows.join('')}`,
   );
-  await expect(page).toMatchFileSnapshot(join(root, 'docs/monitoring.md'));
+  await expect(page).toMatchFileSnapshot(join(root, 'docs/operating/monitoring.md'));
 });

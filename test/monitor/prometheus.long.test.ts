@@ -12,7 +12,7 @@ import { read, root } from '../support/sources.js';
 
 const folder = join(root, 'deploy/monitoring');
 const rules = read('deploy/monitoring/alerts.yml');
-const page = read('docs/monitoring.md');
+const page = read('docs/operating/monitoring.md');
 const get = async (port: number, path: string): Promise<string> =>
   (await fetch(`http://127.0.0.1:${port}${path}`)).text();
 

@@ -1,4 +1,4 @@
-/** A real node as the tools of Redis see it, and the commands of docs/troubleshooting.md. */
+/** A real node as the tools of Redis see it, and the commands of docs/operating/troubleshooting.md. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
@@ -115,7 +115,7 @@ it('counts hits and misses as Redis does', async () => {
 });
 
 it('the commands of the guide find a slow script and a hot key', async () => {
-  const snippets = read('docs/troubleshooting.md').match(/(?<=```sh\n)[^`]*/g)!;
+  const snippets = read('docs/operating/troubleshooting.md').match(/(?<=```sh\n)[^`]*/g)!;
   const run = async (word: string): Promise<string> => {
     const snippet = snippets.find((text) => text.includes(word))!.replace('8080', `${port}`);
     return (await promisify(execFile)('sh', ['-c', snippet])).stdout;

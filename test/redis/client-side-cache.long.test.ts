@@ -1,4 +1,4 @@
-/** The program of docs/notifications.md, with node-redis. */
+/** The program of docs/reference/notifications.md, with node-redis. */
 import { execFile } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ it('node-redis keeps its cache right through a change of leader', async () => {
   const [near, far] = cluster.nodes.filter((node) => node !== leader);
   onTestFinished(() => cluster.stop());
   const program = /^```js\n.*?\n(.*?)^```/ms
-    .exec(read('docs/notifications.md'))![1]!
+    .exec(read('docs/reference/notifications.md'))![1]!
     .replace('127.0.0.1:8080', near!.address);
   const client = await new Function('createClient', `return (async () => {${program} return client; })()`)(
     createClient,

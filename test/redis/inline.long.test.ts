@@ -1,4 +1,7 @@
-/** The tools of Redis begin with inline commands, which belong to the line protocol. docs/redis.md says what to run. */
+/**
+ * The tools of Redis begin with inline commands, which belong to the line protocol. docs/reference/redis.md says what
+ * to run.
+ */
 import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,7 +21,7 @@ afterAll(() => cluster?.stop());
 
 /** Runs the line of the docs that matches, against the node. */
 async function runDocumented(line: RegExp, more = ''): Promise<string> {
-  const command = line.exec(read('docs/redis.md'))![0].replace('8080', `${cluster.node(1).port}`) + more;
+  const command = line.exec(read('docs/reference/redis.md'))![0].replace('8080', `${cluster.node(1).port}`) + more;
   return (await promisify(execFile)('sh', ['-c', command], { cwd: cluster.folder })).stdout;
 }
 

@@ -37,7 +37,9 @@ afterAll(async () => cluster?.stop());
 it.each(faults)('the documented connections with TLS go on after the leader is %s', async (fault) => {
   const env = { CA: ca, PASSWORD: token };
   const titles = await expectFailover(cluster, fault, (nodes) => javaScript(fault, nodes, env));
-  expect(titles).toEqual(expect.arrayContaining(['docs/security.md db first', 'docs/redis.md tlsRedis ioredis first']));
+  expect(titles).toEqual(
+    expect.arrayContaining(['docs/operating/security.md db first', 'docs/reference/redis.md tlsRedis ioredis first']),
+  );
 });
 
 /** Runs a program of the system with this input, which ends when the output says so. */

@@ -32,7 +32,9 @@ describe('three nodes', () => {
 
   it.each(faults)('the documented connections go on after the leader is %s, and make no write twice', async (fault) => {
     const titles = await expectFailover(cluster, fault, (nodes) => [...javaScript(fault, nodes), redisPy(nodes)]);
-    const pages = ['client', 'coordination', 'guides/job-queue', 'redis'].map((name) => `docs/${name}.md`);
+    const pages = ['reference/client', 'reference/coordination', 'guides/job-queue', 'reference/redis'].map(
+      (name) => `docs/${name}.md`,
+    );
     const files = ['README.md', ...pages, ...filesUnder('examples', '.mjs')];
     expect(titles.map((title) => title.split(' ')[0])).toEqual(expect.arrayContaining(files));
   });
@@ -43,10 +45,12 @@ describe('one node', () => {
 
   it('no page shows a connection that is not run', async () => {
     expect(await started(process.execPath, [program], [])('untested')).toEqual([]);
-    expect(filesUnder('docs', '.md').filter((page) => read(page).includes('```python'))).toEqual(['docs/redis.md']);
+    expect(filesUnder('docs', '.md').filter((page) => read(page).includes('```python'))).toEqual([
+      'docs/reference/redis.md',
+    ]);
   });
 
-  it('clients send a command again only where docs/redis.md says so', async () => {
+  it('clients send a command again only where docs/reference/redis.md says so', async () => {
     const args = ['test/redis/failover/resending.mjs', String(cluster.node(1).port)];
     const { stdout } = await run(process.execPath, args, { cwd: root, timeout: 120_000 });
     const [refused, resent] = [

@@ -46,7 +46,10 @@ describe('the docs', () => {
         valuesOf(row),
         row.default === undefined ? (row.defaultText ? code(row.defaultText) : '') : code(shown(row, row.default)),
       ]);
-    await expectTable('docs/configuration.md', tableOf(['flag', 'environment', 'meaning', 'values', 'default'], rows));
+    await expectTable(
+      'docs/reference/configuration.md',
+      tableOf(['flag', 'environment', 'meaning', 'values', 'default'], rows),
+    );
   });
 
   it('list every option of startNode with its flag, values and default', async () => {
@@ -57,7 +60,7 @@ describe('the docs', () => {
       checkOf(row)[0].replace(` to ${Number.MAX_SAFE_INTEGER}`, ''),
       row.required ? 'required' : row.default === undefined ? (row.defaultText ?? '') : literal(row.default),
     ]);
-    await expectTable('docs/embedding.md', tableOf(['option', 'flag or meaning', 'values', 'default'], rows));
+    await expectTable('docs/guides/embedding.md', tableOf(['option', 'flag or meaning', 'values', 'default'], rows));
   });
 });
 

@@ -1,6 +1,6 @@
 /**
- * An application's own tests against a simulated cluster. docs/simulation.md shows parts of this file, and a test
- * compares them.
+ * An application's own tests against a simulated cluster. docs/guides/simulation.md shows parts of this file, and a
+ * test compares them.
  */
 import { readFileSync } from 'node:fs';
 import type { Db } from 'distributed/client';
@@ -25,8 +25,8 @@ it('the application sells no seat twice when the leader loses power', async () =
   });
 });
 
-it('docs/simulation.md shows this code', () => {
-  const shown = /```ts\n(import type \{ Db \}[\s\S]*?)```/.exec(readFileSync('docs/simulation.md', 'utf8'))![1]!;
+it('docs/guides/simulation.md shows this code', () => {
+  const shown = /```ts\n(import type \{ Db \}[\s\S]*?)```/.exec(readFileSync('docs/guides/simulation.md', 'utf8'))![1]!;
   const here = readFileSync('test/sim/example.test.ts', 'utf8');
   const body = shown.slice(shown.indexOf('/** The application'));
   expect(body.length).toBeGreaterThan(600);

@@ -1,4 +1,4 @@
-/** docs/test-server.md and the README's lines, in a new project that has installed the package's tarball. */
+/** docs/guides/test-server.md and the README's lines, in a new project that has installed the package's tarball. */
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -18,7 +18,7 @@ beforeAll(async () => {
 
 const blocksOf = (page: string): string[] =>
   [...read(page).matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, code]) => code!);
-const guide = blocksOf('docs/test-server.md').join('\n');
+const guide = blocksOf('docs/guides/test-server.md').join('\n');
 const guideFor = (runner: string): string =>
   guide.replace('node:test', runner).replace(/\b(before|after)(?=[(,])/g, '$1All');
 
@@ -31,7 +31,8 @@ async function outputOf(file: string, code: string, program = file, ...args: rea
 }
 
 /** The argument of `useFakeTimers` that the page advises. */
-const advised = (option: string): string => new RegExp(`${option}: \\[.*?\\]`).exec(read('docs/test-server.md'))![0];
+const advised = (option: string): string =>
+  new RegExp(`${option}: \\[.*?\\]`).exec(read('docs/guides/test-server.md'))![0];
 
 const underFakeTimers = (runner: string, option: string): string => `
   test('fake timers', async () => {

@@ -1,4 +1,4 @@
-/** What `distributed export` writes: JSON Lines (docs/migrating.md) or RDB (src/commands/rdb/format.ts). */
+/** What `distributed export` writes: JSON Lines (docs/operating/migrating.md) or RDB (src/commands/rdb/format.ts). */
 import { isUtf8 } from 'node:buffer';
 import { callCommand } from '../../commands/commands.js';
 import { hasDeadlines } from '../../commands/fields/deadlines.js';

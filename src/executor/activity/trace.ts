@@ -11,7 +11,7 @@ export interface Touched extends Omit<Cost, 'micros'> {
   readonly keys: number;
 }
 
-/** docs/troubleshooting.md explains the fields. */
+/** docs/operating/troubleshooting.md explains the fields. */
 export interface LongReport {
   readonly user: string;
   readonly remote: string;

@@ -108,8 +108,8 @@ it('job queue: a worker does the jobs that were added before and after its start
   expect(await output(worker)).toBe('welcome, ann\nwelcome, bob\n');
 });
 
-it('the program at the top of docs/coordination.md runs', async () => {
-  const shown = /```ts\n([\s\S]*?)```/.exec(read('docs/coordination.md'))![1]!;
+it('the program at the top of docs/reference/coordination.md runs', async () => {
+  const shown = /```ts\n([\s\S]*?)```/.exec(read('docs/reference/coordination.md'))![1]!;
   const folder = temporaryFolder();
   onTestFinished(() => removeFolder(folder));
   const program = join(folder, 'shown.mjs');

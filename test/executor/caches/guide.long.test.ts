@@ -1,4 +1,4 @@
-/** docs/caches.md on real nodes: its program, its commands, and what an operator sees. */
+/** docs/operating/caches.md on real nodes: its program, its commands, and what an operator sees. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -35,7 +35,9 @@ it("the guide's program fills a cache, which is no cause for a warning until oth
     code: 0,
     stderr: expect.stringContaining('job queues'),
   });
-  const program = /^```js\n(.*?)^```/ms.exec(read('docs/caches.md'))![1]!.replace('127.0.0.1:8080', node.address);
+  const program = /^```js\n(.*?)^```/ms
+    .exec(read('docs/operating/caches.md'))![1]!
+    .replace('127.0.0.1:8080', node.address);
   const { stdout } = await run(process.execPath, ['--input-type=module', '-e', program], {
     cwd: join(root, 'test/redis'),
   });

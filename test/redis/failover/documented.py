@@ -1,5 +1,5 @@
 """
-Runs the lines for redis-py from docs/redis.md: `python3 documented.py PORT…`. The steps are those of documented.mjs,
+Runs the Python of docs/reference/redis.md: `python3 documented.py PORT…`. The steps are those of documented.mjs,
 and `work`.
 """
 import json
@@ -12,7 +12,7 @@ from pathlib import Path
 
 import redis
 
-page = (Path(__file__).parents[3] / 'docs/redis.md').read_text(encoding='utf-8')
+page = (Path(__file__).parents[3] / 'docs/reference/redis.md').read_text(encoding='utf-8')
 [snippet] = re.findall(r'```python\n(.*?)```', page, re.S)
 
 
@@ -22,7 +22,7 @@ class Client:
         self.made = {}
         exec(re.sub(r'808(\d)', lambda port: ports[int(port[1]) % len(ports)], snippet), self.made)
         self.name, self.redis = name, self.made[name]
-        self.title = f'docs/redis.md {name} redis-py {place}'
+        self.title = f'docs/reference/redis.md {name} redis-py {place}'
         self.counter = f'{self.title} {os.getpid()}'
         self.goes_on = name == 'master' or place == 'last'
         self.sent = self.acknowledged = 0

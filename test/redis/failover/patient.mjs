@@ -1,10 +1,10 @@
 /**
- * `node patient.mjs PORT`: the first client of docs/redis.md runs the longest script, while a copy of it subscribes and
- * sends nothing more. Prints the script's error, and how often a connection has ended.
+ * `node patient.mjs PORT`: the first client of docs/reference/redis.md runs the longest script, while a copy of it
+ * subscribes and sends nothing more. Prints the script's error, and how often a connection has ended.
  */
 import { run } from './snippets.mjs';
 
-const redis = await run('docs/redis.md', 'redis', { ports: process.argv.slice(2) });
+const redis = await run('docs/reference/redis.md', 'redis', { ports: process.argv.slice(2) });
 const subscriber = redis.duplicate();
 await subscriber.subscribe('news');
 // This script starts the thread, which takes seconds on a busy machine.

@@ -1,7 +1,7 @@
 /**
- * `node resending.mjs PORT`: which commands the clients of docs/redis.md send again. Each reaches the only node through
- * a proxy, which answers a write with TRYAGAIN, another with CLUSTERDOWN, and ends the connection at a third. Prints
- * what became of the three: `resent`, or the error.
+ * `node resending.mjs PORT`: which commands the clients of docs/reference/redis.md send again. Each reaches the only
+ * node through a proxy, which answers a write with TRYAGAIN, another with CLUSTERDOWN, and ends the connection at a
+ * third. Prints what became of the three: `resent`, or the error.
  */
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
@@ -26,7 +26,7 @@ async function outcomes(version, name) {
   }).listen(0, '127.0.0.1');
   await once(proxy, 'listening');
   const own = String(proxy.address().port);
-  const client = await run('docs/redis.md', name, { ports: [own], version });
+  const client = await run('docs/reference/redis.md', name, { ports: [own], version });
   client.on?.('error', () => {});
   const shown = ({ message }) => /TRYAGAIN|CLUSTERDOWN/i.exec(message)?.[0].toUpperCase() ?? message;
   const all = [];

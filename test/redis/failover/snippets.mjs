@@ -11,7 +11,7 @@ const root = new URL('../../../', import.meta.url);
 /** Without the blocks that start a server of their own, which test/test-server/guide.long.test.ts runs. */
 export const read = (file) =>
   readFileSync(new URL(file, root), 'utf8').replace(/^```[jt]s\n.*?^```/gms, (block) =>
-    file === 'docs/test-server.md' || (file === 'README.md' && block.includes('startTestServer')) ? '' : block,
+    file === 'docs/guides/test-server.md' || (file === 'README.md' && block.includes('startTestServer')) ? '' : block,
   );
 const filesIn = (folder, ending) =>
   readdirSync(new URL(folder, root)).flatMap((name) => (name.endsWith(ending) ? [folder + name] : []));
@@ -19,6 +19,8 @@ export const files = [
   'README.md',
   ...filesIn('docs/', '.md'),
   ...filesIn('docs/guides/', '.md'),
+  ...filesIn('docs/operating/', '.md'),
+  ...filesIn('docs/reference/', '.md'),
   ...filesIn('examples/', '.mjs'),
 ];
 
@@ -79,7 +81,7 @@ export async function run(file, name, { ports, version = '', edit = (code) => co
   const scope = { load, password, console: { log() {}, error() {} } };
   const make = new AsyncFunction(...Object.keys(scope), `${code}\nreturn ${name};`);
   const made = await make(...Object.values(scope));
-  // As docs/redis.md says, an announcement may end a client of this version.
+  // As docs/reference/redis.md says, an announcement may end a client of this version.
   if (version === 'ioredis-5' && made.options.sentinels) made.on('end', () => made.connect().catch(() => {}));
   return made;
 }

@@ -1,4 +1,4 @@
-/** The clients of docs/redis.md, and packages on top of them. Each has `incr`, or `set`, or both. */
+/** The clients of docs/reference/redis.md, and packages on top of them. Each has `incr`, or `set`, or both. */
 import { run } from './snippets.mjs';
 
 /** The variables of the page, by package and by how the client finds its node. */
@@ -12,7 +12,7 @@ const variables = {
 
 async function connect(version, kind, nodes) {
   const name = (variables[version] ?? variables.ioredis)[kind];
-  const client = await run('docs/redis.md', name, { ports: nodes.map(({ port }) => port), version });
+  const client = await run('docs/reference/redis.md', name, { ports: nodes.map(({ port }) => port), version });
   client.on?.('error', () => {});
   return client;
 }

@@ -1,13 +1,14 @@
 /**
- * The clients of docs/redis.md that log in over TLS: `node secure.mjs PACKAGE CA ADDRESS…`. The user `app` has the
- * password `secret`, and permissions for keys that begin with `app:`.
+ * The clients of docs/reference/redis.md that log in over TLS: `node secure.mjs PACKAGE CA ADDRESS…`. The user `app`
+ * has the password `secret`, and permissions for keys that begin with `app:`.
  */
 import assert from 'node:assert/strict';
 import { run } from '../failover/snippets.mjs';
 
 const [version, ca, ...addresses] = process.argv.slice(2);
 const ports = addresses.map((address) => address.split(':')[1]);
-const documented = (name, password, edit) => run('docs/redis.md', name, { ports, version, ca, password, edit });
+const documented = (name, password, edit) =>
+  run('docs/reference/redis.md', name, { ports, version, ca, password, edit });
 
 /** On a busy machine, the handshake and the check of the password outlast the short time-outs of the page. */
 const patient = (code) =>

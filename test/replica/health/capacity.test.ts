@@ -94,9 +94,9 @@ describe('the memory limit of a new cluster', () => {
     ]);
   });
 
-  it('is what docs/configuration.md says', () => {
+  it('is what docs/reference/configuration.md says', () => {
     const bytes = (size: string, unit: string) => Number(size.replace(',', '')) * (unit === 'GiB' ? GiB : MiB);
-    const rows = readFileSync('docs/configuration.md', 'utf8').matchAll(
+    const rows = readFileSync('docs/reference/configuration.md', 'utf8').matchAll(
       /^\| ([\d.]+) ([MG]iB).* \| ([\d,]+) ([MG]iB) \|$/gm,
     );
     const stated = [...rows].map(([, memory, unit, limit, limitUnit]) => [
