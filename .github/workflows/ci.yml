@@ -4,11 +4,25 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
 
 jobs:
+  quick:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: node scripts/prepare.mjs
+      - run: npm run lint
+      - run: npm run typecheck
+      - run: npm test
+
   test:
     runs-on: ubuntu-latest
     timeout-minutes: 90
@@ -24,6 +38,9 @@ jobs:
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4
+        with:
+          # The tests of upgrades build released commits.
+          fetch-depth: 0
       # The checkout belongs to another user than the container's, and a test clones it.
       - run: git config --global --add safe.directory '*'
       - run: .ci/run

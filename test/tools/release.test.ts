@@ -1,0 +1,38 @@
+/** What `npm run release` refuses, in a repository that has only the files with versions. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { RELEASE } from '../../src/protocol/release.js';
+import { read, root } from '../support/sources.js';
+
+const others = ['package-lock.json', 'src/protocol/release.ts', 'deploy/helm/Chart.yaml', 'CHANGELOG.md'];
+
+function repository(outdated?: string): string {
+  const cwd = mkdtempSync(join(tmpdir(), 'release-'));
+  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  for (const path of ['package.json', ...others]) {
+    mkdirSync(dirname(join(cwd, path)), { recursive: true });
+    writeFileSync(join(cwd, path), path === outdated ? read(path).replace(RELEASE, '0.0.1') : read(path));
+  }
+  for (const line of ['init', 'add .', '-c user.name=test -c user.email=test@localhost commit --no-gpg-sign -m files'])
+    execFileSync('git', line.split(' '), { cwd, stdio: 'ignore' });
+  return cwd;
+}
+
+const release = (cwd: string, ...args: string[]) =>
+  spawnSync(process.execPath, [join(root, 'tools/release.mjs'), ...args], { cwd, encoding: 'utf8' });
+
+it('refuses a tree with changes', () => {
+  const cwd = repository();
+  writeFileSync(join(cwd, 'new.ts'), '');
+  const stderr = 'release: the tree has changes; commit or remove them:\n?? new.ts\n';
+  expect(release(cwd)).toMatchObject({ status: 1, stderr });
+});
+
+it.each([...others, 'the tag'])('refuses another version in %s', (where) => {
+  const stderr = `release: package.json has ${RELEASE}, but ${where} has 0.0.1; make them equal\n`;
+  const tag = where === 'the tag' ? 'v0.0.1' : `v${RELEASE}`;
+  expect(release(repository(where), '--tag', tag)).toMatchObject({ status: 1, stderr });
+});

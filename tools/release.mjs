@@ -1,0 +1,124 @@
+/**
+ * `npm run release`: builds a release in release/, and publishes nothing. It needs git and Helm.
+ *
+ *     npm run release                    the tarball, the chart, NOTES.md and SHA256SUMS
+ *     npm run release -- --tag v0.6.0    the same, if the version is that of the tag
+ *
+ * The folder exists afterwards only if the README's first programs have run against the tarball.
+ */
+import { execFileSync, spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { parseArgs } from 'node:util';
+
+const output = 'release';
+const read = (path) => readFileSync(path, 'utf8');
+const tell = (text) => console.error(`release: ${text}`);
+
+function run(program, args, options = {}) {
+  try {
+    return execFileSync(program, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'], ...options });
+  } catch (error) {
+    if (error.code === 'ENOENT') throw new Error(`${program} is not on the PATH; install it`);
+    throw new Error(`${program} ${args.join(' ')} has failed (${error.code ?? error.signal ?? error.status})`);
+  }
+}
+
+function checkedVersion(tag) {
+  const changed = run('git', ['status', '--porcelain']).trimEnd();
+  if (changed !== '') throw new Error(`the tree has changes; commit or remove them:\n${changed}`);
+  const { version } = JSON.parse(read('package.json'));
+  const others = [
+    ['package-lock.json', /"version": "(.*)"/],
+    ['src/protocol/release.ts', /RELEASE = '(.*)'/],
+    ['deploy/helm/Chart.yaml', /^version: (\S+)/m],
+    ['deploy/helm/Chart.yaml', /^appVersion: (\S+)/m],
+    ['CHANGELOG.md', /^## (\S+)/m],
+  ].map(([path, pattern]) => [path, pattern.exec(read(path))?.[1] ?? 'none']);
+  if (tag !== undefined) others.push(['the tag', tag.replace(/^v/, '')]);
+  const wrong = others.filter(([, found]) => found !== version).map(([where, found]) => `${where} has ${found}`);
+  if (wrong.length > 0) throw new Error(`package.json has ${version}, but ${wrong.join(', and ')}; make them equal`);
+  return version;
+}
+
+/** The newest section of the changelog. Its relative links would lead nowhere on the page of a release. */
+function notes() {
+  const [, section] = read('CHANGELOG.md').split(/^## .*$/m);
+  return `${section.replace(/\[([^\]]+)\]\((?!https:)[^)]*\)/g, '$1').trim()}\n`;
+}
+
+async function addressOf(node) {
+  for await (const line of createInterface(node.stdout)) {
+    const address = /ready on (\S+)/.exec(line)?.[1];
+    if (address) return address;
+  }
+  throw new Error('the installed node did not start');
+}
+
+/** Runs the README's first two programs in an empty project, with a node on a free port in place of `npm start`. */
+async function tryTarball(tarball, cwd) {
+  const { dependencies, devDependencies } = JSON.parse(read('test/redis/package.json'));
+  const { ioredis } = { ...dependencies, ...devDependencies };
+  writeFileSync(join(cwd, 'package.json'), '{}');
+  run('npm', ['install', '--no-audit', '--no-fund', tarball, `ioredis@${ioredis}`], { cwd });
+  const readme = read(join(cwd, 'node_modules/distributed/README.md'));
+  const [hello, test] = [...readme.matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, code]) => code);
+  const options = { cwd, timeout: 120_000 };
+  const expectOutput = (file, code, expected) => {
+    writeFileSync(join(cwd, file), code);
+    const printed = run(process.execPath, [file], options).trim();
+    if (printed !== expected) throw new Error(`the README's ${file} prints '${printed}', not '${expected}'`);
+  };
+  const args = ['--id', '1', '--port', '0', '--log-level', 'error'];
+  const node = spawn('node_modules/.bin/distributed', args, { ...options, stdio: ['ignore', 'pipe', 'inherit'] });
+  const ended = once(node, 'exit');
+  try {
+    expectOutput('hello.mjs', hello.replaceAll('127.0.0.1:8080', await addressOf(node)), 'hello');
+  } finally {
+    node.kill();
+    await ended;
+  }
+  const end = "console.log(await redis.exists('session')); redis.disconnect(); await server.stop();";
+  expectOutput('test.mjs', `import Redis from 'ioredis';\n${test}${end}`, '0');
+}
+
+async function release(tag, temporary) {
+  const version = checkedVersion(tag);
+  const [files, project] = ['files', 'project'].map((name) => join(temporary, name));
+  for (const folder of [files, project]) mkdirSync(folder);
+  rmSync(output, { recursive: true, force: true });
+  tell(`packing ${version}`);
+  // Helm gives its file the name of npm's.
+  run('helm', ['package', 'deploy/helm', '--destination', temporary]);
+  cpSync(join(temporary, `distributed-${version}.tgz`), join(files, `distributed-chart-${version}.tgz`));
+  run('npm', ['pack', '--loglevel', 'warn', '--pack-destination', files]);
+  tell('trying the tarball');
+  await tryTarball(join(files, `distributed-${version}.tgz`), project);
+  const sumOf = (name) =>
+    createHash('sha256')
+      .update(readFileSync(join(files, name)))
+      .digest('hex');
+  writeFileSync(
+    join(files, 'SHA256SUMS'),
+    readdirSync(files)
+      .map((name) => `${sumOf(name)}  ${name}\n`)
+      .join(''),
+  );
+  writeFileSync(join(files, 'NOTES.md'), notes());
+  cpSync(files, output, { recursive: true });
+  tell(`${output}/ has ${readdirSync(output).join(', ')}; nothing is published`);
+}
+
+const temporary = mkdtempSync(join(tmpdir(), 'distributed-release-'));
+try {
+  await release(parseArgs({ options: { tag: { type: 'string' } } }).values.tag, temporary);
+} catch (error) {
+  tell(error.message);
+  process.exitCode = 1;
+} finally {
+  rmSync(temporary, { recursive: true, force: true });
+}
