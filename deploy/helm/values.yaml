@@ -38,7 +38,7 @@ tls:
   cert: node-$(DISTRIBUTED_ID).pem
   key: node-$(DISTRIBUTED_ID).key
 
-# The volume of each node: three times the data or more. Kubernetes does not let these change after the installation.
+# The volume of each node: four times the data, plus 128 MiB. Kubernetes does not let these change later.
 storage:
   size: 4Gi
   className: ''

@@ -300,7 +300,7 @@ export const nodeOptionTable = {
     bounds: [256, 256 * MiB],
     defaultText: 'memory / 128, 2MiB to 32MiB',
     help: 'memory for the latest changes, from which watches resume',
-    docs: 'memory for the [latest changes](../reference/changes.md#the-ring), from which watches resume',
+    docs: 'memory for the [latest changes](changes.md#the-ring), from which watches resume',
     up: true,
   },
   /** The maximum number of connected clients; others get `ERR busy`. Each connection takes a file descriptor. */
@@ -316,7 +316,7 @@ export const nodeOptionTable = {
     type: 'masterName',
     default: 'mymaster',
     help: 'name of the master for clients of Redis Sentinel',
-    docs: 'name of the master for [clients of Redis Sentinel](../reference/redis.md#sentinel), the same on all nodes',
+    docs: 'name of the master for [clients of Redis Sentinel](redis.md#sentinel), the same on all nodes',
   },
 } as const satisfies Record<string, OptionRow>;
 

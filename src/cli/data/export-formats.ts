@@ -1,4 +1,6 @@
-/** What `distributed export` writes: JSON Lines (docs/operating/migrating.md) or RDB (src/commands/rdb/format.ts). */
+/**
+ * What `distributed export` writes: JSON Lines (docs/internals/import-export.md) or RDB (src/commands/rdb/format.ts).
+ */
 import { isUtf8 } from 'node:buffer';
 import { callCommand } from '../../commands/commands.js';
 import { hasDeadlines } from '../../commands/fields/deadlines.js';

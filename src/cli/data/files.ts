@@ -1,5 +1,6 @@
 /**
- * The files that `distributed import` reads: JSON Lines (docs/operating/migrating.md), RDB, and the output of etcdctl.
+ * The files that `distributed import` reads: JSON Lines (docs/internals/import-export.md), RDB, and the output of
+ * etcdctl.
  */
 
 import { databaseForm, isDatabase } from '../../protocol/databases.js';

@@ -13,8 +13,8 @@ import type { Input, Parser } from './input.js';
 import { listpack } from './packed.js';
 
 /**
- * A row of a collection, as in docs/operating/migrating.md, "Collections". But a consumer also has the time when it was
- * seen, and a pending entry has the time of its delivery in place of its idle time.
+ * A row of a collection, as in docs/internals/import-export.md, "Collections". But a consumer also has the time when it
+ * was seen, and a pending entry has the time of its delivery in place of its idle time.
  */
 export interface Element {
   readonly section: 'value' | 'ids' | 'groups' | 'consumers' | 'pending';
