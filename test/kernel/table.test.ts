@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { MAX_LIMIT_BYTES } from '../../src/protocol/cluster.js';
+import { HEAP_LIMIT_BYTES } from '../../src/store/resident.js';
 import { type Build, builds, bytesOf, del, set, TestKernel } from './support.js';
 
 /** Keys whose hashes under this kernel's seed begin with the same bits: they all want the same slot of a small table. */
@@ -145,7 +145,7 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
 
   test('the most keys that a memory limit allows have space in a table of half a gigabyte', () => {
     const kernel = new TestKernel(build);
-    const maximum = MAX_LIMIT_BYTES / 64;
+    const maximum = HEAP_LIMIT_BYTES / 64;
     const state = kernel.kernel.constant('TABLE_STATE');
     /** Pages for a new table when the present one has these keys, in so many slots that are in use or were. */
     const pages = (keys: number, used: number) => {
