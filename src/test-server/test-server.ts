@@ -181,7 +181,7 @@ function checkedLimit(limit: TestServerOptions['memoryLimit']): number | undefin
   const bytes = typeof limit === 'string' ? parseSize(limit) : limit;
   if (bytes === undefined || (Number.isInteger(bytes) && bytes >= 2 ** 20 && bytes <= MAX_LIMIT_BYTES)) return bytes;
   throw new TypeError(
-    `the option 'memoryLimit' of startTestServer is bytes or a size, from '1MiB' to '3GiB', not ${inspect(limit)}`,
+    `the option 'memoryLimit' of startTestServer is bytes or a size, from '1MiB' to '32GiB', not ${inspect(limit)}`,
   );
 }
 

@@ -103,7 +103,8 @@ it('starts and resets quickly', async () => {
 it.each([
   [3, 'takes options such as'],
   [{ port: 1 }, "has no option 'port'"],
-  [{ memoryLimit: 16 }, "from '1MiB' to '3GiB', not 16"],
+  [{ memoryLimit: 16 }, "from '1MiB' to '32GiB', not 16"],
+  [{ memoryLimit: '33GiB' }, "from '1MiB' to '32GiB', not '33GiB'"],
   [{ memoryLimit: 'much' }, "not 'much'"],
   [{ nodes: 2 }, 'is 1, 3 or 5, not 2'],
 ])('refuses the options %j', async (options, message) => {
