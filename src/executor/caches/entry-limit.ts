@@ -3,7 +3,6 @@
  * space, each node seals entries that are small enough to fit into it.
  */
 
-import { nearerLimit } from '../../store/resident.js';
 import type { Executor } from '../executor.js';
 import { EvictableScan } from './evictable.js';
 
@@ -36,14 +35,15 @@ export class EntryLimit {
     store.limitEntries?.(Math.max(this.#space() / maxExpansion, minEntryBytes));
   }
 
-  /** A lower bound for the logical bytes that are free or evictable, unless they are ample. */
+  /** A lower bound for the bytes that are free or evictable under both limits, unless they are ample. */
   #space(): number {
     const { caches, replica } = this.#executor;
-    const { limitBytes, bytes } = nearerLimit(replica.store.stats());
+    const { logicalBytes, limitBytes, residentBytes, residentLimitBytes } = replica.store.stats();
     if (caches.list.length === 0 || limitBytes === 0) return ampleBytes;
-    const freeBytes = Math.max(limitBytes - bytes, 0);
+    const freeBytes = Math.max(limitBytes - logicalBytes, 0);
+    const freeResidentBytes = Math.max((residentLimitBytes || Number.POSITIVE_INFINITY) - residentBytes, 0);
     const scan = new EvictableScan(replica.store, caches.ranges, maxScannedKeys);
-    scan.hasAtLeast(ampleBytes - freeBytes);
-    return freeBytes + scan.bytes;
+    scan.hasAtLeast(ampleBytes - freeBytes, ampleBytes - freeResidentBytes);
+    return Math.min(freeBytes + scan.bytes, freeResidentBytes + scan.residentBytes);
   }
 }

@@ -3,6 +3,7 @@
 import { trashHeads } from '../../commands/collections/trash.js';
 import { isLockKey } from '../../protocol/lock-keys.js';
 import { noPages, PAGE_KEY_BYTES, pageBytesOf, ValueType } from '../../store/collections.js';
+import { residentSize } from '../../store/resident.js';
 import { type Found, type KeyRange, logicalSize, type Store } from '../../store/store.js';
 
 const keysPerPage = 64;
@@ -48,6 +49,8 @@ export class EvictableScan {
   readonly #keys: Iterator<string, undefined>;
   /** Found so far. */
   bytes = 0;
+  /** Pages count whole, because a head does not tell their number. */
+  residentBytes = 0;
   #keysLeft: number;
 
   constructor(store: Store, ranges: readonly KeyRange[], maxKeys = maxKeysPerRound) {
@@ -63,17 +66,19 @@ export class EvictableScan {
     return wasCutShort;
   }
 
-  /** Whether the caches hold so many logical bytes. Undefined: ask again in the next round. */
-  hasAtLeast(bytes: number): boolean | undefined {
-    for (; this.bytes < bytes; this.#keysLeft--) {
+  /** Whether the caches hold so many logical and resident bytes. Undefined: ask again in the next round. */
+  hasAtLeast(bytes: number, residentBytes = 0): boolean | undefined {
+    for (; this.bytes < bytes || this.residentBytes < residentBytes; this.#keysLeft--) {
       if (this.#keysLeft <= 0) return undefined;
       const key = this.#keys.next().value;
       if (key === undefined) return false;
       const found = this.#store.read(key, this.#store.logTime);
       // Its value is copied.
       this.#keysLeft -= (found?.value.length ?? 0) >> 11;
-      if (found)
-        this.bytes += logicalSize(key.length, found.value.length) + (hasPages(found) ? pageBytesOf(found.value) : 0);
+      if (!found) continue;
+      const pageBytes = hasPages(found) ? pageBytesOf(found.value) : 0;
+      this.bytes += logicalSize(key.length, found.value.length) + pageBytes;
+      this.residentBytes += residentSize(key.length, found.value.length) + pageBytes;
     }
     return true;
   }

@@ -4,9 +4,11 @@
  */
 
 import { nearShare } from '../../protocol/shortage.js';
-import { nearerLimit } from '../../store/resident.js';
 import type { Executor } from '../executor.js';
 import { EvictableScan } from './evictable.js';
+
+/** The bytes above the level of the warning. */
+const surplus = (bytes: number, limit: number): number => (limit === 0 ? 0 : bytes - nearShare * limit);
 
 export class EvictionHeadroom {
   readonly #executor: Executor;
@@ -28,8 +30,11 @@ export class EvictionHeadroom {
     const { store } = replica;
     if (caches.list.length === 0 || store.loading || (!this.#scan && this.#scannedAt === store.applied)) return;
     if (!this.#scan?.resume()) [this.#scan, this.#scannedAt] = [new EvictableScan(store, caches.ranges), store.applied];
-    const { bytes, limitBytes } = nearerLimit(store.stats());
-    const isEnough = limitBytes === 0 || this.#scan.hasAtLeast(bytes - nearShare * limitBytes);
+    const { logicalBytes, limitBytes, residentBytes, residentLimitBytes } = store.stats();
+    const isEnough = this.#scan.hasAtLeast(
+      surplus(logicalBytes, limitBytes),
+      surplus(residentBytes, residentLimitBytes),
+    );
     if (isEnough !== undefined) [this.#isTooSmall, this.#scan] = [!isEnough, undefined];
   }
 }

@@ -76,8 +76,7 @@ it('too many keys are refused on every path, with a warning, while the way out s
   const { cluster, client, stores, heap, send, stats } = await crowded();
   expect(await send([`SET large ${'v'.repeat(900_000)}`, 'RPUSH jobs a b'])).toEqual([]);
   expect((await send(times(9_000, (n) => `SET ${n} 1`))).at(-1)).toMatch(tooMany);
-  const swap = (keys: number) =>
-    `EVAL redis.call('DEL','large')for\ti=1,(${keys})do\tredis.call('SET','n'..i,'')end 0`;
+  const swap = (keys: number) => `EVAL redis.call('DEL','large')for\ti=1,(${keys})do\tredis.call('SET','n'..i,'')end 0`;
   for (const line of ['HSET new f v', 'MSET x 1 y 2', swap(2_500), swap(13_000)])
     expect(await client.ask(line), line).toMatch(tooMany);
   expect(MIB - stats().residentBytes).toSatisfy((left: number) => left >= 0 && left < 64);
@@ -109,4 +108,21 @@ it('a cache evicts for too many keys, and stays nearly full', async () => {
   expect(stats().residentBytes / MIB).toSatisfy((share: number) => share > 0.85 && share <= 1);
   expect(await client.ask('EXISTS old0 old5999')).toBe('(integer) 2');
   cluster.assertHealthy();
+});
+
+it('a cache of few large values does not hide that there are nearly too many other keys', async () => {
+  const { cluster, send, stats } = await crowded();
+  await change(cluster, { request: 'cache', evicts: true, prefix: btoa('c/') });
+  expect(await send([`SET c/large ${'v'.repeat(200_000)}`])).toEqual([]);
+  for (let at = 0; stats().residentBytes < 0.88 * MIB; at += 200) await send(times(200, (n) => `SET ${at + n} 1`));
+  await cluster.until(() => cluster.node(1).lines.some((line) => line.includes('nearly too many keys')));
+});
+
+it('a cache with space for few keys takes a burst of small ones after large values', async () => {
+  const { cluster, send, stats } = await crowded();
+  await change(cluster, { request: 'cache', evicts: true, prefix: btoa('c/') });
+  for (let at = 0; stats().residentBytes < 0.88 * MIB; at += 200) await send(times(200, (n) => `SET ${at + n} 1`));
+  for (let n = 0; n < 50; n++) expect(await send([`SET c/large${n} ${'v'.repeat(40_000)}`])).toEqual([]);
+  await cluster.sleep(2_000);
+  expect(await send(times(4_000, (n) => `SET c/${n} 1`))).toHaveLength(0);
 });
