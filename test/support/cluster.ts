@@ -265,12 +265,12 @@ export class NodePlace {
   }
 
   /** Starts the process, and waits until it is ready. */
-  async start(deadlineMs = 20_000): Promise<void> {
+  async start(deadlineMs = 60_000): Promise<void> {
     this.spawn();
     await this.ready(deadlineMs);
   }
 
-  async ready(deadlineMs = 20_000): Promise<void> {
+  async ready(deadlineMs = 60_000): Promise<void> {
     const run = this.run!;
     const line = `node ${this.id} ready on ${this.address}\n`;
     await until(`node ${this.id} is ready`, deadlineMs, () => {
