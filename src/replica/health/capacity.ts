@@ -98,9 +98,10 @@ export class Capacity {
   }
 
   #obstacleTo(bytes: number): string | undefined {
-    const id = memberIds(this.#replica.consensus.membership).find((id) => (this.#arenaLimitOf(id) ?? bytes) < bytes);
+    const id = memberIds(this.#replica.consensus.membership).find((id) => (this.#arenaLimitOf(id) ?? 0) < bytes);
     if (id === undefined) return undefined;
     const most = this.#arenaLimitOf(id);
+    if (most === undefined) return `node ${id} has not told the leader its memory; start it or remove it first`;
     const remedy = `give it ${Math.ceil((2 * bytes) / (1024 * MIB))}GiB of memory`;
     if (most) return `node ${id} is too small for a limit above ${inMiB(most)}; ${remedy}`;
     return `node ${id} is too small for a limit above 3GiB; ${remedy}, and run it without ulimit -v and --store js`;

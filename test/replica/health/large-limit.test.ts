@@ -72,6 +72,17 @@ it.each([
   expect((await started([gib], 8 * GIB)).stats()).toMatchObject({ limitBytes, residentLimitBytes });
 });
 
+it('a leader that has never heard of a member does not take its memory for granted', async () => {
+  const { cluster, limit } = await started([16, 16, 16]);
+  const old = await cluster.leader();
+  const silent = cluster.nodes.find((node) => node !== old)!;
+  for (const node of [silent, old]) cluster.powerOff(node);
+  old.host.restart();
+  cluster.start(old, { memoryBytes: 16 * GIB });
+  await cluster.sleep(5_000);
+  expect(await limit(8)).toMatchObject({ error: expect.stringContaining(`node ${silent.id} has not told`) });
+});
+
 it('too many keys are refused on every path, with a warning, while the way out stays open', async () => {
   const { cluster, client, stores, heap, send, stats } = await crowded();
   expect(await send([`SET large ${'v'.repeat(900_000)}`, 'RPUSH jobs a b'])).toEqual([]);
