@@ -38,9 +38,6 @@ jobs:
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4
-        with:
-          # The tests of upgrades build released commits.
-          fetch-depth: 0
       # The checkout belongs to another user than the container's, and a test clones it.
       - run: git config --global --add safe.directory '*'
       - run: .ci/run

@@ -5,23 +5,23 @@ import { PREFIX_BYTES, prefixOf } from './stored-keys';
 import { F_STORED_KEYS, OWN } from '../layout';
 
 /** In `Connection.database`, beside the number: the connection has sent what databases give another meaning. */
-const PREDATES: u8 = 128;
+const USED_RESERVED_PREFIX: u8 = 128;
 
 export function setDatabase(slot: u32, database: u32): void {
-  conn(slot).database = (conn(slot).database & PREDATES) | <u8>database;
+  conn(slot).database = (conn(slot).database & USED_RESERVED_PREFIX) | <u8>database;
 }
 
 /** Whether the host has to close the connection before databases are enabled. */
 export function predatesDatabases(slot: u32): bool {
-  return (conn(slot).database & PREDATES) != 0;
+  return (conn(slot).database & USED_RESERVED_PREFIX) != 0;
 }
 
 export function notePredating(c: Connection): void {
-  c.database |= PREDATES;
+  c.database |= USED_RESERVED_PREFIX;
 }
 
 export function selected(c: Connection): u32 {
-  return c.database & ~PREDATES;
+  return c.database & ~USED_RESERVED_PREFIX;
 }
 
 /** The empty key of the connection's database, for a command that has no key. */

@@ -1,7 +1,7 @@
 /**
  * The command tables: the only place that defines commands, those of the line protocol here and those of RESP in
  * redis-commands.ts. The kernel and its TypeScript twin get names, arities and texts from them (as a blob of bytes).
- * HELP, the CLI's completion and hints, and the table in docs/commands.md use them as well.
+ * HELP, the CLI's completion and hints, and the table in docs/reference/commands.md use them as well.
  *
  * A command's code and a message's number are positions in these tables, and scripts/numbers.mjs generates the kernel's
  * constants from them. They are internal to one build: neither the log nor a message between peers holds them.

@@ -1,6 +1,6 @@
 /**
  * Writes the reply to CHANGES from the last scan: a JSON object in the line protocol, a map in RESP3, and a list of
- * names and values in RESP2 (docs/changes.md).
+ * names and values in RESP2 (docs/reference/changes.md).
  */
 import { Connection, connSlot, Flag } from '../conn';
 import { putJsonString } from '../line/json';
