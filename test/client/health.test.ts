@@ -1,4 +1,5 @@
 /** `db.state` and its events, in simulated time. */
+import { type EventEmitter, once } from 'node:events';
 import { expect, it } from 'vitest';
 import type { Db } from '../../src/client/client.js';
 import { simulate } from '../../src/sim/sim.js';
@@ -86,6 +87,14 @@ it('reports a refused log-in at once, and recovers; once and off remove listener
     await admin.command('ACL', 'DELUSER', 'app');
     await cluster.sleep(3_000);
     expect(events).toEqual(['unavailable denied', 'once', 'ready', 'unavailable denied']);
-    expect(() => db.on('error' as 'ready', removed)).toThrow(/'ready', 'unavailable' or 'ended'/);
+    expect(() => db.on('connect' as 'ready', removed)).toThrow(/'ready', 'unavailable' or 'ended'/);
   });
 });
+
+it('works with `once` of node:events', () =>
+  simulate({ nodes: 1 }, async (cluster) => {
+    const db = cluster.db();
+    await Promise.all([once(db as unknown as EventEmitter, 'ready'), db.get('a')]);
+    expect(db.state).toBe('ready');
+    await db.close();
+  }));

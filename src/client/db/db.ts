@@ -74,8 +74,13 @@ export class Db extends Space<string> {
     return this.#listen('off', event, listener);
   }
 
+  removeListener<Event extends keyof DbEvents>(event: Event, listener: DbEvents[Event]): this {
+    return this.off(event, listener);
+  }
+
   #listen(method: 'on' | 'once' | 'off', event: keyof DbEvents, listener: DbEvents[keyof DbEvents]): this {
-    if (!['ready', 'unavailable', 'ended'].includes(event))
+    // `once` of node:events also listens for 'error', which never comes.
+    if (!['ready', 'unavailable', 'ended', 'error'].includes(event))
       throw new TypeError(`a client has no event '${String(event)}'; use 'ready', 'unavailable' or 'ended'`);
     this.#engine.observeHealth().events[method](event, listener);
     return this;
