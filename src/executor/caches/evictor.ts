@@ -85,12 +85,13 @@ interface RoundState {
 export class Evictor {
   readonly #executor: Executor;
   readonly #growths = new WeakMap<Proposal, ReturnType<typeof growthOf>>();
-  /** The applied index of the next three fields. */
+  /** The applied index of the next four fields. */
   #measuredAt = -1;
   #usedBytes = 0;
   #levels = levelsOf(0);
   /** What turns resident bytes into effective ones. */
   #residentOffset = 0;
+  #isResidentNearer = false;
   /** Upper bound for the logical bytes after the last entry of the log, which holds in `#term`. */
   #bound = 0;
   #term = 0;
@@ -137,6 +138,7 @@ export class Evictor {
       this.#levels = { ...levelsOf(allowedBytes, residentLimitBytes), mark, target };
       this.#residentOffset = (nextLimit ?? limitBytes) - (residentLimitBytes || Number.POSITIVE_INFINITY);
       [this.#measuredAt, this.#usedBytes] = [applied, this.#effective(logicalBytes, residentBytes)];
+      this.#isResidentNearer = this.#usedBytes > logicalBytes;
     }
     return this.#levels.limit > 0;
   }
@@ -287,7 +289,7 @@ export class Evictor {
     // A claim has had its scan. Without one, reserved keys may be left.
     if (this.#claim && (isExhausted || bytes <= this.#claim.bytes)) return !isExhausted;
     this.#scan ??= new EvictableScan(replica.store, caches.ranges);
-    return this.#scan.hasAtLeast(rest + evictedBytes);
+    return this.#scan.hasAtLeast(rest + evictedBytes, this.#isResidentNearer ? rest : 0);
   }
 
   /** Makes or ends the claim of a write. `needsEviction` undefined: it waits for a scan. Returns whether it waits. */

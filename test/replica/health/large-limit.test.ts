@@ -137,3 +137,11 @@ it('a cache with space for few keys takes a burst of small ones after large valu
   await cluster.sleep(2_000);
   expect(await send(times(4_000, (n) => `SET c/${n} 1`))).toHaveLength(0);
 });
+
+it('nothing is evicted for more keys than the cache could make space for', async () => {
+  const { cluster, client, send } = await crowded();
+  await change(cluster, { request: 'cache', evicts: true, prefix: btoa('c/') });
+  expect(await send([`SET c/large ${'v'.repeat(900_000)}`])).toEqual([]);
+  expect(await client.ask("EVAL for\ti=1,(9000)do\tredis.call('SET',i,'')end 0")).toMatch(tooMany);
+  expect(await client.ask('EXISTS c/large')).toBe('(integer) 1');
+});
