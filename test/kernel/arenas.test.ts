@@ -65,6 +65,11 @@ test('handles reach beyond 32 GiB, and a torn one is refused', () => {
   for (let slot = 0; slot < 4_150; slot++) model.set(slot, `value ${slot}`);
   expect(Math.max(...[...model.values.keys()].map(model.handleOf))).toBeGreaterThan(2 ** 31);
   model.check();
-  for (const [handle, length] of [[4_190 << 19, 1], [2 ** 19 - 2, 100], [1, 2 ** 20 + 1], [1, -1]] as const)
+  for (const [handle, length] of [
+    [4_190 << 19, 1],
+    [2 ** 19 - 2, 100],
+    [1, 2 ** 20 + 1],
+    [1, -1],
+  ] as const)
     expect(model.k.call('isItem', handle, length)).toBe(0);
 });

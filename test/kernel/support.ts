@@ -1,8 +1,9 @@
 /** A kernel's inside for tests: the test builds, operations as bytes, `run` and `apply`, and a state hash written a second time. */
+
+import type { ArenaOptions } from '../../src/kernel/arenas.js';
 import { type Kernel, loadKernel } from '../../src/kernel/kernel.js';
 import { keyLengthIn } from '../../src/store/snapshot.js';
 import { operation } from '../store/payloads.js';
-import { type ArenaOptions } from '../../src/kernel/arenas.js';
 
 export { operation };
 

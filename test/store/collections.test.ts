@@ -113,7 +113,10 @@ describe('both stores', () => {
   it.each(seeds)('have the same heads, pages and trash after random entries, seed %i', (seed) => {
     const dice = new Dice(seed);
     const make = (n: number) =>
-      new Pair(new JsStore(testOptions(n)), new WasmStore({ ...testOptions(n), arenas: seed % 2 === 0 ? spillAll : undefined }, 'debug', HEAP_BEGINS + 420));
+      new Pair(
+        new JsStore(testOptions(n)),
+        new WasmStore({ ...testOptions(n), arenas: seed % 2 === 0 ? spillAll : undefined }, 'debug', HEAP_BEGINS + 420),
+      );
     const pair = make(1);
     const work = new Workload(dice, pair, BigInt(6 + (seed % 3)));
     let taken: Taken[] | undefined;

@@ -92,7 +92,11 @@ function residentTests(make: MakeHarness): void {
 
   test.each([
     ['COMMIT', (n: number) => commit([], del('large'), ...many((i) => set(`k${i}`, ''), n))],
-    ['EXEC', (n: number) => list([], step('large', { does: 'delete' }), ...many((i) => step(`k${i}`, { does: { put: '' } }), n))],
+    [
+      'EXEC',
+      (n: number) =>
+        list([], step('large', { does: 'delete' }), ...many((i) => step(`k${i}`, { does: { put: '' } }), n)),
+    ],
   ])('lets a large value pay only for its key in %s', (_, swap) => {
     const { h } = crowded();
     const used = apply(h);
@@ -111,7 +115,9 @@ function residentTests(make: MakeHarness): void {
     other.records.push(...h.records);
     for (const each of [h, other]) {
       fillWithSessions(each);
-      expect(resident + 4 * QUARTER - each.store.stats().residentBytes).toSatisfy((left: number) => left >= 0 && left < 80);
+      expect(resident + 4 * QUARTER - each.store.stats().residentBytes).toSatisfy(
+        (left: number) => left >= 0 && left < 80,
+      );
     }
   });
 }

@@ -282,7 +282,11 @@ describe('both stores give the same bytes', () => {
     const { pair, checked, jumps } = play(
       seed,
       CALLS_A_SEED,
-      (options) => new Pair(new JsStore(options), new WasmStore({ ...options, arenas: seed % 3 === 0 ? undefined : spillAll }, build)),
+      (options) =>
+        new Pair(
+          new JsStore(options),
+          new WasmStore({ ...options, arenas: seed % 3 === 0 ? undefined : spillAll }, build),
+        ),
     );
     done.checked += checked;
     done.jumps += jumps;

@@ -33,7 +33,10 @@ class Play {
     this.dice = new Dice(seed);
     this.pair = new Pair(
       new JsStore(testOptions()),
-      new WasmStore({ ...testOptions(), arenas: seed % 3 === 0 ? undefined : spillAll }, seed % 4 === 0 ? 'debug' : 'release'),
+      new WasmStore(
+        { ...testOptions(), arenas: seed % 3 === 0 ? undefined : spillAll },
+        seed % 4 === 0 ? 'debug' : 'release',
+      ),
     );
     this.steps = new RandomSteps(
       this.dice,

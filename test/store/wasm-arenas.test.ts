@@ -35,7 +35,11 @@ function apply(h: Harness, commands: readonly Uint8Array[], each = 100): void {
   }
 }
 
-const fill = (h: Harness, count = 10_000) => apply(h, times(count, (n) => setFor(`k${n}`, text(n), 1e9)));
+const fill = (h: Harness, count = 10_000) =>
+  apply(
+    h,
+    times(count, (n) => setFor(`k${n}`, text(n), 1e9)),
+  );
 
 function stateOf(store: Store) {
   const { revision, keys, stateHash, logicalBytes, residentBytes } = store.stats();
@@ -72,14 +76,21 @@ describe.each([
     const pieces = times(50, (piece) => times(200, (n) => put(`k${piece}:${n}`, text(n))));
     for (const entry of chainOf(h.records.length, [], ...pieces)) h.commit(entry, EntryType.round);
     h.applyAll();
-    expect([h.store.stats().keys, (h.store as WasmStore).exclusiveEntries]).toEqual([10_000, Number(heapBudgetBytes > 4 * MIB)]);
+    expect([h.store.stats().keys, (h.store as WasmStore).exclusiveEntries]).toEqual([
+      10_000,
+      Number(heapBudgetBytes > 4 * MIB),
+    ]);
     expectRightState(h);
   });
 
   test('applies one entry that copies more values than its heap holds', () => {
     const h = started({ heapBudgetBytes });
     fill(h);
-    play(h, [], times(8_000, (n) => retime(`k${n}`, 4_000, 0)));
+    play(
+      h,
+      [],
+      times(8_000, (n) => retime(`k${n}`, 4_000, 0)),
+    );
     expect(h.store.stats().expiringKeys).toBe(2_000);
     expectRightState(h);
   });
@@ -87,8 +98,17 @@ describe.each([
 
 test('one entry turns all heads into trash', () => {
   const h = started();
-  for (let at = 0; at < 10_000; at += 100) play(h, [], times(100, (n) => head(`h${at + n}`, text(at + n))));
-  apply(h, times(10_000, (n) => del(`h${n}`)), 10_000);
+  for (let at = 0; at < 10_000; at += 100)
+    play(
+      h,
+      [],
+      times(100, (n) => head(`h${at + n}`, text(at + n))),
+    );
+  apply(
+    h,
+    times(10_000, (n) => del(`h${n}`)),
+    10_000,
+  );
   expect(h.store.stats().keys).toBe(0);
   expectRightState(h);
 });
@@ -96,14 +116,21 @@ test('one entry turns all heads into trash', () => {
 test.each<[string, (n: number) => Uint8Array, number]>([
   ['tiny keys', (n) => set(`t${n}`, ''), 60_000],
   ['long keys', (n) => set(text(n, 22_000), text(n, 9_000)), 1_000],
-  ['large values swapped for tiny ones', (n) => commit([], del(`k${n}`), ...times(30, (i) => set(`${n}:${i}`, ''))), 2_500],
+  [
+    'large values swapped for tiny ones',
+    (n) => commit([], del(`k${n}`), ...times(30, (i) => set(`${n}:${i}`, ''))),
+    2_500,
+  ],
 ])('%s end at the resident limit, where values still shrink and keys go', (_, command, count) => {
   const h = started();
   fill(h);
   apply(h, times(count, command));
   const full = h.store.stats();
   expect(4 * MIB - full.residentBytes).toSatisfy((left: number) => left >= 0 && left < 23_000);
-  apply(h, times(7_000, (n) => (n % 2 === 0 ? set(`k${3_000 + n}`, text(n, n % 200)) : del(`k${3_000 + n}`))));
+  apply(
+    h,
+    times(7_000, (n) => (n % 2 === 0 ? set(`k${3_000 + n}`, text(n, n % 200)) : del(`k${3_000 + n}`))),
+  );
   expect(h.store.stats().keys).toBe(full.keys - 3_500);
   expect(full.logicalBytes - h.store.stats().logicalBytes).toBeGreaterThan(26e6);
   expectRightState(h);
@@ -112,7 +139,11 @@ test.each<[string, (n: number) => Uint8Array, number]>([
 test('random overwrites leave little garbage, and a transaction keeps its values', () => {
   const [h, dice] = [started(), new Dice(1)];
   fill(h);
-  const overwrite = (count: number) => apply(h, times(count, (n) => set(`k${dice.below(10_000)}`, text(n))));
+  const overwrite = (count: number) =>
+    apply(
+      h,
+      times(count, (n) => set(`k${dice.below(10_000)}`, text(n))),
+    );
   overwrite(15_000);
   const segments = (h.store as WasmStore).shared.arenas.reduce((sum, arena) => sum + arena.byteLength, 0) / (8 * MIB);
   expect((segments * MIB) / 4 / h.store.stats().arenaBytes).toBeLessThan(1.35);
@@ -133,7 +164,11 @@ test('values stay in the heap when the arenas are full', () => {
 test('the capacity of a heap counts the index of deadlines', () => {
   const [plain, timed] = [set, (key: string, value: string) => setFor(key, value, 1e9)].map((write) => {
     const h = new Harness(new WasmStore(testOptions(), 'release', 608 + 420));
-    apply(h, times(30_000, (n) => write(`${n}`, '')), 1_000);
+    apply(
+      h,
+      times(30_000, (n) => write(`${n}`, '')),
+      1_000,
+    );
     return h.store.capacity();
   });
   expect(timed! / plain!).toBeLessThan(0.9);
