@@ -4,8 +4,8 @@ import { dial } from '../support/line-client.js';
 import { type Case, type Protocol, request, requestOf } from './fixtures.js';
 import { ReplyReader } from './replies.js';
 
-/** How long a reply may take before the case fails. */
-const maxMs = 60_000;
+/** How long a reply may take before the case fails: longer than a node lets a script run. */
+const maxMs = 120_000;
 
 /** A connection whose replies are awaited one at a time. */
 export class RespConnection {
