@@ -73,3 +73,16 @@ test('handles reach beyond 32 GiB, and a torn one is refused', () => {
   ] as const)
     expect(model.k.call('isItem', handle, length)).toBe(0);
 });
+
+test('readers on other threads start again before the place of an item is reused', () => {
+  const model = new Model(4, 1_024);
+  model.k.call('allowReaders');
+  model.k.call('publish');
+  const [first, second] = ['old', 'new'].map((value) => {
+    model.set(0, value);
+    const epoch = model.k.kernel.u32[model.k.kernel.constant('READERS_STATE') / 4];
+    return { handle: model.handleOf([...model.values.keys()][0]!), epoch };
+  });
+  expect(second!.handle).toBe(first!.handle);
+  expect(second!.epoch).not.toBe(first!.epoch);
+});
