@@ -3,15 +3,18 @@
  * "Resident size"). It is replicated, so it depends on lengths alone, never on what this node has spilled. The rest of
  * the logical size is *spillable*.
  */
-import { logicalSize, RecordHeader } from './record';
-import { STUB_VALUE_BYTES, stubBytes } from './value';
+import { logicalSize, NODE_BYTES, REC_KEY, RecordHeader } from './record';
+import { storedBytes, STUB_VALUE_BYTES, stubBytes } from './value';
 import { RESIDENT_STATE } from '../layout';
 import { MAX_ITEM_BYTES } from '../memory/arenas';
+import { LARGEST_BLOCK, roundUp } from '../memory/alloc';
+import { PAGE_BYTES } from '../memory/pages';
 
 @unmanaged
 export class Residency {
   spillable: u64; // of the records that the logical size counts
   spilled: u64; // the part of it whose records are stubs on this node
+  waste: u64; // what the same records would leave unused of their pages, once all are spilled
   limit: u64; // of the resident size, replicated; 0: none, and nothing is spilled
   publishedBytes: u64; // the resident size
   publishedLimit: u64;
@@ -21,6 +24,8 @@ export const residency = changetype<Residency>(RESIDENT_STATE);
 /** More than any key of a client, and a stub with it fits into STUB_PAGES. */
 const MAX_STUB_KEY_BYTES: u32 = 96 << 10;
 export const STUB_PAGES: u32 = 2;
+/** The stubs of such keys fill more than 99 % of a page. */
+const SHORT_KEY_BYTES: u32 = 400;
 
 /** The resident size of a user's record or a page. */
 export function residentSize(keyLen: u32, valueLen: u32): u32 {
@@ -38,10 +43,18 @@ export function spillableOf(record: RecordHeader): u32 {
   return record.isSystem ? 0 : logicalSize(record.keyLength + record.valueLength) - residentOf(record);
 }
 
+/** The share of a page that a record's stub takes beyond its resident size. It may count the node of a deadline. */
+function wasteOf(record: RecordHeader): u32 {
+  const bytes = REC_KEY + (spillableOf(record) != 0 ? stubBytes(record.keyLength) : storedBytes(record));
+  const block = roundUp(bytes + (record.deadline != 0 ? NODE_BYTES : 0));
+  return (block > LARGEST_BLOCK ? block : PAGE_BYTES / (PAGE_BYTES / block)) - roundUp(bytes);
+}
+
 /** A record enters the logical size (`sign` 1), or leaves it (-1). */
 // @ts-ignore: decorator
 @inline
 export function countSpillable(record: RecordHeader, sign: i64): void {
+  if (record.keyLength > SHORT_KEY_BYTES) residency.waste += sign * <i64>wasteOf(record);
   if (record.valueWord <= STUB_VALUE_BYTES) return;
   const bytes = sign * <i64>spillableOf(record);
   residency.spillable += bytes;
@@ -50,5 +63,5 @@ export function countSpillable(record: RecordHeader, sign: i64): void {
 
 /** All users' records and pages are gone. */
 export function resetSpillable(): void {
-  residency.spillable = residency.spilled = 0;
+  residency.spillable = residency.spilled = residency.waste = 0;
 }

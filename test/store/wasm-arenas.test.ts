@@ -173,3 +173,15 @@ test('the capacity of a heap counts the index of deadlines', () => {
   });
   expect(timed! / plain!).toBeLessThan(0.9);
 });
+
+test('the capacity for long keys does not depend on what is spilled yet', () => {
+  for (const heapBudgetBytes of [0, 1024 * MIB]) {
+    const arenas = { bytes: 64 * MIB, heapBudgetBytes, isForced: true };
+    const h = new Harness(new WasmStore({ ...testOptions(), arenas }));
+    const writes = times(300, (n) => set(text(n, 22_000), text(n, 9_000)));
+    apply(h, [...writes, wipe(), ...writes, ...writes]);
+    while (h.store.sweep());
+    // Two stubs of 22 KiB take a page of 64, and the heap has about 3.6 GiB for records.
+    expect(h.store.capacity(true) / 1024 / MIB).toSatisfy((gib: number) => gib > 2.4 && gib < 2.5);
+  }
+});
