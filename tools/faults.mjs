@@ -14,7 +14,7 @@
  */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { build, copyTree, inKernel, plant, printTable, root, run } from './plant.mjs';
+import { build, copyTree, inKernel, plant, printTable, restoreOutputs, root, run } from './plant.mjs';
 
 /** The kernel on which the test of a fault in assembly/ runs. */
 const kernelOf = (fault) => fault.kernel ?? (fault.test.startsWith('test/kernel/') ? 'test-debug' : 'debug');
@@ -59,10 +59,9 @@ function runTest(copy, fault) {
 }
 
 /** One line of the table. */
-function tryFault(copy, fault, isBuilt) {
+function tryFault(copy, fault) {
   const started = performance.now();
   const name = buildOf(fault);
-  if (name !== undefined && !isBuilt) build(copy, name);
   const without = runTest(copy, fault);
   const takeOut = plant(copy, fault);
   let planted;
@@ -71,6 +70,7 @@ function tryFault(copy, fault, isBuilt) {
     planted = runTest(copy, fault);
   } finally {
     takeOut();
+    if (name !== undefined) restoreOutputs(copy, inKernel(fault) ? 'build' : 'dist');
   }
   const good = without.result === 'passed' && planted.result === 'failed';
   return { fault, without, planted, good, seconds: (performance.now() - started) / 1000 };
@@ -103,11 +103,8 @@ function main() {
   process.once('exit', () => rmSync(copy, { recursive: true, force: true }));
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
   const rows = [];
-  // The copy has the builds of the sources until a fault is compiled into them.
-  const faulty = new Set();
   for (const fault of chosen) {
-    const row = tryFault(copy, fault, !faulty.has(buildOf(fault)));
-    faulty.add(buildOf(fault));
+    const row = tryFault(copy, fault);
     rows.push(row);
     const outcome = row.good
       ? 'its test turned red'

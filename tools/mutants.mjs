@@ -18,7 +18,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import ts from 'typescript6';
-import { build, copyTree, inKernel, plant, printTable, root, run } from './plant.mjs';
+import { build, copyTree, inKernel, plant, printTable, restoreOutputs, root, run } from './plant.mjs';
 
 const copies = 2;
 /** The first seed, and the last one if nothing is found before. */
@@ -37,14 +37,13 @@ const compilerOptions = {
   verbatimModuleSyntax: true,
 };
 
-/** Compiles the sources that a mutant changes, each by itself. */
+/** Compiles the TypeScript files that a mutant changes, each by itself. */
 function compile(copy, mutant) {
   for (const file of new Set(mutant.edits.map((edit) => edit.file).filter((file) => file.startsWith('src/')))) {
     const source = readFileSync(join(copy, file), 'utf8');
     const { outputText } = ts.transpileModule(source, { compilerOptions, fileName: file });
     writeFileSync(join(copy, file.replace(/^src/, 'dist').replace(/\.ts$/, '.js')), outputText);
   }
-  if (inKernel(mutant)) build(copy, 'release');
 }
 
 /** Runs the simulation. Returns the report of the first failure. */
@@ -94,10 +93,12 @@ async function tryMutant(copy, mutant, seconds) {
   const takeOut = plant(copy, mutant);
   try {
     compile(copy, mutant);
+    if (inKernel(mutant)) build(copy, 'release');
     const found = mutant.test ? runTests(copy, mutant) : await simulate(copy, mutant, seconds);
     return { mutant, found, seconds: (performance.now() - started) / 1000 };
   } finally {
     takeOut();
+    if (inKernel(mutant)) restoreOutputs(copy, 'build');
     compile(copy, mutant);
   }
 }

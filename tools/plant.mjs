@@ -32,6 +32,11 @@ export function build(copy, name) {
   if (status !== 0) throw new Error(`the build '${name}' failed:\n${stderr}`);
 }
 
+/** Undoes `build` in one folder of outputs. A copy takes a fraction of the time of a second build. */
+export function restoreOutputs(copy, folder) {
+  cpSync(join(root, folder), join(copy, folder), { recursive: true });
+}
+
 /**
  * Plants a fault: a list of exact replacements; each text occurs exactly once in its file. Returns a function that
  * removes the fault.
