@@ -36,7 +36,7 @@ const first = [
   // What users run.
   ...named('client', 'cache', 'db', 'locks', 'once', 'watch'),
   ...named('cli', 'display', 'import-files', 'program', 'status', 'typed'),
-  ...named('monitor', 'metrics'),
+  ...named('probes', 'metrics'),
   ...named('test-server', 'time'),
   ...named('ui', 'page'),
   // Real processes.

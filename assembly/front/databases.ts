@@ -12,11 +12,11 @@ export function setDatabase(slot: u32, database: u32): void {
 }
 
 /** Whether the host has to close the connection before databases are enabled. */
-export function predatesDatabases(slot: u32): bool {
+export function usedReservedPrefix(slot: u32): bool {
   return (conn(slot).database & USED_RESERVED_PREFIX) != 0;
 }
 
-export function notePredating(c: Connection): void {
+export function markReservedPrefixUsed(c: Connection): void {
   c.database |= USED_RESERVED_PREFIX;
 }
 

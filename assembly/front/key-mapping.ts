@@ -5,7 +5,7 @@
  * Invariant: the host and clients get only clients' keys. `unmapKeys` restores the words before they are passed on.
  */
 import { Cause, Connection } from './conn';
-import { notePredating, selected } from './databases';
+import { markReservedPrefixUsed, selected } from './databases';
 import { front } from './front';
 import { heapAllocate } from './heap';
 import { isOption } from './input/arguments';
@@ -77,7 +77,7 @@ export function mapKeys(c: Connection, keys: u32): u32 {
   if (bytes == 0) return Cause.NONE;
   if (databases.mode == Mode.ENABLING) return MAPPING_REFUSED | Msg.ENABLING_DATABASES;
   if (databases.mode == Mode.OFF) {
-    if (versionCause(c) == Cause.NONE) notePredating(c);
+    if (versionCause(c) == Cause.NONE) markReservedPrefixUsed(c);
     return versionCause(c);
   }
   let at: usize = bytes + SLACK <= F_STORED_KEYS_SIZE ? OWN + F_STORED_KEYS : heapAllocate(bytes + SLACK);

@@ -3,7 +3,7 @@ import type { Socket as NetSocket } from 'node:net';
 import { parentPort, workerData } from 'node:worker_threads';
 import { realEnv } from '../env/real.js';
 import { RealSocket } from '../env/real-socket.js';
-import { Monitor } from '../monitor/monitor.js';
+import { ProbeServer } from '../probes/probes.js';
 import type { NodeLog } from '../replica/options.js';
 import { NodeError, type RunningNode, StrayError, startRuntime } from '../server/main.js';
 import { makeTls } from '../server/tls.js';
@@ -23,7 +23,7 @@ let startupEnd = 0;
 let store: WasmStore | undefined;
 let readerSlots: ReaderSlots | undefined;
 let node: RunningNode | undefined;
-let monitor: Monitor | undefined;
+let probes: ProbeServer | undefined;
 
 /** Begins again while the node finds that it founded a cluster by mistake. Resolves with the reason of its end. */
 async function serve(): Promise<Error> {
@@ -38,9 +38,9 @@ async function serve(): Promise<Error> {
     if (options.restPort !== undefined) await (await import('../rest/rest.js')).RestServer.open(runtime, insecure);
     return runtime;
   };
-  monitor = await Monitor.open(options);
+  probes = await ProbeServer.open(options);
   for (;;) {
-    node = await (monitor?.watch(start) ?? start());
+    node = await (probes?.watch(start) ?? start());
     let reason = await Promise.race([node.failed, node.settled]);
     if (reason === undefined) {
       startupEnd = performance.now() + startupMs;
@@ -79,7 +79,7 @@ async function stop(): Promise<void> {
 }
 
 async function end(reason: string | undefined): Promise<void> {
-  await monitor?.close();
+  await probes?.close();
   tell({ type: 'ended', reason });
   parentPort!.close();
 }

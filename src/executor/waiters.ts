@@ -44,9 +44,9 @@ const maxProbed = 2_000;
 /** The effects of a larger round are read in slices. */
 const maxEffectBytes = 64 * 1024;
 /** How often the node looks for deleted streams, and whether it is cut off. */
-const lookMs = 100;
+const checkMs = 100;
 /** So many streams of group readers are looked at each time. */
-const streamsPerLook = 2_000;
+const streamsPerTick = 2_000;
 /** How often it has a majority confirm that it is not. */
 const confirmMs = 1_000;
 /** Timers of Node.js take no longer time. */
@@ -153,7 +153,7 @@ export class Waiters {
   #willProbe = false;
   #lastNumber = 0;
   /** Runs while there are waiters. */
-  #looking: Timer | undefined;
+  #timer: Timer | undefined;
   /** The search for deleted streams that is under way, and the revision at which the last one began. */
   #search: Iterator<void> | undefined;
   #searchedAt = 0;
@@ -195,9 +195,9 @@ export class Waiters {
     };
     this.#byClient.set(client, waiter);
     if (timeoutMs > 0) this.#endAt(waiter, this.#executor.replica.now() + timeoutMs);
-    if (this.#looking === undefined) {
+    if (this.#timer === undefined) {
       this.#confirmedAt = this.#executor.replica.now();
-      this.#looking = env.timers.every(lookMs, () => this.#executor.replica.guard(() => this.#look()));
+      this.#timer = env.timers.every(checkMs, () => this.#executor.replica.guard(() => this.#tick()));
     }
     client.isBlocked = true;
     connections.readOn(client);
@@ -260,8 +260,8 @@ export class Waiters {
     this.#scanning.delete(waiter);
     for (const queue of waiter.queues.keys()) this.#leave(waiter, queue);
     if (this.size > 0) return;
-    this.#looking?.cancel();
-    this.#looking = undefined;
+    this.#timer?.cancel();
+    this.#timer = undefined;
     // A search that is under way holds on to its waiter.
     this.#search = undefined;
     this.#unread = [];
@@ -310,25 +310,25 @@ export class Waiters {
   stop(): void {
     this.#isStopped = true;
     this.#endAll(refusedFor('stopping'));
-    this.#looking?.cancel();
+    this.#timer?.cancel();
     for (const { timer } of this.#byClient.values()) timer?.cancel();
   }
 
-  #look(): void {
+  #tick(): void {
     const { store, options } = this.#executor.replica;
-    if (!store.loading) this.#lookForDeleted();
+    if (!store.loading) this.#findDeleted();
     const unconfirmedMs = this.#executor.replica.now() - this.#confirmedAt;
     if (unconfirmedMs > confirmMs + options.requestTimeoutMs) this.#endAll(refusedFor('no-leader'));
     else if (unconfirmedMs >= confirmMs && !this.#isConfirming) void this.#confirm();
   }
 
   /** Plain entries and expiry create no collection, but they delete streams. An idle store needs no search. */
-  #lookForDeleted(): void {
+  #findDeleted(): void {
     if (this.#ofGroups.size + this.#wide.size === 0) return;
     const { revision } = this.#executor.replica.store.stats();
     if (!this.#search && revision === this.#searchedAt) return;
     if (!this.#search) [this.#search, this.#searchedAt] = [this.#searchForDeleted(), revision];
-    for (let n = 0; n <= streamsPerLook && this.#search; n++) if (this.#search.next().done) this.#search = undefined;
+    for (let n = 0; n <= streamsPerTick && this.#search; n++) if (this.#search.next().done) this.#search = undefined;
   }
 
   /** Pauses after each stream. It leaves out later waiters, which are probed or scanned, so that it ends. */

@@ -166,7 +166,7 @@ export class Applier {
     application.applied(this.#records);
     this.#records.length = 0;
     if (selfCheck.passed(store.applied)) selfCheck.own(store.stats().checkpoint);
-    if (snapshots.applied()) capacity.look(this.#replica.now());
+    if (snapshots.applied()) capacity.tick(this.#replica.now());
   }
 
   #waitForMemory(): void {

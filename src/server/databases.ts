@@ -102,7 +102,7 @@ export class Databases {
   // Enabling
 
   /** Every second. */
-  look(): void {
+  tick(): void {
     if (this.#mode === 'enabling' && this.#node.replica.raft?.role === 'leader') void this.enable();
   }
 
@@ -168,9 +168,9 @@ export class Databases {
     const holds = (condition: () => boolean) =>
       replica.conditions.until(condition, options.requestTimeoutMs).then(condition);
     if (!(await holds(() => replica.store.applied >= index && this.#mode === 'enabling'))) return [];
-    const predating = connections.predatingDatabases();
-    for (const client of predating) connections.closeWhenAnswered(client);
-    if (!(await holds(() => predating.every((client) => connections.isGone(client))))) return [];
+    const affected = connections.usersOfReservedPrefix();
+    for (const client of affected) connections.closeWhenAnswered(client);
+    if (!(await holds(() => affected.every((client) => connections.isGone(client))))) return [];
     const [since, older] = [replica.now(), [...executor.activity.long]];
     const isQuiet = () =>
       !replica.outbox.hasWritesSince(since) && !older.some((one) => executor.activity.long.has(one));

@@ -29,16 +29,16 @@ export class FoundingSettings {
   }
 
   /** To be called when entries have been applied. */
-  look(): void {
+  tick(): void {
     const { versions, store } = this.#node.replica;
-    if (this.#databases === 'due' && store.applied > 0) this.#lookAtDatabases();
+    if (this.#databases === 'due' && store.applied > 0) this.#checkDatabases();
     if (!this.#areCachesDue || versions.active < CACHE_VERSION) return;
     this.#areCachesDue = false;
     if (!this.#isFounder || settingsIn(store).caches !== undefined) return;
     void this.#ask(this.#node.options.caches!.map((prefix) => cacheRequest(prefix === '*' ? '' : prefix, true)));
   }
 
-  #lookAtDatabases(): void {
+  #checkDatabases(): void {
     const { versions } = this.#node.replica;
     const isOn = this.#node.executor.limits.databases === 'on';
     // A member with an older program refuses SELECT, so its cluster counts as upgraded.

@@ -53,10 +53,10 @@ async function recordTime(replica: Replica): Promise<void> {
 function until(replica: Replica, condition: () => boolean, deadline: number): Promise<void> {
   const { timers } = replica.env;
   return new Promise((resolve) => {
-    const look = (): void => {
+    const poll = (): void => {
       if (condition() || replica.now() >= deadline) resolve();
-      else timers.after(5, look);
+      else timers.after(5, poll);
     };
-    timers.defer(() => timers.defer(look));
+    timers.defer(() => timers.defer(poll));
   });
 }

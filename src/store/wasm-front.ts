@@ -141,8 +141,8 @@ export class WasmFront {
     return this.exports.uncommittedBytes!(slot);
   }
 
-  predatesDatabases(slot: number): boolean {
-    return this.exports.predatesDatabases!(slot) !== 0;
+  usedReservedPrefix(slot: number): boolean {
+    return this.exports.usedReservedPrefix!(slot) !== 0;
   }
 
   markExecAborted(slot: number): void {

@@ -47,7 +47,7 @@ it.each([
   ['HEXISTS h f', '(integer) 0'],
   ['HGETALL h', '[]'],
 ])('%s on a follower deletes a due field that the leader has left', async (read, reply) => {
-  const spy = vi.spyOn(FieldExpiry.prototype, 'look').mockImplementation(FieldExpiry.prototype.stop);
+  const spy = vi.spyOn(FieldExpiry.prototype, 'tick').mockImplementation(FieldExpiry.prototype.stop);
   onTestFinished(() => spy.mockRestore());
   const { cluster, ask } = await start();
   await ask('HSETEX h PX 100 FIELDS 1 f v');

@@ -173,7 +173,7 @@ it.each([200, 2_000])('equal lifetimes of %i keys begin together, after the last
 
 it('a listing conflicts with the expiry of its key in an entry that is half applied during the check', async () => {
   // No empty entry removes the key, so the MSET does. Its entry stands still after that, as if for a snapshot.
-  const expiry = vi.spyOn(ExpiryClock.prototype, 'look').mockReturnValue();
+  const expiry = vi.spyOn(ExpiryClock.prototype, 'tick').mockReturnValue();
   const pauses = { until: 0, count: 0 };
   class PausingStore extends WasmStore {
     override takeSnapshotWait = () => cluster.now < pauses.until && this.earliestDeadline === undefined;

@@ -144,7 +144,7 @@ describe('the certificate of a node', () => {
     const lines: string[] = [];
     const clock = { monotonic: () => now, wall: () => now, cpu: () => 0 };
     const expiry = new CertificateExpiry({ clock, network }, (_, text) => lines.push(text));
-    for (; now < 102 * dayMs; now += dayMs / 4) expiry.look();
+    for (; now < 102 * dayMs; now += dayMs / 4) expiry.tick();
     expect(lines).toHaveLength(30);
     expect(lines[0]).toBe(
       'the certificate of this node expires on 1970-04-11T00:00:00.000Z; replace its files, which the node reads again by itself',
@@ -156,7 +156,7 @@ describe('the certificate of a node', () => {
     const network = { tls: { expires: 1_000, expiringAuthority: 'company' } } as unknown as Network;
     const lines: string[] = [];
     const clock = { monotonic: () => 0, wall: () => 0, cpu: () => 0 };
-    new CertificateExpiry({ clock, network }, (_, text) => lines.push(text)).look();
+    new CertificateExpiry({ clock, network }, (_, text) => lines.push(text)).tick();
     expect(lines).toEqual([expect.stringMatching(/^the certificate of company, an authority of this node, expires/)]);
   });
 });

@@ -1,6 +1,6 @@
 /** RESP commands on keys of any type: deletion, existence, and deadlines. */
 import { mayHaveDatabases } from '../stored-keys';
-import { notePredating } from '../databases';
+import { markReservedPrefixUsed } from '../databases';
 import { isNumber, keyError, numberIn, tooLong } from '../input/arguments';
 import { Cause, Connection, Flag } from '../conn';
 import { delCommand, keyRead, keysRead } from '../commands';
@@ -61,7 +61,7 @@ export function keysCommand(c: Connection, deletes: bool): u32 {
 export function flushWipes(c: Connection): bool {
   if (mayHaveDatabases()) return false;
   if ((c.flags & Flag.MULTI) == 0) return true;
-  if (!hostTakesSplices()) notePredating(c);
+  if (!hostTakesSplices()) markReservedPrefixUsed(c);
   return !hostTakesSplices();
 }
 

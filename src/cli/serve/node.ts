@@ -5,7 +5,7 @@ import { resolve } from 'node:path';
 import { isLoopback, isWildcard, parseAddress } from '../../client/address.js';
 import type { Env } from '../../env/env.js';
 import { realEnv } from '../../env/real.js';
-import { Monitor } from '../../monitor/monitor.js';
+import { ProbeServer } from '../../probes/probes.js';
 import { garbageBytes, inMiB } from '../../replica/health/memory.js';
 import { hostFlags, type LogLevel, type NodeLog, type NodeOptions } from '../../replica/options.js';
 import { NodeError, type NodeRuntime, RemovedError, StrayError, startRuntime } from '../../server/main.js';
@@ -35,10 +35,10 @@ export async function runNode({
   ...options
 }: NodeCommandOptions & { readonly logFormat: 'text' | 'json' }): Promise<number> {
   if (logFormat === 'json') printJson(options.id);
-  let monitor: Monitor | undefined;
+  let probes: ProbeServer | undefined;
   try {
-    monitor = await Monitor.open(options);
-    await serve(options, monitor);
+    probes = await ProbeServer.open(options);
+    await serve(options, probes);
     return 0;
   } catch (error) {
     if (!(error instanceof NodeError)) throw error;
@@ -46,12 +46,12 @@ export async function runNode({
     await report(endReport(error));
     return error instanceof RemovedError ? 0 : 1;
   } finally {
-    await monitor?.close();
+    await probes?.close();
   }
 }
 
 /** Resolves when the node has stopped on request; rejects with the error that ended it. */
-async function serve(options: NodeCommandOptions, monitor: Monitor | undefined): Promise<void> {
+async function serve(options: NodeCommandOptions, probes: ProbeServer | undefined): Promise<void> {
   const { logLevel, tls, stayRemoved, ephemeral, insecure, ...nodeOptions } = options;
   const print = logToStderr(logLevel);
   let abandonsStart = false;
@@ -81,7 +81,7 @@ async function serve(options: NodeCommandOptions, monitor: Monitor | undefined):
     if (options.restPort !== undefined) await (await import('../../rest/rest.js')).RestServer.open(runtime, insecure);
     return runtime;
   };
-  const start = () => monitor?.watch(startUnwatched) ?? startUnwatched();
+  const start = () => probes?.watch(startUnwatched) ?? startUnwatched();
   const starting = start();
   abandonsStart = typeof (await Promise.race([starting, stopRequested])) === 'string';
   let node = await starting;

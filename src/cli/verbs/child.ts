@@ -23,21 +23,21 @@ export function runChild(command: readonly string[], startByMs: number, report: 
   const task: Task = { command, startByMs, gate: new Int32Array(new SharedArrayBuffer(4)) };
   let pid: number | undefined;
   let signal: number | undefined;
-  const look = (): void => {
+  const poll = (): void => {
     if (pid === undefined || signal !== undefined) return;
     signal = endingSignal(pid);
     if (signal === undefined) return;
     Atomics.store(task.gate, 0, 1);
     Atomics.notify(task.gate, 0);
   };
-  process.on('SIGCHLD', look);
+  process.on('SIGCHLD', poll);
   // Without outputs of its own, the thread would open those of the process (see outputs.ts).
   new Worker(new URL(import.meta.url), { workerData: task, stdout: true, stderr: true }).on(
     'message',
     (news: GuardReport) => {
       report(signal && news.exitCode === 0 ? { exitCode: 128 + signal } : news);
       pid ??= news.pid;
-      look();
+      poll();
     },
   );
 }

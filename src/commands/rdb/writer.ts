@@ -32,10 +32,10 @@ function rdbLength(value: number | bigint): string {
 export const rdbString = (text: string): string => rdbLength(text.length) + text;
 
 /** The encoding of a key's value, and the value in pieces. */
-type Encoded = readonly [number, Iterable<string>];
+type EncodedValue = readonly [number, Iterable<string>];
 
 /** The dialect matters only for a hash whose fields have lifetimes. */
-export function encodeValue(keyspace: Keyspace, key: string, item: Item, dialect: Dialect): Encoded {
+export function encodeValue(keyspace: Keyspace, key: string, item: Item, dialect: Dialect): EncodedValue {
   const each = (show: (entry: TreeItem) => string) => elements(new Contents(keyspace, item.value), show);
   switch (item.type) {
     case ValueType.list:
@@ -54,7 +54,7 @@ export function encodeValue(keyspace: Keyspace, key: string, item: Item, dialect
 }
 
 /** Without its due fields. */
-function encodeHash(keyspace: Keyspace, hash: Contents, dialect: Dialect): Encoded {
+function encodeHash(keyspace: Keyspace, hash: Contents, dialect: Dialect): EncodedValue {
   const { logTime } = keyspace;
   const count = rdbLength(hash.main.size - dueCount(hash, logTime));
   const each = (head: string, show: (pair: string, date: number | undefined) => string) => {

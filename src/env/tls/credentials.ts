@@ -44,7 +44,7 @@ export interface Loaded {
 export class CredentialError extends Error {}
 
 /** The files are looked at no more often than this. */
-const LOOK_MS = 1_000;
+const CHECK_MS = 1_000;
 
 export class Credentials {
   readonly #files: CredentialFiles;
@@ -54,7 +54,7 @@ export class Credentials {
   #loaded: Loaded;
   /** Fingerprint of the files, to detect a change. */
   #stamp: string;
-  #lookedMs = performance.now();
+  #checkedMs = performance.now();
   /** When the verdict on refused files may change, because a certificate begins or expires. By the wall clock. */
   #retryMs = Number.POSITIVE_INFINITY;
   #isChecking = false;
@@ -77,8 +77,8 @@ export class Credentials {
   /** The files in use. Changed ones replace them some milliseconds after the call that notices the change. */
   get current(): Loaded {
     const now = performance.now();
-    if (this.#isChecking || now - this.#lookedMs < LOOK_MS) return this.#loaded;
-    this.#lookedMs = now;
+    if (this.#isChecking || now - this.#checkedMs < CHECK_MS) return this.#loaded;
+    this.#checkedMs = now;
     const stamp = stampOf(this.#files);
     if (stamp === this.#stamp && Date.now() < this.#retryMs) return this.#loaded;
     this.#stamp = stamp;
@@ -101,7 +101,7 @@ export class Credentials {
       const [before, faults] = await Promise.all([this.#faultsOf(this.#loaded), this.#faultsOf(next)]);
       const worse = faults.find((fault, end) => fault !== undefined && before[end] === undefined);
       if (worse !== undefined) {
-        const changes = [next.begins, this.#loaded.expires].map((ms) => ms + LOOK_MS);
+        const changes = [next.begins, this.#loaded.expires].map((ms) => ms + CHECK_MS);
         this.#retryMs = Math.min(...changes.filter((ms) => ms > began));
         throw new CredentialError(this.#refusal(worse));
       }

@@ -12,13 +12,13 @@ const maxExpansion = 4;
 /** With so much space, entries of the usual size fit. */
 const ampleBytes = maxExpansion * MIB;
 const minEntryBytes = 8 * 1024;
-const lookMs = 250;
+const checkMs = 250;
 /** Every node pays for them at each look. */
 const maxScannedKeys = 1_024;
 
 export class EntryLimit {
   readonly #executor: Executor;
-  #lookedAt = Number.NEGATIVE_INFINITY;
+  #checkedAt = Number.NEGATIVE_INFINITY;
   #applied = 0;
 
   constructor(executor: Executor) {
@@ -26,12 +26,12 @@ export class EntryLimit {
   }
 
   /** To be called at the end of each loop iteration, and every second. */
-  look(): void {
+  tick(): void {
     const { caches, replica } = this.#executor;
     const { store } = replica;
     if ((caches.list.length === 0 && this.#applied === 0) || store.loading) return;
-    if (this.#applied === store.applied || replica.now() - this.#lookedAt < lookMs) return;
-    [this.#lookedAt, this.#applied] = [replica.now(), caches.list.length === 0 ? 0 : store.applied];
+    if (this.#applied === store.applied || replica.now() - this.#checkedAt < checkMs) return;
+    [this.#checkedAt, this.#applied] = [replica.now(), caches.list.length === 0 ? 0 : store.applied];
     store.limitEntries?.(Math.max(this.#space() / maxExpansion, minEntryBytes));
   }
 

@@ -207,7 +207,7 @@ export class FieldExpiry {
   }
 
   /** To be called at the end of each loop iteration. */
-  look(): void {
+  tick(): void {
     const leadership = this.#current();
     if (!leadership) return;
     const { replica, rounds } = this.#executor;
@@ -281,7 +281,7 @@ export class FieldExpiry {
     return new Slice(this.#executor.replica.workClock);
   }
 
-  /** An earlier timer stays: when it ends, `look` sets the next one. */
+  /** An earlier timer stays: when it ends, `tick` sets the next one. */
   #wakeIn(ms: number): void {
     if (ms === never) return;
     const { replica } = this.#executor;

@@ -121,7 +121,7 @@ export class Reservations {
   }
 
   /** Ends what belongs to an earlier term or to a silent holder. */
-  look(): void {
+  tick(): void {
     const silentSince = this.#replica.now() - maxSilenceMs;
     this.#queue = this.#leads ? this.#queue.filter(({ heardAt }) => heardAt > silentSince) : [];
     const current = this.#current;
@@ -161,7 +161,7 @@ export class Reservations {
   /** `args`: a verb, the id and the term of the reservation, and the verb's own. */
   answer([verb, idText, termText, ...args]: readonly string[]): number | Promise<number> {
     const [id, term] = [Number(idText), Number(termText)];
-    this.look();
+    this.tick();
     if (this.#isStopped || term !== this.#replica.raft?.term) return refused;
     if (verb === 'take') return this.#leads ? this.#take(id) : refused;
     if (verb === 'end') this.#queue = this.#queue.filter((claim) => claim.id !== id);

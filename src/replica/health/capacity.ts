@@ -117,7 +117,7 @@ export class Capacity {
   }
 
   /** To be called every second, and after every few megabytes of entries. */
-  look(now: number): void {
+  tick(now: number): void {
     this.#now = now;
     const { store, raft } = this.#replica;
     const { logicalBytes, limitBytes } = store.stats();

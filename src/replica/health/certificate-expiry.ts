@@ -18,7 +18,7 @@ export class CertificateExpiry {
   }
 
   /** To be called every second. */
-  look(): void {
+  tick(): void {
     const { clock, network } = this.#env;
     if (!network.tls) return;
     const { expires, expiringAuthority } = network.tls;

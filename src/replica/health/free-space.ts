@@ -100,7 +100,7 @@ export class ClusterSpace {
   /** The free space on this node's disk has changed. */
   ownChanged(): void {
     this.tellLeader();
-    this.#look();
+    this.#update();
     if (this.#hasOwnSpace) this.#endCutOff('its own disk has free space again: it catches up');
   }
 
@@ -114,13 +114,13 @@ export class ClusterSpace {
       if (leader === this.#replica.id) this.#endCutOff('this node leads now, and accepts writes');
       this.tellLeader();
     }
-    this.#look();
+    this.#update();
   }
 
   link(peer: NodeId, up: boolean): void {
     if (up) this.#down.delete(peer);
     else this.#down.add(peer);
-    this.#look();
+    this.#update();
     if (up) this.#sendReport(peer);
   }
 
@@ -134,7 +134,7 @@ export class ClusterSpace {
     const report = freeSpace ?? ((isLeader ? majority : own) ? unlimited : none);
     if (isLeader) this.#fromLeader = report;
     else this.#reports.set(from, report);
-    this.#look();
+    this.#update();
     const { raft } = this.#replica.consensus;
     if (raft?.role === 'leader' && raft.term === term) this.#sendReport(from);
   }
@@ -212,7 +212,7 @@ export class ClusterSpace {
     consensus.tell(peer, { type: 'freeSpace', own: this.#hasOwnSpace, majority, freeSpace, holds, arenaLimit });
   }
 
-  #look(): void {
+  #update(): void {
     const leads = this.#leader === this.#replica.id;
     const freeSpace = leads ? this.#majority() : this.#fromLeader;
     const before = this.#accepted;

@@ -7,7 +7,7 @@ import type { WriteLatency } from '../../log/types.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Replica } from '../replica.js';
 
-const lookMs = 20;
+const pollMs = 20;
 
 /**
  * A leader's disk is slow if the median write takes longer than this, or the write under way has taken longer than
@@ -33,8 +33,8 @@ export async function handOver(replica: Replica, to: NodeId, patienceMs: number)
   if (replica.consensus.transfer(successor) === 'not-eligible')
     return { ok: false, error: `node ${successor} is no voter that could lead; see: distributed cluster status` };
   replica.wake();
-  for (let waited = 0; waited < patienceMs; waited += lookMs) {
-    await new Promise<void>((resolve) => replica.env.timers.after(lookMs, resolve));
+  for (let waited = 0; waited < patienceMs; waited += pollMs) {
+    await new Promise<void>((resolve) => replica.env.timers.after(pollMs, resolve));
     if (raft.leader !== 0 && raft.leader !== replica.id) return { ok: true, leader: raft.leader };
   }
   return { ok: false, error: `node ${successor} did not take over; node ${replica.id} may still lead` };
@@ -46,7 +46,7 @@ export class SlowDisk {
   #quietUntil = 0;
 
   /** To be called each second; `leads`: whether this node leads. Returns true if it should hand over. */
-  look(leads: boolean, { writes, medianMs, inFlightMs }: WriteLatency, now: number): boolean {
+  observe(leads: boolean, { writes, medianMs, inFlightMs }: WriteLatency, now: number): boolean {
     const slow = leads && ((writes >= 3 && medianMs > slowMedianMs) || inFlightMs > stuckMs);
     this.#seconds = slow ? this.#seconds + 1 : 0;
     if (this.#seconds < slowSeconds || now < this.#quietUntil) return false;
@@ -60,7 +60,7 @@ export class SlowDisk {
 export function checkDiskSpeed(replica: Replica, disk: SlowDisk, now: number): void {
   const { raft } = replica;
   const latency = replica.log.writeLatency();
-  if (!raft || !disk.look(raft.role === 'leader', latency, now)) return;
+  if (!raft || !disk.observe(raft.role === 'leader', latency, now)) return;
   const to = raft.chooseSuccessor();
   if (to === 0 || replica.consensus.transfer(to) !== undefined) return;
   const ms = Math.max(latency.medianMs, latency.inFlightMs).toFixed(0);

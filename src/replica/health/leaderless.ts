@@ -27,7 +27,7 @@ export class Leaderless {
   }
 
   /** To be called every second. `isUp`: whether there is a link to a peer. */
-  look(now: number, raft: Follower | undefined, own: NodeId, isUp: (peer: NodeId) => boolean): void {
+  tick(now: number, raft: Follower | undefined, own: NodeId, isUp: (peer: NodeId) => boolean): void {
     if (raft?.leader !== 0) {
       this.#since = undefined;
       this.#told = false;

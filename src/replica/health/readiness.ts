@@ -33,7 +33,7 @@ export class Readiness {
   }
 
   /** Asks for a new proof. To be called every second, and for a new leader. Does nothing without an HTTP listener. */
-  look(now: number): void {
+  tick(now: number): void {
     const { options, consensus } = this.#replica;
     if (options.httpPort === undefined) return;
     const raft = consensus.raftForInput();

@@ -68,7 +68,7 @@ export class Shortages {
   }
 
   /** To be called every second. */
-  look(now: number): void {
+  tick(now: number): void {
     const { memory, disk } = this.measure();
     if (this.#memory.alarm.isNews(levels.indexOf(memory), now)) this.#logMemory(memory);
     if (this.#disks.alarm.isNews(Number(disk.majorityFull), now)) this.#logDisks(disk.majorityFull);

@@ -97,7 +97,7 @@ export class Changes {
 
   add(goal: Goal, done: (outcome: Outcome) => void): void {
     this.#pending.push({ goal, deadline: this.#replica.now() + patienceMs, done });
-    this.look();
+    this.tick();
   }
 
   /** Every second: the leader records the addresses of members that have moved. */
@@ -109,7 +109,7 @@ export class Changes {
   }
 
   /** Takes the next step if the one before is committed. To be called with each tick, and after each loop iteration. */
-  look(): void {
+  tick(): void {
     if (!this.waiting) return;
     const { raft } = this.#replica.consensus;
     if (raft?.role !== 'leader') {
@@ -162,7 +162,7 @@ export class Changes {
       this.#propose(leftJoint(roster.members), undefined);
   }
 
-  /** Returns false if the record would be too large. If Raft refuses the entry now, the next `look` tries again. */
+  /** Returns false if the record would be too large. If Raft refuses the entry now, the next `tick` tries again. */
   #propose(members: Members, log: string | undefined, settings?: Settings): boolean {
     const next = this.#withOwnAddress(members);
     const record = formatMembers(next);

@@ -39,7 +39,7 @@ import { findMember, isVoter, Kind, type Members } from './members.js';
 import { readNote, writeNote } from './notes.js';
 
 /** Well below the time after which an empty node founds a cluster of one. */
-const lookMs = 250;
+const checkMs = 250;
 const askMs = 2_000;
 /** Within this time the members of a cluster that lists this node's address have dialled it. */
 const listenMs = 1_000;
@@ -134,7 +134,7 @@ export class Rejoining {
       });
     }
     this.#since = env.clock.monotonic();
-    this.#timer = env.timers.every(lookMs, () => replica.guard(() => this.#look()));
+    this.#timer = env.timers.every(checkMs, () => replica.guard(() => this.#tick()));
   }
 
   stop(): void {
@@ -147,7 +147,7 @@ export class Rejoining {
     if (this.withholds && !this.#contacts.has(address)) this.#contacts.set(address, { source: 'caller' });
   }
 
-  #look(): void {
+  #tick(): void {
     const { roster, replica } = this.#host;
     const hasVoters = !roster.isSoleVoter && replica.raft?.membership.committed === true;
     if (hasVoters && this.#phase !== 'joined') this.#enter('joined');

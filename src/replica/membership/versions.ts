@@ -97,7 +97,7 @@ export class Versions {
 
   /**
    * The version that a new cluster of these members starts with; undefined: the first. It is the highest that all of
-   * them support. Without a link to one of them, the cluster starts with the oldest, and `look` raises that later.
+   * them support. Without a link to one of them, the cluster starts with the oldest, and `tick` raises that later.
    */
   founding(members: readonly NodeId[]): number | undefined {
     const version = this.#highest(members) ?? this.known.oldest;
@@ -158,7 +158,7 @@ export class Versions {
   }
 
   /** Every second: the leader raises the version as far as all members support it. */
-  look(): void {
+  tick(): void {
     this.#checkCatchUp();
     const { consensus, roster, store } = this.#replica;
     const { role, membership } = consensus.raft ?? { role: 'follower' };

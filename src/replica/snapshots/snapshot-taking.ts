@@ -90,7 +90,7 @@ export class SnapshotTaking {
   readonly #needed: () => number;
   /** The last entry of the log when the node started. */
   readonly #replayEnd: number;
-  /** Bytes of entries that the store received since the last `look`. */
+  /** Bytes of entries that the store received since the last `tick`. */
   #bytesSinceCheck = 0;
   #taking: Taking | undefined;
   /** When the snapshot under way last made a step. */
@@ -135,7 +135,7 @@ export class SnapshotTaking {
     if (this.#taking) this.#taking.behindBytes += pace * bytes;
   }
 
-  /** Enough entries have been applied since the last `look` for another one. */
+  /** Enough entries have been applied since the last `tick` for another one. */
   get hasGrown(): boolean {
     const { log, options } = this.#replica;
     const logBytes = Math.min(options.snapshotLogBytes, log.freeSpace.logBytes);
@@ -154,7 +154,7 @@ export class SnapshotTaking {
   }
 
   /** Takes a snapshot if the log has grown enough. The store must not be in the middle of an entry. */
-  look(): void {
+  tick(): void {
     this.#bytesSinceCheck = 0;
     if (this.#suspended) return;
     const { log, store } = this.#replica;

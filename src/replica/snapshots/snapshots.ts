@@ -141,11 +141,11 @@ export class Snapshots {
    * Takes a snapshot of this node's state if one is due, and the store is not in the middle of an entry. To be called
    * every second, and after enough applied entries.
    */
-  look(): void {
+  maintain(): void {
     const { applier, log, store } = this.#replica;
     if (this.loading || applier.isBusy) return;
     log.noteApplied(store.applied);
-    this.#taking.look();
+    this.#taking.tick();
   }
 
   /** The store receives this many bytes of entries. */
@@ -156,7 +156,7 @@ export class Snapshots {
   /** The store has applied its entries. Returns true if it has grown enough to check again how much memory it takes. */
   applied(): boolean {
     const { hasGrown } = this.#taking;
-    if (hasGrown) this.look();
+    if (hasGrown) this.maintain();
     return hasGrown;
   }
 

@@ -26,7 +26,7 @@ export class ExpiryClock {
    * At the end of each loop iteration: appends an entry if the earliest deadline is due, and otherwise sets a timer for
    * it.
    */
-  look(): void {
+  tick(): void {
     const { store, consensus } = this.#replica;
     const deadline = store.earliestDeadline;
     const leading = deadline === undefined ? undefined : consensus.leading();
@@ -41,7 +41,7 @@ export class ExpiryClock {
     this.#underWay = index === undefined ? undefined : { term, index };
   }
 
-  /** A timer for an earlier deadline stays: when it ends, `look` sets the next one. */
+  /** A timer for an earlier deadline stays: when it ends, `tick` sets the next one. */
   #wait(deadline: number, ms: number): void {
     if (this.#timer !== undefined && this.#timer.deadline <= deadline) return;
     this.stop();

@@ -87,7 +87,7 @@ export class ConnectionLimiter {
   }
 
   /** Logs what is due. To be called every second. */
-  look(now: number): void {
+  tick(now: number): void {
     const { maxFiles, log } = this.#options;
     const turnedAway = this.#turnedAway.due(now);
     if (turnedAway > 0) {

@@ -101,7 +101,7 @@ export class Input {
   }
 
   /** Ends deadlocks, and reads on where the budget has space again. To be called every second. */
-  look(): void {
+  tick(): void {
     // The largest backlog comes first: the space that it frees may be enough for the others.
     for (const connection of [...this.#withBacklog].sort((a, b) => b.backlog!.bytes - a.backlog!.bytes)) {
       const backlog = connection.backlog!;

@@ -140,7 +140,7 @@ export class LongOutput {
   }
 
   /** To be called every second. */
-  look(): void {
+  tick(): void {
     if (this.#isAwaited) this.#waitSeconds++;
     for (const { paced } of this.#busy) paced!.idleSeconds++;
     const closeIf = (isSlow: (paced: PacedSocket) => boolean): void => {

@@ -55,7 +55,7 @@ export class Throttle {
   #iterationBytes = 0;
   /** The senders had used up the budget at the last `admit`. */
   #isFull = false;
-  #lookedAt = 0;
+  #checkedAt = 0;
   #timer: Timer | undefined;
 
   /** `changed`: `holds` has another answer for this connection. */
@@ -147,8 +147,8 @@ export class Throttle {
     if (this.#senders.size === 0) return;
     const { env, options, wake } = this.#replica;
     const now = this.#replica.now();
-    const elapsedMs = Math.min(now - this.#lookedAt, tickMs);
-    this.#lookedAt = now;
+    const elapsedMs = Math.min(now - this.#checkedAt, tickMs);
+    this.#checkedAt = now;
     const budgetBytes = inputBytes(options);
     let freeBytes = budgetBytes;
     let passing: Connection | undefined;

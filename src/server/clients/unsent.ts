@@ -21,7 +21,7 @@ const goneMs = 10_000;
 /** The node does not wait for a client that has taken nothing for this long. */
 const idleMs = 1_000;
 /** Pause before the node looks again whether clients have taken their replies. */
-const lookAgainMs = 100;
+const recheckMs = 100;
 
 export class Unsent {
   /** The unsent output of all clients. */
@@ -35,7 +35,7 @@ export class Unsent {
   readonly #withUnsent = new Set<Connection>();
   readonly #replica: Replica;
   readonly #close: (connection: Connection) => void;
-  #lookAgain: Timer | undefined;
+  #recheck: Timer | undefined;
   readonly #delayLimit: DelayLimit;
   /** The last answer of `hasSpace` was no. */
   #holdsBack = false;
@@ -98,8 +98,8 @@ export class Unsent {
     }
     this.#holdsBack = true;
     this.#delayLimit.watch();
-    this.#lookAgain ??= this.#replica.env.timers.after(lookAgainMs, () => {
-      this.#lookAgain = undefined;
+    this.#recheck ??= this.#replica.env.timers.after(recheckMs, () => {
+      this.#recheck = undefined;
       this.#replica.wake();
     });
     return false;
@@ -129,6 +129,6 @@ export class Unsent {
   }
 
   stop(): void {
-    this.#lookAgain?.cancel();
+    this.#recheck?.cancel();
   }
 }

@@ -13,7 +13,7 @@ export class WaitTimer {
   }
 
   /** Call it at the end of each loop iteration. A timer for an earlier time stays: then this sets the next one. */
-  look(): void {
+  tick(): void {
     const replica = this.#replica;
     const due = replica.store.waitsDue;
     if (due >= this.#due) return;

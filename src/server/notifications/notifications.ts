@@ -152,7 +152,7 @@ export class Notifications {
   }
 
   /** Every second. */
-  look(now: number): void {
+  tick(now: number): void {
     this.listen();
     if (this.#ring && now - this.#confirmedAt > maxUnconfirmedMs) this.#missed();
     if (this.#ring || this.#unconfirmed.size > 0) void this.#catchUp(this.#unconfirmed.size > 0);

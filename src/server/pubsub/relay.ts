@@ -222,7 +222,7 @@ export class Relay {
   }
 
   /** Every second: forgets former members, and sends what was kept until the version was known. */
-  look(): void {
+  tick(): void {
     const { peers } = this.#replica.roster;
     for (const peer of this.#backlogs.keys()) {
       if (this.isActive && peers.some(({ id }) => id === peer)) this.resume(peer);

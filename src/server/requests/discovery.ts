@@ -53,29 +53,29 @@ function places(node: Node): readonly Place[] | undefined {
     : undefined;
 }
 
-/** How often a node looks whether there is a leader, ms. */
-const lookMs = 10;
+/** How often a node checks whether there is a leader, ms. */
+const pollMs = 10;
 
 /** A node that hears of no leader for so many elections is cut off, and its clients go on to another. */
 const maxElections = 3;
 
-/** The look for a leader that is under way on a node. Thousands of clients may wait for it, during an election. */
-const looks = new WeakMap<Node, Promise<void>>();
+/** The poll for a leader that is under way on a node. Thousands of clients may wait for it, during an election. */
+const polls = new WeakMap<Node, Promise<void>>();
 
 /** Resolves when there is a leader that this node can reach, or after some elections. */
 function leaderFound(node: Node): Promise<void> {
-  const look = looks.get(node) ?? lookForLeader(node).finally(() => looks.delete(node));
-  looks.set(node, look);
-  return look;
+  const poll = polls.get(node) ?? pollForLeader(node).finally(() => polls.delete(node));
+  polls.set(node, poll);
+  return poll;
 }
 
-async function lookForLeader(node: Node): Promise<void> {
+async function pollForLeader(node: Node): Promise<void> {
   const { env, options } = node;
   const { consensus, links } = node.replica;
   const deadline = node.replica.now() + maxElections * options.electionMs[1];
   const isThere = () => consensus.leader === node.replica.id || links.isUp(consensus.leader);
   while (!isThere() && node.replica.now() < deadline)
-    await new Promise((resolve) => void env.timers.after(lookMs, () => resolve(undefined)));
+    await new Promise((resolve) => void env.timers.after(pollMs, () => resolve(undefined)));
 }
 
 /** Answers from the members, if there is a leader. */
@@ -222,7 +222,7 @@ export class LeaderAnnouncer {
   }
 
   /** After a change of the leader, and every second: a node may follow a member before it knows the address. */
-  look(): void {
+  tick(): void {
     const node = this.#node;
     const [old, leader] = [this.#leader, places(node)?.[0]];
     if (!leader) return;

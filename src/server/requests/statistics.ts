@@ -55,7 +55,7 @@ export class Statistics {
   }
 
   /** To be called every second. */
-  look(now: number): void {
+  tick(now: number): void {
     const {
       usedBytes,
       counters: { parsed },

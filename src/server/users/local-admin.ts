@@ -39,7 +39,7 @@ export class LocalAdmin {
   }
 
   /** Every second: the certificate may have been rotated. Commands on this machine know the node by it. */
-  look(): void {
+  tick(): void {
     if (this.#written !== (this.#node.env.network.tls?.fingerprint ?? null)) this.begin();
   }
 

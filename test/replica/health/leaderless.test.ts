@@ -13,7 +13,7 @@ function says(voters: readonly number[], links: readonly number[], abstaining = 
   const leaderless = new Leaderless((_level, text) => lines.push(text));
   const membership = { index: 0, committed: true, membership: { voters, outgoing: [], learners: [] } };
   const raft: Follower = { leader: 0, abstaining, membership };
-  for (const now of [0, 1_000, 3_000, 4_000]) leaderless.look(now, raft, 1, (peer) => links.includes(peer));
+  for (const now of [0, 1_000, 3_000, 4_000]) leaderless.tick(now, raft, 1, (peer) => links.includes(peer));
   return lines;
 }
 

@@ -59,7 +59,7 @@ describe('readiness', () => {
     const [store, snapshots] = [{ applied: 8 }, { wrong: false, loading: false }];
     const parts = { raft, store, snapshots, consensus: { raftForInput: () => raft }, rejoining: { withholds: false } };
     const readiness: Readiness = new Readiness(fake({ ...parts, options: probed, now: () => 0, wake() {} }));
-    readiness.look(0);
+    readiness.tick(0);
     expect(readiness.obstacle).toBe('this node catches up: it has applied entry 8 of 9');
     store.applied = 9;
     expect(readiness.obstacle).toBeUndefined();

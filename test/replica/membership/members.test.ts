@@ -185,9 +185,9 @@ it('the memory limit is set once, however far the store is behind the log', () =
   // The entry is committed, and the store has yet to apply it and some before it.
   raft.membership.index = 9;
   roster.index = 9;
-  changes.look();
+  changes.tick();
   expect([proposed, isDone]).toEqual([[100], false]);
   Object.assign(store, { applied: 9, limit: 100 });
-  changes.look();
+  changes.tick();
   expect([proposed, isDone]).toEqual([[100], true]);
 });

@@ -250,15 +250,15 @@ describe('a leader', () => {
     const { node, proposed, store } = versionsOf({ oldest: 1, newest: 3 }, up);
     node.greeted(2, { oldest: 1, newest: 3 });
     node.greeted(3, { oldest: 1, newest: 2 });
-    node.look();
+    node.tick();
     expect(proposed).toEqual([]);
     store.applied = 10;
     // A member without a link may come back with another program.
     up.delete(3);
-    node.look();
+    node.tick();
     expect(proposed).toEqual([]);
     up.add(3);
-    node.look();
+    node.tick();
     expect(proposed).toEqual([2]);
   });
 });

@@ -21,18 +21,18 @@ function taking(hasSpace: boolean) {
     compact: (upTo: number) => compacted.push(upTo),
   };
   const host = fake<Replica>({ store, log, options: { snapshotLogBytes: 10_000 } });
-  return { store, compacted, look: () => new SnapshotTaking(host, () => Number.POSITIVE_INFINITY).look() };
+  return { store, compacted, tick: () => new SnapshotTaking(host, () => Number.POSITIVE_INFINITY).tick() };
 }
 
 it.each([
   ['there is free space', true],
   ['there is hardly any', false],
 ])('the log keeps the entries that are not applied yet, even behind an installed snapshot, where %s', (_, hasSpace) => {
-  const { store, compacted, look } = taking(hasSpace);
-  look();
+  const { store, compacted, tick } = taking(hasSpace);
+  tick();
   expect(compacted).toEqual([50]);
   store.applied = 120;
-  look();
+  tick();
   expect(compacted).toEqual([50, 100]);
 });
 
@@ -81,17 +81,17 @@ it.each([
 ])('after a snapshot of 1 MB the log grows to %i bytes, if the disk allows %d', (logBytes, diskBytes) => {
   const { taking, log } = started(5);
   [log.logBytes, log.freeSpace.logBytes] = [logBytes, diskBytes];
-  taking.look();
+  taking.tick();
   expect(taking.isUnderWay).toBe(false);
   log.logBytes++;
-  taking.look();
+  taking.tick();
   expect(taking.isUnderWay).toBe(true);
 });
 
 it('a snapshot advances four times as fast as the log', () => {
   const { taking, log, step } = started(5);
   log.logBytes++;
-  taking.look();
+  taking.tick();
   expect([0, 100_000, 0].map(step)).toEqual([65_536, 465_536, 65_536]);
   expect([2_500_000, 0, 0, 0].map(step)).toEqual([4_194_048, 4_194_048, 1_677_440, 65_536]);
 });
@@ -99,11 +99,11 @@ it('a snapshot advances four times as fast as the log', () => {
 it.each(['the rest is truncated', 'the disk is full'])('no snapshot begins during the replay, until %s', (event) => {
   const { taking, log } = started(1_000);
   log.logBytes++;
-  taking.look();
+  taking.tick();
   expect(taking.isUnderWay).toBe(false);
   if (event === 'the disk is full') log.freeSpace.pressed = true;
   else log.lastIndex = () => 5;
-  taking.look();
+  taking.tick();
   expect(taking.isUnderWay).toBe(true);
 });
 

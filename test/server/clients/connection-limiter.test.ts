@@ -7,10 +7,10 @@ it('one line reports thousands of clients that were turned away, and the next co
   const lines: string[] = [];
   const log = (_: string, text: string) => void lines.push(text);
   const limiter = new ConnectionLimiter({ maxConnections: 192, maxFiles: 256, log });
-  limiter.look(0);
+  limiter.tick(0);
   for (let second = 0; second <= 1_200; second++) {
     for (let i = 0; i < 5; i++) limiter.turnAway();
-    limiter.look(second * 1_000);
+    limiter.tick(second * 1_000);
   }
   const bound = 'this node serves 192 at once; the system lets it open 256 files';
   const advice = "which a higher 'ulimit -n' changes (systemd: LimitNOFILE=)";

@@ -192,7 +192,7 @@ describe('unread replies', () => {
     const gone = limiter.filter((socket) => socket.destroyed);
     expect(gone.length).toBeGreaterThan(20);
     expect(gone).toEqual(limiter.slice(1, 1 + gone.length));
-    connections.limiter.look(1_000);
+    connections.limiter.tick(1_000);
     expect(told).toEqual([
       expect.stringMatching(`^connections closed: ${gone.length}; their clients did not read replies`),
     ]);

@@ -686,7 +686,7 @@ export class Front {
   }
 
   /** It does not know which connection has used such a key. */
-  predatesDatabases(): boolean {
+  usedReservedPrefix(): boolean {
     return this.hasSeenMarkedKey;
   }
 

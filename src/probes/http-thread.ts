@@ -1,4 +1,4 @@
-/** The thread of the HTTP listener (monitor.ts). It serves four paths, and nothing that changes the node. */
+/** The thread of the HTTP listener (probes.ts). It serves four paths, and nothing that changes the node. */
 import { createServer, type IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { parentPort, workerData } from 'node:worker_threads';

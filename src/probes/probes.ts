@@ -16,27 +16,27 @@ import type { Answer, FromListener, ListenerData, Question, ToListener } from '.
 
 type Watched = Pick<RunningNode, 'obstacle' | 'leads' | 'metrics'>;
 
-export class Monitor {
+export class ProbeServer {
   readonly #thread: Worker;
   #node: Watched | undefined;
 
   private constructor(workerData: ListenerData) {
     // The flags of a program that embeds a node, such as --import and --input-type, are not meant for this thread.
-    this.#thread = new Worker(packageFile('dist/monitor/http-thread.js'), { workerData, execArgv: [] });
+    this.#thread = new Worker(packageFile('dist/probes/http-thread.js'), { workerData, execArgv: [] });
   }
 
   /** Resolves when the port is open; with undefined if the options name none. Rejects with a NodeError. */
   static async open(
     options: Pick<NodeOptions, 'host' | 'port' | 'httpHost' | 'httpPort'>,
-  ): Promise<Monitor | undefined> {
+  ): Promise<ProbeServer | undefined> {
     const { httpPort: port, httpHost: host = options.host } = options;
     if (port === undefined) return undefined;
     if (port === options.port && host === options.host)
       throw new NodeError(`port ${port} is that of clients and peers; choose another with --http-port`);
-    const monitor = new Monitor({ host, port });
-    const refusal = await monitor.#listen();
-    if (refusal === undefined) return monitor;
-    await monitor.close();
+    const probes = new ProbeServer({ host, port });
+    const refusal = await probes.#listen();
+    if (refusal === undefined) return probes;
+    await probes.close();
     throw new NodeError(refusal);
   }
 

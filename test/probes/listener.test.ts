@@ -3,9 +3,9 @@ import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { Question } from '../../src/monitor/messages.js';
-import { Monitor } from '../../src/monitor/monitor.js';
-import { NodeLink } from '../../src/monitor/node-link.js';
+import type { Question } from '../../src/probes/messages.js';
+import { NodeLink } from '../../src/probes/node-link.js';
+import { ProbeServer } from '../../src/probes/probes.js';
 import { freePort, NodePlace, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
 
 async function get(port: number, path: string, method = 'GET'): Promise<[number, string]> {
@@ -19,11 +19,11 @@ function folder(): string {
   return join(made, 'node');
 }
 
-async function open(): Promise<{ monitor: Monitor; port: number }> {
+async function open(): Promise<{ probes: ProbeServer; port: number }> {
   const port = await freePort();
-  const monitor = (await Monitor.open({ host: '127.0.0.1', port: 1, httpPort: port }))!;
-  onTestFinished(() => monitor.close());
-  return { monitor, port };
+  const probes = (await ProbeServer.open({ host: '127.0.0.1', port: 1, httpPort: port }))!;
+  onTestFinished(() => probes.close());
+  return { probes, port };
 }
 
 describe('the HTTP listener', () => {
@@ -47,7 +47,7 @@ describe('the HTTP listener', () => {
   });
 
   it('answers while a start blocks the thread of the node', async () => {
-    const { monitor, port } = await open();
+    const { probes, port } = await open();
     const done = new Int32Array(new SharedArrayBuffer(4));
     const prober = new Worker(
       `const { workerData: { port, done }, parentPort } = require('node:worker_threads');
@@ -60,7 +60,7 @@ describe('the HTTP listener', () => {
       { eval: true, workerData: { port, done } },
     );
     const answers = once(prober, 'message');
-    await monitor.watch(async () => {
+    await probes.watch(async () => {
       expect(Atomics.wait(done, 0, 0, 20_000)).toBe('ok');
       return { obstacle: 'some reason', leads: true, metrics: () => ({}) };
     });
@@ -73,8 +73,8 @@ describe('the HTTP listener', () => {
   });
 
   it('says that a ready follower does not lead', async () => {
-    const { monitor, port } = await open();
-    await monitor.watch(async () => ({ obstacle: undefined, leads: false, metrics: () => ({}) }));
+    const { probes, port } = await open();
+    await probes.watch(async () => ({ obstacle: undefined, leads: false, metrics: () => ({}) }));
     await until('it is ready', 20_000, async () => (await get(port, '/readyz'))[0] === 200);
     expect(await get(port, '/leaderz')).toEqual([503, 'this node does not lead\n']);
   });

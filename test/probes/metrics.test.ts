@@ -1,7 +1,7 @@
-/** `npx vitest run test/monitor/metrics.test.ts -u` rewrites the table of metrics in the docs. */
+/** `npx vitest run test/probes/metrics.test.ts -u` rewrites the table of metrics in the docs. */
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { exposition } from '../../src/monitor/exposition.js';
+import { exposition } from '../../src/probes/exposition.js';
 import { type Distribution, Histogram } from '../../src/replica/metrics/meters.js';
 import { type Metrics, metricTable } from '../../src/replica/metrics/table.js';
 import type { NodeOptions } from '../../src/replica/options.js';
