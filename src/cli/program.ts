@@ -95,10 +95,11 @@ export async function run(argv: readonly string[]): Promise<number> {
   }
 }
 
-/** Shortens the error messages of commander, and hides a password in the value that they repeat. */
-function shortenError(text: string): string {
+/** Rewords the error messages of commander, and hides a password in the value that they repeat. */
+function rewordError(text: string): string {
   return text
     .replace(/^error: /, '')
+    .replace(/^(unknown option '--ui').*/s, '$1; use distributed up --ui, or distributed ui for a running cluster')
     .replace(/(?<=(?:argument|value) ').*(?=' (?:is invalid|from env ))/s, withoutLogin)
     .replace(/^command-argument value ('.*') is invalid for argument '\w+'\./, '$1 is invalid.');
 }
@@ -113,7 +114,7 @@ function makeProgram(finish: (code: number) => void): Command {
     .exitOverride()
     .configureOutput({
       writeOut: (text) => process.stdout.write(helpAsCalled(text)),
-      outputError: (text) => tell(shortenError(text)),
+      outputError: (text) => tell(rewordError(text)),
     });
   addUp(program, finish);
   addCli(program, finish);
@@ -172,6 +173,12 @@ Exit codes: 0 stopped on request, or removed from the cluster; 1 error, reported
 wrong usage.
 'distributed help COMMAND' explains a command.`;
 
+function hintFor(unknown: string, words: readonly string[]): string {
+  if (['start', 'serve', 'server', 'run'].includes(unknown))
+    return 'distributed up starts three nodes, and distributed --id 1 starts one';
+  return commandOf(unknown) ? howToSend(words.join(' ')) : 'distributed --help lists the commands';
+}
+
 function addNode(program: Command, finish: (code: number) => void): void {
   for (const option of flagsOf(optionTable)) program.addOption(option);
   program
@@ -179,10 +186,7 @@ function addNode(program: Command, finish: (code: number) => void): void {
     .allowExcessArguments()
     .action(async (_, command: Command) => {
       const [extra] = command.args;
-      if (extra !== undefined) {
-        const hint = commandOf(extra) ? howToSend(command.args.join(' ')) : 'distributed --help lists the commands';
-        throw new CliError(`unknown command '${extra}'; ${hint}`, 2);
-      }
+      if (extra !== undefined) throw new CliError(`unknown command '${extra}'; ${hintFor(extra, command.args)}`, 2);
       const options = nodeOptions(command);
       const { runNode } = await import('./serve/node.js');
       finish(await runNode(options));

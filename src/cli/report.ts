@@ -5,7 +5,7 @@ import type { ErrorReply } from '../client/error-reply.js';
 import type { LogEvent } from '../env/log-event.js';
 import { logLevels } from '../replica/option-table.js';
 import type { LogLevel, NodeLog } from '../replica/options.js';
-import { asCalled } from './call.js';
+import { asCalled, usualNodes } from './call.js';
 
 /** An error that ends the program with one line on standard error. `exitCode`: 2 for wrong usage, else 1. */
 export class CliError extends Error {
@@ -78,10 +78,15 @@ function jsonLine(level: LogLevel, text: string, { event, ...fields }: LogEvent)
   return JSON.stringify({ time, level, node: jsonNode, event, message: oneLine(text), ...fields });
 }
 
+/** What any command finds before the first start. Addresses that the user chose need no such advice. */
+const noCluster = noNode(usualNodes.map((node) => ({ text: `${formatAddress(node)}: connection refused` })));
+const withRemedy = (text: string): string =>
+  text === noCluster ? `${text}; name a cluster with --at, or start one with distributed up` : text;
+
 /** Prints a line for the user on standard error. A node does that only when it ends. */
 export function tell(text: string, event: LogEvent = { event: 'node.ended' }): void {
   const stack = event.stack === undefined ? '' : `\n${event.stack}`;
-  process.stderr.write(`${jsonLine('error', text, event) ?? `${userPrefix}${oneLine(text)}${stack}`}\n`);
+  process.stderr.write(`${jsonLine('error', text, event) ?? `${userPrefix}${oneLine(withRemedy(text))}${stack}`}\n`);
 }
 
 /** The text in a line that `tell` printed; undefined for any other line. */

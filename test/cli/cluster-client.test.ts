@@ -85,7 +85,7 @@ describe('the CLI’s connection to a cluster', () => {
     const { members } = await fakes(1);
     members[0]!.script = () => 'HTTP/1.1 400 Bad Request';
     await expect(talk([members[0]!.address])).rejects.toThrow(
-      'not a node of Distributed (it answered "HTTP/1.1 400 Bad Request")',
+      'not a node of Distributed (it answered "HTTP/1.1 400 Bad Request"); use the port of --port, not one for HTTP',
     );
   });
 

@@ -35,6 +35,8 @@ describe('a wrong use gets one line of explanation, and exit code 2', () => {
     ['lock a', /^distributed: missing required argument 'command'$/],
     ['lock a --ttl 5ms -- true', /It should be a time from 1000ms to/],
     ['cli GET a', /^distributed: 'GET' is invalid\. The arguments are addresses; .*: echo 'GET …' \| distributed cli$/],
+    ['start', /^distributed: unknown command 'start'; distributed up starts three nodes/],
+    ['--ui', /^distributed: unknown option '--ui'; use distributed up --ui/],
     ['--prot 1', /^distributed: unknown option '--prot' \(Did you mean --port\?\)$/],
     ['--port', /^distributed: option '--port <n>' argument missing$/],
     ['--port 65536', /'65536' is invalid\. It should be a whole number from 0 to 65535\.$/],

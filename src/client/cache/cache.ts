@@ -47,7 +47,7 @@ export interface CacheStats {
   readonly localBytes: number;
 }
 
-function settingsOf(options: CacheOptions) {
+function settingsOf(options: Partial<CacheOptions> = {}) {
   checkNames('cache', options, ['ttlMs', 'maxStaleMs', 'maxLocalBytes', 'timeoutMs', 'maxWaitMs']);
   const { ttlMs, maxStaleMs = 1_000, maxLocalBytes = 32 * 1024 ** 2, timeoutMs = 500, maxWaitMs = 10_000 } = options;
   checkTimeout(timeoutMs);

@@ -101,7 +101,8 @@ function refused(address: Address, line: string): Failure {
     return { address, text: `${name}: ${line}`, refusal, code: code === 'protocol' ? 'tls' : code };
   }
   const answer = JSON.stringify(line.length > 60 ? `${line.slice(0, 60)}…` : line);
-  return foreign(address, ` (it answered ${answer})`);
+  const remedy = line.startsWith('HTTP/') ? '; use the port of --port, not one for HTTP' : '';
+  return foreign(address, ` (it answered ${answer})${remedy}`);
 }
 
 function foreign(address: Address, detail: string): Failure {

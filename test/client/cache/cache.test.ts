@@ -80,6 +80,7 @@ describe('values', () => {
     'and options are checked at the call',
     withTwo(async (_, { db, cache }) => {
       expect(() => db.cache('', { ttlMs: 1 })).toThrow(/prefix must not be empty/);
+      expect(() => db.cache('p', undefined as never)).toThrow(/ttlMs must be/);
       expect(() => db.cache('p', {} as never)).toThrow(/ttlMs must be/);
       expect(() => cache.set('k', 1, { ttl: 1 } as never)).toThrow(/no option 'ttl'/);
       expect(() => cache.getOrSet('k', 1 as never)).toThrow(/compute must be a function/);
