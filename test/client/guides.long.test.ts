@@ -63,6 +63,20 @@ it('sessions: two servers share a session', async () => {
   expect(Number((await second.text()).split(' ')[1])).toBeGreaterThan(1);
 });
 
+it.each(['redis', 'redis-5'])('sessions: with %s, a server that starts before the store waits for it', async (name) => {
+  const port = await freePort();
+  const run = start('sessions', (code) =>
+    code
+      .replace("'redis'", `'${name}'`)
+      .replace(/'127.*?'/, `'127.0.0.1:${port}'`)
+      .replace('3000', "0, '127.0.0.1'"),
+  );
+  await until('a refused connection', 60_000, () => run.stderr.includes('ECONNREFUSED'));
+  const node = new Program(['--ephemeral', '--port', String(port)]);
+  onTestFinished(() => node.signal('SIGKILL'));
+  await prints(run, 'listening');
+});
+
 it('job queue: the worker does the job', () => prints(start('job-queue'), 'welcome, ann'));
 
 it.each([

@@ -2,8 +2,8 @@
  * The code by which the README, docs/ and examples/ connect to a cluster, taken from those files.
  *
  * A snippet is a `const` with all that it needs: the imports and declarations that it names, from anywhere in its file,
- * and the statement `await name.….connect();` if there is one. So a page may build on its earlier blocks, and one block
- * may show several clients.
+ * and the statement with `await name.….connect()` if there is one. So a page may build on its earlier blocks, and one
+ * block may show several clients.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 
@@ -25,7 +25,7 @@ export const files = [
 ];
 
 /** A statement ends with its line, or else with the next line that has its indentation and ends in a semicolon. */
-const statement = /^( *)((?:import|const|let|await) (?:.*;(?= \/\/|$)|.*\n(?:\1 .*\n)*\1\S.*;$))/gm;
+const statement = /^( *)((?:import|const|let|await|while) (?:.*;(?= \/\/|$)|.*\n(?:\1 .*\n)*\1\S.*;$))/gm;
 
 export function statementsOf(file) {
   const text = read(file);
@@ -48,7 +48,7 @@ export function snippet(file, name) {
   const all = statementsOf(file);
   const declaration = (variable) => all.find((one) => one.name === variable);
   if (!declaration(name)) throw new Error(`${file} declares no ${name}`);
-  const connects = all.filter(({ code }) => code.startsWith(`await ${name}.`) && code.endsWith('.connect();'));
+  const connects = all.filter(({ code }) => code.includes(`await ${name}.`) && code.includes('.connect()'));
   const needed = new Set([declaration(name), ...connects]);
   for (const { code } of needed) for (const one of variablesIn(code).map(declaration)) if (one) needed.add(one);
   return all.flatMap((one) => (needed.has(one) ? one.code : [])).join('\n');
