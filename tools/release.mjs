@@ -51,6 +51,18 @@ function notes() {
   return `${section.replace(/\[([^\]]+)\]\((?!https:)[^)]*\)/g, '$1').trim()}\n`;
 }
 
+/**
+ * Packs a copy whose manifest has no scripts. They need the files of a clone, and npm warns at each installation of a
+ * tarball with `prepare`, although it never runs it.
+ */
+function pack(copy, destination) {
+  const [{ files }] = Object.values(JSON.parse(run('npm', ['pack', '--dry-run', '--json'])));
+  for (const { path } of files) cpSync(path, join(copy, path));
+  const manifest = { ...JSON.parse(read('package.json')), scripts: undefined };
+  writeFileSync(join(copy, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
+  run('npm', ['pack', '--loglevel', 'warn', '--pack-destination', destination], { cwd: copy });
+}
+
 async function addressOf(node) {
   for await (const line of createInterface(node.stdout)) {
     const address = /ready on (\S+)/.exec(line)?.[1];
@@ -64,7 +76,9 @@ async function tryTarball(tarball, cwd) {
   const { dependencies, devDependencies } = JSON.parse(read('test/redis/package.json'));
   const { ioredis } = { ...dependencies, ...devDependencies };
   writeFileSync(join(cwd, 'package.json'), '{}');
-  run('npm', ['install', '--no-audit', '--no-fund', tarball, `ioredis@${ioredis}`], { cwd });
+  // Makes an error of npm's warning about install scripts.
+  const env = { ...process.env, npm_config_strict_allow_scripts: 'true' };
+  run('npm', ['install', '--no-audit', '--no-fund', tarball, `ioredis@${ioredis}`], { cwd, env });
   const readme = read(join(cwd, 'node_modules/distributed/README.md'));
   const [hello, test] = [...readme.matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, code]) => code);
   const options = { cwd, timeout: 120_000 };
@@ -82,8 +96,7 @@ async function tryTarball(tarball, cwd) {
     node.kill();
     await ended;
   }
-  const end = "console.log(await redis.exists('session')); redis.disconnect(); await server.stop();";
-  expectOutput('test.mjs', `import Redis from 'ioredis';\n${test}${end}`, '0');
+  expectOutput('test.mjs', test.replace('await redis.quit', "console.log(await redis.exists('session')); $&"), '0');
 }
 
 async function release(tag, temporary) {
@@ -95,7 +108,7 @@ async function release(tag, temporary) {
   // Helm gives its file the name of npm's.
   run('helm', ['package', 'deploy/helm', '--destination', temporary]);
   cpSync(join(temporary, `distributed-${version}.tgz`), join(files, `distributed-chart-${version}.tgz`));
-  run('npm', ['pack', '--loglevel', 'warn', '--pack-destination', files]);
+  pack(join(temporary, 'package'), files);
   tell('trying the tarball');
   await tryTarball(join(files, `distributed-${version}.tgz`), project);
   const sumOf = (name) =>

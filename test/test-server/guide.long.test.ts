@@ -108,7 +108,7 @@ it('ends the forgotten server of an earlier Jest file, but not that of the globa
 
 it("runs the README's lines", async () => {
   const shown = blocksOf('README.md').find((code) => code.includes('startTestServer'));
-  const code = `import { Redis } from 'ioredis';\n${shown}console.log(await redis.get('session')); await redis.quit();`;
+  const code = shown!.replace('await redis.quit', "console.log(await redis.get('session')); $&");
   expect(await outputOf('readme.mjs', code)).toBe('null\n');
 });
 
