@@ -269,7 +269,7 @@ const reasons: Readonly<Record<string, string>> = {
 };
 
 /** Describes a socket error in plain words. */
-function explain(error: NodeJS.ErrnoException & { readonly host?: string }): string {
+export function explain(error: NodeJS.ErrnoException & { readonly host?: string }): string {
   if (error.code === 'ERR_TLS_CERT_ALTNAME_INVALID') return `the server's certificate is not for ${error.host}`;
   return reasons[error.code ?? ''] ?? error.message;
 }

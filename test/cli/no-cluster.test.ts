@@ -1,5 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { sendAcl } from '../../src/cli/admin/user.js';
 import { noNode, tell } from '../../src/cli/report.js';
+import { freePort } from '../support/cluster.js';
 
 it('says how to start a cluster only if nothing listens at the default addresses', () => {
   const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
@@ -11,4 +13,8 @@ it('says how to start a cluster only if nothing listens at the default addresses
   expect(told('connection refused', 8080, 8081, 8082)).toMatch(/refused; .*--at.*distributed up\n$/);
   expect(told('connection refused', 9001)).toMatch(/refused\n$/);
   expect(told('timed out', 8080, 8081, 8082)).toMatch(/timed out\n$/);
+});
+
+it('the commands for users describe a closed port as the others do', async () => {
+  await expect(sendAcl([{ host: '127.0.0.1', port: await freePort() }], 'LIST')).rejects.toThrow(/connection refused$/);
 });

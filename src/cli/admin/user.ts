@@ -1,7 +1,7 @@
 /** Runs `distributed user …`, which shows and changes the users of a cluster, by the command ACL of Redis. */
 import { type Address, formatAddress } from '../../client/address.js';
 import { unknownOutcome } from '../../client/cluster.js';
-import { NoReply } from '../../client/connection.js';
+import { explain, NoReply } from '../../client/connection.js';
 import { loginFor } from '../../client/login.js';
 import { dial } from '../../client/tls.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
@@ -80,7 +80,7 @@ function exchange(address: Address, requests: readonly (readonly string[])[]): P
       if (values.length < requests.length) reject(new Error(received.trim()));
       else resolve(values);
     });
-    socket.once('error', (error: Error) => fail(error.message));
+    socket.once('error', (error: Error) => fail(explain(error)));
     socket.once('close', () => fail(received.trim() || 'the node closed the connection'));
   });
 }
