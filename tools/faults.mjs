@@ -31,11 +31,12 @@ const literally = (text) => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
 function runTest(copy, fault) {
   const report = join(copy, 'report.json');
   rmSync(report, { force: true });
+  // A suite that runs on each kernel names it. A test outside a suite has one kernel.
   const suites = {
     debug: fault.test.startsWith('test/store/') ? 'WasmStore, debug.*' : '',
     release: '',
-    'test-debug': 'test-debug.*',
-    'test-release': 'test-release.*',
+    'test-debug': '(^ ?|test-debug.*)',
+    'test-release': '(^ ?|test-release.*)',
   };
   const suite = inKernel(fault) ? suites[kernelOf(fault)] : '';
   const only = ['--testNamePattern', `${suite}${literally(fault.title)}$`];
