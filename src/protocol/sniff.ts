@@ -1,7 +1,7 @@
 /**
  * Detects the protocol of a new connection from its first bytes.
  *
- * One port serves clients and peers. A connection that speaks anything else receives one error and is closed,
+ * One port serves clients and peers. A connection that speaks anything else receives a one-line answer and is closed,
  * and nothing that it sent is ever run. This matters for browsers: a web page can make one send `POST / HTTP/1.1`,
  * headers and then lines of the page's choice to a port on its own machine. The line protocol would run those lines as
  * commands.
@@ -42,22 +42,12 @@ const line: Sniffed = { kind: 'line' };
 const more: Sniffed = { kind: 'more' };
 const tls: Sniffed = { kind: 'tls' };
 const resp: Sniffed = { kind: 'resp' };
-const http = rejectHttp(
-  'this port does not serve HTTP; use --rest-port for commands, --http-port for metrics and probes, ' +
-    "or 'distributed ui' for the web page",
-);
+const http = reject(`for HTTP use --rest-port (commands) or --http-port (metrics); on this port, ${example}`);
 const clusterTooLong = reject(`a request of the cluster exchange has at most ${CLUSTER_LINE_BYTES} bytes`);
 const binary = reject(`these bytes are not text; ${example}`);
 
 function reject(what: string): Sniffed {
   return { kind: 'reject', reply: `ERR protocol ${what}` };
-}
-
-/** An HTTP client shows no text that is not a response. The body has the form of the errors of `--rest-port`. */
-function rejectHttp(what: string): Sniffed {
-  const body = JSON.stringify({ error: `ERR protocol ${what}` });
-  const headers = `Content-Type: application/json\r\nContent-Length: ${body.length + '\n'.length}\r\nConnection: close`;
-  return { kind: 'reject', reply: `HTTP/1.1 400 Bad Request\r\n${headers}\r\n\r\n${body}` };
 }
 
 const TAB = 0x09;

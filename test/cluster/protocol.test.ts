@@ -151,7 +151,7 @@ describe('the end of a connection', () => {
   });
 });
 
-describe('a connection that begins with something else gets one error and is closed, and nothing of it runs', () => {
+describe('a connection that begins with something else gets one error line and is closed, and nothing of it runs', () => {
   const evil = 'SET evil 1\n';
   const tls = Uint8Array.from([0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03]);
   const first: readonly (readonly [string, string | Uint8Array])[] = [
@@ -160,19 +160,13 @@ describe('a connection that begins with something else gets one error and is clo
     ['TLS', tls],
     ['binary', Uint8Array.from([0x00, 0xff, 0x01, 0x80, 0x0a])],
   ];
-  it.each(first)('%s', async (name, bytes) => {
+  it.each(first)('%s', async (_name, bytes) => {
     const node = cluster.nodes[0]!;
     const all = Buffer.concat([Buffer.from(bytes), Buffer.from(evil)]);
     const { text, endedByServer } = await exchange(node.port, [all], { fin: false });
     expect(endedByServer).toBe(true);
-    expect(text).toMatch(name.startsWith('HTTP') ? /^HTTP\/1.1 400 (.*\r\n)+\{.*\}\n$/ : /^ERR [a-z-]+ [^\n]+\n$/);
+    expect(text).toMatch(/^ERR [a-z-]+ [^\n]+\n$/);
     expect((await exchange(node.port, ['GET evil\n'])).text).toBe('(nil)\n');
-  });
-
-  it('an HTTP client can read the error, which names the flag for its port', async () => {
-    const response = await fetch(`http://${cluster.nodes[0]!.address}/pipeline`, { method: 'POST', body: '[]' });
-    expect(response.status).toBe(400);
-    expect(await response.json()).toEqual({ error: expect.stringMatching(/^ERR protocol .*--rest-port/) });
   });
 });
 

@@ -30,12 +30,12 @@ describe('the first bytes of a connection', () => {
     for (const line of lines) expect([line, kind(line)]).toEqual([line, 'line']);
   });
 
-  it('are refused as HTTP once the whole first line is there, with an HTTP response', () => {
+  it('are refused as HTTP once the whole first line is there, with one line of explanation', () => {
     const requests = ['GET / HTTP/1.1\r\n', 'GET / HTTP/1.0\n', 'POST /x?y=z HTTP/1.1\r\n', 'PROPFIND /a HTTP/1.1\r\n'];
     requests.push('COPY /a HTTP/1.1\r\n');
     requests.push('OPTIONS * HTTP/1.1\r\n', 'CONNECT a:443 HTTP/1.1\r\n', 'HEAD http://a/ HTTP/1.1\r\nSET a b\r\n');
     for (const request of requests) {
-      expect(reply(request)).toMatch(/^HTTP\/1.1 400 .*ERR protocol .*--rest-port/s);
+      expect(reply(request)).toMatch(/^ERR protocol .*HTTP use --rest-port[^\n]*GET key$/);
       const firstLine = request.slice(0, request.indexOf('\n'));
       for (let cut = 0; cut < firstLine.length; cut++) expect(kind(firstLine.slice(0, cut))).toBe('more');
     }
