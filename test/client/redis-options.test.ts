@@ -52,6 +52,7 @@ it('reads the environment only without addresses', () => {
 it.each([
   ['http://app:secret@a:1', {}, '"http://***@a:1" is not an address'],
   [[], {}, 'at least one host:port'],
+  [{ queue: true } as never, {}, 'Options come second; pass undefined first'],
   ['a:1', { username: 'app' }, "has no option 'username'; it has tls, user"],
   ['a:1', { user: 'app' }, 'has no password'],
   ['a:1', { tls: true }, 'must be an object'],

@@ -83,6 +83,7 @@ it('opens the port with `up`, and says when it is taken', async () => {
     up.signal('SIGTERM');
     await up.finish();
   });
+  await until('the address', 120_000, () => up.stdout.includes(`commands over HTTP on 127.0.0.1:${port}\n`));
   await until('a write', 120_000, async () => (await call(`http://127.0.0.1:${port}/set/a/1`)).status === 200);
   const second = await runProgram(['--ephemeral', '--port', '0', '--rest-port', `${port}`], { deadlineMs: 120_000 });
   expect(second).toMatchObject({ code: 1, stderr: expect.stringContaining('choose another with --rest-port') });

@@ -53,6 +53,7 @@ export async function runUp(options: UpOptions): Promise<number> {
   try {
     const isStarted = await Promise.race([supervisor.start().then(() => true), stopRequested]);
     const client = { ...options, addresses: supervisor.addresses.map(parseAddress) };
+    if (isStarted && options.restPort) announce(`commands over HTTP on 127.0.0.1:${options.restPort}`);
     if (isStarted) page = await ui?.servePage(client, options.uiPort!, supervisor);
     if (interactive) {
       terminal = makeTerminal(options, supervisor.addresses);

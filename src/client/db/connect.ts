@@ -48,7 +48,10 @@ function listOf(addresses: unknown, name: string): Address[] {
       return address;
     });
   } catch (error) {
-    throw error instanceof AddressError ? new TypeError(`${name}: ${error.message}`) : error;
+    if (!(error instanceof AddressError)) throw error;
+    const areOptions = addresses?.constructor === Object && !('host' in (addresses as object));
+    const remedy = areOptions ? '. Options come second; pass undefined first for the default addresses' : '';
+    throw new TypeError(`${name}: ${error.message}${remedy}`);
   }
 }
 
