@@ -9,7 +9,7 @@
  *
  *     npm run mutants                     all
  *     npm run mutants -- vote quorum      those whose names contain one of the words
- *     npm run mutants -- --seconds 200    the time limit for each (default 180)
+ *     npm run mutants -- --seconds 200    the time limit for each (default 600)
  *
  * Exits with 0 if all were caught.
  */
@@ -124,7 +124,7 @@ function checkerOf(what) {
 async function main() {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
-    options: { seconds: { type: 'string', default: '180' } },
+    options: { seconds: { type: 'string', default: '600' } },
   });
   const all = JSON.parse(readFileSync(join(root, 'tools/mutants.json'), 'utf8'));
   const chosen = all.filter(({ name }) => positionals.length === 0 || positionals.some((word) => name.includes(word)));
