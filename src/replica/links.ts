@@ -15,11 +15,12 @@ import type { ReplicaHost } from './host.js';
 import { judgeCertificate } from './membership/certificates.js';
 import { pendingAddress, takesPart } from './membership/members.js';
 import { isMoved } from './membership/moves.js';
-import { hasNote, writeNote } from './membership/notes.js';
+import { hasNote, RetriedNote } from './membership/notes.js';
 import type { PeerAddress } from './options.js';
 
 export class Links {
   readonly #host: ReplicaHost;
+  readonly #othersNote: RetriedNote;
   #transport: Transport;
   /** The links are those of a member: the node had its founding record when it made them. */
   #isMember: boolean;
@@ -33,6 +34,7 @@ export class Links {
 
   constructor(host: ReplicaHost) {
     this.#host = host;
+    this.#othersNote = new RetriedNote(host, 'others');
     this.#isMember = host.log.founding !== undefined;
     this.#transport = this.#open();
   }
@@ -80,9 +82,9 @@ export class Links {
       if (stopping || !log.founding) return;
       this.#transport.connect(this.#peers());
       const others = roster.members.some((member) => member.id !== options.id && takesPart(member));
+      const isOutdated = this.#othersNote.isPending || others !== hasNote(env.disk, options.dataDir, 'others');
       // A folder under repair may not list all members, so it does not delete the note.
-      if (others !== hasNote(env.disk, options.dataDir, 'others') && (others || !log.damaged))
-        writeNote(env.disk, options.dataDir, 'others', others ? ['yes'] : []);
+      if (isOutdated && (others || !log.damaged)) this.#othersNote.write(others ? ['yes'] : []);
     });
   }
 

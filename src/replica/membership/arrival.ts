@@ -36,7 +36,7 @@ import type { ReplicaHost } from '../host.js';
 import { NodeError } from '../options.js';
 import { askStatus } from './ask.js';
 import { atAddress, isOutgoing, isVoter, takesPart } from './members.js';
-import { writeNote } from './notes.js';
+import { RetriedNote } from './notes.js';
 
 const askMs = 2_000;
 /** The pause between two rounds, before and after the node is cleared. */
@@ -59,6 +59,7 @@ const compare = (a: LogEnd, b: LogEnd): number => a.lastTerm - b.lastTerm || a.l
 export class Arrival {
   readonly #host: ReplicaHost;
   readonly #since: number;
+  readonly #note: RetriedNote;
   /** The hints, and the addresses to which they have had links. */
   readonly #addresses: Set<string>;
   /** Starts Raft; undefined once it has. */
@@ -74,6 +75,7 @@ export class Arrival {
   constructor(host: ReplicaHost, begin: () => void) {
     this.#host = host;
     this.#begin = begin;
+    this.#note = new RetriedNote(host, 'moved');
     this.#since = host.env.clock.monotonic();
     const { peers, join = [] } = host.options;
     this.#addresses = new Set(peers?.map((peer) => peer.address) ?? join);
@@ -184,7 +186,7 @@ export class Arrival {
 
   /** Later rounds replace the floor: a reported entry may not have been durable, and no candidate may ever have it. */
   #clear(witnesses: readonly Report[]): void {
-    const { env, log, options, address } = this.#host;
+    const { log, options, address } = this.#host;
     const positions = witnesses.map(({ position }) => position);
     this.#floor = positions.sort(compare).at(-1) ?? this.#floor;
     const begin = this.#begin;
@@ -192,7 +194,7 @@ export class Arrival {
     const term = Math.max(0, ...positions.map((position) => position.term));
     if (term > log.vote.term || (term > 0 && term === log.vote.term && log.vote.vote === 0))
       log.saveVote({ ...log.vote, term, vote: options.id });
-    writeNote(env.disk, options.dataDir, 'moved', [`${log.vote.starts}`, address]);
+    this.#note.write([`${log.vote.starts}`, address]);
     this.#begin = undefined;
     begin();
   }
@@ -204,7 +206,9 @@ export class Arrival {
       const remedy = takesPart(holder) ? 'start that one with --moved too, or remove it' : 'remove that invitation';
       this.#waits(`${address} is still the address of node ${holder.id}; ${remedy}`);
     }
-    if (this.#isRecorded || !this.isCleared || roster.own?.address !== address) return;
+    // A start without --moved relies on the note.
+    if (this.#note.isPending) this.#waits(`cannot write ${options.dataDir}/moved; free space on its disk`);
+    if (this.#isRecorded || !this.isCleared || this.#note.isPending || roster.own?.address !== address) return;
     const own = { lastIndex: log.lastIndex(), lastTerm: log.term(log.lastIndex()) ?? 0 };
     this.#isRecorded = store.applied >= roster.index && compare(own, this.#floor) >= 0;
     if (this.#isRecorded)

@@ -25,7 +25,7 @@ import type { Hello } from '../../transport/types.js';
 import type { ReplicaHost } from '../host.js';
 import type { PeerAddress } from '../options.js';
 import { findMember, type Member, pendingAddress, takesPart } from './members.js';
-import { readNote, writeNote } from './notes.js';
+import { RetriedNote, readNote } from './notes.js';
 
 /** Where a member was found. That counts until the record has another address for it than `recorded`. */
 interface Sighting {
@@ -41,11 +41,13 @@ export class Moves {
   readonly #sightings = new Map<number, Sighting>();
   /** For the identity of each folder that has moved, the address that it left, and at which of its starts. */
   readonly #left = new Map<string, { readonly address: string; readonly movedAt: number }>();
+  readonly #leftNote: RetriedNote;
   /** For this node's hello; 0: it has never moved. */
   readonly movedAt: number;
 
   constructor(host: ReplicaHost) {
     this.#host = host;
+    this.#leftNote = new RetriedNote(host, 'left');
     const { env, options, log } = host;
     this.movedAt = options.moved ? log.vote.starts : Number(readNote(env.disk, options.dataDir, 'moved')[0]) >>> 0;
     for (const line of readNote(env.disk, options.dataDir, 'left')) {
@@ -90,13 +92,12 @@ export class Moves {
   }
 
   #fence(hello: Hello): void {
-    const { env, options } = this.#host;
     const folder = toHex(hello.identity);
     const recorded = this.#memberOf(hello)?.address ?? hello.address;
     if (recorded === hello.address || this.#left.get(folder)?.movedAt === hello.starts) return;
     this.#left.set(folder, { address: recorded, movedAt: hello.starts });
     const lines = [...this.#left].map(([identity, { address, movedAt }]) => `${identity} ${address} ${movedAt}`);
-    writeNote(env.disk, options.dataDir, 'left', lines);
+    this.#leftNote.write(lines);
   }
 
   /** A member answers at this address. */

@@ -19,7 +19,7 @@
  *   change. Earlier versions leave it empty.
  */
 import { diskFailure } from '../../env/disk-errors.js';
-import type { Disk } from '../../env/env.js';
+import type { Disk, Env } from '../../env/env.js';
 import { readWhole, writeWhole } from '../../log/files.js';
 
 type NoteName = 'claim' | 'stray' | 'alone' | 'began' | 'others' | 'restored' | 'moved' | 'left';
@@ -37,12 +37,45 @@ export function hasNote(disk: Disk, directory: string, name: NoteName): boolean 
   return disk.exists(`${directory}/${name}`);
 }
 
-/** Writes a note, or deletes it if there are no lines. Ignores errors of the disk. */
-export function writeNote(disk: Disk, directory: string, name: NoteName, lines: readonly string[]): void {
-  diskFailure(() => {
+/** Writes a note, or deletes it if there are no lines. Returns false after an error of the disk. */
+export function writeNote(disk: Disk, directory: string, name: NoteName, lines: readonly string[]): boolean {
+  return !diskFailure(() => {
     if (lines.length > 0) writeWhole(disk, directory, name, Buffer.from(lines.join('\n')));
     else if (hasNote(disk, directory, name)) disk.unlink(`${directory}/${name}`);
   });
+}
+
+const retryMs = 1_000;
+
+interface NoteHost {
+  readonly env: Env;
+  readonly options: { readonly dataDir: string };
+  readonly stopping: boolean;
+}
+
+/** A note that must not stay outdated: after a disk error, its latest lines are retried until the node stops. */
+export class RetriedNote {
+  readonly #host: NoteHost;
+  readonly #name: NoteName;
+  #pending: readonly string[] | undefined;
+
+  constructor(host: NoteHost, name: NoteName) {
+    this.#host = host;
+    this.#name = name;
+  }
+
+  get isPending(): boolean {
+    return this.#pending !== undefined;
+  }
+
+  write(lines: readonly string[]): void {
+    const { env, options } = this.#host;
+    // The copy identifies this attempt, so that a later write cancels its retry.
+    const pending = writeNote(env.disk, options.dataDir, this.#name, lines) ? undefined : [...lines];
+    this.#pending = pending;
+    if (pending)
+      env.timers.after(retryMs, () => !this.#host.stopping && this.#pending === pending && this.write(pending));
+  }
 }
 
 /** The clusters and folders that this node may ignore, as an operator has decided. */

@@ -1,6 +1,8 @@
 /** `--moved`: members at new addresses, and copies of folders that must not pass for them. */
 import { describe, expect, it } from 'vitest';
+import { DiskError } from '../../../src/env/env.js';
 import { ForgottenError } from '../../../src/raft/invariant.js';
+import { readNote } from '../../../src/replica/membership/notes.js';
 import type { NodeObserver } from '../../../src/replica/observer.js';
 import type { NodeOptions } from '../../../src/replica/options.js';
 import type { NodeRuntime } from '../../../src/server/main.js';
@@ -44,6 +46,28 @@ async function failureOf(cluster: SimCluster, node: SimNode): Promise<string> {
 const allAway = { 1: 'new1', 2: 'new2', 3: 'new3' };
 
 describe('--moved', () => {
+  it('writes the notes that a full disk has refused, and is not complete before', async () => {
+    const cluster = await begun('full disk');
+    const node = relocate(cluster, { 2: 'new2' })[0]!;
+    node.disk.unlink('/data/others');
+    let isFull = true;
+    for (const { disk } of cluster.nodes) {
+      const rename = disk.rename.bind(disk);
+      disk.rename = (from, to) => {
+        if (isFull && /(moved|left|others)$/.test(to)) throw new DiskError('full', 'no space left');
+        rename(from, to);
+      };
+    }
+    startAgain(cluster, node, movedAmong(cluster.nodes));
+    await cluster.until(() => hasLogged(node, 'cannot write /data/moved') || hasLogged(node, 'needs no --moved'));
+    await expectServing(cluster);
+    expect(hasLogged(node, 'needs no --moved')).toBe(false);
+    isFull = false;
+    await recorded(cluster, [node]);
+    expect(readNote(node.disk, '/data', 'moved')[1]).toBe('new2:8080');
+    await cluster.until(() => node.disk.exists('/data/others') && cluster.node(1).disk.exists('/data/left'));
+  });
+
   it.each([
     ['one of three', 3, { 2: 'new2' }],
     ['two of three', 3, { 1: 'new1', 3: 'new3' }],
