@@ -2,7 +2,7 @@
  * Which tests run when: `npm test` runs the project `first`, `.ci/run` and `npm run test:all` all projects, and
  * `npx vitest run FILE` any file.
  *
- * `first` is a choice that covers each feature once, and takes about 90 s on two cores. A file that no list names
+ * `first` is a choice that covers each feature once. A file that no list names
  * is in `rest`, so a new test does not slow down the loop of a change. The other projects group slow files by what they
  * can run beside.
  */
