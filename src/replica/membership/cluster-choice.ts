@@ -29,7 +29,7 @@ import { ClusterDiscovery } from './cluster-discovery.js';
 import { describe, FirstStart } from './founding.js';
 import { Incarnations, originIn } from './incarnations.js';
 import { Joining } from './joining.js';
-import { decided, readNote, writeNote, writeStray } from './notes.js';
+import { decided, RetriedNote, writeStray } from './notes.js';
 import { Rejoining } from './rejoining.js';
 
 /** How long a new node waits for members that know its address before it founds a cluster of one. */
@@ -55,6 +55,8 @@ export class ClusterChoice {
   readonly clusterDiscovery: ClusterDiscovery;
   /** Gets the other members back after a restore or a recovery. */
   readonly rejoining: Rejoining;
+  readonly claim: RetriedNote;
+  readonly #began: RetriedNote;
   readonly #host: ReplicaHost;
   #settle: () => void = () => {};
   #joining: Joining | undefined;
@@ -63,6 +65,8 @@ export class ClusterChoice {
 
   constructor(host: ReplicaHost) {
     this.#host = host;
+    this.claim = new RetriedNote(host, 'claim');
+    this.#began = new RetriedNote(host, 'began');
     this.settled = new Promise((resolve) => {
       this.#settle = resolve;
     });
@@ -94,7 +98,7 @@ export class ClusterChoice {
     }
     const { dataDir, join, log, peers } = this.#host.options;
     const asked = addressesToAsk(this.#host.options);
-    const notes = readNote(this.#host.env.disk, dataDir, 'claim');
+    const notes = this.claim.read();
     const claim = (peers && peers.length > 1) || join ? [] : notes.filter(isAddress);
     if (!asked) this.#settle();
     if (claim.length > 0) {
@@ -131,17 +135,15 @@ export class ClusterChoice {
   }
 
   #foundAlone(): void {
-    writeNote(this.#host.env.disk, this.#host.options.dataDir, 'began', ['alone']);
+    this.#began.write(['alone']);
     this.firstStart.foundAlone();
     this.#endNewLater();
   }
 
   /** Deletes the note `began` after the node has served for `newForMs` without a break; restarts do not count. */
   #endNewLater(): void {
-    const { disk, timers } = this.#host.env;
-    const { dataDir } = this.#host.options;
-    if (readNote(disk, dataDir, 'began').length === 0) return;
-    this.#newTimer = timers.after(newForMs, () => writeNote(disk, dataDir, 'began', []));
+    if (this.#began.read().length === 0) return;
+    this.#newTimer = this.#host.env.timers.after(newForMs, () => this.#began.write([]));
   }
 
   #joinByDefault(asked: readonly string[]): void {
@@ -171,7 +173,7 @@ export class ClusterChoice {
 
   #refusedToJoin(reason: string, code: NodeErrorCode, byDefault: boolean): void {
     const { dataDir } = this.#host.options;
-    writeNote(this.#host.env.disk, dataDir, 'claim', []);
+    this.claim.write([]);
     const ways = `pass --join with the address of a member, or --peers with all (the data folder ${dataDir} is empty)`;
     this.fail(new NodeError(byDefault ? `${reason}; ${ways}` : reason, code));
   }
@@ -182,7 +184,7 @@ export class ClusterChoice {
     // A node that asks to join may turn out to be a founder.
     this.#joining?.stop();
     this.#joining = undefined;
-    writeNote(this.#host.env.disk, this.#host.options.dataDir, 'claim', []);
+    this.claim.write([]);
     this.#host.options.log('info', `member of cluster ${toHex(clusterId)}: ${describe(members)}`, {
       event: 'cluster.entered',
       cluster: toHex(clusterId),
@@ -236,7 +238,7 @@ export class ClusterChoice {
       this.#giveUpOwnCluster(known, address, cluster);
       return;
     }
-    const isNew = readNote(env.disk, dataDir, 'began').length > 0;
+    const isNew = this.#began.read().length > 0;
     // With other nodes in `--peers`, the operator did not want a cluster of one.
     if (!isMeant && (isNew || (isAlone && peers && peers.length > 1))) {
       const back = `to go back to that cluster, start node ${id} with the folder that it had there, or with a new --data-dir if that is lost`;
@@ -255,7 +257,7 @@ export class ClusterChoice {
   #giveUpOwnCluster(known: string, address: string, cluster: string): void {
     const { dataDir } = this.#host.options;
     try {
-      writeNote(this.#host.env.disk, dataDir, 'claim', [cluster, address]);
+      this.claim.write([cluster, address]);
       abandon(this.#host.env.disk, dataDir);
     } catch (error) {
       this.fail(error as Error);

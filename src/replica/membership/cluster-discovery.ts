@@ -37,7 +37,7 @@ import { hostFlags, NodeError } from '../options.js';
 import { askStatus } from './ask.js';
 import { succeeds } from './lineage.js';
 import { findMember } from './members.js';
-import { decided, writeNote, writeStray } from './notes.js';
+import { decided, type RetriedNote, writeStray } from './notes.js';
 
 /** How long to wait for an answer. */
 const askMs = 5_000;
@@ -47,6 +47,7 @@ const askAgainMs = 1_000;
 /** What the node does with the answers. */
 interface DiscoveryActions {
   readonly joining: boolean;
+  readonly claim: RetriedNote;
   join(addresses: readonly string[], cluster?: string): void;
   stray(address: string, cluster: string): void;
   out(taken: boolean, source: string): void;
@@ -173,15 +174,14 @@ export class ClusterDiscovery {
   /** The cluster of the node at `address` lists this node, but has not admitted it yet. */
   claimed(address: string, members: readonly string[], cluster: string): void {
     if (!this.#hasNoCluster) return;
-    const { env, options } = this.#host;
-    const { id, dataDir } = options;
-    const known = `the cluster of the node at ${address} knows node ${id} at ${this.#host.address}`;
+    const { options } = this.#host;
+    const known = `the cluster of the node at ${address} knows node ${options.id} at ${this.#host.address}`;
     options.log(
       'warn',
       `the data folder is new, but ${known}: its folder was lost or replaced; this one asks to take its place`,
       { event: 'folder.replaced', unavailable: true },
     );
-    writeNote(env.disk, dataDir, 'claim', [cluster, ...members]);
+    this.#choice.claim.write([cluster, ...members]);
     this.#choice.join(members, cluster);
   }
 

@@ -68,6 +68,11 @@ export class RetriedNote {
     return this.#pending !== undefined;
   }
 
+  /** The latest lines, even if the disk does not have them yet. */
+  read(): readonly string[] {
+    return this.#pending ?? readNote(this.#host.env.disk, this.#host.options.dataDir, this.#name);
+  }
+
   write(lines: readonly string[]): void {
     const { env, options } = this.#host;
     // The copy identifies this attempt, so that a later write cancels its retry.
@@ -95,6 +100,7 @@ export function writeStray(
   goOn: string,
 ): string {
   const whole = `${reason}; ${goOn} rename ${directory}/stray to ${directory}/alone, and start it again`;
-  writeNote(disk, directory, 'stray', [whole, ...against, ...decided(disk, directory)]);
-  return whole;
+  if (writeNote(disk, directory, 'stray', [whole, ...against, ...decided(disk, directory)])) return whole;
+  const risk = 'so a restart with this folder may serve clients until it meets the other nodes again';
+  return `${reason}; cannot write ${directory}/stray, ${risk}: free or repair the disk first`;
 }

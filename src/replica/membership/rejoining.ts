@@ -36,7 +36,7 @@ import { addGoal } from './changes.js';
 import { describe } from './founding.js';
 import { areSiblings, succeeds } from './lineage.js';
 import { findMember, isVoter, Kind, type Members } from './members.js';
-import { readNote, writeNote } from './notes.js';
+import { RetriedNote } from './notes.js';
 
 /** Well below the time after which an empty node founds a cluster of one. */
 const checkMs = 250;
@@ -59,6 +59,7 @@ interface Contact {
 
 export class Rejoining {
   readonly #host: ReplicaHost;
+  readonly #file: RetriedNote;
   /** The lines of the note; empty if there is none. */
   #note: readonly string[];
   readonly #contacts = new Map<string, Contact>();
@@ -71,7 +72,8 @@ export class Rejoining {
 
   constructor(host: ReplicaHost) {
     this.#host = host;
-    this.#note = host.log.founding ? readNote(host.env.disk, host.options.dataDir, 'restored') : [];
+    this.#file = new RetriedNote(host, 'restored');
+    this.#note = host.log.founding ? this.#file.read() : [];
     host.store.refuseStaleReads(this.withholds);
   }
 
@@ -182,7 +184,7 @@ export class Rejoining {
   #write(note: readonly string[]): void {
     this.#note = note;
     this.#host.store.refuseStaleReads(this.withholds);
-    writeNote(this.#host.env.disk, this.#host.options.dataDir, 'restored', note);
+    this.#file.write(note);
   }
 
   #invite(id: number, address: string): void {

@@ -15,6 +15,7 @@ import {
   voters,
   wipe,
 } from '../../support/sim-clusters.js';
+import { refuseNotes } from './full-disk.js';
 
 /** A cluster of four whose node 4 is gone for good, and an empty machine at its address. */
 async function elsewhere(seed: string): Promise<{ cluster: SimCluster; node: SimNode }> {
@@ -118,6 +119,20 @@ describe('an empty node that members of a cluster dial', () => {
     expect(one.lines.join('\n')).toContain('a cluster knows this node, and has not let it in yet; for a new cluster');
     for (const node of others) cluster.restart(node);
     await voters(cluster, [1, 2, 3, 4]);
+  });
+
+  it.each([false, true])('retries a claim that a full disk has refused, unless it has joined: %s', async (joins) => {
+    const { cluster, one } = await joined('claimed on a full disk');
+    for (const id of joins ? [1] : [1, 3, 4]) cluster.kill(cluster.node(id));
+    wipe(one);
+    const freeSpace = refuseNotes([one], 'claim');
+    startAgain(cluster, one);
+    const sign = joins ? 'member of cluster' : 'asks to take its place';
+    const from = one.lines.length;
+    await cluster.until(() => one.lines.slice(from).some((line) => line.includes(sign)));
+    freeSpace();
+    await cluster.sleep(2_000);
+    expect(one.disk.exists('/data/claim')).toBe(!joins);
   });
 
   it('still joins if it and the leader die after the old folder has left the cluster', async () => {
@@ -464,6 +479,29 @@ describe('a node that lost its folder and started long before the others', () =>
     expect(one.failure).toContain('What was written since this one began alone is in /data');
     expect(await cluster.ask(cluster.node(2), 'GET a')).toBe('"old"');
     expect(await cluster.ask(cluster.node(4), 'SET b newer')).toMatch(/^(ERR|UNKNOWN) /);
+  });
+
+  it('warns against a restart if a full disk refuses the reason, and names no missing file', async () => {
+    const { cluster, one } = await strayed('stray on a full disk', async (its, node) => {
+      expect(await its.ask(node, 'SET b new')).toBe('OK');
+      refuseNotes([node], 'stray');
+    });
+    await cluster.until(() => one.failure !== undefined);
+    expect(one.failure).toContain('cannot write /data/stray');
+    expect(one.failure).not.toContain('rename');
+  });
+
+  it('counts its own cluster as new although its disk was full at the founding', async () => {
+    const cluster = new SimCluster('new on a full disk', kinds);
+    const one = cluster.node(1);
+    const freeSpace = refuseNotes([one], 'began');
+    cluster.start(one, aloneOptions);
+    expect(await cluster.ask(one, 'SET a 1')).toBe('OK');
+    freeSpace();
+    await cluster.sleep(2_000);
+    expect(one.disk.exists('/data/began')).toBe(true);
+    await cluster.sleep(600_000);
+    expect(one.disk.exists('/data/began')).toBe(false);
   });
 
   it('counts its own cluster as new until it has served for ten minutes', async () => {

@@ -1,6 +1,5 @@
 /** `--moved`: members at new addresses, and copies of folders that must not pass for them. */
 import { describe, expect, it } from 'vitest';
-import { DiskError } from '../../../src/env/env.js';
 import { ForgottenError } from '../../../src/raft/invariant.js';
 import { readNote } from '../../../src/replica/membership/notes.js';
 import type { NodeObserver } from '../../../src/replica/observer.js';
@@ -10,6 +9,7 @@ import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { SimDisk } from '../../../src/sim/disk.js';
 import { idleObserver } from '../../support/observer.js';
 import { statusOf, wipe } from '../../support/sim-clusters.js';
+import { refuseNotes } from './full-disk.js';
 import { addressesOf, copyOf, hasLogged, movedAmong, relocate, startAgain } from './moving.js';
 
 async function begun(seed: string, size = 3, prepare?: (cluster: SimCluster) => void): Promise<SimCluster> {
@@ -50,19 +50,12 @@ describe('--moved', () => {
     const cluster = await begun('full disk');
     const node = relocate(cluster, { 2: 'new2' })[0]!;
     node.disk.unlink('/data/others');
-    let isFull = true;
-    for (const { disk } of cluster.nodes) {
-      const rename = disk.rename.bind(disk);
-      disk.rename = (from, to) => {
-        if (isFull && /(moved|left|others)$/.test(to)) throw new DiskError('full', 'no space left');
-        rename(from, to);
-      };
-    }
+    const freeSpace = refuseNotes(cluster.nodes, 'moved', 'left', 'others');
     startAgain(cluster, node, movedAmong(cluster.nodes));
     await cluster.until(() => hasLogged(node, 'cannot write /data/moved') || hasLogged(node, 'needs no --moved'));
     await expectServing(cluster);
     expect(hasLogged(node, 'needs no --moved')).toBe(false);
-    isFull = false;
+    freeSpace();
     await recorded(cluster, [node]);
     expect(readNote(node.disk, '/data', 'moved')[1]).toBe('new2:8080');
     await cluster.until(() => node.disk.exists('/data/others') && cluster.node(1).disk.exists('/data/left'));

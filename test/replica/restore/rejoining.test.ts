@@ -1,9 +1,10 @@
 /** After a restore or a recovery the other nodes join with their usual flags, and two clusters never both serve. */
 import { describe, expect, it } from 'vitest';
-import { writeNote } from '../../../src/replica/membership/notes.js';
+import { readNote, writeNote } from '../../../src/replica/membership/notes.js';
 import type { NodeOptions } from '../../../src/replica/options.js';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
 import { aloneOptions, change, joining, statusOf, voters } from '../../support/sim-clusters.js';
+import { refuseNotes } from '../membership/full-disk.js';
 import { movedAmong, relocate } from '../membership/moving.js';
 import { backupOf, dataDir, filesIn, lose, recover, restore, revisionAt, running, stop } from './fixtures.js';
 
@@ -158,6 +159,18 @@ describe('never two clusters that both serve', () => {
     await voters(cluster, [id, 3]);
     expect(await cluster.ask(node, 'GET begun')).toBe('"1"');
     expect(await cluster.ask(node, 'GET begun STALE')).toContain('"value":"1"');
+  });
+
+  it('a restored node records that it has served, although its disk was full at that moment', async () => {
+    const { cluster, backup } = await savedAndLost('full disk', 3, usualFlags['--join']);
+    const node = cluster.node(1);
+    await restore(cluster, node, backup);
+    const freeSpace = refuseNotes([node], 'restored');
+    cluster.start(node);
+    expect(await cluster.ask(node, 'GET begun')).toBe('"1"');
+    freeSpace();
+    await cluster.sleep(2_000);
+    expect(readNote(node.disk, dataDir, 'restored')[0]).toBe('alone');
   });
 
   it('one file that is restored on all three members acknowledges no write', async () => {
