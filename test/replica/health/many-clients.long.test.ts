@@ -90,15 +90,24 @@ it('keeps a cache whose values shift between 2 kB and 4 MB', { timeout }, async 
   await fillCache(10_000, 2_000);
 });
 
+const success = /^((\+?OK|\+QUEUED|[*:]\d)\r?\n)+$/;
+/** A command after BEGIN cannot wait for memory that other open transactions hold. */
+const refusal = /(?<=^OK\n.*)ERR out-of-memory this node has no memory for more requests now[^\n]*\n/gs;
+/** A transaction pins all that is evicted while it waits. After its rollback no command succeeds, including COMMIT. */
+const rollback = /(?<=^OK\n.*)(ERR aborted this node ran short of memory[^\n]*\n)+$/s;
+
 async function sendFromAll(input: () => Input): Promise<void> {
   const outputs = await Promise.all(times(CLIENTS, () => send(input())));
   // On a busy machine, this process may be the slow sender that the node is meant to refuse.
   const served = outputs.filter(({ head }) => !head.includes('came too slowly'));
   expect(served.length).toBeGreaterThan(0);
-  // A command after BEGIN cannot wait for memory that other open transactions hold, so a few may be told to try again.
-  const refusal = /(?<=^OK\n.*)ERR out-of-memory this node has no memory for more requests now[^\n]*\n?/gs;
-  expect(served.filter(({ head }) => head.match(refusal)).length).toBeLessThan(CLIENTS / 10);
-  for (const { head } of served) expect(head.replace(refusal, '')).toMatch(/^((\+?OK|\+QUEUED|[*:]\d)\r?\n)+$/);
+  for (const error of [refusal, rollback])
+    expect(served.filter(({ head }) => head.match(error)).length).toBeLessThan(CLIENTS / 10);
+  for (const { head } of served) {
+    expect(head.replace(refusal, '').replace(rollback, '')).toMatch(success);
+    // Both errors advise another attempt, so that has to succeed.
+    if (!success.test(head)) expect((await send(input())).head).toMatch(success);
+  }
 }
 
 it.each<[string, () => Input]>([
