@@ -42,7 +42,7 @@ type IoredisSettings = Login & {
   failoverDetector: boolean;
   sentinelCommandTimeout: number;
   retryStrategy?: (attempt?: number) => number;
-  sentinelRetryStrategy?: () => number;
+  sentinelRetryStrategy?: (attempt?: number) => number;
   maxRetriesPerRequest?: null;
   autoResendUnfulfilledCommands?: boolean;
   /** Never set. A program may add it for a connection that does not block. */
@@ -64,7 +64,8 @@ type NodeRedisSettings = {
 };
 
 const optionNames = ['tls', 'user', 'password', 'token', 'masterName', 'database'];
-const reconnectMs = (): number => 100;
+/** Quick for the length of a failover. Then slower, because BullMQ reports each failed attempt as an error. */
+const reconnectMs = (attempt = 0): number => (attempt <= 50 ? 100 : 1_000);
 
 /**
  * ioredis 5 never settles a command that has lost its connection and is not resent. A `commandTimeout` would, but it

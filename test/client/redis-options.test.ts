@@ -33,6 +33,12 @@ it("sets no time-out, which would abandon a BLPOP, and lets ioredis resend only 
   expect(plain.autoResendUnfulfilledCommands).toBe(false);
 });
 
+it("slows a queue's attempts to reconnect after five seconds, and never gives up", () => {
+  const { retryStrategy, sentinelRetryStrategy } = ioredisOptions('a:1', { queue: true });
+  for (const delayMs of [retryStrategy!, sentinelRetryStrategy!])
+    expect([undefined, 1, 50, 51, 1e6].map(delayMs)).toEqual([100, 100, 100, 1_000, 1_000]);
+});
+
 it("makes ioredis 5 reject commands at the first attempt only, and keeps the program's own limit", async () => {
   const options = { ...ioredisOptions('a:1'), maxRetriesPerRequest: 7 };
   options.retryStrategy!(1);
