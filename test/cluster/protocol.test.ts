@@ -168,6 +168,12 @@ describe('a connection that begins with something else gets one error line and i
     expect(text).toMatch(/^ERR [a-z-]+ [^\n]+\n$/);
     expect((await exchange(node.port, ['GET evil\n'])).text).toBe('(nil)\n');
   });
+
+  it('and the log has the remedy, which an HTTP client cannot show', async () => {
+    const node = cluster.nodes[1]!;
+    await expect(fetch(`http://${node.address}/get/key`)).rejects.toThrow();
+    await until('the warning', 60_000, () => node.run!.stderr.includes('for HTTP use --rest-port'));
+  });
 });
 
 describe('a peer that sends invalid data', () => {

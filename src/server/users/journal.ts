@@ -28,23 +28,28 @@ export class Journal {
     this.#replica = replica;
   }
 
-  note(event: keyof typeof events, user: string, replica: string): void {
+  note(event: keyof typeof events, user: string, host: string): void {
     const [level, what, named] = events[event];
     const name = user.slice(0, 64);
-    this.#write(level, `user ${JSON.stringify(name)} at ${replica} ${what}`, { ...named, user: name, remote: replica });
+    this.#write(level, `user ${JSON.stringify(name)} at ${host} ${what}`, { ...named, user: name, remote: host });
   }
 
   /** A log-in names no user of the cluster. The name stays out: with swapped arguments, it is the password. */
-  noteUnknown(replica: string): void {
-    this.#write('warn', `a client at ${replica} was refused: no such user`, { event: 'user.unknown', remote: replica });
+  noteUnknown(host: string): void {
+    this.#write('warn', `a client at ${host} was refused: no such user`, { event: 'user.unknown', remote: host });
   }
 
   /** A client is refused for its TLS, or the lack of it. Many clients of Redis show such a reply to no user. */
-  noteFault(replica: string, reply: string): void {
-    this.#write('warn', `a client at ${replica} was refused: ${reply}`, {
+  noteFault(host: string, reply: string): void {
+    this.#write('warn', `a client at ${host} was refused: ${reply}`, {
       event: 'client.tls-refused',
-      remote: replica,
+      remote: host,
     });
+  }
+
+  /** A client speaks another protocol. An HTTP client cannot parse the reply, so only the log shows its remedy. */
+  noteProtocol(host: string, reply: string): void {
+    this.#write('warn', `a client at ${host} was refused: ${reply}`, { event: 'client.wrong-protocol', remote: host });
   }
 
   #write(level: LogLevel, line: string, event: LogEvent): void {
