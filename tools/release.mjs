@@ -3,8 +3,9 @@
  *
  *     npm run release                    the tarball, the chart, NOTES.md and SHA256SUMS
  *     npm run release -- --tag v0.6.0    the same, if the version is that of the tag
+ *     npm run tarball                    only the tarball, unchecked, in the current folder; needs no git or Helm
  *
- * The folder exists afterwards only if the README's first programs have run against the tarball.
+ * release/ exists afterwards only if the README's first programs have run against the tarball.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -53,14 +54,14 @@ function notes() {
 
 /**
  * Packs a copy whose manifest has no scripts. They need the files of a clone, and npm warns at each installation of a
- * tarball with `prepare`, although it never runs it.
+ * tarball with `prepare`, although it never runs it. Returns the tarball's name.
  */
 function pack(copy, destination) {
   const [{ files }] = Object.values(JSON.parse(run('npm', ['pack', '--dry-run', '--json'])));
   for (const { path } of files) cpSync(path, join(copy, path));
   const manifest = { ...JSON.parse(read('package.json')), scripts: undefined };
   writeFileSync(join(copy, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
-  run('npm', ['pack', '--loglevel', 'warn', '--pack-destination', destination], { cwd: copy });
+  return run('npm', ['pack', '--loglevel', 'warn', '--pack-destination', destination], { cwd: copy }).trim();
 }
 
 async function addressOf(node) {
@@ -128,7 +129,9 @@ async function release(tag, temporary) {
 
 const temporary = mkdtempSync(join(tmpdir(), 'distributed-release-'));
 try {
-  await release(parseArgs({ options: { tag: { type: 'string' } } }).values.tag, temporary);
+  const { tag, tarball } = parseArgs({ options: { tag: { type: 'string' }, tarball: { type: 'boolean' } } }).values;
+  if (tarball) console.log(pack(temporary, process.cwd()));
+  else await release(tag, temporary);
 } catch (error) {
   tell(error.message);
   process.exitCode = 1;

@@ -1,4 +1,4 @@
-/** What `npm run release` refuses, in a repository that has only the files with versions. */
+/** `npm run release` and `npm run tarball`, in a repository that has only the files with versions. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -35,4 +35,15 @@ it.each([...others, 'the tag'])('refuses another version in %s', (where) => {
   const stderr = `release: package.json has ${RELEASE}, but ${where} has 0.0.1; make them equal\n`;
   const tag = where === 'the tag' ? 'v0.0.1' : `v${RELEASE}`;
   expect(release(repository(where), '--tag', tag)).toMatchObject({ status: 1, stderr });
+});
+
+it('builds a tarball without scripts, also from a tree with changes', () => {
+  const cwd = repository();
+  const manifest = { name: 'distributed', version: RELEASE };
+  writeFileSync(join(cwd, 'package.json'), JSON.stringify({ ...manifest, scripts: { prepare: 'echo 1 > built' } }));
+  const name = `distributed-${RELEASE}.tgz`;
+  expect(release(cwd, '--tarball')).toMatchObject({ status: 0, stdout: `${name}\n` });
+  const packed = (path: string) => execFileSync('tar', ['-xOf', name, `package/${path}`], { cwd, encoding: 'utf8' });
+  expect(JSON.parse(packed('package.json'))).toEqual(manifest);
+  expect(packed('built')).toBe('1\n');
 });
