@@ -71,7 +71,7 @@ export function install(folder, only) {
   // Some packages for Redis name a newer Node.js than they need.
   const quietly = ['--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error', '--engine-strict=false'];
   // npm may run this while it packs this folder, or installs it into another one. Its settings there do not apply here.
-  const args = [...whatToInstall(folder, only), '--no-global', '--no-dry-run', ...quietly];
+  const args = [...whatToInstall(folder, only), '--no-global', '--no-dry-run', '--no-json', ...quietly];
   const npm = process.env.npm_execpath;
   if (npm?.endsWith('.js')) run('installing dependencies', process.execPath, [npm, ...args], folder);
   else run('installing dependencies', 'npm', args, folder);
