@@ -395,6 +395,15 @@ describe('distributed up', () => {
     await ready(fresh, other.ports);
   });
 
+  it('names the right flag on a terminal when an HTTP client calls the main port', async () => {
+    const here = await place();
+    const terminal = new PseudoTerminal(here.args, { DISTRIBUTED_HISTORY: '' });
+    ended.push(() => terminal.kill());
+    await terminal.shows('leaves and stops the nodes.\n>', 60_000);
+    await ask(here.ports[0]!, 'GET / HTTP/1.1\r\n\r\n');
+    await until('the remedy', 30_000, () => terminal.screen.replaceAll('\n', '').includes('--rest-port'));
+  });
+
   it('starts the CLI on a terminal, and stops when the user leaves that', async () => {
     const here = await place();
     const terminal = new PseudoTerminal(here.args, { DISTRIBUTED_HISTORY: '' });

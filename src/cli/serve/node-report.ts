@@ -4,8 +4,8 @@
  * The lines that a node prints are for people, and may change with any version. The supervisor passes them on, but
  * decides by these reports:
  *
- * - `unavailable`: why the node cannot serve now, as a line of its log. The supervisor can show it even if the log
- *   level hides it.
+ * - `unavailable`: why the node cannot serve now, or cannot tell a client why it refuses it, as a line of its log. The
+ *   supervisor can show it even if the log level hides it.
  * - `ended`: the node ends because of this error. It is the node's last report.
  *
  * Nodes and supervisors of different versions meet when the program is updated while `distributed up` runs: the old

@@ -57,7 +57,8 @@ async function serve(options: NodeCommandOptions, probes: ProbeServer | undefine
   let abandonsStart = false;
   const log: NodeLog = (level, text, event) => {
     print(level, text, event);
-    if (event.unavailable) void report({ type: 'unavailable', line: logLine(level, text) });
+    if (event.unavailable || event.event === 'client.wrong-protocol')
+      void report({ type: 'unavailable', line: logLine(level, text) });
     // A load may take minutes, and leaves nothing to finish.
     if (abandonsStart && event.step === 'snapshot') process.exit(0);
   };
