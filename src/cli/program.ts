@@ -301,7 +301,7 @@ function addUp(program: Command, finish: (code: number) => void): void {
     );
   addTlsOfEnvironment(up);
   const nodeFlags = addPassedFlags(up, optionTable);
-  const defaultText = 'warn; on a terminal: error, and why a node cannot serve';
+  const defaultText = 'warn; on a terminal: error, why a node cannot serve, and clients with a wrong protocol';
   up.addOption(flagOf({ ...launchOptionTable.logLevel, default: undefined, defaultText }))
     .addOption(flagOf({ ...nodeOptionTable.restPort, help: 'port on which node 1 serves commands over HTTP' }))
     .addOption(timeoutFlag())

@@ -4,7 +4,7 @@
  * The lines that a node prints are for people, and may change with any version. The supervisor passes them on, but
  * decides by these reports:
  *
- * - `unavailable`: why the node cannot serve now, or cannot tell a client why it refuses it, as a line of its log. The
+ * - `unavailable`: a log line that says why the node cannot serve now, or that a client speaks a wrong protocol. The
  *   supervisor can show it even if the log level hides it.
  * - `ended`: the node ends because of this error. It is the node's last report.
  *

@@ -10,7 +10,7 @@ import { onOrphaned, onSignals } from '../signals.js';
 import { Supervisor, type SupervisorOptions } from './supervisor.js';
 
 interface UpOptions extends Pick<SupervisorOptions, 'ports' | 'dataDir' | 'nodeFlags' | 'restPort'> {
-  /** Undefined: `warn`; on a terminal only errors, and the reasons why a node cannot serve. */
+  /** Undefined: `warn`; on a terminal only errors, why a node cannot serve, and clients with a wrong protocol. */
   readonly logLevel: LogLevel | undefined;
   /** Undefined: no web page. 0: any free port. */
   readonly uiPort: number | undefined;
