@@ -2,7 +2,7 @@
  * `npm run release`: builds a release in release/, and publishes nothing. It needs git and Helm.
  *
  *     npm run release                    the tarball, the chart, NOTES.md and SHA256SUMS
- *     npm run release -- --tag v0.6.0    the same, if the version is that of the tag
+ *     npm run release -- --tag v0.7.0    the same, if the version is that of the tag
  *     npm run tarball                    only the tarball, unchecked, in the current folder; needs no git or Helm
  *
  * release/ exists afterwards only if the README's first programs have run against the tarball.
