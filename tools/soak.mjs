@@ -29,13 +29,13 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const lasting = ['test/cluster/endurance.test.ts'];
-const clusters = ['durability', 'bank', 'linearizable'].map((name) => `test/cluster/${name}.test.ts`);
+const lasting = ['test/cluster/endurance.load.test.ts'];
+const clusters = ['durability', 'bank', 'linearizable'].map((name) => `test/cluster/${name}.proc.test.ts`);
 const timed = readdirSync(`${root}test`, { recursive: true })
   .filter((name) => name.endsWith('.test.ts') && readFileSync(`${root}test/${name}`, 'utf8').includes('expectSpeed('))
   .map((name) => `test/${name}`);
 const sampled = {
-  'test/log/flips.test.ts': { LOG_FLIP_EVERY: '1' },
+  'test/log/flips.long.test.ts': { LOG_FLIP_EVERY: '1' },
   'test/log/crash-states.test.ts': { LOG_CRASH_STATES: '5000' },
   'test/protocol/fuzz.test.ts': { FUZZ_INPUTS: '2000000' },
   'test/store/differential.test.ts': { DIFFERENTIAL_OPS: '5000000' },
@@ -81,7 +81,7 @@ function pass(variables, files = clusters) {
 const { rounds, seconds, whole, endurance, speed, applications } = options();
 if (applications !== undefined) {
   const variables = { SOAK_APPLICATION_MINUTES: String(positive('applications', applications)) };
-  process.exit(await pass(variables, ['test/soak/applications.long.test.ts']));
+  process.exit(await pass(variables, ['test/soak/applications.load.test.ts']));
 }
 const all = ![rounds, seconds, whole, endurance, speed].some((value) => value !== undefined);
 if (all || whole) {

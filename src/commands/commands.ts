@@ -3,7 +3,7 @@
  * file of its family. That function serves a plain call, MULTI, scripts and both protocols.
  *
  * The kernel has a fast path for plain string commands (assembly/front/redis/). Where both have a command, replies and
- * effects are the same: test/redis/commands.test.ts compares them.
+ * effects are the same: test/redis/commands.smoke.test.ts compares them.
  */
 import { type Permissions, Refusal, refusalOfResp, wordsOf } from '../protocol/permissions.js';
 import { redisCommands } from '../protocol/redis-commands.js';

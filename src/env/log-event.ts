@@ -2,7 +2,7 @@
  * What a line of the log says to programs: `--log-format json` prints these properties beside the text.
  *
  * Texts may change with any release, and names of events may not. Each name is written in one place, as a literal, and
- * listed in docs/operating/monitoring.md (test/docs-events.test.ts).
+ * listed in docs/operating/monitoring.md (test/docs-events.smoke.test.ts).
  */
 export interface LogEvent {
   /** `subject.what-happened` */

@@ -1,5 +1,5 @@
 /**
- * The client with nodes that die, freeze or answer what makes no sense. contract.test.ts holds what it promises with a
+ * The client with nodes that die, freeze or answer what makes no sense. contract.proc.test.ts covers a
  * node that works.
  */
 import { Duplex } from 'node:stream';

@@ -1,6 +1,6 @@
 /**
  * Gives the nodes and clients of a test TLS, by the environment variables that the program reads. The project
- * `encrypted` (vitest.config.ts) runs this before each of its files.
+ * `tls` (vitest.config.ts) runs this before each of its files.
  */
 import { useTls } from '../../src/client/tls.js';
 import { authority, certificateOf, filesOf } from './certificates.js';

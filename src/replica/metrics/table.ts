@@ -1,6 +1,6 @@
 /**
  * The metrics of a node, one row each. `METRICS`, `node.metrics()`, `/metrics` and the table in
- * docs/operating/monitoring.md derive from the rows (test/probes/metrics.test.ts rewrites that table).
+ * docs/operating/monitoring.md derive from the rows (test/probes/metrics.smoke.test.ts rewrites that table).
  *
  * To add a metric, add a row. If the node does not know the figure anyway, count it in meters.ts.
  *

@@ -1,6 +1,6 @@
 /**
  * A node inside a program: its readers on other threads, its options and its end. It is tried as it is installed.
- * test/client/contract.test.ts holds what its client does.
+ * test/client/contract.proc.test.ts holds what its client does.
  */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-/** `npx vitest run test/probes/metrics.test.ts -u` rewrites the table of metrics in the docs. */
+/** `npx vitest run test/probes/metrics.smoke.test.ts -u` rewrites the table of metrics in the docs. */
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { exposition } from '../../src/probes/exposition.js';

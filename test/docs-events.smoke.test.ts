@@ -1,4 +1,4 @@
-/** Names of log events. `npx vitest run test/docs-events.test.ts -u` adds new ones to the docs; it removes none. */
+/** Names of log events. `npx vitest run test/docs-events -u` adds new ones to the docs; it removes none. */
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { filesUnder, read, root } from './support/sources.js';
@@ -28,6 +28,6 @@ it('the docs list every event', async () => {
   });
   await expect(
     page.replace(marked, `| subject | what happened |\n|---|---|\n${rows.join('')}`),
-    'to add the new events, run: npx vitest run test/docs-events.test.ts -u',
+    'to add the new events, run: npx vitest run test/docs-events.smoke.test.ts -u',
   ).toMatchFileSnapshot(join(root, 'docs/operating/monitoring.md'));
 });

@@ -327,7 +327,7 @@ describe('every file', () => {
   it('says "who" of people alone: a node is "it", and has a name', () => {
     const people = ['user', 'client', 'operator', 'engineer', 'attacker', 'reader'].join('|');
     const wrong = new RegExp(`\\b(whoever|whom|nobody|(?<!\\b(${people})s?,? )who)\\b.{0,40}`, 'gi');
-    const files = texts.filter((path) => isCovered(path) && path !== 'test/tidy.test.ts');
+    const files = texts.filter((path) => isCovered(path) && path !== 'test/tidy.smoke.test.ts');
     const found = files.flatMap((path) => {
       const text = read(path).replace(/\s*\n\s*(\*|\/\/)? */g, ' ');
       return [...text.matchAll(wrong)].map(([words]) => `${path}: ${words}`);
@@ -337,7 +337,7 @@ describe('every file', () => {
 
   it('silences neither the compiler nor the linter', () => {
     const banned = /@ts-(ignore|expect-error|nocheck)|biome-ignore/;
-    const files = code.filter((path) => !path.startsWith('assembly/') && path !== 'test/tidy.test.ts');
+    const files = code.filter((path) => !path.startsWith('assembly/') && path !== 'test/tidy.smoke.test.ts');
     expect(files.filter((path) => banned.test(read(path)))).toEqual([]);
   });
 

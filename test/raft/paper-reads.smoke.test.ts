@@ -1,4 +1,4 @@
-/** Reads without log entries (dissertation §6.4), and under a lease (§6.4.1). The rest of §6.4 is in paper.test.ts. */
+/** Reads without log entries (dissertation §6.4), and under a lease (§6.4.1). See also paper.smoke.test.ts. */
 import { describe, expect, test } from 'vitest';
 import { entriesOf, entry, Host, type HostOptions, members } from './host.js';
 import {
