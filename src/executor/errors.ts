@@ -23,6 +23,14 @@ const refusals: Readonly<Record<GiveUp, MessageName>> = {
 /** The error of a request that has had no effect, and never will. */
 export const refusedFor = (why: GiveUp): Failure => failure(refusals[why]);
 
+/** The same for a request that needs a thread of a stopping node. */
+export const threadsStopped = new Failure('TRYAGAIN this node is stopping; nothing was done');
+
+const shutdownRefusals = [refusedFor('stopping'), threadsStopped].map(({ text }) => `-${text}\r\n`);
+
+/** Whether an encoded RESP reply says that this node is stopping, and has done nothing. */
+export const isShutdownRefusal = (reply: string): boolean => shutdownRefusals.includes(reply);
+
 /** The error of a request whose outcome this node has not learned. */
 export class Undecided extends Failure {}
 

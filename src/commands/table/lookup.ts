@@ -63,3 +63,17 @@ export function integerIn(word: string): number | undefined {
 
 /** The version of Redis that clients are told. Replies that 7.0 has are those of 7.0 in both cases. */
 export const redisVersion = (hasFieldLifetimes: boolean): string => (hasFieldLifetimes ? '7.4.0' : '7.0.15');
+
+/** Whether a command waits if it finds nothing. XREAD and XREADGROUP do so only with the option BLOCK. */
+export function mayBlock(args: readonly string[]): boolean {
+  const row = commandNamed(args[0]!);
+  if (!row?.flags.includes('blocking')) return false;
+  if (row.group !== 'stream') return true;
+  for (let at = 1; at < args.length; at++) {
+    const option = args[at]!.toLowerCase();
+    if (option === 'block' || option === 'streams') return option === 'block';
+    // A group or a consumer may be named like an option.
+    if (option === 'group') at += 2;
+  }
+  return false;
+}

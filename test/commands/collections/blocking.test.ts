@@ -4,6 +4,13 @@ import { blockMsOf } from '../../../src/client/command-kind.js';
 import { Forwarder } from '../../../src/executor/forwarder.js';
 import { array, type Blocked, Queues } from './queues.js';
 
+async function stop(cluster: Queues, withinMs: number): Promise<void> {
+  let isStopped = false;
+  const stopping = cluster.node(2).running!.stop();
+  void stopping.then(() => (isStopped = true));
+  await cluster.until(() => isStopped, withinMs);
+}
+
 describe('a blocked client', () => {
   it('gets what is added on another node, by each command', async () => {
     const cluster = await Queues.start('commands');
@@ -149,16 +156,31 @@ describe('a blocked client', () => {
     expect(await cluster.repliesOf(blocked)).toEqual([expect.stringMatching(/CLUSTERDOWN .*nothing was done$/)]);
   });
 
-  it('gets an error from a node that stops, and does not delay that', async () => {
+  it('loses its RESP connection without a reply when its node stops, and does not delay that', async () => {
     const cluster = await Queues.start('stop');
-    const blocked = await cluster.block(2, ['BLPOP jobs 0', 'BLPOP jobs 0']);
-    let isStopped = false;
-    void cluster
-      .node(2)
-      .running!.stop()
-      .then(() => (isStopped = true));
-    await cluster.until(() => isStopped, 500);
-    expect(blocked.replies).toEqual(Array(2).fill('ERR CLUSTERDOWN this node is stopping; nothing was done'));
+    await cluster.run('XGROUP CREATE s g $ MKSTREAM');
+    const lines = [
+      'BRPOP jobs 0',
+      'BLMOVE a b LEFT LEFT 9',
+      'BZPOPMIN z 0',
+      'XREADGROUP GROUP g c BLOCK 0 STREAMS s >',
+    ];
+    const all: Blocked[] = [];
+    for (const line of lines) all.push(await cluster.block(2, ['HGET h f', line, 'INCR behind', 'PING']));
+    const onLines = await cluster.block(2, 'BLPOP jobs 0', 'line');
+    await stop(cluster, 500);
+    for (const one of all) expect(await cluster.repliesOf(one)).toEqual(['(nil)', undefined, undefined, undefined]);
+    expect(onLines.replies).toEqual(['ERR stopping this node is stopping; nothing was done']);
+    expect(await cluster.run('GET behind')).toBe('(nil)');
+  });
+
+  it('is closed likewise if the node stops before the wait begins, unlike a command that cannot block', async () => {
+    const cluster = await Queues.start('stop early', { requestTimeoutMs: 60_000 });
+    cluster.partition(cluster.node(2));
+    const [pop, read] = [await cluster.block(2, 'BRPOP jobs 0'), await cluster.block(2, 'XREAD STREAMS block 0')];
+    await stop(cluster, 20_000);
+    expect(await cluster.repliesOf(pop)).toEqual([undefined]);
+    expect(await cluster.repliesOf(read)).toEqual(['ERR CLUSTERDOWN this node is stopping; nothing was done']);
   });
 
   it('gets an element that comes in a snapshot', async () => {
