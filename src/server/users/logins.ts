@@ -10,8 +10,9 @@
  *
  * Invariants: what is kept of a right password can only be compared within this process. It opens nothing before the
  * attempts of that user from that address are decided, or it would tell quickly which of many guesses is right. Only a
- * token, which is too long for that, waits just for the pause under way: programs with an old one must not keep out
- * those with the new one. A password that was taken from its user in the meantime is wrong.
+ * token is too long to guess, so a correct one never waits. It does not reset the pauses either, because behind a proxy
+ * it shares its address with clients that guess passwords. A password that was taken from its user in the meantime is
+ * wrong.
  */
 
 import type { Timer } from '../../env/env.js';
@@ -77,8 +78,8 @@ export class Logins {
   /** Whether this is a password of the user. `address`: the host of the client. */
   async check(name: string, password: Uint8Array, address: string, isGone = () => false): Outcome {
     if (name === LOCAL_USER) return this.#node.localAdmin.isRight(Buffer.from(password).toString('latin1'), address);
+    if (this.#skipsThrottle(name, password)) return true;
     const pair = JSON.stringify([this.#node.replica.users.find(name)?.name ?? '', address]);
-    if (this.#pauseLeft(pair) <= 0 && this.#goesFirst(name, password)) return this.#decided(pair, true);
     return this.#try({ name, password, address, pair, clients: [isGone] });
   }
 
@@ -96,7 +97,7 @@ export class Logins {
   }
 
   /** Whether the password is right, and no guess can have found it: it is a token, or any password does. */
-  #goesFirst(name: string, password: Uint8Array): boolean {
+  #skipsThrottle(name: string, password: Uint8Array): boolean {
     return (
       (isToken(password) || this.#node.replica.users.find(name)?.isOpen === true) &&
       this.#isPlainlyRight(name, password)
@@ -117,10 +118,9 @@ export class Logins {
     same?.clients.push(...clients);
     if (same) return same.outcome;
     const undecided = this.#undecided.get(address) ?? 0;
-    const goesFirst = this.#goesFirst(name, password);
-    if (undecided >= maxWaiting && !goesFirst) return Promise.resolve(this.#decided(pair, false));
+    if (undecided >= maxWaiting) return Promise.resolve(this.#decided(pair, false));
     this.#undecided.set(address, undecided + 1);
-    const outcome: Outcome = this.#decide(attempt, goesFirst ? undefined : this.#last.get(pair)).then((isRight) => {
+    const outcome: Outcome = this.#decide(attempt, this.#last.get(pair)).then((isRight) => {
       this.#attempts.delete(id);
       if (this.#last.get(pair) === outcome) this.#last.delete(pair);
       const left = this.#undecided.get(address)! - 1;
@@ -129,7 +129,7 @@ export class Logins {
       return isRight;
     });
     this.#attempts.set(id, { clients, outcome });
-    if (!goesFirst) this.#last.set(pair, outcome);
+    this.#last.set(pair, outcome);
     return outcome;
   }
 
@@ -180,13 +180,9 @@ export class Logins {
     return check;
   }
 
-  #pauseLeft(pair: string): number {
-    return (this.#failures.get(pair)?.untilMs ?? 0) - this.#node.env.clock.monotonic();
-  }
-
   /** Waits as long as the last wrong password of this user from this address asks for. */
   #pause(pair: string): Promise<void> {
-    const left = this.#pauseLeft(pair);
+    const left = (this.#failures.get(pair)?.untilMs ?? 0) - this.#node.env.clock.monotonic();
     if (left <= 0) return Promise.resolve();
     return new Promise((resolve) => {
       if (this.#isStopped) return;

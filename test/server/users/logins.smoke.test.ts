@@ -147,7 +147,7 @@ it.each([
   const { logins, pauses } = setUp([{ ...(await userWith('app', 'ab'.repeat(32))), ...state }]);
   const all = Array.from({ length: 50 }, (_, i) => logins.check('app', bytes(`wrong ${i}`), '10.0.0.1'));
   expect(new Set(await Promise.all(all))).toEqual(new Set([false]));
-  await logins.check('app', bytes('ab'.repeat(32)), '10.0.0.1');
+  await logins.check('app', bytes('cd'.repeat(32)), '10.0.0.1');
   expect([pauses.length, Math.max(...pauses)]).toEqual([50, 8_000]);
 });
 
@@ -182,6 +182,16 @@ it('among few attempts, a right password ends the pauses even if its client has 
   expect(await all).toEqual([false, true]);
   pauses.length = 0;
   expect([await check('secret', false), pauses]).toEqual([true, []]);
+});
+
+it('a correct token never waits, and does not reset the throttle for passwords', async () => {
+  const [token, revoked] = ['ab'.repeat(32), 'cd'.repeat(32)];
+  const { logins, pauses } = setUp([await userWith('app', token)]);
+  const check = (password: string) => logins.check('app', bytes(password), '10.0.0.1');
+  for (let i = 0; i < 6; i++) await check(revoked);
+  pauses.length = 0;
+  expect([await check(token), pauses]).toEqual([true, []]);
+  expect([await check('a guess'), pauses]).toEqual([false, [8_000]]);
 });
 
 it('a right token gets in while more attempts of its address wait than there is space for', async () => {
