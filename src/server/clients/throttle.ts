@@ -7,12 +7,13 @@
  * the oldest senders, as far as their bytes fit a budget. Large input has its own (intake.ts), and does not wait here,
  * or the two could wait for each other. But a queue reaches it with megabytes, so it goes on counting here.
  * Scripts that wait for a thread may hold the budget for minutes, so the node also reads one sender beyond it: the
- * oldest whose input begins with a *plain* command, which is neither a script nor MULTI.
+ * oldest whose input begins with a *plain* command, which is neither MULTI nor in the scripting group.
  *
  * Invariants: short chunks make no connection wait, and no single sender does. A slow one counts for little after
  * `maxLagMs`, so it takes many to hold up the others. None is read for longer than `maxPlaceMs` in one turn.
  */
 
+import { commandNamed } from '../../commands/table/lookup.js';
 import type { Timer } from '../../env/env.js';
 import { inputBytes } from '../../replica/health/memory.js';
 import type { Replica } from '../../replica/replica.js';
@@ -32,9 +33,9 @@ const maxLagMs = 200;
 const minBytesPerMs = 2_000;
 /** At most so much lag arises in a loop iteration, so that a pause of the node is not blamed on a client. */
 const tickMs = 20;
-/** The name of a command, in either protocol. A wrong guess changes only the order of senders. */
-const commandHead = /^(?:\*\d+\r\n\$\d+\r\n)?([a-z_]+)[ \r]/i;
-const headBytes = 40;
+/** The name of a command in either protocol, after any SEQ prefix. A wrong guess changes only the order of senders. */
+const commandHead = /^(?:\*\d+\r\n\$\d+\r\n|SEQ \d+ (?:FROM \d+ )?(?:ORDERED )?)?([a-z_]+)[ \r]/i;
+const headBytes = 80;
 
 interface Sender {
   bytes: number;
@@ -106,7 +107,8 @@ export class Throttle {
   #noteCommand(connection: Connection, chunk: Uint8Array): void {
     const name = commandHead.exec(String.fromCharCode(...chunk.subarray(0, headBytes)))?.[1];
     if (name === undefined) return;
-    if (/^(eval|script|multi)/i.test(name)) this.#plain.delete(connection);
+    const row = commandNamed(name);
+    if (row?.group === 'scripting' || row?.name === 'multi') this.#plain.delete(connection);
     else this.#plain.add(connection);
   }
 

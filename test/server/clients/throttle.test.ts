@@ -9,6 +9,7 @@ it.each([
   ['RESP', [`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$900000\r\n${value}`]],
   ['RESP with a chunk for its head', ['*3\r\n$3\r\nset\r\n$1\r\nk\r\n$900000\r\n', value]],
   ['the line protocol', [`SET k ${value}`]],
+  ['a session', [`SEQ 7 FROM 5 ORDERED SET k ${value}`]],
 ])('plain commands in %s pass slow scripts, one at a time', (_, chunks) => {
   const replica = { now: () => 0, options: { memoryBytes: 256 * 1024 ** 2 }, env: { timers: { after: () => ({}) } } };
   const throttle = new Throttle(fake({ ...replica, store: {} }), () => {});
@@ -20,6 +21,8 @@ it.each([
   }
   const script = `*4\r\n$7\r\nEVALSHA\r\n${value}`;
   for (let n = 0; n < 4; n++) throttle.submitted(sender(script, value.repeat(15)));
+  const heads = ['*4\r\n$5\r\nFCALL\r\n', 'fcall_ro ', 'FUNCTION ', 'SEQ 7 EVAL ', 'SEQ 7 FROM 5 ORDERED FCALL '];
+  expect(heads.filter((head) => !throttle.holds(sender(head + value)))).toEqual([]);
   const later = [sender(script), sender(...chunks), sender(...chunks)];
   const held = () => later.map((one) => throttle.holds(one));
   expect(held()).toEqual([true, false, true]);
