@@ -3,7 +3,10 @@ import { commandNamed } from '../commands/table/lookup.js';
 import { argumentsIn } from '../protocol/redis-usage.js';
 import { badRequest, HttpError, maxWords } from './limits.js';
 
-export type Command = readonly string[];
+export interface Command extends ReadonlyArray<string> {
+  /** The offset in the body of the command's first `null`. Such a command is refused, but the body is valid. */
+  readonly nullAt?: number;
+}
 
 export interface Call {
   readonly kind: 'command' | 'pipeline' | 'multi-exec' | 'subscription';
@@ -51,7 +54,7 @@ function percentDecoded(text: string): string {
 }
 
 const blanks = /[ \t\r\n]*/y;
-const literal = /true|false|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
+const literal = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 const plainString = /"[ !#-[\]-\xff]*"/y;
 
 /** `JSON.parse` would round 64-bit integers, and build millions of objects before a limit could refuse them. */
@@ -59,18 +62,26 @@ class JsonBody {
   readonly #text: string;
   #at = 0;
   #words = 0;
+  #nullAt: number | undefined;
 
   constructor(text: string) {
     this.#text = text;
   }
 
   command(): Command {
-    return this.#whole(this.#array(this.#word));
+    return this.#whole(this.#command());
   }
 
   commands(): Command[] {
-    return this.#whole(this.#array(() => this.#array(this.#word)));
+    return this.#whole(this.#array(this.#command));
   }
+
+  readonly #command = (): Command => {
+    const args = this.#array(this.#word);
+    const nullAt = this.#nullAt;
+    this.#nullAt = undefined;
+    return nullAt === undefined ? args : Object.assign(args, { nullAt });
+  };
 
   #whole<T>(value: T): T {
     return this.#peek() === undefined ? value : this.#expected('the end');
@@ -92,6 +103,7 @@ class JsonBody {
     if (++this.#words > maxWords)
       throw new HttpError(413, `ERR a request has at most ${maxWords} arguments; send fewer at a time`);
     if (this.#peek() === '"') return this.#match(plainString)?.slice(1, -1) ?? this.#escapedString();
+    if (this.#text.startsWith('null', this.#at)) this.#nullAt ??= this.#at;
     return this.#match(literal) ?? this.#expected('a string, a number or a boolean');
   };
 
@@ -129,8 +141,10 @@ class JsonBody {
 
 const stateful = new Set(['monitor', 'readonly', 'readwrite', 'asking', 'sentinel', 'wait', 'waitaof']);
 
-/** The error for a command that would block, or leave state for the next request. */
+/** The error for a command that is invalid, would block, or would leave state for the next request. */
 export function refusalOf(command: Command): string | undefined {
+  if (command.nullAt !== undefined)
+    return `ERR expected a string, a number or a boolean at byte ${command.nullAt} of the body, not null or undefined`;
   const row = commandNamed(command[0]!);
   if (!row) return `ERR unknown command '${command[0]!.slice(0, 128).replace(/[^ -~]/g, '?')}'`;
   const { name, group, flags } = row;

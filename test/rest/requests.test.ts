@@ -85,6 +85,18 @@ it('fails one command of a pipeline, and discards a whole transaction', async ()
   expect((await call(`${url}/multi-exec`, batch('LPOP p', 'INCR p'))).body).toEqual([error, { result: 3 }]);
 });
 
+it('fails only the command with a null in a pipeline, and all commands of a transaction', async () => {
+  const commands = [['INCR', 'nulls'], ['HSET', 'u', 'x', null], [null], ['INCR', 'nulls']];
+  const refused = failure(400, /^ERR .* null/);
+  expect(await call(`${url}/multi-exec`, commands)).toEqual(refused);
+  expect((await call(`${url}/pipeline`, commands)).body).toEqual([
+    { result: 1 },
+    refused.body,
+    refused.body,
+    { result: 2 },
+  ]);
+});
+
 it('refuses commands that block or leave state', async () => {
   const stateful = batch('SELECT 1', 'multi', 'WATCH a', 'AUTH a b', 'HELLO 3', 'CLIENT REPLY OFF', 'SSUBSCRIBE a');
   for (const command of [
