@@ -53,6 +53,8 @@ function percentDecoded(text: string): string {
   return text.replace(/%(..)/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
 }
 
+/** In UTF-8, and in both byte orders of UTF-16. */
+const byteOrderMark = /^(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff)/;
 const blanks = /[ \t\r\n]*/y;
 const literal = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 const plainString = /"[ !#-[\]-\xff]*"/y;
@@ -65,6 +67,8 @@ class JsonBody {
   #nullAt: number | undefined;
 
   constructor(text: string) {
+    if (byteOrderMark.test(text))
+      throw badRequest('the body begins with a byte-order mark (BOM); send JSON as UTF-8 without one');
     this.#text = text;
   }
 

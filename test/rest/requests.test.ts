@@ -97,6 +97,15 @@ it('fails only the command with a null in a pipeline, and all commands of a tran
   ]);
 });
 
+it('names a byte-order mark before JSON, and keeps one in a value', async () => {
+  const utf16 = () => Buffer.from('\ufeff["PING"]', 'utf16le');
+  for (const body of ['\ufeff["PING"]', utf16(), utf16().swap16()])
+    for (const path of ['/', '/pipeline'])
+      expect(await call(url + path, body)).toEqual(failure(400, /byte-order mark/));
+  await call(`${url}/set/marked`, '\ufeffa');
+  expect(await call(`${url}/get/marked`)).toEqual(result('\ufeffa'));
+});
+
 it('refuses commands that block or leave state', async () => {
   const stateful = batch('SELECT 1', 'multi', 'WATCH a', 'AUTH a b', 'HELLO 3', 'CLIENT REPLY OFF', 'SSUBSCRIBE a');
   for (const command of [
