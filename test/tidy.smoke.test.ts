@@ -304,7 +304,7 @@ describe('every file', () => {
     ...code,
     ...filesUnder('docs', '.md'),
     ...readdirSync(root).filter((name) => /\.(md|json|ts)$/.test(name)),
-    '.ci/run',
+    ...filesUnder('.ci', ''),
   ];
 
   /** The next three rules do not cover the tests of store and kernel. */

@@ -10,22 +10,9 @@ permissions:
   contents: read
 
 jobs:
-  quick:
+  gate:
     runs-on: ubuntu-latest
-    timeout-minutes: 20
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-      - run: node scripts/prepare.mjs
-      - run: npm run lint
-      - run: npm run typecheck
-      - run: npm test
-
-  test:
-    runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
@@ -41,3 +28,21 @@ jobs:
       # The checkout belongs to another user than the container's, and a test clones it.
       - run: git config --global --add safe.directory '*'
       - run: .ci/run
+
+  full:
+    if: github.event_name != 'pull_request'
+    needs: gate
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [20, 24]
+        shard: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]
+    container:
+      image: node:${{ matrix.node }}-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory '*'
+      - run: .ci/full ${{ matrix.shard }}

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/client/client.js';
-import { clientOf, redis, started } from './support.js';
+import { ask, clientOf, started } from './support.js';
 
 const hourMs = 3_600_000;
 const hoursAhead = (seconds: string): number =>
@@ -21,27 +21,27 @@ it('has expired a key when it resolves', async () => {
 it('moves lifetimes, dates and TIME of one server, until reset()', async () => {
   const [server, other] = [await started(), await started()];
   const date = String(Math.floor((Date.now() + 5 * hourMs) / 1000));
-  const hoursLeft = async () => Math.round(Number(await redis(server, 'PTTL', 'dated')) / hourMs);
+  const hoursLeft = async () => Math.round(Number(await ask(server, 'PTTL', 'dated')) / hourMs);
   const times = async () =>
-    [await redis(server, 'TIME'), await redis(server, 'EVAL', "return redis.call('TIME')", '0')].map(hoursAhead);
-  await redis(server, 'SET', 'dated', '1', 'EXAT', date);
-  await redis(server, 'HSET', 'hash', 'f', '1');
-  await redis(server, 'EXPIRE', 'hash', '7000');
+    [await ask(server, 'TIME'), await ask(server, 'EVAL', "return redis.call('TIME')", '0')].map(hoursAhead);
+  await ask(server, 'SET', 'dated', '1', 'EXAT', date);
+  await ask(server, 'HSET', 'hash', 'f', '1');
+  await ask(server, 'EXPIRE', 'hash', '7000');
   await Promise.all([server.advanceTime(hourMs), server.advanceTime(hourMs)]);
-  expect([await redis(server, 'KEYS', '*'), await hoursLeft(), await times()]).toEqual(['dated', 3, [2, 2]]);
-  expect(hoursAhead(await redis(other, 'TIME'))).toBe(0);
+  expect([await ask(server, 'KEYS', '*'), await hoursLeft(), await times()]).toEqual(['dated', 3, [2, 2]]);
+  expect(hoursAhead(await ask(other, 'TIME'))).toBe(0);
   await server.reset();
   expect(await times()).toEqual([0, 0]);
-  await redis(server, 'SET', 'dated', '1', 'EXAT', date);
+  await ask(server, 'SET', 'dated', '1', 'EXAT', date);
   expect(await hoursLeft()).toBe(5);
 });
 
 it('leaves a blocked client waiting', async () => {
   const server = await started();
-  const popped = redis(server, 'BLPOP', 'list', '600');
-  await expect.poll(() => redis(server, 'INFO', 'clients'), { timeout: 60_000 }).toContain('blocked_clients:1');
+  const popped = ask(server, 'BLPOP', 'list', '600');
+  await expect.poll(() => ask(server, 'INFO', 'clients'), { timeout: 60_000 }).toContain('blocked_clients:1');
   await server.advanceTime(hourMs);
-  await redis(server, 'RPUSH', 'list', 'x');
+  await ask(server, 'RPUSH', 'list', 'x');
   expect(await popped).toBe('list\nx');
 });
 
@@ -64,11 +64,11 @@ it("works under the runner's fake timers", async () => {
   vi.useFakeTimers({ now: 0 });
   onTestFinished(() => void vi.useRealTimers());
   const server = await started();
-  await redis(server, 'SET', 'a', '1', 'EX', '3000');
+  await ask(server, 'SET', 'a', '1', 'EX', '3000');
   vi.advanceTimersByTime(hourMs);
-  expect(await redis(server, 'GET', 'a')).toBe('1');
+  expect(await ask(server, 'GET', 'a')).toBe('1');
   await server.advanceTime(hourMs);
-  expect(await redis(server, 'GET', 'a')).toBe('');
+  expect(await ask(server, 'GET', 'a')).toBe('');
   await server.reset();
   await server.stop();
 });

@@ -1,12 +1,10 @@
-/** A few seeds of the simulation, for a quick check; simulation.long.test.ts runs hundreds. */
+/** The simulation seeds of the gate; simulation.long.test.ts runs hundreds. */
 import { expect, it } from 'vitest';
 import { simulateSeeds } from '../../support/simulate.js';
 
-const seeds = { first: 10_001, last: 10_004 };
-
-it('a few clusters keep all promises under faults', async () => {
-  const { runs, faults, counts } = await simulateSeeds(seeds.first, seeds.last);
-  expect(runs).toBe(seeds.last - seeds.first + 1);
+it.each([10_001, 10_006, 10_011, 10_016])('five seeds from %i pass every checker under faults', async (first) => {
+  const { runs, faults, counts } = await simulateSeeds(first, first + 4);
+  expect(runs).toBe(5);
   expect(Object.values(faults).reduce((sum, count) => sum + count, 0)).toBeGreaterThan(2 * runs);
   for (const name of ['acknowledged', 'commits', 'elections', 'hashes'])
     expect(counts[name], name).toBeGreaterThan(runs);

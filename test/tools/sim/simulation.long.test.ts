@@ -12,8 +12,7 @@ const first = Number(process.env.SIM_FIRST ?? 1);
 const count = Number(process.env.SIM_SEEDS ?? whole);
 /** Seeds that both processes run. */
 const shared = Math.min(20, count);
-/** In CI it has the lowest priority, beside all other tests. */
-const timeoutMs = 5_400_000 + count * 2_000;
+const timeoutMs = 600_000 + count * 20_000;
 /** What faults cause, and what else happens during them. */
 const consequences = [
   'leader dies in a joint membership',
