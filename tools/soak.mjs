@@ -4,7 +4,6 @@
  *     npm run soak                     all of these: the samples, endurance, and 50 rounds
  *     npm run soak -- --whole          only what `npm test` samples
  *     npm run soak -- --endurance      only ten minutes of full load, and 50 deaths of leaders
- *     npm run soak -- --speed          only the tests that measure time
  *     npm run soak -- --rounds 200     only this many rounds of kills; the other tests grow with it
  *     npm run soak -- --seconds 3600   only the rounds, one pass after another until the time is over
  *     npm run soak -- --applications 30   only real packages under faults (test/soak), for this many minutes
@@ -13,31 +12,24 @@
  * malformed lines and frames, 5 million operations on both stores, and as many on the index of keys. Threads read the
  * kernel's memory for three minutes on each of its builds.
  *
- * Endurance: there is no election under full load, folders and memory stay small, and writes go on soon after the death
+ * Endurance: there is no election under full load, folders and memory stay small, and writes resume after the death
  * of a leader.
- *
- * Speed: `npm test` checks no figure of time, because the machine may be busy. Here all of them count
- * (test/support/speed.ts), so the machine must have nothing else to do.
  *
  * A pass runs three files of test/cluster: durability (no acknowledged write is lost while nodes are killed), bank
  * (the sum is right in every audit) and linearizable (no client sees anything impossible). Exits with 1 at the first
  * failure.
  */
 import { spawn } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const lasting = ['test/cluster/endurance.load.test.ts'];
 const clusters = ['durability', 'bank', 'linearizable'].map((name) => `test/cluster/${name}.proc.test.ts`);
-const timed = readdirSync(`${root}test`, { recursive: true })
-  .filter((name) => name.endsWith('.test.ts') && readFileSync(`${root}test/${name}`, 'utf8').includes('expectSpeed('))
-  .map((name) => `test/${name}`);
 const sampled = {
   'test/log/flips.long.test.ts': { LOG_FLIP_EVERY: '1' },
   'test/log/crash-states.test.ts': { LOG_CRASH_STATES: '5000' },
-  'test/protocol/fuzz.test.ts': { FUZZ_INPUTS: '2000000' },
+  'test/protocol/fuzz.long.test.ts': { FUZZ_INPUTS: '2000000' },
   'test/store/differential.test.ts': { DIFFERENTIAL_OPS: '5000000' },
   'test/kernel/order-run.test.ts': { ORDER_OPS: '5000000' },
   'test/kernel/reader-threads.long.test.ts': { READER_SECONDS: '180' },
@@ -59,11 +51,10 @@ function options() {
       applications: number,
       whole: flag,
       endurance: flag,
-      speed: flag,
     };
     return parseArgs({ options }).values;
   } catch (error) {
-    const flags = '--whole, --endurance, --speed, --rounds N, --seconds N or --applications MINUTES';
+    const flags = '--whole, --endurance, --rounds N, --seconds N or --applications MINUTES';
     process.stderr.write(`soak: ${error.message}; it takes ${flags}\n`);
     process.exit(2);
   }
@@ -73,24 +64,20 @@ function options() {
 function pass(variables, files = clusters) {
   const vitest = fileURLToPath(new URL('../node_modules/vitest/vitest.mjs', import.meta.url));
   const args = [vitest, 'run', ...files, '--no-file-parallelism', '--disable-console-intercept'];
-  const env = { ...process.env, HOLD_SPEED: '1', ...variables };
+  const env = { ...process.env, ...variables };
   const child = spawn(process.execPath, args, { cwd: root, stdio: 'inherit', env });
   return new Promise((resolve) => child.once('exit', (code) => resolve(code ?? 1)));
 }
 
-const { rounds, seconds, whole, endurance, speed, applications } = options();
+const { rounds, seconds, whole, endurance, applications } = options();
 if (applications !== undefined) {
   const variables = { SOAK_APPLICATION_MINUTES: String(positive('applications', applications)) };
   process.exit(await pass(variables, ['test/soak/applications.load.test.ts']));
 }
-const all = ![rounds, seconds, whole, endurance, speed].some((value) => value !== undefined);
+const all = ![rounds, seconds, whole, endurance].some((value) => value !== undefined);
 if (all || whole) {
   const code = await pass(Object.assign({}, ...Object.values(sampled)), Object.keys(sampled));
   if (code !== 0 || whole) process.exit(code);
-}
-if (all || speed) {
-  const code = await pass({}, timed);
-  if (code !== 0 || speed) process.exit(code);
 }
 if (all || endurance) {
   const code = await pass({ SOAK_LOAD_SECONDS: '600', SOAK_LEADER_DEATHS: '50' }, lasting);

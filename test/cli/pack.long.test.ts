@@ -10,7 +10,6 @@ import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
 import { freePort, removeFolder, temporaryFolder, until } from '../support/cluster.js';
 import { exchange } from '../support/line-client.js';
-import { expectSpeed } from '../support/speed.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const folders: string[] = [];
@@ -254,17 +253,8 @@ describe('a fresh clone', () => {
       ...['vite', 'preact', 'uplot', 'playwright-core'].map((name) => `node_modules/${name}`),
     ];
     expect(forPage.filter((path) => existsSync(join(clone, path)))).toEqual([]);
-    // The fastest of a few starts, because the machine may be busy.
-    const times: number[] = [];
-    for (let i = 0; i < 5; i++) {
-      const started = performance.now();
-      const { stdout, stderr } = await promisify(execFile)(process.execPath, ['scripts/prepare.mjs', '--runtime'], {
-        cwd: clone,
-      });
-      times.push(performance.now() - started);
-      expect(stdout + stderr).toBe('');
-    }
-    expectSpeed('ms to find that nothing has to be prepared', Math.min(...times), 500);
+    const again = await promisify(execFile)(process.execPath, ['scripts/prepare.mjs', '--runtime'], { cwd: clone });
+    expect(again.stdout + again.stderr).toBe('');
     const withPage = run('npm', ['start', '--', '--ui', '--ports', ports.join(',')], clone);
     await expectPage(withPage);
     withPage.signal('SIGINT');

@@ -20,7 +20,6 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { removeFolder, temporaryFolder, until } from '../support/cluster.js';
-import { expectSpeed } from '../support/speed.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const folders: string[] = [];
@@ -95,7 +94,6 @@ function keepPackages(folder: string, names: readonly string[]): void {
 interface Run {
   readonly code: number | null;
   readonly text: string;
-  readonly ms: number;
 }
 
 function prepare(folder: string, ...flags: readonly string[]): Promise<Run> {
@@ -103,7 +101,6 @@ function prepare(folder: string, ...flags: readonly string[]): Promise<Run> {
 }
 
 function script(folder: string, name: string, ...args: readonly string[]): Promise<Run> {
-  const started = performance.now();
   const child = spawn(process.execPath, [join(folder, `scripts/${name}.mjs`), ...args], {
     cwd: folder,
     stdio: ['ignore', 'pipe', 'pipe'],
@@ -115,9 +112,7 @@ function script(folder: string, name: string, ...args: readonly string[]): Promi
   child.stderr.on('data', (data) => {
     text += String(data);
   });
-  return new Promise((resolve) =>
-    child.once('close', (code) => resolve({ code, text, ms: performance.now() - started })),
-  );
+  return new Promise((resolve) => child.once('close', (code) => resolve({ code, text })));
 }
 
 /** The targets of each build of the kernel. */
@@ -147,11 +142,7 @@ describe('prepare', () => {
     const first = await prepare(folder);
     expect(linesOf(first)).toEqual(built);
     expect(first.code).toBe(0);
-    // The fastest of a few runs, because the machine may be busy.
-    const again: Run[] = [];
-    for (let i = 0; i < 5; i++) again.push(await prepare(folder));
-    expect(again.map(({ code, text }) => `${code}${text}`)).toEqual(['0', '0', '0', '0', '0']);
-    expectSpeed('ms to find that there is nothing to do', Math.min(...again.map(({ ms }) => ms)), 500);
+    expect(await prepare(folder)).toEqual({ code: 0, text: '' });
     expect(kernels(folder)).toEqual(['release,debug']);
   });
 

@@ -1,6 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Typed } from '../../src/cli/shell/typed.js';
-import { expectSpeed } from '../support/speed.js';
 
 /** What the CLI sends for these lines, and what was open after each line but the last. */
 function read(...lines: readonly string[]): { line: string | undefined; open: string } {
@@ -109,13 +108,18 @@ describe('a typed line', () => {
     expect(read("SET a 'x", "y'z 'open", "it'").open).toBe("''");
   });
 
-  it('is read once, however long it gets', () => {
+  it('is escaped once, however many lines it has', () => {
+    const escaping = vi.spyOn(JSON, 'stringify');
+    onTestFinished(() => escaping.mockRestore());
     const typed = new Typed();
     typed.add('SET a {');
-    const began = performance.now();
-    for (let i = 0; i < 30_000; i++) typed.add(`  "key ${i}": "some value \\" of it",`);
+    for (let i = 0; i < 30_000; i++) {
+      const line = `  "key ${i}": "some value \\" of it",`;
+      escaping.mockClear();
+      typed.add(line);
+      expect(escaping.mock.calls.join('')).toBe(line);
+    }
     expect(typed.add('}')).toMatch(/^SET a "\{\\n {2}\\"key 0.*\}"$/);
     expect(new Typed().add(`SET a {"${'\\"'.repeat(500_000)}`)).toBeUndefined();
-    expectSpeed('ms for 30,000 lines and a long one', performance.now() - began, 10_000);
   });
 });

@@ -26,7 +26,7 @@ async function count(node: NodePlace): Promise<number> {
 }
 
 it('clients that contend for a key all succeed, few attempts fail, and no increment is lost', async () => {
-  const cluster = await Cluster.start({ args: () => ['--request-timeout', '60s'] });
+  const cluster = await Cluster.start({ steady: true, args: ['--request-timeout', '60s'] });
   try {
     await cluster.leader();
     const client = await cluster.nodes[0]!.connect();

@@ -2,7 +2,6 @@ import { afterEach, expect, it } from 'vitest';
 import { Cluster } from '../support/cluster.js';
 import { runDurability } from '../support/durability.js';
 import { soak } from '../support/soak.js';
-import { expectSpeed } from '../support/speed.js';
 
 let cluster: Cluster | undefined;
 afterEach(() => cluster?.stop());
@@ -20,7 +19,6 @@ it(
     const { recoveries, ...rest } = report;
     console.log(`durability: ${JSON.stringify({ ...rest, leaderDeaths: recoveries.length })}`);
     expect(report.acknowledged).toBeGreaterThan(500);
-    expectSpeed(`ms until writes go on, of ${recoveries.map(Math.round).join(', ')}`, report.worstMs, 1500);
   },
   soak.timeoutMs,
 );

@@ -9,7 +9,6 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { Cluster, type NodePlace, until } from '../support/cluster.js';
 import type { LineClient } from '../support/line-client.js';
 import { SmallDisk } from '../support/small-disk.js';
-import { expectSpeed } from '../support/speed.js';
 
 const disks = new Map<number, SmallDisk>();
 let cluster: Cluster | undefined;
@@ -190,7 +189,7 @@ describe('a full disk', () => {
       cluster.nodes.map(async (node) => new Writer(await node.connect(20_000), `w${node.id}`)),
     );
     for (const writer of writers) expect(new Set(await writer.write(1_000))).toEqual(new Set(['OK']));
-    for (const round of [1, 2, 3]) {
+    for (let round = 0; round < 3; round++) {
       await until('writes are refused at every node', 60_000, async () => {
         // Again and again, because a snapshot lets the nodes remove segments, and writes go on in the space of these.
         for (const node of cluster!.nodes) diskOf(node).fill();
@@ -202,18 +201,12 @@ describe('a full disk', () => {
       for (const node of cluster.nodes) if (await servesReads(cluster, node)) serving++;
       expect(serving).toBeGreaterThanOrEqual(2);
       for (const node of cluster.nodes) diskOf(node).free();
-      const freed = performance.now();
       // A few writes may fit into the space of removed segments before the nodes know of the free space. So many need
       // it.
-      let began = 0;
       await until('writes are accepted again at every node', 10_000, async () => {
-        began = performance.now();
         const replies = (await Promise.all(writers.map((writer) => writer.write(1_000)))).flat();
         return replies.every((reply) => reply === 'OK') || undefined;
       });
-      const ms = Math.round(began - freed);
-      console.log(`round ${round}: writes again ${ms} ms after there was free space`);
-      expectSpeed('ms until writes are accepted again', ms, 2_000);
       for (const node of cluster.nodes) for (const writer of writers) await writer.verify(node);
     }
     const statuses = await cluster.settled();

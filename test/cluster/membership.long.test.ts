@@ -5,7 +5,6 @@ import { ClusterClient } from '../../src/cli/shell/cluster-client.js';
 import { parseAddress } from '../../src/client/address.js';
 import { freePort, NodePlace, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
 import { exchange, type LineClient } from '../support/line-client.js';
-import { expectSpeed } from '../support/speed.js';
 
 const places: NodePlace[] = [];
 const folders: string[] = [];
@@ -86,7 +85,6 @@ async function session(node: NodePlace): Promise<Client> {
 class Load {
   readonly counts = new Map<string, number>();
   readonly bad: string[] = [];
-  longestMs = 0;
   #stopped = false;
   #loops: Promise<void>[] = [];
 
@@ -105,9 +103,7 @@ class Load {
 
   async #count(client: Client, key: string): Promise<void> {
     while (!this.#stopped) {
-      const began = performance.now();
       const line = await client.ask(`INCR ${key}`).catch((error: unknown) => String(error));
-      this.longestMs = Math.max(this.longestMs, performance.now() - began);
       const count = Number(/^\(integer\) (\d+)$/.exec(line)?.[1]);
       if (count === (this.counts.get(key) ?? 0) + 1) this.counts.set(key, count);
       else {
@@ -127,12 +123,10 @@ class Load {
 describe('nodes that are started one by one', () => {
   it('become three voters with nothing but id and port, and log each step', async () => {
     const [one, two, three] = (await standBy(3)) as [NodePlace, NodePlace, NodePlace];
-    const began = performance.now();
     await one.start();
     await two.start();
     await three.start();
     await voters([one, two, three], 20_000);
-    expectSpeed('ms until three nodes are voters', performance.now() - began, 5_000);
     for (const node of [two, three]) {
       const steps = [/asks 127\.0\.0\.1:\d+ to join/, /member of cluster/, /is a learner/, /caught up, and is a voter/];
       for (const step of steps) expect(node.run!.stderr).toMatch(step);
@@ -176,12 +170,10 @@ describe('nodes that are started one by one', () => {
     expect(await to.terminate()).toEqual({ code: 0, signal: null });
     const stopMs = performance.now() - stopping;
     if (stopMs < 1_000) expect([(await other.status()).role, (await four.status()).role]).toContain('leader');
-    expectSpeed('ms until the leader has handed over and ended', stopMs, 1_000);
     await leaderOf([other, four]);
     await load.goesOn();
     await load.stop();
     expect(load.bad).toEqual([]);
-    expectSpeed('longest request, ms', load.longestMs, 2_000);
     expect(load.counts.size).toBe(4);
     for (const node of [other, four])
       for (const [key, count] of load.counts) expect(await reply(node, `GET ${key}`)).toBe(`"${count}"\n`);

@@ -5,11 +5,10 @@ import { once } from 'node:events';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { faults, started } from '../redis/failover/documented.js';
-import { Cluster, freePort, type NodePlace, runProgram, until } from '../support/cluster.js';
+import { Cluster, freePort, runProgram, until } from '../support/cluster.js';
 import { LineClient } from '../support/line-client.js';
 import { root } from '../support/sources.js';
-import { expectSpeed } from '../support/speed.js';
-import { startProxy } from './haproxy.js';
+import { idOf, preferredLeader, startProxy } from './haproxy.js';
 import type { Process } from './programs.js';
 
 let cluster: Cluster;
@@ -28,27 +27,13 @@ afterAll(async () => {
   await cluster?.stop();
 });
 
-const idOf = async (client: LineClient): Promise<number> => JSON.parse(await client.ask('STATUS')).id;
-
-/** Waits until several new connections in a row reach the leader. */
-const preferredLeader = (): Promise<NodePlace> =>
-  until('the proxy prefers the leader', 60_000, async () => {
-    if (proxy.code !== undefined) throw new Error(proxy.log);
-    const leader = await cluster.leader();
-    for (let i = 0; i < 4; i++) {
-      const client = await LineClient.connect(port, 5_000);
-      if ((await idOf(client).finally(() => client.close())) !== leader.id) return false;
-    }
-    return leader;
-  });
-
 it('sends new connections to the leader, and keeps open ones when another node leads', async () => {
-  await preferredLeader();
+  await preferredLeader(cluster, proxy, port);
   const client = await LineClient.connect(port, 60_000);
   const id = await idOf(client);
   await until('another node leads', 120_000, async () => {
     await runProgram(['cluster', 'transfer', '--at', cluster.node(id).address]);
-    return (await preferredLeader()).id !== id;
+    return (await preferredLeader(cluster, proxy, port)).id !== id;
   });
   expect(await idOf(client)).toBe(id);
   client.close();
@@ -92,15 +77,14 @@ it.each(Object.entries(dnsErrors))('keeps serving while DNS fails with the statu
 });
 
 it.each(faults)('ioredis and node-redis go on after the leader is %s, and count nothing twice', async (fault) => {
-  const leader = await preferredLeader();
+  const leader = await preferredLeader(cluster, proxy, port);
   const step = started(process.execPath, ['test/redis/failover/proxied.mjs', String(port)], []);
   await step('write');
   if (fault === 'frozen') leader.pause();
   else await leader.kill();
   // The first step may count a reply that was on its way.
-  const times = [await step('write'), await step('write')].flatMap(Object.entries);
-  for (const [name, ms] of times)
-    expectSpeed(`${name}: time without a write, ms`, ms, fault === 'frozen' ? 6_000 : 2_000);
+  await step('write');
+  await step('write');
   if (fault === 'frozen') leader.resume();
   else await leader.start(120_000);
   // A resumed node forwards the commands that it had received.

@@ -1,7 +1,8 @@
 /** Runs HAProxy with deploy/haproxy.cfg, whose addresses become those of a test. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort } from '../support/cluster.js';
+import { type Cluster, freePort, type NodePlace, until } from '../support/cluster.js';
+import { LineClient } from '../support/line-client.js';
 import { read } from '../support/sources.js';
 import { Process, pathWith } from './programs.js';
 
@@ -28,3 +29,17 @@ export async function startProxy(
     env: { PATH: pathWith('/usr/sbin') },
   });
 }
+
+export const idOf = async (client: LineClient): Promise<number> => JSON.parse(await client.ask('STATUS')).id;
+
+/** Waits until several new connections in a row reach the leader. */
+export const preferredLeader = (cluster: Cluster, proxy: Process, port: number): Promise<NodePlace> =>
+  until('the proxy prefers the leader', 60_000, async () => {
+    if (proxy.code !== undefined) throw new Error(proxy.log);
+    const leader = await cluster.leader();
+    for (let i = 0; i < 4; i++) {
+      const client = await LineClient.connect(port, 5_000);
+      if ((await idOf(client).finally(() => client.close())) !== leader.id) return false;
+    }
+    return leader;
+  });

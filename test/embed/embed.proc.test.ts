@@ -11,7 +11,7 @@ import { connect } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { MessageChannel, Worker } from 'node:worker_threads';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import {
   Client,
   ConnectionLost,
@@ -372,10 +372,11 @@ describe('a reader of an embedded node', () => {
     expect(reader.get('large 3')?.equals(value)).toBe(true);
     await node.stop();
     // At once, not after the time that a snapshot may take.
-    const before = performance.now();
+    const wait = vi.spyOn(Atomics, 'wait');
+    onTestFinished(() => wait.mockRestore());
     expect(() => reader.get('k')).toThrow(NotReadyError);
     await expect(reader.atLeast(1)).rejects.toThrow(/has stopped/);
-    expect(performance.now() - before).toBeLessThan(4_000);
+    expect(wait).not.toHaveBeenCalled();
   });
 
   test('says that the node has stopped if that happened before its handle was used', async () => {

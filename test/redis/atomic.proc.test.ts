@@ -9,7 +9,7 @@ let cluster: Cluster;
 let connections: readonly RespConnection[];
 
 beforeAll(async () => {
-  cluster = await Cluster.start();
+  cluster = await Cluster.start({ steady: true, args: ['--request-timeout', '60s'] });
   await allCommands(cluster.nodes[0]!);
   connections = Array.from({ length: 6 }, (_, i) => new RespConnection(cluster.nodes[i % 3]!.port));
 });

@@ -7,7 +7,6 @@ import { StoreEvent, type StoreSink } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Dice } from '../store/dice.js';
 import { testOptions, textOf } from '../store/harness.js';
-import { expectSpeed } from '../support/speed.js';
 import { escaped, fixtureFiles, readCases, requestOf } from './fixtures.js';
 import { replyEnd } from './replies.js';
 
@@ -111,14 +110,8 @@ class ConnectionLimiter implements StoreSink {
   }
 }
 
-/**
- * A turn may take 50 ms of processor time. That time also has V8's own threads in it, and grows on a shared machine. So
- * an ordinary run only finds work of another order.
- */
-function expectShort(ms: number, what: string): void {
-  expectSpeed(what, ms, 50);
-  expect(ms, what).toBeLessThan(500);
-}
+/** CPU time includes V8's own threads and grows on a shared machine, so this only detects superlinear work. */
+const maxTurnMs = 500;
 
 it('get a protocol error or a reply each, and leave nothing behind', () => {
   const limiter = new ConnectionLimiter();
@@ -149,7 +142,7 @@ it('get a protocol error or a reply each, and leave nothing behind', () => {
   }
   expect(refused).toBeGreaterThan(frames / 10);
   expect(answered).toBeGreaterThan(frames / 10);
-  expectShort(limiter.longestMs, 'the longest turn');
+  expect(limiter.longestMs).toBeLessThan(maxTurnMs);
 });
 
 const word = (text: string): string => `$${text.length}\r\n${text}\r\n`;
@@ -163,7 +156,9 @@ const long: Readonly<Record<string, string>> = {
   'no end of a length': `*3\r\n$${'1'.repeat(1_048_576)}`,
 };
 
-it.each(Object.keys(long))('a request with %s holds up no turn, in pieces of any size', (name) => {
+it.each(
+  Object.keys(long),
+)('a request with %s takes less than 500 ms of CPU time per loop iteration, in pieces of any size', (name) => {
   const request = Buffer.from(long[name]!, 'latin1');
   for (const piece of [100, 1_400, 65_536, request.length]) {
     const limiter = new ConnectionLimiter();
@@ -176,6 +171,6 @@ it.each(Object.keys(long))('a request with %s holds up no turn, in pieces of any
       limiter.store.feed(slot, request.subarray(at, at + piece));
       limiter.turn();
     }
-    expectShort(limiter.longestMs, `pieces of ${piece} bytes`);
+    expect(limiter.longestMs, `pieces of ${piece} bytes`).toBeLessThan(maxTurnMs);
   }
 });

@@ -36,7 +36,7 @@ afterAll(async () => cluster?.stop());
 // The test asks the nodes for their leader as the user `default`.
 it.each(faults)('the documented connections with TLS go on after the leader is %s', async (fault) => {
   const env = { CA: ca, PASSWORD: token };
-  const titles = await expectFailover(cluster, fault, (nodes) => javaScript(fault, nodes, env));
+  const { titles } = await expectFailover(cluster, fault, (nodes) => javaScript(fault, nodes, env));
   expect(titles).toEqual(
     expect.arrayContaining(['docs/operating/security.md db first', 'docs/reference/redis.md tlsRedis ioredis first']),
   );

@@ -31,7 +31,7 @@ describe('three nodes', () => {
   withCluster(3);
 
   it.each(faults)('the documented connections go on after the leader is %s, and make no write twice', async (fault) => {
-    const titles = await expectFailover(cluster, fault, (nodes) => [...javaScript(fault, nodes), redisPy(nodes)]);
+    const { titles } = await expectFailover(cluster, fault, (nodes) => [...javaScript(fault, nodes), redisPy(nodes)]);
     const pages = ['reference/client', 'reference/coordination', 'guides/job-queue', 'reference/redis'].map(
       (name) => `docs/${name}.md`,
     );

@@ -2,8 +2,7 @@
  * How long the tests of whole clusters run: shortly by default, for any time if `npm run soak` sets these variables
  * (tools/soak.mjs).
  */
-const { SOAK_ROUNDS, SOAK_SECONDS, SOAK_FACTOR, SOAK_IDLE_SECONDS, SOAK_LOAD_SECONDS, SOAK_LEADER_DEATHS } =
-  process.env;
+const { SOAK_ROUNDS, SOAK_SECONDS, SOAK_FACTOR, SOAK_LOAD_SECONDS, SOAK_LEADER_DEATHS } = process.env;
 const soaking = [SOAK_ROUNDS, SOAK_SECONDS, SOAK_FACTOR, SOAK_LOAD_SECONDS].some((value) => value !== undefined);
 
 export const soak = {
@@ -16,7 +15,6 @@ export const soak = {
   factor: Number(SOAK_FACTOR ?? 1),
   /** Least duration of full load. */
   loadSeconds: Number(SOAK_LOAD_SECONDS ?? 0),
-  idleSeconds: Number(SOAK_IDLE_SECONDS ?? 6),
   applicationMinutes: Number(process.env.SOAK_APPLICATION_MINUTES ?? 2),
   /** Time-out of one test. */
   timeoutMs: soaking ? 24 * 3_600_000 : 600_000,

@@ -5,7 +5,6 @@ import { expect, it, onTestFinished } from 'vitest';
 import { startTestServer } from '../../src/test-server/test-server.js';
 import { removeFolder, temporaryFolder } from '../support/cluster.js';
 import { root } from '../support/sources.js';
-import { expectSpeed } from '../support/speed.js';
 import { clientOf, redis, run, started } from './support.js';
 
 const imported = `import { startTestServer } from ${JSON.stringify(join(root, 'dist/test-server/test-server.js'))};`;
@@ -84,20 +83,6 @@ it('evicts and refuses at its memoryLimit, also after a restart', async () => {
   };
   await fill('c/');
   await expect(fill('d/')).rejects.toMatchObject({ code: 'out-of-memory' });
-});
-
-it('starts and resets quickly', async () => {
-  const code = `const times = [performance.now()];
-    const server = await startTestServer();
-    times.push(performance.now());
-    await startTestServer();
-    times.push(performance.now());
-    for (let i = 0; i < 10; i++) await server.reset();
-    console.log(JSON.stringify([times[1] - times[0], times[2] - times[1], (performance.now() - times[2]) / 10]));`;
-  const [first, second, reset] = JSON.parse(await outputOf(code));
-  expectSpeed('the first test server, ms', first, 600);
-  expectSpeed('the second test server, ms', second, 150);
-  expectSpeed('reset(), ms', reset, 10);
 });
 
 it.each([

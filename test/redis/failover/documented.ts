@@ -4,7 +4,6 @@ import { createInterface } from 'node:readline';
 import { expect, onTestFinished } from 'vitest';
 import { type Cluster, type NodePlace, watchOver } from '../../support/cluster.js';
 import { root } from '../../support/sources.js';
-import { expectSpeed } from '../../support/speed.js';
 
 /** Runs a step of a program, and resolves with the result of each of its clients. */
 export type Steps = (step: string) => Promise<Readonly<Record<string, unknown>>>;
@@ -40,13 +39,13 @@ export const javaScript = (fault: Fault, nodes: readonly NodePlace[], env = {}):
 
 /**
  * Fails the leader, which is the first of the nodes that `start` gets. Clients go on without it as the docs promise,
- * all go on when it is back, and no write is lost or made twice. Returns the titles of the clients.
+ * all go on when it is back, and no write is lost or made twice. Returns the clients' titles and outages.
  */
 export async function expectFailover(
   cluster: Cluster,
   fault: Fault,
   start: (nodes: readonly NodePlace[]) => readonly Steps[],
-): Promise<readonly string[]> {
+): Promise<{ titles: readonly string[]; outages: readonly [title: string, ms: number][] }> {
   const leader = await cluster.leader(60_000);
   const programs = start([leader, ...cluster.nodes.filter((node) => node !== leader)]);
   const all = async (step: string) => (await Promise.all(programs.map((run) => run(step)))).flatMap(Object.entries);
@@ -58,16 +57,9 @@ export async function expectFailover(
   await write('start');
   if (fault === 'frozen') leader.pause();
   else await leader.kill();
-  try {
-    const times = await write('leave');
-    for (const [title, ms] of times)
-      expectSpeed(`${title}: time without a write, ms`, ms, fault === 'frozen' ? 13_000 : 4_000);
-  } finally {
-    if (fault === 'frozen') leader.resume();
-    else await leader.start(120_000);
-  }
+  const outages = await write('leave').finally(() => (fault === 'frozen' ? leader.resume() : leader.start(120_000)));
   await write('write');
   const counts = await all('count');
   expect(counts.filter(([, isRight]) => isRight !== true)).toEqual([]);
-  return counts.map(([title]) => title);
+  return { titles: counts.map(([title]) => title), outages };
 }

@@ -26,5 +26,5 @@ async function disturb(client) {
 await Promise.all(clients.map((client, i) => (i < 100 ? consume(client) : disturb(client))));
 assert.equal(new Set(counts).size, counts.length);
 assert.equal(Number(await clients[0].get('shared:key')), counts.length);
-console.log(JSON.stringify({ p99Ms: Math.round(times.sort((a, b) => a - b)[3_960]) }));
+console.log(JSON.stringify({ measured: times.length, p99Ms: Math.round(times.sort((a, b) => a - b)[3_960]) }));
 process.exit(0);

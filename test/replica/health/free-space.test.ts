@@ -266,7 +266,7 @@ describe('a full disk', () => {
     await cluster.sleep(30_000);
     expect(await cluster.ask(nodes[1], 'SET b 1')).toMatch(/^ERR disk-full /);
     nodes.forEach(free);
-    await cluster.sleep(3_000);
+    await cluster.sleep(2_000);
     for (const node of nodes) expect(await cluster.ask(node, `SET b ${node.id}`)).toBe('OK');
     expect(await cluster.ask(nodes[0], 'COUNT')).toBe(`(integer) ${taken + 2}`);
     cluster.assertHealthy();

@@ -7,7 +7,6 @@ import {
   model,
   type Operation,
 } from '../../../../tools/sim/check/linearizability.js';
-import { expectSpeed } from '../../../support/speed.js';
 
 /** An operation of client `client` on key k, with its times. */
 function op(client: number, call: Invocation, answer: Answer, invoked: number, returned?: number): Operation {
@@ -133,10 +132,8 @@ function plausible(seed: number, count: number, keys: number, clients: number, u
 describe('a large history', () => {
   it('of 20,000 overlapping operations with many unknown outcomes gets a verdict', () => {
     const history = plausible(7, 20_000, 16, 24, 0.02);
-    const started = performance.now();
     const found = checkLinearizable(history);
     expect(found.linearizable ? '' : found.story).toBe('');
-    expectSpeed('ms for 20,000 operations', performance.now() - started, 20_000);
   });
 
   it('with one read changed to an earlier value is refused', () => {

@@ -5,7 +5,6 @@
 import { beforeAll, expect, it } from 'vitest';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { all } from '../support/snapshots.js';
-import { expectSpeed } from '../support/speed.js';
 
 const cluster = new SimCluster('costly requests', ['wasm']);
 const connect = () => cluster.client(cluster.node(1), 'resp');
@@ -26,7 +25,6 @@ async function replies(...commands: readonly string[]): Promise<readonly (string
   });
   client.close();
   expect(longestMs).toBeLessThan(1_000);
-  expectSpeed('the longest event, ms', longestMs, 250);
   return found;
 }
 
