@@ -4,6 +4,7 @@ import { Duplex } from 'node:stream';
 import type { Socket, Tls } from '../env/env.js';
 import { TLS_HANDSHAKE } from '../protocol/sniff.js';
 import { HttpError, keepAliveSeconds, minBytesPerSecond, smallBytes, transferSeconds } from './limits.js';
+import type { HttpMemory, Use } from './memory.js';
 import type { Session } from './session.js';
 
 /** The seconds that each phase may take. The node's own time-outs bound a running request. */
@@ -24,15 +25,15 @@ export class HttpConnection extends Duplex {
   /** Set by a subscription. */
   onTick: (() => void) | undefined;
   heldBytes = 0;
-  readonly #budget: { freeBytes: number };
+  readonly memory: HttpMemory;
   #secondsLeft = transferSeconds;
   #isSecuring = false;
   #onDrain: (() => void) | undefined;
 
-  constructor(socket: Socket, tls: Tls | undefined, budget: { freeBytes: number }) {
+  constructor(socket: Socket, tls: Tls | undefined, memory: HttpMemory) {
     super({ decodeStrings: false });
     this.socket = socket;
-    this.#budget = budget;
+    this.memory = memory;
     this.#attach(socket, tls);
   }
 
@@ -67,18 +68,18 @@ export class HttpConnection extends Duplex {
     if (this.phase !== 'closing') this.#secondsLeft += bytes / minBytesPerSecond;
   }
 
-  /** Counts bytes in memory. False: they exceed the budget. */
-  hold(bytes: number): boolean {
+  /** Counts bytes in memory. False: they exceed the limit of their use. */
+  hold(bytes: number, use: Use = 'body'): boolean {
     if (this.destroyed) return false;
     this.heldBytes += bytes;
-    this.#budget.freeBytes -= bytes;
-    return this.heldBytes <= smallBytes || this.#budget.freeBytes >= 0;
+    this.memory.add(bytes);
+    return this.heldBytes <= smallBytes || this.memory.allows(use);
   }
 
   release(bytes = this.heldBytes): void {
     const freed = Math.min(bytes, this.heldBytes);
     this.heldBytes -= freed;
-    this.#budget.freeBytes += freed;
+    this.memory.add(-freed);
   }
 
   /** To be called every second. */

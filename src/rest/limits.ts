@@ -8,6 +8,10 @@ export const maxWords = 100_000;
 export const maxReplyBytes = 16 * MIB;
 /** A connection may hold this much even if the budget of all is used up, so small requests always pass. */
 export const smallBytes = 16_384;
+/** Reserved for the reply of a running write that may return stored data. */
+export const writeReplyBytes = MIB;
+/** How long a request may wait for the memory of its reply. */
+export const maxWaitSeconds = 30;
 /** A request has this long to arrive, and a response to be read, plus the time of its body at `minBytesPerSecond`. */
 export const transferSeconds = 10;
 export const minBytesPerSecond = 65_536;

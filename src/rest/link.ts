@@ -12,9 +12,11 @@ import type { Command } from './requests.js';
 /** As from a real socket, so that the node can pause a large request. */
 const chunkBytes = 65_536;
 
+/** Counts reply bytes as they arrive. `discard` drops all replies so far, and `fail` also closes the link. */
+export type Hold = (bytes: number) => 'keep' | 'discard' | 'fail';
+
 interface Receiver {
-  /** Counts bytes as they arrive. False: there is no memory for them. */
-  hold(bytes: number): boolean;
+  readonly hold: Hold;
   readonly reply: (reply: string) => void;
   closed(error: HttpError): void;
 }
@@ -42,17 +44,22 @@ export class Link implements Socket {
     else this.#feed();
   }
 
-  /** Resolves with one reply for each command. */
-  ask(commands: readonly Command[], memory: Pick<Receiver, 'hold'>): Promise<string[]> {
+  /** Resolves with one reply for each command. It resolves with none if they were discarded. */
+  ask(commands: readonly Command[], holdBytes: Hold): Promise<string[]> {
     return new Promise((resolve, closed) => {
       const replies: string[] = [];
       let total = 0;
-      const hold = (bytes: number): boolean => {
+      let missing = commands.length;
+      let verdict: ReturnType<Hold> = 'keep';
+      const hold: Hold = (bytes) => {
         total += bytes;
-        return total <= maxReplyBytes && memory.hold(bytes);
+        verdict = total <= maxReplyBytes ? holdBytes(bytes) : 'fail';
+        if (verdict !== 'keep') replies.length = 0;
+        return verdict;
       };
       const reply = (text: string): void => {
-        if (replies.push(text) < commands.length) return;
+        if (verdict === 'keep') replies.push(text);
+        if (--missing > 0) return;
         this.#receiver = undefined;
         resolve(replies);
       };
@@ -79,8 +86,10 @@ export class Link implements Socket {
   }
 
   writeLatin1(text: string): void {
-    if (this.#receiver?.hold(text.length)) this.#splitter.push(text, this.#receiver.reply);
+    const verdict = this.#receiver?.hold(text.length) ?? 'fail';
+    if (verdict !== 'fail') this.#splitter.push(text, this.#receiver!.reply);
     else this.destroy(`its reply exceeds ${maxReplyBytes} bytes or the free memory for HTTP; ask for less at a time`);
+    if (verdict !== 'keep') this.#splitter.discard();
   }
 
   pause(): void {

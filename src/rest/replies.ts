@@ -86,6 +86,11 @@ export class ReplySplitter {
   #missingValues = 1;
   #missingBytes = 0;
 
+  /** Frees the bytes of the incomplete reply. Its end is still found. */
+  discard(): void {
+    this.#reply = '';
+  }
+
   push(chunk: string, onReply: (reply: string) => void): void {
     const text = this.#line + chunk;
     let start = 0;

@@ -1,7 +1,9 @@
 /** Runs the commands of a request on its link, and writes the response. */
 import type { ServerResponse } from 'node:http';
+import { execute, executeOnce } from './admission.js';
 import type { HttpConnection } from './connection.js';
 import { badRequest, HttpError, maxReplyBytes, noMemory } from './limits.js';
+import type { Hold, Link } from './link.js';
 import { eventOf, isError, jsonOf } from './replies.js';
 import { type Call, type Command, refusalOf } from './requests.js';
 
@@ -26,8 +28,9 @@ export async function answer(client: HttpConnection, response: ServerResponse, {
   const refusal = kind !== 'pipeline' && commands.find(refusalOf);
   if (refusal) throw new HttpError(400, refusalOf(refusal)!);
   let reply: string;
-  if (kind === 'command') reply = (await client.session!.link.ask(commands, client))[0]!;
-  else reply = await (kind === 'pipeline' ? pipeline : transact)(client, commands);
+  if (kind === 'command') reply = (await execute(client, commands))[0]!;
+  else if (kind === 'pipeline') reply = await pipeline(client, commands);
+  else reply = await executeOnce(client, commands, (hold) => transact(client.session!.link, commands, hold));
   const status = kind !== 'pipeline' && isError(reply) ? 400 : 200;
   if (format === 'resp2' && kind !== 'multi-exec')
     return respond(client, response, status, reply, 'application/octet-stream');
@@ -50,17 +53,16 @@ async function pipeline(client: HttpConnection, commands: readonly Command[]): P
   const refusals = commands.map(refusalOf);
   const allowed = commands.filter((_, at) => !refusals[at]);
   if (!client.hold(refusals.join('').length)) throw noMemory();
-  const replies = (await client.session!.link.ask(allowed, client)).reverse();
+  const replies = (await execute(client, allowed)).reverse();
   return refusals.map((text) => (text ? `-${text}\r\n` : replies.pop())).join('');
 }
 
 /** Resolves with the reply of EXEC, or with the error that discarded the transaction. */
-async function transact(client: HttpConnection, commands: readonly Command[]): Promise<string> {
-  const { link } = client.session!;
+async function transact(link: Link, commands: readonly Command[], hold: Hold): Promise<string> {
   // After a refused MULTI the commands would run one by one.
-  const [begun] = await link.ask([['MULTI']], client);
+  const [begun] = await link.ask([['MULTI']], hold);
   if (isError(begun!)) return begun!;
-  const replies = await link.ask([...commands, ['EXEC']], client);
+  const replies = await link.ask([...commands, ['EXEC']], hold);
   const last = replies.at(-1)!;
   if (!isError(last)) return last;
   // A refused EXEC may leave the transaction open.
@@ -106,6 +108,6 @@ function subscribe(client: HttpConnection, response: ServerResponse, commands: r
       response.end();
       resolve();
     };
-    link.send(commands, { hold, reply, closed });
+    link.send(commands, { hold: (bytes) => (hold(bytes) ? 'keep' : 'fail'), reply, closed });
   });
 }

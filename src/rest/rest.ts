@@ -24,6 +24,7 @@ import {
   stopping,
   unknownOutcome,
 } from './limits.js';
+import { HttpMemory } from './memory.js';
 import { parseCall } from './requests.js';
 import { answer, respond } from './responses.js';
 import { Session } from './session.js';
@@ -35,7 +36,7 @@ const maxExcess = 16;
 export class RestServer {
   readonly #runtime: NodeRuntime;
   readonly #takesAnyHost: boolean;
-  readonly #budget: { freeBytes: number };
+  readonly #memory: HttpMemory;
   /** It does not listen, and parses the connections that it is given. */
   readonly #http = createServer({ keepAliveTimeout: keepAliveSeconds * 1_000, requireHostHeader: false });
   readonly #clients = new Set<HttpConnection>();
@@ -63,7 +64,7 @@ export class RestServer {
   private constructor(runtime: NodeRuntime, takesAnyHost: boolean) {
     this.#runtime = runtime;
     this.#takesAnyHost = takesAnyHost;
-    this.#budget = { freeBytes: restBytes(runtime.options) };
+    this.#memory = new HttpMemory(restBytes(runtime.options));
     // Otherwise node:http drops the responses that are due when a client closes its sending side.
     Object.assign(this.#http, { httpAllowHalfOpen: true });
     this.#http.on('request', (request, response) => this.#enqueue(request, response));
@@ -74,7 +75,7 @@ export class RestServer {
     const { env, node } = this.#runtime;
     const isAdmitted = node.connections.admitExternal();
     if (!isAdmitted && this.#excess.size >= maxExcess) return void socket.destroy();
-    const client = new HttpConnection(socket, env.network.tls, this.#budget);
+    const client = new HttpConnection(socket, env.network.tls, this.#memory);
     if (!isAdmitted) this.#excess.add(client);
     if (this.#clients.add(client).size === 1) this.#ticker = env.timers.every(1_000, () => this.#tick());
     client.on('close', () => {
@@ -87,6 +88,7 @@ export class RestServer {
 
   #tick(): void {
     for (const client of this.#clients) client.tick();
+    this.#memory.tick();
   }
 
   #enqueue(request: IncomingMessage, response: ServerResponse): void {
@@ -113,7 +115,6 @@ export class RestServer {
       const body = await readBody(client, request);
       if (!client.writable) return;
       client.enter('running');
-      if (this.#runtime.stopping) throw stopping();
       client.session!.check();
       await answer(client, response, parseCall(request.method!, request.url!, body));
     } catch (error) {
@@ -130,7 +131,7 @@ export class RestServer {
   async #logIn(client: HttpConnection, { headers }: IncomingMessage): Promise<void> {
     if (this.#runtime.stopping) throw stopping();
     client.session?.link.destroy();
-    client.session = new Session(this.#runtime.node, client.socket, headers);
+    client.session = new Session(this.#runtime, client.socket, headers);
     client.enter('receiving');
     await client.session.logIn(this.#takesAnyHost);
   }
@@ -138,6 +139,7 @@ export class RestServer {
   /** The node has closed all links by now. Their last responses get a moment to leave. */
   #close(listener: Listener): void {
     listener.close();
+    this.#memory.refuseWaiters(stopping);
     this.#runtime.env.timers.defer(() => {
       for (const client of this.#clients) {
         if (client.phase !== 'sending') client.refuse(stopping());

@@ -6,9 +6,10 @@ import { LOCAL_USER } from '../protocol/local-admin.js';
 import { digestOf, isToken } from '../replica/users/secrets.js';
 import { stranger } from '../replica/users/users.js';
 import { faultOfClient } from '../server/clients/encryption.js';
+import type { NodeRuntime } from '../server/main.js';
 import type { Node } from '../server/node.js';
 import { hostOf } from '../server/users/gate.js';
-import { HttpError } from './limits.js';
+import { HttpError, stopping } from './limits.js';
 import { Link } from './link.js';
 import { isError } from './replies.js';
 
@@ -25,17 +26,19 @@ function tlsRefusal({ env, replica, journal }: Node, socket: Socket): HttpError 
 
 export class Session {
   readonly link: Link;
+  readonly #runtime: NodeRuntime;
   readonly #node: Node;
   readonly #socket: Socket;
   readonly #headers: IncomingHttpHeaders;
   /** Undefined: the user is `default`, without a log-in. */
   #login: { readonly user: string; readonly digest: string } | undefined;
 
-  constructor(node: Node, socket: Socket, headers: IncomingHttpHeaders) {
-    this.#node = node;
+  constructor(runtime: NodeRuntime, socket: Socket, headers: IncomingHttpHeaders) {
+    this.#runtime = runtime;
+    this.#node = runtime.node;
     this.#socket = socket;
     this.#headers = headers;
-    this.link = new Link(socket.remote, node.env.timers);
+    this.link = new Link(socket.remote, runtime.env.timers);
   }
 
   async logIn(takesAnyHost: boolean): Promise<void> {
@@ -57,7 +60,7 @@ export class Session {
   async #prove(name: string, secret: string): Promise<void> {
     const bytes = Buffer.from(secret, 'latin1');
     if (name === LOCAL_USER || !isToken(bytes)) throw wrongToken();
-    const replies = await this.link.ask([['AUTH', name, secret]], { hold: () => true }).catch(() => undefined);
+    const replies = await this.link.ask([['AUTH', name, secret]], () => 'keep').catch(() => undefined);
     if (!replies) throw new HttpError(503, 'TRYAGAIN the node ended the log-in; nothing was done');
     if (isError(replies[0]!)) throw wrongToken();
     this.#login = { user: Buffer.from(name, 'latin1').toString(), digest: digestOf(this.#node.env.secrets, bytes) };
@@ -75,7 +78,9 @@ export class Session {
     return isValid ? tlsRefusal(this.#node, this.#socket) : wrongToken();
   }
 
+  /** Throws unless commands may run now. */
   check(): void {
+    if (this.#runtime.stopping) throw stopping();
     const { refusal } = this;
     if (refusal) throw refusal;
   }

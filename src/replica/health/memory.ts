@@ -10,7 +10,7 @@
  *     unread replies and waiting requests       64 to 256   `clientBytes`
  *     long replies and messages                 16 to 256   `longOutputBytes`
  *     large requests                            8 to 128    src/server/clients/intake.ts
- *     bodies and replies over HTTP              32 to 128   `restBytes`
+ *     bodies and replies over HTTP              96 to 384   `restBytes`, src/rest/memory.ts
  *     arenas, from 6 GiB on                     see there   `arenaBytes`
  *     threads of long requests                  the rest    `threadCount`, src/env/real-thread-main.ts
  *
@@ -90,7 +90,7 @@ export const clientBytes = (options: Sized): number => 48 * MIB + shareOf(option
 export const longOutputBytes = ({ memoryBytes = Number.POSITIVE_INFINITY }: Sized): number =>
   Math.floor(Math.min(Math.max(memoryBytes - 384 * MIB, 128 * MIB), memoryBytes, 2_048 * MIB) / 8);
 
-/** Bytes of bodies and replies that all clients of `--rest-port` together may hold. */
+/** The budget of all clients of `--rest-port` together. Replies may exceed it (src/rest/memory.ts). */
 export const restBytes = (options: Sized): number => clientBytes(options) / 2;
 
 /** Bytes of long input in the store's heap, from which on further senders wait (src/server/clients/throttle.ts). */

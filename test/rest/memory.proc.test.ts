@@ -1,0 +1,41 @@
+/** Replies over HTTP on a node with 512 MiB, whose budget for HTTP is 40 MiB. */
+import { connect } from 'node:net';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { HttpConnection } from '../../src/rest/connection.js';
+import { maxBodyBytes } from '../../src/rest/limits.js';
+import { until } from '../support/cluster.js';
+import { smallNode } from './small-node.js';
+import { call, failure, result } from './support.js';
+
+it('delivers popped elements and reads while slow uploads use up the budget', async () => {
+  const { url, restPort } = await smallNode();
+  const job = 'j'.repeat(20_000);
+  await call(url, ['RPUSH', 'jobs', ...Array(20).fill(job)]);
+  const { mock } = vi.spyOn(HttpConnection.prototype, 'allowTimeFor');
+  const sentBytes = maxBodyBytes - 1_000;
+  for (let i = 0; i < 4; i++) {
+    const upload = connect(restPort, '127.0.0.1').on('error', () => {});
+    onTestFinished(() => void upload.destroy());
+    upload.write(`PUT /set/k HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer t\r\n`);
+    upload.write(`Content-Length: ${maxBodyBytes}\r\n\r\n${'u'.repeat(sentBytes)}`);
+  }
+  await until('the uploads', 60_000, () => mock.calls.reduce((sum, [bytes]) => sum + bytes, 0) === 4 * sentBytes);
+  expect(await call(url, ['RPUSH', 'jobs', job])).toEqual(failure(503, /nothing was done/));
+  for (let i = 0; i < 18; i++) expect(await call(`${url}/lpop/jobs`)).toEqual(result(job));
+  expect(await call(`${url}/lindex/jobs/0`)).toEqual(result(job));
+  for (const path of ['pipeline', 'multi-exec'])
+    expect((await call(`${url}/${path}`, [['LPOP', 'jobs']])).body).toEqual([{ result: job }]);
+});
+
+it.each([
+  ['reads', 'EXISTS', null],
+  ['writes', 'INCR', '150'],
+])('answers 150 concurrent %s with replies of 1 MB, and repeats no write', async (_, command, count) => {
+  const { url } = await smallNode();
+  const value = 'v'.repeat(1_000_000);
+  await call(url, ['SET', 'large', value]);
+  const commands = [`${command} n`, 'GET large'].map((line) => line.split(' '));
+  const isAnswered = async () => (await call(`${url}/pipeline`, commands)).body[1]?.result === value;
+  expect((await Promise.all(Array.from({ length: 150 }, isAnswered))).filter(Boolean).length).toBe(150);
+  expect(await call(`${url}/get/n`)).toEqual(result(count));
+});
