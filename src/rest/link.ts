@@ -18,6 +18,8 @@ export type Hold = (bytes: number) => 'keep' | 'discard' | 'fail';
 interface Receiver {
   readonly hold: Hold;
   readonly reply: (reply: string) => void;
+  /** Called after the replies of one write of the node. */
+  flush?(): void;
   closed(error: HttpError): void;
 }
 
@@ -90,6 +92,7 @@ export class Link implements Socket {
     if (verdict !== 'fail') this.#splitter.push(text, this.#receiver!.reply);
     else this.destroy(`its reply exceeds ${maxReplyBytes} bytes or the free memory for HTTP; ask for less at a time`);
     if (verdict !== 'keep') this.#splitter.discard();
+    this.#receiver?.flush?.();
   }
 
   pause(): void {

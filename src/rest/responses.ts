@@ -2,6 +2,7 @@
 import type { ServerResponse } from 'node:http';
 import { execute, executeOnce } from './admission.js';
 import type { HttpConnection } from './connection.js';
+import { EventWriter } from './event-writer.js';
 import { badRequest, HttpError, maxReplyBytes, noMemory } from './limits.js';
 import type { Hold, Link } from './link.js';
 import { eventOf, isError, jsonOf } from './replies.js';
@@ -77,10 +78,16 @@ function subscribe(client: HttpConnection, response: ServerResponse, commands: r
   let seconds = 0;
   // A client that has only closed its sending side looks like one that has left.
   const leave = (): void => void link.destroy();
-  const hold = (bytes: number): boolean => client.hold(bytes) && client.heldBytes <= maxReplyBytes;
-  const send = (text: string): void => {
-    if (link.isClosed || session.refusal || !hold(text.length)) link.destroy();
-    else if (text !== '') response.write(text, 'latin1', () => client.release(text.length));
+  const events = new EventWriter(response, (bytes) => client.release(bytes));
+  // A subscriber that keeps up does not lose its stream because others have used up the budget.
+  const fits = (bytes: number): boolean =>
+    client.hold(bytes, client.socket.queued > 0 ? 'body' : 'overdraft') && client.heldBytes <= maxReplyBytes;
+  const hold: Hold = (bytes) => (!session.refusal && fits(bytes) ? 'keep' : 'fail');
+  const send = (text: string): void => (fits(text.length) ? events.add(text) : link.destroy());
+  const tick = (): void => {
+    if (hold(0) === 'fail') link.destroy();
+    else if (++seconds % commentSeconds === 0) send(':\n\n');
+    events.flush();
   };
   return new Promise((resolve, reject) => {
     const reply = (push: string): void => {
@@ -93,7 +100,7 @@ function subscribe(client: HttpConnection, response: ServerResponse, commands: r
       if (!response.headersSent) {
         response.writeHead(200, { 'Content-Type': 'text/event-stream', 'Cache-Control': 'no-store' });
         client.once('end', leave);
-        client.onTick = () => send(++seconds % commentSeconds === 0 ? ':\n\n' : '');
+        client.onTick = tick;
       }
       // node:http sends the headers of a response to HEAD only when it ends.
       if (response.req.method === 'HEAD') link.destroy();
@@ -101,13 +108,13 @@ function subscribe(client: HttpConnection, response: ServerResponse, commands: r
       if (client.readableEnded) leave();
     };
     const closed = (error: HttpError): void => {
-      if (!response.headersSent) return void reject(error);
+      if (!response.headersSent) return void reject(session.refusal ?? error);
       client.off('end', leave);
       client.onTick = undefined;
       client.enter('sending');
-      response.end();
+      events.end();
       resolve();
     };
-    link.send(commands, { hold: (bytes) => (hold(bytes) ? 'keep' : 'fail'), reply, closed });
+    link.send(commands, { hold, reply, flush: () => events.flush(), closed });
   });
 }

@@ -84,7 +84,7 @@ it('a request has one handler, and an unknown one gets an empty list', async () 
 it("a message on one of Sentinel's channels is not taken from a member with an older program", () => {
   const older = member(1);
   const pushed: string[] = [];
-  const connections = { push: (_: unknown, bytes: string) => pushed.push(bytes) };
+  const connections = { spaceForMessages() {}, pushMessage: (_: unknown, bytes: string) => pushed.push(bytes) };
   const matcher = new Matcher({ defer: () => {} });
   const { host, peers } = member(2);
   const pubsub = new PubSub({

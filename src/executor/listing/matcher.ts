@@ -10,8 +10,9 @@ import type { Timers } from '../../env/env.js';
 
 /** Some milliseconds. */
 const workPerIteration = 2_000_000;
-/** The work of sending a message to one subscriber. */
-const workPerSubscriber = 2_000;
+/** The work of queueing a message for one subscriber, and of encoding it for one pattern. */
+const workPerSubscriber = 50;
+const workPerMatch = 2_000;
 
 /** A compiled set takes some 100 bytes. So a longer pattern is kept as text, and compiled for each match. */
 const maxCompiledBytes = 64;
@@ -114,7 +115,7 @@ export class Patterns {
     const done = this.#matcher.each([...this.#globs.values()], (kept) => {
       const glob = typeof kept === 'string' ? (globOf(kept, this.#matcher) as Glob) : kept;
       const count = glob.matches(channel, this.#matcher) ? each(glob.pattern) : 0;
-      this.#matcher.spend(count * workPerSubscriber);
+      if (count > 0) this.#matcher.spend(workPerMatch + count * workPerSubscriber);
       sum += count;
     });
     return done?.then(() => sum) ?? sum;

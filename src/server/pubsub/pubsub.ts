@@ -225,10 +225,11 @@ export class PubSub {
       for (const client of clients) {
         if (mayKnow?.(client) === false) continue;
         texts[client.version] ||= (isLong ? encodeInChunks : encode)(new Push([...head, body]), client.version === 3);
-        connections.push(client, texts[client.version]);
+        connections.pushMessage(client, texts[client.version]);
       }
     };
-    return this.#patterns.inOrder(() => this.#visit(kind, channel, send));
+    const visit = (): Count => this.#visit(kind, channel, send);
+    return this.#patterns.inOrder(() => connections.spaceForMessages()?.then(visit) ?? visit());
   }
 
   /** The publisher of a long message goes on only when the subscribers of this node have read enough. */

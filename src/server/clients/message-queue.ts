@@ -1,0 +1,74 @@
+/**
+ * Published messages that are not written yet. A write costs far more than a short message, so the messages of a
+ * subscriber are joined into one write per loop iteration. The writes happen in slices, between which heartbeats run,
+ * and publishers wait while the queue is full.
+ *
+ * Invariant: the owner calls `flush` before it writes anything else to a connection, so output keeps its order.
+ */
+
+import type { Replica } from '../../replica/replica.js';
+import type { Connection } from './connection.js';
+
+/** Work is counted in bytes. A message and a write each cost this much in addition to their length. */
+const messageCost = 32;
+const writeCost = 2_048;
+/** Some milliseconds. */
+const sliceCost = 512 * 1024;
+/** Subscribers share the text of a message, so the queue takes less memory than this. */
+const maxQueuedCost = 4 * 1024 ** 2;
+
+export class MessageQueue {
+  readonly #replica: Replica;
+  readonly #write: (connection: Connection, block: string) => void;
+  /** Longest waiting first. */
+  readonly #messages = new Map<Connection, string[]>();
+  readonly #waiting: (() => void)[] = [];
+  #queuedCost = 0;
+  #isScheduled = false;
+
+  constructor(replica: Replica, write: (connection: Connection, block: string) => void) {
+    this.#replica = replica;
+    this.#write = write;
+  }
+
+  add(connection: Connection, message: string): void {
+    const messages = this.#messages.get(connection);
+    if (messages) messages.push(message);
+    else this.#messages.set(connection, [message]);
+    this.#queuedCost += message.length + messageCost;
+    this.#schedule();
+  }
+
+  /** If the queue is full, returns a promise that resolves when it is empty. */
+  space(): Promise<void> | undefined {
+    return this.#queuedCost < maxQueuedCost ? undefined : new Promise((resolve) => this.#waiting.push(resolve));
+  }
+
+  /** Writes the messages of a connection now. Returns the cost of that. */
+  flush(connection: Connection): number {
+    const messages = this.#queuedCost > 0 && this.#messages.get(connection);
+    if (!messages) return 0;
+    this.#messages.delete(connection);
+    const block = messages.join('');
+    const cost = block.length + messages.length * messageCost;
+    this.#queuedCost -= cost;
+    this.#write(connection, block);
+    return cost + writeCost;
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#replica.env.timers.defer(() => this.#replica.guard(() => this.#writeSlice()));
+  }
+
+  #writeSlice(): void {
+    this.#isScheduled = false;
+    let cost = 0;
+    for (const connection of this.#messages.keys()) {
+      if (cost >= sliceCost) return void this.#schedule();
+      cost += this.flush(connection);
+    }
+    for (const resolve of this.#waiting.splice(0)) resolve();
+  }
+}

@@ -1,0 +1,20 @@
+import { expect, it } from 'vitest';
+import type { Connection } from '../../../src/server/clients/connection.js';
+import { MessageQueue } from '../../../src/server/clients/message-queue.js';
+import { fake } from '../../support/fake.js';
+
+it('writes to many subscribers in slices, while publishers wait', async () => {
+  const deferred: (() => void)[] = [];
+  const timers = { defer: (run: () => void) => void deferred.push(run) };
+  let writes = 0;
+  const queue = new MessageQueue(fake({ env: { timers }, guard: (run) => run() }), () => writes++);
+  const subscribers = Array.from({ length: 10_000 }, () => fake<Connection>({}));
+  for (let i = 0; i < 20; i++) for (const one of subscribers) queue.add(one, 'message');
+  const writesAtResume = queue.space()?.then(() => writes);
+  for (const run of deferred) {
+    const before = writes;
+    await run();
+    expect(writes - before).toBeLessThan(256);
+  }
+  expect([await writesAtResume, queue.space()]).toEqual([10_000, undefined]);
+});
