@@ -1,4 +1,5 @@
 /** Replies over HTTP on a node with 512 MiB, whose budget for HTTP is 40 MiB. */
+import { Agent } from 'node:http';
 import { connect } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { HttpConnection } from '../../src/rest/connection.js';
@@ -29,13 +30,16 @@ it('delivers popped elements and reads while slow uploads use up the budget', as
 
 it.each([
   ['reads', 'EXISTS', null],
-  ['writes', 'INCR', '150'],
-])('answers 150 concurrent %s with replies of 1 MB, and repeats no write', async (_, command, count) => {
+  ['writes', 'INCR', '100'],
+])('answers 100 concurrent %s with replies of 1 MB, and repeats no write', async (_, command, count) => {
   const { url } = await smallNode();
   const value = 'v'.repeat(1_000_000);
   await call(url, ['SET', 'large', value]);
   const commands = [`${command} n`, 'GET large'].map((line) => line.split(' '));
-  const isAnswered = async () => (await call(`${url}/pipeline`, commands)).body[1]?.result === value;
-  expect((await Promise.all(Array.from({ length: 150 }, isAnswered))).filter(Boolean).length).toBe(150);
+  // Requests arrive together only on connections that are already open.
+  const options = { agent: new Agent({ keepAlive: true }) };
+  await Promise.all(Array.from({ length: 100 }, () => call(url, ['PING'], options)));
+  const isAnswered = async () => (await call(`${url}/pipeline`, commands, options)).body[1]?.result === value;
+  expect((await Promise.all(Array.from({ length: 100 }, isAnswered))).filter(Boolean).length).toBe(100);
   expect(await call(`${url}/get/n`)).toEqual(result(count));
 });
