@@ -1,5 +1,7 @@
 /** Which clients a node serves with TLS, and which without. Each function returns what is wrong, as a reply. */
 import type { Socket, Tls } from '../../env/env.js';
+import type { Node } from '../node.js';
+import type { Connection } from './connection.js';
 
 /** A connection that begins with the hello of TLS. `tls`: undefined if this node has no certificate. */
 export function faultOfHello({ encryption }: Socket, tls: Tls | undefined): string | undefined {
@@ -19,3 +21,7 @@ export function faultOfClient({ encryption }: Socket, tls: Tls | undefined, isOp
     ? 'ERR protocol this node serves clients with a certificate only; the CLI needs --tls-cert and --tls-key for that'
     : undefined;
 }
+
+/** A connection that has not logged in. An embedded client needs no TLS, because it is in the node's own process. */
+export const faultOfConnection = ({ env, replica }: Node, { socket, isEmbedded }: Connection): string | undefined =>
+  isEmbedded ? undefined : faultOfClient(socket, env.network.tls, replica.users.isOpen);
