@@ -6,6 +6,7 @@
  * ```
  * request:  0  u32  slot | kind << 16
  *           COMMAND, COUNT, BEGIN   nothing more
+ *           EXEC_BARRIER            the same
  *           ANSWERED                u32 bytes, the outcome that the front has made already
  *           GET, TTL, PTTL, EXPIRES u32 bytes, the key, pad4
  *           TYPE                    the same
@@ -60,6 +61,8 @@ export const TYPE: u32 = 14;
 /** Was a GET, an MGET or a COLLECTION, which the host answers (front/reads/large.ts). */
 export const HANDED_OVER: u32 = 15;
 export const COLLECTION: u32 = 16;
+/** A read of nothing, for which an EXEC waits (front/redis/watch.ts). It is only in batches of reads. */
+export const EXEC_BARRIER: u32 = 17;
 /** The offset of the length of a COLLECTION's key. */
 export const COLLECTION_KEY: u32 = 12;
 
@@ -93,6 +96,7 @@ export function requestBytes(request: usize): u32 {
     case COMMAND:
     case COUNT:
     case BEGIN:
+    case EXEC_BARRIER:
       return 4;
     default:
       return 8 + pad4(load<u32>(request, 4));

@@ -156,8 +156,6 @@ export namespace Flag {
   export const GUARDED: u32 = 67108864;
   /** The transaction was rolled back because the permissions of the user have changed. EXPIRED is set too. */
   export const REVOKED: u32 = 134217728;
-  /** The connection has sent WATCH, so its reads need `detectCreatedKeys` (redis/watch.ts). */
-  export const WATCHING: u32 = 268435456;
   /** The host has a run of the connection's commands (redis/runs.ts). CONTROL is set too. */
   export const IN_RUN: u32 = 536870912;
   /** The client has sent REPLIES RAW (line/json.ts). */

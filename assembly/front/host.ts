@@ -26,7 +26,7 @@ import { failReads } from './reads/reads';
 import { endMulti } from './redis/multi';
 import { redisNamesInit } from './redis/names';
 import { dropTransforms } from './redis/transforms';
-import { detectCreatedKeys } from './redis/watch';
+import { noticeCreations } from './redis/absent-keys';
 import { textsInit } from './text';
 import { txnCount, txnDrop, txnRevoke, rollBackIdle } from './txn/txn';
 import { Err } from '../apply/errors';
@@ -123,8 +123,6 @@ export function connPause(slot: u32, on: bool): void {
 
 /** The host has answered the requests of a connection. */
 export function requestAnswered(slot: u32): void {
-  // The host answers its reads before the next entry is applied, so this sees the state that they saw.
-  if ((conn(slot).flags & Flag.WATCHING) != 0) detectCreatedKeys(conn(slot));
   connRelease(slot);
   if ((conn(slot).flags & Flag.DEFERRED) != 0) joinQueue(conn(slot));
 }
@@ -211,6 +209,7 @@ export function frontStats(): void {
 export function answer(): bool {
   const all = answerApplied();
   noticeChanges();
+  noticeCreations();
   readChannel();
   return all;
 }

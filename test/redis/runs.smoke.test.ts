@@ -69,12 +69,6 @@ it('bounds a run in commands and in bytes', () => {
   expect(connect('line').runOf(...Array(5).fill(`APPEND a ${'v'.repeat(100_000)}`))).toHaveLength(3);
 });
 
-it('leaves the reads of a connection that watches keys to the kernel', () => {
-  const { runOf, replies } = connect('resp');
-  replies('WATCH a');
-  expect(runOf('COPY a b', 'COPY b c', 'GET a')).toEqual(['COPY a b', 'COPY b c']);
-});
-
 it.each(['resp', 'line'] as const)('ends a run before a command that the user may not run: %s', (protocol) => {
   const { store, slot, runOf, replies } = connect(protocol);
   const rules = [{ access: Access.read | Access.write, prefix: Buffer.from('a') }];

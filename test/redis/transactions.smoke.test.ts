@@ -97,12 +97,12 @@ it('a command for which there is no memory is refused, and so is EXEC', () => {
 
 describe('a key that was absent at WATCH, came and went', () => {
   /** The reply to EXEC, after the watching client has sent `between` while the key was there. */
-  function execAfter(watches: readonly string[], between: readonly string[], value = 'v'): string {
+  function execAfter(watches: readonly string[], between: readonly string[]): string {
     const harness = withSteps();
     const [slot, other] = [harness.open('resp'), harness.open('resp')];
     ask(harness, other, 'SET present 1');
     ask(harness, slot, ...watches);
-    ask(harness, other, `SET k ${value}`);
+    ask(harness, other, 'SET k v');
     harness.send(slot, between.map((line) => respRequest(line.split(' '))).join(''));
     ask(harness, other, 'DEL k');
     return ask(harness, slot, 'MULTI', 'SET taken 1', 'EXEC').at(-1)!;
@@ -110,47 +110,9 @@ describe('a key that was absent at WATCH, came and went', () => {
   const conflict = '*-1\r\n';
   const many = `WATCH ${Array.from({ length: 1_500 }, (_, i) => `n${i}`).join(' ')}`;
 
-  it('is no conflict if the client has not looked', () => {
-    expect(execAfter(['WATCH k'], [])).toBe('*1\r\n+OK\r\n');
-  });
-
-  it.each([
-    ['GET k'],
-    ['MGET a k'],
-    ['EXISTS k'],
-    ['STRLEN k'],
-    ['PTTL k'],
-    ['DBSIZE'],
-    ['SET own 1', 'GET k'],
-  ])('is a conflict if the client has seen it: %s', (...between) => {
+  it.each([[], ['GET k'], ['SET own 1', 'GET k']])('is a conflict, whatever the client reads (%#)', (...between) => {
     expect(execAfter(['WATCH present k', 'WATCH absent'], between)).toBe(conflict);
-  });
-
-  it('is a conflict if the client has seen its long value', () => {
-    expect(execAfter(['WATCH k'], ['GET k'], 'v'.repeat(100_000))).toBe(conflict);
-  });
-
-  it.each([
-    [many, 'WATCH k'],
-    [many, 'WATCH k', many, 'WATCH k'],
-    [`${many} k`],
-  ])('is a conflict if the client has seen it after the last WATCH of very many (%#)', (...watches) => {
-    expect(execAfter(watches, ['GET k'])).toBe(conflict);
-  });
-
-  it('is a conflict if the reply was set aside before the key came', () => {
-    const harness = withSteps();
-    const [slot, other] = [harness.open('resp'), harness.open('resp')];
-    ask(harness, slot, 'WATCH k');
-    harness.feed(slot, respRequest(['GET', 'k']));
-    harness.ingest();
-    harness.store.pause(slot, true);
-    harness.run();
-    ask(harness, other, 'SET k v');
-    harness.store.pause(slot, false);
-    expect(harness.send(slot, '')).toBe('$1\r\nv\r\n');
-    ask(harness, other, 'DEL k');
-    expect(ask(harness, slot, 'MULTI', 'SET taken 1', 'EXEC').at(-1)).toBe(conflict);
+    expect(execAfter([many, 'WATCH k', many, 'WATCH k'], between)).toBe(conflict);
   });
 
   it('is no conflict for the next WATCH', () => {

@@ -26,7 +26,6 @@ import { listingSlice, dropWalkOf } from '../listing/listing';
 import { emit, EVENT_CLOSE, outputBytes, sliceBegin, sliceFull } from '../output';
 import { handOver } from './large';
 import { answerRead, ANY_LENGTH, refuseRead } from './published';
-import { detectCreatedKeys } from '../redis/watch';
 import { needsPin, Listing } from '../listing/walks';
 
 /**
@@ -151,8 +150,6 @@ function needsRevision(c: Connection): bool {
 /** Answers reads of one connection until its quota is used. Returns the approximate number of keys looked up. */
 function answerDeferred(c: Connection): i32 {
   const before = outputBytes();
-  // This counts for the slice and not for the quota, which must cover at least one read.
-  const watched = detectCreatedKeys(c);
   let lookups: u32 = 0;
   while (lookups < DEFERRED_LOOKUPS && outputBytes() - before < QUOTA_BYTES) {
     const list: usize = c.deferred;
@@ -164,7 +161,7 @@ function answerDeferred(c: Connection): i32 {
     else if (kind != requests.KEYS && kind != requests.CHANGES) {
       if (!answerRead(request, ANY_LENGTH)) {
         handOver(c, request);
-        return <i32>(watched + lookups);
+        return <i32>lookups;
       }
     } else {
       front.examined = 0;
@@ -175,10 +172,10 @@ function answerDeferred(c: Connection): i32 {
     c.deferredAt = <u32>(next - list);
     if (next < requests.listEnd(list)) continue;
     heapFree(<u32>detach(c));
-    return <i32>(watched + lookups);
+    return <i32>lookups;
   }
   joinQueue(c);
-  return <i32>(watched + lookups);
+  return <i32>lookups;
 }
 
 /** Answers all deferred reads for a connection with an error, unless they wait behind one that the host answers. */

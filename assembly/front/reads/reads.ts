@@ -7,12 +7,11 @@
  * waits while another one lists many keys.
  */
 import { ALL, ASK, LOOKUPS, deferRead, lookupsOf, SOME } from './deferred';
-import { conn, connAnswered, Connection, connWakeWaiting, Flag } from '../conn';
+import { conn, connAnswered, connWakeWaiting, Flag } from '../conn';
 import { front } from '../front';
 import { mayHold, releaseUnused } from '../txn/holding';
 import { sliceBegin, sliceFull } from '../output';
 import { answerRead, refuseRead } from './published';
-import { detectCreatedKeys } from '../redis/watch';
 import { putError } from '../../apply/outcomes';
 import { listBytes } from '../lists';
 import * as requests from '../../apply/requests';
@@ -112,17 +111,11 @@ function addLookup(lookup: u32, key: usize): u32 {
 /** Answers the requests of a group. Returns the approximate number of keys looked up. */
 function answerGroup(from: usize, to: usize): u32 {
   let lookups: u32 = 0;
-  let watcher: Connection | null = null;
   for (let request = from; request < to && !sliceFull(); ) {
     const bytes = requests.requestBytes(request);
     lookups += lookupsOf(request);
     const c = conn(requests.requestSlot(request));
     const flags = c.flags;
-    // Once is enough for the reads of a pipeline: nothing is published between them.
-    if ((flags & Flag.WATCHING) != 0 && c != watcher) {
-      watcher = c;
-      lookups += detectCreatedKeys(c);
-    }
     if ((flags & Flag.CLOSED) != 0) connAnswered(c);
     else if ((flags & (Flag.PAUSED | Flag.DEFERRED)) != 0 || !answerRead(request, SHORT)) deferRead(request);
     request += bytes;

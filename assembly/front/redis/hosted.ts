@@ -30,6 +30,7 @@ import { ROUND_VERSION } from '../../apply/validate';
 import { pad4 } from '../../memory/memory';
 import { MAX_RUN_BYTES, RUN_OF_EXECUTOR } from './command';
 import { redisCommand } from './names';
+import { copyChecks } from './watch';
 
 const MULTI: u64 = ascii('MULTI');
 const EXEC: u64 = ascii('EXEC');
@@ -122,8 +123,7 @@ export function emitQueue(c: Connection, joinsRun: bool): void {
   store<u64>(to, joinsRun ? MULTI : EXEC, 4);
   to += 8 + pad4(nameLength);
   store<u32>(to - 4, checks);
-  if (checks != 0) memory.copy(to, c.watched + LIST_HEADER, checks);
-  memory.copy(to + checks, kept, words);
+  memory.copy(copyChecks(c, to), kept, words);
 }
 
 /** The host refuses a command that is being queued: EXEC executes nothing. */

@@ -23,12 +23,12 @@ import { execHosted, hostTakesSplices, keepWords } from './hosted';
 import { EXEC, assignTransform, reserveTransform } from './transforms';
 import { carries, storesData, writesReserved } from './step';
 import { Err } from '../../apply/errors';
-import { asList, LIST_HEADER, WATCH } from '../../apply/requests';
+import { asList, EXEC_BARRIER, LIST_HEADER, WATCH } from '../../apply/requests';
 import { asOperation, outcomeOf, STEP_DATA } from '../../apply/operations/step-format';
 import { operationBytes } from '../../apply/validate';
 import { pad4 } from '../../memory/memory';
 import { isQueueing } from './queue';
-import { failWatch } from './watch';
+import { BARRIER_NEEDED, barrierState, copyChecks, failWatch, unwatch } from './watch';
 
 export function inMulti(c: Connection): bool {
   return (c.flags & Flag.MULTI) != 0;
@@ -112,12 +112,6 @@ function drop(holder: usize): void {
   store<u32>(holder, 0);
 }
 
-function unwatch(c: Connection): void {
-  drop(c.watchedHolder);
-  c.watchedCount = 0;
-  c.flags &= ~Flag.WATCHING;
-}
-
 export function unwatchCommand(c: Connection): u32 {
   const cause = replyDone(c);
   if (cause == Cause.NONE && !isQueueing()) {
@@ -163,12 +157,20 @@ export function watchCommand(c: Connection): u32 {
 
 export function execCommand(c: Connection): u32 {
   if (!inMulti(c)) return replyWith(c, RespMsg.EXEC_WITHOUT_MULTI);
-  const flags = c.flags;
-  const isRefused = (flags & Flag.ABORTED) != 0;
-  const cause = isRefused ? replyWith(c, RespMsg.EXEC_ABORTED)
-    : (flags & Flag.HOSTED) != 0 ? execHosted(c) : execute(c);
+  const obstacle = (c.flags & Flag.ABORTED) != 0 ? RespMsg.EXEC_ABORTED : barrierState(c);
+  if (obstacle == BARRIER_NEEDED) return awaitBarrier(c);
+  const cause = obstacle != 0 ? replyWith(c, obstacle) : (c.flags & Flag.HOSTED) != 0 ? execHosted(c) : execute(c);
   if (cause == Cause.NONE) endMulti(c);
   return cause;
+}
+
+/** Holds EXEC until the earlier commands are answered, and then until a read barrier has passed (watch.ts). */
+function awaitBarrier(c: Connection): u32 {
+  const cause = connIdle(c) ? readCause(c) : Cause.IDLE;
+  if (cause != Cause.NONE) return cause;
+  if (joinRequest(c, EXEC_BARRIER, 4) == 0) return Cause.NO_MEMORY;
+  c.flags |= Flag.BARRIER;
+  return Cause.IDLE;
 }
 
 function execute(c: Connection): u32 {
@@ -188,9 +190,8 @@ function execute(c: Connection): u32 {
   if (cause != Cause.NONE) return cause;
   if (!entryFits(bytes) || (carried != 0 && !reserveCarried(c, carried - 1))) return Cause.ENTRY;
   assignExecTransform(c);
-  let at = putOperation(operationsAt(c), Op.COMMIT, OpFlag.LIST, c.watchedCount, checks + steps);
-  at = copyList(at, c.watchedHolder, checks);
-  commandDone(c, copyList(at, c.queuedHolder, steps));
+  const at = putOperation(operationsAt(c), Op.COMMIT, OpFlag.LIST, c.watchedCount, checks + steps);
+  commandDone(c, copyList(copyChecks(c, at), c.queuedHolder, steps));
   return Cause.NONE;
 }
 

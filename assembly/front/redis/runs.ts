@@ -15,7 +15,6 @@ import { front } from '../front';
 import { listBytes } from '../lists';
 import { monitorCommand } from '../monitor';
 import { emitWords } from '../output';
-import { isCollectionRead } from '../reads/collections';
 import { RESP_BASE, refusalOf } from '../permissions';
 import { selected } from '../databases';
 import { sizeOfDatabase } from '../../table/database-sizes';
@@ -87,8 +86,6 @@ function joinRequest(c: Connection, run: u32, p: usize, end: usize): usize {
   const after = splitWhole(c, p, end);
   if (after == 0) return 0;
   const command = front.command;
-  // A read in a round may see a watched key that is gone again when the front looks for it (watch.ts).
-  if ((c.flags & Flag.WATCHING) != 0 && command.code != 0 && !isCollectionRead(command.code)) return 0;
   if (command.code == RespCmd.MULTI && run == RUN_OF_EXECUTOR) return joinTransaction(c, p, after, end);
   // The executor would walk the database.
   if (command.code == RespCmd.DBSIZE && needsOwnCount(c)) return 0;

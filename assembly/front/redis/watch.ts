@@ -6,22 +6,22 @@
  * whichever node the other client wrote. After a WATCH that failed, EXEC executes nothing until UNWATCH: a client
  * that has sent both together relies on the check.
  *
- * An absent key has revision 0, so a key that is created and deleted again would pass its check. That is harmless only
- * if the client has not seen it in between: two clients would both take an item that one has deleted. So before the
- * front answers a read of a watching connection, it makes the checks of absent keys fail if the keys exist now. Such
- * reads never join an entry (place.ts), where they could see a key that is never published. The front does the same
- * after each answer of the host, which is too late only for a read that ran in a round or on a thread.
- *
- * The cost of that is bounded: beyond MAX_SEARCHED watched keys, it covers those of the last WATCH.
+ * An absent key has revision 0, so a key that is created and deleted again would pass its check, and two clients could
+ * both take an item that one of them has deleted. So the front notices creations itself (absent-keys.ts), and gives
+ * such a key a check that fails. An EXEC with absent keys first passes a read barrier, after which this node has
+ * applied every write that any client could have seen before EXEC was sent. A key that comes and goes later than that
+ * can still pass, but the client cannot have acted on it.
  */
-import { conn, Connection, Flag } from '../conn';
+import { addAbsentKey, mayBeWrittenAfter, removeAbsentKey } from './absent-keys';
+import { conn, connAnswered, Connection, Flag } from '../conn';
+import { heapFree } from '../heap';
 import { listBytes, listReserve, listAdvance } from '../lists';
 import { putPadding } from '../operation';
 import { Err } from '../../apply/errors';
-import { isLoading } from '../../apply/load';
 import { lookUp } from '../../apply/reads';
-import { LIST_HEADER, requestSlot } from '../../apply/requests';
+import { asList, LIST_HEADER, listEnd, requestSlot } from '../../apply/requests';
 import { equal, pad4 } from '../../memory/memory';
+import { published } from '../../table/version';
 
 /** Bytes of a check before its key: u32 key length, u64 revision. */
 const CHECK_HEAD: u32 = 12;
@@ -33,8 +33,10 @@ const MAX_COMPARED: u32 = 32 << 20;
 const END_BYTES: u32 = 16;
 /** No key gets this revision, 2^53 - 1, so a check for it fails. */
 const CONFLICT_REVISION: u64 = 0x1f_ffff_ffff_ffff;
-/** In the header of the list of checks: the offset of the first one that `detectCreatedKeys` covers. */
-const L_COVERED: usize = 12;
+/** Marks the check of an absent key until `copyChecks`. The other bits are the published revision at the WATCH. */
+const ABSENT: u64 = (<u64>1) << 63;
+/** A result of `barrierState`: EXEC has yet to pass a read barrier. */
+export const BARRIER_NEEDED = u32.MAX_VALUE;
 
 /** Refuses the next EXEC, because a WATCH has failed. */
 export function failWatch(c: Connection): void {
@@ -65,9 +67,6 @@ function search(c: Connection, key: usize, length: u32): u32 {
 export function noteWatched(request: usize): u32 {
   const c = conn(requestSlot(request));
   const end = request + 8 + load<u32>(request, 4);
-  c.flags |= Flag.WATCHING;
-  if (c.watchedCount > MAX_SEARCHED)
-    store<u32>(c.watched, listBytes(c.watchedHolder), L_COVERED);
   let compared: u32 = 0;
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
     const length = load<u32>(key);
@@ -78,8 +77,12 @@ export function noteWatched(request: usize): u32 {
     const at = listReserve(c.watchedHolder, bytes);
     if (at == 0) return Err.REQUESTS_FULL;
     const record = lookUp(key + 4, length, false);
+    if (!record) {
+      if (!addAbsentKey(<u32>key + 4, length)) return Err.REQUESTS_FULL;
+      asList(c.watched).state = BARRIER_NEEDED;
+    }
     store<u32>(at, length);
-    store<u64>(at, !record ? 0 : record.revision, 4);
+    store<u64>(at, !record ? ABSENT | published() : record.revision, 4);
     memory.copy(at + CHECK_HEAD, key + 4, length);
     putPadding(at + CHECK_HEAD + length);
     listAdvance(c.watchedHolder, bytes);
@@ -88,17 +91,37 @@ export function noteWatched(request: usize): u32 {
   return 0;
 }
 
-/** Fails the checks of absent keys that are in the published state now. Returns the number of checks examined. */
-export function detectCreatedKeys(c: Connection): u32 {
-  const list: usize = c.watched;
-  if (list == 0) return 0;
-  const end = list + LIST_HEADER + listBytes(c.watchedHolder);
-  let checks: u32 = 0;
-  for (let at = list + LIST_HEADER + load<u32>(list, L_COVERED); at < end; at += CHECK_HEAD + pad4(load<u32>(at))) {
-    // The host may answer while a snapshot loads, when nothing may read the state.
-    const wasCreated = load<u64>(at, 4) == 0 && (isLoading() || !!lookUp(at + CHECK_HEAD, load<u32>(at), false));
-    if (wasCreated) store<u64>(at, CONFLICT_REVISION, 4);
-    checks++;
+/** 0: EXEC may go ahead. Otherwise BARRIER_NEEDED, or the error with which the barrier has failed. */
+export function barrierState(c: Connection): u32 {
+  return c.watched == 0 ? 0 : asList(c.watched).state;
+}
+
+/** Ends the barrier of an EXEC with 0 or an error. The barrier has no reply: the EXEC is parsed again, and replies. */
+export function endBarrier(c: Connection, error: u32): void {
+  // A connection that has closed has no list.
+  if (c.watched != 0) asList(c.watched).state = error;
+  connAnswered(c);
+}
+
+/** Writes the checks as a COMMIT has them. Returns the address after them. */
+export function copyChecks(c: Connection, to: usize): usize {
+  const end = to + listBytes(c.watchedHolder);
+  if (end != to) memory.copy(to, c.watched + LIST_HEADER, end - to);
+  for (let at = to; at < end; at += CHECK_HEAD + pad4(load<u32>(at))) {
+    const revision = load<u64>(at, 4);
+    if ((revision & ABSENT) == 0) continue;
+    const hasExisted = mayBeWrittenAfter(<u32>at + CHECK_HEAD, load<u32>(at), revision & ~ABSENT);
+    store<u64>(at, hasExisted ? CONFLICT_REVISION : 0, 4);
   }
-  return checks;
+  return end;
+}
+
+export function unwatch(c: Connection): void {
+  const list: usize = c.watched;
+  if (list == 0) return;
+  for (let at = list + LIST_HEADER; at < listEnd(list); at += CHECK_HEAD + pad4(load<u32>(at))) {
+    if ((load<u64>(at, 4) & ABSENT) != 0) removeAbsentKey(<u32>at + CHECK_HEAD, load<u32>(at));
+  }
+  heapFree(<u32>list);
+  c.watched = c.watchedCount = 0;
 }
