@@ -20,11 +20,12 @@ const lengthAt = (keyspace: Keyspace, args: readonly string[]): number | undefin
 // Writing
 
 /** Puts the pairs from an index on into a hash that keeps no order. Returns the number of new fields. */
-function putAll({ main }: Collection, args: readonly string[], from: number): number {
+function putAll({ main, keyspace }: Collection, args: readonly string[], from: number): number {
   const items: TreeItem[] = [];
   for (let i = from; i < args.length; i += 2) items.push({ key: args[i]!, value: args[i + 1]! });
   const existing = main.addAll(items);
   for (const { key, value } of existing) main.set(key, value);
+  if (existing.length < items.length) keyspace.noteFieldData();
   return items.length - existing.length;
 }
 

@@ -198,6 +198,7 @@ export class Keyspace {
   // Of the running request.
   /** As `Changes` has it. */
   #quarters: Quarters = Quarters.none;
+  #addsFieldData = false;
   #permissions: Allowed = 'none';
   #answers: Answers | undefined;
   #serverCalls: Set<string> | undefined;
@@ -397,6 +398,11 @@ export class Keyspace {
     if (quarters > this.#quarters) this.#quarters = quarters;
   }
 
+  /** The request adds data to a hash, so it gets no part of the reserve that keeps field TTLs renewable. */
+  noteFieldData(): void {
+    this.#addsFieldData = true;
+  }
+
   /** Subscribers get the event if its class is on, and the request takes effect. */
   notify(eventClass: EventClass, event: string, key: string): void {
     const { eventClasses } = this.limits;
@@ -454,6 +460,7 @@ export class Keyspace {
     this.#blocked = undefined;
     this.#events = noEvents;
     this.#quarters = Quarters.none;
+    this.#addsFieldData = false;
   }
 
   /** Takes back all that the last request has done. */
@@ -576,7 +583,7 @@ export class Keyspace {
       residentGrowth,
       grossResidentGrowth,
       onlyDeletes,
-      quarters: this.#quarters,
+      quarters: this.#quarters === Quarters.fieldTtls && this.#addsFieldData ? Quarters.none : this.#quarters,
     };
   }
 

@@ -86,11 +86,13 @@ export function headOf(record: Uint8Array): Batch {
   return { origin: record.subarray(HEADER_BYTES, SEQUENCE_AT), sequence };
 }
 
-/**
- * The intent of a commit that only deletes. That of any other is its quarters of the reserve, which are never 1.
- * An older leader takes all those for an ordinary write.
- */
+/** The intent of a commit that only deletes. */
 const onlyDeletesIntent = 1;
+/**
+ * The intent of any other commit is its quarters of the reserve, with 5 instead of 1. An older leader takes an intent
+ * that it does not know for an ordinary write.
+ */
+const intentOf = (quarters: Quarters): number => (quarters === onlyDeletesIntent ? 5 : quarters);
 
 const chainFields = ['reservation', 'footprints', 'pieces', 'index', 'fromTime', 'untilTime'] as const;
 
@@ -177,7 +179,7 @@ export class BatchWriter extends Writer {
     this.number(count + 1);
     this.text(commit.effects);
     this.text(commit.lifetimes);
-    const intent = commit.onlyDeletes ? onlyDeletesIntent : commit.quarters;
+    const intent = commit.onlyDeletes ? onlyDeletesIntent : intentOf(commit.quarters);
     for (const number of [commit.logTime, commit.wipes, intent]) this.number(Number(number));
     // The lowest bit is the sign.
     this.number(2 * Math.abs(commit.growth) + Number(commit.growth < 0));
@@ -303,7 +305,7 @@ class BatchReader extends Reader {
       logTime,
       wipes,
       onlyDeletes: intent === onlyDeletesIntent,
-      quarters: Object.values(Quarters).find((quarters) => quarters === intent) ?? Quarters.none,
+      quarters: Object.values(Quarters).find((quarters) => intentOf(quarters) === intent) ?? Quarters.none,
       growth,
       residentGrowth,
       sequenced,

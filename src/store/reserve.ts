@@ -9,7 +9,7 @@ import { EXCESS_KEY, numberOf } from './config.js';
 export const RESERVE_VERSION = 7;
 
 /** The quarters of the reserve that a write may use. So none can take all that those after it in this list need. */
-export const Quarters = { none: 0, consumers: 2, claims: 3, locks: 3, sessions: 4 } as const;
+export const Quarters = { none: 0, fieldTtls: 1, consumers: 2, claims: 3, locks: 3, sessions: 4 } as const;
 export type Quarters = (typeof Quarters)[keyof typeof Quarters];
 
 const MIN_QUARTER_BYTES = 64 * 1024;

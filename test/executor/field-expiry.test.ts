@@ -87,6 +87,40 @@ it('frees a full store', async () => {
   expect(await ask('HLEN h')).toBe('(integer) 1');
 });
 
+it('sets and renews TTLs in a full store, which takes no new fields and still lets workers drain a queue', async () => {
+  const { ask, repeat, line } = await start({ memoryLimitBytes: 2 * 1024 ** 2 });
+  await repeat(3_000, "'hsetex', 'h', 'EX', 9000 + i, 'FIELDS', 1, i, 'v'");
+  await repeat(6_000, "'hset', 'plain', i, 'v'");
+  await repeat(100, "'xadd', 'jobs', i, 'a', 'b'");
+  await ask('XGROUP CREATE jobs g 0');
+  let keys = 0;
+  const fill = async (size: number) => {
+    while (size >= 1) if ((await ask(`SET ${keys++} ${'v'.repeat(size)}`))!.includes('OOM')) size /= 2;
+  };
+  await fill(2 ** 18);
+  const renewals = ['HEXPIRE h 99999 FIELDS 1 #', 'HGETEX h EX 99999 FIELDS 1 #', 'HSETEX h EX 99999 FIELDS 1 # w'];
+  for (let i = 1; i <= 300; i++) {
+    expect(await ask(renewals[i % 3]!.replace('#', `${7 * i}`))).not.toContain('ERR');
+    await fill(1);
+  }
+  // This script commits from a thread.
+  const long = "for i = 1, 3e6 do end return redis.call('hexpire', 'plain', 9999, 'FIELDS', 9, 1,2,3,4,5,6,7,8,9)[1]";
+  expect(await line.ask(`EVAL "${long}" 0`)).toBe('(integer) 1');
+  // A few more bytes would fit into the blocks that the pages have.
+  const text = 'x'.repeat(900);
+  for (const adding of [
+    `HSETEX h EX 99 FIELDS 1 ${text} v`,
+    `HSETEX h EX 99 FIELDS 1 1 ${text}`,
+    `MULTI; HINCRBY h ${text} 1; HEXPIRE h 99 FIELDS 1 ${text}; EXEC`,
+  ])
+    expect(await ask(adding), adding).toContain('OOM');
+  let field = 10;
+  while (field <= 6_000 && !(await ask(`HEXPIRE plain 9999 FIELDS 1 ${field}`))!.includes('OOM')) field++;
+  expect([field > 1_000, field < 6_000]).toEqual([true, true]);
+  for (let id = 1; id <= 100; id++)
+    expect(await ask(`XREADGROUP GROUP g c COUNT 1 STREAMS jobs >; XACK jobs g ${id}`)).toBe('(integer) 1');
+});
+
 it('tells subscribers of the end of a field, and then of its key', async () => {
   const { cluster, leader, ask } = await start();
   await ask('CONFIG SET notify-keyspace-events Khg; SELECT 2; HSETEX h PX 500 FIELDS 1 f v');

@@ -79,7 +79,7 @@ export class Contents {
 export class Collection extends Contents {
   /** Whether the key existed when it was opened. */
   readonly exists: boolean;
-  readonly #keyspace: Keyspace;
+  readonly keyspace: Keyspace;
   readonly key: string;
   readonly #type: CollectionType;
   readonly #deadline: number;
@@ -87,7 +87,7 @@ export class Collection extends Contents {
   constructor(keyspace: Keyspace, key: string, type: CollectionType, item?: Item) {
     super(keyspace, item?.value ?? emptyHead);
     this.exists = item !== undefined;
-    this.#keyspace = keyspace;
+    this.keyspace = keyspace;
     this.key = key;
     this.#type = type;
     this.#deadline = item?.deadline ?? 0;
@@ -95,7 +95,7 @@ export class Collection extends Contents {
 
   /** An event of this key, in the class of its type. */
   notify(event: string): void {
-    this.#keyspace.notify(eventClasses[this.#type], event, this.key);
+    this.keyspace.notify(eventClasses[this.#type], event, this.key);
   }
 
   /**
@@ -105,10 +105,10 @@ export class Collection extends Contents {
   save(event?: string): void {
     if (!this.pages.isChanged) return;
     const head = this.flush();
-    if (this.side.root === '') this.#keyspace.headWithoutSide = head;
+    if (this.side.root === '') this.keyspace.headWithoutSide = head;
     if (this.main.root === '' && this.#type !== ValueType.stream) this.drop(event);
     else {
-      this.#keyspace.put(this.key, head, this.#deadline, this.#type);
+      this.keyspace.put(this.key, head, this.#deadline, this.#type);
       if (event) this.notify(event);
     }
   }
@@ -116,7 +116,7 @@ export class Collection extends Contents {
   /** Deletes the key, with this event and `del`. Its pages are freed in the background. */
   drop(event?: string): void {
     if (event && this.exists) this.notify(event);
-    if (this.#keyspace.delete(this.key)) this.#keyspace.notify('g', 'del', this.key);
+    if (this.keyspace.delete(this.key)) this.keyspace.notify('g', 'del', this.key);
   }
 }
 

@@ -78,6 +78,7 @@ export function put(hash: Collection, field: string, value: string): boolean {
   const { main, meta } = hash;
   const rank = main.size === meta.length && main.size < maxOrdered ? main.rank(field) : undefined;
   if (!main.set(field, value)) return false;
+  hash.keyspace.noteFieldData();
   hash.meta = rank === undefined ? '' : meta.slice(0, rank) + String.fromCharCode(meta.length) + meta.slice(rank);
   return true;
 }

@@ -1,5 +1,6 @@
 /** The commands that set and show the lifetimes of a hash's fields. */
 import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
+import { Quarters } from '../../store/reserve.js';
 import { type Command, type Family, type TimeUnit, timeUnits } from '../arguments.js';
 import type { Collection } from '../collections/collection.js';
 import { expireConditions } from '../keys.js';
@@ -25,6 +26,8 @@ const has = ({ main }: Collection, field: string): boolean => main.lengthOf(fiel
 
 /** Gives a field that exists a deadline. 0 removes it, and one that has passed deletes the field. */
 function change(hash: Collection, field: string, deadline: number): number {
+  // Even a renewal can split a page, and a refused one would let the field expire.
+  if (deadline > 0) hash.keyspace.grant(Quarters.fieldTtls);
   if (deadline >= 0) return setDeadline(hash, field, deadline) + deadline === 0 ? Result.noDeadline : Result.done;
   remove(hash, field);
   return Result.deleted;
@@ -91,7 +94,9 @@ function hsetex(keyspace: Keyspace, args: readonly string[]): Reply {
   if (condition && fields.some((field) => has(hash, field) !== (condition === 'FXX'))) return 0;
   const keepsDeadlines = deadline === 0;
   for (const [i, field] of fields.entries()) {
-    put(hash, field, listed[2 * i + 1]!);
+    const value = listed[2 * i + 1]!;
+    if (deadline && value.length > (hash.main.lengthOf(field) ?? 0)) keyspace.noteFieldData();
+    put(hash, field, value);
     if (!keepsDeadlines) change(hash, field, deadline ?? 0);
   }
   hash.notify('hset');
