@@ -29,7 +29,7 @@ import {
 } from './elements.js';
 import type { Keyspace } from './keyspace.js';
 import { endOf } from './listing/scan.js';
-import { boundOf, SCORE_BYTES, scoreBytes, scoreIn, scoreOf, showScore } from './numbers/scores.js';
+import { boundOf, SCORE_BYTES, scoreBytes, scoreIn, scoreOf, showDouble } from './numbers/scores.js';
 import { double, Failure, nullArray, Pairs, type Reply, type Typed } from './replies/reply.js';
 import {
   type Aggregate,
@@ -60,10 +60,10 @@ type Scored = readonly [member: string, score: Typed];
 const showMember = (entry: TreeItem, limit: ReplyLimit): string => limit.add(memberIn(entry));
 const showPair = (entry: TreeItem, limit: ReplyLimit): Scored => [
   showMember(entry, limit),
-  double(limit.add(showScore(scoreAt(entry)))),
+  double(limit.add(showDouble(scoreAt(entry)))),
 ];
 const scoreReply = (bytes: string | undefined): Reply =>
-  bytes === undefined ? null : double(showScore(scoreIn(bytes)));
+  bytes === undefined ? null : double(showDouble(scoreIn(bytes)));
 
 export function score(word: string, failure: Failure): number {
   const number = scoreOf(word);
@@ -130,7 +130,7 @@ function zadd(isIncrement: boolean): Command {
     }
     set.save(INCR ? 'zincr' : 'zadd');
     if (!INCR) return counted;
-    return last === undefined ? null : double(showScore(last));
+    return last === undefined ? null : double(showDouble(last));
   };
 }
 
@@ -334,7 +334,7 @@ function zscan(keyspace: Keyspace, args: readonly string[]): Reply {
   const show = (entries: TreeItem[]) =>
     entries
       .sort((a, b) => Number(a.value > b.value) - Number(a.value < b.value))
-      .flatMap(({ key, value }) => [key, showScore(scoreIn(value))]);
+      .flatMap(({ key, value }) => [key, showDouble(scoreIn(value))]);
   return scanPage(keyspace, args, () => ({ tree: openSorted(keyspace, args[1]!).side, maxWhole: 128, show }));
 }
 
@@ -396,7 +396,7 @@ function combine(operation: Operation, ...options: readonly string[]): Command {
     const limit = new ReplyLimit(`use ${args[0]!.toUpperCase()}STORE and ZSCAN`);
     const members = rankedKeys(result).map((key) => limit.add(key.slice(SCORE_BYTES)));
     if (!hasScores) return members;
-    return new Pairs(members.map((member) => [member, double(limit.add(showScore(result.get(member)!)))]));
+    return new Pairs(members.map((member) => [member, double(limit.add(showDouble(result.get(member)!)))]));
   };
 }
 

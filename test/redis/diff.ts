@@ -7,6 +7,8 @@
  */
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { showDouble } from '../../src/commands/numbers/scores.js';
+import { showNumber } from '../../src/lua/values.js';
 import { Dice } from '../store/dice.js';
 import { Cluster, freePort } from '../support/cluster.js';
 import { escaped, longRequest, type Protocol, request, wordText } from './fixtures.js';
@@ -50,13 +52,23 @@ async function sendSplit(client: RespConnection, steps: readonly RandomStep[]): 
   client.send(Buffer.concat(unsent));
 }
 
+/** Rewrites the doubles that have the 17 digits of Redis 7.0. `newer-scores` compares their form with Redis 8. */
+const withShortDoubles = (reply: string): string =>
+  reply.replace(/(,|\$\d+\r\n)(-?\d{1,17}[.e][\de+-]{1,24})(?=\r\n)/g, (whole, mark: string, text: string) => {
+    if (showNumber(Number(text), 17) !== text) return whole;
+    const short = showDouble(Number(text));
+    return mark === ',' ? `,${short}` : `$${short.length}\r\n${short}`;
+  });
+
 /** Plays cases to one server, on connections that are used again. */
 class Player {
   readonly #port: number;
+  readonly #shortensDoubles: boolean;
   #connections: Readonly<Record<'a' | 'b', RespConnection>>;
 
-  constructor(port: number) {
+  constructor(port: number, shortensDoubles: boolean) {
     this.#port = port;
+    this.#shortensDoubles = shortensDoubles;
     this.#connections = this.#connect();
   }
 
@@ -86,7 +98,7 @@ class Player {
       this.close();
       this.#connections = this.#connect();
     }
-    return replies;
+    return this.#shortensDoubles ? replies.map(withShortDoubles) : replies;
   }
 
   close(): void {
@@ -242,9 +254,10 @@ export async function run(plan: Plan): Promise<Outcome> {
   try {
     await newestVersion(cluster.nodes[0]!);
     return await withRedis(await freePort(), async ({ port }, version) => {
-      if (plan.names.some(needsRedis8) && Number.parseInt(version, 10) < 8)
+      const isOld = Number.parseInt(version, 10) < 8;
+      if (plan.names.some(needsRedis8) && isOld)
         throw new Error(`the newer families need Redis 8 as the first redis-server on the PATH, not ${version}`);
-      const players = [new Player(port), new Player(cluster.nodes[0]!.port)] as const;
+      const players = [new Player(port, isOld), new Player(cluster.nodes[0]!.port, isOld)] as const;
       await players[0].play([{ connection: 'a', words: ['CONFIG', 'SET', 'maxmemory', '0'] }], 2);
       const outcome = await compare(players, plan);
       for (const player of players) player.close();

@@ -1,6 +1,5 @@
-/** The scores of sorted sets: doubles as C reads and prints them, and as 8 bytes that sort like the numbers. */
+/** The scores of sorted sets: doubles as Redis reads and prints them, and as 8 bytes that sort like the numbers. */
 import { addCost, read } from '../../lua/deferred-cost.js';
-import { showNumber } from '../../lua/values.js';
 import { parse } from './long-double.js';
 
 export const SCORE_BYTES = 8;
@@ -33,11 +32,25 @@ export function scoreIn(bytes: string): number {
   return view.getFloat64(0);
 }
 
-/** As `%.17g`. */
-export function showScore(score: number): string {
+/**
+ * A double as Redis prints it since 7.2: integers up to 2^62 in full, and other numbers with the fewest digits that
+ * read back exactly.
+ */
+export function showDouble(value: number): string {
+  if (Number.isSafeInteger(value)) return Object.is(value, -0) ? '-0' : String(value);
+  if (!Number.isFinite(value)) return Number.isNaN(value) ? 'nan' : value > 0 ? 'inf' : '-inf';
+  const size = Math.abs(value);
   // Job queues pack a time and a counter into integers beyond 2^53.
-  const isLongInteger = Math.abs(score) > Number.MAX_SAFE_INTEGER && Math.abs(score) < 1e17;
-  return isLongInteger ? score.toFixed(0) : showNumber(score, 17);
+  if (size > Number.MAX_SAFE_INTEGER && size <= 2 ** 62) return value.toFixed(0);
+  addCost(20);
+  if (size >= 1e-3 && size < 1e4) return String(value);
+  // Elsewhere Redis uses an exponent instead of more than six decimal places, or more than seven trailing zeros.
+  const scientific = value.toExponential();
+  const [mantissa, exponent] = scientific.split('e') as [string, string];
+  const [whole, fraction = ''] = mantissa.split('.') as [string, string?];
+  const zeros = Number(exponent) - fraction.length;
+  if (zeros < -6 || zeros > 7) return scientific;
+  return zeros < 0 ? String(value) : whole + fraction + '0'.repeat(zeros);
 }
 
 const decimal = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;

@@ -4,18 +4,10 @@ import { sha1 } from '../../env/sha1.js';
 import type { Functions } from '../../lua/arguments.js';
 import { addCost } from '../../lua/deferred-cost.js';
 import type { Machine } from '../../lua/machine.js';
-import {
-  isText,
-  LuaError,
-  type LuaFunction,
-  LuaTable,
-  showNumber,
-  toNumber,
-  toText,
-  type Value,
-} from '../../lua/values.js';
+import { isText, LuaError, type LuaFunction, LuaTable, toNumber, toText, type Value } from '../../lua/values.js';
 import type { Permissions } from '../../protocol/permissions.js';
 import { refusalInScript } from '../commands.js';
+import { showDouble } from '../numbers/scores.js';
 import { Failure, type Reply } from '../replies/reply.js';
 import { commandNamed, redisVersion } from '../table/lookup.js';
 import { toValue } from './values.js';
@@ -40,7 +32,8 @@ function wordsOf(args: Value[], machine: Machine): readonly string[] | Failure {
   for (let i = 0; i < args.length; i++) {
     const word = args[i];
     if (!isText(word)) return new Failure('ERR Lua redis lib command arguments must be strings or integers');
-    if (typeof word === 'number') args[i] = showNumber(word, 17);
+    // Adding 0 drops the sign of -0, as Redis does here.
+    if (typeof word === 'number') args[i] = showDouble(word + 0);
   }
   return args as string[];
 }

@@ -1,6 +1,7 @@
 /** How replies become values of Lua in scripts, and the other way round. */
 import type { Machine } from '../../lua/machine.js';
-import { LuaTable, ScriptEnd, showNumber, toInteger, type Value } from '../../lua/values.js';
+import { LuaTable, ScriptEnd, toInteger, type Value } from '../../lua/values.js';
+import { showDouble } from '../numbers/scores.js';
 import { replyExcess, replyFits } from '../replies/limit.js';
 import {
   Elements,
@@ -119,7 +120,7 @@ function typedReply(table: LuaTable, inner: (value: Value) => Reply): Reply | un
   const [double, map, set] = [table.get('double'), table.get('map'), table.get('set')];
   const [large, verbatim] = [table.get('big_number'), table.get('verbatim_string')];
   if (typeof double === 'number') {
-    const text = showNumber(double, 17);
+    const text = showDouble(double);
     return new Typed(',', text, text);
   }
   if (map instanceof LuaTable) return new Fields(map.keys().map((key) => [inner(key), inner(map.get(key))]));

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { callCommand } from '../../../src/commands/commands.js';
 import type { Keyspace } from '../../../src/commands/keyspace.js';
 import { Cursors } from '../../../src/commands/listing/cursors.js';
-import { scoreBytes, scoreIn, scoreOf, showScore } from '../../../src/commands/numbers/scores.js';
+import { scoreBytes, scoreIn, scoreOf, showDouble } from '../../../src/commands/numbers/scores.js';
 import { Failure, type Reply } from '../../../src/commands/replies/reply.js';
 import { seeded } from '../../../src/commands/scripts/seeded.js';
 import { keyspaceOver, limitToShortReplies, MapSource } from '../../support/keyspace.js';
@@ -47,7 +47,7 @@ it('stores scores as bytes that sort like them, and prints them so that they rea
   const positive = [5e-324, 1e-5, 0.1, 1, 2 ** 53 + 2, 1e17, 1.5e300, Number.POSITIVE_INFINITY];
   const scores = [...positive.map((score) => -score).reverse(), 0, ...positive];
   expect(scores.map(scoreBytes).sort().map(scoreIn)).toEqual(scores);
-  expect(scores.map(showScore).map(scoreOf)).toEqual(scores);
+  expect(scores.map(showDouble).map(scoreOf)).toEqual(scores);
 });
 
 it('reads a few pages of a large collection where Redis takes constant or logarithmic time', () => {

@@ -10,7 +10,7 @@ import { lists } from './lists.js';
 import { newer } from './newer.js';
 import { newerStreams, newerStrings } from './redis-8.js';
 import { sets } from './sets.js';
-import { sortedSets } from './sorted-sets.js';
+import { newerScores, sortedSets } from './sorted-sets.js';
 import { streams } from './streams.js';
 
 /** By their names for `--family`. */
@@ -31,5 +31,6 @@ export const families: Readonly<Record<string, Generator>> = {
   newer,
   'newer-strings': newerStrings,
   'newer-streams': newerStreams,
+  'newer-scores': newerScores,
   'newer-fields': fieldLifetimes,
 };

@@ -145,3 +145,19 @@ export const sortedSets: Generator = {
     zscan: samePage((expected, got, words) => unordered(2)(withNumbers(expected), withNumbers(got), words)),
   },
 };
+
+/** Redis' algorithm, Grisu2, sometimes misses the shortest or the closest digits. It then prints at least 16. */
+const sameDouble: Comparison = (expected, got) => {
+  const [a, b] = [expected, got].map((reply) => /([^\n,]*)\r\n$/.exec(reply)![1]!) as [string, string];
+  return /[1-9]\d{14,}[1-9]/.test(a.replace('.', '')) && Number(a) === Number(b);
+};
+
+const anyDouble = (dice: Dice): string =>
+  `${dice.of('', '-')}${1 + dice.below(10 ** dice.below(9))}${dice.below(10 ** dice.below(8))}e${dice.below(44) - 24}`;
+
+/** How scores are printed, which has changed since Redis 7.0. */
+export const newerScores: Generator = {
+  fill: () => [],
+  commands: { zincrby: (dice) => ['a', anyDouble(dice), nth(dice.below(50))] },
+  comparisons: { zincrby: sameDouble },
+};
