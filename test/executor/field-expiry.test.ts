@@ -115,7 +115,8 @@ it('sets and renews TTLs in a full store, which takes no new fields and still le
   ])
     expect(await ask(adding), adding).toContain('OOM');
   let field = 10;
-  while (field <= 6_000 && !(await ask(`HEXPIRE plain 9999 FIELDS 1 ${field}`))!.includes('OOM')) field++;
+  const twenty = () => Array.from({ length: 20 }, (_, i) => field + i).join(' ');
+  while (field <= 6_000 && !(await ask(`HEXPIRE plain 9999 FIELDS 20 ${twenty()}`))!.includes('OOM')) field += 20;
   expect([field > 1_000, field < 6_000]).toEqual([true, true]);
   for (let id = 1; id <= 100; id++)
     expect(await ask(`XREADGROUP GROUP g c COUNT 1 STREAMS jobs >; XACK jobs g ${id}`)).toBe('(integer) 1');
