@@ -1,5 +1,5 @@
 /** Turns the URL and the body of a request into commands. Bytes are Latin-1 text. */
-import { commandNamed } from '../commands/table/lookup.js';
+import { commandNamed, mayBlock } from '../commands/table/lookup.js';
 import { argumentsIn } from '../protocol/redis-usage.js';
 import { badRequest, HttpError, maxWords } from './limits.js';
 
@@ -151,22 +151,11 @@ export function refusalOf(command: Command): string | undefined {
     return `ERR expected a string, a number or a boolean at byte ${command.nullAt} of the body, not null or undefined`;
   const row = commandNamed(command[0]!);
   if (!row) return `ERR unknown command '${command[0]!.slice(0, 128).replace(/[^ -~]/g, '?')}'`;
-  const { name, group, flags } = row;
+  const { name, group } = row;
   const refused = (remedy: string) => `ERR '${name}' is not allowed here over HTTP; ${remedy}`;
   if (group === 'transactions') return refused('use /multi-exec or a script');
   if (name.endsWith('subscribe')) return refused('use /subscribe/CHANNEL or /psubscribe/PATTERN');
   if (group === 'connection' ? name !== 'ping' && name !== 'echo' : stateful.has(name))
     return refused('it needs a connection, so use a client of Redis');
-  const blocks = flags.includes('blocking') && (group !== 'stream' || hasBlockOption(command));
-  return blocks ? refused('it blocks, so poll or use a client of Redis') : undefined;
-}
-
-/** A group, a consumer or a stream may be named like an option. */
-function hasBlockOption(command: Command): boolean {
-  for (let at = 1; at < command.length; at++) {
-    const option = command[at]!.toLowerCase();
-    if (option === 'block' || option === 'streams') return option === 'block';
-    if (option === 'group') at += 2;
-  }
-  return false;
+  return mayBlock(command) ? refused('it blocks, so poll or use a client of Redis') : undefined;
 }
