@@ -128,6 +128,31 @@ describe('hash fields with a lifetime', () => {
     expect(await own('HTTL', 'small', 'FIELDS', '2', 'token', 'name')).toEqual([expect.closeTo(600, -3), -1]);
   });
 
+  it('do not fail --strict by expiring between two pages', async () => {
+    await fills.hash();
+    const source = await proxy(async ([name, , , count, field]) => {
+      if (name !== 'HPTTL') return undefined;
+      await redis('HDEL', 'big', field!);
+      return `*${count}\r\n:-2\r\n${':-1\r\n'.repeat(Number(count) - 1)}`;
+    });
+    expect(await run(['import', source, '--strict'])).toMatchObject({ code: 0 });
+  });
+
+  it('keep their dates, like their key, however long the batch takes', async () => {
+    const dateMs = Date.now() + 1e6;
+    const value = numbers(3_000).map((field, i) => [field, '', new Date(dateMs + i)]);
+    await run(['import', '-'], {}, linesOf({ key: 'h', type: 'hash', value, expires: new Date(dateMs) }));
+    const dates = [await own('PEXPIRETIME', 'h'), await own('HPEXPIRETIME', 'h', 'FIELDS', '1', '3000')];
+    expect(dates).toEqual([expect.closeTo(dateMs, -3), [expect.closeTo(dateMs + 2_999, -3)]]);
+  });
+
+  it('keep their TTL if the clock of the importer is an hour behind', async () => {
+    const env = { NODE_OPTIONS: '--import=data:text/javascript,Date.now=(now=>()=>now()-36e5)(Date.now)' };
+    const value = [['f', '', new Date(Date.now() - 36e5 + 1e6)]];
+    await run(['import', '-'], env, linesOf({ key: 'h', type: 'hash', value }));
+    expect(await own('HTTL', 'h', 'FIELDS', '1', 'f')).toEqual([expect.closeTo(1_000, -2)]);
+  });
+
   it('cause a warning if the user may not ask for them', async () => {
     await fills.hash();
     const denied = "-NOPERM User app has no permissions to run the 'hpttl' command\r\n";
@@ -141,18 +166,19 @@ describe('hash fields with a lifetime', () => {
 });
 
 describe('a collection', () => {
-  const gone = 'copied 0 keys, skipped 1\n  1 deleted, expired or replaced during the import (such as "big")\n';
+  const gone = 'copied 0 keys, skipped 1\n  1 deleted or expired during the import (such as "big")\n';
 
   it.each(Object.entries(fills))('is skipped if it is deleted during its copy: %s', async (_, fill) => {
     await fill();
-    const { stdout } = await run(['import', await halfWay(() => redis('DEL', 'big'))]);
-    expect([stdout, await own('EXISTS', 'big')]).toEqual([gone, 0]);
+    const { stdout, code } = await run(['import', await halfWay(() => redis('DEL', 'big')), '--strict']);
+    expect([stdout, code, await own('EXISTS', 'big')]).toEqual([gone, 0, 0]);
   });
 
   it.each(['1-1', '*'])('is skipped if a new stream takes its name, with the id %s', async (id) => {
     await fills.stream();
     const source = await halfWay(() => redis('DEL', 'big').then(() => redis('XADD', 'big', id, 'f', 'v')));
-    expect([(await run(['import', source])).stdout, await own('EXISTS', 'big')]).toEqual([gone, 0]);
+    const replaced = gone.replace('deleted or expired', 'replaced');
+    expect([(await run(['import', source])).stdout, await own('EXISTS', 'big')]).toEqual([replaced, 0]);
   });
 
   it('is reported if it changes during its copy', async () => {
@@ -237,6 +263,48 @@ it('counts overwritten keys; --dry-run writes nothing, and --strict fails for a 
   expect([await own('MGET', 'a', 'other'), await own('LLEN', 'list')]).toEqual([['new', 'old'], 1_500]);
 });
 
+it.each([
+  ['expire', 0, 'deleted or expired'],
+  ['change their type', 1, 'replaced'],
+])('--strict with keys that %s during the scan exits with %i', async (_, code, reason) => {
+  // Each key is named after the command before which it changes.
+  await redis('SET', 'MGET', 'v');
+  const pending = new Set(['TYPE', 'HSCAN']);
+  for (const key of pending) await redis('HSET', key, 'f', 'v');
+  pending.add('MGET');
+  const source = await proxy(async ([name, key = '']) => {
+    if (name !== key || !pending.delete(key)) return undefined;
+    await redis('PEXPIRE', key, '0');
+    if (code === 1) await redis(key === 'MGET' ? 'SADD' : 'SET', key, 'v');
+    return undefined;
+  });
+  const stdout = expect.stringContaining(`  3 ${reason} during`);
+  expect(await run(['import', source, '--strict'])).toMatchObject({ code, stdout });
+});
+
+it('warns if the target of an import from Redis already has keys', async () => {
+  const importing = (...flags: string[]) => run(['import', `redis://${redisAt}`, '--strict', ...flags]);
+  const warning = (place: string) => ({ code: 0, stderr: expect.stringContaining(`${place} already has 1 key.`) });
+  await own('SET', 'session', '');
+  await own('MOVE', 'session', '3');
+  expect(await importing()).toMatchObject({ code: 0, stderr: '' });
+  expect(await importing('--db', '3', '--dry-run')).toMatchObject(warning('database 3'));
+  expect(await importing('--all-databases')).toMatchObject(warning('the cluster'));
+});
+
+it('shares commits among small hashes, and keeps the order of the writes to each key', async () => {
+  const hashes = numbers(500).map((key) => ({ key, type: 'hash', value: [['f', 'v']], ttlMs: 1e6 }));
+  const twice = ['old', 'new'].map((element) => ({ key: 'twice', type: 'list', value: [element] }));
+  const skipped = [{ value: [['1-1', 'f', 'v']], more: true }, { groups: [['g'.repeat(70_000), '0-0', '0']] }];
+  const path = join(folder, 'hashes');
+  const stream = skipped.map((part) => ({ key: 'skipped', type: 'stream', ...part }));
+  writeFileSync(path, linesOf(...hashes, ...twice, ...stream, { key: 'old', value: '', expires: new Date(1e12) }));
+  const { commit } = await node.status();
+  expect((await run(['import', path, '--strict'])).stderr).toContain(': 1 key cannot be copied');
+  expect([await own('LRANGE', 'twice', '0', '-1'), await own('DBSIZE')]).toEqual([['new'], 501]);
+  expect((await node.status()).commit - commit).toBeLessThan(100);
+});
+
 describe('permissions', () => {
   const page = readFileSync(new URL('../../docs/operating/migrating.md', import.meta.url), 'utf8');
   const wordsOnPage = (pattern: RegExp): string[] => pattern.exec(page)![1]!.split(' ');
@@ -268,6 +336,7 @@ describe('permissions', () => {
     expect(await own('XPENDING', 'app:stream', 'workers')).toEqual([1, '1-0', '1-0', [['ada', '1']]]);
     // Redis tells the type and the length of a key that a user may only write.
     await redis('ACL', 'SETUSER', 'importer', '%W~other:*', '-info');
+    await own('FLUSHALL');
     expect(await importing()).toMatchObject({ code: 0, stderr: '', stdout: expect.stringMatching(report) });
     await redis('ACL', 'SETUSER', 'importer', '-select');
     expect(await importing()).toMatchObject({ code: 1, stderr: expect.stringMatching(/NOPERM.*needs .*\+select\n$/) });

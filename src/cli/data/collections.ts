@@ -5,6 +5,7 @@
 import { maxFieldDateMs } from '../../commands/fields/deadlines.js';
 import { entriesUpTo } from '../../commands/rdb/streams.js';
 import { Failure, type RespValue } from '../../protocol/resp-client.js';
+import type { Expiry } from './expiry.js';
 import { isExpiring, type Part, type Row, reasons, type Section, type Skip, type Words } from './source.js';
 
 /** Sends a command. Resolves with its reply in RESP2. */
@@ -73,6 +74,7 @@ export async function* partsOf(
   } catch (error) {
     skipped = skippedFor(error);
     if (skipped === undefined) throw error;
+    if (skipped === reasons.gone && (await ask(['TYPE', about.key])) !== 'none') skipped = reasons.replaced;
   }
   if (held && skipped === undefined) yield { ...held, isLast: true, hasChanged: reader.hasChanged };
   else yield { key: about.key, skipped: skipped ?? reasons.gone };
@@ -110,6 +112,7 @@ class CollectionReader {
   /** Of the elements to ask for; and of those that the last page was asked for. */
   #count = firstCount;
   #asked = 0;
+  #hasFieldTtls = false;
 
   constructor(ask: Ask, key: string, fieldLifetimes: FieldLifetimes | undefined) {
     this.#ask = ask;
@@ -135,7 +138,9 @@ class CollectionReader {
     const after = await this.#call<number>(...length);
     // Only a stream exists without elements.
     if (after === 0 && (type !== 'stream' || (await this.#call('TYPE', this.#key)) !== type)) throw noSuchKey;
-    this.hasChanged = after !== (await before);
+    // A hash shrinks without a write when fields expire, and HSCAN still returns all the others.
+    const growth = after - Number(await before);
+    this.hasChanged = this.#hasFieldTtls ? growth > 0 : growth !== 0;
   }
 
   #pages(type: Part['type']): AsyncGenerator<Rows> {
@@ -179,6 +184,7 @@ class CollectionReader {
     for await (const [section, rows] of this.#scan('HSCAN', 2)) {
       const fields = rows.map(([field]) => field!);
       const dates = (fields.length > 0 && (await this.#fieldLifetimes?.(this.#key, fields))) || [];
+      this.#hasFieldTtls ||= dates.some((date) => date !== -1);
       const dated = rows.map((row, i) => ((dates[i] ?? -1) < 0 ? row : [...row, `${dates[i]}`]));
       yield [section, dated.filter((_, i) => dates[i] !== -2)];
     }
@@ -237,35 +243,34 @@ class CollectionReader {
 
 // Writing
 
-/** The commands that add a part to its key. The first part replaces what the key holds. */
-export function commandsOf(part: Part): Words[] {
+/** The commands that add a part to its key. The caller deletes the key before the first part. */
+export function commandsOf(part: Part, expiry: Expiry): Words[] {
   const { key, type, section, rows, isFirst } = part;
-  const commands: Words[] = isFirst ? [['DEL', key]] : [];
   if (type === 'stream') {
     // Only an entry creates a stream, so an empty one gets an entry that is trimmed at once.
-    if (isFirst && section !== 'value') commands.push(['XADD', key, 'MAXLEN', '0', '0-1', '', '']);
+    const creation = isFirst && section !== 'value' ? [['XADD', key, 'MAXLEN', '0', '0-1', '', '']] : [];
     return [
-      ...commands,
+      ...creation,
       ...(section === 'ids' ? rows.flatMap(settableIds) : rows).map((row) => streamCommand(key, section, row)),
     ];
   }
-  if (type === 'hash') return [...commands, ...hashCommands(key, rows)];
+  if (type === 'hash') return [...hashCommands(key, rows, expiry)];
   const name = { list: 'RPUSH', set: 'SADD', zset: 'ZADD' }[type];
-  return [...commands, [name, key, ...rows.flatMap((row) => (type === 'zset' ? row.toReversed() : row))]];
+  return [[name, key, ...rows.flatMap((row) => (type === 'zset' ? row.toReversed() : row))]];
 }
 
 /** What the cluster's clock may be ahead, without refusing the latest date. */
 const maxSkewMs = 86_400_000;
 
 /** A command for each run of fields with one date, so that they keep their order, and none is ever without its date. */
-function* hashCommands(key: string, rows: readonly Row[]): Generator<Words> {
+function* hashCommands(key: string, rows: readonly Row[], expiry: Expiry): Generator<Words> {
   for (let from = 0, to = 0; from < rows.length; from = to) {
     const first = rows[from]!;
     while (to < rows.length && rows[to]![2] === first[2]) to++;
     const pairs = rows.slice(from, to).flatMap((row) => row.slice(0, 2));
     if (isExpiring(first)) {
-      const ms = Math.max(0, Math.floor(Math.min(Number(first[2]), maxFieldDateMs - maxSkewMs)) - Date.now());
-      yield ['HSETEX', key, 'PX', `${ms}`, 'FIELDS', `${to - from}`, ...pairs];
+      const dateMs = Math.floor(Math.min(Number(first[2]), maxFieldDateMs - maxSkewMs));
+      yield ['HSETEX', key, ...expiry(dateMs), 'FIELDS', `${to - from}`, ...pairs];
     } else yield ['HSET', key, ...pairs];
   }
 }

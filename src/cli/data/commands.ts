@@ -36,8 +36,9 @@ Examples:
 Exit codes: 0 done; 1 error, and the output is incomplete; 2 wrong usage.`;
 
 const importHelp = `
-Keys of the same name are overwritten, and others stay, so an import can be repeated. The last lines
-count what was copied and overwritten, and what was skipped and why.
+Keys of the same name are overwritten, and all others stay, even those that the source has deleted
+since an earlier import. To migrate, stop the writers first, and import into an empty database.
+The last lines count what was copied and overwritten, and what was skipped and why.
 
 Examples:
   distributed import dump.rdb
@@ -54,7 +55,6 @@ interface ExportFlags extends AtFlags {
 }
 
 interface ImportFlags extends AtFlags, ImportOptions {
-  readonly allDatabases?: boolean;
   readonly etcd?: boolean;
   readonly redisCa?: string;
   readonly redisCert?: string;
@@ -109,22 +109,25 @@ export function addMigration(program: Command): void {
     .addOption(dbFlag('the database to write to (default: as in the file, else 0)'))
     .option('--all-databases', 'copy each database of Redis to the same number')
     .option('--dry-run', 'read the source and print the counts, but write nothing')
-    .option('--strict', 'exit with 1 if a key is skipped, or the copy is not exact or cannot fit')
+    .option('--strict', 'exit with 1 if a live key is skipped, or the copy is not exact or cannot fit')
     .addOption(option('--redis-ca <file>', "for rediss://: the authority of Redis's certificate", values.file))
     .addOption(option('--redis-cert <file>', 'a certificate for Redis, if it asks for one', values.file))
     .addOption(option('--redis-key <file>', 'the key of that certificate', values.file))
     .addHelpText('after', importHelp)
     .action(async (source: string, flags: ImportFlags) => {
       const { importKeys } = await import('./import.js');
-      await importKeys(flags.at, (findings) => openSource(source, flags, findings), flags);
+      const isLive = schemeOf(source) !== undefined;
+      await importKeys(flags.at, (findings) => openSource(source, flags, findings), { ...flags, isLive });
     });
 }
+
+const schemeOf = (source: string): string | undefined => /^([a-z][\w+-]+):\/\//i.exec(source)?.[1]?.toLowerCase();
 
 const noSource = (source: string): CliError =>
   new CliError(`cannot import '${withoutLogin(source)}'; name a file, redis://… or rediss://…`, 2);
 
 async function openSource(source: string, flags: ImportFlags, findings: Findings): Promise<Source> {
-  const scheme = /^([a-z][\w+-]+):\/\//i.exec(source)?.[1]?.toLowerCase();
+  const scheme = schemeOf(source);
   if (scheme !== 'rediss' && (flags.redisCa ?? flags.redisCert ?? flags.redisKey) !== undefined)
     throw new CliError('--redis-ca, --redis-cert and --redis-key need an address that begins with rediss://', 2);
   if (flags.allDatabases && flags.db !== undefined)

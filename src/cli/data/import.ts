@@ -6,7 +6,7 @@
  * simply run again. A key counts as copied when all of its batch is acknowledged.
  *
  * The commands that add to a collection cannot be repeated. They follow the SETs of their batch in a retry session, so
- * that each happens once and in order. The first of them deletes the key, so the import as a whole can be repeated.
+ * that each happens once and in order. A DEL precedes them, so the import as a whole can be repeated.
  * A collection that the source does not complete is deleted: a part of it must not pass for the whole.
  *
  * A command with a large value goes alone (large-writes.ts), after those before it.
@@ -25,8 +25,9 @@ import type { Answer } from '../../client/core/reply.js';
 import type { ErrorReply } from '../../client/error-reply.js';
 import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
 import { defaultLimits } from '../../store/store.js';
-import { CliError, printable, reasonOf, refusal } from '../report.js';
+import { CliError, printable, reasonOf, refusal, tell } from '../report.js';
 import { bytesIn, commandsOf } from './collections.js';
+import { asTtl, type Expiry, expiryAtLeader } from './expiry.js';
 import { valueLimitOf, writeLarge } from './large-writes.js';
 import { loadLibraries } from './libraries.js';
 import { type MemoryStatus, storedBytes, whyNoFit } from './memory-estimate.js';
@@ -40,7 +41,7 @@ import {
   type Source,
   type Words,
 } from './source.js';
-import { interruptible, print, withProgress } from './streams.js';
+import { counted, interruptible, print, withProgress } from './streams.js';
 import { shown, Tally } from './tally.js';
 
 /** A node takes this many unanswered commands of one connection. */
@@ -54,8 +55,15 @@ const replyMs = 30_000;
 const patienceMs = 30_000;
 /** The longest lifetime that SET takes: over 300 years. */
 const maxTtlMs = 1e13;
+/** How long a measurement of the leader's clock is used. The next leader may have another clock. */
+const clockValidMs = 1_000;
 
-/** The keys of `writes` are not among those of `strings`, or come later in the source. */
+const isFirstPart = (item: Item | Part | Skip): boolean => 'rows' in item && item.isFirst;
+
+/**
+ * Invariant: no key begins again after it has appeared in `writes`. So the strings, and then the deletions for first
+ * parts, can be sent ahead of all parts.
+ */
 class Batch {
   readonly strings: Item[] = [];
   /** A Skip deletes what was written of its collection. */
@@ -68,13 +76,13 @@ class Batch {
   }
 
   takes(item: Item | Part | Skip): boolean {
-    if ('value' in item && this.#collections.has(item.key)) return false;
+    if (('value' in item || isFirstPart(item)) && this.#collections.has(item.key)) return false;
     return this.strings.length + this.writes.length < batchKeys && this.#bytes < batchBytes;
   }
 
   /** The keys whose values this batch replaces. */
   get replaced(): string[] {
-    return [...this.strings, ...this.writes.filter((one) => 'rows' in one && one.isFirst)].map(({ key }) => key);
+    return [...this.strings, ...this.writes.filter(isFirstPart)].map(({ key }) => key);
   }
 
   add(item: Item | Part | Skip): void {
@@ -104,6 +112,9 @@ const isLarge = (item: Item | Part | Skip): boolean => exceeds(item, defaultLimi
 const hasExpiringFields = (item: Item | Part | Skip): item is Part & { type: 'hash' } =>
   'rows' in item && item.type === 'hash' && item.rows.some(isExpiring);
 
+const hasTtl = (write: Part | Skip): boolean =>
+  'rows' in write && (write.expiresMs !== undefined || hasExpiringFields(write));
+
 /** Why an item cannot be copied; undefined: it can. */
 function problemOf(item: Item | Part | Skip, maxBytes: number): string | undefined {
   if ('skipped' in item) return item.skipped;
@@ -115,17 +126,21 @@ function problemOf(item: Item | Part | Skip, maxBytes: number): string | undefin
 
 const lifetimeMs = (expiresMs: number, now: number): number => Math.min(Math.max(1, expiresMs - now), maxTtlMs);
 
-function commandsFor(write: Part | Skip): Words[] {
+function commandsFor(write: Part | Skip, expiry: Expiry): Words[] {
   if ('skipped' in write) return [['DEL', write.key]];
   const { key, isLast, expiresMs } = write;
   // With an earlier deadline, the key could expire between two parts, and the later ones would create it again.
-  if (!isLast || expiresMs === undefined) return commandsOf(write);
-  return [...commandsOf(write), ['PEXPIRE', key, `${lifetimeMs(expiresMs, Date.now())}`]];
+  if (!isLast || expiresMs === undefined) return commandsOf(write, expiry);
+  const [unit, time] = expiry(Math.min(expiresMs, Date.now() + maxTtlMs));
+  return [...commandsOf(write, expiry), [unit === 'PX' ? 'PEXPIRE' : 'PEXPIREAT', key, time]];
 }
 
 export interface ImportOptions {
   /** The database of all keys; undefined: as the source says. */
   readonly db?: number;
+  readonly allDatabases?: boolean;
+  /** The source is a running Redis, which may have deleted keys since an earlier import. */
+  readonly isLive?: boolean;
   /** Reads and counts, but writes nothing. */
   readonly dryRun?: boolean;
   /** A copy that is not exact is an error, after all else was copied. */
@@ -144,6 +159,7 @@ export async function importKeys(
     const source = await open({ reportProblem: tally.reportProblem, libraries });
     const target = await importer.target();
     const status = options.dryRun ? await target.status() : {};
+    if (options.isLive) await warnOfExistingKeys(target, options);
     await withProgress(
       () => `importing: ${tally.counts}`,
       () => importer.copy(source),
@@ -158,6 +174,18 @@ export async function importKeys(
   });
   await print(tally.report);
   if (options.strict && tally.shortfall) throw new CliError(`${tally.shortfall}, which --strict makes an error`);
+}
+
+/** This is no error, even with `--strict`: the masters of a Redis Cluster are imported into one database. */
+async function warnOfExistingKeys(target: Target, { allDatabases, db = 0 }: ImportOptions): Promise<void> {
+  const total = allDatabases ? (await target.status()).keys : undefined;
+  const count = total ?? (await target.size());
+  if (count === 0) return;
+  const [place, flush] = total === undefined ? [`database ${db}`, 'FLUSHDB'] : ['the cluster', 'FLUSHALL'];
+  tell(
+    `${place} already has ${counted(count, 'key')}. If an earlier import wrote them, keys that Redis has deleted ` +
+      `since then remain here; in that case, run ${flush} on the cluster (not on Redis) and import again`,
+  );
 }
 
 class Importer {
@@ -277,10 +305,11 @@ class Target {
   readonly #isDryRun: boolean;
   readonly members: Members;
   readonly #pipeline: Pipeline;
-  /** Until when the open calls are repeated; undefined: they have had no setback. */
+  /** Until when the open calls are repeated; undefined: they have had no setback since the last result. */
   #deadlineMs: number | undefined;
   /** Connects when the first collection comes. */
   #engine: Engine | undefined;
+  #clock: { readonly expiry: Expiry; readonly untilMs: number } | undefined;
   /** The collections of which some commands were sent, and not all are acknowledged. */
   readonly incomplete = new Set<string>();
   /** Whether SETs were sent whose outcome is not known. */
@@ -310,13 +339,19 @@ class Target {
   }
 
   /** Empty if the user may not ask. */
-  async status(): Promise<MemoryStatus & { readonly version?: { readonly active: number } }> {
+  async status(): Promise<MemoryStatus & { readonly keys?: number; readonly version?: { readonly active: number } }> {
     try {
       return (await this.#send(() => 'STATUS')) as MemoryStatus;
     } catch (error) {
       refusalIn(error as DistributedError);
       return {};
     }
+  }
+
+  /** The number of keys in the database, or 0 if the user may not ask. */
+  async size(): Promise<number> {
+    const reply = await this.#send(() => 'DBSIZE').then(Number, refusalIn);
+    return typeof reply === 'number' ? reply : 0;
   }
 
   /** At the start, only a node that is starting, or too busy to check a password in time, is asked again. */
@@ -370,6 +405,12 @@ class Target {
     return 0;
   }
 
+  async #expiry(engine: Engine): Promise<Expiry> {
+    if (!this.#clock || this.#clock.untilMs < performance.now())
+      this.#clock = { expiry: await expiryAtLeader(engine), untilMs: performance.now() + clockValidMs };
+    return this.#clock.expiry;
+  }
+
   async #writeCollections(writes: readonly (Part | Skip)[]): Promise<void> {
     if (writes.length === 0) return;
     this.#engine ??= new Engine({
@@ -377,21 +418,24 @@ class Target {
       addresses: this.members.addresses,
       database: this.members.options.database,
       timeoutMs: replyMs + patienceMs,
-      outlastsReservations: true,
+      extendsDeadlines: true,
     });
     const engine = this.#engine;
     const write = (words: Words) => engine.write(words.map((word) => Buffer.from(word, 'latin1')));
+    const expiry = writes.some(hasTtl) ? await this.#expiry(engine) : asTtl;
     const writeInTurn = async (one: Part | Skip): Promise<void> => {
-      for (const words of commandsFor(one)) await writeLarge(this.#nodes, words);
+      for (const words of commandsFor(one, expiry)) await writeLarge(this.#nodes, words);
     };
+    // A node waits for a commit wherever DEL and collection commands alternate, so the deletions go ahead together.
+    const deletions = writes.map((one) => isFirstPart(one) && write(['DEL', one.key]));
     const failed = new Map<string, Error>();
     const outcomes: Promise<unknown>[] = [];
-    for (const one of writes) {
+    for (const [i, one] of writes.entries()) {
       this.incomplete.add(one.key);
       // A large part fills its batch, so no other follows it.
       const writing = isLarge(one)
-        ? Promise.all(outcomes).then(() => writeInTurn(one))
-        : Promise.all(commandsFor(one).map(write));
+        ? Promise.all([deletions[i], ...outcomes]).then(() => writeInTurn(one))
+        : Promise.all([deletions[i], ...commandsFor(one, expiry).map(write)]);
       outcomes.push(writing.catch((error: Error) => error));
     }
     // In order: a collection is complete only if none of its parts has failed.
@@ -430,8 +474,10 @@ class Target {
     this.#tally.copied++;
   }
 
-  #send(line: () => string): Promise<Answer> {
-    return this.#pipeline.call('idempotent', () => asBytes(`${line()}\n`));
+  async #send(line: () => string): Promise<Answer> {
+    const answer = await this.#pipeline.call('idempotent', () => asBytes(`${line()}\n`));
+    this.#deadlineMs = undefined;
+    return answer;
   }
 }
 

@@ -205,7 +205,7 @@ async function sortOut(redis: Redis, keys: Words): Promise<Sorted> {
   const others = keys.filter((_, i) => isWrongType(lengths[i]));
   const types = (await redis.ask(others.map((key) => ['TYPE', key]))).map((type) => String(redis.expect(type)));
   const reasonFor = (type: string): string =>
-    type === 'none' || type === 'string' ? reasons.gone : reasons.type(printable(type));
+    type === 'none' ? reasons.gone : type === 'string' ? reasons.replaced : reasons.type(printable(type));
   const collections: Typed[] = [];
   const skips: Skip[] = [];
   for (const [i, key] of others.entries()) {
@@ -274,7 +274,9 @@ async function fetchGroup(redis: Redis, keys: Words, singly: boolean): Promise<(
     const skipped = skippedFor(values[i]);
     if (skipped) return { key, skipped };
     const [value, ttlMs] = [redis.expect(values[i]), Number(redis.expect(replies[reads.length + i]))];
-    if (typeof value !== 'string' || ttlMs === -2) return { key, skipped: reasons.gone };
+    if (ttlMs === -2) return { key, skipped: reasons.gone };
+    // MGET also answers nil for a key of another type.
+    if (typeof value !== 'string') return { key, skipped: reasons.replaced };
     return { key, value, expiresMs: ttlMs === -1 ? undefined : askedMs + ttlMs };
   });
 }

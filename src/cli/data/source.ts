@@ -61,7 +61,8 @@ export const reasons = {
   longName: 'with the name of a group or consumer above 64 KiB',
   longValue: (maxBytes: number): string => `with a value above ${maxBytes / 1024 ** 2} MiB`,
   longElement: (maxBytes: number): string => `with an element above ${maxBytes / 1024 ** 2} MiB`,
-  gone: 'deleted, expired or replaced during the import',
+  gone: 'deleted or expired during the import',
+  replaced: 'replaced during the import',
   denied: 'that the user of Redis may not read',
   lease: 'with a lease: the file does not say when it ends',
 } as const;

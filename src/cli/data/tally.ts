@@ -2,7 +2,7 @@
 
 import { asCalled } from '../call.js';
 import { printable } from '../report.js';
-import type { Part, ReportProblem, Skip } from './source.js';
+import { type Part, type ReportProblem, reasons, type Skip } from './source.js';
 import { StreamIds } from './stream-ids.js';
 import { counted } from './streams.js';
 
@@ -81,7 +81,10 @@ export class Tally {
   /** Why the copy is not exact; undefined: it is. */
   get shortfall(): string | undefined {
     const inexact = this.#changed.count + this.#expiringHashes.count + this.#droppedPending.count;
-    if (this.#skippedCount > 0) return `${counted(this.#skippedCount, 'key')} cannot be copied`;
+    // A key that the source no longer has is not missing from the copy.
+    const countOf = (reason: string): number => this.#skipped.get(reason)?.count ?? 0;
+    const missing = this.#skippedCount - countOf(reasons.expired) - countOf(reasons.gone);
+    if (missing > 0) return `${counted(missing, 'key')} cannot be copied`;
     return inexact > 0 ? 'some collections cannot be copied exactly' : [...this.#problems.keys()][0];
   }
 

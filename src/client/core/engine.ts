@@ -25,7 +25,7 @@ export interface EngineOptions
   extends Pick<MembersOptions, 'platform' | 'addresses' | 'login' | 'database' | 'isAlone'> {
   readonly timeoutMs?: number | undefined;
   readonly poolSize?: number | undefined;
-  readonly outlastsReservations?: PipelineHost['outlastsReservations'];
+  readonly extendsDeadlines?: PipelineHost['extendsDeadlines'];
 }
 
 const defaultTimeoutMs = 10_000;
@@ -80,13 +80,13 @@ export class Engine implements Core {
   #ended: DistributedError | undefined;
   #isDisconnected = false;
 
-  constructor({ timeoutMs = defaultTimeoutMs, poolSize = 16, outlastsReservations, ...options }: EngineOptions) {
+  constructor({ timeoutMs = defaultTimeoutMs, poolSize = 16, extendsDeadlines, ...options }: EngineOptions) {
     this.timeoutMs = timeoutMs;
     this.#poolSize = poolSize;
     this.#platform = options.platform;
     const platform = inBackground(options.platform);
     const members = new Members({ ...options, platform, isRaw: true, staysWithCluster: true, staggerMs });
-    const host: PipelineHost = { members, timeoutMs, outlastsReservations, clusterChanged: (error) => this.end(error) };
+    const host: PipelineHost = { members, timeoutMs, extendsDeadlines, clusterChanged: (error) => this.end(error) };
     this.#health = new Health(host);
     onAbort(this.signal, () => this.#health.end(this.signal.reason as DistributedError));
     this.#host = { ...host, reached: () => this.#health.reached() };

@@ -38,8 +38,8 @@ export interface PipelineHost {
   readonly members: Members;
   /** The deadline of a call that has none of its own. */
   readonly timeoutMs: number;
-  /** No call ends within `timeoutMs` of a moment at which the node has held a write back for a reservation. */
-  readonly outlastsReservations?: true | undefined;
+  /** No call ends within `timeoutMs` after the node has answered a call, or has held a write back for a reservation. */
+  readonly extendsDeadlines?: true | undefined;
   /** Whether the calls are long polls, so that silence is usual. */
   readonly isPolling?: true;
   /** A node is left after this much silence, and not before. Undefined: as soon as another one serves (watchdog.ts). */
@@ -322,12 +322,16 @@ export class Pipeline {
   #held(): boolean {
     const [first] = this.#owed;
     if (typeof first !== 'object' || !(first.isWrite || first.kind === 'idempotent')) return false;
-    if (this.#host.outlastsReservations) this.#leastDeadlineMs = this.#platform.now() + this.#host.timeoutMs;
+    this.#extendDeadlines();
     if (!this.isHeld) {
       this.isHeld = true;
       this.#host.held?.();
     }
     return !first.isSettled;
+  }
+
+  #extendDeadlines(): void {
+    if (this.#host.extendsDeadlines) this.#leastDeadlineMs = this.#platform.now() + this.#host.timeoutMs;
   }
 
   /** Goes back to the first open call. */
@@ -417,6 +421,7 @@ export class Pipeline {
     this.#trouble = undefined;
     this.#link.progressed();
     this.#watchdog.progressed();
+    this.#extendDeadlines();
     if (!call.isWrite) return;
     this.#writesUnderWay--;
     this.#session.settled(call.sequence);

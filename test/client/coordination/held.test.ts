@@ -89,7 +89,7 @@ it('the engine of import waits past its time-out for a reservation, and not for 
     const env = cluster.clients.env(disk);
     const platform = clientPlatform(cluster.world, () => env);
     const addresses = [{ host: host.name, port: 8080 }];
-    const engine = new Engine({ platform, addresses, timeoutMs: 2_000, outlastsReservations: true });
+    const engine = new Engine({ platform, addresses, timeoutMs: 2_000, extendsDeadlines: true });
     await reserve(cluster, 5);
     expect(await Promise.all([engine.write(['INCR', 'hot']), engine.write(['INCR', 'cold'])])).toEqual([2, 1]);
     const usual = new Engine({ platform, addresses, timeoutMs: 3_000 });
@@ -97,6 +97,21 @@ it('the engine of import waits past its time-out for a reservation, and not for 
     await expect(usual.write(['INCR', 'hot'])).rejects.toThrow('holds a write back for the keys of a long script');
     isolate(cluster, cluster.clients);
     await expect(engine.write(['INCR', 'hot'])).rejects.toMatchObject({ code: 'unreachable' });
+  });
+});
+
+it('the engine of import does not time out while replies arrive', async () => {
+  await inCluster(async (cluster) => {
+    const { host, disk } = cluster.node(2);
+    const env = cluster.clients.env(disk);
+    const platform = clientPlatform(cluster.world, () => env);
+    const addresses = [{ host: host.name, port: 8080 }];
+    const engine = new Engine({ platform, addresses, timeoutMs: 300, extendsDeadlines: true });
+    const startMs = engine.now();
+    // Each change between the two kinds of command waits for a commit.
+    const writes = Array.from({ length: 600 }, (_, i) => engine.write(i % 2 ? ['INCR', 'n'] : ['RPUSH', 'l', 'a']));
+    expect((await Promise.all(writes)).at(-1)).toBe(300);
+    expect(engine.now() - startMs).toBeGreaterThan(600);
   });
 });
 

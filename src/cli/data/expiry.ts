@@ -1,0 +1,28 @@
+/**
+ * How an import states when a collection or a hash field expires.
+ *
+ * A TTL counts from the execution of its command, so it would grow while the command waits behind the rest of its
+ * batch. A date does not, but the leader reads it by its own clock, so dates are shifted by that clock's offset.
+ */
+import type { Engine } from '../../client/core/engine.js';
+import { type DistributedError, replyOf } from '../../client/core/errors.js';
+import { CliError } from '../report.js';
+
+/** Converts a date by the clock of this machine to the option of a command. */
+export type Expiry = (dateMs: number) => readonly [unit: 'PX' | 'PXAT', time: string];
+
+export const asTtl: Expiry = (dateMs) => ['PX', `${Math.max(0, dateMs - Date.now())}`];
+
+/** Measures the offset of the leader's clock. A user who may not run the script gets TTLs, which need no offset. */
+export async function expiryAtLeader(engine: Pick<Engine, 'write'>): Promise<Expiry> {
+  const askedMs = Date.now();
+  // A script runs on the leader, whereas a plain TIME shows the clock of the connected node.
+  const time = await engine.write(['EVAL', "return redis.call('TIME')", '0']).catch((error: DistributedError) => {
+    if (!replyOf(error)) throw new CliError(error.message);
+  });
+  if (!Array.isArray(time)) return asTtl;
+  const leaderMs = Number(time[0]) * 1_000 + Math.floor(Number(time[1]) / 1_000);
+  // The smallest offset that explains the reply, so that synchronized clocks keep every date exact.
+  const offsetMs = leaderMs - Math.min(Math.max(leaderMs, askedMs), Date.now());
+  return (dateMs) => ['PXAT', `${Math.max(1, dateMs + offsetMs)}`];
+}
