@@ -128,3 +128,13 @@ it('a cluster with functions announces Redis 7.4', async () => {
   for (const line of ['HELLO', 'INFO server', 'EVAL return(redis.REDIS_VERSION) 0'])
     expect(await ask(line)).toContain('7.4.0');
 });
+
+it("accepts Valkey's name `server`, and Upstash's flag allow-key-locking", async () => {
+  const { ask } = await started('dialects');
+  const callback = "function() return server.call('INCR','n') end";
+  const top = `server.register_function{function_name='f',callback=${callback},flags={'allow-key-locking'}}`;
+  expect.soft(await ask('EVAL return(server==redis) 0')).toBe('(integer) 1');
+  expect(await ask(`FUNCTION LOAD ${library('one', '', top)}`)).toBe('"one"');
+  expect(await ask('FCALL f 0')).toBe('(integer) 1');
+  expect(await ask(`FUNCTION LOAD ${library('two', '', "server.call('PING')")}`)).toContain("variable 'call'");
+});

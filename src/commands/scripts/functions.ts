@@ -15,7 +15,7 @@ import { stringLibrary } from '../../lua/strings.js';
 import { LuaError, type LuaFunction, LuaTable, ScriptEnd } from '../../lua/values.js';
 import { Quarters } from '../../store/reserve.js';
 import { Failure, type Reply } from '../replies/reply.js';
-import { errorText, Interpreter, type ScriptHost, seal } from './interpreter.js';
+import { errorText, Interpreter, type ScriptHost, seal, setServerApi } from './interpreter.js';
 import { loadingLibrary } from './library.js';
 import type { FunctionIndex, Library } from './library-records.js';
 import { type Registration, registerFunction, splitLibrary } from './registration.js';
@@ -40,16 +40,16 @@ const redisAtTopLevel = seal(
   }),
 );
 
-function runTopLevel(main: LuaFunction, { globals }: Machine): ReadonlyMap<string, Registration> {
-  const redis = globals.get('redis');
-  globals.set('redis', redisAtTopLevel);
+function runTopLevel(main: LuaFunction, machine: Machine): ReadonlyMap<string, Registration> {
+  const redis = machine.globals.get('redis') as LuaTable;
+  setServerApi(machine, redisAtTopLevel);
   registered = new Map();
   try {
     main([]);
     return registered;
   } finally {
     registered = undefined;
-    globals.set('redis', redis);
+    setServerApi(machine, redis);
   }
 }
 
@@ -58,7 +58,7 @@ export function libraryOf(source: string, budget: Budget): Library | Failure {
   const parts = splitLibrary(source);
   if (parts instanceof Failure) return parts;
   const machine = new Machine(budget);
-  addLibrary(machine, 'redis', redisAtTopLevel);
+  setServerApi(machine, redisAtTopLevel);
   // For the methods of strings.
   addLibrary(machine, 'string', stringLibrary(machine));
   seal(machine.globals);

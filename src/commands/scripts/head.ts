@@ -9,10 +9,15 @@ export interface Head {
   readonly allowsOom: boolean;
 }
 
-/** Those besides `no-writes` and `allow-oom` change nothing here. */
-export const scriptFlags = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'];
-/** Upstash's flag lets its scripts run side by side. It changes nothing here either. */
-const headFlags = [...scriptFlags, 'allow-key-locking'];
+/** Only `no-writes` and `allow-oom` have an effect here. `allow-key-locking` is a flag of Upstash. */
+export const scriptFlags = [
+  'no-writes',
+  'allow-oom',
+  'allow-stale',
+  'no-cluster',
+  'allow-cross-slot-keys',
+  'allow-key-locking',
+];
 
 export function headOf(source: string): Head | Failure {
   if (!source.startsWith('#!')) return { code: source, isReadOnly: undefined, allowsOom: false };
@@ -23,7 +28,7 @@ export function headOf(source: string): Head | Failure {
   const other = options.find((option) => !option.startsWith('flags='));
   if (other !== undefined) return new Failure(`ERR Unknown lua shebang option: ${other}`);
   const given = options.flatMap((option) => option.slice('flags='.length).split(','));
-  const unknown = given.find((flag) => flag !== '' && !headFlags.includes(flag));
+  const unknown = given.find((flag) => flag !== '' && !scriptFlags.includes(flag));
   if (unknown !== undefined) return new Failure(`ERR Unexpected flag in script shebang: ${unknown}`);
   return { code: source.slice(end), isReadOnly: given.includes('no-writes'), allowsOom: given.includes('allow-oom') };
 }

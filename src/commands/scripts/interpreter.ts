@@ -44,6 +44,12 @@ export function seal(table: LuaTable): LuaTable {
   return table;
 }
 
+/** Installs the global `redis`, and `server`, which is Valkey's name for the same table. */
+export function setServerApi(machine: Machine, api: LuaTable): void {
+  addLibrary(machine, 'redis', api);
+  addLibrary(machine, 'server', api);
+}
+
 export const syntaxFailure = ({ value }: LuaError): Failure =>
   new Failure(`ERR Error compiling script (new function): ${String(value)}`);
 
@@ -70,7 +76,7 @@ export class Interpreter {
     this.#inputs = inputs;
     this.#cache = new ScriptCache(machine, chunk, freeCompileSteps);
     addLibraries(machine, { float: () => this.#running!.random.float() });
-    addLibrary(machine, 'redis', this.#redis);
+    setServerApi(machine, this.#redis);
     // So they have their slots before the first run, which must not take more steps than later ones.
     for (const name of inputs) machine.globals.set(name, false);
     seal(machine.globals);
