@@ -19,6 +19,12 @@ export function flag<T = string>(flags: string, description: string, read?: Read
   return option(flags, description, read).env(`DISTRIBUTED_${name.replaceAll('-', '_').toUpperCase()}`);
 }
 
+/** Restricts an option to these lower-case values, which the user may write in any letter case. */
+export function withChoices(made: Option, choices: readonly string[]): Option {
+  const check = made.choices(choices).parseArg!;
+  return made.argParser((text, before) => check(text.toLowerCase(), before));
+}
+
 type FlagRow = OptionRow & { readonly flag: string };
 
 /** The rows that have a flag, with their keys. */
@@ -60,7 +66,7 @@ export function flagOf(row: FlagRow): Option {
   const help = row.defaultText === undefined ? row.help : `${row.help} (default: ${row.defaultText})`;
   const parse = 'bounds' in row ? boundedParsers[row.type](...row.bounds) : plainParsers[row.type];
   const made = (row.env === false ? option : flag)<unknown>(row.flag, help, parse).hideHelp(row.hidden === true);
-  if (row.type === 'choice') made.choices(row.choices);
+  if (row.type === 'choice') withChoices(made, row.choices);
   return made.default(row.default, formatValue(row, row.default));
 }
 

@@ -1,10 +1,10 @@
 /** What derives from the table of options. `npx vitest run test/replica/option-table.test.ts -u` rewrites the docs. */
 import { join } from 'node:path';
 import { Command } from 'commander';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { addPassedFlags, flagOf, flagRows, flagsOf, formatValue, readFlags } from '../../src/cli/flag.js';
 import { apiRows, checkEach, checkOf, type EmbeddedOptions, withOptions } from '../../src/embed/options.js';
-import { type OptionRow, optionTable } from '../../src/replica/option-table.js';
+import { launchOptionTable, type OptionRow, optionTable } from '../../src/replica/option-table.js';
 import { read, root } from '../support/sources.js';
 
 const code = (text: unknown): string => `\`${text}\``;
@@ -101,4 +101,12 @@ describe('a row', () => {
 it.each(['constructor', 'toString', '__proto__', 'logLevel', 'tlsCert'])('startNode has no option %s', (name) => {
   const options = { dataDir: 'data', [name]: 1 } as EmbeddedOptions;
   expect(() => checkEach(options)).toThrow(`startNode has no option '${name}'; it has id, host, `);
+});
+
+it('accepts a choice in any letter case, from a variable or a flag', () => {
+  vi.stubEnv('DISTRIBUTED_LOG_FORMAT', 'JSON');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const { logFormat, logLevel } = launchOptionTable;
+  const command = new Command().exitOverride().addOption(flagOf(logFormat)).addOption(flagOf(logLevel));
+  expect(command.parse(['--log-level=Warn'], { from: 'user' }).opts()).toEqual({ logFormat: 'json', logLevel: 'warn' });
 });

@@ -5,7 +5,7 @@ import { withoutLogin } from '../../client/address.js';
 import type { TlsOptions } from '../../client/tls.js';
 import { type Dialect, writtenVersions } from '../../commands/rdb/format.js';
 import { type AtFlags, addAt, dbFlag } from '../at.js';
-import { option } from '../flag.js';
+import { option, withChoices } from '../flag.js';
 import { CliError, tell } from '../report.js';
 import * as values from '../values.js';
 import type { ImportOptions } from './import.js';
@@ -93,7 +93,8 @@ export function addMigration(program: Command): void {
     .addOption(dbFlag('only this database (default: all)'))
     .option('--rdb', 'write an RDB file, for Redis 7.0 or later')
     .addOption(
-      option('--rdb-format <server>', 'write RDB for this server; the newer ones keep lifetimes of fields').choices(
+      withChoices(
+        option('--rdb-format <server>', 'write RDB for this server; the newer ones keep lifetimes of fields'),
         Object.keys(writtenVersions),
       ),
     )
