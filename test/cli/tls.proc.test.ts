@@ -58,6 +58,12 @@ describe('a cluster with TLS', () => {
     expect((await runProgram(['cluster', 'status', '--at', second, ...ca])).stdout).toContain(first);
   });
 
+  it('sends no plaintext to the other members for status --data-dir', async () => {
+    const { stdout } = await runProgram(['status', '--data-dir', cluster.node(1).directory]);
+    expect(stdout.match(/:\d+ +(leader|follower)/g)).toHaveLength(3);
+    for (const node of cluster.nodes) expect(node.run!.stderr).not.toContain('was refused');
+  });
+
   it('serves the client library', async () => {
     const { port } = cluster.nodes[1]!;
     const ca = readFileSync(at('ca.pem'), 'utf8');

@@ -9,6 +9,7 @@ import { ask as askLine, ConnectionError } from '../../client/connection.js';
 import type { Failure } from '../../client/core/greeting.js';
 import { parseError } from '../../client/error-reply.js';
 import { loginFor, loginMs } from '../../client/login.js';
+import { tlsFor } from '../../client/tls.js';
 import { encodeRequest } from '../../protocol/cluster.js';
 import { mixedReleases, releaseOf } from '../../protocol/release.js';
 import { formatBytes, shortagesOf } from '../../protocol/shortage.js';
@@ -82,11 +83,14 @@ async function findMembers(
 
 /** A member that does not know the user, or is not known by its certificate, is asked through the node `via`. */
 export async function reportOf({ id, address, voter }: MemberHere, via: Address): Promise<MemberReport> {
+  // A data directory identifies only its own node's certificate, and the other members log a plaintext attempt.
+  const prefersRelay = tlsFor(via) !== undefined && tlsFor(parseAddress(address)) === undefined;
+  const relayed = prefersRelay ? await askThrough(via, id) : undefined;
   try {
-    const status = (await ask(parseAddress(address), 'STATUS')) as NodeStatus;
+    const status = relayed ?? ((await ask(parseAddress(address), 'STATUS')) as NodeStatus);
     return { id, address, voter, reachable: true, status };
   } catch (error) {
-    const status = await askThrough(via, id);
+    const status = prefersRelay ? undefined : await askThrough(via, id);
     if (status) return { id, address, voter, reachable: true, status };
     return { id, address, voter, reachable: false, reason: (error as Error).message };
   }
