@@ -108,6 +108,22 @@ it('live configuration: the program follows changes, and survives a bad value', 
   await prints(run, 'page size: 20\nignored: pageSize');
 });
 
+it('tracing: the program compiles as TypeScript with the changes that the guide names', async () => {
+  const page = read('docs/guides/tracing.md');
+  const [, typeImport, typedCall] = /`(import type .*?)`.*?`(tracingChannel<.*?>)/s.exec(page)!;
+  const source = `${typeImport}\n${/```js\n(.*?)```/s.exec(page)![1]}`
+    .replace('tracingChannel(', `${typedCall}(`)
+    .replaceAll('distributed/client', join(root, entries['./client'].default));
+  const cwd = temporaryFolder();
+  onTestFinished(() => removeFolder(cwd));
+  writeFileSync(join(cwd, 'app.mts'), source);
+  symlinkSync(join(root, 'test/redis/node_modules'), join(cwd, 'node_modules'));
+  const flags = '--strict --noEmit --skipLibCheck --module nodenext --types node --typeRoots'.split(' ');
+  const tsc = [join(root, 'node_modules/typescript/bin/tsc'), ...flags, join(root, 'node_modules/@types'), 'app.mts'];
+  const outcome = await promisify(execFile)(process.execPath, tsc, { cwd }).catch((error: unknown) => error);
+  expect(outcome).toMatchObject({ stdout: '', stderr: '' });
+});
+
 it('tracing: the SDK exports one trace, whose transaction has outlived the leader', async () => {
   const leader = await cluster.leader(60_000);
   // It kills the node of the transaction, which is the leader unless a busy machine has caused an election.
