@@ -99,6 +99,7 @@ export interface Sample {
 }
 
 export interface Election {
+  /** When the server of the page first saw the term, which may have begun much earlier. */
   readonly time: number;
   readonly term: number;
   readonly leader: number;

@@ -111,6 +111,7 @@ describe('Cluster', () => {
     await button('Kill the leader').click();
     await shows(member(old), 'killed');
     await shows(region('Elections'), `took over from node ${old}`);
+    await shows(region('Elections'), 'was already leading');
     const next = await leader();
     expect(next).not.toBe(old);
     await eventually(() => page.locator('.picture .leader .id, .picture .down .id').count()).toBe(2);

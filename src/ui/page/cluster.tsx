@@ -150,13 +150,13 @@ function DemoCard({ demo, cluster }: { readonly demo: Demo; readonly cluster: Cl
 }
 
 function story({ leader, previous }: Election): string {
-  if (previous === null) return `Node ${leader} leads`;
+  if (previous === null) return `Node ${leader} was already leading`;
   return previous === leader ? `Node ${leader} was elected again` : `Node ${leader} took over from node ${previous}`;
 }
 
 function Elections({ elections }: { readonly elections: readonly Election[] }) {
   return (
-    <Card title="Elections" class="elections">
+    <Card title="Elections" class="elections" aside={<span class="muted">by time first seen</span>}>
       {elections.length === 0 && <p class="muted">No leader has been seen yet.</p>}
       <ol>
         {elections.toReversed().map((election) => (
