@@ -6,6 +6,7 @@
  * number of keys, the state hash, the SHA-1 of values by their key in base64, and a session whose command 1, `INCR
  * once`, had the answer `counted`. Later ones also have a user that `reads` one prefix, and the digest of a stored
  * script that returns the value of its key; and collections, with the SHA-1 of what `redis-cli` prints for `replies`.
+ * `functions` has the same form, and `fields` has the replies of HEXPIRETIME at the Unix time `made`.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -23,6 +24,9 @@ interface Expected {
   readonly user?: { readonly name: string; readonly password: string; readonly reads: string };
   readonly script?: string;
   readonly replies?: Readonly<Record<string, string>>;
+  readonly functions?: Readonly<Record<string, string>>;
+  readonly fields?: Readonly<Record<string, readonly number[]>>;
+  readonly made?: number;
   readonly keys: number;
   readonly stateHash: string;
   readonly session: number;
@@ -83,15 +87,24 @@ async function expectWritingScript({ port }: NodePlace): Promise<void> {
 /** As `redis-cli` prints a reply into a pipe. */
 const printed = (value: RespValue): string => (Array.isArray(value) ? value.map(printed).join('\n') : `${value ?? ''}`);
 
-async function expectCollections({ port }: NodePlace, { replies = {} }: Expected): Promise<void> {
+async function expectCollections({ port }: NodePlace, expected: Expected): Promise<void> {
+  const { replies, functions, fields = {}, made = 0 } = expected;
   const redis = new RespConnection(port);
-  for (const [command, digest] of Object.entries(replies)) {
+  const ask = async (command: string): Promise<RespValue> => {
     const words = command.split(' ');
     redis.send(request('SELECT', words[0] === '-n' ? words.splice(0, 2)[1]! : '0'));
     expect(await redis.reply()).toBe('+OK\r\n');
     redis.send(request(...words));
-    const text = printed(respValue(await redis.reply())!.value).trim();
-    expect(sha1(Buffer.from(text, 'latin1')), command).toBe(digest);
+    return respValue(await redis.reply())!.value;
+  };
+  for (const [command, digest] of Object.entries({ ...replies, ...functions }))
+    expect(sha1(Buffer.from(printed(await ask(command)).trim(), 'latin1')), command).toBe(digest);
+  for (const [command, dates] of Object.entries(fields)) {
+    const found = (await ask(command)) as number[];
+    // Expiry pauses while a cluster is stopped, so a date moves by up to that time.
+    const maxShift = Math.abs(Date.now() / 1_000 - made) + 3_600;
+    const unshifted = found.map((date, i) => (date > 0 && Math.abs(date - dates[i]!) <= maxShift ? dates[i] : date));
+    expect(unshifted, command).toEqual(dates);
   }
   redis.close();
 }
