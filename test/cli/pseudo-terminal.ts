@@ -1,7 +1,7 @@
 /** The built program on a pseudo-terminal, which util-linux's `script` creates, and what a user sees on it. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { program, until } from '../support/cluster.js';
+import { hangMs, program, until } from '../support/cluster.js';
 import { Screen } from './screen.js';
 
 const quoted = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`;
@@ -83,7 +83,7 @@ export class PseudoTerminal {
   }
 
   /** Waits until the screen ends with `text`. */
-  async shows(text: string, deadlineMs = 15_000): Promise<void> {
+  async shows(text: string, deadlineMs = hangMs): Promise<void> {
     try {
       await until(`the screen ends with ${JSON.stringify(text)}`, deadlineMs, () => this.screen.endsWith(text));
     } catch (error) {
@@ -97,6 +97,6 @@ export class PseudoTerminal {
     const programs = childrenOf(this.child.pid!);
     this.child.kill('SIGKILL');
     await this.exited;
-    await until('the program of the terminal has ended', 30_000, () => !programs.some(isRunning));
+    await until('the program of the terminal has ended', hangMs, () => !programs.some(isRunning));
   }
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
 import { askCluster } from '../../src/client/cluster.js';
-import { Cluster, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { Cluster, hangMs, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
 import { PseudoTerminal } from './pseudo-terminal.js';
 
 const folder = temporaryFolder();
@@ -27,7 +27,7 @@ beforeAll(async () => {
   // Node 1 gets the changes of users, and needs a leader and its links to both others for them.
   const via = { host: '127.0.0.1', port: cluster.node(1).port, tls: { ca: readFileSync(at('ca.pem')) } };
   for (const { id } of cluster.nodes)
-    await until(`node 1 hears that node ${id} has a leader`, 30_000, async () => {
+    await until(`node 1 hears that node ${id} has a leader`, hangMs, async () => {
       return !(await askCluster([via], { request: 'report', id }, 0)).isNull('leader');
     });
 });
@@ -145,7 +145,7 @@ it('get a password on a terminal when it was typed twice', async () => {
 
 it('are not needed for status and cluster on the machine of a node', async () => {
   // On a busy machine a member may answer too late for the command, or an election may be under way.
-  await until('status shows a leader and two followers', 30_000, async () => {
+  await until('status shows a leader and two followers', hangMs, async () => {
     const status = await here(['status', first]);
     expect(status).toMatchObject({ code: 0, stderr: '' });
     expect(status.stdout.match(/leader|follower/g)).toHaveLength(4);
@@ -185,7 +185,7 @@ it('are found by --data-dir, which takes precedence over the environment', async
   const dataDir = ['--data-dir', cluster.nodes[0]!.directory];
   const env = { DISTRIBUTED_DATA_DIR: at('ca.pem'), DISTRIBUTED_PEERS: `1=${second}` };
   for (const command of [['user', 'list'], ['cluster', 'status'], ['status'], ['du']])
-    await until(`${command.join(' ')} succeeds`, 30_000, async () => {
+    await until(`${command.join(' ')} succeeds`, hangMs, async () => {
       const { code, stderr } = await runProgram([...command, ...dataDir], { env });
       expect(stderr).not.toMatch(/unknown option|log in first|TLS/);
       return code === 0;
@@ -202,7 +202,7 @@ it('are found by the data folder also after a certificate was rotated', async ()
   expect(await runProgram(['cert', 'node', '1', '127.0.0.1', '--dir', folder])).toMatchObject({ code: 0 });
   const { fingerprint256 } = new X509Certificate(readFileSync(at('node-1.pem')));
   const file = join(cluster.nodes[0]!.directory, 'administrator');
-  await until('the folder names the new certificate', 20_000, () =>
+  await until('the folder names the new certificate', hangMs, () =>
     readFileSync(file, 'utf8').includes(fingerprint256),
   );
   expect(await here(['user', 'list', '--at', first])).toMatchObject({ code: 0 });

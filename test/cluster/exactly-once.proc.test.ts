@@ -1,7 +1,7 @@
 import { afterEach, expect, it } from 'vitest';
 import { ClusterClient } from '../../src/cli/shell/cluster-client.js';
 import { parseAddress } from '../../src/client/address.js';
-import { Cluster, until } from '../support/cluster.js';
+import { Cluster, hangMs, until } from '../support/cluster.js';
 import { soak } from '../support/soak.js';
 
 let cluster: Cluster | undefined;
@@ -71,7 +71,7 @@ it(
     for (const reply of commits) expect(reply).toMatch(/^(OK$|ERR aborted )/);
     const done = commits.filter((reply) => reply === 'OK').length;
     send('MGET together apart count');
-    await until('that is answered', 20_000, () => answered === sent.length);
+    await until('that is answered', hangMs, () => answered === sent.length);
     expect(sent.at(-1)!.reply).toBe(`["${done}","${done}","${counted.length}"]`);
     expect(notes.length).toBeGreaterThanOrEqual(faults);
     const statuses = await cluster.settled();

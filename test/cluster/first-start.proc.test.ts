@@ -6,6 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import {
   Cluster,
   freePort,
+  hangMs,
   NodePlace,
   Program,
   removeFolder,
@@ -92,7 +93,7 @@ describe('a cluster started with --peers', () => {
     await one.kill();
     await three.kill();
     await three.start();
-    await until('the two have a leader', 15_000, async () => (await two.status()).leader !== null);
+    await until('the two have a leader', hangMs, async () => (await two.status()).leader !== null);
     expect(await reply(three, 'SET b 2')).toBe('OK\n');
     await one.start();
     await cluster.leader();
@@ -122,11 +123,11 @@ describe('a cluster started with --peers', () => {
     await three.kill();
     rmSync(three.directory, { recursive: true });
     await three.start();
-    await until('it is a voter again', 20_000, () => /has caught up, and is a voter now/.test(three.run!.stderr));
+    await until('it is a voter again', hangMs, () => /has caught up, and is a voter now/.test(three.run!.stderr));
     expect(three.run!.stderr).toMatch(/folder.*lost or replaced; this one asks to take its place/);
     expect(await reply(three, 'GET a')).toBe('"1"\n');
     await cluster.nodes[0]!.kill();
-    await until('it takes part in a majority', 20_000, async () => (await reply(three, 'SET a 2')) === 'OK\n');
+    await until('it takes part in a majority', hangMs, async () => (await reply(three, 'SET a 2')) === 'OK\n');
   });
 
   it('refuses a node of another cluster at a member’s address', async () => {
@@ -140,7 +141,7 @@ describe('a cluster started with --peers', () => {
     const foreign = other.nodes[2]!;
     await Promise.all(cluster.nodes.slice(0, 2).map((node) => node.start()));
     await foreign.start();
-    await until('both sides say that it is of another cluster', 15_000, () => {
+    await until('both sides say that it is of another cluster', hangMs, () => {
       const said = [foreign, ...cluster.nodes.slice(0, 2)].map((node) => node.run!.stderr);
       return said.every((text) => /another cluster/.test(text));
     });
@@ -182,7 +183,7 @@ describe('a single node', () => {
   it('says so if it listens on every address, and is known by the name of its machine', async () => {
     const node = await single(undefined, 1, ['--insecure', '--host', '0.0.0.0']);
     const run = node.spawn();
-    await until('it is ready', 15_000, () => run.stdout !== '');
+    await until('it is ready', hangMs, () => run.stdout !== '');
     expect(run.stdout).toBe(`node 1 ready on 0.0.0.0:${node.port}\n`);
     const [{ address }] = JSON.parse(await reply(node, 'MEMBERS'));
     expect(address).toBe(`${hostname()}:${node.port}`);
@@ -291,7 +292,7 @@ describe('a cluster without a quorum', () => {
     const cluster = await startedCluster({ DISTRIBUTED_REQUEST_TIMEOUT: '1500ms' });
     const [one, two, three] = cluster.nodes as [NodePlace, NodePlace, NodePlace];
     // A busy machine may take longer than this request time-out.
-    await until('a write is served', 20_000, async () => (await reply(one, 'SET a 1')) === 'OK\n');
+    await until('a write is served', hangMs, async () => (await reply(one, 'SET a 1')) === 'OK\n');
     const client = await one.connect();
     await Promise.all([two.kill(), three.kill()]);
     const others = await Promise.all([one.connect(), one.connect()]);
@@ -300,11 +301,11 @@ describe('a cluster without a quorum', () => {
     expect(replies[1]).toMatch(/^ERR (no-leader|timeout) /);
     expect(replies[2]).toMatch(/^ERR (no-leader|timeout) /);
     const status = async () => JSON.parse(await client.ask('STATUS')) as Status;
-    await until('it knows of no leader', 20_000, async () => (await status()).leader === null);
+    await until('it knows of no leader', hangMs, async () => (await status()).leader === null);
     await Promise.all([two.start(), three.start()]);
     await cluster.leader();
-    expect(await until('writes are served', 20_000, async () => (await client.ask('SET a 3')) === 'OK')).toBe(true);
-    const read = await until('a read is served', 20_000, async () => {
+    expect(await until('writes are served', hangMs, async () => (await client.ask('SET a 3')) === 'OK')).toBe(true);
+    const read = await until('a read is served', hangMs, async () => {
       const text = await reply(three, 'GET a');
       return !/^ERR (no-leader|timeout) /.test(text) && text;
     });
@@ -336,10 +337,10 @@ describe('a node with a channel to its supervisor', () => {
     for (const ready of [false, true]) {
       const args = ['--port', String(await freePort()), '--data-dir', join(folder(), 'node')];
       const node = new Program(args, { ipc: true });
-      if (ready) await until('it serves', 10_000, () => node.stdout.includes('ready'));
+      if (ready) await until('it serves', hangMs, () => node.stdout.includes('ready'));
       node.child.disconnect();
       // Not `finish`: its event does not come if the test closed the channel.
-      await until('it has stopped', 10_000, () => node.child.exitCode !== null).finally(() => node.signal('SIGKILL'));
+      await until('it has stopped', hangMs, () => node.child.exitCode !== null).finally(() => node.signal('SIGKILL'));
       expect(node.child.exitCode).toBe(0);
       expect(node.stderr).toContain('the supervisor is gone');
     }

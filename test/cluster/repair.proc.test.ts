@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
-import { Cluster } from '../support/cluster.js';
+import { Cluster, hangMs } from '../support/cluster.js';
 
 let cluster: Cluster | undefined;
 afterEach(() => cluster?.stop());
@@ -25,7 +25,7 @@ it('a node repairs a log with one flipped bit from the other members, and counts
   const statuses = await cluster.settled();
   expect(new Set(statuses.map(({ stateHash }) => stateHash)).size).toBe(1);
   expect(bad!.run!.stderr).toContain('to repair the rest from the other members');
-  await expect.poll(() => bad!.run!.stderr, { timeout: 10_000 }).toContain('the data folder is repaired');
+  await expect.poll(() => bad!.run!.stderr, { timeout: hangMs }).toContain('the data folder is repaired');
   expect(readdirSync(bad!.directory)).toContain('damaged-1');
   // A majority needs the node: it votes and acknowledges.
   await other!.kill();

@@ -6,7 +6,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Question } from '../../src/probes/messages.js';
 import { NodeLink } from '../../src/probes/node-link.js';
 import { ProbeServer } from '../../src/probes/probes.js';
-import { freePort, NodePlace, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { freePort, hangMs, NodePlace, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
 
 async function get(port: number, path: string, method = 'GET'): Promise<[number, string]> {
   const response = await fetch(`http://127.0.0.1:${port}${path}`, { method });
@@ -37,7 +37,7 @@ describe('the HTTP listener', () => {
     });
     onTestFinished(() => node.kill());
     await node.start();
-    await until('it is ready', 20_000, async () => (await get(http, '/readyz'))[0] === 200 || undefined);
+    await until('it is ready', hangMs, async () => (await get(http, '/readyz'))[0] === 200 || undefined);
     expect(await get(http, '/livez?verbose')).toEqual([200, 'ok\n']);
     expect(await get(http, '/leaderz')).toEqual([200, 'ok\n']);
     expect(await get(http, '/readyz', 'HEAD')).toEqual([200, '']);
@@ -75,7 +75,7 @@ describe('the HTTP listener', () => {
   it('says that a ready follower does not lead', async () => {
     const { probes, port } = await open();
     await probes.watch(async () => ({ obstacle: undefined, leads: false, metrics: () => ({}) }));
-    await until('it is ready', 20_000, async () => (await get(port, '/readyz'))[0] === 200);
+    await until('it is ready', hangMs, async () => (await get(port, '/readyz'))[0] === 200);
     expect(await get(port, '/leaderz')).toEqual([503, 'this node does not lead\n']);
   });
 

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { type EmbeddedOptions, startNode } from '../../dist/embed/embed.js';
-import { freePort, Program, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { freePort, hangMs, Program, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
 
 function folder(): string {
   const made = temporaryFolder();
@@ -24,7 +24,7 @@ it('with --log-format json every line of a node is an object, also the first and
   const flags = ['--port', `${port}`, '--log-format', 'json'];
   const node = new Program([...flags, '--data-dir', folder()]);
   onTestFinished(() => node.signal('SIGKILL'));
-  await until('it leads', 20_000, () => node.stdout !== '' && node.stderr.includes('leader of term'));
+  await until('it leads', hangMs, () => node.stdout !== '' && node.stderr.includes('leader of term'));
   const second = await runProgram([...flags, '--data-dir', folder(), '--id', '7']);
   node.signal('SIGTERM');
   await node.finish();

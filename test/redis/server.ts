@@ -1,11 +1,11 @@
 /** A cluster as a server that speaks RESP. */
 import { versions } from '../../src/store/store.js';
-import { type NodePlace, until } from '../support/cluster.js';
+import { hangMs, type NodePlace, until } from '../support/cluster.js';
 
 /** A new cluster has all commands once its leader has seen that every member knows them. */
 export async function allCommands(node: NodePlace): Promise<void> {
   const client = await node.connect();
-  await until('a log that knows all commands', 15_000, async () => {
+  await until('a log that knows all commands', hangMs, async () => {
     return (await client.ask('PEXPIRE nothing 1')) === '(integer) 0';
   });
   client.close();
@@ -13,5 +13,5 @@ export async function allCommands(node: NodePlace): Promise<void> {
 
 /** Resolves when collections work. */
 export async function newestVersion(node: NodePlace): Promise<void> {
-  await until('the newest data version', 30_000, async () => (await node.status()).version.active === versions.newest);
+  await until('the newest data version', hangMs, async () => (await node.status()).version.active === versions.newest);
 }

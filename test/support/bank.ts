@@ -3,7 +3,7 @@
  * accounts in read-only transactions. Every audit must find the sum that was there at the start. Another sum means half
  * a commit, or a commit that should have conflicted.
  */
-import { type Cluster, type NodePlace, until } from './cluster.js';
+import { type Cluster, hangMs, type NodePlace, until } from './cluster.js';
 import type { LineClient } from './line-client.js';
 import { Gate, RoamingClient, think } from './roaming-client.js';
 
@@ -111,7 +111,7 @@ export async function runBank(cluster: Cluster, options: BankOptions): Promise<B
 /** Waits for this number of commits. Every account has changed by then. */
 async function someCommits(bank: Bank, count: number): Promise<void> {
   const before = bank.report.commits;
-  await until('transfers go on', 20_000, () => bank.report.commits >= before + count);
+  await until('transfers go on', hangMs, () => bank.report.commits >= before + count);
 }
 
 async function killLeader(cluster: Cluster, bank: Bank): Promise<NodePlace> {
@@ -127,7 +127,7 @@ async function openIdle(node: NodePlace): Promise<LineClient[]> {
   const clients: LineClient[] = [];
   for (let i = 0; i < 4; i++) {
     const client = await node.connect();
-    const ask = (line: string) => until(`${line} on node ${node.id}`, 15_000, async () => await accepted(client, line));
+    const ask = (line: string) => until(`${line} on node ${node.id}`, hangMs, async () => await accepted(client, line));
     await ask('BEGIN');
     await ask(`GET ${names[i]!}`);
     await ask(`SET ${names[i]!} 1000000`);

@@ -17,6 +17,9 @@ import { LineClient } from './line-client.js';
 /** The built program. */
 export const program = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 
+/** The deadline for a process to start or exit, or for an election. It detects a hang, and does not judge speed. */
+export const hangMs = 120_000;
+
 /** The fields of STATUS that tests use. */
 export interface Status {
   readonly id: number;
@@ -201,7 +204,7 @@ export class Program {
   }
 
   /** Waits for the end, and kills the process if that takes longer. */
-  async finish(deadlineMs = 15_000): Promise<Exit> {
+  async finish(deadlineMs = hangMs): Promise<Exit> {
     const timer = setTimeout(() => this.signal('SIGKILL'), deadlineMs);
     const exit = await this.exited;
     clearTimeout(timer);
@@ -265,12 +268,12 @@ export class NodePlace {
   }
 
   /** Starts the process, and waits until it is ready. */
-  async start(deadlineMs = 60_000): Promise<void> {
+  async start(deadlineMs = hangMs): Promise<void> {
     this.spawn();
     await this.ready(deadlineMs);
   }
 
-  async ready(deadlineMs = 60_000): Promise<void> {
+  async ready(deadlineMs = hangMs): Promise<void> {
     const run = this.run!;
     const line = `node ${this.id} ready on ${this.address}\n`;
     await until(`node ${this.id} is ready`, deadlineMs, () => {
@@ -295,7 +298,7 @@ export class NodePlace {
   }
 
   /** Sends SIGTERM. Returns how the process ended. */
-  async terminate(deadlineMs = 15_000): Promise<Exit> {
+  async terminate(deadlineMs = hangMs): Promise<Exit> {
     this.run!.signal('SIGTERM');
     return await this.run!.finish(deadlineMs);
   }
@@ -395,7 +398,7 @@ export class Cluster {
 
   async #allVote(): Promise<void> {
     const size = this.nodes.length;
-    await until('all nodes know that all vote', 30_000, async () => {
+    await until('all nodes know that all vote', hangMs, async () => {
       const answers = await this.statuses(2000);
       return answers.filter(({ members }) => members.filter(({ voter }) => voter).length === size).length === size;
     });
@@ -406,7 +409,7 @@ export class Cluster {
   }
 
   /** The node that leads with the highest term, once a majority agrees. */
-  async leader(deadlineMs = 15_000): Promise<NodePlace> {
+  async leader(deadlineMs = hangMs): Promise<NodePlace> {
     return await until('a leader that a majority follows', deadlineMs, async () => {
       const answers = await this.statuses(500);
       const leaders = answers.filter((s) => s.role === 'leader').sort((a, b) => b.term - a.term);
@@ -428,7 +431,7 @@ export class Cluster {
    * Waits until all nodes have applied the same index, including the entries that they recovered. Returns their
    * statuses.
    */
-  async settled(deadlineMs = 20_000): Promise<Status[]> {
+  async settled(deadlineMs = hangMs): Promise<Status[]> {
     return await until('all nodes have applied the same index', deadlineMs, async () => {
       const answers = await this.statuses(2000);
       if (answers.length < this.nodes.length) return undefined;

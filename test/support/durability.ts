@@ -5,7 +5,7 @@
  * an unknown outcome that or the value before. It does not write to such a key again, because the write may still take
  * effect. Counters find an INCR that took effect twice, which plain keys do not show.
  */
-import { type Cluster, type NodePlace, until } from './cluster.js';
+import { type Cluster, hangMs, type NodePlace, until } from './cluster.js';
 import { Gate, RoamingClient, think } from './roaming-client.js';
 
 interface Expected {
@@ -189,7 +189,7 @@ async function killRound(cluster: Cluster, kind: Victims, round: number): Promis
 
 /** When the first write was acknowledged, by `performance.now`. */
 async function writeUntilOk(ask: (line: string) => Promise<string>, key: string): Promise<number> {
-  return await until(`a write to ${key} is acknowledged`, 15_000, async () => {
+  return await until(`a write to ${key} is acknowledged`, hangMs, async () => {
     const reply = await ask(`SET ${key} x`);
     return reply === 'OK' ? performance.now() : undefined;
   });

@@ -1,6 +1,6 @@
 /** Records what clients on all nodes see, for the linearizability checker, while leaders are killed and stopped. */
 import type { Operation } from '../../tools/sim/check/linearizability.js';
-import { type Cluster, until } from './cluster.js';
+import { type Cluster, hangMs, until } from './cluster.js';
 import { Recorder } from './recorder.js';
 import { Gate, RoamingClient, think } from './roaming-client.js';
 
@@ -65,7 +65,7 @@ async function stopLeader(cluster: Cluster): Promise<void> {
   const leader = await cluster.leader();
   leader.pause();
   try {
-    await until('the others have another leader', 15_000, async () => {
+    await until('the others have another leader', hangMs, async () => {
       const rest = cluster.nodes.filter((node) => node !== leader);
       const statuses = await Promise.all(rest.map((node) => node.status(500)));
       return statuses.some((s) => s.role === 'leader');
