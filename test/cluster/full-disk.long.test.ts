@@ -1,6 +1,6 @@
 /**
  * Full disks of real processes. Each node has a small file system of its own (test/support/small-disk.ts), which the
- * test fills and empties under load. test/replica/health/free-space.test.ts does the same with simulated disks at every
+ * test fills and empties under load. test/replica/health/free-space.long.test.ts uses simulated disks at every
  * moment. This test shows that real systems report a full disk in the same way.
  */
 import { mkdirSync } from 'node:fs';
