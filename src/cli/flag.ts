@@ -1,7 +1,7 @@
 /** Makes commander's options, among them those for the rows of src/replica/option-table.ts, and reads their values. */
 import { type Command, Option } from 'commander';
 import { formatAddress } from '../client/address.js';
-import type { OptionRow, OptionTable, OptionValues } from '../replica/option-table.js';
+import { type OptionRow, type OptionTable, type OptionValues, optionGroups } from '../replica/option-table.js';
 import { CliError } from './report.js';
 import * as values from './values.js';
 
@@ -70,7 +70,8 @@ export function flagOf(row: FlagRow): Option {
   return made.default(row.default, formatValue(row, row.default));
 }
 
-export const flagsOf = (table: OptionTable): Option[] => flagRows(table).map(([, row]) => flagOf(row));
+export const flagsOf = (table: OptionTable): Option[] =>
+  flagRows(table).map(([, row]) => flagOf(row).helpGroup(optionGroups[row.group ?? 'other']));
 
 type FlagValues<T> = OptionValues<T, { required: true }> & Partial<OptionValues<T>>;
 

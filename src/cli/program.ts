@@ -28,6 +28,7 @@ import { addBackup, addMigration } from './data/commands.js';
 import { addPassedFlags, flag, flagOf, flagsOf, option, readFlags } from './flag.js';
 import { refuseForeignFlags } from './foreign-flags.js';
 import { addLogin, logInToOwn } from './login.js';
+import { formatOverview } from './overview.js';
 import { CliError, exitCodeOf, tell } from './report.js';
 import { addUi } from './serve/ui-command.js';
 import { commandOf } from './shell/completion.js';
@@ -116,19 +117,23 @@ function makeProgram(finish: (code: number) => void): Command {
       writeOut: (text) => process.stdout.write(helpAsCalled(text)),
       outputError: (text) => tell(rewordError(text)),
     });
+  program.commandsGroup('Commands to get started:');
   addUp(program, finish);
   addCli(program, finish);
-  addVerbs(program, finish);
   addUi(program);
+  program.commandsGroup('Commands for keys and locks:');
+  addVerbs(program, finish);
+  program.commandsGroup('Commands to operate a cluster:');
   addStatus(program, finish);
   addCluster(program, finish);
   addUser(program, finish);
   addCache(program);
   addCert(program);
+  addBench(program);
+  program.commandsGroup('Commands for backups and migration:');
   addRestore(addBackup(program));
   addRecover(program);
   addMigration(program);
-  addBench(program);
   // Last, because subcommands copy the settings of the program, and only a node may allow excess arguments.
   addNode(program, finish);
   return program;
@@ -137,18 +142,6 @@ function makeProgram(finish: (code: number) => void): Command {
 // ── A node ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 const nodeHelp = `
-Examples:
-  distributed                                  a cluster of one node on 127.0.0.1:8080
-  distributed --id 2 --port 8081 --join 127.0.0.1:8080
-                                               joins that cluster, and soon becomes a voter
-  distributed --id 2 --port 8081 --peers 1=127.0.0.1:8080,2=127.0.0.1:8081,3=127.0.0.1:8082
-                                               one of three nodes; pass the same --peers to each
-  distributed --ephemeral --port 6379          a server for tests, which keeps nothing
-  distributed up                               three nodes on this machine and the CLI
-  printf 'SET a b\\nGET a\\n' | distributed cli  sends commands from a script
-  distributed status                           shows the state of the members
-  distributed cluster remove 2                 removes a member
-
 How a node answers reads (--read):
   quorum  The leader first asks a majority whether it still leads. Reads are linearizable, whatever
           the clocks do.
@@ -170,8 +163,7 @@ was removed from its cluster reports that and stops.
 
 Each flag but --ephemeral can also be set by its environment variable. The flag takes precedence.
 Exit codes: 0 stopped on request, or removed from the cluster; 1 error, reported in one line; 2
-wrong usage.
-'distributed help COMMAND' explains a command.`;
+wrong usage.`;
 
 function hintFor(unknown: string, words: readonly string[]): string {
   if (['start', 'serve', 'server', 'run'].includes(unknown))
@@ -182,6 +174,7 @@ function hintFor(unknown: string, words: readonly string[]): string {
 function addNode(program: Command, finish: (code: number) => void): void {
   for (const option of flagsOf(optionTable)) program.addOption(option);
   program
+    .configureHelp({ formatHelp: formatOverview })
     .addHelpText('after', nodeHelp)
     .allowExcessArguments()
     .action(async (_, command: Command) => {

@@ -4,7 +4,7 @@
  * `EmbeddedOptions`, the defaults, and the tables in the docs (test/replica/option-table.test.ts).
  *
  * To add an option, add a row and read `options.<key>` in the node. The key of a row is the option's name in
- * `startNode`, and the row's doc comment is what an editor shows for that name. Rows are in the order of `--help`.
+ * `startNode`, and the row's doc comment is what an editor shows for that name. `--help` keeps the rows' order.
  */
 import type { LogEvent } from '../env/log-event.js';
 import { MAX_LIMIT_BYTES } from '../protocol/cluster.js';
@@ -63,6 +63,17 @@ interface ValueTypes {
 
 type Bounded = 'integer' | 'duration' | 'size' | 'range';
 
+/** The headings under which `--help` lists a node's options, in its order. */
+export const optionGroups = {
+  basic: 'Node options:',
+  cluster: 'Cluster membership options:',
+  memory: 'Memory and disk options:',
+  security: 'Security options:',
+  monitoring: 'Monitoring and logging options:',
+  timing: 'Consistency and timeout options:',
+  other: 'Other options:',
+} as const;
+
 export type OptionRow = (
   | { readonly type: Bounded; readonly bounds: readonly [min: number, max: number] }
   | { readonly type: 'choice'; readonly choices: readonly string[] }
@@ -70,6 +81,8 @@ export type OptionRow = (
 ) & {
   /** Also names the environment variable: DISTRIBUTED_DATA_DIR for `--data-dir`. Absent: only `startNode` has it. */
   readonly flag?: string;
+  /** Default: `other`. */
+  readonly group?: keyof typeof optionGroups;
   /** A row without this property is optional in `NodeOptions`, unless it is `required`. */
   readonly default?: unknown;
   /** Describes a default that the consumer computes. */
@@ -99,6 +112,7 @@ export const nodeOptionTable = {
   /** The number of the node in its cluster, 1 … 65,535. */
   id: {
     flag: '--id <n>',
+    group: 'basic',
     type: 'integer',
     bounds: [1, 65_535],
     default: 1,
@@ -107,6 +121,7 @@ export const nodeOptionTable = {
   /** The address or name to listen on. */
   host: {
     flag: '--host <host>',
+    group: 'basic',
     type: 'host',
     default: '127.0.0.1',
     help: 'address to listen on',
@@ -121,6 +136,7 @@ export const nodeOptionTable = {
   /** The port for clients and peers. 0 chooses a free port, which only a cluster of one may do. */
   port: {
     flag: '--port <n>',
+    group: 'basic',
     type: 'integer',
     bounds: [0, 65_535],
     default: 8080,
@@ -129,6 +145,7 @@ export const nodeOptionTable = {
   /** Serves commands over HTTP on this port of `host`, in the form of Upstash's REST API. */
   restPort: {
     flag: '--rest-port <n>',
+    group: 'basic',
     type: 'integer',
     bounds: [1, 65_535],
     help: "port for commands over HTTP, for curl and Upstash's clients; closed by default",
@@ -136,6 +153,7 @@ export const nodeOptionTable = {
   /** Opens a plain HTTP listener with `/livez`, `/readyz`, `/leaderz` and `/metrics` on this port. */
   httpPort: {
     flag: '--http-port <n>',
+    group: 'monitoring',
     type: 'integer',
     bounds: [1, 65_535],
     help: 'port for /livez, /readyz, /leaderz and /metrics, in plain HTTP; closed by default',
@@ -143,6 +161,7 @@ export const nodeOptionTable = {
   /** The address or name on which `httpPort` is open. */
   httpHost: {
     flag: '--http-host <host>',
+    group: 'monitoring',
     type: 'host',
     help: 'address to listen on for HTTP; by default that of --host',
   },
@@ -152,6 +171,7 @@ export const nodeOptionTable = {
    */
   advertise: {
     flag: '--advertise <address>',
+    group: 'cluster',
     type: 'address',
     help: 'host:port that peers and Redis clients are told, if not --host and --port',
     docs: 'the `host:port` that [others dial](../operating/operating.md#addresses), if not `--host` and `--port`',
@@ -159,6 +179,7 @@ export const nodeOptionTable = {
   /** The folder for the node's data. */
   dataDir: {
     flag: '--data-dir <folder>',
+    group: 'basic',
     type: 'folder',
     required: true,
     defaultText: 'data/node-<id>',
@@ -167,6 +188,7 @@ export const nodeOptionTable = {
   /** All members, including this node; undefined for a cluster of one, or to use the members in the data folder. */
   peers: {
     flag: '--peers <list>',
+    group: 'cluster',
     type: 'peers',
     default: undefined,
     help: 'all members, including this one: 1=host:port,2=host:port,…',
@@ -175,6 +197,7 @@ export const nodeOptionTable = {
   /** Members of a cluster, host:port, that a node without a cluster asks to admit it. */
   join: {
     flag: '--join <list>',
+    group: 'cluster',
     type: 'addresses',
     default: undefined,
     help: 'members of a cluster to join, with an empty folder: host:port,…',
@@ -183,6 +206,7 @@ export const nodeOptionTable = {
   /** The member has a new address, and its old process is gone. `peers` or `join` say where other members are now. */
   moved: {
     flag: '--moved',
+    group: 'cluster',
     type: 'switch',
     help: 'this member has a new address, and its old process is gone; --peers or --join say where others are',
     docs: '[a new address](../operating/operating.md#move-members-to-new-addresses); the old process is gone',
@@ -210,6 +234,7 @@ export const nodeOptionTable = {
   /** How long a command waits for a majority. */
   requestTimeoutMs: {
     flag: '--request-timeout <time>',
+    group: 'timing',
     type: 'duration',
     bounds: [10, 3_600_000],
     default: 5_000,
@@ -218,6 +243,7 @@ export const nodeOptionTable = {
   /** How long one run of a script, or of another long request, may take, ms. */
   scriptTimeoutMs: {
     flag: '--script-timeout <time>',
+    group: 'timing',
     type: 'duration',
     bounds: [10, 3_600_000],
     default: 60_000,
@@ -230,6 +256,7 @@ export const nodeOptionTable = {
    */
   read: {
     flag: '--read <mode>',
+    group: 'timing',
     type: 'choice',
     choices: readModes,
     default: 'quorum',
@@ -239,6 +266,7 @@ export const nodeOptionTable = {
   /** The idle time after which a transaction is rolled back. */
   transactionIdleMs: {
     flag: '--transaction-timeout <time>',
+    group: 'timing',
     type: 'duration',
     bounds: [10, 86_400_000],
     default: 30_000,
@@ -247,6 +275,7 @@ export const nodeOptionTable = {
   /** The interval between a leader's heartbeats. */
   heartbeatMs: {
     flag: '--heartbeat <time>',
+    group: 'timing',
     type: 'duration',
     bounds: [5, 60_000],
     default: 100,
@@ -255,6 +284,7 @@ export const nodeOptionTable = {
   /** Election time-outs are drawn from this range, which begins at twice `heartbeatMs` or more. */
   electionMs: {
     flag: '--election <range>',
+    group: 'timing',
     type: 'range',
     bounds: [10, 600_000],
     default: [400, 800],
@@ -263,6 +293,7 @@ export const nodeOptionTable = {
   /** The replicated memory limit, in logical bytes, of a new cluster. It starts lower if this node has less memory. */
   memoryLimitBytes: {
     flag: '--memory-limit <size>',
+    group: 'memory',
     type: 'size',
     bounds: [MiB, MAX_LIMIT_BYTES],
     apiMax: Number.MAX_SAFE_INTEGER,
@@ -273,6 +304,7 @@ export const nodeOptionTable = {
   /** The prefixes whose keys may be evicted, or `*` for all keys. Only the first start of a founding node counts. */
   caches: {
     flag: '--cache <prefixes>',
+    group: 'memory',
     type: 'prefixes',
     help: 'prefixes whose keys a new cluster may evict: pages/,api/; * for all keys',
     docs: 'the [caches](../operating/caches.md) of a new cluster',
@@ -288,6 +320,7 @@ export const nodeOptionTable = {
   /** The log may grow to this many bytes before the node takes a snapshot and shortens it. */
   snapshotLogBytes: {
     flag: '--snapshot-log-bytes <size>',
+    group: 'memory',
     type: 'size',
     bounds: [4 * KiB, 1024 * GiB],
     default: 64 * MiB,
@@ -296,6 +329,7 @@ export const nodeOptionTable = {
   /** Bytes of memory for the latest changes, from which `CHANGES` and watches resume. */
   changeRingBytes: {
     flag: '--change-ring <size>',
+    group: 'memory',
     type: 'size',
     bounds: [256, 256 * MiB],
     defaultText: 'memory / 128, 2MiB to 32MiB',
@@ -335,6 +369,7 @@ export const launchOptionTable = {
   /** Has no variable, so that no inherited environment can make a node forget its writes. */
   ephemeral: {
     flag: '--ephemeral',
+    group: 'basic',
     type: 'switch',
     help: 'run a server for tests: alone, in memory, and nothing is kept',
     docs: 'run [a server for tests](../guides/test-server.md#in-a-shell-or-a-ci-job): alone, and only in memory',
@@ -343,6 +378,7 @@ export const launchOptionTable = {
   },
   logLevel: {
     flag: '--log-level <level>',
+    group: 'monitoring',
     type: 'choice',
     choices: logLevels,
     default: 'info',
@@ -351,6 +387,7 @@ export const launchOptionTable = {
   },
   stayRemoved: {
     flag: '--stay-removed',
+    group: 'cluster',
     type: 'switch',
     help: 'after removal from the cluster, keep running without serving instead of exiting',
     docs: 'after removal from the cluster, keep running and unready instead of exiting with 0',
@@ -358,6 +395,7 @@ export const launchOptionTable = {
   },
   logFormat: {
     flag: '--log-format <format>',
+    group: 'monitoring',
     type: 'choice',
     choices: ['text', 'json'],
     default: 'text',
@@ -368,6 +406,7 @@ export const launchOptionTable = {
   /** Allows a host that other machines can reach. The node then serves every client that reaches its port. */
   insecure: {
     flag: '--insecure',
+    group: 'security',
     type: 'switch',
     help: 'allow an address that other machines can reach, without authentication',
     docs: 'serve other machines without a certificate or [user](../operating/security.md#users)',
@@ -376,26 +415,36 @@ export const launchOptionTable = {
   tls: { type: 'tls', help: 'the files for [TLS](../operating/security.md)' },
   tlsCert: {
     flag: '--tls-cert <file>',
+    group: 'security',
     type: 'file',
     help: "the node's certificate; with it, the node speaks TLS",
     docs: "the node's certificate; with it, the node speaks [TLS](../operating/security.md)",
     api: 'tls.cert',
   },
-  tlsKey: { flag: '--tls-key <file>', type: 'file', help: 'the key of that certificate', api: 'tls.key' },
+  tlsKey: {
+    flag: '--tls-key <file>',
+    group: 'security',
+    type: 'file',
+    help: 'the key of that certificate',
+    api: 'tls.key',
+  },
   tlsCa: {
     flag: '--tls-ca <file>',
+    group: 'security',
     type: 'file',
     help: 'the authorities that sign the certificates of nodes and clients',
     api: 'tls.ca',
   },
   tlsPeerCa: {
     flag: '--tls-peer-ca <file>',
+    group: 'security',
     type: 'file',
     help: 'the authorities of nodes, if those in --tls-ca sign for clients only',
     api: 'tls.peerCa',
   },
   tlsMode: {
     flag: '--tls <mode>',
+    group: 'security',
     type: 'choice',
     choices: tlsModes,
     defaultText: 'require',

@@ -249,6 +249,15 @@ describe('a flag can also come from an environment variable', () => {
 });
 
 describe('--help', () => {
+  it('begins with examples, followed by groups of commands and of options', async () => {
+    const { stdout } = await distributed('--help');
+    const sections = stdout.match(/^[A-Z][a-z ]+:\n {2}\S+/gm)!.map((section) => section.replace(/\s+/g, ' '));
+    expect(sections.join('|')).toMatch(
+      /^Examples: \S+\|Commands to get started: up(\|Commands[^|]+){3}\|Node options: --id\|/,
+    );
+    expect(sections).toContain('Security options: --insecure');
+  });
+
   it('lists every command, variable and exit code', async () => {
     const { code, stdout, stderr } = await distributed('--help');
     expect(code).toBe(0);
