@@ -34,6 +34,11 @@ describe('the reader', () => {
     expect(broken.map(([link]) => link)).toEqual([]);
   });
 
+  it('is told to install the package on each page where npx could download another', () => {
+    const risky = pages.filter((page) => read(page).includes('npx distributed'));
+    expect(risky.filter((page) => !/client\.md#install\)|^## Install$/m.test(read(page)))).toEqual([]);
+  });
+
   it('finds every page from the README', () => {
     const readme = read('README.md');
     expect(pages.slice(1).filter((page) => !readme.includes(`](${page})`))).toEqual([]);

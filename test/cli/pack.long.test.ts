@@ -110,12 +110,19 @@ async function makeTarball(): Promise<string> {
     files: { path: string }[];
   }[];
   const paths = packed[0]!.files.map((file) => file.path);
-  for (const path of ['dist/cli/main.js', 'dist/client/client.d.ts', 'build/release.wasm', 'README.md', 'LICENSE'])
+  for (const path of [
+    'dist/cli/main.js',
+    'dist/client/client.d.ts',
+    'build/release.wasm',
+    'deploy/distributed.service',
+    'README.md',
+    'LICENSE',
+  ])
     expect(paths).toContain(path);
   expect(
     paths.filter(
       (path) =>
-        !/^(dist\/|docs\/|deploy\/(helm|monitoring)\/|deploy\/haproxy\.cfg$|(ARCHITECTURE|CHANGELOG|CONTRIBUTING)\.md$|build\/release\.wasm$|scripts\/(distributed|node-version)\.mjs$|README\.md$|LICENSE$|package\.json$)/.test(
+        !/^(dist\/|docs\/|deploy\/(helm|monitoring)\/|deploy\/(haproxy\.cfg|distributed\.service)$|(ARCHITECTURE|CHANGELOG|CONTRIBUTING)\.md$|build\/release\.wasm$|scripts\/(distributed|node-version)\.mjs$|README\.md$|LICENSE$|package\.json$)/.test(
           path,
         ),
     ),

@@ -38,7 +38,7 @@ export function writeScript(path: string, text: string): void {
 /** Puts this clone's program into `bin`, as `distributed` and as `npx distributed`. */
 export function installProgram(bin: string): void {
   writeScript(join(bin, 'distributed'), `exec node '${join(root, 'scripts/distributed.mjs')}' "$@"`);
-  writeScript(join(bin, 'npx'), 'exec "$@"');
+  writeScript(join(bin, 'npx'), '[ "$1" = --no ] && shift 2; exec "$@"');
 }
 
 export interface Place {
