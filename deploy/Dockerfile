@@ -1,5 +1,6 @@
 # Build in the root of a clone: docker build -f deploy/Dockerfile -t distributed .
-FROM node:24-slim AS build
+# The build makes only JavaScript and WebAssembly, so it needs no emulation for another platform.
+FROM --platform=$BUILDPLATFORM node:24-slim AS build
 WORKDIR /src
 COPY package.json package-lock.json tsconfig.json asconfig.json ./
 COPY scripts scripts

@@ -5,6 +5,9 @@
  *     npm run release -- --tag v0.7.0    the same, if the version is that of the tag
  *     npm run tarball                    only the tarball, unchecked, in the current folder; needs no git or Helm
  *
+ * The workflow also passes what only it knows: `--image HOST/NAMESPACE/NAME` becomes the chart's default image, and
+ * `--repository URL` goes into the package's manifest, where npm's trusted publishing requires it.
+ *
  * release/ exists afterwards only if the README's first programs have run against the tarball.
  */
 import { execFileSync, spawn } from 'node:child_process';
@@ -56,12 +59,29 @@ function notes() {
  * Packs a copy whose manifest has no scripts. They need the files of a clone, and npm warns at each installation of a
  * tarball with `prepare`, although it never runs it. Returns the tarball's name.
  */
-function pack(copy, destination) {
+function pack(copy, destination, repository) {
   const [{ files }] = Object.values(JSON.parse(run('npm', ['pack', '--dry-run', '--json'])));
   for (const { path } of files) cpSync(path, join(copy, path));
   const manifest = { ...JSON.parse(read('package.json')), scripts: undefined };
+  if (repository) manifest.repository = { type: 'git', url: `git+${repository}.git` };
   writeFileSync(join(copy, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
   return run('npm', ['pack', '--loglevel', 'warn', '--pack-destination', destination], { cwd: copy }).trim();
+}
+
+/** Packs a copy of the chart, whose default image is `image` with the version as its tag. Returns the file's path. */
+function packChart(temporary, version, image) {
+  const copy = join(temporary, 'chart');
+  cpSync('deploy/helm', copy, { recursive: true });
+  if (image !== undefined) {
+    if (!/^[a-z0-9][a-z0-9.:-]*(\/[a-z0-9][a-z0-9._-]*)+$/.test(image))
+      throw new Error(`--image takes HOST/NAMESPACE/NAME in lower case and without a tag, not '${image}'`);
+    const values = join(copy, 'values.yaml');
+    writeFileSync(values, read(values).replace(/^#.*\nimage: ''$/m, `image: ${image}:${version}`));
+    // Rendering fails if the chart still has no image.
+    run('helm', ['template', copy]);
+  }
+  run('helm', ['package', copy, '--destination', temporary]);
+  return join(temporary, `distributed-${version}.tgz`);
 }
 
 async function addressOf(node) {
@@ -100,16 +120,15 @@ async function tryTarball(tarball, cwd) {
   expectOutput('test.mjs', test.replace('await redis.quit', "console.log(await redis.exists('session')); $&"), '0');
 }
 
-async function release(tag, temporary) {
+async function release({ tag, image, repository }, temporary) {
   const version = checkedVersion(tag);
   const [files, project] = ['files', 'project'].map((name) => join(temporary, name));
   for (const folder of [files, project]) mkdirSync(folder);
   rmSync(output, { recursive: true, force: true });
   tell(`packing ${version}`);
   // Helm gives its file the name of npm's.
-  run('helm', ['package', 'deploy/helm', '--destination', temporary]);
-  cpSync(join(temporary, `distributed-${version}.tgz`), join(files, `distributed-chart-${version}.tgz`));
-  pack(join(temporary, 'package'), files);
+  cpSync(packChart(temporary, version, image), join(files, `distributed-chart-${version}.tgz`));
+  pack(join(temporary, 'package'), files, repository);
   tell('trying the tarball');
   await tryTarball(join(files, `distributed-${version}.tgz`), project);
   const sumOf = (name) =>
@@ -129,9 +148,10 @@ async function release(tag, temporary) {
 
 const temporary = mkdtempSync(join(tmpdir(), 'distributed-release-'));
 try {
-  const { tag, tarball } = parseArgs({ options: { tag: { type: 'string' }, tarball: { type: 'boolean' } } }).values;
-  if (tarball) console.log(pack(temporary, process.cwd()));
-  else await release(tag, temporary);
+  const text = { type: 'string' };
+  const { values } = parseArgs({ options: { tag: text, image: text, repository: text, tarball: { type: 'boolean' } } });
+  if (values.tarball) console.log(pack(temporary, process.cwd(), values.repository));
+  else await release(values, temporary);
 } catch (error) {
   tell(error.message);
   process.exitCode = 1;

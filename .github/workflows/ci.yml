@@ -10,6 +10,21 @@ permissions:
   contents: read
 
 jobs:
+  quick:
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 20
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-latest, macos-latest, windows-latest]
+        node: [20, 22, 24, 26]
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-node@v6
+        with:
+          node-version: ${{ matrix.node }}
+      - run: npm test
+
   gate:
     runs-on: ubuntu-latest
     timeout-minutes: 60
@@ -24,25 +39,7 @@ jobs:
       # Some tests create namespaces and mount small disks, and --init reaps the processes that others kill.
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       # The checkout belongs to another user than the container's, and a test clones it.
       - run: git config --global --add safe.directory '*'
       - run: .ci/run
-
-  full:
-    if: github.event_name != 'pull_request'
-    needs: gate
-    runs-on: ubuntu-latest
-    timeout-minutes: 60
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 24]
-        shard: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]
-    container:
-      image: node:${{ matrix.node }}-bookworm
-      options: --privileged --init
-    steps:
-      - uses: actions/checkout@v4
-      - run: git config --global --add safe.directory '*'
-      - run: .ci/full ${{ matrix.shard }}

@@ -7,51 +7,90 @@ on:
 permissions:
   contents: read
 
-# Each target has a job, so that one that has failed can run again without publishing the others twice.
+env:
+  REGISTRY: ${{ vars.REGISTRY }}
+  REGISTRY_USER: ${{ vars.REGISTRY_USER || github.actor }}
+
+# Nothing is pushed until the tests have passed, all files are built, and npm and the registry have accepted the login.
+# Each target then has its own job, so that a failed one can run again without publishing the others twice.
 jobs:
   checks:
     uses: ./.github/workflows/ci.yml
+
+  full:
+    uses: ./.github/workflows/full.yml
 
   build:
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@v6
+      - uses: actions/setup-node@v6
         with:
           node-version: 24
-      - uses: azure/setup-helm@v4
-      - run: npm run release -- --tag "$GITHUB_REF_NAME"
-      - uses: actions/upload-artifact@v4
+      - uses: azure/setup-helm@v5
+      - run: >
+          npm run release -- --tag "$GITHUB_REF_NAME" --repository "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+          --image "${REGISTRY:?set this variable of the repository to HOST/NAMESPACE}/distributed"
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: release
 
-  image-and-chart:
-    needs: [checks, build]
+  verify-npm:
+    needs: build
     runs-on: ubuntu-latest
-    timeout-minutes: 20
+    timeout-minutes: 10
+    permissions:
+      id-token: write
+    steps:
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 24
+      - uses: actions/download-artifact@v8
+        with:
+          name: release
+      # A dry run exchanges the OIDC token and refuses a version that exists, but a failed exchange is only a warning.
+      - shell: bash
+        run: |
+          npm publish "./distributed-${GITHUB_REF_NAME#v}.tgz" --dry-run --loglevel verbose 2>&1 | tee publish.log
+          if ! grep -q 'oidc Successfully retrieved' publish.log; then
+            echo '::error::npm does not trust this workflow; see "Releasing" in CONTRIBUTING.md'
+            exit 1
+          fi
+
+  image-and-chart:
+    needs: [checks, full, verify-npm]
+    runs-on: ubuntu-latest
+    timeout-minutes: 40
     permissions:
       contents: read
       packages: write
-    env:
-      REGISTRY: ${{ vars.REGISTRY }}
-      REGISTRY_USER: ${{ vars.REGISTRY_USER || github.actor }}
-      REGISTRY_TOKEN: ${{ secrets.REGISTRY_TOKEN || github.token }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: azure/setup-helm@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v6
+      - uses: azure/setup-helm@v5
+      - uses: docker/setup-qemu-action@v4
+      - uses: docker/setup-buildx-action@v4
+      - uses: actions/download-artifact@v8
         with:
           name: release
           path: release
-      - run: |
-          image="${REGISTRY:?set this variable of the repository to HOST/NAMESPACE}/distributed:${GITHUB_REF_NAME#v}"
-          docker build --file deploy/Dockerfile --tag "$image" .
-          docker run --rm "$image" --version
+      - name: Build and try the image of each platform
+        run: |
+          for platform in linux/amd64 linux/arm64; do
+            docker buildx build --file deploy/Dockerfile --platform "$platform" --tag candidate --load .
+            test "$(docker run --rm --platform "$platform" candidate --version)" = "${GITHUB_REF_NAME#v}"
+          done
+      - name: Log in
+        env:
+          REGISTRY_TOKEN: ${{ secrets.REGISTRY_TOKEN || github.token }}
+        run: |
           docker login "${REGISTRY%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_TOKEN"
           helm registry login "${REGISTRY%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_TOKEN"
-          docker push "$image"
+      - name: Push
+        run: |
+          docker buildx build --file deploy/Dockerfile --platform linux/amd64,linux/arm64 \
+            --tag "$REGISTRY/distributed:${GITHUB_REF_NAME#v}" --push .
           helm push release/distributed-chart-*.tgz "oci://$REGISTRY/charts"
 
   # After the image, because npm never takes a version twice.
@@ -59,16 +98,17 @@ jobs:
     needs: image-and-chart
     runs-on: ubuntu-latest
     timeout-minutes: 10
+    permissions:
+      id-token: write
     steps:
-      - uses: actions/download-artifact@v4
+      # Trusted publishing needs npm 11.5.1 or later.
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 24
+      - uses: actions/download-artifact@v8
         with:
           name: release
-      - run: |
-          registry=$(npm config get registry)
-          npm config set "${registry#https:}:_authToken" "${NPM_TOKEN:?set this secret of the repository}"
-          npm publish "./distributed-${GITHUB_REF_NAME#v}.tgz"
-        env:
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
+      - run: npm publish "./distributed-${GITHUB_REF_NAME#v}.tgz"
 
   notes:
     needs: package
@@ -77,7 +117,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - run: gh release create "$GITHUB_REF_NAME" ./*.tgz SHA256SUMS --notes-file NOTES.md --verify-tag

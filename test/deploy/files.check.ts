@@ -52,7 +52,7 @@ async function build(dockerfile: string): Promise<Stage> {
       const top = join(folder, `stage-${stages.size}`);
       mkdirSync(join(top, 'usr/local/bin'), { recursive: true });
       stage = { top, cwd: top, env: {} };
-      stages.set(words[2] ?? 'image', stage);
+      stages.set(/ AS (\w+)$/.exec(rest)?.[1] ?? 'image', stage);
     } else if (instruction === 'WORKDIR') {
       stage.cwd = inStage(stage, rest);
       mkdirSync(stage.cwd, { recursive: true });

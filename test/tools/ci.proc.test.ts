@@ -25,7 +25,9 @@ it('every test file belongs either to the gate or to a shard, and the workflow r
   expect(inGate.filter((file) => !/^[^.]+(\.smoke|\.proc)?\.test\.ts$/.test(file))).toEqual([]);
   expect(inShards(true)).toContain('test/cluster/durability.proc.test.ts');
   expect(inShards(true)).toContain('test/cluster/endurance.load.test.ts');
-  expect(read('.github/workflows/ci.yml')).toContain(`shard: [${[...new Set(rows.map((row) => row[1]))].join(', ')}]`);
+  expect(read('.github/workflows/full.yml')).toContain(
+    `shard: [${[...new Set(rows.map((row) => row[1]))].join(', ')}]`,
+  );
 });
 
 it.each([

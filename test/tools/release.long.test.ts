@@ -42,8 +42,14 @@ it('builds a tarball without scripts, also from a tree with changes', () => {
   const manifest = { name: 'distributed', version: RELEASE };
   writeFileSync(join(cwd, 'package.json'), JSON.stringify({ ...manifest, scripts: { prepare: 'echo 1 > built' } }));
   const name = `distributed-${RELEASE}.tgz`;
-  expect(release(cwd, '--tarball')).toMatchObject({ status: 0, stdout: `${name}\n` });
+  expect(release(cwd, '--tarball', '--repository', 'https://example.com/a/b')).toMatchObject({
+    status: 0,
+    stdout: `${name}\n`,
+  });
   const packed = (path: string) => execFileSync('tar', ['-xOf', name, `package/${path}`], { cwd, encoding: 'utf8' });
-  expect(JSON.parse(packed('package.json'))).toEqual(manifest);
+  expect(JSON.parse(packed('package.json'))).toEqual({
+    ...manifest,
+    repository: { type: 'git', url: 'git+https://example.com/a/b.git' },
+  });
   expect(packed('built')).toBe('1\n');
 });
