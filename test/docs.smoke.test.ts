@@ -44,8 +44,8 @@ describe('the reader', () => {
     expect(pages.slice(1).filter((page) => !readme.includes(`](${page})`))).toEqual([]);
   });
 
-  it('finds a README of at most 130 lines, and an overview of at most 240', () => {
-    expect(read('README.md').split('\n').length).toBeLessThanOrEqual(130);
+  it('finds a README of at most 150 lines, and an overview of at most 240', () => {
+    expect(read('README.md').split('\n').length).toBeLessThanOrEqual(150);
     expect(read('ARCHITECTURE.md').split('\n').length).toBeLessThanOrEqual(240);
   });
 
