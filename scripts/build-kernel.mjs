@@ -93,7 +93,6 @@ function readFile(name, folder) {
 }
 
 async function compile(target) {
-  await generateNumbers(root);
   const outputs = ['wasm', 'wat'].map((ending) => `build/${target}.${ending}`);
   const before = outputs.map((path) => modified(join(root, path)));
   const entries = target.startsWith('test-') ? ['assembly/test-entry.ts'] : [];
@@ -116,7 +115,7 @@ async function compile(target) {
 }
 
 function compileInProcess(target) {
-  const child = spawn(process.execPath, [self, target], { stdio: ['ignore', 2, 2] });
+  const child = spawn(process.execPath, [self, '--child', target], { stdio: ['ignore', 2, 2] });
   running.add(child);
   return new Promise((resolve) => {
     child.once('error', (error) => fail(`${target}: ${error.message}`));
@@ -130,6 +129,9 @@ function compileInProcess(target) {
 
 mkdirSync(join(root, 'build'), { recursive: true });
 const waiting = process.argv.slice(2);
+// Only the parent generates these files, because Windows cannot replace a file that another compiler is reading.
+if (waiting[0] === '--child') waiting.shift();
+else await generateNumbers(root);
 if (waiting.length === 1) await compile(waiting[0]);
 else {
   const compileWaiting = async () => {

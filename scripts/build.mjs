@@ -9,7 +9,7 @@
  */
 import { spawn } from 'node:child_process';
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join, posix, sep } from 'node:path';
+import { join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import {
   allBuilds,
@@ -71,7 +71,7 @@ const tsc = (project, ...flags) => run('tsc', 'node_modules/typescript/lib/tsc.j
 /** Rewrites a compiled module. `edit` gets its code, and the relative path from there to dist/. */
 function rewrite(path, edit) {
   const code = readFileSync(join(root, path), 'utf8');
-  const edited = edit(code, posix.relative(posix.dirname(path.replaceAll(sep, '/')), 'dist'));
+  const edited = edit(code, posix.relative(posix.dirname(path), 'dist'));
   if (edited !== code) writeFileSync(join(root, path), edited);
 }
 

@@ -6,7 +6,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { delimiter, dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { withLock } from './lock.mjs';
 
@@ -54,6 +54,18 @@ export function run(what, command, args, cwd = root) {
 }
 
 /**
+ * The program and arguments that run npm. On Windows `npm` is a batch file, which only a shell can start, and a shell
+ * would split paths at spaces. So Node.js runs the script that is installed beside the batch file.
+ */
+export function npmCommand(args) {
+  const { npm_execpath: caller, PATH = '' } = process.env;
+  const folders = process.platform === 'win32' ? [...PATH.split(delimiter), dirname(process.execPath)] : [];
+  const installed = folders.map((folder) => join(folder, 'node_modules/npm/bin/npm-cli.js'));
+  const script = caller?.endsWith('.js') ? caller : installed.find(existsSync);
+  return script ? [process.execPath, [script, ...args]] : ['npm', args];
+}
+
+/**
  * Arguments for npm. `ci` deletes node_modules and installs everything. `install` adds only what is missing, but would
  * remove the development dependencies that it is not told of.
  */
@@ -72,9 +84,7 @@ export function install(folder, only) {
   const quietly = ['--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error', '--engine-strict=false'];
   // npm may run this while it packs this folder, or installs it into another one. Its settings there do not apply here.
   const args = [...whatToInstall(folder, only), '--no-global', '--no-dry-run', '--no-json', ...quietly];
-  const npm = process.env.npm_execpath;
-  if (npm?.endsWith('.js')) run('installing dependencies', process.execPath, [npm, ...args], folder);
-  else run('installing dependencies', 'npm', args, folder);
+  run('installing dependencies', ...npmCommand(args), folder);
   if (isInstalled(folder, only)) return;
   say('failed: node_modules is not what package-lock.json asks for; is package.json newer than package-lock.json?');
   process.exit(1);

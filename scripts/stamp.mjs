@@ -5,6 +5,8 @@
  * There are several builds, each with a stamp of its own in build/, so that a changed line of TypeScript compiles no
  * kernel: `program` is dist/, `commonjs` is dist/cjs/, and `tools` is build/tools/, by tsc; `page` is the web page
  * in dist/ui/page/, by Vite; each target of asconfig.json is a kernel in build/, by asc.
+ *
+ * Relative paths use `/` on every platform, because they are compared as text and written into imports.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -33,7 +35,7 @@ const numberModules = ['errors', 'format', 'line', 'resp'].map((name) => `build/
 
 const pageSources = 'src/ui/page';
 const pageOutputs = ['index.html', 'page.js', 'page.css', 'licenses.md'].map((name) => `dist/ui/page/${name}`);
-const isOfPage = (path) => path.startsWith(join(pageSources, '/'));
+const isOfPage = (path) => path.startsWith(`${pageSources}/`);
 
 /** Files and folders that determine the outputs of a build, relative to the root. */
 const programInputs = ['src', 'tsconfig.json', 'package.json', 'package-lock.json', 'scripts/build.mjs'];
@@ -60,7 +62,7 @@ export function filesUnder(root, path) {
   }
   return entries
     .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .flatMap((entry) => (entry.isDirectory() ? filesUnder(root, join(path, entry.name)) : [join(path, entry.name)]));
+    .flatMap((entry) => (entry.isDirectory() ? filesUnder(root, `${path}/${entry.name}`) : [`${path}/${entry.name}`]));
 }
 
 function hashOf(root, paths) {
@@ -102,7 +104,7 @@ export function outputsOf(root, build) {
   if (build === 'tools')
     return filesUnder(root, 'tools')
       .filter((path) => path.endsWith('.ts'))
-      .map((path) => join('build', path.replace(/\.ts$/, '.js')));
+      .map((path) => `build/${path.replace(/\.ts$/, '.js')}`);
   const compiled = (folder, names) => names.flatMap((name) => [`${folder}/${name}.js`, `${folder}/${name}.d.ts`]);
   if (build === 'commonjs') return [...compiled('dist/cjs', libraryModules(root)), 'dist/cjs/package.json'];
   if (build !== 'program') {

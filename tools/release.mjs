@@ -18,6 +18,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
+import { npmCommand } from '../scripts/packages.mjs';
 
 const output = 'release';
 const read = (path) => readFileSync(path, 'utf8');
@@ -60,12 +61,12 @@ function notes() {
  * tarball with `prepare`, although it never runs it. Returns the tarball's name.
  */
 function pack(copy, destination, repository) {
-  const [{ files }] = Object.values(JSON.parse(run('npm', ['pack', '--dry-run', '--json'])));
+  const [{ files }] = Object.values(JSON.parse(run(...npmCommand(['pack', '--dry-run', '--json']))));
   for (const { path } of files) cpSync(path, join(copy, path));
   const manifest = { ...JSON.parse(read('package.json')), scripts: undefined };
   if (repository) manifest.repository = { type: 'git', url: `git+${repository}.git` };
   writeFileSync(join(copy, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
-  return run('npm', ['pack', '--loglevel', 'warn', '--pack-destination', destination], { cwd: copy }).trim();
+  return run(...npmCommand(['pack', '--loglevel', 'warn', '--pack-destination', destination]), { cwd: copy }).trim();
 }
 
 /** Packs a copy of the chart, whose default image is `image` with the version as its tag. Returns the file's path. */
@@ -99,7 +100,7 @@ async function tryTarball(tarball, cwd) {
   writeFileSync(join(cwd, 'package.json'), '{}');
   // Makes an error of npm's warning about install scripts.
   const env = { ...process.env, npm_config_strict_allow_scripts: 'true' };
-  run('npm', ['install', '--no-audit', '--no-fund', tarball, `ioredis@${ioredis}`], { cwd, env });
+  run(...npmCommand(['install', '--no-audit', '--no-fund', tarball, `ioredis@${ioredis}`]), { cwd, env });
   const readme = read(join(cwd, 'node_modules/distributed/README.md'));
   const [hello, test] = [...readme.matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, code]) => code);
   const options = { cwd, timeout: 120_000 };
