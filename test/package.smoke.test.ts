@@ -1,6 +1,6 @@
 /** The package: what npm installs and runs, which tools build it, and how it treats an old Node.js. */
 import { execFile } from 'node:child_process';
-import { statSync } from 'node:fs';
+import { accessSync, constants } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import ts from 'typescript6';
@@ -17,7 +17,6 @@ describe('the package', () => {
       type: 'module',
       bin: { distributed: 'scripts/distributed.mjs' },
     });
-    expect(statSync(join(root, 'scripts/distributed.mjs')).mode & 0o111).toBe(0o111);
     expect(scripts).toMatchObject({
       build: 'node scripts/node-version.mjs && node scripts/build.mjs',
       prepare: 'node scripts/prepare.mjs --package',
@@ -74,7 +73,8 @@ describe('the package', () => {
     expect(read('.github/workflows/ci.yml')).toContain(`node: [${[oldest, ...ofImage].join(', ')}]`);
   });
 
-  it('has an executable test run for CI', () => {
-    expect(statSync(join(root, '.ci/run')).mode & 0o111).toBe(0o111);
+  it('has an executable program and CI script', () => {
+    for (const path of ['scripts/distributed.mjs', '.ci/run'])
+      expect(() => accessSync(join(root, path), constants.X_OK)).not.toThrow();
   });
 });

@@ -154,7 +154,7 @@ describe('a flag can also come from an environment variable', () => {
     // The program reads the folder and listens. A node 2 without a cluster then stops.
     const { code, stderr } = await distributed('--id 2 --port 0', env);
     expect(code).toBe(1);
-    expect(stderr).toMatch(/^distributed: node 2 has no data folder yet \(\/nowhere\/at\/all\).*--join .*--peers.*\n$/);
+    expect(stderr).toMatch(/^distributed: node 2 has no data folder yet \(.*nowhere.at.all\).*--join .*--peers.*\n$/);
   });
 
   it('and a node that is to join only itself is refused', async () => {

@@ -1,17 +1,20 @@
 /** The files of the project as tests read them: their text, their syntax trees and their imports. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, relative, resolve } from 'node:path';
+import { dirname, join, relative, resolve, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript6';
 
 export const root = fileURLToPath(new URL('../..', import.meta.url));
+
+/** Tests compare these paths as text, so they use `/` on every platform. */
+const fromRoot = (path: string): string => relative(root, path).replaceAll(sep, '/');
 
 /** Paths of all files under a folder with one of the endings, relative to the root, without packages. */
 export function filesUnder(folder: string, ...endings: readonly string[]): string[] {
   const entries = readdirSync(join(root, folder), { withFileTypes: true, recursive: true });
   return entries
     .filter((entry) => entry.isFile() && endings.some((ending) => entry.name.endsWith(ending)))
-    .map((entry) => relative(root, join(entry.parentPath, entry.name)))
+    .map((entry) => fromRoot(join(entry.parentPath, entry.name)))
     .filter((path) => !path.includes('node_modules'))
     .sort();
 }
@@ -79,7 +82,7 @@ export function importsOf(path: string): Import[] {
 
 /** The file that an import within the project names. */
 export const fileOf = ({ path, from }: Import): string =>
-  relative(root, resolve(root, dirname(path), from)).replace(/(\.js)?$/, '.ts');
+  fromRoot(resolve(root, dirname(path), from)).replace(/(\.js)?$/, '.ts');
 
 /** The shortest circle of imports through each file, as `a.ts → b.ts → a.ts`. Types count on request. */
 export function importCircles(files: readonly string[], { withTypes = false } = {}): string[] {

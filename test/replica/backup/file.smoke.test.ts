@@ -73,7 +73,8 @@ it('replaces a file only by a complete one, which only its owner may read', asyn
   await expect(writeBackup(disk, path, `${path}.part`, { header, chunks: failing() })).rejects.toThrow('lost');
   expect([readdirSync(folder), readFileSync(path, 'utf8')]).toEqual([['backup'], 'older']);
   await writeBackup(disk, path, `${path}.part`, { header, chunks });
-  expect(statSync(path).mode & 0o777).toBe(0o600);
+  // Windows has no permission bits: a file inherits the access control list of its directory.
+  expect(statSync(path).mode & 0o777).toBe(process.platform === 'win32' ? 0o666 : 0o600);
   const reader = new BackupReader(disk, path);
   expect([reader.header, reader.next(), reader.next()]).toEqual([header, ...chunks, undefined]);
   reader.close();
