@@ -37,6 +37,7 @@ import { dirname, resolve } from 'node:path';
 import { attempt, diskError, diskFailure, errno } from './disk-errors.js';
 import { type Disk, DiskError, type DiskFile, type OpenOptions } from './env.js';
 import { lockFolder } from './locks/folder-lock.js';
+import { withRetries, withRetriesSync } from './sharing-violations.js';
 
 const LINUX = process.platform === 'linux';
 const WINDOWS = process.platform === 'win32';
@@ -68,7 +69,7 @@ function displacing(path: string, work: () => void): void {
       file = open(path, { readOnly: true });
     });
   try {
-    work();
+    withRetriesSync(work);
   } finally {
     file?.close();
   }
@@ -178,7 +179,7 @@ function open(path: string, options: OpenOptions = {}): DiskFile {
   if (options.create) flags |= constants.O_CREAT;
   if (options.exclusive) flags |= constants.O_EXCL;
   if (options.dsync && byFlag) flags |= constants.O_DSYNC;
-  const fd = attempt('open', path, () => openSync(path, flags, 0o600));
+  const fd = attempt('open', path, () => withRetriesSync(() => openSync(path, flags, 0o600)));
   return new RealFile(path, fd, options.dsync === true && !byFlag);
 }
 
@@ -267,8 +268,12 @@ export function realDisk(): Disk {
       readFile(path, (error, bytes) => done(error ? diskError('read', path, error) : undefined, bytes ?? NOTHING)),
     rename: (from, to) => attempt('rename', from, () => displacing(to, () => renameSync(from, to))),
     unlink: (path) => attempt('remove', path, () => displacing(path, () => unlinkSync(path))),
-    remove: (path, done) => unlink(path, (error) => done(error ? diskError('remove', path, error) : undefined)),
-    rmdir: (path) => attempt('remove', path, () => rmdirSync(path)),
+    remove: (path, done) =>
+      withRetries(
+        (tried) => unlink(path, tried),
+        (error) => done(error ? diskError('remove', path, error) : undefined),
+      ),
+    rmdir: (path) => attempt('remove', path, () => withRetriesSync(() => rmdirSync(path))),
     free,
     syncDir,
     lock: (path) => lockFolder(path),

@@ -179,6 +179,7 @@ export class Supervisor {
     if (!node || node.isExcluded || this.#stopping) throw new Error(`node ${id} is not run by this supervisor`);
     if (action === 'continue') node.unfreeze();
     else if (action === 'freeze') {
+      if (process.platform === 'win32') throw new Error('Windows has no signal that freezes a process; use Kill');
       if (!node.process || node.isKeptDown) throw new Error(`node ${id} does not run; restart it first`);
       node.freeze(node.process);
     } else {

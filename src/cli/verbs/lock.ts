@@ -39,6 +39,12 @@ const waitNoteMs = 1_000;
 const forwarded = [...stopSignals, 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] as const;
 
 export function runLock(name: string, command: readonly string[], flags: LockFlags): Promise<number> {
+  // Windows has no process groups, and `taskkill /T` misses the processes whose parent has exited.
+  if (process.platform === 'win32')
+    throw new CliError(
+      'lock is not available on Windows, where it cannot stop the command if the lock is lost; use WSL, or db.withLock() in a program',
+      2,
+    );
   if (name === '' || command[0] === '') throw new CliError('the name of the lock and the command must not be empty', 2);
   if (flags.label && flags.label.length > maxLabelLength)
     throw new CliError(`--label takes at most ${maxLabelLength} characters`, 2);
