@@ -37,7 +37,10 @@ export function memoryOfProcess(sources: MemorySources = system()): number {
   return Math.min(...limits.filter((bytes) => bytes > 0));
 }
 
-let collect: (() => void) | undefined;
+/** Bun runs on JavaScriptCore, and throws when a V8 flag is set. */
+const { Bun } = globalThis as { Bun?: { gc(isSynchronous: boolean): void } };
+
+let collect = Bun && (() => Bun.gc(true));
 
 /** Runs a full garbage collection on this thread, which stops it for about 1 ms for each MiB of live objects. */
 export function collectGarbage(): void {

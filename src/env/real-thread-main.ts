@@ -8,9 +8,17 @@ import type { ThreadData } from './real-threads.js';
 const { module, name, heapMb, stackMb, memoryBytes, id, largeOwner } = workerData as ThreadData;
 const run = ((await import(module)) as Record<string, ThreadTask<unknown, unknown>['run']>)[name]!;
 
+/**
+ * Bun only imitates V8's heap statistics: reading them takes milliseconds, they count external memory twice, and their
+ * limit is merely a multiple of the memory used so far. Its own module has the true size.
+ */
+const bunModule = 'bun:jsc';
+const bunHeap = process.versions.bun ? ((await import(bunModule)) as { heapSize(): number }) : undefined;
+const heapLimit = bunHeap ? Number.POSITIVE_INFINITY : getHeapStatistics().heap_size_limit;
+
 const MIB = 1024 ** 2;
 /** Less than the task asks for in a small process, and with a low --max-old-space-size, which binds all threads. */
-const maxBytes = Math.min(heapMb * MIB, Math.max(memoryBytes / 4, 64 * MIB), getHeapStatistics().heap_size_limit / 8);
+const maxBytes = Math.min(heapMb * MIB, Math.max(memoryBytes / 4, 64 * MIB), heapLimit / 8);
 /** The rest of the process's memory is for the result, which the node copies, and for growth between two checks. */
 const maxResidentBytes = memoryBytes - Math.max(memoryBytes / 16, 32 * MIB);
 /** A task may always have this much, live and as garbage: it is not the one that has filled the process. */
@@ -21,6 +29,7 @@ const shareBytes = memoryBytes / 16;
 const largeBytes = 64 * MIB;
 
 const usedBytes = (): number => {
+  if (bunHeap) return bunHeap.heapSize();
   const heap = getHeapStatistics();
   return heap.used_heap_size + heap.external_memory;
 };
