@@ -43,7 +43,6 @@ export function runLock(name: string, command: readonly string[], flags: LockFla
   if (process.platform === 'win32')
     throw new CliError(
       'lock is not available on Windows, where it cannot stop the command if the lock is lost; use WSL, or db.withLock() in a program',
-      2,
     );
   if (name === '' || command[0] === '') throw new CliError('the name of the lock and the command must not be empty', 2);
   if (flags.label && flags.label.length > maxLabelLength)
