@@ -6,7 +6,7 @@ const vitest = 'node_modules/vitest/vitest.mjs';
 const gateProjects = ['smoke', 'unit', 'proc'];
 const fileShards = 8;
 /** The simulation is one file that exceeds a shard's time, so the last shards divide its seeds. */
-const simulation = { file: 'test/tools/sim/simulation.long.test.ts', shards: 3, seedsEach: 240 };
+const simulation = { file: 'test/tools/sim/simulation.long.test.ts', shards: 4, seedsEach: 180 };
 
 export const shardCount = fileShards + simulation.shards;
 
