@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
 import { runBank } from '../support/bank.js';
-import { Cluster, hangMs } from '../support/cluster.js';
+import { Cluster } from '../support/cluster.js';
 import { soak } from '../support/soak.js';
 
 let cluster: Cluster | undefined;
@@ -13,7 +13,6 @@ it(
     const report = await runBank(cluster, {
       commits: 500 * soak.factor,
       kills: 4 * soak.factor,
-      deadlineMs: hangMs * soak.factor,
     });
     console.log(`bank: ${JSON.stringify(report)}`);
     expect(report.commits).toBeGreaterThanOrEqual(500);

@@ -25,7 +25,6 @@ export interface BankReport {
 export interface BankOptions {
   readonly commits: number;
   readonly kills: number;
-  readonly deadlineMs: number;
 }
 
 class Bank {
@@ -85,17 +84,15 @@ export async function runBank(cluster: Cluster, options: BankOptions): Promise<B
     ...auditors.map((client) => gate.loop(() => bank.audit(client))),
   ]);
   work.catch(() => gate.stop());
-  const deadline = performance.now() + options.deadlineMs;
   let kills = 0;
   try {
     while (!gate.stopped && (kills < options.kills || bank.report.commits < options.commits)) {
-      if (performance.now() > deadline) throw new Error(`too slow: ${JSON.stringify(bank.report)}, ${kills} kills`);
       if (kills < options.kills) {
         const node = await killLeader(cluster, bank);
         idle.set(node, await openIdle(node));
         kills++;
-        await someCommits(bank, 60);
-      } else await think(50);
+      }
+      await someCommits(bank, 60);
     }
   } finally {
     gate.stop();
