@@ -17,7 +17,7 @@ jobs:
       fail-fast: false
       matrix:
         node: [20, 24]
-        shard: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]
+        shard: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]
     container:
       image: node:${{ matrix.node }}-bookworm
       options: --privileged --init
