@@ -5,7 +5,7 @@
  * a table: a test has to pass without its fault and to fail with it. A fault is a list of exact replacements; each text
  * occurs exactly once in its file. A fault in assembly/ is compiled into the debug kernel, on which its test then runs,
  * or into the one that its field `kernel` names: the debug kernel overwrites freed memory, which hides some faults. One
- * for a test of embedded nodes is compiled into the program.
+ * for a test of embedded nodes or real processes is compiled into the program.
  *
  *     npm run faults                    all
  *     npm run faults -- vote quorum     those whose names contain one of the words
@@ -22,7 +22,7 @@ const kernelOf = (fault) => fault.kernel ?? (fault.test.startsWith('test/kernel/
 /** What has to be built for the fault to be in its test; undefined: nothing, because the test runs the source. */
 function buildOf(fault) {
   if (inKernel(fault)) return kernelOf(fault);
-  return fault.test.startsWith('test/embed/') ? 'program' : undefined;
+  return /^test\/(embed|outages|soak)\//.test(fault.test) ? 'program' : undefined;
 }
 
 const literally = (text) => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');

@@ -225,6 +225,7 @@ export async function runProgram(
 export interface NodeOptions extends SpawnOptions {
   readonly id: number;
   readonly port: number;
+  readonly host?: string | undefined;
   readonly directory: string;
   /** More flags of the program. */
   readonly args?: readonly string[];
@@ -252,7 +253,7 @@ export class NodePlace {
   }
 
   get address(): string {
-    return `127.0.0.1:${this.port}`;
+    return `${this.#options.host ?? '127.0.0.1'}:${this.port}`;
   }
 
   get pid(): number {
@@ -261,8 +262,9 @@ export class NodePlace {
 
   /** Starts the process without waiting. */
   spawn(): Program {
-    const { args = [], ...options } = this.#options;
+    const { args = [], host, ...options } = this.#options;
     const own = ['--id', `${this.id}`, '--port', `${this.port}`, '--data-dir', this.directory];
+    if (host) own.push('--host', host);
     this.run = new Program([...own, ...args], { ...options, program: this.program });
     return this.run;
   }
@@ -312,7 +314,7 @@ export class NodePlace {
   }
 
   connect(timeoutMs = 5000): Promise<LineClient> {
-    return LineClient.connect(this.port, timeoutMs);
+    return LineClient.connect(this.port, timeoutMs, this.#options.host);
   }
 
   /** STATUS, over a connection that stays open. Rejects if the node does not answer within `timeoutMs`. */
@@ -353,6 +355,8 @@ export interface ClusterOptions extends SpawnOptions {
   readonly steady?: boolean;
   /** Ports by position in the list; free ones where there is none. */
   readonly ports?: readonly (number | undefined)[];
+  /** IP addresses by position in the list; the default is loopback. */
+  readonly hosts?: readonly string[];
 }
 
 /** A cluster founded with --peers, unless it is `steady`. */
@@ -369,19 +373,20 @@ export class Cluster {
 
   /** Starts all nodes, and waits until all know the leader, unless `idle`. */
   static async start(options: ClusterOptions = {}): Promise<Cluster> {
-    const { size = 3, args = [], idle = false, steady = false, ports: given = [], each, ...spawnOptions } = options;
+    const { size = 3, args = [], idle = false, steady = false, ports: given = [], hosts, each, ...shared } = options;
     const folder = temporaryFolder();
     const ports: number[] = [];
     for (let i = 0; i < size; i++) ports.push(given[i] ?? (await freePort()));
-    const peers = ports.map((port, i) => `${i + 1}=127.0.0.1:${port}`).join(',');
+    const addresses = ports.map((port, i) => `${hosts?.[i] ?? '127.0.0.1'}:${port}`);
+    const peers = addresses.map((address, i) => `${i + 1}=${address}`).join(',');
     const nodes: NodePlace[] = [];
     for (const [i, port] of ports.entries()) {
-      const place = { id: i + 1, port, directory: join(folder, `node-${i + 1}`) };
+      const place = { id: i + 1, port, host: hosts?.[i], directory: join(folder, `node-${i + 1}`) };
       const own = typeof args === 'function' ? args(place.id) : args;
       const special = await each?.(place.id, place.directory);
-      const joins = i === 0 ? [] : ['--join', `127.0.0.1:${ports[0]}`];
+      const joins = i === 0 ? [] : ['--join', addresses[0]!];
       const founding = steady ? ['--election', '15000-20000', ...joins] : ['--peers', peers];
-      nodes.push(new NodePlace({ ...spawnOptions, ...special, ...place, args: [...founding, ...own] }));
+      nodes.push(new NodePlace({ ...shared, ...special, ...place, args: [...founding, ...own] }));
     }
     const cluster = new Cluster(nodes, folder, peers);
     if (idle) return cluster;

@@ -196,7 +196,7 @@ async function writeUntilOk(ask: (line: string) => Promise<string>, key: string)
 }
 
 /** Every node has everything that was acknowledged, and all nodes have the same state at the same index. */
-async function verifyAll(cluster: Cluster, writers: readonly Writer[]): Promise<void> {
+export async function verifyAll(cluster: Cluster, writers: readonly Writer[]): Promise<void> {
   const wrong: string[] = [];
   for (const node of cluster.nodes) {
     for (const writer of writers) wrong.push(...(await writer.verify(node)));

@@ -18,8 +18,9 @@ interface Waiting {
 export function dial(
   port: number,
   allowHalfOpen = false,
+  host = '127.0.0.1',
 ): { readonly socket: Socket; readonly opens: 'connect' | 'secureConnect' } {
-  const socket = connect({ port, host: '127.0.0.1', allowHalfOpen });
+  const socket = connect({ port, host, allowHalfOpen });
   const [ca, cert, key] = ['CA', 'CERT', 'KEY'].map((name) => process.env[`DISTRIBUTED_TLS_${name}`]);
   if (!ca || !cert || !key) return { socket, opens: 'connect' };
   const files = { ca: readFileSync(ca), cert: readFileSync(cert), key: readFileSync(key) };
@@ -54,9 +55,9 @@ export class LineClient {
   }
 
   /** Rejects if no process listens there. */
-  static connect(port: number, timeoutMs = 5000): Promise<LineClient> {
+  static connect(port: number, timeoutMs = 5000, host?: string): Promise<LineClient> {
     return new Promise((resolve, reject) => {
-      const { socket, opens } = dial(port);
+      const { socket, opens } = dial(port, false, host);
       const fail = (error: Error) => {
         clearTimeout(timer);
         socket.destroy();
