@@ -15,6 +15,7 @@ import { Worker } from 'node:worker_threads';
 import { packageFile } from '../env/package-files.js';
 import { cacheListForm, isCacheList, MAX_LIMIT_BYTES } from '../protocol/cluster.js';
 import { parseSize } from '../protocol/size.js';
+import { TEST_SERVER_CHANGE } from '../protocol/test-channel.js';
 import type { Action, FromThread, Settings, ToThread } from './messages.js';
 
 export interface TestServerOptions {
@@ -143,6 +144,10 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
     if (stopping) throw new Error('the test server has stopped; start another with startTestServer()');
     return thread.call(id, action);
   };
+  const changeKeys = async (action: Action): Promise<void> => {
+    await call(action);
+    channel(TEST_SERVER_CHANGE).publish({});
+  };
   const stop = async (): Promise<void> => {
     stopping ??= call({ type: 'stop' });
     await stopping;
@@ -152,8 +157,8 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
     address: addresses[0]!,
     addresses,
     ...(restUrls && { restUrl: restUrls[0]!, restUrls, restToken: 'test' }),
-    reset: async () => void (await call({ type: 'reset' })),
-    advanceTime: async (ms) => void (await call({ type: 'advance', ms: checkedMs(ms) })),
+    reset: () => changeKeys({ type: 'reset' }),
+    advanceTime: async (ms) => changeKeys({ type: 'advance', ms: checkedMs(ms) }),
     killLeader: async () => (await call({ type: 'kill' }))[0]!,
     freezeLeader: async () => (await call({ type: 'freeze' }))[0]!,
     restart: async () => void (await call({ type: 'restart' })),

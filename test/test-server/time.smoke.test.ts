@@ -18,6 +18,17 @@ it('has expired a key when it resolves', async () => {
   }
 });
 
+it('leaves no older copy in a cache when it or reset() resolves', async () => {
+  const server = await started({ caches: ['c/'] });
+  const db = connect(server.address);
+  onTestFinished(() => db.close());
+  const cache = db.cache('c/', { ttlMs: hourMs, timeoutMs: 60_000, maxStaleMs: 60_000 });
+  for (let i = 0; i < 40; i++) {
+    expect([await cache.getOrSet('k', () => i), await cache.get('k')]).toEqual([i, i]);
+    await (i % 2 === 0 ? server.reset() : server.advanceTime(hourMs));
+  }
+});
+
 it('moves lifetimes, dates and TIME of one server, until reset()', async () => {
   const [server, other] = [await started(), await started()];
   const date = String(Math.floor((Date.now() + 5 * hourMs) / 1000));

@@ -9,8 +9,11 @@
  */
 import { hasCode } from '../core/errors.js';
 import { Invalidations } from './invalidations.js';
+import type { Settings } from './options.js';
 import type { Found, Remote } from './remote.js';
-import { type Payload, payloadIn } from './values.js';
+import { type Encoding, type Payload, payloadIn, sizeOfText } from './values.js';
+
+type Read = Found & { readonly payload: Payload | undefined };
 
 interface Copy {
   readonly payload: Payload;
@@ -28,7 +31,7 @@ interface Watch {
 }
 
 /** What a copy takes beside its key and value. */
-const overheadBytes = 200;
+const overheadBytes = 300;
 /** The server sees no local hit, and would evict the hottest keys first. So a hit reads the key about this often. */
 const touchMs = 5_000;
 /** A cache without calls drops its copies and its connection. */
@@ -37,24 +40,25 @@ const idleMs = 60_000;
 const retryMs = 5_000;
 const ownWrite = Number.POSITIVE_INFINITY;
 
-/** V8 stores a text with any character beyond Latin-1 in two bytes for each. */
-const sizeOf = (data: Payload): number => (typeof data === 'string' && /[^\0-\xff]/.test(data) ? 2 : 1) * data.length;
-
 export class Copies {
   bytes = 0;
   readonly #remote: Remote;
+  readonly #encoding: Encoding;
   readonly #maxStaleMs: number;
   readonly #maxBytes: number;
   readonly #copies = new Map<string, Copy>();
   readonly #watches = new Map<string, Set<Watch>>();
+  /** Reads in flight that no known change has overtaken. */
+  readonly #shared = new Map<string, { readonly sentAt: number; readonly read: Promise<Read> }>();
   #feed: Invalidations | undefined;
   #usedAt = 0;
   #pausedUntil = Number.NEGATIVE_INFINITY;
 
-  constructor(remote: Remote, maxStaleMs: number, maxBytes: number) {
+  constructor(remote: Remote, encoding: Encoding, { maxStaleMs, maxLocalBytes }: Settings) {
+    this.#encoding = encoding;
     this.#remote = remote;
     this.#maxStaleMs = maxStaleMs;
-    this.#maxBytes = maxBytes;
+    this.#maxBytes = maxLocalBytes;
   }
 
   get size(): number {
@@ -74,13 +78,13 @@ export class Copies {
   }
 
   /** Reads a key, and keeps a copy. `pauseFor` may then ask to wait so many ms, or until the key changes. */
-  async read(key: string, pauseFor?: (found: Found) => number): Promise<Found & { payload: Payload | undefined }> {
+  async read(key: string, pauseFor?: (found: Found) => number): Promise<Read> {
     const watch: Watch = { revision: 0 };
     const watches = this.#watches.get(key) ?? new Set();
     this.#watches.set(key, watches.add(watch));
     try {
       const found = await this.#remote.find(key);
-      const payload = found.stored && payloadIn(found.stored);
+      const payload = found.stored && payloadIn(this.#encoding, found.stored, this.#maxPayloadBytes(key));
       const isCurrent = watch.revision <= found.revision;
       // This read may be ahead of the feed, and a later hit must not go back behind it.
       this.#dropBefore(key, found.revision);
@@ -94,7 +98,22 @@ export class Copies {
     }
   }
 
+  /** As `read`, but joins a read in flight whose result is no staler than a copy may be. */
+  async readShared(key: string): Promise<Read> {
+    const now = this.#remote.core.now();
+    const joined = this.#shared.get(key);
+    if (joined && now - joined.sentAt <= this.#maxStaleMs) {
+      const found = await joined.read;
+      return now < found.expiresAt ? found : this.read(key);
+    }
+    const own = { sentAt: now, read: this.read(key) };
+    // The reads of a cache without copies stay linearizable.
+    if (this.#maxBytes > 0) this.#shared.set(key, own);
+    return own.read.finally(() => this.#shared.get(key) === own && this.#shared.delete(key));
+  }
+
   invalidate(key: string, revision = ownWrite): void {
+    this.#shared.delete(key);
     this.#dropBefore(key, revision);
     for (const watch of this.#watches.get(key) ?? []) {
       watch.revision = Math.max(watch.revision, revision);
@@ -102,10 +121,9 @@ export class Copies {
     }
   }
 
-  invalidateAll(): void {
-    this.#copies.clear();
-    this.bytes = 0;
-    for (const key of this.#watches.keys()) this.invalidate(key);
+  invalidateAll(prefix = ''): void {
+    for (const byKey of [this.#copies, this.#watches, this.#shared])
+      for (const key of byKey.keys()) if (key.startsWith(prefix)) this.invalidate(key);
   }
 
   #pause(watch: Watch, ms: number): Promise<void> {
@@ -134,9 +152,13 @@ export class Copies {
     return this.#feed.since <= found.revision;
   }
 
+  #maxPayloadBytes(key: string): number {
+    return this.#maxBytes / 2 - overheadBytes - sizeOfText(key);
+  }
+
   #keep(key: string, payload: Payload, { revision, expiresAt, sentAt }: Found): void {
-    const bytes = overheadBytes + sizeOf(key) + sizeOf(payload);
-    if (bytes > this.#maxBytes / 2 || this.#copies.has(key)) return;
+    const bytes = overheadBytes + sizeOfText(key) + payload.bytes;
+    if (payload.bytes > this.#maxPayloadBytes(key) || this.#copies.has(key)) return;
     // In batches, because each new walk of a Map first skips the slots of its deleted entries.
     if (this.bytes + bytes > this.#maxBytes) this.#evictTo(0.98 * this.#maxBytes - bytes);
     this.#copies.set(key, { payload, bytes, revision, expiresAt, touchAt: this.#nextTouch(sentAt), wasHit: false });

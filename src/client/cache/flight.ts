@@ -6,28 +6,40 @@
  * computes under the lease that it has seen. Then the first result is stored, so a hung function blocks no caller,
  * and a slow one is still stored.
  *
- * Invariant: a value is stored only in place of a lease that the key has had since before its computation began.
+ * A computation that leaves nothing to store replaces its lease with a short-lived *marker*. Flights that see the
+ * marker compute in parallel; otherwise the waiters for a missing row would take the lease one after another.
+ *
+ * Invariant: a value is stored only in place of a lease or marker that the key has had since before its computation
+ * began. Each of those is unique, so it never comes back after an invalidation.
  */
 import { onAbort } from '../core/abort.js';
-import { DistributedError } from '../core/errors.js';
+import { DistributedError, withoutCluster } from '../core/errors.js';
 import type { Timer } from '../core/platform.js';
+import type { Word } from '../words.js';
 import type { Copies } from './copies.js';
-import { type Found, type Remote, withoutCluster } from './remote.js';
-import { isLease, newLease, type Payload, toPayload, toStored } from './values.js';
+import type { Settings } from './options.js';
+import type { Found, Remote } from './remote.js';
+import { type Encoding, isLease, isMarker, newLease, newMarker, type Payload, payloadIn, toStored } from './values.js';
 
-/** After so long, another process takes over from one that has died. */
-const leaseMs = 5_000;
-const renewMs = 1_000;
+const maxRenewMs = 1_000;
+/** A marker outlasts several polls of a waiter, and within these bounds twice the computation that has left it. */
+const [minMarkerMs, maxMarkerMs] = [1_000, 5_000];
 /** A waiter also polls, for caches without a feed. */
 const minPollMs = 10;
 const maxPollMs = 250;
 
+interface Host {
+  readonly remote: Remote;
+  readonly copies: Copies;
+  readonly encoding: Encoding;
+  readonly settings: Settings;
+}
+
 export interface Miss {
   readonly key: string;
   readonly ttlMs: number;
-  /** Until when it waits for other processes, and for how long other callers wait for its own computation. */
+  /** Until when it waits for other processes. */
   readonly waitUntil: number;
-  readonly maxWaitMs: number;
   compute(): unknown;
   /** Further callers must begin a flight of their own. */
   detach(): void;
@@ -35,7 +47,7 @@ export interface Miss {
 
 export interface Outcome {
   readonly payload: Payload | undefined;
-  /** No `set` or `delete` before this time has outdated it. Infinity: it was computed without the cluster. */
+  /** No `set` or `delete` before this time has outdated it. Infinity: it had no lease, and `admits` has decided. */
   readonly validAt: number;
   /** The first read has found it. */
   readonly isHit: boolean;
@@ -49,14 +61,20 @@ export class Flight {
     this.#abandon = () => resolve(void this.#miss.detach());
   });
   readonly #remote: Remote;
+  readonly #host: Host;
   readonly #miss: Miss;
   #lease: string | undefined;
+  #marker: string | undefined;
+  /** When a computation without a lease began, and in which outage. */
+  #unleased: { readonly since: number; readonly outage: object | undefined } | undefined;
   /** The latest new lease that it has asked for, which the key may have before the reply arrives. */
   #requested: string | undefined;
   #validAt = Number.POSITIVE_INFINITY;
   #renewal: Timer | undefined;
 
-  constructor(remote: Remote, copies: Copies, miss: Miss) {
+  constructor(host: Host, miss: Miss) {
+    const { remote, copies, settings } = host;
+    this.#host = host;
     this.#remote = remote;
     this.#miss = miss;
     const stopListening = onAbort(remote.core.signal, () => void this.#release(this.#lease ?? this.#requested));
@@ -64,7 +82,7 @@ export class Flight {
     this.outcome = this.#findOrLease(copies)
       .catch((error) => {
         if (this.#requested && error instanceof DistributedError && !error.definite)
-          remote.releaseInBackground(miss.key, this.#requested, leaseMs);
+          remote.releaseInBackground(miss.key, this.#requested, settings.leaseMs);
         this.#requested = undefined;
         return fallback(error);
       })
@@ -75,15 +93,27 @@ export class Flight {
       });
   }
 
-  /** Undefined: the flight has a lease. */
+  /** Whether a call that began at this time may join. Without a lease, the flight would not notice an invalidation. */
+  admits(began: number): boolean {
+    if (!this.#unleased) return true;
+    const { since, outage } = this.#unleased;
+    return outage ? outage === this.#remote.outage : began - since <= this.#host.settings.maxStaleMs;
+  }
+
+  /** Undefined: the flight has a lease, or has seen a marker. */
   async #findOrLease(copies: Copies): Promise<Outcome | undefined> {
     const { core } = this.#remote;
     const { key, waitUntil } = this.#miss;
+    const { leaseMs } = this.#host.settings;
     for (let reads = 0; ; reads++) {
       const pauseFor = ({ stored }: Found): number =>
         stored && isLease(stored) ? Math.min(minPollMs * 2 ** reads, maxPollMs, waitUntil - core.now()) : 0;
       const { payload, stored, sentAt } = await copies.read(key, pauseFor);
       if (payload !== undefined) return { payload, validAt: sentAt, isHit: reads === 0 };
+      if (stored && isMarker(stored)) {
+        this.#marker = stored.toString();
+        return undefined;
+      }
       const held = stored && isLease(stored) ? stored.toString() : undefined;
       if (held && sentAt < waitUntil) continue;
       const lease = held ?? newLease(core);
@@ -95,42 +125,66 @@ export class Flight {
   }
 
   async #compute(): Promise<Outcome> {
-    const { compute, maxWaitMs } = this.#miss;
-    const overdue = this.#inBackground(maxWaitMs, this.#abandon);
+    const { encoding, settings } = this.#host;
+    const since = this.#remote.core.now();
+    const overdue = this.#inBackground(settings.maxWaitMs, this.#abandon);
     if (this.#lease) this.#renewLater(this.#lease);
-    let payload: Payload | undefined;
+    else this.#unleased = { since, outage: this.#remote.outage };
+    let stored: Word | undefined;
     try {
-      const value = await compute();
-      if (value !== undefined) payload = toPayload(value);
+      const value = await this.#miss.compute();
+      if (value !== undefined) stored = toStored(encoding, value);
     } finally {
       overdue.cancel();
       this.#renewal?.cancel();
       this.#renewal = undefined;
-      if (this.#lease) await this.#storeOrRelease(this.#lease, payload);
+      await this.#storeOrMark(stored, this.#remote.core.now() - since);
     }
+    const payload = stored === undefined ? undefined : payloadIn(encoding, Buffer.from(stored));
     return { payload, validAt: this.#validAt, isHit: false };
   }
 
-  async #storeOrRelease(lease: string, payload: Payload | undefined): Promise<void> {
-    if (payload !== undefined) {
-      const storing = this.#confirm('SET', toStored(payload), 'PX', `${this.#miss.ttlMs}`, 'IFEQ', lease);
-      if ((await storing.catch(withoutCluster)) !== undefined) return;
-    }
-    await this.#release(lease);
+  async #storeOrMark(stored: Word | undefined, computedMs: number): Promise<void> {
+    const [lease, expected] = [this.#lease, this.#lease ?? this.#marker];
+    if (expected && stored && (await this.#replace(expected, stored, this.#miss.ttlMs)) !== undefined) return;
+    const markerMs = Math.min(Math.max(Math.ceil(2 * computedMs), minMarkerMs), maxMarkerMs);
+    if (lease && (await this.#replace(lease, newMarker(this.#remote.core), markerMs)) === undefined)
+      await this.#release(lease);
   }
 
   async #release(lease: string | undefined): Promise<void> {
     if (lease && (await this.#confirm('DELEX', 'IFEQ', lease).catch(withoutCluster)) === undefined)
-      this.#remote.releaseInBackground(this.#miss.key, lease, leaseMs);
+      this.#remote.releaseInBackground(this.#miss.key, lease, this.#host.settings.leaseMs);
   }
 
   #renewLater(lease: string): void {
-    this.#renewal = this.#inBackground(renewMs, async () => {
-      const isHeld = await this.#confirm('SET', lease, 'PX', `${leaseMs}`, 'IFEQ', lease).catch(withoutCluster);
+    const { leaseMs } = this.#host.settings;
+    this.#renewal = this.#inBackground(Math.min(leaseMs / 5, maxRenewMs), async () => {
+      const isHeld = await this.#replace(lease, lease, leaseMs);
       if (!this.#renewal || this.#remote.core.signal.aborted) return;
       if (isHeld === false) this.#abandon();
       else this.#renewLater(lease);
     });
+  }
+
+  /** Sets the key if it still has the lease or marker. Undefined: the write was refused, or not answered. */
+  async #replace(expected: string, value: Word, ttlMs: number): Promise<boolean | undefined> {
+    const hasHeld = await this.#confirm('SET', value, 'PX', `${ttlMs}`, 'IFEQ', expected).catch(withoutCluster);
+    if (hasHeld === false && this.#lease) this.#loseLease();
+    return hasHeld;
+  }
+
+  /** An invalidation is routine, but a computation whose lease always expires is never stored. */
+  #loseLease(): void {
+    const unrenewedMs = Math.round(this.#remote.core.now() - this.#validAt);
+    this.#lease = undefined;
+    if (unrenewedMs < this.#host.settings.leaseMs) return;
+    this.#remote.counts.expiredLeases++;
+    const remedy = 'if the computation blocks its thread for so long, raise the option leaseMs';
+    this.#remote.warn(
+      'lease',
+      `did not store a value, because its lease was not renewed for ${unrenewedMs} ms; ${remedy}`,
+    );
   }
 
   /** Sends a conditional write. Its success shows that nothing has outdated the computation so far. */

@@ -1,13 +1,12 @@
 /**
  * `distributed/keyv`: a store for Keyv, and so for cache-manager and NestJS. It has the interface of Keyv 5, which
- * Keyv 6 adapts. Each namespace is a cache of its own below the prefix.
+ * Keyv 6 adapts. Each namespace has its own keys below the prefix. All share one change feed and one memory budget.
  */
 import { EventEmitter } from 'node:events';
 import { maxTtlMs, wrong } from '../db/arguments.js';
 import type { Db } from '../db/db.js';
 import { endOf } from '../db/keys.js';
 import type { Cache, CacheOptions, CacheStats } from './cache.js';
-import { payloadIn, toValue } from './values.js';
 
 interface Page {
   /** Null: the value is too large for a listing, where `db.list` would throw. */
@@ -20,18 +19,17 @@ export class KeyvDistributed extends EventEmitter {
   readonly opts = { dialect: 'redis' };
   readonly #db: Db;
   readonly #prefix: string;
-  readonly #options: CacheOptions;
+  readonly #root: Cache<unknown>;
   #namespace = '';
-  #cache: Cache<unknown>;
+  #cache!: Cache<unknown>;
+  #decode!: (stored: Buffer) => unknown;
 
   /** Takes the arguments of `db.cache`. An entry without a lifetime of Keyv's gets `options.ttlMs`. */
   constructor(db: Db, prefix: string, options: CacheOptions) {
     super();
     if (typeof db?.cache !== 'function') throw wrong('db', 'the result of connect()', db);
-    // Checks the arguments. A cache costs nothing before its first call.
-    db.cache(prefix, options);
-    [this.#db, this.#prefix, this.#options] = [db, prefix, options];
-    this.#cache = db.cache(this.#keyPrefix, options);
+    [this.#db, this.#prefix, this.#root] = [db, prefix, db.cache(prefix, options)];
+    this.namespace = '';
   }
 
   get namespace(): string {
@@ -40,12 +38,14 @@ export class KeyvDistributed extends EventEmitter {
 
   set namespace(namespace: string | undefined) {
     this.#namespace = namespace ?? '';
-    this.#cache = this.#db.cache(this.#keyPrefix, this.#options);
+    // The client may come from another copy of this module, whose class alone reaches its private fields.
+    const { namespaceOf } = this.#root.constructor as typeof Cache;
+    ({ cache: this.#cache, decode: this.#decode } = namespaceOf(this.#root, this.#encodedNamespace));
   }
 
-  /** No namespace's prefix begins with that of another. */
-  get #keyPrefix(): string {
-    return `${this.#prefix}${encodeURIComponent(this.#namespace.toWellFormed())}:`;
+  /** None begins with another. */
+  get #encodedNamespace(): string {
+    return `${encodeURIComponent(this.#namespace.toWellFormed())}:`;
   }
 
   get stats(): CacheStats {
@@ -93,13 +93,13 @@ export class KeyvDistributed extends EventEmitter {
   }
 
   async *iterator<Value>(): AsyncGenerator<[key: string, value: Awaited<Value>], void> {
-    const prefix = Buffer.from(this.#keyPrefix);
+    const prefix = Buffer.from(this.#prefix + this.#encodedNamespace);
     for (let from: Buffer | null = prefix; from !== null; ) {
       const page: Page = await this.#db.command('RANGE', from, endOf(prefix), 'VALUES', { bytes: true });
       for (const [key, listed] of page.entries) {
         const stored = listed ?? (await this.#db.bytes.get(key.toString()));
-        const payload = stored && payloadIn(stored);
-        if (payload !== undefined) yield [key.toString('utf8', prefix.length), toValue(payload) as Awaited<Value>];
+        const value = stored && this.#decode(stored);
+        if (value !== undefined) yield [key.toString('utf8', prefix.length), value as Awaited<Value>];
       }
       from = page.next;
     }

@@ -4,9 +4,10 @@
  */
 import { storedKey } from '../../protocol/databases.js';
 import type { Core } from '../core/core.js';
-import { DistributedError, hasCode } from '../core/errors.js';
+import { DistributedError, hasCode, withoutCluster } from '../core/errors.js';
 import type { Answer } from '../core/reply.js';
 import type { Word } from '../words.js';
+import type { PendingDeletions } from './pending.js';
 import { IdleTimeout } from './timeout.js';
 
 /** A key as a node has returned it. */
@@ -21,28 +22,44 @@ export interface Found {
   readonly mayBeStale: boolean;
 }
 
+/** Touches leave together: after this delay, or once they have so many keys or characters. */
+const [touchDelayMs, maxTouches, maxTouchLength] = [100, 100, 65_536];
+
 export class Remote {
   readonly core: Core;
   readonly prefix: string;
-  readonly counts = { unavailable: 0, refused: 0 };
+  readonly counts = { unavailable: 0, refused: 0, expiredLeases: 0 };
   readonly #timeoutMs: number;
   readonly #timeout: IdleTimeout;
+  readonly #pending: PendingDeletions;
+  readonly #touched: string[] = [];
+  #touchedLength = 0;
   readonly #warned = new Set<string>();
   /** The error of all requests while the breaker is open. */
   #outage: DistributedError | undefined;
   #hasCheckedDeclaration = false;
 
-  constructor(core: Core, prefix: string, timeoutMs: number) {
+  constructor(core: Core, prefix: string, timeoutMs: number, pending: PendingDeletions) {
     this.core = core;
+    this.#pending = pending;
     this.prefix = prefix;
     this.#timeoutMs = timeoutMs;
     this.#timeout = new IdleTimeout(core, timeoutMs);
   }
 
+  /** Identifies the current outage, if there is one. */
+  get outage(): object | undefined {
+    return this.#outage;
+  }
+
+  /** Rejects for a key whose deletion is pending, because the cluster may have an outdated value or lease. */
   async find(key: string): Promise<Found> {
     const { core } = this;
     const sentAt = core.now();
+    const wasPending = this.#pending.has(this.prefix + key);
     const answer = await this.#send('read', ['ENTRY', this.prefix + key]);
+    if (wasPending || this.#pending.has(this.prefix + key))
+      throw new DistributedError('unreachable', 'the deletion of the key is pending');
     const { revision, entries } = answer as { revision: number; entries: ([Buffer, number, number] | null)[] };
     const [stored, , ttlMs = -1] = entries[0] ?? [];
     const expiresAt = ttlMs < 0 ? Number.POSITIVE_INFINITY : sentAt + ttlMs;
@@ -51,7 +68,7 @@ export class Remote {
 
   async write(name: string, key: string, ...args: readonly Word[]): Promise<Answer> {
     const answer = await this.#send('write', [name, this.prefix + key, ...args]);
-    if (!this.#hasCheckedDeclaration) void this.#checkDeclaration();
+    if (!this.#hasCheckedDeclaration) void this.#checkDeclaration(key);
     return answer;
   }
 
@@ -72,7 +89,16 @@ export class Remote {
 
   /** Counts as a use of the key on the server. */
   touch(key: string): void {
-    if (!this.#outage) void this.#readInBackground(['EXISTS', this.prefix + key], this.#timeoutMs);
+    const count = this.#touched.push(this.prefix + key);
+    this.#touchedLength += this.prefix.length + key.length;
+    if (count === maxTouches || this.#touchedLength >= maxTouchLength) this.#sendTouches();
+    else if (count === 1) this.core.after(touchDelayMs, () => this.#sendTouches()).keepAlive?.(false);
+  }
+
+  #sendTouches(): void {
+    const keys = this.#touched.splice(0);
+    this.#touchedLength = 0;
+    if (keys.length > 0 && !this.#outage) void this.#readInBackground(['EXISTS', ...keys], this.#timeoutMs);
   }
 
   async guard<R>(request: () => Promise<R>): Promise<R> {
@@ -104,14 +130,15 @@ export class Remote {
     return this.core.read(words, { signal: this.core.signal, timeoutMs, isBackground: true }).catch(withoutCluster);
   }
 
-  async #checkDeclaration(): Promise<void> {
+  /** Checks a key and not the prefix, because a Keyv namespace may be declared by itself. */
+  async #checkDeclaration(key: string): Promise<void> {
     this.#hasCheckedDeclaration = true;
     const { database, timeoutMs } = this.core;
     const status = await this.#readInBackground(['STATUS'], timeoutMs);
     const { evictions, caches } = (status ?? {}) as { evictions?: number; caches?: Buffer[] };
     // A node of release 0.5 tells only whether there are caches.
     if (!status || (evictions !== undefined && !caches)) return;
-    const stored = storedKey(database, Buffer.from(this.prefix).toString('latin1'));
+    const stored = storedKey(database, Buffer.from(this.prefix + key).toString('latin1'));
     if (caches?.some((prefix) => stored.startsWith(atob(prefix.toString())))) return;
     const command = `distributed cache add ${database ? `--db ${database} ` : ''}${JSON.stringify(this.prefix)}`;
     this.warn('undeclared', `is not declared, so it is never evicted and can fill the store; run: ${command}`);
@@ -128,9 +155,4 @@ export class Remote {
 function unlessClosed(error: unknown): undefined {
   if (hasCode(error, 'closed')) throw error;
   return withoutCluster(error);
-}
-
-/** For `catch`: a cache goes on after any error of the cluster. */
-export function withoutCluster(error: unknown): undefined {
-  if (!(error instanceof DistributedError)) throw error;
 }

@@ -1,50 +1,77 @@
 /**
- * What a cache stores under a key. The first byte tells the kinds apart:
+ * What a cache stores under a key. The first byte tells the kinds apart, and any other first byte is a miss:
  *
- *     =   JSON follows        #   bytes follow        ?   a lease: 24 random hexadecimal digits follow
+ *     =   JSON (json.ts)              ?   a lease (flight.ts), with 24 random hexadecimal digits
+ *     %   MessagePack (msgpack.ts)    !   a marker (flight.ts), with such digits too
+ *     #   bytes
  */
 import { isUint8Array } from 'node:util/types';
 import { randomId } from '../coordination/keys.js';
 import type { Core } from '../core/core.js';
-import { jsonCodec } from '../db/codecs.js';
 import type { Word } from '../words.js';
 
-/** JSON text, or bytes. Callers get only copies of it, so none can change the value of another. */
-export type Payload = string | Buffer;
-
-const json = jsonCodec<unknown>();
-const bytesMark = Buffer.from('#');
-
-/** Outside the pool of Node.js, because a small slice would keep a whole slab alive. */
-function copyOf(bytes: Uint8Array): Buffer {
-  const copy = Buffer.allocUnsafeSlow(bytes.length);
-  copy.set(bytes);
-  return copy;
+/** A cached value. Callers get only copies of it, so none can change the value of another. */
+export interface Payload {
+  /** An upper estimate of the memory that it takes. */
+  readonly bytes: number;
+  copy(): unknown;
 }
 
-/** Throws TypeError for what JSON cannot hold. */
-export const toPayload = (value: unknown): Payload =>
-  isUint8Array(value) ? copyOf(value) : (json.encode(value) as string);
+/** How values other than bytes are stored. */
+export interface Encoding {
+  /** The result begins with the encoding's first byte. Throws TypeError for a value that it cannot hold. */
+  encode(value: unknown): string | Buffer;
+  /** Throws if `stored` is malformed. A payload above `maxBytes` is not kept, so a slower, smaller one is better. */
+  decode(stored: Buffer, maxBytes: number): Payload;
+  readonly mark: string;
+}
 
-export const toValue = (payload: Payload | undefined): unknown =>
-  typeof payload === 'string' ? JSON.parse(payload) : payload && Buffer.from(payload);
+/** V8 stores a text with any character beyond Latin-1 in two bytes for each. The rest is a margin. */
+export const sizeOfText = (text: string): number => Math.ceil((/[^\0-\xff]/.test(text) ? 2.2 : 1.1) * text.length);
 
-export const toStored = (payload: Payload): Word =>
-  typeof payload === 'string' ? `=${payload}` : Buffer.concat([bytesMark, payload]);
+/** The objects behind a Buffer that has its own memory. */
+const bufferBytes = 320;
 
-/** Undefined: a lease, or what another program has written. */
-export function payloadIn(stored: Buffer): Payload | undefined {
+export class BytesPayload implements Payload {
+  readonly #data: Buffer;
+
+  constructor(stored: Buffer) {
+    // Outside the pool of Node.js, because a small slice would keep a whole slab alive.
+    this.#data = Buffer.allocUnsafeSlow(stored.length - 1);
+    stored.copy(this.#data, 0, 1);
+  }
+
+  get bytes(): number {
+    return bufferBytes + this.#data.length;
+  }
+
+  copy(): unknown {
+    return Buffer.from(this.#data);
+  }
+}
+
+export const withMark = (mark: string, bytes: Uint8Array): Buffer => Buffer.concat([Buffer.from(mark), bytes]);
+
+export const toStored = (encoding: Encoding, value: unknown): Word =>
+  isUint8Array(value) ? withMark('#', value) : encoding.encode(value);
+
+/** Undefined: a lease, a marker, a value in another encoding, or what another program has written. */
+export function payloadIn(
+  encoding: Encoding,
+  stored: Buffer,
+  maxBytes = Number.POSITIVE_INFINITY,
+): Payload | undefined {
   const mark = stored.toString('latin1', 0, 1);
-  if (mark !== '=') return mark === '#' ? copyOf(stored.subarray(1)) : undefined;
-  const text = stored.toString('utf8', 1);
+  if (mark !== encoding.mark) return mark === '#' ? new BytesPayload(stored) : undefined;
   try {
-    JSON.parse(text);
-    return text;
+    return encoding.decode(stored, maxBytes);
   } catch {
     return undefined;
   }
 }
 
 export const newLease = (core: Core): string => `?${randomId(core)}`;
+export const newMarker = (core: Core): string => `!${randomId(core)}`;
 
 export const isLease = (stored: Buffer): boolean => /^\?[0-9a-f]{24}$/.test(stored.toString('latin1', 0, 26));
+export const isMarker = (stored: Buffer): boolean => /^![0-9a-f]{24}$/.test(stored.toString('latin1', 0, 26));

@@ -66,6 +66,8 @@ export interface Core {
   readonly identity: Identity | undefined;
   /** Tells the developer of a problem that no call reports. */
   warn(text: string): void;
+  /** Until the client ends, calls `listener` whenever a test server of this thread was reset or has advanced time. */
+  onTestServerChange(listener: () => void): void;
   readonly database: number;
   /** Whether the node of the last reply to `read` runs with `--read stale`. */
   readonly readsStale: boolean;

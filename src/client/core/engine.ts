@@ -145,6 +145,10 @@ export class Engine implements Core {
     this.#platform.warn?.(text);
   }
 
+  onTestServerChange(listener: () => void): void {
+    void this.closed.then(this.#platform.onTestServerChange?.(listener));
+  }
+
   get database(): number {
     return this.#host.members.options.database ?? 0;
   }

@@ -81,3 +81,8 @@ export function refusalOf(line: string): DistributedError {
   const reply = parseError(line);
   return causedBy(reply, new DistributedError(reply.code as ErrorCode, reply.text, { definite: reply.definite }));
 }
+
+/** For `catch`: goes on after any error of the cluster. */
+export function withoutCluster(error: unknown): undefined {
+  if (!(error instanceof DistributedError)) throw error;
+}

@@ -37,6 +37,8 @@ export interface Platform {
   /** A number in [0, 1). */
   random(): number;
   warn?(text: string): void;
+  /** As in `Core`. Returns a function that stops listening. */
+  onTestServerChange?(listener: () => void): () => void;
   /** Rejects with an Error that begins with the address. Its `cause` is the error of the socket, if there is one. */
   open(address: Address, timeoutMs: number): Promise<Wire>;
 }

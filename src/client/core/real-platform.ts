@@ -1,6 +1,8 @@
 /** The platform of Node.js. */
+import { channel } from 'node:diagnostics_channel';
 import { hostname } from 'node:os';
 import { clearTimeout, setTimeout } from 'node:timers';
+import { TEST_SERVER_CHANGE } from '../../protocol/test-channel.js';
 import { longestTimerMs } from '../connection.js';
 import type { Platform } from './platform.js';
 
@@ -14,5 +16,10 @@ export const realPlatform = (open: Platform['open']): Platform => ({
   defer: (callback) => process.nextTick(callback),
   random: Math.random,
   warn: (text) => process.emitWarning(text, 'DistributedWarning'),
+  onTestServerChange(listener) {
+    const changes = channel(TEST_SERVER_CHANGE);
+    changes.subscribe(listener);
+    return () => void changes.unsubscribe(listener);
+  },
   open,
 });

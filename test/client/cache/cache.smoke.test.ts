@@ -4,6 +4,7 @@ import { KeyvDistributed } from '../../../src/client/cache/keyv.js';
 import { Remote } from '../../../src/client/cache/remote.js';
 import type { CacheOptions } from '../../../src/client/client.js';
 import { Engine } from '../../../src/client/core/engine.js';
+import { DistributedError } from '../../../src/client/core/errors.js';
 import { cacheRequest } from '../../../src/protocol/cluster.js';
 import type { SimCluster } from '../../../src/sim/sim.js';
 import { change } from '../../support/sim-clusters.js';
@@ -40,6 +41,47 @@ describe('values', () => {
     }),
   );
 
+  it.each(['json', 'msgpack'] as const)('in %s keep __proto__ as data, and nested objects private', (encoding) =>
+    inCluster(async (cluster) => {
+      const { cache } = app(cluster, { encoding });
+      for (const depth of [0, 100]) {
+        const text = `{"__proto__":{"a":[1]},"deep":${'['.repeat(depth)}0${']'.repeat(depth)}}`;
+        await cache.set('k', JSON.parse(text));
+        for (const value of [...(await Promise.all([cache.get('k'), cache.get('k')])), await cache.get('k')]) {
+          expect([JSON.stringify(value), Object.getPrototypeOf(value)]).toEqual([text, Object.prototype]);
+          Object.values(value as object)[0].a.push(2);
+        }
+      }
+    }));
+
+  it('that JSON changes cause one warning, and MessagePack keeps them', () =>
+    inCluster(async (cluster) => {
+      const packed = app(cluster, { encoding: 'msgpack' });
+      const lossy = [
+        new Set(['a']),
+        new Map([[null, { a: 1 }]]),
+        new ArrayBuffer(2),
+        Buffer.from('a'),
+        Float64Array.of(1),
+      ];
+      for (const inner of lossy) {
+        const { cache, warnings } = app(cluster);
+        await cache.set('k', { empty: {}, date: new Date() });
+        for (const key of ['k', 'j']) await cache.set(key, { inner });
+        const warning = expect.stringMatching(`type ${inner.constructor.name}; .*'msgpack'`);
+        expect(warnings.filter((text) => text.includes('JSON'))).toEqual([warning]);
+      }
+      const value = { lossy, others: [new Date(-5), 1n, -(2n ** 90n), 2 ** 53, 0.1, undefined, new Map(), {}, /a/g] };
+      for (let call = 0; call < 4; call++) {
+        const got = (await packed.cache.getOrSet('k', () => value)) as typeof value;
+        expect(got).toStrictEqual(value);
+        (got.lossy[3] as Buffer).fill(0);
+      }
+      await packed.db.bytes.set('é/cut', Buffer.from('%\x92\x01', 'latin1'));
+      expect([await packed.cache.get('cut'), await app(cluster).cache.get('k')]).toEqual([undefined, undefined]);
+      expect(() => packed.cache.set('k', Object.assign(value, { value }))).toThrow(/circular/);
+    }));
+
   it('that are too large for a listing are iterated by the store for Keyv', () =>
     inCluster(
       async (cluster) => {
@@ -57,6 +99,7 @@ describe('values', () => {
     'of other programs are misses, and undefined is not stored',
     withTwo(async (cluster, { db, cache }) => {
       expect(await cache.getOrSet('k', () => undefined)).toBeUndefined();
+      await cluster.sleep(1_500);
       expect(await keysOf(cluster)).toEqual([]);
       for (const foreign of ['', '{}', '={', '?']) {
         await db.set(`é/${foreign}`, foreign);
@@ -131,6 +174,44 @@ describe('a miss', () => {
       expect([failing.error, next.value]).toEqual(['broken', 'v']);
     }),
   );
+
+  it.each<() => unknown>([
+    () => undefined,
+    () => Promise.reject('broken'),
+    () => 1n,
+    () => 'x'.repeat(9e6),
+  ])('that leaves nothing to store lets its waiters compute in parallel (%#)', (result) =>
+    inCluster(async (cluster) => {
+      const caches = Array.from({ length: 5 }, () => app(cluster).cache);
+      const began = cluster.now;
+      await Promise.allSettled(caches.map((cache) => cache.getOrSet('k', () => cluster.sleep(500).then(result))));
+      expect(cluster.now - began).toBeLessThan(1_400);
+    }));
+
+  it.each([false, true])('is stored in place of a marker, unless that was deleted: %s', (isDeleted) =>
+    withTwo(async (cluster, a, b) => {
+      await a.cache.getOrSet('k', () => undefined);
+      const call = b.cache.getOrSet('k', slow(cluster, 300, 'v'));
+      await cluster.sleep(100);
+      if (isDeleted) await a.cache.delete('k').then(() => a.cache.getOrSet('k', () => undefined));
+      expect([await call, await a.cache.get('k')]).toEqual(['v', isDeleted ? undefined : 'v']);
+    })());
+
+  it.each([
+    [undefined, [undefined, 1, 1]],
+    [8_000, ['v', 0, 0]],
+  ])('that blocks its thread for 6 s is reported or stored, with leaseMs: %s', (leaseMs, expected) =>
+    inCluster(async (cluster) => {
+      const { cache, host, warnings } = app(cluster, { leaseMs });
+      await cache.getOrSet('k', async () => {
+        host.pause();
+        await cluster.sleep(6_000);
+        host.resume();
+        return 'v';
+      });
+      const reports = warnings.filter((text) => text.includes('leaseMs'));
+      expect([await cache.get('k'), cache.stats.expiredLeases, reports.length]).toEqual(expected);
+    }));
 
   it.each([0, 1])('is stored despite a hung function (waiter in process %i)', (at) =>
     withTwo(async (cluster, ...apps) => {
@@ -219,6 +300,35 @@ describe('a local copy', () => {
       expect(cache.stats.localHits).toBe(50);
     }));
 
+  it(
+    'takes one request for 200 reads, and one for 100 touches',
+    withTwo(async (cluster, { cache, sent }) => {
+      const keys = Array.from({ length: 1_000 }, (_, n) => `${n}`);
+      await Promise.all(keys.map((key) => cache.set(key, 1)));
+      expect(await Promise.all(keys.slice(0, 200).map(() => cache.get('0')))).toEqual(Array(200).fill(1));
+      expect(sent('ENTRY')).toBe(1);
+      for (const restMs of [8_000, 200])
+        await Promise.all([...keys.map((key) => cache.get(key)), cluster.sleep(restMs)]);
+      expect([sent('ENTRY'), sent('EXISTS')]).toEqual([1_000, 10]);
+    }),
+  );
+
+  it('of each Keyv namespace shares one feed and one budget, and survives the clearing of another', () =>
+    inCluster(async (cluster) => {
+      const { db, polling } = tapped(cluster);
+      const stores = Array.from(
+        { length: 30 },
+        () => new KeyvDistributed(db, 'é/', { ttlMs: 60_000, maxLocalBytes: 4_000 }),
+      );
+      for (const [n, store] of stores.entries()) {
+        store.namespace = `tenant${n}`;
+        expect([await store.set('k', n), await store.get('k')]).toEqual([true, n]);
+      }
+      await stores[2]!.clear();
+      expect(await Promise.all([1, 2, 29].map((n) => stores[n]!.get('k')))).toEqual([1, undefined, 29]);
+      expect([polling.size, stores[1]!.stats.localHits, stores[29]!.stats.localHits]).toEqual([1, 0, 1]);
+    }));
+
   it('is not taken from a node with --read stale', () =>
     inCluster(
       async (cluster) => {
@@ -230,7 +340,73 @@ describe('a local copy', () => {
     ));
 });
 
+describe('a write that fails in an outage', () => {
+  /** Stores `k` and `other`, and lets the write fail. */
+  async function fail(cluster: SimCluster, { cache, host }: App, write: () => Promise<unknown>): Promise<void> {
+    await Promise.all([cache.set('k', 'old'), cache.set('other', 1)]);
+    isolate(cluster, host);
+    await cache.get('opens the breaker');
+    await expect(write()).rejects.toMatchObject({ code: 'unreachable' });
+  }
+  const pendingOf = ({ cache: { stats } }: App) => [stats.pendingDeletes, stats.pendingClears];
+
+  it.each<[string, (cache: App['cache']) => Promise<unknown>, number[], string[]]>([
+    ['delete', (cache) => cache.delete('k'), [1, 0], ['é/other']],
+    ['set', (cache) => cache.set('k', 'new'), [1, 0], ['é/other']],
+    ['clear', (cache) => cache.clear(), [0, 1], []],
+    ['too many', (cache) => Promise.all(Array.from({ length: 10_001 }, (_, n) => cache.delete(`${n}`))), [0, 1], []],
+  ])('hides the old value, and deletes it later: %s', (_, write, pending, left) =>
+    withTwo(async (cluster, a) => {
+      await fail(cluster, a, () => write(a.cache));
+      expect(pendingOf(a)).toEqual(pending);
+      const throughAnother = a.db.cache('é', { ttlMs: 1, timeoutMs: 60_000 }).get('/k');
+      cluster.heal();
+      expect(await throughAnother).toBeUndefined();
+      await cluster.sleep(500);
+      expect([pendingOf(a), await keysOf(cluster)]).toEqual([[0, 0], left]);
+    })());
+
+  it.each([
+    ['denied', 0],
+    ['disk-full', 1],
+  ] as const)('is dropped with a warning, or kept until a later write: %s', (code, kept) =>
+    withTwo(async (cluster, a) => {
+      await fail(cluster, a, () => a.cache.delete('k'));
+      const refusing = vi.spyOn(Engine.prototype, 'write').mockRejectedValue(new DistributedError(code, 'refused'));
+      cluster.heal();
+      await cluster.sleep(6_500);
+      refusing.mockRestore();
+      expect([pendingOf(a)[0], a.warnings.filter((text) => text.endsWith('refused')).length]).toEqual([kept, 1 - kept]);
+      await a.cache.set('k', 'new');
+      await cluster.sleep(2_000);
+      expect(await a.cache.get('k')).toBe('new');
+    })());
+
+  it.each([true, false])('gets a last attempt from close, or a warning (healed: %s)', (isHealed) =>
+    withTwo(async (cluster, a, b) => {
+      await fail(cluster, a, () => a.cache.delete('k'));
+      if (isHealed) cluster.heal();
+      await a.db.close();
+      const hasWarned = a.warnings.some((text) => text.includes('closed first'));
+      expect([await b.cache.get('k'), hasWarned]).toEqual(isHealed ? [undefined, false] : ['old', true]);
+    })());
+});
+
 describe('in trouble', () => {
+  it(
+    'a computation that began in an outage takes no callers after it',
+    withTwo(async (cluster, a, b) => {
+      await a.cache.get('k');
+      isolate(cluster, a.host);
+      void a.cache.getOrSet('k', slow(cluster, 8_000, 'old'));
+      await cluster.sleep(600);
+      cluster.heal();
+      await b.cache.set('k', 'new');
+      await cluster.sleep(2_500);
+      expect(await a.cache.getOrSet('k', hangs)).toBe('new');
+    }),
+  );
+
   it(
     'reads go on after one time-out, writes reject, and the cache recovers',
     withTwo(async (cluster, { cache, host }) => {
@@ -242,7 +418,7 @@ describe('in trouble', () => {
       expect(await cache.get('k')).toBeUndefined();
       const compute = slow(cluster, 10, 'computed');
       expect(await Promise.all([1, 2].map(() => cache.getOrSet('k', compute)))).toEqual(['computed', 'computed']);
-      await expect(cache.delete('k')).rejects.toMatchObject({ code: 'unreachable', definite: true });
+      await expect(cache.delete('other')).rejects.toMatchObject({ code: 'unreachable', definite: true });
       expect(cluster.now - began).toBeLessThan(520);
       expect(cache.stats).toMatchObject({ unavailable: 3, computations: 1, misses: 3 });
       cluster.heal();
@@ -331,7 +507,8 @@ describe('in trouble', () => {
           expect(await cache.getOrSet('k', () => 'x'.repeat(length))).toHaveLength(length);
           await expect(cache.set('k', 'x'.repeat(length))).rejects.toMatchObject({ definite: true });
         }
-        expect([cache.stats.refused, await keysOf(cluster)]).toEqual([4, []]);
+        await cluster.sleep(1_500);
+        expect([cache.stats.refused, cache.stats.pendingDeletes, await keysOf(cluster)]).toEqual([4, 0, []]);
       },
       { options: { memoryLimitBytes: 1024 ** 2 } },
     ));

@@ -88,6 +88,8 @@ describe('a cluster under faults', () => {
       'elements popped by connect',
       'local hits',
       'misses computed once',
+      'cache writes made up for',
+      'computations that outlasted an outage',
       'calls of unknown outcome',
       'deadlines passed',
       'exclusive entries',

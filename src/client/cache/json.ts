@@ -1,0 +1,105 @@
+/**
+ * The default encoding of a cache. A value is parsed once, and each caller gets a copy of its objects and arrays that
+ * shares its strings. A value whose objects would take too much memory stays text, and is parsed for each caller.
+ */
+import { isAnyArrayBuffer, isMap, isNativeError, isRegExp, isSet } from 'node:util/types';
+import { jsonCodec } from '../db/codecs.js';
+import { type Encoding, type Payload, sizeOfText } from './values.js';
+
+const codec = jsonCodec<unknown>();
+
+/** Upper estimates of V8's memory beyond the text. A property of a new shape also takes a hidden class and a name. */
+const [primitiveBytes, objectBytes, newPropertyBytes] = [32, 72, 192];
+/** V8 stores an object with this many properties as a hash table, which shares nothing with others. */
+const minDictionarySize = 128;
+/** `clone` is recursive. */
+const maxDepth = 64;
+/** Parsing may multiply the memory of a value by this much, plus the slack. */
+const [maxGrowth, slackBytes] = [4, 1_024];
+
+/** `onLoss` gets the name of a type whose contents or identity the JSON of a value has lost. */
+export const jsonEncoding = (onLoss: (type: string) => void): Encoding => ({
+  mark: '=',
+  encode(value) {
+    const text = codec.encode(value) as string;
+    // Each of those types leaves one of these traces, so most values need no search.
+    const type = /\{(?:\}|"0":|"type":"Buffer")/.test(text) && lostTypeIn(value);
+    if (type) onLoss(type);
+    return `=${text}`;
+  },
+  decode(stored, maxBytes) {
+    const text = stored.toString('utf8', 1);
+    const [value, textBytes] = [JSON.parse(text), sizeOfText(text)];
+    const bytes = textBytes + weigh(value, new Set(), maxDepth);
+    const isCompact = bytes <= Math.min(maxGrowth * textBytes + slackBytes, maxBytes);
+    return isCompact ? new Parsed(value, bytes) : new Unparsed(text, textBytes + primitiveBytes);
+  },
+});
+
+class Parsed implements Payload {
+  readonly bytes: number;
+  readonly #value: unknown;
+
+  constructor(value: unknown, bytes: number) {
+    this.#value = value;
+    this.bytes = bytes;
+  }
+
+  copy(): unknown {
+    return clone(this.#value);
+  }
+}
+
+class Unparsed implements Payload {
+  readonly bytes: number;
+  readonly #text: string;
+
+  constructor(text: string, bytes: number) {
+    this.#text = text;
+    this.bytes = bytes;
+  }
+
+  copy(): unknown {
+    return JSON.parse(this.#text);
+  }
+}
+
+function clone(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.map(clone);
+  // Spreading defines own properties, so the assignment below treats even `__proto__` as data.
+  const copy: Record<string, unknown> = { ...value };
+  for (const name in copy)
+    if (typeof copy[name] === 'object' && Object.hasOwn(copy, name)) copy[name] = clone(copy[name]);
+  return copy;
+}
+
+/** The memory of a parsed value beyond its text. `shapes` collects the lists of property names that were counted. */
+function weigh(value: unknown, shapes: Set<string>, depthLeft: number): number {
+  if (typeof value !== 'object' || value === null) return primitiveBytes;
+  if (depthLeft === 0) return Number.POSITIVE_INFINITY;
+  let bytes = objectBytes;
+  for (const item of Object.values(value)) bytes += weigh(item, shapes, depthLeft - 1);
+  if (Array.isArray(value)) return bytes;
+  const names = Object.keys(value);
+  // Integer names come first. They index a sparse array that belongs to the object alone.
+  if (names.length >= minDictionarySize || /^\d/.test(names[0] ?? ''))
+    return bytes + 2 * newPropertyBytes * names.length;
+  const known = shapes.size;
+  return shapes.add(names.join()).size === known ? bytes : bytes + newPropertyBytes * names.length;
+}
+
+const lossTests = [isMap, isSet, isAnyArrayBuffer, isRegExp, isNativeError];
+
+/** The value has no cycle, because JSON.stringify has accepted it. */
+function lostTypeIn(root: unknown): string | undefined {
+  for (const stack = [root]; stack.length > 0; ) {
+    const value = stack.pop();
+    if (typeof value !== 'object' || value === null) continue;
+    if (ArrayBuffer.isView(value)) return value.constructor.name;
+    if ('toJSON' in value) continue;
+    if (lossTests.some((test) => test(value))) return value.constructor.name;
+    for (const item of Object.values(value)) stack.push(item);
+  }
+  return undefined;
+}

@@ -1,0 +1,79 @@
+/**
+ * The encoding that keeps Date, Map, Set, BigInt and bytes: MessagePack, with msgpackr's extension types.
+ *
+ * msgpackr renames a property `__proto__`, so it never sees an object. An object is stored as a map with string keys,
+ * and a Map as a map whose only key is nil, with the list of its entries.
+ */
+import { isAnyArrayBuffer, isBoxedPrimitive, isDate, isMap, isNativeError, isRegExp, isSet } from 'node:util/types';
+import { Packr } from 'msgpackr/pack';
+import { wrong } from '../db/arguments.js';
+import { BytesPayload, type Encoding, withMark } from './values.js';
+
+/** A new one for each value, because malformed input can leave state behind in it. */
+const newPackr = () =>
+  new Packr({
+    useRecords: false,
+    mapsAsObjects: false,
+    moreTypes: true,
+    int64AsType: 'bigint',
+    useBigIntExtension: true,
+  });
+
+export const msgpackEncoding: Encoding = {
+  mark: '%',
+  encode(value) {
+    if (value === undefined || isCode(value)) throw wrong('value', 'something that MessagePack can hold', value);
+    try {
+      return withMark('%', newPackr().pack(toPackable(value, 0)));
+    } catch (error) {
+      throw new TypeError(`value must be something that MessagePack can hold: ${(error as Error).message}`);
+    }
+  },
+  decode(stored) {
+    const payload = new Packed(stored);
+    if (payload.copy() === undefined) throw new TypeError('undefined is never stored');
+    return payload;
+  },
+};
+
+class Packed extends BytesPayload {
+  /** Decodes a copy of the bytes, because the buffers in the result are views of its input. */
+  override copy(): unknown {
+    return fromPackable(newPackr().unpack(super.copy() as Buffer));
+  }
+}
+
+/** Well within the stack, so that every caller can decode what was stored. */
+const maxDepth = 256;
+
+/** Left out, as in JSON. */
+const isCode = (value: unknown): boolean => typeof value === 'function' || typeof value === 'symbol';
+
+/** Built-in objects are rebuilt, because msgpackr does not recognise those of another realm, as under Jest. */
+function toPackable(value: unknown, depth: number): unknown {
+  if (typeof value !== 'object' || value === null) return isCode(value) ? undefined : value;
+  if (depth === maxDepth) throw new Error(`it is circular, or nested more than ${maxDepth} levels deep`);
+  const inner = (item: unknown) => toPackable(item, depth + 1);
+  if (Array.isArray(value)) return Array.from(value, inner);
+  if (isDate(value)) return new Date(value.getTime());
+  if (isMap(value)) return new Map([[null, Array.from(value, inner)]]);
+  if (isSet(value)) return new Set(Array.from(value, inner));
+  if (isAnyArrayBuffer(value)) return new Uint8Array(value).slice().buffer;
+  if (isRegExp(value)) return new RegExp(value.source, value.flags);
+  if (isBoxedPrimitive(value)) return value.valueOf();
+  if (ArrayBuffer.isView(value)) return value;
+  const { then, toJSON } = value as Record<string, unknown>;
+  if (typeof then === 'function') throw new Error('it contains a promise; await that first');
+  if (typeof toJSON === 'function') return inner(toJSON.call(value));
+  if (isNativeError(value)) return Object.assign(new Error(value.message), { name: value.name });
+  return new Map(Object.entries(value).flatMap(([name, item]) => (isCode(item) ? [] : [[name, inner(item)]])));
+}
+
+function fromPackable(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.map(fromPackable);
+  if (value instanceof Set) return new Set(Array.from(value, fromPackable));
+  if (!(value instanceof Map)) return value;
+  if (value.has(null)) return new Map(fromPackable(value.get(null)) as [unknown, unknown][]);
+  return Object.fromEntries(Array.from(value, ([name, item]) => [name, fromPackable(item)]));
+}

@@ -1,0 +1,179 @@
+/**
+ * The invalidations that a client still owes the cluster. When a `set`, `delete` or `clear` fails through an outage,
+ * the cluster may keep a value that the application has outdated, and libraries such as Keyv hide the error. So its
+ * keys are misses for this client, which deletes them when the cluster answers again.
+ *
+ * Invariant: a key leaves the list only when a write that was called after its failed one has succeeded, or with a
+ * warning. Tickets give that order, and the client's session makes writes take effect in it.
+ */
+import { onAbort } from '../core/abort.js';
+import type { Core, RequestOptions } from '../core/core.js';
+import { DistributedError, hasCode, withoutCluster } from '../core/errors.js';
+import { deletePrefix } from '../db/prefixes.js';
+
+/** The keys that a write changes. */
+export interface Target {
+  /** The prefix of its cache. */
+  readonly prefix: string;
+  /** Includes the prefix. Undefined: all keys with the prefix. */
+  readonly key: string | undefined;
+}
+
+/** The failed writes of one cache. */
+interface List {
+  /** The ticket of the latest one for each `Target.key`. */
+  readonly tickets: Map<string | undefined, number>;
+  weight: number;
+  hasWarned: boolean;
+}
+
+/** For all lists together: 10,000 keys, or fewer if they are long. */
+const maxWeight = 10_000;
+const weightOf = (key: string | undefined): number => (key === undefined ? 0 : 1 + (key.length >> 8));
+/** The client's other requests wait behind at most this many deletions. */
+const batchSize = 250;
+const retryMs = 1_000;
+/** The time for which an unreachable cluster delays `close`. */
+const lastAttemptMs = 2_000;
+
+export class PendingDeletions {
+  readonly #core: Core;
+  /** By prefix. None is empty. */
+  readonly #lists = new Map<string, List>();
+  #weight = 0;
+  #lastTicket = 0;
+  #isRetrying = false;
+
+  constructor(core: Core) {
+    this.#core = core;
+    onAbort(core.signal, () => void this.#lastAttempt());
+  }
+
+  has(key: string): boolean {
+    for (const [prefix, { tickets }] of this.#lists)
+      if (tickets.has(key) || (tickets.has(undefined) && key.startsWith(prefix))) return true;
+    return false;
+  }
+
+  statsOf(prefix: string): { pendingDeletes: number; pendingClears: number } {
+    const tickets = this.#lists.get(prefix)?.tickets;
+    const pendingClears = tickets?.has(undefined) ? 1 : 0;
+    return { pendingDeletes: (tickets?.size ?? 0) - pendingClears, pendingClears };
+  }
+
+  /** Runs a write, and remembers its target if it fails without being refused. */
+  async track<R>(target: Target, write: () => Promise<R>): Promise<R> {
+    const ticket = ++this.#lastTicket;
+    try {
+      const result = await write();
+      this.#settle(target, ticket);
+      return result;
+    } catch (error) {
+      const isUnknown = error instanceof DistributedError && !error.definite;
+      if (isUnknown || hasCode(error, 'unreachable', 'timeout')) this.#add(target, ticket);
+      throw error;
+    }
+  }
+
+  #add({ prefix, key }: Target, ticket: number): void {
+    const list = this.#lists.get(prefix) ?? { tickets: new Map(), weight: 0, hasWarned: false };
+    this.#lists.set(prefix, list);
+    if (!list.tickets.has(key)) this.#count(list, weightOf(key));
+    list.tickets.set(key, Math.max(ticket, list.tickets.get(key) ?? 0));
+    while (this.#weight > maxWeight) this.#replaceLongestByClear();
+    if (!this.#isRetrying) void this.#retry();
+  }
+
+  #count(list: List, weight: number): void {
+    list.weight += weight;
+    this.#weight += weight;
+  }
+
+  #replaceLongestByClear(): void {
+    const list = [...this.#lists.values()].reduce((longest, other) =>
+      other.weight > longest.weight ? other : longest,
+    );
+    this.#count(list, -list.weight);
+    list.tickets.clear();
+    list.tickets.set(undefined, this.#lastTicket);
+  }
+
+  /** A write has succeeded. It makes up for the earlier ones of all caches whose keys it covers. */
+  #settle(target: Target, ticket: number): void {
+    for (const [prefix, { tickets }] of this.#lists) {
+      if (target.key !== undefined) this.#remove({ prefix, key: target.key }, ticket);
+      else if (prefix.startsWith(target.prefix))
+        for (const key of tickets.keys()) this.#remove({ prefix, key }, ticket);
+    }
+  }
+
+  #remove({ prefix, key }: Target, beforeTicket: number): void {
+    const list = this.#lists.get(prefix);
+    if (!list || (list.tickets.get(key) ?? beforeTicket) >= beforeTicket) return;
+    list.tickets.delete(key);
+    this.#count(list, -weightOf(key));
+    if (list.tickets.size === 0) this.#lists.delete(prefix);
+  }
+
+  async #retry(): Promise<void> {
+    const core = this.#core;
+    const options = { signal: core.signal, isBackground: true } as const;
+    this.#isRetrying = true;
+    while (this.#lists.size > 0 && !core.signal.aborted) {
+      // A read waits out the outage, because a waiting write would hold up all later requests of the client.
+      const [prefix] = this.#lists.keys();
+      await core.read(['EXISTS', prefix!], { ...options, timeoutMs: Number.POSITIVE_INFINITY }).catch(withoutCluster);
+      if (!(await this.#deleteAll(options)))
+        await new Promise<void>((resolve) => core.after(retryMs, resolve).keepAlive?.(false));
+    }
+    this.#isRetrying = false;
+  }
+
+  async #lastAttempt(): Promise<void> {
+    if (this.#lists.size === 0) return;
+    const done = this.#core.delayClose(() => {});
+    await this.#deleteAll({ timeoutMs: lastAttemptMs, isUpkeep: true });
+    for (const prefix of this.#lists.keys()) this.#warn(prefix, 'the client was closed first');
+    done();
+  }
+
+  /** False: a deletion has failed, and may succeed later. */
+  async #deleteAll(options: RequestOptions): Promise<boolean> {
+    while (this.#lists.size > 0) {
+      const results = await Promise.all(this.#nextBatch().map((target) => this.#delete(target, options)));
+      if (results.includes(false)) return false;
+    }
+    return true;
+  }
+
+  #nextBatch(): Target[] {
+    const batch: Target[] = [];
+    for (const [prefix, { tickets }] of this.#lists)
+      for (const key of tickets.has(undefined) ? [undefined] : tickets.keys())
+        if (batch.push({ prefix, key }) === batchSize) return batch;
+    return batch;
+  }
+
+  /** Each key has its own request, so that one that is denied does not cost the others their deletion. */
+  async #delete(target: Target, options: RequestOptions): Promise<boolean> {
+    const { prefix, key } = target;
+    const ticket = ++this.#lastTicket;
+    try {
+      await (key === undefined ? deletePrefix(this.#core, prefix, options) : this.#core.write(['DEL', key], options));
+      this.#settle(target, ticket);
+    } catch (error) {
+      if (!hasCode(error, 'denied', 'too-large', 'syntax', 'unsupported')) return withoutCluster(error) ?? false;
+      this.#warn(prefix, error.message);
+      this.#remove(target, ticket);
+    }
+    return true;
+  }
+
+  #warn(prefix: string, reason: string): void {
+    const list = this.#lists.get(prefix);
+    if (!list || list.hasWarned) return;
+    list.hasWarned = true;
+    const loss = 'could not delete keys whose writes had failed, so old values may stay until their TTL ends';
+    this.#core.warn(`the cache ${JSON.stringify(prefix)} ${loss}: ${reason}`);
+  }
+}
