@@ -6,12 +6,12 @@
  *
  * Each store runs in a process of its own (store-child.ts), started with `--expose-gc` and filled with the same keys.
  * First the benchmark runs every operation once, without timing, and compares replies and state hashes; a difference is
- * an error. Then it measures every row (operation and batch size) three times. Within each repeat the stores take
+ * an error. Then it measures every row (operation and batch size) five times. Within each repeat the stores take
  * turns, so that a disturbance of the machine affects all of them.
  *
  * ## What is measured
  *
- * - opsPerSecond: commands per second, the median of three repeats. `spread` tells how much they differ. The clock is
+ * - opsPerSecond: commands per second, the median of five repeats. `spread` tells how much they differ. The clock is
  *   read once for about 64 commands, or once for each larger batch; for `encode`, once for every batch.
  * - p99Micros: the 99th percentile of the time for one call. One call is one batch, and these calls are timed one by
  *   one.
@@ -33,7 +33,7 @@ import { type BenchOperation, benchOperations } from './workload.js';
 
 export const batches = [1, 16, 128] as const;
 const kinds: readonly StoreKind[] = ['wasm', 'js', 'map'];
-const REPEATS = 3;
+const REPEATS = 5;
 
 export interface BenchStoreOptions {
   readonly keys: number;

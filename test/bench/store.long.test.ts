@@ -24,7 +24,7 @@ it('distributed bench store measures all three stores on the same bytes, with on
   expect(report.results.some((row) => row.spread > 0)).toBe(true);
   expect(run.stderr).toContain('results are the same, byte for byte');
   // Progress while it runs: three repeats of each row.
-  for (const repeat of [1, 2, 3]) expect(run.stderr).toContain(`set in batches of 128, ${repeat} of 3: wasm `);
+  for (const repeat of [1, 2, 3, 4, 5]) expect(run.stderr).toContain(`set in batches of 128, ${repeat} of 5: wasm `);
 });
 
 it('distributed bench store prints a table of the requested operations', async () => {

@@ -7,9 +7,10 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import { connect } from '../../../src/client/client.js';
 import { SeededRandom } from '../../../src/sim/random.js';
 import { packageOf } from '../programs.js';
-import { medianRateText } from '../text.js';
+import type { Table } from '../results.js';
+import { medianRateText, spreadText } from '../text.js';
 import { zipf } from './caches.js';
-import { alternately, repeat, type Scenario } from './scenario.js';
+import { alternately, repeat, type Scenario, type Settings } from './scenario.js';
 
 const keys = 10_000;
 const inFlight = 50;
@@ -56,6 +57,33 @@ async function sideOf(title: string, reader: Instance, writer: Instance) {
   return { title, measure };
 }
 
+const hitValues = {
+  '10 kB of text': { version: 0, html: 'x'.repeat(10_000) },
+  '100 rows of three fields': {
+    version: 0,
+    html: '',
+    rows: Array.from({ length: 100 }, (_, id) => ({ id, name: `user ${id}`, email: `user${id}@example.com` })),
+  },
+};
+
+/** The time of one hit, with one read at a time. */
+async function hitCosts(caches: Readonly<Record<string, Instance>>, { rounds, seconds }: Settings): Promise<Table> {
+  const [sides, batch] = [Object.entries(caches).map(([title, cache]) => ({ title, cache })), 500];
+  const rows = [['time of a hit', ...Object.keys(caches)]];
+  for (const [key, value] of Object.entries(hitValues)) {
+    for (const { cache } of sides) await cache.set(key, value);
+    const medians = await alternately(sides, rounds, async ({ cache }) => {
+      const readBatch = async (): Promise<void> => {
+        for (let i = 0; i < batch; i++) await cache.get(key);
+        await nextIteration();
+      };
+      return { micros: 1e6 / batch / (await repeat([readBatch], seconds / 2)).rate };
+    });
+    rows.push([key, ...medians.map(({ micros, spread }) => `${micros.toPrecision(3)} µs${spreadText(spread.micros)}`)]);
+  }
+  return rows;
+}
+
 /** Returns what makes a cache-manager. */
 function managersOn(url: string) {
   type Manager = Instance & { disconnect(): Promise<unknown> };
@@ -72,7 +100,8 @@ export const localCache: Scenario = {
   name: 'local-cache',
   title: 'A cache in the process',
   programs: ['redis-server'],
-  async measure(fleet, { rounds, seconds }) {
+  async measure(fleet, settings) {
+    const { rounds, seconds } = settings;
     const { host, port } = (await fleet.get('redisMemory')).service.targets[0]!;
     const { targets } = (await fleet.get('three')).service;
     const manager = managersOn(`redis://${host}:${port}`);
@@ -94,7 +123,8 @@ export const localCache: Scenario = {
         `${one.stalePercent.toFixed(2)} %`,
         `${one.maxAgeMs.toFixed()} ms`,
       ]);
-      return [[['', 'reads a second', 'stale reads', 'latest after a write'], ...rows]];
+      const hits = await hitCosts({ 'db.cache': reader!, 'cache-manager, Redis': managers[0] }, settings);
+      return [[['', 'reads a second', 'stale reads', 'latest after a write'], ...rows], hits];
     } finally {
       await Promise.all([...dbs.map((db) => db.close()), ...managers.map((one) => one.disconnect())]);
     }
