@@ -1,6 +1,6 @@
 /**
  * Which user may run which command, on both protocols and in every place: alone, in transactions, in MULTI and in
- * scripts. The expectations are written by hand from docs/internals/access-control.md, not taken from the command
+ * scripts. The expectations are written by hand from docs/operating/security.md, not taken from the command
  * table.
  */
 import { beforeAll, describe, expect, it } from 'vitest';
