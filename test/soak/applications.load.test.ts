@@ -9,7 +9,7 @@ import { appendFileSync, readdirSync, renameSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { newestVersion } from '../redis/server.js';
-import { Cluster } from '../support/cluster.js';
+import { Cluster, freePort } from '../support/cluster.js';
 import { soak } from '../support/soak.js';
 import { root } from '../support/sources.js';
 import { causeFaults } from './faults.js';
@@ -19,13 +19,23 @@ import { type Running, type Scene, Task, type Workload } from './task.js';
 const runMs = soak.applicationMinutes * 60_000;
 const maxRunMs = runMs + 900_000;
 
-function sceneOf(cluster: Cluster): Scene {
+function sceneOf(cluster: Cluster, restPorts: readonly number[]): Scene {
   const addresses = cluster.nodes.map(({ address }) => address).join(',');
   const log = (line: string): void => {
     if (scene.phase !== 'over')
       appendFileSync(join(cluster.folder, 'driver.log'), `${new Date().toISOString()} ${line}\n`);
   };
-  const scene: Scene = { cluster, addresses, phase: 'setup', servedAt: 0, outages: [], restarts: [], log };
+  const scene: Scene = {
+    cluster,
+    addresses,
+    restPorts,
+    phase: 'setup',
+    required: undefined,
+    servedAt: 0,
+    outages: [],
+    restarts: [],
+    log,
+  };
   return scene;
 }
 
@@ -42,10 +52,14 @@ async function run(driver: Task, workloads: Map<Task, Running>): Promise<void> {
     workloads.set(task, await start(task));
   }
   scene.phase = 'busy';
-  await causeFaults(driver, nodes, runMs);
+  // The start counts as a fault window: all clients connect at once, to nodes that have not compiled their code yet.
+  await Promise.all([...workloads.keys()].map((task) => task.eventually('works before the faults', () => task.isWarm)));
+  const overloads = [...workloads.values()].flatMap(({ overload }) => (overload ? [overload] : []));
+  await causeFaults(driver, nodes, overloads, runMs);
   scene.phase = 'last';
   const checks = [...workloads].map(async ([task, { check }]) => {
     await task.eventually('works after the faults', () => task.isIdle);
+    task.checkService();
     await check?.();
   });
   await Promise.all(checks);
@@ -76,9 +90,10 @@ const violationsOf = ({ name, checks }: Task): string[] =>
 
 it('applications keep their promises through faults', { timeout: maxRunMs + 300_000 }, async () => {
   execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
-  const cluster = await Cluster.start(clusterOptions);
+  const restPorts = await Promise.all([1, 2, 3].map(freePort));
+  const cluster = await Cluster.start(clusterOptions(restPorts));
   console.log(`logs and data folders: ${cluster.folder}`);
-  const driver = new Task('nodes', sceneOf(cluster));
+  const driver = new Task('nodes', sceneOf(cluster, restPorts));
   const workloads = new Map<Task, Running>();
   await driver.completes('the run comes to its end', run(driver, workloads), maxRunMs);
   const tasks = [driver, ...workloads.keys()];

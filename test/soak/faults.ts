@@ -5,9 +5,10 @@ import { parseAddress } from '../../src/client/address.js';
 import { askCluster } from '../../src/client/cluster.js';
 import type { NodePlace } from '../support/cluster.js';
 import { limitsMiB, type Nodes } from './nodes.js';
-import { MIB, patienceMs, pick, type Task } from './task.js';
+import { type Fault, MIB, patienceMs, pick, slowdown, type Task } from './task.js';
 
-type Fault = readonly [name: string, cause: (victim: NodePlace) => Promise<unknown>];
+/** A fault window lasts this long after all nodes serve again, because clients back off before they reconnect. */
+const reconnectMs = 4_000;
 
 function faultsOf({ scene }: Task, nodes: Nodes): { repeated: Fault[]; once: Fault } {
   const all = scene.cluster.nodes;
@@ -20,7 +21,7 @@ function faultsOf({ scene }: Task, nodes: Nodes): { repeated: Fault[]; once: Fau
   };
   const freeze = async (node: NodePlace) => {
     node.pause();
-    await sleep(pick([1_000, 3_000, 7_000]));
+    await sleep(pick([1_000, 4_000, 7_000]));
     node.resume();
   };
   const roll = async (last: NodePlace) => {
@@ -51,19 +52,33 @@ function faultsOf({ scene }: Task, nodes: Nodes): { repeated: Fault[]; once: Fau
   return { repeated, once: ['rolling restarts after 30 quiet seconds', rollQuietly] };
 }
 
+/** The next fault waits for the attempts of this period, so that it cannot excuse one that hangs. */
+async function requireService(task: Task, ms: number): Promise<void> {
+  const attempts: Promise<unknown>[] = [];
+  task.scene.required = attempts;
+  task.scene.log(`${task.name}: service is required`);
+  task.peak('highest slowdown of the workloads', slowdown());
+  await sleep(ms);
+  task.scene.required = undefined;
+  await task.completes('no attempt hangs outside fault windows', Promise.all(attempts));
+}
+
 /** Causes each fault once on the leader, however long that takes, and then random ones until the time is over. */
-export async function causeFaults(task: Task, nodes: Nodes, ms: number): Promise<void> {
+export async function causeFaults(task: Task, nodes: Nodes, overloads: readonly Fault[], ms: number): Promise<void> {
   const { cluster, log } = task.scene;
   const { repeated, once } = faultsOf(task, nodes);
+  repeated.push(...overloads);
   const due = [...repeated, once];
   for (const end = performance.now() + ms; due.length > 0 || performance.now() < end; ) {
-    await sleep(pick([3_000, 5_000, 8_000]));
+    await requireService(task, pick([5_000, 8_000]));
     const leader = await cluster.leader(patienceMs);
     const victim = due.length > 0 ? leader : pick([leader, ...cluster.nodes]);
     const [name, cause] = due.shift() ?? pick(repeated);
     log(`${task.name}: ${name}: node ${victim.id}, while node ${leader.id} leads`);
     await cause(victim);
     await nodes.healthy();
+    await sleep(reconnectMs);
     task.count(name);
   }
+  task.scene.required = [];
 }

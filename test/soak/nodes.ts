@@ -12,11 +12,15 @@ const spilling = new URL('../support/spilling.mjs', import.meta.url).href;
 export const limitsMiB = [80, 56] as const;
 /** Without `g` and `$`, so that plain writes stay in the kernel. */
 export const eventClasses = 'Exs';
-export const clusterOptions: ClusterOptions = {
+export const clusterOptions = (restPorts: readonly number[]): ClusterOptions => ({
   idle: true,
   nodeArgs: ['--import', container, ...(process.env.SOAK_SPILL ? ['--import', spilling] : [])],
-  args: ['--log-format', 'json', '--memory-limit', `${limitsMiB[0]}MiB`, '--cache', 'cache/'],
-};
+  args: (id) => [
+    ...['--log-format', 'json', '--memory-limit', `${limitsMiB[0]}MiB`, '--cache', 'cache/'],
+    // A busy machine must not cause elections or timeouts outside fault windows.
+    ...['--election', '1500-3000', '--request-timeout', '15s', '--rest-port', `${restPorts[id - 1]}`],
+  ],
+});
 
 /** A linearizable read, which appends nothing to the log. */
 async function read(node: NodePlace): Promise<boolean> {

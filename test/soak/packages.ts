@@ -10,3 +10,11 @@ export function ioredis(task: Task, options: object = ioredisOptions(task.scene.
   const { Redis } = load('ioredis');
   return new Redis(options).on('error', task.failed);
 }
+
+/** A client of one node, which fails commands while it is disconnected. */
+export function ioredisAt(task: Task, { port }: { port: number }, retryStrategy = (): number | null => 200) {
+  return ioredis(task, { host: '127.0.0.1', port, retryStrategy, maxRetriesPerRequest: 0 });
+}
+
+/** For work that depends on the state of its connection. */
+export const neverReconnect = () => null;

@@ -1,6 +1,7 @@
 /** What each part of the soak test works with: paced loops, and a record of what it did and checked. */
+import { cpus, loadavg } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Cluster, until } from '../support/cluster.js';
+import { type Cluster, type NodePlace, until } from '../support/cluster.js';
 
 export const MIB = 1024 ** 2;
 /** How long anything may take on a healthy cluster. It ends a hang, and does not judge speed. */
@@ -13,6 +14,10 @@ export interface Scene {
   readonly addresses: string;
   /** In `setup` and `quiet` no loop runs. In `last` each loop runs until it has succeeded once more. */
   phase: 'setup' | 'busy' | 'quiet' | 'last' | 'over';
+  /** Undefined in a fault window. Otherwise the attempts that began since the last one, which have to succeed. */
+  required: Promise<unknown>[] | undefined;
+  /** The HTTP port of each node. */
+  readonly restPorts: readonly number[];
   /** When the cluster last answered a read, and the pauses before that. */
   servedAt: number;
   readonly outages: { readonly from: number; readonly to: number }[];
@@ -20,16 +25,26 @@ export interface Scene {
   log(line: string): void;
 }
 
+export type Fault = readonly [name: string, cause: (victim: NodePlace) => Promise<unknown>];
+
 export interface Running {
+  /** Load that does not scale to the machine, and therefore runs as a fault. */
+  readonly overload?: Fault;
   /** After the faults, once all loops have ended. */
   check?(): Promise<unknown>;
   stop?(): unknown;
 }
 export type Workload = (task: Task) => Promise<Running>;
 
+const cores = cpus().length;
+/** The factor for all pauses. It follows the run queue, so that the workloads do not overload a busy machine. */
+export const slowdown = (): number => Math.max(1, loadavg()[0]! / cores);
+
 const tickMs = 100;
-/** Errors that no fault explains. */
-const unexpected = /^(ERR|OOM|WRONGTYPE|EXECABORT)\b|internal error|out.of.memory/;
+const minSuccessPercent = 99;
+/** Errors that no fault explains. ACL commands report a missing leader with ERR. */
+const unexpected =
+  /^(ERR(?! the leader gives no answer| no leader is known)|OOM|WRONGTYPE|EXECABORT)\b|internal error|out.of.memory/;
 
 export class Task {
   readonly counts = new Map<string, number>();
@@ -37,6 +52,11 @@ export class Task {
   readonly name: string;
   readonly scene: Scene;
   #loops = 0;
+  /** The steps that have never succeeded. */
+  readonly #cold = new Set<unknown>();
+  /** Outside fault windows. */
+  #successes = 0;
+  readonly #failures: string[] = [];
 
   constructor(name: string, scene: Scene) {
     this.name = name;
@@ -79,21 +99,57 @@ export class Task {
       this.expect('only faults cause errors', false, error.stack);
   };
 
-  /** Repeats a step, numbered from 1, with a pause. A step may fail. */
+  /** Runs and counts one unit of work, which must reject unless it was served. Resolves with whether it was. */
+  attempt(work: () => Promise<unknown>): Promise<boolean> {
+    const { required } = this.scene;
+    this.count('attempts');
+    const outcome = work().then(
+      () => {
+        this.count('successes');
+        if (required) this.#successes++;
+        return true;
+      },
+      (error: Error) => {
+        this.count('failures');
+        if (required) this.#failures.push(String(error));
+        this.failed(error);
+        return false;
+      },
+    );
+    required?.push(outcome);
+    return outcome;
+  }
+
+  checkService(): void {
+    const [successes, failures] = [this.#successes, this.#failures.length];
+    this.count('successes outside fault windows', successes);
+    this.count('failures outside fault windows', failures);
+    const isServed = successes > 0 && 100 * successes >= minSuccessPercent * (successes + failures);
+    const errors = [...new Set(this.#failures)].slice(0, 3);
+    this.expect(`${minSuccessPercent} % succeed outside fault windows`, isServed, { successes, failures, errors });
+  }
+
+  /** Repeats an attempt, numbered from 1. The pause follows its end, so a slower machine gets less load. */
   every(pauseMs: number, step: (n: number) => Promise<unknown>): void {
     this.#loops++;
+    this.#cold.add(step);
     void this.#loop(pauseMs, step).then(() => this.#loops--);
   }
 
   async #loop(pauseMs: number, step: (n: number) => Promise<unknown>): Promise<void> {
-    for (let n = 1, dueAt = 0; this.scene.phase !== 'over'; await sleep(tickMs)) {
+    for (let n = 1, dueAt = 0; this.scene.phase !== 'over'; await sleep(2 * Math.random() * tickMs * slowdown())) {
       const { phase } = this.scene;
       const isDue = phase === 'last' || (phase === 'busy' && performance.now() >= dueAt);
       if (!isDue) continue;
-      const hasSucceeded = await step(n++).then(() => true, this.failed);
+      const hasSucceeded = await this.attempt(() => step(n++));
+      if (hasSucceeded) this.#cold.delete(step);
       if (hasSucceeded && phase === 'last') return;
-      dueAt = performance.now() + pauseMs - tickMs / 2;
+      dueAt = performance.now() + (pauseMs - tickMs) * slowdown();
     }
+  }
+
+  get isWarm(): boolean {
+    return this.#cold.size === 0;
   }
 
   get isIdle(): boolean {

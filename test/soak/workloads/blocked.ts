@@ -15,13 +15,12 @@ export const start: Workload = async (task) => {
       popped.add(element);
     } catch (error) {
       if (!/CLUSTERDOWN|TRYAGAIN/.test(String(error))) unknownPops++;
-      task.failed(error as Error);
-      await sleep(100);
+      throw error;
     }
   }
 
   async function work(): Promise<void> {
-    while (task.scene.phase !== 'over') await (worker.status === 'ready' ? pop() : sleep(50));
+    while (task.scene.phase !== 'over') if (worker.status !== 'ready' || !(await task.attempt(pop))) await sleep(100);
   }
 
   void work();

@@ -1,9 +1,11 @@
 /** Three programs compete for a lock and in an election. Each winner moves money in a fenced transaction. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type Lock } from '../../../src/client/client.js';
-import { pick, type Workload } from '../task.js';
+import { pick, slowdown, type Workload } from '../task.js';
 
 const accounts = ['a', 'b', 'c', 'd'].map((name) => `account/${name}`);
+/** It expires in a long freeze, unless the machine is so busy that it would also expire without one. */
+const lease = () => ({ ttlMs: Math.max(4_000, 1_000 * Math.round(slowdown())) });
 
 export const start: Workload = async (task) => {
   const clients = [1, 2, 3].map(() => connect(task.scene.addresses));
@@ -28,9 +30,9 @@ export const start: Workload = async (task) => {
   }
 
   for (const [i, db] of clients.entries()) {
-    const election = db.election('scheduler', { ttlMs: 4_000 });
-    task.every(300, async () => hold('a lock has one holder', db, await db.lock('report', { ttlMs: 4_000 })));
-    task.every(300, async () => hold('an election has one leader', db, await election.campaign(`${i}`)));
+    const election = () => db.election('scheduler', lease());
+    task.every(300, async () => hold('a lock has one holder', db, await db.lock('report', lease())));
+    task.every(300, async () => hold('an election has one leader', db, await election().campaign(`${i}`)));
   }
   task.every(300, async () => {
     const balances = (await pick(clients).getMany(accounts)).map((text) => Number(text ?? 0));

@@ -22,8 +22,10 @@ export const start: Workload = async (task) => {
       leftMs,
     });
   });
+  // No command touches these again, so after a failover only the new leader's sweep can find them.
+  task.every(200, (n) => redis.call('HSETEX', `room/abandoned/${n}`, 'PX', lifeMs, 'FIELDS', 1, 'visitor', 'here'));
   return {
-    check: () => task.eventually('the leader empties the rooms', async () => (await redis.exists(...rooms)) === 0),
+    check: () => task.eventually('the leader empties the rooms', async () => (await redis.keys('room/*')).length === 0),
     stop: () => redis.disconnect(),
   };
 };

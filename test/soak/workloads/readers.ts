@@ -1,4 +1,4 @@
-/** 200 clients that read one large value from one node at once. They are plain sockets, which keep none of it. */
+/** Clients that read one large value, alone and in bursts of 200. They are plain sockets, which keep none of it. */
 import { randomBytes } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { respRequest } from '../../../src/protocol/resp-client.js';
@@ -38,14 +38,18 @@ export const start: Workload = async (task) => {
     return new Promise((resolve) => socket.on('close', () => resolve(offset === reply.length)));
   }
 
-  task.every(90_000, async () => {
-    const { id, port } = pick(task.scene.cluster.nodes);
-    task.scene.log(`${task.name}: begin at node ${id}`);
+  task.every(2_000, async () => {
+    const socket = await open(pick(task.scene.cluster.nodes).port);
+    if (!(await read(socket, patienceMs))) throw new Error('a single reader did not get the value');
+  });
+
+  async function burst({ port }: { port: number }): Promise<void> {
     const sockets = await Promise.all(Array.from({ length: 200 }, () => open(port)));
     // Most of them give up in time, because 1.8 GB take minutes on a busy machine.
     const results = await Promise.all(sockets.map((socket, n) => read(socket, n < 5 ? patienceMs : 15_000)));
     task.count('given up, refused or cut short', results.filter((isWhole) => !isWhole).length);
-    if (!results.includes(true)) throw new Error('no reader got the value');
-  });
-  return {};
+    task.expect('a burst serves at least one reader', results.includes(true), port);
+  }
+
+  return { overload: ['bursts of 200 large reads', burst] };
 };
