@@ -1,5 +1,6 @@
 /** The files that `distributed import` reads, however they were saved; and what it says of a bad line. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
@@ -7,7 +8,8 @@ import { etcdKeys, jsonLines } from '../../src/cli/data/files.js';
 import { reasons } from '../../src/cli/data/source.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'distributed-import-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+// A read stream closes its file asynchronously, and Windows cannot remove the directory before that.
+afterAll(() => rm(folder, { recursive: true, maxRetries: 10 }));
 
 async function read(content: string | Buffer, reader: (path: string) => ReturnType<typeof jsonLines> = jsonLines) {
   const path = join(folder, 'file');
