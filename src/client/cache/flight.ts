@@ -22,8 +22,8 @@ import type { Found, Remote } from './remote.js';
 import { type Encoding, isLease, isMarker, newLease, newMarker, type Payload, payloadIn, toStored } from './values.js';
 
 const maxRenewMs = 1_000;
-/** A marker outlasts several polls of a waiter, and within these bounds twice the computation that has left it. */
-const [minMarkerMs, maxMarkerMs] = [1_000, 5_000];
+/** Several polls of a waiter. A computation that takes longer renews the marker, as it would a lease. */
+const markerMs = 1_000;
 /** A waiter also polls, for caches without a feed. */
 const minPollMs = 10;
 const maxPollMs = 250;
@@ -108,10 +108,11 @@ export class Flight {
     for (let reads = 0; ; reads++) {
       const pauseFor = ({ stored }: Found): number =>
         stored && isLease(stored) ? Math.min(minPollMs * 2 ** reads, maxPollMs, waitUntil - core.now()) : 0;
-      const { payload, stored, sentAt } = await copies.read(key, pauseFor);
+      const { payload, stored, sentAt, expiresAt } = await copies.read(key, pauseFor);
       if (payload !== undefined) return { payload, validAt: sentAt, isHit: reads === 0 };
       if (stored && isMarker(stored)) {
         this.#marker = stored.toString();
+        this.#renewLater(this.#marker, Math.max(expiresAt - core.now(), 0) / 2);
         return undefined;
       }
       const held = stored && isLease(stored) ? stored.toString() : undefined;
@@ -126,10 +127,9 @@ export class Flight {
 
   async #compute(): Promise<Outcome> {
     const { encoding, settings } = this.#host;
-    const since = this.#remote.core.now();
     const overdue = this.#inBackground(settings.maxWaitMs, this.#abandon);
     if (this.#lease) this.#renewLater(this.#lease);
-    else this.#unleased = { since, outage: this.#remote.outage };
+    else this.#unleased = { since: this.#remote.core.now(), outage: this.#remote.outage };
     let stored: Word | undefined;
     try {
       const value = await this.#miss.compute();
@@ -138,16 +138,15 @@ export class Flight {
       overdue.cancel();
       this.#renewal?.cancel();
       this.#renewal = undefined;
-      await this.#storeOrMark(stored, this.#remote.core.now() - since);
+      await this.#storeOrMark(stored);
     }
     const payload = stored === undefined ? undefined : payloadIn(encoding, Buffer.from(stored));
     return { payload, validAt: this.#validAt, isHit: false };
   }
 
-  async #storeOrMark(stored: Word | undefined, computedMs: number): Promise<void> {
+  async #storeOrMark(stored: Word | undefined): Promise<void> {
     const [lease, expected] = [this.#lease, this.#lease ?? this.#marker];
     if (expected && stored && (await this.#replace(expected, stored, this.#miss.ttlMs)) !== undefined) return;
-    const markerMs = Math.min(Math.max(Math.ceil(2 * computedMs), minMarkerMs), maxMarkerMs);
     if (lease && (await this.#replace(lease, newMarker(this.#remote.core), markerMs)) === undefined)
       await this.#release(lease);
   }
@@ -157,9 +156,9 @@ export class Flight {
       this.#remote.releaseInBackground(this.#miss.key, lease, this.#host.settings.leaseMs);
   }
 
-  #renewLater(lease: string): void {
+  #renewLater(lease: string, withinMs = maxRenewMs): void {
     const { leaseMs } = this.#host.settings;
-    this.#renewal = this.#inBackground(Math.min(leaseMs / 5, maxRenewMs), async () => {
+    this.#renewal = this.#inBackground(Math.min(leaseMs / 5, withinMs), async () => {
       const isHeld = await this.#replace(lease, lease, leaseMs);
       if (!this.#renewal || this.#remote.core.signal.aborted) return;
       if (isHeld === false) this.#abandon();

@@ -2,9 +2,8 @@
  * The default encoding of a cache. A value is parsed once, and each caller gets a copy of its objects and arrays that
  * shares its strings. A value whose objects would take too much memory stays text, and is parsed for each caller.
  */
-import { isAnyArrayBuffer, isMap, isNativeError, isRegExp, isSet } from 'node:util/types';
 import { jsonCodec } from '../db/codecs.js';
-import { type Encoding, type Payload, sizeOfText } from './values.js';
+import { type Encoding, isOpaque, type Payload, sizeOfText, typeNameOf } from './values.js';
 
 const codec = jsonCodec<unknown>();
 
@@ -30,7 +29,8 @@ export const jsonEncoding = (onLoss: (type: string) => void): Encoding => ({
   decode(stored, maxBytes) {
     const text = stored.toString('utf8', 1);
     const [value, textBytes] = [JSON.parse(text), sizeOfText(text)];
-    const bytes = textBytes + weigh(value, new Set(), maxDepth);
+    // An escaped character beyond Latin-1 doubles the size of its string.
+    const bytes = (/\\u(?!00)/.test(text) ? 2 : 1) * textBytes + weigh(value, new Set(), maxDepth);
     const isCompact = bytes <= Math.min(maxGrowth * textBytes + slackBytes, maxBytes);
     return isCompact ? new Parsed(value, bytes) : new Unparsed(text, textBytes + primitiveBytes);
   },
@@ -89,17 +89,19 @@ function weigh(value: unknown, shapes: Set<string>, depthLeft: number): number {
   return shapes.add(names.join()).size === known ? bytes : bytes + newPropertyBytes * names.length;
 }
 
-const lossTests = [isMap, isSet, isAnyArrayBuffer, isRegExp, isNativeError];
-
-/** The value has no cycle, because JSON.stringify has accepted it. */
+/** A replacer visits exactly what JSON stores, after any `toJSON`. */
 function lostTypeIn(root: unknown): string | undefined {
-  for (const stack = [root]; stack.length > 0; ) {
-    const value = stack.pop();
-    if (typeof value !== 'object' || value === null) continue;
-    if (ArrayBuffer.isView(value)) return value.constructor.name;
-    if ('toJSON' in value) continue;
-    if (lossTests.some((test) => test(value))) return value.constructor.name;
-    for (const item of Object.values(value)) stack.push(item);
+  let type: string | undefined;
+  function visit(this: Record<string, unknown>, name: string, value: unknown): unknown {
+    if (type || typeof value !== 'object' || value === null) return undefined;
+    if (Buffer.isBuffer(this[name])) type = 'Buffer';
+    else if (isOpaque(value)) type = typeNameOf(value);
+    return type ? undefined : value;
   }
-  return undefined;
+  try {
+    JSON.stringify(root, visit);
+  } catch {
+    // A replacer takes more stack. The search for a warning must not fail a value that was encoded.
+  }
+  return type;
 }

@@ -2,12 +2,13 @@
  * The encoding that keeps Date, Map, Set, BigInt and bytes: MessagePack, with msgpackr's extension types.
  *
  * msgpackr renames a property `__proto__`, so it never sees an object. An object is stored as a map with string keys,
- * and a Map as a map whose only key is nil, with the list of its entries.
+ * and a Map as a map whose only key is nil, with the list of its entries. msgpackr also changes -0, and strings with a
+ * byte-order mark or a lone surrogate. Each of those is stored as a map whose only key is true, with its JSON.
  */
-import { isAnyArrayBuffer, isBoxedPrimitive, isDate, isMap, isNativeError, isRegExp, isSet } from 'node:util/types';
+import { isAnyArrayBuffer, isBoxedPrimitive, isDate, isMap, isRegExp, isSet } from 'node:util/types';
 import { Packr } from 'msgpackr/pack';
 import { wrong } from '../db/arguments.js';
-import { BytesPayload, type Encoding, withMark } from './values.js';
+import { BytesPayload, type Encoding, isOpaque, typeNameOf, withMark } from './values.js';
 
 /** A new one for each value, because malformed input can leave state behind in it. */
 const newPackr = () =>
@@ -51,7 +52,7 @@ const isCode = (value: unknown): boolean => typeof value === 'function' || typeo
 
 /** Built-in objects are rebuilt, because msgpackr does not recognise those of another realm, as under Jest. */
 function toPackable(value: unknown, depth: number): unknown {
-  if (typeof value !== 'object' || value === null) return isCode(value) ? undefined : value;
+  if (typeof value !== 'object' || value === null) return toPackablePrimitive(value);
   if (depth === maxDepth) throw new Error(`it is circular, or nested more than ${maxDepth} levels deep`);
   const inner = (item: unknown) => toPackable(item, depth + 1);
   if (Array.isArray(value)) return Array.from(value, inner);
@@ -60,13 +61,33 @@ function toPackable(value: unknown, depth: number): unknown {
   if (isSet(value)) return new Set(Array.from(value, inner));
   if (isAnyArrayBuffer(value)) return new Uint8Array(value).slice().buffer;
   if (isRegExp(value)) return new RegExp(value.source, value.flags);
-  if (isBoxedPrimitive(value)) return value.valueOf();
-  if (ArrayBuffer.isView(value)) return value;
+  if (isBoxedPrimitive(value)) return inner(value.valueOf());
+  if (ArrayBuffer.isView(value)) return toPackableView(value);
   const { then, toJSON } = value as Record<string, unknown>;
-  if (typeof then === 'function') throw new Error('it contains a promise; await that first');
+  if (typeof then === 'function') throw new Error('it contains a Promise; await that first');
   if (typeof toJSON === 'function') return inner(toJSON.call(value));
-  if (isNativeError(value)) return Object.assign(new Error(value.message), { name: value.name });
-  return new Map(Object.entries(value).flatMap(([name, item]) => (isCode(item) ? [] : [[name, inner(item)]])));
+  if (isOpaque(value)) throw new Error(`it contains the type ${typeNameOf(value)}; convert that to a plain object`);
+  return new Map(Object.entries(value).flatMap(([name, item]) => (isCode(item) ? [] : [[inner(name), inner(item)]])));
+}
+
+function toPackablePrimitive(value: unknown): unknown {
+  if (Object.is(value, -0)) return new Map([[true, '-0']]);
+  if (typeof value === 'string' && (value[0] === '\ufeff' || !value.isWellFormed()))
+    return new Map([[true, JSON.stringify(value)]]);
+  return isCode(value) ? undefined : value;
+}
+
+/** The views for which msgpackr has an extension type. */
+const viewTypes: readonly (new (buffer: ArrayBuffer) => unknown)[] = [
+  ...[Int8Array, Int16Array, Int32Array, BigInt64Array, Float32Array, Float64Array],
+  ...[Uint8Array, Uint16Array, Uint32Array, BigUint64Array, Uint8ClampedArray, DataView],
+];
+
+function toPackableView(view: ArrayBufferView): unknown {
+  if (Buffer.isBuffer(view)) return view;
+  const View = viewTypes.find(({ name }) => name === typeNameOf(view));
+  if (!View) throw new Error(`it contains the type ${typeNameOf(view)}; convert that to a Buffer`);
+  return new View(new Uint8Array(view.buffer, view.byteOffset, view.byteLength).slice().buffer);
 }
 
 function fromPackable(value: unknown): unknown {
@@ -74,6 +95,7 @@ function fromPackable(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(fromPackable);
   if (value instanceof Set) return new Set(Array.from(value, fromPackable));
   if (!(value instanceof Map)) return value;
+  if (value.has(true)) return JSON.parse(value.get(true));
   if (value.has(null)) return new Map(fromPackable(value.get(null)) as [unknown, unknown][]);
-  return Object.fromEntries(Array.from(value, ([name, item]) => [name, fromPackable(item)]));
+  return Object.fromEntries(Array.from(value, ([name, item]) => [fromPackable(name), fromPackable(item)]));
 }

@@ -35,6 +35,7 @@ const batchSize = 250;
 const retryMs = 1_000;
 /** The time for which an unreachable cluster delays `close`. */
 const lastAttemptMs = 2_000;
+const closedFirst = 'the client was closed first';
 
 export class PendingDeletions {
   readonly #core: Core;
@@ -81,7 +82,8 @@ export class PendingDeletions {
     if (!list.tickets.has(key)) this.#count(list, weightOf(key));
     list.tickets.set(key, Math.max(ticket, list.tickets.get(key) ?? 0));
     while (this.#weight > maxWeight) this.#replaceLongestByClear();
-    if (!this.#isRetrying) void this.#retry();
+    if (this.#core.signal.aborted) this.#warn(prefix, closedFirst);
+    else if (!this.#isRetrying) void this.#retry();
   }
 
   #count(list: List, weight: number): void {
@@ -133,7 +135,7 @@ export class PendingDeletions {
     if (this.#lists.size === 0) return;
     const done = this.#core.delayClose(() => {});
     await this.#deleteAll({ timeoutMs: lastAttemptMs, isUpkeep: true });
-    for (const prefix of this.#lists.keys()) this.#warn(prefix, 'the client was closed first');
+    for (const prefix of this.#lists.keys()) this.#warn(prefix, closedFirst);
     done();
   }
 

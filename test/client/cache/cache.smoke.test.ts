@@ -1,4 +1,5 @@
 /** `db.cache` in simulated clusters. */
+import { runInNewContext } from 'node:vm';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { KeyvDistributed } from '../../../src/client/cache/keyv.js';
 import { Remote } from '../../../src/client/cache/remote.js';
@@ -80,6 +81,23 @@ describe('values', () => {
       await packed.db.bytes.set('é/cut', Buffer.from('%\x92\x01', 'latin1'));
       expect([await packed.cache.get('cut'), await app(cluster).cache.get('k')]).toEqual([undefined, undefined]);
       expect(() => packed.cache.set('k', Object.assign(value, { value }))).toThrow(/circular/);
+    }));
+
+  it('of unusual kinds are kept, refused or reported, but never changed in silence', () =>
+    inCluster(async (cluster) => {
+      const [json, { cache }] = [app(cluster), app(cluster, { encoding: 'msgpack' })];
+      const texts = [-0, `\ufeff${'x'.repeat(300)}`, { '\ud800': `\udc00${'x'.repeat(300)}` }];
+      const views = [runInNewContext('Int16Array.of(1, 2).subarray(1)'), new (class extends Float32Array {})(1)];
+      expect(await cache.getOrSet('k', () => [texts, views])).toStrictEqual([
+        texts,
+        [Int16Array.of(2), Float32Array.of(0)],
+      ]);
+      for (const opaque of [new URLSearchParams('a=1'), new Error('a'), Promise.resolve()])
+        expect(() => cache.set('k', { opaque })).toThrow(opaque.constructor.name);
+      const page = { query: new URLSearchParams('a=1'), rows: [1] };
+      Object.assign(page.rows, { page });
+      await json.cache.set('k', page);
+      expect(json.warnings[0]).toContain('URLSearchParams');
     }));
 
   it('that are too large for a listing are iterated by the store for Keyv', () =>
@@ -191,7 +209,7 @@ describe('a miss', () => {
   it.each([false, true])('is stored in place of a marker, unless that was deleted: %s', (isDeleted) =>
     withTwo(async (cluster, a, b) => {
       await a.cache.getOrSet('k', () => undefined);
-      const call = b.cache.getOrSet('k', slow(cluster, 300, 'v'));
+      const call = b.cache.getOrSet('k', slow(cluster, 7_000, 'v'));
       await cluster.sleep(100);
       if (isDeleted) await a.cache.delete('k').then(() => a.cache.getOrSet('k', () => undefined));
       expect([await call, await a.cache.get('k')]).toEqual(['v', isDeleted ? undefined : 'v']);
@@ -381,6 +399,16 @@ describe('a write that fails in an outage', () => {
       await cluster.sleep(2_000);
       expect(await a.cache.get('k')).toBe('new');
     })());
+
+  it(
+    'gets a warning if it fails during close',
+    withTwo(async (cluster, { db, cache, host, warnings }) => {
+      await cache.set('k', 1);
+      isolate(cluster, host);
+      await Promise.allSettled([cache.delete('k'), db.close()]);
+      expect(warnings.at(-1)).toContain('closed first');
+    }),
+  );
 
   it.each([true, false])('gets a last attempt from close, or a warning (healed: %s)', (isHealed) =>
     withTwo(async (cluster, a, b) => {

@@ -22,6 +22,7 @@ it.each<[string, (n: number) => unknown]>([
   ['numbers', (n) => n + 0.5],
   ['short bytes', (n) => Buffer.from(`${n}`)],
   ['wide text', (n) => `${n}€${padding}`],
+  ['text with an escaped wide character', (n) => `${n}\ud800${padding}`],
   ['empty objects', () => [padding, many(180, () => ({}))]],
   ['unique names', (n) => [padding, many(40, (i) => ({ [`k${n}.${i}`]: i + 0.5 }))]],
   ['sparse objects', () => [padding, many(25, (i) => ({ [4 * i]: 1 }))]],
