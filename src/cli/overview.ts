@@ -5,14 +5,14 @@ import { optionGroups } from '../replica/option-table.js';
 const examples = `Examples:
   distributed up                               starts three nodes on this machine, and the CLI
   distributed set greeting hello               sets a key
-  printf 'SET a b\\nGET a\\n' | distributed cli  sends commands from a script
+  echo 'GET a' | distributed cli               sends commands from a script
   distributed status                           shows the members of the cluster
   distributed --id 1 --port 8080               starts one node, as a new cluster
   distributed --id 2 --port 8081 --join 127.0.0.1:8080
                                                adds a node to that cluster
   distributed --id 2 --port 8081 --peers 1=127.0.0.1:8080,2=127.0.0.1:8081,3=127.0.0.1:8082
                                                starts one of three nodes with the same --peers
-  distributed --ephemeral --port 6379          starts a server for tests, which keeps nothing
+  distributed --ephemeral --port 6379          starts an in-memory server for tests
   distributed help COMMAND                     explains a command`;
 
 /** Replaces commander's layout, which lists the options before the commands. */

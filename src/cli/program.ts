@@ -161,7 +161,7 @@ cluster, the folder determines which one, not the flags. With an empty folder an
 the folder of a member was lost, start the node as before, and it takes its old place. A node that
 was removed from its cluster reports that and stops.
 
-Each flag but --ephemeral can also be set by its environment variable. The flag takes precedence.
+A flag takes precedence over its environment variable.
 Exit codes: 0 stopped on request, or removed from the cluster; 1 error, reported in one line; 2
 wrong usage.`;
 
