@@ -1,5 +1,5 @@
 /**
- * What `distributed export` writes: JSON Lines (docs/internals/import-export.md) or RDB (src/commands/rdb/format.ts).
+ * What `distributed export` writes: JSON Lines (docs/reference/json-lines.md) or RDB (src/commands/rdb/format.ts).
  */
 import { isUtf8 } from 'node:buffer';
 import { callCommand } from '../../commands/commands.js';

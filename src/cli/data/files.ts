@@ -1,5 +1,5 @@
 /**
- * The files that `distributed import` reads: JSON Lines (docs/internals/import-export.md), RDB, and the output of
+ * The files that `distributed import` reads: JSON Lines (docs/reference/json-lines.md), RDB, and the output of
  * etcdctl.
  */
 

@@ -11,7 +11,7 @@ export interface Item {
 }
 
 export type Words = readonly string[];
-/** An element of a collection, or another fact about a stream (docs/internals/import-export.md, "Collections"). */
+/** An element of a collection, or another fact about a stream (docs/reference/json-lines.md, "Collections"). */
 export type Row = Words;
 
 /** A field of a hash that has a lifetime has a third word: its date, as `expiresMs`. */

@@ -13,7 +13,7 @@ import type { Input, Parser } from './input.js';
 import { listpack } from './packed.js';
 
 /**
- * A row of a collection, as in docs/internals/import-export.md, "Collections". But a consumer also has the time when it
+ * A row of a collection, as in docs/reference/json-lines.md, "Collections". But a consumer also has the time when it
  * was seen, and a pending entry has the time of its delivery in place of its idle time.
  */
 export interface Element {

@@ -3,7 +3,7 @@ import type { Dice } from '../../store/dice.js';
 import { filled, type Generator, key, nth, perhaps, sameShape, unordered } from './generator.js';
 
 const bodies = samples.filter(([, , version]) => version === undefined).map(([body]) => body);
-/** No length ends within the footer, which Redis would take for data (docs/internals/import-export.md). */
+/** No length ends within the footer, which Redis would take for data (docs/reference/rdb.md). */
 const broken = ['\0\x30a', '\x01\0', '\x02\x02\x01a\x01a', '\x63', `\0${compressed(1, 300)}`];
 
 function payload(dice: Dice): string {
