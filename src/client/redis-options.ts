@@ -1,6 +1,6 @@
 /**
  * The settings with which ioredis and node-redis leave a killed or frozen leader. Both ask the nodes as sentinels.
- * docs/internals/redis-compatibility.md gives the reason for each setting. This file imports neither package.
+ * docs/reference/redis.md gives the reason for each setting. This file imports neither package.
  */
 import type { checkServerIdentity } from 'node:tls';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
