@@ -114,7 +114,8 @@ async function contents(port: number, ...first: string[][]): Promise<unknown[]> 
     await ask('LLEN', 'c:large'),
     await ask('LINDEX', 'c:large', '9'),
     (await ask('SMEMBERS', 'c:set')).sort(),
-    await ask('ZRANGE', 'c:zset', '0', '-1', 'WITHSCORES'),
+    // Redis 7.0 prints the same scores with more digits.
+    (await ask('ZRANGE', 'c:zset', '0', '-1', 'WITHSCORES')).map((text, i) => (i % 2 === 1 && Number(text)) || text),
     await ask('XRANGE', 'c:stream', '-', '+'),
     await ask('XPENDING', 'c:stream', 'workers'),
     (await ask('XPENDING', 'c:stream', 'workers', 'IDLE', '500000', '-', '+', '9')).map((one) =>

@@ -70,7 +70,10 @@ const show = `local key, call = KEYS[1], redis.call
 local kind, all = call('type', key).ok, {}
 if kind == 'string' then all = call('get', key)
 elseif kind == 'list' then all = call('lrange', key, 0, -1)
-elseif kind == 'zset' then all = call('zrange', key, 0, -1, 'withscores')
+elseif kind == 'zset' then
+  all = call('zrange', key, 0, -1, 'withscores')
+  -- Redis 7.0 prints scores with 17 digits.
+  for i = 2, #all, 2 do if not all[i]:find('inf') then all[i] = string.format('%.17g', all[i]) end end
 elseif kind == 'stream' then
   all = {call('xrange', key, '-', '+'), call('xinfo', 'groups', key), {unpack(call('xinfo', 'stream', key), 7)}}
   for _, one in ipairs(redis.pcall('xpending', key, 'g', '-', '+', 999)) do all[#all + 1] = {one[1], one[2], one[4]} end
