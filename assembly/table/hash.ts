@@ -1,7 +1,8 @@
 /**
  * SipHash-1-3 of a key: one round per word and three at the end (Aumasson and Bernstein, "SipHash: a fast short-input
  * PRF"). The host draws a random seed at start, so an attacker who does not know it cannot choose keys that degrade the
- * table. No replicated data depends on the seed, and `renewHash` replaces it when a snapshot is loaded.
+ * table. No replicated data depends on the seed, and `renewHash` replaces it when a snapshot is loaded. Clients stay
+ * connected during a load, so fronts index their own structures by `stableHash`, which keeps the first seed.
  */
 import { HASH_STATE } from '../layout';
 
@@ -16,9 +17,15 @@ class HashState {
   nextHalf: u64; // second half of the next seed
 }
 const state = changetype<HashState>(HASH_STATE);
+const FIRST_STATE: u32 = HASH_STATE + <u32>offsetof<HashState>();
 
-/** Sets the seed, 16 bytes at `seed`. */
+/** Sets the first seed, 16 bytes at `seed`. */
 export function initHash(seed: u32): void {
+  setSeed(seed);
+  memory.copy(FIRST_STATE, HASH_STATE, offsetof<HashState>());
+}
+
+function setSeed(seed: u32): void {
   const k0 = load<u64>(seed);
   const k1 = load<u64>(seed, 8);
   state.v0 = k0 ^ 0x736f6d6570736575;
@@ -28,8 +35,8 @@ export function initHash(seed: u32): void {
 }
 
 /**
- * Replaces the seed by two hashes made with it, which an attacker cannot predict without the old seed. All hashes
- * computed before become invalid.
+ * Replaces the seed by two hashes made with it, which an attacker cannot predict without the old seed. All earlier
+ * results of `hashKey` become invalid.
  *
  * The records of a snapshot come in the order of their hashes in the store that wrote it. Under the same seed, all of
  * them would first go to the front of a table that has yet to grow, and each insertion would probe past the ones before
@@ -39,7 +46,7 @@ export function renewHash(): void {
   state.next = 1;
   state.nextHalf = hashKey(HASH_STATE + <u32>offsetof<HashState>('next'), 8);
   state.next = hashKey(HASH_STATE + <u32>offsetof<HashState>('next'), 16);
-  initHash(HASH_STATE + <u32>offsetof<HashState>('next'));
+  setSeed(HASH_STATE + <u32>offsetof<HashState>('next'));
 }
 
 /** The last 0 to 7 bytes of `n` at `ptr`, as the low bytes of a word. */
@@ -60,11 +67,23 @@ function lastBytes(ptr: u32, n: u32): u64 {
   return low | (middle << (half << 3)) | (high << (((<u64>n) << 3) - 8));
 }
 
+/** The hash of a key in the table. It is valid until the next snapshot is loaded. */
 export function hashKey(ptr: u32, n: u32): u64 {
-  let v0 = state.v0;
-  let v1 = state.v1;
-  let v2 = state.v2;
-  let v3 = state.v3;
+  return sipHash(state, ptr, n);
+}
+
+/** A hash that is valid for the life of the kernel. */
+export function stableHash(ptr: u32, n: u32): u64 {
+  return sipHash(changetype<HashState>(FIRST_STATE), ptr, n);
+}
+
+// @ts-ignore: decorator
+@inline
+function sipHash(seeded: HashState, ptr: u32, n: u32): u64 {
+  let v0 = seeded.v0;
+  let v1 = seeded.v1;
+  let v2 = seeded.v2;
+  let v3 = seeded.v3;
   const end = ptr + (n & ~7);
   let word: u64 = 0;
   let rounds: u32 = 0;

@@ -3,6 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { respRequest } from '../../src/protocol/resp-client.js';
 import type { SealedEntry } from '../../src/store/store.js';
 import type { Harness } from '../store/harness.js';
+import { dataPayload, del, set } from '../store/payloads.js';
+import { load, take } from '../store/snapshots.js';
 import { withSteps } from './harness.js';
 
 /** The replies to commands, whose words have blanks between them. */
@@ -118,4 +120,23 @@ describe('a key that was absent at WATCH, came and went', () => {
   it('is no conflict for the next WATCH', () => {
     expect(execAfter(['WATCH k'], ['GET k', 'UNWATCH', 'WATCH present', 'GET k'])).toBe('*1\r\n+OK\r\n');
   });
+});
+
+it('watches of absent keys survive the load of a snapshot, which reseeds the hash table', () => {
+  const [harness, leader] = [withSteps(), withSteps()];
+  const watch = (key: string): number => {
+    const slot = harness.open('resp');
+    ask(harness, slot, `WATCH ${key}`);
+    return slot;
+  };
+  const exec = (slot: number) => ask(harness, slot, 'MULTI', 'DEL other', 'EXEC').at(-1);
+  const [executing, unwatching, closing] = [watch('a'), watch('b'), watch('c')];
+  leader.commitPayload(dataPayload({ identity: 9, starts: 1, nonce: 1 }, 1, 2, set('a', 'v'), del('a')));
+  leader.applyAll();
+  expect(load(harness.store, take(leader.store))).toBe('ok');
+  harness.records.push(leader.records.at(-1)!);
+  const later = watch('a');
+  expect(ask(harness, unwatching, 'UNWATCH')).toEqual(['+OK\r\n']);
+  harness.store.close(closing);
+  expect([exec(executing), exec(later)]).toEqual(['*-1\r\n', '*1\r\n:0\r\n']);
 });

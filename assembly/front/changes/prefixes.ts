@@ -8,7 +8,7 @@
 import { heapAllocate, heapFree } from '../heap';
 import { F_PREFIXES, OWN } from '../../layout';
 import { addressOf, equal, none } from '../../memory/memory';
-import { hashKey } from '../../table/hash';
+import { stableHash } from '../../table/hash';
 
 @unmanaged
 export class Prefix {
@@ -55,7 +55,7 @@ export function allPrefixes(): PrefixSet {
 
 /** Derives the seed from the table's seed, so that clients cannot choose prefixes that share a bucket. */
 export function prefixesInit(): void {
-  prefixes.seed = hashKey(<u32>(OWN + F_PREFIXES), 8);
+  prefixes.seed = stableHash(<u32>(OWN + F_PREFIXES), 8);
 }
 
 function mix(hash: u64, byte: u32): u64 {

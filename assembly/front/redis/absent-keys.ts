@@ -13,7 +13,7 @@ import { FAIL_CONNECTION } from '../front';
 import { heapAllocate, heapFree } from '../heap';
 import { F_ABSENT_KEYS, OWN } from '../../layout';
 import { addressOf, check } from '../../memory/memory';
-import { hashKey } from '../../table/hash';
+import { stableHash } from '../../table/hash';
 import { CHANGE_HEAD_BASE, CHANGE_SET, changeAfter, nextChange, ring } from '../../table/ring';
 import { published } from '../../table/version';
 
@@ -75,7 +75,7 @@ function append(entry: AbsentKey): void {
 
 /** Counts a watcher of a key that the published state lacks. False when memory is exhausted. */
 export function addAbsentKey(key: u32, length: u32): bool {
-  const hash = hashKey(key, length);
+  const hash = stableHash(key, length);
   if (index.count == 0) index.noticed = published();
   if ((index.count == 0 || !linkTo(hash).next) && !insert(hash)) return false;
   linkTo(hash).next.watchers++;
@@ -99,7 +99,7 @@ function insert(hash: u64): bool {
 
 /** Undoes one `addAbsentKey`. An empty index holds no memory. */
 export function removeAbsentKey(key: u32, length: u32): void {
-  const link = linkTo(hashKey(key, length));
+  const link = linkTo(stableHash(key, length));
   const entry = link.next;
   check(!!entry, FAIL_CONNECTION);
   if (--entry.watchers != 0) return;
@@ -123,7 +123,7 @@ export function noticeCreations(): void {
 function examineUpTo(last: u64): void {
   for (let change = changeAfter(index.noticed); change && change.revision <= last; change = nextChange(change)) {
     if (change.type != CHANGE_SET && change.type < CHANGE_HEAD_BASE) continue;
-    const entry = linkTo(hashKey(change.key, change.keyLength)).next;
+    const entry = linkTo(stableHash(change.key, change.keyLength)).next;
     if (entry) entry.written = change.revision;
   }
   index.noticed = last;
@@ -132,5 +132,5 @@ function examineUpTo(last: u64): void {
 /** Whether an indexed key may have been written after `revision`. */
 export function mayBeWrittenAfter(key: u32, length: u32, revision: u64): bool {
   noticeCreations();
-  return ring.isStopped || max(index.missed, linkTo(hashKey(key, length)).next.written) > revision;
+  return ring.isStopped || max(index.missed, linkTo(stableHash(key, length)).next.written) > revision;
 }

@@ -19,7 +19,7 @@ import { connWake, Flag } from '../conn';
 import { front } from '../front';
 import { SHOWN } from '../../apply/outcomes';
 import { F_GATES, OWN } from '../../layout';
-import { hashKey } from '../../table/hash';
+import { stableHash } from '../../table/hash';
 
 /** Links to connections are slots + 1. */
 @unmanaged
@@ -112,7 +112,7 @@ export function leaveGate(c: Connection): void {
 /** The connection is about to get the reply that its transaction has failed because of this key. */
 export function noteLoss(c: Connection, key: usize, length: u32): void {
   const mark: u32 = c.gate;
-  const number = 1 + (<u32>hashKey(<u32>key, min(length, SHOWN)) & (GATES - 1));
+  const number = 1 + (<u32>stableHash(<u32>key, min(length, SHOWN)) & (GATES - 1));
   if (number != (mark & 0xff)) leaveGate(c);
   c.gate = <u16>(number | (min(((mark >> 8) & MAX_LOSSES) + 1, MAX_LOSSES) << 8) | HAS_LOST);
 }
