@@ -54,8 +54,8 @@ async function run(driver: Task, workloads: Map<Task, Running>): Promise<void> {
   scene.phase = 'busy';
   // The start counts as a fault window: all clients connect at once, to nodes that have not compiled their code yet.
   await Promise.all([...workloads.keys()].map((task) => task.eventually('works before the faults', () => task.isWarm)));
-  const overloads = [...workloads.values()].flatMap(({ overload }) => (overload ? [overload] : []));
-  await causeFaults(driver, nodes, overloads, runMs);
+  const bursts = [...workloads.values()].flatMap(({ burst }) => (burst ? [burst] : []));
+  await causeFaults(driver, nodes, bursts, runMs);
   scene.phase = 'last';
   const checks = [...workloads].map(async ([task, { check }]) => {
     await task.eventually('works after the faults', () => task.isIdle);

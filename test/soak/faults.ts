@@ -53,31 +53,35 @@ function faultsOf({ scene }: Task, nodes: Nodes): { repeated: Fault[]; once: Fau
 }
 
 /** The next fault waits for the attempts of this period, so that it cannot excuse one that hangs. */
-async function requireService(task: Task, ms: number): Promise<void> {
+async function requireService(task: Task, period: () => Promise<unknown>): Promise<void> {
   const attempts: Promise<unknown>[] = [];
   task.scene.required = attempts;
   task.scene.log(`${task.name}: service is required`);
   task.peak('highest slowdown of the workloads', slowdown());
-  await sleep(ms);
+  await period();
   task.scene.required = undefined;
   await task.completes('no attempt hangs outside fault windows', Promise.all(attempts));
 }
 
 /** Causes each fault once on the leader, however long that takes, and then random ones until the time is over. */
-export async function causeFaults(task: Task, nodes: Nodes, overloads: readonly Fault[], ms: number): Promise<void> {
+export async function causeFaults(task: Task, nodes: Nodes, bursts: readonly Fault[], ms: number): Promise<void> {
   const { cluster, log } = task.scene;
   const { repeated, once } = faultsOf(task, nodes);
-  repeated.push(...overloads);
+  repeated.push(...bursts);
   const due = [...repeated, once];
   for (const end = performance.now() + ms; due.length > 0 || performance.now() < end; ) {
-    await requireService(task, pick([5_000, 8_000]));
+    await requireService(task, () => sleep(pick([5_000, 8_000])));
     const leader = await cluster.leader(patienceMs);
     const victim = due.length > 0 ? leader : pick([leader, ...cluster.nodes]);
-    const [name, cause] = due.shift() ?? pick(repeated);
+    const next = due.shift() ?? pick(repeated);
+    const [name, cause] = next;
     log(`${task.name}: ${name}: node ${victim.id}, while node ${leader.id} leads`);
-    await cause(victim);
-    await nodes.healthy();
-    await sleep(reconnectMs);
+    if (bursts.includes(next)) await requireService(task, () => cause(victim));
+    else {
+      await cause(victim);
+      await nodes.healthy();
+      await sleep(reconnectMs);
+    }
     task.count(name);
   }
   task.scene.required = [];

@@ -28,8 +28,8 @@ export interface Scene {
 export type Fault = readonly [name: string, cause: (victim: NodePlace) => Promise<unknown>];
 
 export interface Running {
-  /** Load that does not scale to the machine, and therefore runs as a fault. */
-  readonly overload?: Fault;
+  /** Load that does not scale to the machine, and so takes turns with the faults. It opens no fault window. */
+  readonly burst?: Fault;
   /** After the faults, once all loops have ended. */
   check?(): Promise<unknown>;
   stop?(): unknown;

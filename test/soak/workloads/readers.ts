@@ -21,7 +21,7 @@ export const start: Workload = async (task) => {
   }
 
   /** Resolves with false if the read was refused or cut short. */
-  async function read(socket: Socket, maxMs: number): Promise<boolean> {
+  async function read(socket: Socket): Promise<boolean> {
     if (!socket.writable) return false;
     let offset = 0;
     socket.on('data', (chunk) => {
@@ -33,23 +33,22 @@ export const start: Workload = async (task) => {
       else task.expect('each gets the value', isRight, { offset });
       socket.destroy();
     });
-    setTimeout(() => socket.destroy(), maxMs).unref();
+    setTimeout(() => socket.destroy(), patienceMs).unref();
     socket.write(respRequest(['GET', 'large']));
     return new Promise((resolve) => socket.on('close', () => resolve(offset === reply.length)));
   }
 
-  task.every(2_000, async () => {
-    const socket = await open(pick(task.scene.cluster.nodes).port);
-    if (!(await read(socket, patienceMs))) throw new Error('a single reader did not get the value');
-  });
-
-  async function burst({ port }: { port: number }): Promise<void> {
-    const sockets = await Promise.all(Array.from({ length: 200 }, () => open(port)));
-    // Most of them give up in time, because 1.8 GB take minutes on a busy machine.
-    const results = await Promise.all(sockets.map((socket, n) => read(socket, n < 5 ? patienceMs : 15_000)));
-    task.count('given up, refused or cut short', results.filter((isWhole) => !isWhole).length);
-    task.expect('a burst serves at least one reader', results.includes(true), port);
+  async function expectValue(socket: Socket): Promise<void> {
+    if (!(await read(socket))) throw new Error('a large read was refused or cut short');
   }
 
-  return { overload: ['bursts of 200 large reads', burst] };
+  task.every(2_000, async () => expectValue(await open(pick(task.scene.cluster.nodes).port)));
+
+  /** Each read is an attempt, so it counts towards the share that must succeed. */
+  async function burst({ port }: { port: number }): Promise<void> {
+    const sockets = await Promise.all(Array.from({ length: 200 }, () => open(port)));
+    await Promise.all(sockets.map((socket) => task.attempt(() => expectValue(socket))));
+  }
+
+  return { burst: ['bursts of 200 large reads', burst] };
 };
