@@ -19,15 +19,11 @@ export interface Check {
 
 /** A request without its permissions, which the node that runs it looks up. */
 export interface Call extends Omit<Request, 'permissions'> {
-  /** Its reply is long, and is written as the client reads (long/streamed-read.ts). */
-  readonly isStreamed?: boolean;
   readonly sequenced?: Sequenced | undefined;
   /** All of its words. Then `program` has only the first ones, and must not run. */
   readonly bulk?: Bulk | undefined;
   /** The leader has not found one of its scripts by the digest. */
   readonly needsSources?: boolean;
-  /** It has found nothing, and has to wait before it runs again. */
-  readonly blocked?: Wait;
   /** As the client has sent it. Only on the node that was asked. */
   readonly sent?: Submitted | undefined;
 }

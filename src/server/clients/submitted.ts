@@ -3,6 +3,7 @@
 import { encode } from '../../commands/replies/reply.js';
 import type { Submitted } from '../../executor/client.js';
 import { type Client, isSubscriber } from '../../executor/client.js';
+import { isMessage } from '../../executor/messages.js';
 import { redisRows } from '../../protocol/redis-commands.js';
 import { isExecutable } from '../../protocol/redis-row.js';
 import { type Packed, PackedWords, takeInSlices } from '../../store/packed-words.js';
@@ -16,16 +17,21 @@ export interface SubmittedRun {
   readonly large?: Taken;
 }
 
-/** The replies to a run. Its first request tells where it is answered. */
+/** The replies to a run. The executor takes any run that has a command on keys. */
 export function answerRun(node: Node, { client, requests, large }: SubmittedRun): string | Promise<string> {
   if (large) return answerLarge(node, client, large);
-  const row = redisRows.get(requests[0]!.args[0]!.toLowerCase())!;
-  if ((isExecutable(row) || row.name === 'exec') && !isSubscriber(client)) return node.execute(client, requests);
+  if (needsExecutor(requests) && !isSubscriber(client)) return node.execute(client, requests);
   // Messages leave in order, and their round trips to the other nodes overlap.
   const replies = requests.map(({ args, packed }) =>
     packed ? answerPacked(node, client, packed) : node.redisReply(client, args),
   );
   return replies.length === 1 ? replies[0]! : Promise.all(replies).then((all) => all.join(''));
+}
+
+function needsExecutor(requests: readonly Submitted[]): boolean {
+  const row = redisRows.get(requests[0]!.args[0]!.toLowerCase())!;
+  if (row.needs === 'publish') return !requests.every(({ args }) => isMessage(args));
+  return isExecutable(row) || row.name === 'exec';
 }
 
 /** The connection has ended before its run began. */

@@ -2,7 +2,7 @@
  * The commands of Redis that the kernel hands over. Those on keys go to the executor. This file answers the others:
  * about connections, the node and the cluster. The kernel has checked name and number of words against the command
  * table, and holds the connection until the answer is there. So these commands are answered in order, one at a time,
- * and may be slow. Only PUBLISH commands that follow each other come together.
+ * and may be slow. Only PUBLISH commands come together, in a run of their own or through the executor.
  *
  * Invariant: arguments and replies are bytes as Latin-1 text.
  */

@@ -1,0 +1,210 @@
+/**
+ * Consecutive calls of one connection, until each is decided. They are sent together. When one comes back unexecuted,
+ * those after it do too, and the queue enters a state that deals with that first call:
+ *
+ *     sending ─┬─ asks ──────▶ resolving
+ *              ├─ reserved ──▶ reserved ───┐ its client has left
+ *              ├─ overrun ───▶ long ───────┤ it has found nothing
+ *              │            └▶ streaming   ▼
+ *              └─ blocks ───────────────▶ blocked
+ *
+ * Every state returns to `sending`, with the first call either decided or ready to run again.
+ *
+ * Invariant: `advance` returns the replies that it knows before it waits for a stopped call.
+ */
+
+import type { Encoding } from '../commands/replies/line-reply.js';
+import { Failure, type Reply } from '../commands/replies/reply.js';
+import { type Args, blockingKeysOf } from './calls.js';
+import type { Client } from './client.js';
+import type { Executor } from './executor.js';
+import { failed } from './forwarder.js';
+import { isStreamable, streamRead } from './long/streamed-read.js';
+import { encodeReply, withoutEffects } from './replies.js';
+import { blockedIn, type Call, type Progress } from './request.js';
+import { route } from './routing.js';
+import { type Wait, waitOf } from './wait.js';
+import { clientLeft } from './waiters.js';
+
+type State =
+  | { readonly name: 'sending' }
+  /** A script needs the answers to these server calls. */
+  | { readonly name: 'resolving'; readonly serverCalls: readonly string[] }
+  /** The call writes a key that a long request has reserved. */
+  | { readonly name: 'reserved' }
+  /** The call needs a thread. */
+  | { readonly name: 'long' }
+  /** Its reply is written as the client reads. */
+  | { readonly name: 'streaming' }
+  /** It has found nothing, and waits for an element. */
+  | { readonly name: 'blocked'; readonly wait: Wait };
+
+const sending: State = { name: 'sending' };
+
+/** The replies to the calls that one step has decided, which may be none. */
+export interface Decided {
+  readonly replies: readonly Reply[];
+  /** Whether the replies are `Bytes` for the client, or still values. */
+  readonly isEncoded: boolean;
+}
+
+export const noneDecided: Decided = { replies: [], isEncoded: true };
+
+export class CallQueue {
+  readonly #executor: Executor;
+  readonly #client: Client;
+  readonly #calls: Call[];
+  readonly #encoding: Encoding | undefined;
+  #state = sending;
+
+  /** Without `encoding`, the replies to transactions are always values. */
+  constructor(executor: Executor, client: Client, calls: Call[], encoding: Encoding | undefined) {
+    this.#executor = executor;
+    this.#client = client;
+    this.#calls = calls;
+    this.#encoding = encoding;
+  }
+
+  /** Takes one step. Resolves with undefined if it has closed the connection, whose later requests are dropped. */
+  advance(): Promise<Decided | undefined> {
+    const state = this.#state;
+    const call = this.#calls[0]!;
+    this.#state = sending;
+    switch (state.name) {
+      case 'sending':
+        return this.#send();
+      case 'resolving':
+        return this.#resolve(call, state.serverCalls).catch((error) => this.#fail(error));
+      case 'reserved':
+        return this.#awaitReservation(call).catch((error) => this.#fail(error));
+      case 'long':
+        return this.#runLong(call).catch((error) => this.#fail(error));
+      case 'streaming':
+        return this.#stream(call);
+      case 'blocked':
+        return this.#wait(call, state.wait);
+    }
+  }
+
+  /** Advances a queue of one call that cannot stream, until that call is decided or blocks. */
+  async complete(): Promise<Decided> {
+    let decided = noneDecided;
+    while (this.#calls.length > 0 && this.#state.name !== 'blocked') decided = (await this.advance())!;
+    return decided;
+  }
+
+  async #send(): Promise<Decided> {
+    const [executor, client, calls, encoding] = [this.#executor, this.#client, this.#calls, this.#encoding];
+    const { tracking } = executor.server;
+    if (client.isTracking) tracking.willRun(client, calls);
+    const { toReply } = executor.internalErrors;
+    const run = { identity: client.identity, encoding, tasks: calls, onWritten: tracking.onWritten(client) };
+    const progress = await route(executor, client, run).catch((error) => failed(run, toReply(error)));
+    const { replies, messages, costs } = progress;
+    if (costs) for (let at = 0; at < replies.length; at++) executor.activity.ran(client, calls[at]!, costs[at]);
+    if (messages.length > 0) await executor.dispatcher.publish(messages);
+    calls.splice(0, replies.length);
+    this.#state = this.#stateAfter(progress);
+    return { replies, isEncoded: encoding !== undefined };
+  }
+
+  #stateAfter({ stop, details, replies }: Progress): State {
+    const call = this.#calls[0]!;
+    switch (stop) {
+      case 'later':
+      case 'writes':
+        return sending;
+      case 'needs-sources':
+        this.#calls[0] = { ...call, needsSources: true };
+        return sending;
+      case 'asks':
+        return { name: 'resolving', serverCalls: details };
+      case 'reserved':
+        // The reservation may end while the earlier replies are written.
+        return replies.length > 0 ? sending : { name: 'reserved' };
+      case 'overrun':
+        this.#client.isStreaming = isStreamable(call, this.#client);
+        return { name: this.#client.isStreaming ? 'streaming' : 'long' };
+      case 'blocks':
+        return { name: 'blocked', wait: waitOf(call.program as Args, blockedIn(details), call.database) };
+    }
+  }
+
+  #decide(reply: Reply, isEncoded = false): Decided {
+    this.#calls.shift();
+    return { replies: [reply], isEncoded };
+  }
+
+  #fail(error: unknown): Decided {
+    return this.#decide(this.#executor.internalErrors.toReply(error));
+  }
+
+  #block(wait: Wait): Decided {
+    this.#state = { name: 'blocked', wait };
+    return noneDecided;
+  }
+
+  async #resolve(call: Call, serverCalls: readonly string[]): Promise<Decided> {
+    this.#calls[0] = { ...call, answers: await this.#executor.server.resolveServerCalls(serverCalls, call.answers) };
+    return noneDecided;
+  }
+
+  async #awaitReservation(call: Call): Promise<Decided> {
+    await this.#executor.reservations.ended();
+    // As for any blocked client that has left: it takes nothing.
+    const keys = this.#client.hasLeft && blockingKeysOf(call);
+    return keys ? this.#block(waitOf(call.program as Args, { keys, timeoutMs: 0 }, call.database)) : noneDecided;
+  }
+
+  async #runLong(call: Call): Promise<Decided> {
+    const { program, database, watched, answers, bulk } = call;
+    const { longRequests, replica, server } = this.#executor;
+    // Invalidations that followed the earlier replies may have ended the tracking of its keys.
+    if (this.#client.isTracking) server.tracking.willRun(this.#client, [call]);
+    const permissions = replica.users.permissionsOf(this.#client.identity);
+    const request = { program, database, watched, answers, permissions, bulk };
+    const { blocked, reply } = await longRequests.run(request, this.#client, call);
+    return blocked ? this.#block(blocked) : this.#decide(reply);
+  }
+
+  async #stream({ program }: Call): Promise<Decided | undefined> {
+    const client = this.#client;
+    try {
+      return (await streamRead(this.#executor, client, program as Args)) ? this.#decide('', true) : undefined;
+    } catch (error) {
+      if (error instanceof Failure) return this.#decide(error);
+      // Part of the reply may have left, so no error can follow.
+      this.#executor.internalErrors.report(error);
+      this.#executor.server.connections.disconnect(client);
+      return undefined;
+    } finally {
+      client.isStreaming = false;
+    }
+  }
+
+  /** Runs the call alone each time that it is woken. */
+  async #wait({ database, sequenced, sent }: Call, wait: Wait): Promise<Decided | undefined> {
+    const [executor, client] = [this.#executor, this.#client];
+    const { waiters, dispatcher } = executor;
+    const waiter = waiters.add(client, wait);
+    let last: Reply | undefined;
+    try {
+      for (;;) {
+        last = await dispatcher.idleDuring(waiters.sleep(waiter));
+        if (last !== undefined) break;
+        const retry = new CallQueue(executor, client, [{ program: waiter.args, database, sequenced, sent }], client);
+        const { replies, isEncoded } = await retry.complete();
+        if (replies.length > 0) return this.#decide(replies[0]!, isEncoded);
+      }
+    } finally {
+      waiters.remove(waiter);
+    }
+    if (last === clientLeft) {
+      dispatcher.closeAfter(client, client.protocol === 'line' ? encodeReply(client, last) : '');
+      return undefined;
+    }
+    // A refusal by this node leaves the number free for another node.
+    const isRefusal = last instanceof Failure && last.code === 'CLUSTERDOWN';
+    return this.#decide(await withoutEffects(executor, client, last, isRefusal ? undefined : sequenced), true);
+  }
+}

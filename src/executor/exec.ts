@@ -1,0 +1,171 @@
+/**
+ * Parses the queue of an EXEC. All commands on keys become one call. The node answers the others after that call, each
+ * in its place (replies.ts).
+ */
+
+import { assert } from '../assert/assert.js';
+import { databaseIn } from '../commands/arguments.js';
+import { hasFunction } from '../commands/commands.js';
+import { Failure, ok, type Status } from '../commands/replies/reply.js';
+import { Writer } from '../commands/replies/wire.js';
+import { commandNamed, subcommandNamed } from '../commands/table/lookup.js';
+import { pad4 } from '../format/format.js';
+import { isExecutable } from '../protocol/redis-row.js';
+import { ListedWords, PackedWords, takeInSlices } from '../store/packed-words.js';
+import { type Args, beginningOf, noteSource, partOf } from './calls.js';
+import type { Client, Submitted } from './client.js';
+import type { Executor } from './executor.js';
+import { queuedLength } from './long/bulk.js';
+import { isMessage } from './messages.js';
+import type { Call } from './request.js';
+import type { Part, Watched } from './run-request.js';
+import type { Scripts } from './scripts/scripts.js';
+
+/** The node's thread sees this many parts of a bulk request. */
+const firstParts = 300;
+/** Other clients are served after this many arguments, or bytes. */
+const wordsInRow = 8_192;
+const bytesInRow = 256 * 1024;
+
+type Pause = () => Promise<void>;
+
+/** An EXEC as the kernel hands it over (assembly/front/redis/hosted.ts). */
+export interface Exec {
+  /** Undefined: it has no part, and watches no key. */
+  readonly call: Call | undefined;
+  /** For each command: its words if the node answers it, its reply, or undefined if it is the next part. */
+  readonly places: readonly Place[];
+  /** The database that is selected after it. */
+  readonly database: number;
+}
+
+export type Place = Args | Status | Failure | number | undefined;
+
+/** Whether a request with this command is a transaction. MULTI stands for a whole one that has joined a run. */
+export const isTransaction = (name: string): boolean => name === 'exec' || name === 'multi';
+
+function queueOf({ args }: Submitted): Args[] {
+  const stream = new ListedWords(args);
+  const commands: Args[] = [];
+  for (stream.skip(2); !stream.isDone; ) commands.push(stream.take(queuedLength(stream)));
+  return commands;
+}
+
+/** The replies to MULTI and the queued commands, if the front has left those to the host. */
+export const queueingReplies = (request: Submitted): string =>
+  request.args[0] === 'MULTI' ? `+OK\r\n${'+QUEUED\r\n'.repeat(queueOf(request).length)}` : '';
+
+/**
+ * Parses a transaction that shares its run, and so is short, unwatched, and has only commands on keys and messages.
+ * Returns a Failure if one of its scripts cannot run, so that it needs `execOf`.
+ */
+export function pipelinedExecOf(request: Submitted, scripts: Scripts, database: number): Exec | Failure {
+  assert(request.args[1] === '', 'exec: a transaction in a run is packed, or watches keys');
+  const parts: Part[] = [];
+  const places: Place[] = [];
+  for (const command of queueOf(request)) {
+    const part = isMessage(command) ? undefined : partOf(command, scripts);
+    if (part instanceof Failure) return part;
+    if (part) parts.push(part);
+    places.push(part ? undefined : command);
+  }
+  return { call: parts.length > 0 ? { program: { parts }, database } : undefined, places, database };
+}
+
+export async function execOf(
+  { args, packed }: Submitted,
+  client: Client,
+  executor: Executor,
+  pause: Pause,
+): Promise<Exec> {
+  let { database } = client;
+  const stream = packed ? new PackedWords(packed.blocks) : new ListedWords(args);
+  const watched = await watchedIn(stream.take(2)[1]!, pause);
+  const bulk = packed && {
+    packed: packed.blocks,
+    count: packed.count,
+    isPart: new Uint8Array(packed.count >> 1),
+    sources: new Map(),
+  };
+  const parts: Part[] = [];
+  const places: Place[] = [];
+  for (let inRow = 0, hasNewLibraries = false; !stream.isDone; ) {
+    const length = queuedLength(stream);
+    let command = stream.take(bulk ? 1 : length);
+    if (bulk && commandNamed(command[0]!)!.runs === 'node') {
+      command = command.concat(await takeInSlices(stream, pause, length - 1));
+      inRow += command.at(-1)!.length >> 10;
+    } else if (bulk) {
+      command = beginningOf(command[0]!, stream, length);
+      stream.skip(length - command.length);
+    }
+    const selected =
+      commandNamed(command[0]!)!.name === 'select' ? await selectedBy(command, client, executor) : database;
+    if (typeof selected === 'number') database = selected;
+    hasNewLibraries ||= changesLibraries(command);
+    const refusal = hasNewLibraries && /^fcall/i.test(command[0]!) ? staleFunction : selected;
+    const { part, place } =
+      refusal instanceof Failure ? { place: refusal } : placeOf(command, length, executor.scripts);
+    if (part && bulk) {
+      bulk.isPart[places.length] = 1;
+      noteSource(bulk.sources, command, part);
+    }
+    if (part && (!bulk || parts.length < firstParts)) parts.push(part);
+    // SCRIPT KILL has to see that the queue has a script, however late that comes.
+    else if (part && 'source' in part && parts.length === firstParts) parts.push(part);
+    places.push(place);
+    // Finding the source of a script may take a compilation.
+    inRow += length + (part && 'source' in part ? 20 + (part.source.length >> 2) : 0);
+    if (inRow < wordsInRow) continue;
+    await pause();
+    inRow = 0;
+  }
+  const call = { program: { parts }, database: client.database, watched, bulk };
+  return { call: parts.length + watched.count > 0 ? call : undefined, places, database };
+}
+
+/** The node runs these after the other commands of their EXEC, so a later FCALL would run the old code. */
+const changesLibraries = (command: Args): boolean =>
+  /^function$/i.test(command[0]!) && subcommandNamed(command)?.needs === 'write';
+const staleFunction = new Failure(
+  'ERR FCALL cannot follow a change of libraries in one EXEC; change them before MULTI',
+);
+
+/** This node decides about a queued SELECT, so that the connection and the run agree. */
+async function selectedBy([, index]: Args, client: Client, { server }: Executor): Promise<number | Failure> {
+  const database = databaseIn(index!, 'on');
+  if (database === 0 || database instanceof Failure) return database;
+  const refusal = await server.databases.refusalOf(client, database);
+  if (refusal?.code === 'CLUSTERDOWN') throw refusal;
+  return refusal ?? database;
+}
+
+function placeOf(command: Args, length: number, scripts: Scripts): { part?: Part; place?: Place } {
+  const row = commandNamed(command[0]!)!;
+  // The node answers SCRIPT LOAD after the others, but a later EVALSHA needs the script now.
+  if (row.name === 'script' && /^load$/i.test(command[1]!)) scripts.add(command[2]!);
+  if (row.runs === 'node') return { place: command };
+  // UNWATCH, which has nothing left to do.
+  if (!isExecutable(row) && !hasFunction(row.name)) return { place: ok };
+  const part = partOf(command, scripts, length);
+  return part instanceof Failure ? { place: part } : { part };
+}
+
+/** Each check is as in a COMMIT (docs/internals/formats.md). */
+async function watchedIn(word: string, pause: Pause): Promise<Watched> {
+  const bytes = Buffer.from(word, 'latin1');
+  let [count, checks] = [0, ''];
+  for (let at = 0; at < bytes.length; ) {
+    if (at > 0) await pause();
+    const writer = new Writer();
+    for (const end = Math.min(at + bytesInRow, bytes.length); at < end; count++) {
+      const length = bytes.readUInt32LE(at);
+      writer.text(word.slice(at + 12, at + 12 + length));
+      writer.number(bytes.readUInt32LE(at + 4) + bytes.readUInt32LE(at + 8) * 2 ** 32);
+      at += 12 + pad4(length);
+    }
+    // The copy joins the pieces now, and not those of all slices at once.
+    checks += Buffer.from(writer.content, 'latin1').toString('latin1');
+  }
+  return { count, checks };
+}

@@ -1,0 +1,137 @@
+/**
+ * A group: consecutive requests of a run whose calls can share a batch. Their PUBLISH commands stay on this node,
+ * because the leader would have to stop its round to count subscribers.
+ *
+ * Invariants: a message leaves only when all calls before it are decided, and messages leave in the order of their
+ * requests. A transaction publishes only if it has taken effect.
+ *
+ * Caveat: a later write of the group can become visible before an earlier message.
+ */
+
+import { Failure, type Reply } from '../commands/replies/reply.js';
+import { commandNamed } from '../commands/table/lookup.js';
+import { CallQueue, type Decided, noneDecided } from './call-queue.js';
+import { type Args, blockingKeysOf, callOf } from './calls.js';
+import type { Client, Submitted } from './client.js';
+import { isTransaction, type Place, pipelinedExecOf } from './exec.js';
+import type { Executor } from './executor.js';
+import { asRedisCall } from './line-forms.js';
+import { listings } from './listing/listing.js';
+import { publishFor } from './messages.js';
+import { type Bytes, encodeReply, execReply, hasTakenEffect, isArgs } from './replies.js';
+import { type Call, partsOf } from './request.js';
+
+/** A command on keys, a message, or a transaction of both. */
+interface Item {
+  readonly call: Call | undefined;
+  readonly messages: readonly Args[];
+  /** Only for a transaction. */
+  readonly places: readonly Place[] | undefined;
+}
+
+const noMessages: readonly Args[] = [];
+
+/** A listing on its own takes as many slices as it needs, where a call would be too long. */
+function isListing({ replica }: Executor, { identity }: Client, name: string): boolean {
+  return name === 'dbsize' ? replica.users.permissionsOf(identity) !== 'all' : Object.hasOwn(listings, name);
+}
+
+/** Returns undefined for a request that has to go alone. */
+function itemOf(executor: Executor, client: Client, request: Submitted, isWholeRun: boolean): Item | undefined {
+  const { name, needs } = commandNamed(request.args[0]!)!;
+  if (needs === 'publish') return { call: undefined, messages: [request.args], places: undefined };
+  if ((name === 'exec' && isWholeRun) || (!request.sequenced && isListing(executor, client, name))) return undefined;
+  if (isTransaction(name)) {
+    const exec = pipelinedExecOf(request, executor.scripts, client.database);
+    if (exec instanceof Failure) return undefined;
+    return { call: exec.call, messages: exec.places.filter(isArgs), places: exec.places };
+  }
+  const call = callOf(request, executor.scripts, client.database);
+  if (call instanceof Failure) return undefined;
+  return { call: asRedisCall(name, call), messages: noMessages, places: undefined };
+}
+
+/** Whether a call may publish messages or keyspace events, which would overtake earlier messages of its group. */
+const mayPublish = ({ limits }: Executor, { program }: Call): boolean =>
+  limits.eventClasses !== '' || partsOf(program).some((part) => 'source' in part);
+
+/** The group that begins with the request at `first`. Returns undefined if that request has to go alone. */
+export function groupFrom(
+  executor: Executor,
+  client: Client,
+  requests: readonly Submitted[],
+  first: number,
+): Group | undefined {
+  const items: Item[] = [];
+  let hasMessages = false;
+  for (let at = first; at < requests.length; at++) {
+    const request = requests[at]!;
+    if (request.packed && at > first) break;
+    const item = itemOf(executor, client, request, requests.length === 1);
+    if (!item || (hasMessages && item.call && mayPublish(executor, item.call))) break;
+    items.push(item);
+    hasMessages ||= item.messages.length > 0;
+    if (request.packed) break;
+  }
+  // A stopping node closes the connection at a blocking command, and the client sends all later commands again.
+  const blocking = hasMessages ? items.findIndex(({ call }) => call && blockingKeysOf(call)) : -1;
+  if (blocking >= 0) items.length = blocking + 1;
+  return items.length > 0 ? new Group(executor, client, items) : undefined;
+}
+
+export class Group {
+  readonly #executor: Executor;
+  readonly #client: Client;
+  /** The requests that have no reply yet. */
+  readonly #items: Item[];
+  readonly #queue: CallQueue;
+
+  constructor(executor: Executor, client: Client, items: Item[]) {
+    this.#executor = executor;
+    this.#client = client;
+    this.#items = items;
+    const calls: Call[] = [];
+    for (const { call } of items) if (call) calls.push(call);
+    // The subscriber counts of a transaction go between its other replies.
+    const needsValues = items.some(({ call, messages }) => call && messages.length > 0);
+    this.#queue = new CallQueue(executor, client, calls, needsValues ? undefined : client);
+  }
+
+  get isDone(): boolean {
+    return this.#items.length === 0;
+  }
+
+  /** Resolves with the next replies, which may be none, or with undefined if the connection was closed. */
+  async advance(): Promise<readonly Bytes[] | undefined> {
+    const decided = this.#items[0]!.call ? await this.#queue.advance() : noneDecided;
+    if (!decided) return undefined;
+    const { replies, isEncoded } = decided;
+    const items = this.#takeDecided(replies.length);
+    return isEncoded && items.length === replies.length ? (replies as readonly Bytes[]) : this.#finish(items, decided);
+  }
+
+  /** Removes the items before the first call that is not decided. */
+  #takeDecided(decidedCalls: number): Item[] {
+    let calls = 0;
+    const end = this.#items.findIndex(({ call }) => call && ++calls > decidedCalls);
+    return this.#items.splice(0, end < 0 ? this.#items.length : end);
+  }
+
+  /** Publishes the messages of decided items, and encodes their replies. */
+  async #finish(items: readonly Item[], { replies, isEncoded }: Decided): Promise<Bytes[]> {
+    const [executor, client] = [this.#executor, this.#client];
+    let next = 0;
+    const outcomes = items.map(({ call }) => (call ? (replies[next++] as Reply) : []));
+    const messages = items.flatMap((item, at) => (hasTakenEffect(outcomes[at]!) ? item.messages : []));
+    const counts = await publishFor(executor, client, messages);
+    const withCount = (place: Place): Place => (isArgs(place) ? counts.get(place) : place);
+    const encoded: Bytes[] = [];
+    for (const [at, { call, messages, places }] of items.entries()) {
+      const outcome = outcomes[at] as Reply;
+      if (call && isEncoded) encoded.push(outcome as Bytes);
+      else if (places) encoded.push(await execReply(executor, client, places.map(withCount), outcome));
+      else encoded.push(encodeReply(client, call ? outcome : counts.get(messages[0]!)!));
+    }
+    return encoded;
+  }
+}

@@ -1,0 +1,39 @@
+/**
+ * The line protocol's own commands in a run (assembly/front/line/joining.ts). They run as their Redis counterparts, and
+ * must get the replies that the kernel would give them.
+ */
+
+import { shortReplyBytes } from '../commands/replies/reply.js';
+import { commandNamed } from '../commands/table/lookup.js';
+import { messages } from '../protocol/commands.js';
+import type { Args } from './calls.js';
+import type { Submitted } from './client.js';
+import type { Call } from './request.js';
+
+/** Only the line protocol's INCR takes an amount. */
+export function asRedisCall(name: string, call: Call): Call {
+  const args = call.program as Args;
+  return name === 'incr' && args.length === 3 ? { ...call, program: args.with(0, 'INCRBY') } : call;
+}
+
+const replyTooLong = messages.replyTooLong.replace('{maxReply}', String(shortReplyBytes));
+
+/** A read gets the error of the writes in its batch, but its own outcome is never unknown. */
+const readErrors: readonly (readonly [prefix: string, error: string])[] = [
+  [messages.writeTimeout, messages.readTimeout],
+  [messages.stoppingUnknown, messages.stopping],
+  [messages.writeLost, messages.readLost],
+  ['UNKNOWN too-large ', replyTooLong],
+];
+
+/** Rewrites the errors that the executor words differently from the kernel. */
+export function asKernelReply({ args, sequenced }: Submitted, line: string): string {
+  if (!line.startsWith('ERR ') && !line.startsWith('UNKNOWN ')) return line;
+  const { name, flags, needs } = commandNamed(args[0]!)!;
+  if (name === 'incr' && line.startsWith('ERR not-an-integer ')) return `${messages.notInteger}\n`;
+  if ((name === 'get' || name === 'mget') && line.startsWith('ERR too-large reply ')) return `${replyTooLong}\n`;
+  // A read-only script may have published a message.
+  if (sequenced || needs === 'script' || !flags.includes('readonly')) return line;
+  const error = readErrors.find(([prefix]) => line.startsWith(prefix))?.[1];
+  return error ? `${error}\n` : line;
+}

@@ -1,0 +1,49 @@
+/** Publishes the Pub/Sub messages of scripts and pipelines. */
+
+import type { Failure } from '../commands/replies/reply.js';
+import { commandNamed } from '../commands/table/lookup.js';
+import type { Args } from './calls.js';
+import type { Client } from './client.js';
+import type { Executor } from './executor.js';
+import { pause } from './pause.js';
+import { isRefused, revoked } from './slice.js';
+
+/** Maximum messages that share a round trip to the other members. */
+export const publishedTogether = 256;
+
+/** Whether a command is PUBLISH or SPUBLISH. */
+export const isMessage = (args: Args): boolean => commandNamed(args[0]!)!.needs === 'publish';
+
+/** Calls `publish` for each message in order, and lets the round trips overlap. */
+export async function publishInOrder<T>(
+  { replica }: Executor,
+  messages: Iterable<T>,
+  publish: (message: T) => unknown,
+): Promise<void> {
+  const sent: unknown[] = [];
+  for (const message of messages) {
+    if (sent.length === publishedTogether) {
+      await Promise.all(sent.splice(0));
+      // A node without peers waits for nothing else here.
+      await pause(replica);
+    }
+    sent.push(publish(message));
+  }
+  await Promise.all(sent);
+}
+
+/** Runs a client's PUBLISH and SPUBLISH commands, and returns the reply to each. */
+export async function publishFor(
+  executor: Executor,
+  client: Client,
+  commands: readonly Args[],
+): Promise<Map<Args, number | Failure>> {
+  const { replica, server } = executor;
+  const replies = new Map<Args, number | Failure>();
+  await publishInOrder(executor, commands, async (args) => {
+    // The front has checked the permissions, but an earlier command may have blocked for any time since.
+    const isRevoked = isRefused(args, replica.users.permissionsOf(client.identity));
+    replies.set(args, isRevoked ? revoked : ((await server.carryOut(client, args)) as number | Failure));
+  });
+  return replies;
+}

@@ -1,0 +1,106 @@
+/** Encodes replies on the node that was asked. */
+
+import { ChunkWriter } from '../commands/replies/chunks.js';
+import { execTooLong } from '../commands/replies/limit.js';
+import { type Encoding, encodeFor } from '../commands/replies/line-reply.js';
+import { encode, Failure, LongReply, Ready, type Reply, sizeOf } from '../commands/replies/reply.js';
+import type { Sequenced } from '../store/store.js';
+import type { Args } from './calls.js';
+import type { Client } from './client.js';
+import { Undecided } from './errors.js';
+import type { Place } from './exec.js';
+import type { Executor } from './executor.js';
+import { type Replies, splitReplies } from './long/bulk.js';
+import { isMessage, publishedTogether } from './messages.js';
+import { pause } from './pause.js';
+import { noWrites, Repeated } from './request.js';
+
+/** After so many bytes of the reply to an EXEC, the node serves other clients. A command counts beside its reply. */
+const bytesInRow = 256 * 1024;
+const commandBytes = 64;
+
+/** The bytes of a reply. */
+export type Bytes = string | LongReply;
+
+export function encodeReply(encoding: Encoding, reply: Reply): Bytes {
+  if (reply instanceof LongReply) return reply;
+  return reply instanceof Repeated ? `${reply.text}\n` : encodeFor(encoding, reply);
+}
+
+/** The bytes of a reply that this node has decided. A session keeps it, so that a late copy gets it too. */
+export async function withoutEffects(
+  executor: Executor,
+  client: Client,
+  reply: Reply,
+  sequenced: Sequenced | undefined,
+): Promise<Bytes> {
+  if (!sequenced) return encodeReply(client, reply);
+  const { forwarder, internalErrors } = executor;
+  const kept = await forwarder.commit({ ...noWrites, sequenced }, reply, client).catch(internalErrors.toReply);
+  return encodeReply(client, kept!);
+}
+
+/**
+ * Whether the call of an EXEC is known to have taken effect. An UNKNOWN from the leader or a thread says that it has,
+ * but that its reply is too long.
+ */
+export const hasTakenEffect = (reply: Reply): boolean =>
+  reply instanceof Failure ? reply.code === 'UNKNOWN' && !(reply instanceof Undecided) : !(reply instanceof Ready);
+
+/** Runs the commands of an EXEC that the node answers, and merges their replies with the reply to its call. */
+export async function execReply(
+  executor: Executor,
+  client: Client,
+  places: readonly Place[],
+  reply: Reply,
+): Promise<Bytes> {
+  // From a thread.
+  if (typeof reply === 'string' || reply instanceof LongReply)
+    return withOwnAnswers(executor, client, places, splitReplies(reply));
+  if (Array.isArray(reply)) return withOwnAnswers(executor, client, places, listed(reply));
+  if (hasTakenEffect(reply)) await withOwnAnswers(executor, client, places, listed([]));
+  return encodeReply(client, reply);
+}
+
+async function withOwnAnswers(
+  executor: Executor,
+  client: Client,
+  places: readonly Place[],
+  replies: Replies,
+): Promise<Bytes> {
+  const answer = (args: Args) => executor.server.carryOut(client, args);
+  let { bytes } = replies;
+  let inRow = 0;
+  const { replyBytes } = executor.limits;
+  const writer = new ChunkWriter();
+  writer.text(`*${places.length}\r\n`);
+  const ahead: Reply[] = [];
+  for (let i = 0; i < places.length; i++) {
+    const place = places[i];
+    const isOwn = isArgs(place);
+    // Even if the reply is too long already: the EXEC has taken effect, and so must its PUBLISH.
+    if (isOwn && ahead.length === 0) ahead.push(...(await Promise.all(together(places, i).map(answer))));
+    const reply = isOwn ? ahead.shift()! : (place ?? replies.each.next().value ?? null);
+    const ownBytes = isOwn ? sizeOf(reply) : 0;
+    bytes += ownBytes;
+    // HELLO among them changes the version.
+    if (bytes <= replyBytes) writer.reply(reply, client.version === 3);
+    inRow += commandBytes + ownBytes;
+    if (inRow < bytesInRow) continue;
+    await pause(executor.replica);
+    inRow = 0;
+  }
+  return bytes > replyBytes ? encode(execTooLong(replyBytes), false) : writer.finish();
+}
+
+const listed = (replies: readonly Reply[]): Replies => ({ bytes: sizeOf(replies), each: replies.values() });
+
+export const isArgs = (place: Place): place is Args => Array.isArray(place);
+
+/** The command at `first`; after a PUBLISH also those that follow it directly. */
+function together(places: readonly Place[], first: number): readonly Args[] {
+  const isPublish = (place: Place): boolean => isArgs(place) && isMessage(place);
+  let end = first + 1;
+  while (end - first < publishedTogether && isPublish(places[end - 1]) && isPublish(places[end])) end++;
+  return places.slice(first, end) as Args[];
+}

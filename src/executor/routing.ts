@@ -1,0 +1,75 @@
+/** Decides whether calls run on this node, behind the read barrier, or in a round of the leader. */
+
+import { storedKey } from '../protocol/databases.js';
+import { newestCommandVersion } from '../protocol/redis-commands.js';
+import { ROUND_VERSION } from '../store/rounds.js';
+import { repliedTo } from '../store/session-record.js';
+import { blockingKeysOf, onlyReads } from './calls.js';
+import type { Client } from './client.js';
+import { failure } from './errors.js';
+import type { Executor } from './executor.js';
+import { failed } from './forwarder.js';
+import { type Call, noProgress, type Progress, type Run } from './request.js';
+import { awaitVersion, refusalAt } from './versions.js';
+import { maxWeight } from './wait.js';
+
+interface RunOfCalls extends Run {
+  readonly tasks: readonly Call[];
+}
+
+/** Runs the first calls of a run. May reject with a Failure. */
+export function route(executor: Executor, client: Client, run: RunOfCalls): Promise<Progress> {
+  const first = run.tasks[0]!;
+  if (first.bulk) return beginBulk(executor, first);
+  return readOrSubmit(executor, run, !client.isBlocked && willWait(executor, first));
+}
+
+/** Does for a bulk call what a round does first: a session may have its reply already, and then it must not block. */
+async function beginBulk(executor: Executor, { sequenced }: Call): Promise<Progress> {
+  if (!sequenced) return noProgress('overrun');
+  const { reading } = executor;
+  const { store } = executor.replica;
+  const earlier = await reading.behindBarrier(({ logTime }) =>
+    repliedTo(store.session(sequenced.session, logTime), sequenced),
+  );
+  return earlier === undefined ? noProgress('overrun') : { ...noProgress(), replies: [`${earlier}\n`] };
+}
+
+/** Whether a new call will probably block: its keys are absent or very many, or older waiters come first. */
+function willWait(executor: Executor, call: Call): boolean {
+  const { waiters } = executor;
+  const { store, options } = executor.replica;
+  const keys = blockingKeysOf(call);
+  if (!keys || call.sequenced || store.loading || options.read === 'stale') return false;
+  if (keys.length > maxWeight) return true;
+  const stored = keys.map((key) => storedKey(call.database ?? 0, key));
+  return stored.every((key) => waiters.has(key) || store.revisionOf(key, store.logTime) === 0);
+}
+
+/**
+ * While the disks are full or the data version has no rounds, only a call that turns out to write goes on from here.
+ * The same holds for one that `willWait`, so that idle workers add nothing to the log.
+ */
+async function readOrSubmit(executor: Executor, run: RunOfCalls, expectsToWait: boolean): Promise<Progress> {
+  const { freeSpace, users, versions } = executor.replica;
+  if (versions.active >= ROUND_VERSION && !freeSpace.refuses && !expectsToWait && !run.tasks.every(onlyReads))
+    return submit(executor, run);
+  const progress = await executor.reading.run(run, users.permissionsOf(run.identity));
+  if (progress.stop !== 'writes' || progress.replies.length > 0) return progress;
+  if (freeSpace.refuses === 'all') return failed({ ...run, tasks: run.tasks.slice(0, 1) }, failure('diskFull'));
+  await awaitVersion(executor, ROUND_VERSION);
+  return submit(executor, run);
+}
+
+/** Submits the calls before the first that the leader may lack. If that one only reads, this node runs it. */
+function submit(executor: Executor, run: RunOfCalls): Promise<Progress> | Progress {
+  const { forwarder, reading, replica } = executor;
+  const calls: readonly Call[] = run.tasks;
+  const { active } = replica.versions;
+  const at = active < newestCommandVersion ? calls.findIndex((call) => refusalAt(active, call)) : -1;
+  if (at < 0) return forwarder.submit(run);
+  const first = { ...run, tasks: calls.slice(0, Math.max(at, 1)) };
+  if (at > 0) return forwarder.submit(first);
+  if (onlyReads(calls[0]!)) return reading.run(first, replica.users.permissionsOf(run.identity));
+  return failed(first, refusalAt(active, calls[0]!)!);
+}
