@@ -79,7 +79,7 @@ export function runCommand(c: Connection): u32 {
   return code == Cmd.SET ? setCommand(c) : dispatch(c, code);
 }
 
-function argumentsFit(command: Command): bool {
+export function argumentsFit(command: Command): bool {
   const given = wordCount() - 1;
   const maximum = command.maxArguments;
   if (given != 0 && command.code == Cmd.COMMIT) return given == maximum && isOption(word(1), ascii('IFVALUE'));
@@ -272,7 +272,7 @@ function largeSet(c: Connection, long: Word): u32 {
  */
 // @ts-ignore: decorator
 @inline
-function setOptions(): Word | null {
+export function setOptions(): Word | null {
   let flags: u32 = 0;
   let ttl: u64 = 0;
   let old: Word | null = null;

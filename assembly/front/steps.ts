@@ -106,7 +106,7 @@ export function expireCommand(c: Connection, unit: i64): u32 {
 }
 
 /** The condition on the deadline after one more option of EXPIRE; 0 if the word is none, or does not go with it. */
-function withOption(before: u32, w: Word): u32 {
+export function withOption(before: u32, w: Word): u32 {
   const option = twoLetters(w);
   let added: u32 = 0;
   if (option == ascii('NX')) added = DeadlineCondition.UNSET;

@@ -203,7 +203,7 @@ class SeedRun {
     if (this.#works.random.chance(0.4)) this.#deadlines.start();
     this.#retries.start(retriers);
     this.#backups.start();
-    this.#calls.start(callers);
+    this.#calls.start(callers, !this.#plan.stores.includes('js'));
     // With tiny thresholds, each long element would be a slow long request.
     this.#elements?.start(options.thresholds ? 0 : 0.3);
     for (const fault of faults) this.#schedule(fault);

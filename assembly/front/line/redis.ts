@@ -8,19 +8,17 @@ import { errorWord, tooLong, valueError } from '../input/arguments';
 import { Word } from '../input/word';
 import { allWordsBytes, putAllWords, word, wordCount } from '../input/words';
 import { rollbackMessage } from '../listing/listing';
-import { Cmd, Msg } from '../messages';
+import { Msg } from '../messages';
 import { REQUEST_RAW, REQUEST_SEQUENCED, requestSpace, SEQUENCE_BYTES } from '../output';
 import { RESP_BASE, refusalOf, refuseFor } from '../permissions';
 import { atomicInForce, replyWith, replyText, replyWithWord, refuseOldVersion, versionCause } from '../place';
 import { RedisCommand, RUN_OF_EXECUTOR } from '../redis/command';
 import { arityFits, indexOf, redisCommand } from '../redis/names';
-import { noteCommand, tallyCommand } from '../tally';
-import { findCommand } from '../text';
-import { parseSequence } from './sequence';
+import { noteCommand } from '../tally';
 import { versionInForce } from '../../apply/apply';
 import { LARGE_VERSION } from '../../apply/validate';
 
-function commandNamed(w: Word): RedisCommand | null {
+export function commandNamed(w: Word): RedisCommand | null {
   const command = redisCommand(w);
   return command != null && command.isOnLine ? command : null;
 }
@@ -63,35 +61,13 @@ export function hostLine(c: Connection, long: Word | null): u32 {
   return Cause.NONE;
 }
 
-/** Sends the current line to the host, if it belongs to a run of this kind and `redisLine` would accept it. */
-export function lineInRun(c: Connection, run: u32): bool {
-  const first = findCommand(word(0).start, word(0).length);
-  if (first != null) {
-    if (first.code != Cmd.SEQ || run != RUN_OF_EXECUTOR || c.session == 0 || !atomicInForce()) return false;
-    if (wordCount() < 3 || refusalOf(c, Cmd.SEQ) != 0 || parseSequence() != 0) return false;
-  }
-  const joins = joinRun(c, run);
-  front.seq = 0;
-  return joins;
-}
-
-function joinRun(c: Connection, run: u32): bool {
-  const command = commandNamed(word(0));
-  if (command == null || command.run != run || !arityFits(command) || longWord() != null) return false;
-  const id = RESP_BASE + indexOf(command);
-  if (refusalOf(c, id) != 0) return false;
-  sendToHost(c);
-  tallyCommand(id);
-  return true;
-}
-
 /** The first word that is longer than the value of a record may be. */
-function longWord(): Word | null {
+export function longWord(): Word | null {
   for (let i: u32 = 1, n = wordCount(); i < n; i++) if (tooLong(word(i), front.maxValue)) return word(i);
   return null;
 }
 
-function sendToHost(c: Connection): void {
+export function sendToHost(c: Connection): void {
   const before = front.seq != 0 ? SEQUENCE_BYTES : 0;
   const marks = (before != 0 ? REQUEST_SEQUENCED : 0) | ((c.flags & Flag.RAW) != 0 ? REQUEST_RAW : 0);
   const at = requestSpace(connSlot(c), wordCount() | marks, before + allWordsBytes());

@@ -1,10 +1,27 @@
 /** A row of the table of RESP commands, as src/store/text-blob.ts writes it. names.ts finds the rows. */
+import { versionInForce } from '../../apply/apply';
+import { LARGE_VERSION } from '../../apply/validate';
 import { TEXT_BASE } from '../../layout';
 
-/** The kind of run of the commands that the executor can run. PUBLISH has another kind. */
+/** The kind of run of the commands that the executor can run. */
 export const RUN_OF_EXECUTOR: u32 = 1;
+/** That of PUBLISH and SPUBLISH. */
+const RUN_OF_MESSAGES: u32 = 2;
 /** Of the input after the first command of a run, and of the queue of an EXEC that begins one. */
 export const MAX_RUN_BYTES: u32 = 256 << 10;
+
+/**
+ * Whether messages and the line protocol's own commands share runs with the executor's commands. That moves string
+ * commands from the kernel to the leader's executor, which an older leader may lack.
+ */
+export function mixesRuns(): bool {
+  return versionInForce() >= LARGE_VERSION;
+}
+
+/** The kind of run that a command begins or joins now. */
+export function runOf(command: RedisCommand): u32 {
+  return command.run == RUN_OF_MESSAGES && mixesRuns() ? RUN_OF_EXECUTOR : command.run;
+}
 
 @unmanaged
 export class RedisCommand {

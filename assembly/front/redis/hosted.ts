@@ -28,7 +28,7 @@ import { versionInForce } from '../../apply/apply';
 import { asList, LIST_HEADER } from '../../apply/requests';
 import { ROUND_VERSION } from '../../apply/validate';
 import { pad4 } from '../../memory/memory';
-import { MAX_RUN_BYTES, RUN_OF_EXECUTOR } from './command';
+import { MAX_RUN_BYTES, RUN_OF_EXECUTOR, runOf } from './command';
 import { redisCommand } from './names';
 import { copyChecks } from './watch';
 
@@ -94,7 +94,10 @@ export function execHosted(c: Connection): u32 {
   return Cause.NONE;
 }
 
-/** Whether a queue is short, unwatched and only about keys. A command such as AUTH changes how later input is read. */
+/**
+ * Whether a queue is short, unwatched, and has only commands on keys and messages. A command such as AUTH changes how
+ * later input is read.
+ */
 function mayBeginRun(c: Connection): bool {
   const bytes = listBytes(c.queuedWordsHolder);
   if ((c.flags & Flag.SPILLED) != 0 || bytes > MAX_RUN_BYTES || listBytes(c.watchedHolder) != 0) return false;
@@ -104,7 +107,7 @@ function mayBeginRun(c: Connection): bool {
     name.length = load<u32>(at, 8);
     name.start = at + 12;
     const command = redisCommand(name);
-    if (command == null || command.run != RUN_OF_EXECUTOR) return false;
+    if (command == null || runOf(command) != RUN_OF_EXECUTOR) return false;
     for (let left = load<u32>(at, 4) + 1; left > 0; left--) at += 4 + pad4(load<u32>(at));
   }
   return true;

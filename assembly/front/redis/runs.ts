@@ -4,8 +4,8 @@
  * after the last reply.
  *
  * A run begins with a command that an idle connection hands over. The commands after it join as long as they have the
- * same kind of run (command.ts), even those that the kernel could execute itself. A transaction on keys counts as
- * one command (hosted.ts), and joins if all of it has arrived.
+ * same kind of run (command.ts), even those that the kernel could execute itself. A transaction of such commands
+ * counts as one (hosted.ts), and joins if all of it has arrived.
  *
  * Invariant: a command joins only if the front has no error for it. Any other command ends the run, unchanged, and is
  * parsed again after the release.
@@ -21,12 +21,12 @@ import { sizeOfDatabase } from '../../table/database-sizes';
 import { visible } from '../../table/version';
 import { notedCommand, tallyRequest } from '../tally';
 import { endWords, word, wordCount } from '../input/words';
-import { lineInRun } from '../line/redis';
+import { lineInRun } from '../line/joining';
 import { findNewline, splitLine } from '../line/split';
 import { RespCmd } from '../resp/messages';
 import { LAST_MESSAGE, PartialRequest } from '../resp/request';
 import { splitRequest } from '../resp/split';
-import { MAX_RUN_BYTES, RUN_OF_EXECUTOR } from './command';
+import { MAX_RUN_BYTES, RUN_OF_EXECUTOR, runOf } from './command';
 import { emitQueue, keepWords } from './hosted';
 import { endMulti } from './multi';
 import { arityFits, commandAtIndex, indexOf, redisCommand } from './names';
@@ -40,7 +40,7 @@ const MAX_COMMANDS: u32 = 256;
 export function extendRun(c: Connection, first: usize, end: usize): usize {
   if (notedCommand() < RESP_BASE || (c.flags & (Flag.MULTI | Flag.SUBSCRIBER)) != 0) return first;
   const command = commandAtIndex(notedCommand() - RESP_BASE);
-  const run: u32 = command.code == RespCmd.EXEC ? front.runOfExec : command.run;
+  const run: u32 = command.code == RespCmd.EXEC ? front.runOfExec : runOf(command);
   if (run == 0) return first;
   c.flags |= Flag.IN_RUN;
   if (c.armed != 0) return first;
@@ -89,7 +89,7 @@ function joinRequest(c: Connection, run: u32, p: usize, end: usize): usize {
   if (command.code == RespCmd.MULTI && run == RUN_OF_EXECUTOR) return joinTransaction(c, p, after, end);
   // The executor would walk the database.
   if (command.code == RespCmd.DBSIZE && needsOwnCount(c)) return 0;
-  if (command.run != run || !isAllowed(c)) return 0;
+  if (runOf(command) != run || !isAllowed(c)) return 0;
   emitWords(connSlot(c));
   countJoined(c);
   return after;
@@ -113,7 +113,7 @@ function keepTransaction(c: Connection, first: usize, end: usize): usize {
     const command = front.command;
     if (command.code == RespCmd.EXEC) return listBytes(c.queuedWordsHolder) != 0 && isAllowed(c) ? at : 0;
     // The host checks a subcommand when it is queued.
-    if (command.run != RUN_OF_EXECUTOR || command.hasSubcommands || !isAllowed(c) || !keepWords(c)) break;
+    if (runOf(command) != RUN_OF_EXECUTOR || command.hasSubcommands || !isAllowed(c) || !keepWords(c)) break;
   }
   return 0;
 }

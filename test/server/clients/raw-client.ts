@@ -5,7 +5,7 @@ import { ReplyReader } from '../../redis/replies.js';
 /** Latin-1 words, or a line of them. */
 export type Command = string | readonly string[];
 
-function encode(command: Command): string {
+export function encode(command: Command): string {
   const words = typeof command === 'string' ? command.split(' ') : command;
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 }

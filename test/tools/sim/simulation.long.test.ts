@@ -85,6 +85,7 @@ describe('a cluster under faults', () => {
       'backups',
       'backups from memory',
       'calls answered',
+      'calls that mix a pipeline',
       'elements popped by connect',
       'local hits',
       'misses computed once',

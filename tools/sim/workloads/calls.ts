@@ -1,6 +1,7 @@
 /**
  * Workload: clients of `connect`, with pipelined increments, pipelined writes to one key, and transactions. Some calls
- * have short deadlines or are cancelled, so that writes are given up in the middle of a pipeline.
+ * have short deadlines or are cancelled, so that writes are given up in the middle of a pipeline. Mixed pipelines
+ * also have commands of the executor, so a write may run in a round and its retry in the kernel, or the reverse.
  */
 import type { CallOptions } from '../../../src/client/core/core.js';
 import { hasCode } from '../../../src/client/core/errors.js';
@@ -20,6 +21,7 @@ interface Counts {
   'calls answered': number;
   'calls of unknown outcome': number;
   'transactions run again': number;
+  'calls that mix a pipeline': number;
 }
 
 class Caller {
@@ -30,9 +32,10 @@ class Caller {
   readonly #random: SeededRandom;
   readonly #counts: Counts;
   readonly #db: Db;
+  readonly #isMixed: boolean;
   #written = 0;
 
-  constructor(works: Works, name: string, counts: Counts) {
+  constructor(works: Works, name: string, counts: Counts, isMixed: boolean) {
     const { stage } = works;
     this.checker = new CallChecker(name);
     this.counter = `${name}-counter`;
@@ -40,6 +43,7 @@ class Caller {
     this.#works = works;
     this.#random = new SeededRandom(`${stage.world.seed}/${name}`);
     this.#counts = counts;
+    this.#isMixed = isMixed;
     const first = this.#random.pick(stage.nodes);
     this.#db = stage.cluster.db({ nodes: [first, ...stage.nodes.filter((node) => node !== first)] });
   }
@@ -65,7 +69,13 @@ class Caller {
   }
 
   async #increment(): Promise<void> {
-    const calls = this.#several(() => this.#call((options) => this.#db.increment(this.counter, 1, options)));
+    const calls = this.#several(() =>
+      this.#call((options) =>
+        this.#mixes()
+          ? this.#db.command('INCRBY', this.counter, 1, options).then(Number)
+          : this.#db.increment(this.counter, 1, options),
+      ),
+    );
     for (const outcome of await Promise.all(calls)) this.#counted('exactly once', outcome);
   }
 
@@ -73,7 +83,11 @@ class Caller {
   async #write(): Promise<void> {
     const writes = this.#several(async () => {
       const value = String(++this.#written);
-      return { value, outcome: await this.#call((options) => this.#db.set(this.register, value, options)) };
+      const write = (options: CallOptions): Promise<unknown> =>
+        this.#mixes()
+          ? this.#db.command('MSET', this.register, value, options)
+          : this.#db.set(this.register, value, options);
+      return { value, outcome: await this.#call(write) };
     });
     const read = this.#call((options) => this.#db.get(this.register, options));
     const [written, seen] = await Promise.all([Promise.all(writes), read]);
@@ -101,6 +115,13 @@ class Caller {
     else if (outcome !== 'refused') this.checker.counted(checker, outcome.value);
   }
 
+  /** Whether the next write is a Redis command, which takes the calls after it to the executor. */
+  #mixes(): boolean {
+    const mixes = this.#isMixed && this.#random.chance(0.25);
+    if (mixes) this.#counts['calls that mix a pipeline']++;
+    return mixes;
+  }
+
   #several<T>(make: () => T): T[] {
     return Array.from({ length: this.#random.integer(1, maxAtOnce) }, make);
   }
@@ -117,7 +138,9 @@ class Caller {
       this.#counts['calls answered']++;
       return { value };
     } catch (error) {
-      if (!hasCode(error, 'unreachable', 'cancelled', 'conflict', 'disk-full'))
+      // A new cluster has no rounds until all of its members have been up.
+      const lacksRounds = this.#isMixed && hasCode(error, 'unsupported');
+      if (!lacksRounds && !hasCode(error, 'unreachable', 'cancelled', 'conflict', 'disk-full'))
         throw new Violation('replies', `a call of connect was rejected with ${String(error)}`);
       if (!error.definite) this.#counts['calls of unknown outcome']++;
       return error.definite ? 'refused' : 'unknown';
@@ -128,7 +151,12 @@ class Caller {
 }
 
 export class Calls {
-  readonly counts: Counts = { 'calls answered': 0, 'calls of unknown outcome': 0, 'transactions run again': 0 };
+  readonly counts: Counts = {
+    'calls answered': 0,
+    'calls of unknown outcome': 0,
+    'transactions run again': 0,
+    'calls that mix a pipeline': 0,
+  };
   readonly #works: Works;
   readonly #callers: Caller[] = [];
 
@@ -136,9 +164,10 @@ export class Calls {
     this.#works = works;
   }
 
-  start(clients: number): void {
+  /** `mayMix`: all nodes have the Redis commands. */
+  start(clients: number, mayMix: boolean): void {
     for (let id = 0; id < clients; id++) {
-      const caller = new Caller(this.#works, `called-${id}`, this.counts);
+      const caller = new Caller(this.#works, `called-${id}`, this.counts, mayMix && id % 2 === 0);
       this.#callers.push(caller);
       caller.run().catch(this.#works.stage.fail);
     }

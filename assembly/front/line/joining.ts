@@ -1,0 +1,111 @@
+/**
+ * Decides which lines join a run (redis/runs.ts). Besides Redis commands, these are the line protocol's own commands
+ * that have a Redis counterpart with the same effect (src/executor/line-forms.ts). They never begin a run, so a
+ * pipeline of string commands stays in the kernel.
+ *
+ * Invariant: a line joins only if the kernel would accept it. Any other line is parsed again after the run.
+ */
+import { argumentsFit, setOptions } from '../commands';
+import { Connection } from '../conn';
+import { front } from '../front';
+import { isIfeq, isNumber, timeToLive } from '../input/arguments';
+import { word, wordCount } from '../input/words';
+import { mapKeys, mayNeedMapping } from '../key-mapping';
+import { Cmd, Keys, keysOfLine } from '../messages';
+import { RESP_BASE, refusalOf } from '../permissions';
+import { atomicInForce, deletionsOnly } from '../place';
+import { publishedLength } from '../reads/published';
+import { mixesRuns, RUN_OF_EXECUTOR, runOf } from '../redis/command';
+import { arityFits, indexOf } from '../redis/names';
+import { withOption } from '../steps';
+import { isMarked } from '../stored-keys';
+import { tallyCommand } from '../tally';
+import { Command, findCommand } from '../text';
+import { commandNamed, longWord, sendToHost } from './redis';
+import { parseSequence } from './sequence';
+
+/** With more keys, the kernel's speed is worth a commit of its own. */
+const MAX_KEYS: u32 = 256;
+/** A round writes its replies to the log, so a read of more bytes stays in the kernel. */
+const MAX_READ_BYTES: u32 = 32 << 10;
+
+/** Sends the current line to the host, if it belongs to a run of this kind. */
+export function lineInRun(c: Connection, run: u32): bool {
+  let own = findCommand(word(0).start, word(0).length);
+  if (own != null && own.code == Cmd.SEQ) {
+    if (c.session == 0 || !atomicInForce()) return false;
+    if (wordCount() < 3 || refusalOf(c, Cmd.SEQ) != 0 || parseSequence() != 0) return false;
+    own = findCommand(word(0).start, word(0).length);
+  }
+  const joins = longWord() == null && (own != null ? joinOwn(c, own) : joinRedis(c, run));
+  front.seq = 0;
+  return joins;
+}
+
+function joinRedis(c: Connection, run: u32): bool {
+  const command = commandNamed(word(0));
+  if (command == null || runOf(command) != run || !arityFits(command)) return false;
+  const id = RESP_BASE + indexOf(command);
+  if ((front.seq != 0 && command.run != RUN_OF_EXECUTOR) || refusalOf(c, id) != 0) return false;
+  sendToHost(c);
+  tallyCommand(id);
+  return true;
+}
+
+function joinOwn(c: Connection, command: Command): bool {
+  const code: u32 = command.code;
+  if (!mixesRuns() || deletionsOnly() || (front.seq != 0 && !command.takesSequence)) return false;
+  if (!argumentsFit(command) || !hasRedisForm(code) || !hasPlainKeys(code) || refusalOf(c, code) != 0) return false;
+  if ((code == Cmd.GET || code == Cmd.MGET) && !readsLittle(c)) return false;
+  sendToHost(c);
+  tallyCommand(code);
+  return true;
+}
+
+/** Whether the options are valid, and the executor would give the same reply, effect and keyspace events. */
+function hasRedisForm(code: u32): bool {
+  const n = wordCount();
+  // The kernel's writes yield only the events `set` and `del`.
+  const hasEvents = front.hostTakesWrites != 0;
+  switch (code) {
+    case Cmd.GET:
+      return n == 2;
+    case Cmd.MGET:
+    case Cmd.EXISTS:
+    case Cmd.PTTL:
+    case Cmd.DEL:
+      return true;
+    case Cmd.DELEX:
+      return n == 2 || (n == 4 && isIfeq(word(2)));
+    case Cmd.SET:
+      return setOptions() == null && !(hasEvents && front.setTtl != 0);
+    case Cmd.INCR:
+      return !hasEvents && (n == 2 || (n == 3 && isNumber(word(2))));
+    case Cmd.PERSIST:
+      return !hasEvents;
+    case Cmd.EXPIRE:
+    case Cmd.PEXPIRE:
+      if (hasEvents || timeToLive(word(2), code == Cmd.EXPIRE ? 1000 : 1) == 0) return false;
+      return n == 3 || (n == 4 && withOption(0, word(3)) != 0);
+    default:
+      return false;
+  }
+}
+
+/** Whether the keys are few, within the length limit, and without the prefix that databases reserve. */
+function hasPlainKeys(code: u32): bool {
+  const count: u32 = keysOfLine(code) == Keys.ALL ? wordCount() - 1 : 1;
+  if (count > MAX_KEYS) return false;
+  for (let i: u32 = 1; i <= count; i++) {
+    if (word(i).length > front.maxKey || isMarked(word(i).start, word(i).length)) return false;
+  }
+  return true;
+}
+
+/** Estimates the reply from the published state. Earlier commands of the run may still change the values. */
+function readsLittle(c: Connection): bool {
+  if (mayNeedMapping(c) && mapKeys(c, Keys.ALL) != 0) return false;
+  let bytes: u64 = 0;
+  for (let i: u32 = 1, n = wordCount(); i < n; i++) bytes += publishedLength(word(i).start, word(i).length);
+  return bytes <= MAX_READ_BYTES;
+}
