@@ -21,6 +21,7 @@ import { isJudgingSteps, stepsAhead } from './operations/commit';
 import { carriedPages, classPages, recordPages, trashPages, trashRecords, validation } from './validate';
 import { SPACE_STATE } from '../layout';
 import { compacting, compactOnly, DONE, makeFreeRun, MORE, NO_MEMORY, usedPages, WAIT } from '../memory/compact';
+import { fronts } from '../memory/fronts';
 import { check, FAIL_COMPACT } from '../memory/memory';
 import { heap, pageBudget, raiseLimit, reserve, SPARE_PAGES, totalPages } from '../memory/pages';
 import { nodePages } from '../order/tree';
@@ -140,6 +141,7 @@ function compactLimit(need: u32): u32 {
 
 /** As `reserveAtOnce`, within `compactLimit`. */
 export function reserveCompactly(need: u32): bool {
+  fronts.statePages = usedPages();
   const limit = heap.limit;
   heap.limit = compactLimit(need);
   const isReserved = reserveAtOnce(need);

@@ -3,7 +3,7 @@ import { connWakeWaiting } from './conn';
 import { front } from './front';
 import { heapFree } from './heap';
 import { dropAllWalks } from './listing/listing';
-import { rollBackOldest } from './txn/txn';
+import { releaseOldest } from './txn/txn';
 import { asList } from '../apply/requests';
 import { ownChannel } from '../memory/fronts';
 import { ASKED_LISTING } from '../table/holders';
@@ -33,6 +33,6 @@ function freeReturned(): void {
 /** Releases revisions that the state half asks for, because memory is short. */
 function releaseAsked(): void {
   if (ownChannel().asked == ASKED_LISTING) dropAllWalks();
-  else rollBackOldest();
+  else releaseOldest();
   ownChannel().asked = 0;
 }

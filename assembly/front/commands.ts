@@ -20,6 +20,7 @@ import { Condition, DeadlineEffect, Effect, OpFlag, Outcome } from '../format';
 import { changesCommand } from './changes/waits';
 import { front } from './front';
 import { leaveGate, mustWait } from './txn/gates';
+import { admitGrowth, LARGE_BYTES } from './txn/pressure';
 import { pad4 } from '../memory/memory';
 import { isUnloaded } from '../apply/origins';
 import { Err } from '../apply/errors';
@@ -123,6 +124,7 @@ function inTransactionCommand(c: Connection, command: Command): u32 {
   if (code == Cmd.COMMIT) return transact.txnCommit(c);
   const readOnly = openTxn(c).readOnly;
   if (readOnly != 0 && command.writes) return replyWith(c, readOnly);
+  if (code != Cmd.ROLLBACK && openTxn(c).bytes >= LARGE_BYTES && !admitGrowth(openTxn(c))) return Cause.BUDGET;
   if (code != Cmd.ROLLBACK) return dispatch(c, code);
   txnDrop(c);
   leaveGate(c);

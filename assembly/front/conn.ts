@@ -188,6 +188,8 @@ export namespace Cause {
   export const AGAIN: u32 = 7;
   /** A buffer could not grow. No connection is held for this cause: `waitOrRefuse` (admission.ts) replaces it. */
   export const NO_MEMORY: u32 = 11;
+  /** Wait until the connection's large transaction may grow (txn/pressure.ts). */
+  export const BUDGET: u32 = 12;
 }
 
 const FIRST_WINDOW: u32 = 128;
@@ -399,7 +401,7 @@ export function connHold(c: Connection, cause: u32): void {
   if (cause == Cause.NONE) return;
   if (c.since == 0) c.since = front.now;
   if (cause == Cause.AGAIN) connWake(c);
-  else if (cause == Cause.ENTRY || cause == Cause.READS || cause == Cause.RESERVED) {
+  else if (cause == Cause.ENTRY || cause == Cause.READS || cause == Cause.RESERVED || cause == Cause.BUDGET) {
     front.waitingLast = connAppend(front.waitingFirst, front.waitingLast, c);
     if (front.waitingFirst == 0) front.waitingFirst = front.waitingLast;
   }

@@ -114,6 +114,14 @@ export class Front {
   /** 1: the host executes all writes of RESP, because only its commands name their events. */
   hostTakesWrites: u32;
 
+  /** The least recently used transaction that has its snapshot. */
+  oldestSnapshot: Transaction | null;
+  /** The transaction for which other large ones wait, and the time of its admission (txn/pressure.ts). */
+  overdrawing: Transaction | null;
+  overdrawingSince: f64;
+  /** The value of `fronts.keptBytes` from which old snapshots are searched again. */
+  nextSearch: u64;
+
   /** The address of `gathering`, for lists.ts. */
   get gatheringHolder(): usize { return OWN + offsetof<Front>('gathering'); }
 }

@@ -4,8 +4,8 @@
  * command or pause a connection.
  */
 import { alloc, free, usable } from '../memory/alloc';
-import { fronts, ownChannel } from '../memory/fronts';
-import { firstHeapPage, heap, leavesOwed, pageBudget, SPARE_PAGES } from '../memory/pages';
+import { clientBudget, fronts, ownChannel } from '../memory/fronts';
+import { heap, heapBytes, leavesOwed, pageBudget, raiseLimit, SPARE_PAGES } from '../memory/pages';
 
 /**
  * Limit in bytes for the clients of all fronts together, of the 4 GiB address space. It does not count output, which
@@ -24,7 +24,7 @@ const MAX_BLOCK: u32 = 64 << 20;
 function limitBytes(): u64 {
   const soft = pageBudget.softLimit;
   if (soft == 0 || heap.limit <= soft) return LIMIT;
-  return min(LIMIT, max(MIN_LIMIT, (<u64>(soft - firstHeapPage() - pageBudget.regions)) << 15));
+  return min(LIMIT, max(MIN_LIMIT, heapBytes() / 2));
 }
 
 /**
@@ -33,6 +33,22 @@ function limitBytes(): u64 {
  */
 export function heapAllocate(bytes: u32): u32 {
   if (bytes > MAX_BLOCK || fronts.clients + bytes > limitBytes()) return 0;
+  let block = tryAllocate(bytes);
+  while (block == 0 && overdraw(bytes)) block = tryAllocate(bytes);
+  return block;
+}
+
+/**
+ * Raises the heap's limit for clients that are within their budget, by at most that budget in all. Then gaps or old
+ * versions have taken their share, and input cannot wait until an entry frees it.
+ */
+function overdraw(bytes: u32): bool {
+  const pages = (bytes >> 16) + 2;
+  const maxPages = pageBudget.softLimit + <u32>(clientBudget() >> 16);
+  return fronts.clients <= clientBudget() && heap.limit + pages <= maxPages && raiseLimit(pages);
+}
+
+function tryAllocate(bytes: u32): u32 {
   if (!leavesOwed((bytes >> 16) + 2, SPARE_PAGES / 2)) return 0;
   const block = alloc(bytes);
   if (block != 0) count(usable(block));

@@ -28,7 +28,7 @@ import { redisNamesInit } from './redis/names';
 import { dropTransforms } from './redis/transforms';
 import { noticeCreations } from './redis/absent-keys';
 import { textsInit } from './text';
-import { txnCount, txnDrop, txnRevoke, rollBackIdle } from './txn/txn';
+import { txnCount, txnDrop, txnRevoke, rollBackAll } from './txn/txn';
 import { Err } from '../apply/errors';
 import { FOR_CALLER } from '../apply/outcomes';
 import { PAYLOAD_HEADER } from '../apply/apply';
@@ -52,7 +52,7 @@ export function frontInit(): void {
 
 /** Releases all revisions that clients hold: transactions are rolled back, listings will begin again, waits end. */
 export function releaseRevisions(): void {
-  rollBackIdle(Infinity);
+  rollBackAll();
   dropAllWalks();
   endAllWaits();
   releaseUnused();

@@ -6,7 +6,7 @@
  * A front that has ended keeps its pages until the state half has no list of its requests any more.
  */
 import { Allocator, freePagesOf, ownPages } from './alloc';
-import { allocateRegion, freeRegion, OWNER, Owner, PAGE_BYTES } from './pages';
+import { allocateRegion, freeRegion, heapBytes, OWNER, Owner, PAGE_BYTES } from './pages';
 import { F_BLOCKS, F_BLOCKS_SIZE, F_CHANNEL, FRONT_FIXED, FRONT_SIZE, FRONTS_STATE, OWN } from '../layout';
 import { Stream } from './chain';
 import { addressOf, none } from './memory';
@@ -16,8 +16,15 @@ export class Fronts {
   places: u32; // places ever used in the list
   isShort: u32; // 1: an entry waits for fronts to release revisions, so they get no new ones (table/holders.ts)
   clients: u64; // bytes of the blocks allocated for the clients of all fronts
+  keptBytes: u64; // bytes of all old versions that were ever kept for a pin
+  statePages: u32; // pages in use before the last entry, without gaps and clients' blocks
 }
 export const fronts = changetype<Fronts>(FRONTS_STATE);
+
+/** The bytes of clients' blocks above which large transactions take turns (front/txn/pressure.ts). */
+export function clientBudget(): u64 {
+  return heapBytes() / 8;
+}
 
 /** At F_CHANNEL in the front's region. It begins with the stream of the front's outcomes. */
 @unmanaged
@@ -34,7 +41,7 @@ export class Channel extends Stream {
   ended: u32; // 1: the front has ended
   listing: u32; // number of listings that hold a revision (table/holders.ts)
   transactions: u32; // number of open transactions
-  idleSince: f64; // last use of the transaction that was idle longest, ms
+  idleSince: f64; // last use of the transaction that is next to release memory, ms
   asked: u32; // what the state half asks the front to release
   wanted: u32; // times that the front wants to hold a revision
   granted: u32; // times that it may hold the revision below
@@ -43,6 +50,7 @@ export class Channel extends Stream {
   time: u64; // log time of that revision
   clients: u64; // bytes of the blocks allocated for its clients
   releasedRevisions: u32; // number of revisions at F_RELEASED that it no longer holds
+  snapshots: u32; // number of open transactions that hold a revision
 }
 
 // @ts-ignore: decorator

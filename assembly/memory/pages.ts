@@ -143,6 +143,12 @@ export function shouldHave(maximum: u32): void {
   restoreSoftLimit();
 }
 
+/** The bytes for data and clients, up to the soft limit if there is one. */
+export function heapBytes(): u64 {
+  const limit = pageBudget.softLimit != 0 ? pageBudget.softLimit : heap.limit;
+  return (<u64>(limit - firstHeapPage() - pageBudget.regions)) << 16;
+}
+
 /** Lifts the soft limit until the next `restoreSoftLimit`. */
 export function liftSoftLimit(): void {
   if (pageBudget.softLimit != 0) heap.limit = pageBudget.hardLimit;

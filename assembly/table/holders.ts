@@ -5,10 +5,12 @@
  *
  * When memory runs short, the state half asks the fronts to release them: first those of listings, which begin again,
  * then those of open transactions, beginning with the one that was idle longest. Fronts get no new revisions
- * meanwhile, or a listing that begins again could keep the entry waiting for ever.
+ * meanwhile, or a listing that begins again could keep the entry waiting for ever. A transaction stays open without
+ * its snapshot, and is rolled back only if the entry needs its buffers too.
  */
 import { F_CHANNEL, F_RELEASED } from '../layout';
-import { Channel, channelAt, fronts } from '../memory/fronts';
+import { Channel, channelAt, clientBudget, fronts } from '../memory/fronts';
+import { pageBudget } from '../memory/pages';
 import { pin, publishedTime, unpin } from './version';
 import { addressOf, none } from '../memory/memory';
 
@@ -41,7 +43,7 @@ function serve(channel: Channel): void {
   channel.granted = wanted;
 }
 
-/** Asks for the next revisions that clients can do without. False when they hold none. */
+/** Asks for the next revisions that clients can do without, or else for buffers. False when none are left. */
 export function requestRelease(): bool {
   endShortage();
   let chosen: Channel = none<Channel>();
@@ -50,9 +52,22 @@ export function requestRelease(): bool {
     if (!channel) continue;
     if (channel.listing != 0) return ask(channel, ASKED_LISTING);
     if (channel.transactions == 0) continue;
-    if (!chosen || channel.idleSince < chosen.idleSince) chosen = channel;
+    if (!chosen || releasesBefore(channel, chosen)) chosen = channel;
   }
-  return !!chosen && ask(chosen, ASKED_TRANSACTION);
+  return !!chosen && (chosen.snapshots != 0 || needsBuffers()) && ask(chosen, ASKED_TRANSACTION);
+}
+
+function releasesBefore(a: Channel, b: Channel): bool {
+  return (a.snapshots == 0) == (b.snapshots == 0) ? a.idleSince < b.idleSince : a.snapshots != 0;
+}
+
+/**
+ * False if the entry should raise the soft limit instead: clients are near their budget, and the hard limit is far.
+ * The answer must not change during an exclusive entry, which cannot wait for a front.
+ */
+function needsBuffers(): bool {
+  const soft = pageBudget.softLimit;
+  return soft == 0 || soft > pageBudget.hardLimit / 2 || fronts.clients > 2 * clientBudget();
 }
 
 function ask(channel: Channel, what: u32): bool {

@@ -235,6 +235,10 @@ export class WasmFront {
     return this.exports.ready!() !== 0;
   }
 
+  keepTransactionAlive(slot: number): void {
+    this.exports.keepTransactionAlive!(slot, this.now());
+  }
+
   rollBackIdle(idleSinceMs: number): void {
     this.exports.rollBackIdle!(idleSinceMs);
   }
@@ -388,7 +392,7 @@ export class WasmFront {
   }
 
   get delaying(): boolean {
-    return this.exports.gatesHold!() !== 0;
+    return this.exports.transactionsWait!() !== 0;
   }
 
   get waitsDue(): number {

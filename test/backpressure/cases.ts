@@ -129,7 +129,7 @@ const respCases: Case[] = [
   ['RESP requests: SET of 1 MB', 200, tcp(() => set(newKey(), 1e6))],
   ['RESP requests: SET of 1.5 MB, in a round', 200, tcp(() => set(newKey(), 1.5e6))],
   ['RESP requests: HSET of 1 MB', 200, tcp(() => [resp('HSET', newKey(), 'field', 1e6), ':1\r\n'])],
-  ['RESP requests: PUBLISH of 2 MB', 200, tcp(() => [resp('PUBLISH', 'nobody', 2e6), ':0\r\n'])],
+  ['RESP requests: PUBLISH of 2 MB', 200, tcp(() => [resp('PUBLISH', 'unheard', 2e6), ':0\r\n'])],
   ['RESP requests: SISMEMBER of 8 MiB, on a thread', 60, tcp(() => isMember(8 * MIB))],
   ['RESP requests: 8 SETs of 4 MB, then 2,500 of 2 kB', 4, turns(() => [sets(8, 4e6), sets(2_500, 2_000)])],
   ['RESP replies: MGET of 2 MiB', 200, tcp(() => [resp('MGET', '1MiB', '1MiB'), resp(MIB, MIB)])],
@@ -167,7 +167,9 @@ const value = 'v'.repeat(1e5);
 function upstash(calls: number, method: string, args: () => string[], expected: string): Start {
   return each(async (ports) => {
     const { Redis } = load('@upstash/redis');
-    const redis = new Redis({ url: `http://127.0.0.1:${ports.http}`, token: 'local', retry: { retries: 0 } });
+    // By default the library repeats a request whose connection broke, which would hide that failure.
+    const retry = { retries: 0 };
+    const redis = new Redis({ url: `http://127.0.0.1:${ports.http}`, token: 'local', retry });
     for (const reply of await Promise.all(times(calls, () => redis[method](...args()))))
       ok(reply === expected, 'unexpected reply');
   });

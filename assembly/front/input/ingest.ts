@@ -26,6 +26,7 @@ import { listBytes } from '../lists';
 import { MAX_REQUESTS } from '../../apply/requests';
 import { front } from '../front';
 import { checkGates } from '../txn/gates';
+import { admitGrowth, checkOverdraft, LARGE_BYTES, makeInputSpace } from '../txn/pressure';
 import { pad4 } from '../../memory/memory';
 import { F_STAGING, F_STAGING_SIZE, OWN } from '../../layout';
 import { Msg } from '../messages';
@@ -87,6 +88,7 @@ export function ingest(now: f64): void {
   front.now = now;
   front.ingested = 0;
   checkGates();
+  checkOverdraft();
   expireWaits();
   const last = front.readyLast;
   for (let c = connNextReady(); c != null; c = connNextReady()) {
@@ -118,6 +120,11 @@ function resumeInput(c: Connection): void {
     c.since = front.now;
     if (front.hasReservation != 0) return connHold(c, cause);
   }
+  if (cause == Cause.BUDGET) {
+    // The request timeout does not include this wait.
+    c.since = front.now;
+    if (!mayGrow(c)) return connHold(c, cause);
+  }
   // Other connections have used the free space. Continue to wait, without parsing the line again.
   if (!connLate(c)) {
     if (cause == Cause.ENTRY && entryFull()) return connHold(c, Cause.ENTRY);
@@ -129,6 +136,14 @@ function resumeInput(c: Connection): void {
   parseHeld(c);
   front.full = limit;
   endParsing(c);
+}
+
+/** Whether the connection may take more memory for its transaction, if it has one. */
+function mayGrow(c: Connection): bool {
+  const txn = c.txn;
+  if (txn == null) return true;
+  txnUsed(txn);
+  return admitGrowth(txn);
 }
 
 function finishInput(c: Connection): void {
@@ -176,6 +191,7 @@ function processRequests(c: Connection, p: usize, end: usize): void {
  * as after a line that is too long.
  */
 function bufferInput(c: Connection, p: usize, end: usize): void {
+  if (heldBytes(c) + <u32>(end - p) >= LARGE_BYTES) makeInputSpace();
   if (heldAppend(c, p, <u32>(end - p))) return;
   c.flags |= Flag.OVERLONG | Flag.STARVED;
   heldDrop(c);
@@ -187,7 +203,7 @@ function checkUnfinished(c: Connection): void {
   if (heldBytes(c) > front.maxLine + 1) {
     c.flags |= Flag.OVERLONG;
     heldDrop(c);
-  }
+  } else if (heldBytes(c) >= LARGE_BYTES && !mayGrow(c)) connHold(c, Cause.BUDGET);
   endParsing(c);
 }
 

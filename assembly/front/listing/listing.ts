@@ -9,13 +9,13 @@
  * In a transaction all listings see the state of its BEGIN, and its own writes. They proceed in the same slices there.
  */
 import { beginList, beginPage, countReply, dropList, endList, endPage, sendLocalReply } from '../answer';
-import { conn, Connection, Flag } from '../conn';
+import { conn, Connection, Flag, openTxn } from '../conn';
 import { front } from '../front';
 import { heapFree, heapAllocate } from '../heap';
 import { Msg } from '../messages';
 import { draftBeginFor, draftDrop, draftStart, outputAt, putText } from '../output';
 import { orderWrites } from '../txn/own';
-import { txnUsed } from '../txn/txn';
+import { rollBack, txnUsed } from '../txn/txn';
 import {
   boundDigest, COUNTS, findNext, IN_TRANSACTION, knownCount, Listing, NO_SPACE, noteWalk, PAGE, putClientKey, STOPPED,
   UNFINISHED, Walk, walkBegin, walkDrop, walkKeys, WITH_SIZES, WITH_VALUES,
@@ -36,6 +36,7 @@ const SLACK: u32 = 32;
 export function listingSlice(request: Listing): bool {
   const c = conn(request.slot);
   if ((request.flags & IN_TRANSACTION) != 0) {
+    if (c.txn != null && !openTxn(c).hasSnapshot) rollBack(openTxn(c), Flag.BROKEN);
     const txn = c.txn;
     if (txn == null) return refuse(request, rollbackMessage(c));
     txnUsed(txn);

@@ -46,6 +46,14 @@ export class Transaction {
   /** Its writes in the order of their keys (own.ts). Writes after `lastInTree` are not in the tree yet. */
   treeRoot: u32;
   lastInTree: u32;
+  /** False once `revision` is no longer pinned. */
+  hasSnapshot: bool;
+  /** It may grow although clients exceed their budget (pressure.ts). */
+  mayOverdraw: bool;
+  /** `fronts.keptBytes` at its BEGIN. */
+  keptBefore: u64;
+  /** When the node last withheld its input, ms. Such a wait does not count towards the idle timeout. */
+  withheldAt: f64;
 }
 
 /** A transaction's check and buffered write of one key. */

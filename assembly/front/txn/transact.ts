@@ -26,7 +26,7 @@ import {
   addBytes, HAS_TTL, HAS_WRITE, IS_HEAD, KEEPS, checkCost, commandBegin, dropEntries, entry, countOnce, keptExpiry,
   noteCheck, noteDel, noteSet, putCommitBody, lookUpKey, reserveValue, seenDeadline, seenHead, seenLength,
   seenLive, seenTimeLeft, seenValue, ensureEntry, ttlBytes, txnDrop, txnOnlyDeletes, staysWithinLimit, writeCost,
-  txnWritesReserved,
+  txnWritesReserved, canRead, rollBack,
 } from './txn';
 import { putWord, word, wordCount } from '../input/words';
 import { F_SCRATCH, OWN } from '../../layout';
@@ -68,16 +68,20 @@ function putValueOutcome(o: usize, txn: Transaction, e: TxnKey): u32 {
   return 0;
 }
 
-/** Refuses a command as a whole, and removes the entries that it has created. */
+/** Refuses a command as a whole, and removes the entries that it has created. A lost read ends the transaction. */
 function refuse(c: Connection, txn: Transaction, kept: u32, message: u32): u32 {
-  dropEntries(txn, kept);
+  if (message == Msg.TRANSACTION_BROKEN) rollBack(txn, Flag.BROKEN);
+  else dropEntries(txn, kept);
   return answerError(c, message);
 }
 
-/** The entry for the only key of a command, after looking the key up; -1 when memory is exhausted. */
-function keyEntry(txn: Transaction, key: Word): i32 {
+/** The entry for a key, after looking it up if the command `reads` it. Otherwise an error for `refuse`, negated. */
+function keyEntry(txn: Transaction, key: Word, reads: bool = true): i32 {
   const i = ensureEntry(txn, key.start, key.length);
-  if (i >= 0) lookUpKey(txn, entry(txn, i));
+  if (i < 0) return -(<i32>Err.REQUESTS_FULL);
+  if (!reads) return i;
+  if (!canRead(txn, entry(txn, i))) return -(<i32>Msg.TRANSACTION_BROKEN);
+  lookUpKey(txn, entry(txn, i));
   return i;
 }
 
@@ -85,7 +89,7 @@ export function txnGet(c: Connection, key: Word): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
+  if (i < 0) return refuse(c, txn, kept, -i);
   const e = entry(txn, i);
   if (seenCollection(txn, e)) return wrongType(c, i, kept);
   const added = checkCost(e);
@@ -156,14 +160,14 @@ function seesValue(txn: Transaction, e: TxnKey, value: Word): bool {
 export function txnSet(c: Connection, flags: u32, ttl: u64, key: Word, value: Word, old: Word | null): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
-  const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
-  const e = entry(txn, i);
-  if (old != null && seenCollection(txn, e)) return wrongType(c, i, kept);
   const condition = flags & (OpFlag.NX | OpFlag.XX);
-  const applies = old != null ? seesValue(txn, e, old) : condition == 0 || seenLive(e) == (condition == OpFlag.XX);
   const keeps = (flags & OpFlag.KEEP) != 0;
   const depends = condition != 0 || old != null || keeps;
+  const i = keyEntry(txn, key, depends);
+  if (i < 0) return refuse(c, txn, kept, -i);
+  const e = entry(txn, i);
+  if (old != null && seenCollection(txn, e)) return wrongType(c, i, kept);
+  const applies = old != null ? seesValue(txn, e, old) : condition == 0 || seenLive(e) == (condition == OpFlag.XX);
   const expiry = keeps ? keptExpiry(e) : flags & OpFlag.TTL;
   if (!finish(c, i, kept, depends, applies, value.start, value.length, expiry, keeps ? keptTtl(e) : ttl)) {
     return Cause.NONE;
@@ -175,7 +179,7 @@ export function txnCas(c: Connection, key: Word, expected: Word, value: Word): u
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
+  if (i < 0) return refuse(c, txn, kept, -i);
   const e = entry(txn, i);
   if (seenCollection(txn, e)) return wrongType(c, i, kept);
   const applies = seesValue(txn, e, expected);
@@ -190,7 +194,7 @@ export function txnDeleteIf(c: Connection, key: Word, old: Word | null): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
+  if (i < 0) return refuse(c, txn, kept, -i);
   const e = entry(txn, i);
   if (old != null && seenCollection(txn, e)) return wrongType(c, i, kept);
   const applies = old == null ? seenLive(e) : seesValue(txn, e, old);
@@ -208,7 +212,7 @@ export function txnIncr(c: Connection, key: Word, by: i64, ttl: u64): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
+  if (i < 0) return refuse(c, txn, kept, -i);
   const e = entry(txn, i);
   if (seenCollection(txn, e)) return wrongType(c, i, kept);
   let problem: u32 = 0;
@@ -239,7 +243,7 @@ export function txnTtl(c: Connection, key: Word, inMs: bool): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
+  if (i < 0) return refuse(c, txn, kept, -i);
   const e = entry(txn, i);
   if (!finish(c, i, kept, true, false, 0, 0, 0, 0)) return Cause.NONE;
   return answerInteger(c, seenTimeLeft(txn, e, inMs));
@@ -250,7 +254,7 @@ export function txnPersist(c: Connection, key: Word): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
+  if (i < 0) return refuse(c, txn, kept, -i);
   const e = entry(txn, i);
   const applies = seenLive(e) && keptExpiry(e) != 0;
   if ((e.flags & HAS_WRITE) != 0) {
@@ -278,7 +282,7 @@ export function txnExpire(c: Connection, key: Word, ms: u64, condition: u32): u3
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
+  if (i < 0) return refuse(c, txn, kept, -i);
   const e = entry(txn, i);
   const applies = seenLive(e) && allowsLifetime(condition, seenTimeLeft(txn, e, true), ms);
   if (applies && ms == 0) {
@@ -323,7 +327,7 @@ function planKeys(txn: Transaction, code: u32, entries: u32, n: u32): u32 {
   commandBegin(txn);
   for (let k: u32 = 0; k < n; k++) {
     const i = keyEntry(txn, word(k + 1));
-    if (i < 0) return Err.REQUESTS_FULL;
+    if (i < 0) return -i;
     store<u32>(entries + k * 4, i);
     const e = entry(txn, i);
     if (!countOnce(txn, e)) continue;

@@ -44,7 +44,7 @@ export function heapBytes(memoryBytes: number | undefined): number | undefined {
 }
 
 /**
- * The heap's soft limit. Only data makes the heap grow beyond it, and old versions for open transactions do not: they
+ * The heap's soft limit. Data and requests may exceed it, but old versions for open transactions may not: they
  * pile up during a burst of large writes, when the rest of the process is at its peak too.
  */
 export function softHeapBytes(memoryBytes: number | undefined): number | undefined {

@@ -1,0 +1,65 @@
+/**
+ * Lets many large transactions share a nearly full heap. Two things would otherwise fill it, so that input is lost:
+ *
+ * - *Their buffers.* While clients exceed their budget, a large transaction waits before it grows. One at a time is
+ *   admitted to overdraw until it ends, so partial transactions cannot deadlock. If it stalls, the next one is admitted
+ *   too, because its client may be waiting for a reply on another connection.
+ * - *Their snapshots,* which keep all that is overwritten or evicted while they wait. Before that takes the last
+ *   quarter of the heap, the old snapshots are released. Their transactions stay open (txn.ts).
+ *
+ * Invariants: connections wait only while `front.overdrawing` is set. COMMIT and ROLLBACK never wait here.
+ */
+import { front } from '../front';
+import { gatesHold } from './gates';
+import { Transaction } from './structures';
+import { endOverdraft, releaseSnapshot } from './txn';
+import { clientBudget, fronts } from '../../memory/fronts';
+import { heap, heapBytes } from '../../memory/pages';
+
+/** A transaction is large from this size on, or with an unfinished line of this size. */
+export const LARGE_BYTES: u32 = 64 << 10;
+/** The next transaction is admitted when the last one has been idle, or admitted, for this long. */
+const MAX_IDLE_MS: f64 = 500;
+const MAX_TURN_MS: f64 = 5_000;
+/** Bytes of old versions between two searches for old snapshots. */
+const SEARCH_BYTES: u64 = 1 << 20;
+
+/** Whether a large transaction may take more memory now. If not, hold its connection with Cause.BUDGET. */
+export function admitGrowth(txn: Transaction): bool {
+  releaseOldSnapshots(heapBytes() / 4);
+  if (txn.mayOverdraw || fronts.clients <= clientBudget()) return true;
+  if (front.overdrawing != null) return false;
+  front.overdrawing = txn;
+  front.overdrawingSince = front.now;
+  txn.mayOverdraw = true;
+  return true;
+}
+
+/** A connection is about to buffer a large request, which is lost if old versions have filled the heap. */
+export function makeInputSpace(): void {
+  releaseOldSnapshots(heapBytes() / 8);
+}
+
+/** Unless `wantedBytes` are free, releases the snapshots since whose BEGIN old versions took 1/16 of the heap. */
+function releaseOldSnapshots(wantedBytes: u64): void {
+  const usedBytes = ((<u64>fronts.statePages) << 16) + fronts.clients;
+  if (usedBytes + wantedBytes < (<u64>heap.limit) << 16 || fronts.keptBytes < front.nextSearch) return;
+  front.nextSearch = fronts.keptBytes + SEARCH_BYTES;
+  let txn = front.oldestSnapshot;
+  while (txn != null) {
+    if (txn.hasSnapshot && fronts.keptBytes - txn.keptBefore > heapBytes() / 16) releaseSnapshot(txn);
+    txn = txn.newer;
+  }
+}
+
+/** Enforces the time limits of the transaction that others wait for. */
+export function checkOverdraft(): void {
+  const txn = front.overdrawing;
+  if (txn == null) return;
+  if (txn.usedAt < front.now - MAX_IDLE_MS || front.overdrawingSince < front.now - MAX_TURN_MS) endOverdraft();
+}
+
+/** Whether transactions may wait for a time limit, so that the host must call `ingest` even without input. */
+export function transactionsWait(): bool {
+  return gatesHold() != 0 || front.overdrawing != null;
+}

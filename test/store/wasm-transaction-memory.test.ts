@@ -1,0 +1,145 @@
+/** Open transactions in a heap that is short of memory. */
+import { describe, expect, test } from 'vitest';
+import { withSteps } from '../redis/harness.js';
+import type { Harness } from './harness.js';
+import { load, take } from './snapshots.js';
+
+const MIB = 1024 ** 2;
+const value = 'v'.repeat(500_000);
+const aborted = /^(ERR aborted this node ran short of memory.*\n){2}$/;
+const started = (): Harness => withSteps({}, 32 * MIB, 5n);
+
+function begin(h: Harness, commands = ''): number {
+  const slot = h.open();
+  expect(h.send(slot, `BEGIN\n${commands}`)).not.toContain('ERR');
+  return slot;
+}
+
+/** Writes more than half of the heap, so that it cannot also hold the previous versions. */
+function overwrite(h: Harness): void {
+  const slot = h.open();
+  const line = (i: number): string => `SET filler${i} ${value.slice(0, 60_000)}\n`;
+  for (let i = 0; i < 280; i++) expect(h.send(slot, line(i))).toBe('OK\n');
+}
+
+describe('a transaction whose snapshot was released for an entry', () => {
+  /** Begins a transaction for each of `before`, and then changes keys. */
+  function released(...before: string[]): { h: Harness; other: number; slots: number[] } {
+    const h = started();
+    const other = h.open();
+    h.send(other, 'SET same 1\nSET changed 1\nSET deleted 1\nSET renewed 1\n');
+    overwrite(h);
+    const slots = before.map((commands) => begin(h, commands));
+    h.send(other, 'SET changed 2\nDEL deleted\nSET created 2\nEXPIRE renewed 100\n');
+    overwrite(h);
+    return { h, other, slots };
+  }
+
+  test('writes, reads unchanged keys and its own writes, and commits', () => {
+    const { h, other, slots } = released('SET own 1\n');
+    expect(h.send(slots[0]!, 'SET changed 3\nINCR same\nMGET own changed\nCOMMIT\n')).toBe(
+      'OK\n(integer) 2\n["1","3"]\nOK\n',
+    );
+    expect(h.send(other, 'MGET own changed same\n')).toBe('["1","3","2"]\n');
+  });
+
+  test('conflicts on what it has read, before and after the release', () => {
+    const { h, other, slots } = released('', 'GET changed\n', 'GET deleted\n', 'GET created\n', 'KEYS cr\n');
+    expect(h.send(slots[0]!, 'GET same\n')).toBe('"1"\n');
+    h.send(other, 'SET same 2\n');
+    for (const slot of slots) expect(h.send(slot, 'SET own 1\nCOMMIT\n')).toMatch(/^OK\nERR conflict /);
+  });
+
+  test('is rolled back by any read that needs the snapshot', () => {
+    const reads = [
+      ...['GET changed', 'GET deleted', 'GET created', 'TTL renewed', 'MGET same changed', 'EXISTS deleted'],
+      ...['SET deleted 3 NX', 'SET renewed 3 KEEPTTL', 'CAS changed 1 3', 'INCR changed', 'DEL deleted'],
+      ...['EXPIRE changed 9', 'PERSIST renewed', 'KEYS de', 'COUNT'],
+    ];
+    const { h, other, slots } = released(...reads.map(() => 'SET own 1\n'));
+    for (const [i, read] of reads.entries()) expect(h.send(slots[i]!, `${read}\nCOMMIT\n`), read).toMatch(aborted);
+    expect(h.send(other, 'GET own\n')).toBe('(nil)\n');
+  });
+});
+
+test('waiting transactions do not fill the heap with old versions', () => {
+  const h = started();
+  overwrite(h);
+  const slots = Array.from({ length: 28 }, () => begin(h));
+  for (const [n, slot] of slots.entries()) {
+    const sets = Array.from({ length: 10 }, (_, i) => `SET filler${10 * n + i} ${value.slice(0, 60_000)}\n`);
+    expect(h.send(slot, `${sets.join('')}SET large ${value}${value}\nCOMMIT\n`)).toBe('OK\n'.repeat(12));
+  }
+});
+
+test('large requests are accepted although gaps fill the heap', () => {
+  const h = withSteps({}, 128 * MIB);
+  const writer = h.open();
+  for (let i = 0; i < 3_900; i++) h.send(writer, `SET k${i} ${value.slice(0, 32_000)}\n`);
+  h.send(writer, Array.from({ length: 1_950 }, (_, i) => `DEL k${2 * i}\n`).join(''));
+  const slots = Array.from({ length: 6 }, () => h.open());
+  for (const slot of slots) expect(h.send(slot, 'PING'.padEnd(2_400_000))).toBe('');
+  for (const slot of slots) expect(h.send(slot, '\n')).toBe('PONG\n');
+});
+
+test('transactions that together exceed the heap take turns, and all commit', () => {
+  const h = started();
+  const input = Buffer.from(`SET a ${value}\nSET b ${value}\nCOMMIT\n`);
+  const clients = Array.from({ length: 40 }, () => ({ slot: begin(h), sent: 0 }));
+  const senders = () => clients.filter(({ slot, sent }) => sent < input.length && !h.held.has(slot));
+  while (senders().length > 0) {
+    for (const client of senders()) {
+      h.feed(client.slot, input.subarray(client.sent, client.sent + 65_536));
+      client.sent += 65_536;
+    }
+    h.run();
+  }
+  for (const { slot } of clients) expect(h.take(slot)).toBe('OK\nOK\nOK\n');
+});
+
+describe('a large transaction that waits for its turn', () => {
+  function waiting(): { h: Harness; admitted: number; waiter: number } {
+    const h = started();
+    const admitted = begin(h, Array.from({ length: 10 }, (_, i) => `SET k${i} ${value}\n`).join(''));
+    const waiter = begin(h, `SET a ${value}\n`);
+    expect(h.send(waiter, 'SET b 1\nCOMMIT\n')).toBe('');
+    return { h, admitted, waiter };
+  }
+
+  test('holds up no small one, and goes on when the admitted one stalls', () => {
+    const { h, admitted, waiter } = waiting();
+    expect(h.send(begin(h), 'SET small 1\nCOMMIT\n')).toBe('OK\nOK\n');
+    h.nowMs += 501;
+    expect(h.send(waiter, '')).toBe('OK\nOK\n');
+    expect(h.send(admitted, 'SET c 1\nCOMMIT\n')).toBe('OK\nOK\n');
+  });
+
+  test('is subject to neither the idle timeout nor the request timeout', () => {
+    const { h, waiter } = waiting();
+    h.nowMs += 60_000;
+    h.store.rollBackIdle(h.nowMs - 1);
+    h.store.refuseHeld(h.nowMs - 1, 'timeout');
+    expect(h.send(waiter, '')).toBe('OK\nOK\n');
+  });
+});
+
+test('a transaction is not idle while the node withholds its input', () => {
+  const h = started();
+  const [withheld, idle] = [begin(h), begin(h)];
+  h.nowMs += 60_000;
+  h.ingest();
+  h.store.keepTransactionAlive!(withheld);
+  h.store.rollBackIdle(h.nowMs - 1);
+  expect(h.send(withheld, 'COMMIT\n')).toBe('OK\n');
+  expect(h.send(idle, 'COMMIT\n')).toMatch(/^ERR aborted /);
+});
+
+test('loading a snapshot rolls back all transactions, even if a COMMIT waits for reserved keys', () => {
+  const h = started();
+  h.store.holdWrites!(() => true);
+  const [committing, later] = [begin(h, 'SET a 1\nCOMMIT\n'), begin(h)];
+  expect(load(h.store, take(h.store))).toBe('ok');
+  h.store.holdWrites!(undefined);
+  expect(h.send(later, 'GET a\n')).toMatch(/^ERR aborted /);
+  expect(h.take(committing)).toMatch(/^ERR aborted /);
+});
