@@ -125,6 +125,7 @@ function inTransactionCommand(c: Connection, command: Command): u32 {
   const readOnly = openTxn(c).readOnly;
   if (readOnly != 0 && command.writes) return replyWith(c, readOnly);
   if (code != Cmd.ROLLBACK && openTxn(c).bytes >= LARGE_BYTES && !admitGrowth(openTxn(c))) return Cause.BUDGET;
+  if (front.holdsLongReplies != 0 && (code == Cmd.GET || code == Cmd.MGET || code == Cmd.ENTRY)) return Cause.RESERVED;
   if (code != Cmd.ROLLBACK) return dispatch(c, code);
   txnDrop(c);
   leaveGate(c);
@@ -494,6 +495,7 @@ function staleRead(c: Connection): u32 {
   if (!connIdle(c)) return Cause.IDLE;
   if (front.refusesStale != 0) return replyWith(c, Msg.NO_LEADER);
   if (isUnloaded()) return replyWith(c, Msg.NOT_LOADED);
+  if (front.holdsLongReplies != 0) return Cause.RESERVED;
   return answerStale(c, key.start, key.length);
 }
 

@@ -182,7 +182,7 @@ export namespace Cause {
   export const LATE: u32 = 8;
   /** Wait until the gate of a contested key admits the connection (gates.ts). */
   export const GATE: u32 = 9;
-  /** Wait until no keys are reserved (reserved.ts). */
+  /** Wait until no keys are reserved, or until there is memory for the reply (reserved.ts). */
   export const RESERVED: u32 = 10;
   /** Wait until the next `ingest`: the host must first take output, or finish work that holds memory. */
   export const AGAIN: u32 = 7;

@@ -113,6 +113,8 @@ export class Front {
   runOfExec: u32;
   /** 1: the host executes all writes of RESP, because only its commands name their events. */
   hostTakesWrites: u32;
+  /** 1: clients have too many unread replies, so commands with long replies wait (reserved.ts). */
+  holdsLongReplies: u32;
 
   /** The least recently used transaction that has its snapshot. */
   oldestSnapshot: Transaction | null;

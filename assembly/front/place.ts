@@ -35,7 +35,7 @@ export function readCause(c: Connection): u32 {
 /** The cause for which a read or a local reply cannot become a request now. */
 function requestCause(c: Connection): u32 {
   if ((c.flags & Flag.WRITING) == 0) return listBytes(front.gatheringHolder) >= MAX_REQUESTS ? Cause.READS : Cause.NONE;
-  if (ownChannel().commands == 0 || front.openReplies >= MAX_REPLIES) return Cause.IDLE;
+  if (ownChannel().commands == 0 || front.openReplies >= MAX_REPLIES || front.holdsLongReplies != 0) return Cause.IDLE;
   return listBytes(openRequests()) >= MAX_REQUESTS ? Cause.ENTRY : Cause.NONE;
 }
 

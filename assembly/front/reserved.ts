@@ -1,6 +1,7 @@
 /**
  * Writes to the keys that a long request has reserved (src/executor/long/). An entry holds the writes of many
  * clients, so the front holds such a write back before it encodes it, with the later input of its connection.
+ * Commands that may have long replies wait in the same way while the host has no memory for more unread replies.
  *
  * Invariant: a connection with Cause.RESERVED is in the waiting list, and its time does not run out.
  */
@@ -18,6 +19,19 @@ declare function reserves(key: usize, length: u32): bool;
 export function setReserved(on: u32): void {
   front.hasReservation = on;
   if (on == 0) connWakeWaiting();
+}
+
+export function holdLongReplies(on: u32): void {
+  front.holdsLongReplies = on;
+  if (on == 0) connWakeWaiting();
+}
+
+/** A reply of up to so many bytes never waits. The window of a connection bounds their number. */
+export const TINY_REPLY: u32 = 256;
+
+/** Whether a command whose reply may have `bytes` bytes has to wait. */
+export function replyWaits(bytes: u32): bool {
+  return front.holdsLongReplies != 0 && bytes > TINY_REPLY;
 }
 
 export function isReserved(key: usize, length: u32): bool {

@@ -19,7 +19,7 @@ import { type Args, blockingKeysOf } from './calls.js';
 import type { Client } from './client.js';
 import type { Executor } from './executor.js';
 import { failed } from './forwarder.js';
-import { isStreamable, streamRead } from './long/streamed-read.js';
+import { isStreamable } from './long/streamed-read.js';
 import { encodeReply, withoutEffects } from './replies.js';
 import { blockedIn, type Call, type Progress } from './request.js';
 import { route } from './routing.js';
@@ -72,7 +72,9 @@ export class CallQueue {
     this.#state = sending;
     switch (state.name) {
       case 'sending':
-        return this.#send();
+        return this.#calls.length === 1 && this.#executor.streamedReads.prefers(call, this.#client)
+          ? this.#stream(call)
+          : this.#send();
       case 'resolving':
         return this.#resolve(call, state.serverCalls).catch((error) => this.#fail(error));
       case 'reserved':
@@ -169,8 +171,9 @@ export class CallQueue {
 
   async #stream({ program }: Call): Promise<Decided | undefined> {
     const client = this.#client;
+    client.isStreaming = true;
     try {
-      return (await streamRead(this.#executor, client, program as Args)) ? this.#decide('', true) : undefined;
+      return (await this.#executor.streamedReads.run(client, program as Args)) ? this.#decide('', true) : undefined;
     } catch (error) {
       if (error instanceof Failure) return this.#decide(error);
       // Part of the reply may have left, so no error can follow.

@@ -90,6 +90,7 @@ export class Reading {
     const { hasSpaceForLong } = this.#executor.server.connections;
     const keyspace = new Keyspace(this.#executor.hits.source, now);
     const progress = noProgress();
+    let totalBytes = 0;
     for (const call of tasks as readonly Call[]) {
       if (call.sequenced) return { ...progress, stop: 'writes' };
       const ran = runCall(call, permissions, keyspace, slice, encoding);
@@ -100,7 +101,8 @@ export class Reading {
       const bytes = typeof reply === 'string' ? reply.length : sizeOf(reply);
       // Long replies wait in memory until the end of the slice.
       slice.count(bytes >> 2);
-      if (bytes >= budgetedBytes && !hasSpaceForLong) return progress.replies.length > 0 ? progress : undefined;
+      totalBytes += bytes;
+      if (totalBytes >= budgetedBytes && !hasSpaceForLong) return progress.replies.length > 0 ? progress : undefined;
       noteCost(progress, ran.cost);
       progress.replies.push(reply);
       for (const message of ran.changes.messages) progress.messages.push(message);

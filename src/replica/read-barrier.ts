@@ -196,7 +196,7 @@ export class ReadBarrier {
     const { connections } = this.#replica.application;
     // What is answered already, writes above all, does not wait for the next slice of listings and long replies.
     if (this.#store.aside > 0) connections.flush();
-    return connections.hasSpace(now) && !this.#store.resumeReads();
+    return connections.hasSpace() && !this.#store.resumeReads();
   }
 
   /** Whether the batch's index is applied, and the log time is recent enough for it. */

@@ -1,10 +1,10 @@
-/** An HTTP client's socket as the stream that node:http reads, with its deadline and its share of the memory. */
+/** An HTTP client's socket as the stream that node:http reads, with its deadline and the memory of its body. */
 import { STATUS_CODES } from 'node:http';
 import { Duplex } from 'node:stream';
 import type { Socket, Tls } from '../env/env.js';
 import { TLS_HANDSHAKE } from '../protocol/sniff.js';
-import { HttpError, keepAliveSeconds, minBytesPerSecond, smallBytes, transferSeconds } from './limits.js';
-import type { HttpMemory, Use } from './memory.js';
+import { Lease, type Pool } from '../server/clients/memory/pool.js';
+import { HttpError, keepAliveSeconds, minBytesPerSecond, transferSeconds } from './limits.js';
 import type { Session } from './session.js';
 
 /** The seconds that each phase may take. The node's own time-outs bound a running request. */
@@ -24,16 +24,22 @@ export class HttpConnection extends Duplex {
   readonly requests: (() => void)[] = [];
   /** Set by a subscription. */
   onTick: (() => void) | undefined;
-  heldBytes = 0;
-  readonly memory: HttpMemory;
+  /** Holds the body of the request under way, until its response is sent. */
+  readonly lease: Lease;
+  awaitsMemory = false;
+  #transferredBytes = 0;
   #secondsLeft = transferSeconds;
   #isSecuring = false;
   #onDrain: (() => void) | undefined;
 
-  constructor(socket: Socket, tls: Tls | undefined, memory: HttpMemory) {
+  constructor(socket: Socket, tls: Tls | undefined, pool: Pool) {
     super({ decodeStrings: false });
     this.socket = socket;
-    this.memory = memory;
+    this.lease = new Lease(pool, {
+      isAwaited: () => this.#awaitsClient,
+      transferredBytes: () => this.#transferredBytes,
+      evict: () => this.#timeOut(),
+    });
     this.#attach(socket, tls);
   }
 
@@ -65,32 +71,34 @@ export class HttpConnection extends Duplex {
   }
 
   allowTimeFor(bytes: number): void {
+    this.#transferredBytes += bytes;
     if (this.phase !== 'closing') this.#secondsLeft += bytes / minBytesPerSecond;
   }
 
-  /** Counts bytes in memory. False: they exceed the limit of their use. */
-  hold(bytes: number, use: Use = 'body'): boolean {
-    if (this.destroyed) return false;
-    this.heldBytes += bytes;
-    this.memory.add(bytes);
-    return this.heldBytes <= smallBytes || this.memory.allows(use);
+  /** Only such time counts against the client. */
+  get #awaitsClient(): boolean {
+    if (this.phase === 'receiving') return !this.awaitsMemory;
+    return this.phase === 'sending' ? this.socket.queued > 0 : this.phase !== 'running';
   }
 
-  release(bytes = this.heldBytes): void {
-    const freed = Math.min(bytes, this.heldBytes);
-    this.heldBytes -= freed;
-    this.memory.add(-freed);
+  releaseBody(): void {
+    this.awaitsMemory = false;
+    this.lease.release();
   }
 
   /** To be called every second. */
   tick(): void {
     this.onTick?.();
-    if (--this.#secondsLeft >= 0) return;
+    if (this.#awaitsClient && --this.#secondsLeft < 0) this.#timeOut();
+  }
+
+  #timeOut(): void {
     this.refuse(new HttpError(408, 'ERR the request arrived too slowly; nothing was done'));
   }
 
   /** Closes the connection, with this answer if a request is arriving. */
   refuse({ status, json }: HttpError): void {
+    this.releaseBody();
     if (this.phase !== 'receiving' || this.#isSecuring || !this.writable) return void this.destroy();
     const headers = `Content-Type: application/json\r\nContent-Length: ${json.length}\r\nConnection: close`;
     this.enter('closing');
@@ -119,7 +127,7 @@ export class HttpConnection extends Duplex {
 
   override _destroy(_error: Error | null, done: () => void): void {
     this.enter('closing');
-    this.release();
+    this.releaseBody();
     this.session?.link.destroy();
     this.socket.destroy();
     done();

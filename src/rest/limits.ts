@@ -1,17 +1,9 @@
 /** The bounds on HTTP requests, and the error that ends one. */
 import { MIB } from '../replica/health/memory.js';
 
-export const maxBodyBytes = 10 * MIB;
-/** Arguments in one body, which the node's thread parses without a pause. */
+/** The bytes and the arguments of one command, which the node's thread parses without a pause. */
+export const maxCommandBytes = 10 * MIB;
 export const maxWords = 100_000;
-/** Of all replies to one request, in RESP; and of a subscriber's unread events. */
-export const maxReplyBytes = 16 * MIB;
-/** A connection may hold this much even if the budget of all is used up, so small requests always pass. */
-export const smallBytes = 16_384;
-/** Reserved for the reply of a running write that may return stored data. */
-export const writeReplyBytes = MIB;
-/** How long a request may wait for the memory of its reply. */
-export const maxWaitSeconds = 30;
 /** A request has this long to arrive, and a response to be read, plus the time of its body at `minBytesPerSecond`. */
 export const transferSeconds = 10;
 export const minBytesPerSecond = 65_536;
@@ -41,5 +33,5 @@ export const unknownOutcome = (why: string): HttpError =>
 
 export const stopping = (): HttpError => new HttpError(503, 'CLUSTERDOWN this node is stopping; nothing was done');
 
-export const noMemory = (): HttpError =>
-  new HttpError(503, 'TRYAGAIN this node has no memory for more requests now; nothing was done');
+export const tooLarge = (what: 'body' | 'command', maxBytes: number): HttpError =>
+  new HttpError(413, `ERR max request size exceeded; a ${what} has at most ${maxBytes} bytes`);

@@ -1,73 +1,70 @@
 /**
- * A connection of RESP2 to the node in this process, which sees it as a socket.
+ * A connection of RESP2 to the node in this process, which sees it as a socket. Replies stay queued here until the HTTP
+ * client has room for them, so the node's backpressure applies as to any other client.
  *
  * Invariant: the node's handlers are never called from inside one of its own calls.
  */
 import type { Socket, SocketHandlers, Timers } from '../env/env.js';
-import { respRequest } from '../protocol/resp-client.js';
-import { type HttpError, maxReplyBytes, unknownOutcome } from './limits.js';
-import { ReplySplitter } from './replies.js';
-import type { Command } from './requests.js';
+import { unknownOutcome } from './limits.js';
+import { ReplyQueue } from './reply-queue.js';
 
 /** As from a real socket, so that the node can pause a large request. */
 const chunkBytes = 65_536;
-
-/** Counts reply bytes as they arrive. `discard` drops all replies so far, and `fail` also closes the link. */
-export type Hold = (bytes: number) => 'keep' | 'discard' | 'fail';
-
-interface Receiver {
-  readonly hold: Hold;
-  readonly reply: (reply: string) => void;
-  /** Called after the replies of one write of the node. */
-  flush?(): void;
-  closed(error: HttpError): void;
-}
+/** Like the system's buffer of a real socket: so many bytes do not count as queued. */
+const bufferBytes = 16_384;
 
 export class Link implements Socket {
   readonly remote: string;
-  readonly queued = 0;
+  /** The node writes nothing more. Earlier replies may still be queued. */
   isClosed = false;
   readonly #timers: Timers;
-  readonly #splitter = new ReplySplitter();
+  readonly #replies = new ReplyQueue();
   #handlers: SocketHandlers | undefined;
-  #receiver: Receiver | undefined;
+  #onWrite: (() => void) | undefined;
   #input = '';
   #isPaused = false;
+  #isDestroyed = false;
 
   constructor(remote: string, timers: Timers) {
     this.remote = remote;
     this.#timers = timers;
   }
 
-  send(commands: readonly Command[], receiver: Receiver): void {
-    this.#receiver = receiver;
-    for (const command of commands) this.#input += respRequest(command);
-    if (this.isClosed) this.destroy();
-    else this.#feed();
+  // The side of the HTTP connection
+
+  send(requests: string): void {
+    if (this.isClosed) return;
+    this.#input += requests;
+    this.#feed();
   }
 
-  /** Resolves with one reply for each command. It resolves with none if they were discarded. */
-  ask(commands: readonly Command[], holdBytes: Hold): Promise<string[]> {
-    return new Promise((resolve, closed) => {
-      const replies: string[] = [];
-      let total = 0;
-      let missing = commands.length;
-      let verdict: ReturnType<Hold> = 'keep';
-      const hold: Hold = (bytes) => {
-        total += bytes;
-        verdict = total <= maxReplyBytes ? holdBytes(bytes) : 'fail';
-        if (verdict !== 'keep') replies.length = 0;
-        return verdict;
-      };
-      const reply = (text: string): void => {
-        if (verdict === 'keep') replies.push(text);
-        if (--missing > 0) return;
-        this.#receiver = undefined;
-        resolve(replies);
-      };
-      if (commands.length === 0) resolve(replies);
-      else this.send(commands, { hold, reply, closed });
+  /** The next piece of a reply. If it is empty, the caller awaits `written`. */
+  take(): string {
+    const wasQueued = this.queued > 0;
+    const piece = this.#replies.take();
+    if (wasQueued && this.queued === 0) this.#handlers!.drain();
+    if (this.isClosed) this.end();
+    return piece;
+  }
+
+  get isBetweenReplies(): boolean {
+    return this.#replies.isBetweenReplies;
+  }
+
+  /** Resolves when there may be more to take. Rejects if there never will be. */
+  written(): Promise<void> {
+    if (this.#replies.bytes > 0) return Promise.resolve();
+    if (this.isClosed) return Promise.reject(unknownOutcome('the node ended it before its reply'));
+    return new Promise((resolve) => {
+      this.#onWrite = resolve;
     });
+  }
+
+  /** Waits for the next piece. A status or an error is always one piece. */
+  async next(): Promise<string> {
+    let piece = this.take();
+    for (; piece === ''; piece = this.take()) await this.written();
+    return piece;
   }
 
   readonly #feed = (): void => {
@@ -78,21 +75,33 @@ export class Link implements Socket {
     if (this.#input !== '') this.#timers.defer(this.#feed);
   };
 
+  // The side of the node
+
+  get queued(): number {
+    return this.#replies.bytes > bufferBytes ? this.#replies.bytes : 0;
+  }
+
+  get inFlight(): number {
+    return this.#replies.bytesLeftOfWrite;
+  }
+
   write(bytes: Uint8Array): void {
     this.writeCopy(bytes, 0, bytes.length);
   }
 
   writeCopy(bytes: Uint8Array, start: number, end: number): void {
     const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-    if (this.#receiver) this.writeLatin1(buffer.toString('latin1', start, end));
+    this.writeLatin1(buffer.toString('latin1', start, end));
   }
 
   writeLatin1(text: string): void {
-    const verdict = this.#receiver?.hold(text.length) ?? 'fail';
-    if (verdict !== 'fail') this.#splitter.push(text, this.#receiver!.reply);
-    else this.destroy(`its reply exceeds ${maxReplyBytes} bytes or the free memory for HTTP; ask for less at a time`);
-    if (verdict !== 'keep') this.#splitter.discard();
-    this.#receiver?.flush?.();
+    if (!this.isClosed) this.#replies.push(text);
+    this.#wake();
+  }
+
+  #wake(): void {
+    this.#onWrite?.();
+    this.#onWrite = undefined;
   }
 
   pause(): void {
@@ -105,16 +114,17 @@ export class Link implements Socket {
   }
 
   end(): void {
-    this.destroy();
+    this.isClosed = true;
+    this.#input = '';
+    this.#wake();
+    if (this.#isDestroyed || this.#replies.bytes > 0) return;
+    this.#isDestroyed = true;
+    this.#timers.defer(() => this.#handlers?.close());
   }
 
-  destroy(why = 'the node ended it before its reply'): void {
-    const receiver = this.#receiver;
-    if (!this.isClosed) this.#timers.defer(() => this.#handlers?.close());
-    this.isClosed = true;
-    this.#receiver = undefined;
-    this.#input = '';
-    receiver?.closed(unknownOutcome(why));
+  destroy(): void {
+    this.#replies.clear();
+    this.end();
   }
 
   on(handlers: SocketHandlers): void {

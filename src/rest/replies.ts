@@ -1,5 +1,4 @@
-/** Replies of RESP2 as Upstash's JSON and events. Input and output are bytes as Latin-1 text. */
-import { respValue } from '../protocol/resp-client.js';
+/** Replies of RESP2 as Upstash's JSON and events, piece by piece. Input and output are bytes as Latin-1 text. */
 
 /** Bytes that are not UTF-8 become U+FFFD. */
 const asUtf8 = (bytes: string): string =>
@@ -7,110 +6,104 @@ const asUtf8 = (bytes: string): string =>
 
 export const isError = (reply: string): boolean => reply[0] === '-';
 
-/** A multiple of 3, so that pieces of base64 need no padding. */
-const pieceBytes = 49_152;
-
-const encoded = (bytes: string, isBase64: boolean): string =>
-  isBase64 ? Buffer.from(bytes, 'latin1').toString('base64') : JSON.stringify(asUtf8(bytes)).slice(1, -1);
-
-/**
- * Yields a long reply in pieces, and returns the last one: JSON may take six times the bytes. Integers keep all their
- * digits. The values at `depth` become objects with `result` or `error`.
- */
-export function* jsonOf(reply: string, depth: 0 | 1, isBase64: boolean): Generator<string, string> {
-  /** The elements left in each open array. */
-  const open: number[] = [];
-  let json = '';
-  for (let at = 0; at < reply.length; ) {
-    if (json.length > pieceBytes) {
-      yield json;
-      json = '';
-    }
-    const mark = reply[at];
-    const line = reply.slice(at + 1, reply.indexOf('\n', at) - 1);
-    at += line.length + 3;
-    const isOutcome = open.length === depth;
-    if (isOutcome) json += mark === '-' ? '{"error":' : '{"result":';
-    if (mark === ':') json += line;
-    else if (mark === '+' || mark === '-')
-      json += `"${encoded(line, isBase64 && !(isOutcome && (mark === '-' || line === 'OK')))}"`;
-    else if (line === '-1') json += 'null';
-    else if (mark === '$') {
-      const bytes = reply.slice(at, at + Number(line));
-      at += bytes.length + 2;
-      json =
-        bytes.length > pieceBytes ? yield* longString(json, bytes, isBase64) : `${json}"${encoded(bytes, isBase64)}"`;
-    } else if (line === '0') json += '[]';
-    else {
-      json += '[';
-      open.push(Number(line));
-      continue;
-    }
-    json += afterValue(open, depth);
-  }
-  return json;
+export interface Format {
+  readonly isBase64: boolean;
+  readonly quote: string;
+  readonly brackets: readonly [open: string, close: string];
+  readonly nil: string;
+  /** The text around the outcome of a command. */
+  readonly outcome: { readonly result: string; readonly error: string; readonly end: string };
+  escape(text: string): string;
 }
 
-/** Closes the objects and arrays that end with a value. */
-function afterValue(open: number[], depth: number): string {
-  for (let json = ''; ; json += ']') {
-    if (open.length === depth) json += '}';
-    if (open.length === 0) return json;
-    if (--open[open.length - 1]! > 0) return `${json},`;
-    open.pop();
-  }
-}
+export const jsonFormat: Format = {
+  isBase64: false,
+  quote: '"',
+  brackets: ['[', ']'],
+  nil: 'null',
+  outcome: { result: '{"result":', error: '{"error":', end: '}' },
+  escape: (text) => JSON.stringify(text).slice(1, -1),
+};
 
-function* longString(before: string, bytes: string, isBase64: boolean): Generator<string, string> {
-  yield `${before}"`;
-  for (let start = 0, end = 0; start < bytes.length; start = end) {
-    end = start + pieceBytes;
-    // Keeps the continuation bytes of UTF-8 with their character.
-    if (!isBase64) end += /^[\x80-\xbf]*/.exec(bytes.slice(end, end + 3))![0].length;
-    yield encoded(bytes.slice(start, end), isBase64);
-  }
-  return '"';
-}
+export const base64Format: Format = { ...jsonFormat, isBase64: true };
 
 /** Upstash's client takes each `data:` line for an event, so a line break is escaped instead of continued. */
-export function eventOf(push: string): string {
-  const text = asUtf8(String(respValue(push)!.value));
-  return `data: ${text.replaceAll('\n', '\\n').replaceAll('\r', '\\r')}\n\n`;
-}
+export const eventFormat: Format = {
+  isBase64: false,
+  quote: '',
+  brackets: ['', ''],
+  nil: '',
+  outcome: { result: 'data: ', error: 'data: ', end: '\n\n' },
+  escape: (text) => text.replaceAll('\n', '\\n').replaceAll('\r', '\\r'),
+};
 
-/** Finds the ends of replies in one pass, however the bytes are cut. */
-export class ReplySplitter {
-  #reply = '';
-  /** The start of a line whose end has not arrived. */
-  #line = '';
-  #missingValues = 1;
+/** Integers keep all their digits. */
+export class ReplyEncoder {
+  readonly #format: Format;
+  readonly #depth: 0 | 1;
+  /** The elements left in each open array. */
+  readonly #open: number[] = [];
+  /** What the current bulk string lacks, with its line end. */
   #missingBytes = 0;
+  /** Its last bytes, which may be part of a character, or of a group of base64. */
+  #carried = '';
 
-  /** Frees the bytes of the incomplete reply. Its end is still found. */
-  discard(): void {
-    this.#reply = '';
+  /** The values at `depth` are the outcomes of commands. */
+  constructor(format: Format, depth: 0 | 1) {
+    this.#format = format;
+    this.#depth = depth;
   }
 
-  push(chunk: string, onReply: (reply: string) => void): void {
-    const text = this.#line + chunk;
-    let start = 0;
-    let at = this.#missingBytes;
-    while (at <= text.length) {
-      if (this.#missingValues === 0) {
-        onReply(this.#reply + text.slice(start, at));
-        this.#reply = '';
-        this.#missingValues = 1;
-        start = at;
-      }
-      const end = text.indexOf('\n', at);
-      if (end < 0) break;
-      const mark = text[at];
-      const length = mark === '*' || mark === '$' ? Number(text.slice(at + 1, end - 1)) : -1;
-      this.#missingValues += mark === '*' && length > 0 ? length - 1 : -1;
-      at = end + 1 + (mark === '$' && length >= 0 ? length + 2 : 0);
+  /** Only bulk strings may be divided between pieces. */
+  encode(piece: string): string {
+    let text = '';
+    for (let at = 0, end = 0; at < piece.length; at = end) {
+      const isBulk = this.#missingBytes > 0;
+      end = isBulk ? at + this.#missingBytes : piece.indexOf('\n', at) + 1;
+      text += isBulk ? this.#bulk(piece.slice(at, end)) : this.#line(piece[at]!, piece.slice(at + 1, end - 2));
     }
-    this.#missingBytes = Math.max(at - text.length, 0);
-    this.#reply += text.slice(start, at);
-    this.#line = text.slice(at);
+    return text;
+  }
+
+  #line(mark: string, line: string): string {
+    const { isBase64, quote, brackets, nil, outcome } = this.#format;
+    const isOutcome = this.#open.length === this.#depth;
+    const head = !isOutcome ? '' : mark === '-' ? outcome.error : outcome.result;
+    if (mark === ':') return head + line + this.#afterValue();
+    if (mark === '+' || mark === '-') {
+      const staysText = isOutcome && (mark === '-' || line === 'OK');
+      return head + quote + this.#string(line, isBase64 && !staysText) + quote + this.#afterValue();
+    }
+    if (line === '-1') return head + nil + this.#afterValue();
+    if (mark === '*' && line === '0') return head + brackets.join('') + this.#afterValue();
+    if (mark === '*') this.#open.push(Number(line));
+    else this.#missingBytes = Number(line) + 2;
+    return head + (mark === '*' ? brackets[0] : quote);
+  }
+
+  #bulk(piece: string): string {
+    const { isBase64, quote } = this.#format;
+    const bytes = this.#carried + piece.slice(0, Math.max(this.#missingBytes - 2, 0));
+    this.#missingBytes -= piece.length;
+    this.#carried = '';
+    if (this.#missingBytes === 0) return this.#string(bytes, isBase64) + quote + this.#afterValue();
+    const kept = isBase64 ? bytes.length % 3 : (/[\xc0-\xff][\x80-\xbf]*$/.exec(bytes.slice(-3))?.[0].length ?? 0);
+    this.#carried = bytes.slice(bytes.length - kept);
+    return this.#string(bytes.slice(0, bytes.length - kept), isBase64);
+  }
+
+  #string(bytes: string, isBase64: boolean): string {
+    return isBase64 ? Buffer.from(bytes, 'latin1').toString('base64') : this.#format.escape(asUtf8(bytes));
+  }
+
+  /** Closes the outcomes and arrays that end with a value. */
+  #afterValue(): string {
+    const open = this.#open;
+    for (let text = ''; ; text += this.#format.brackets[1]) {
+      if (open.length === this.#depth) text += this.#format.outcome.end;
+      if (open.length === 0) return text;
+      if (--open[open.length - 1]! > 0) return `${text},`;
+      open.pop();
+    }
   }
 }

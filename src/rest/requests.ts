@@ -1,33 +1,42 @@
 /** Turns the URL and the body of a request into commands. Bytes are Latin-1 text. */
 import { commandNamed, mayBlock } from '../commands/table/lookup.js';
 import { argumentsIn } from '../protocol/redis-usage.js';
-import { badRequest, HttpError, maxWords } from './limits.js';
+import { badRequest, HttpError, maxCommandBytes, maxWords, tooLarge } from './limits.js';
 
 export interface Command extends ReadonlyArray<string> {
   /** The offset in the body of the command's first `null`. Such a command is refused, but the body is valid. */
   readonly nullAt?: number;
 }
 
-export interface Call {
-  readonly kind: 'command' | 'pipeline' | 'multi-exec' | 'subscription';
-  readonly commands: readonly Command[];
-}
+type BatchKind = 'pipeline' | 'multi-exec';
+
+export type Call =
+  | { readonly kind: 'command' | 'subscription'; readonly command: Command }
+  | { readonly kind: BatchKind; readonly body: string };
+
+/** A batch of a body's commands ends with the one that reaches either limit. */
+const batchCommands = 512;
+const batchBytes = 512 * 1024;
+
+/** Undefined: the request has a single command. */
+export const batchKindOf = (url: string) =>
+  /^\/(pipeline|multi-exec)\/?(?:\?|$)/.exec(url)?.[1] as BatchKind | undefined;
 
 export function parseCall(method: string, url: string, body: string): Call {
-  if (url === '/') return { kind: 'command', commands: [new JsonBody(body).command()] };
+  if (url === '/') return { kind: 'command', command: new JsonBody(body).command() };
   if (!url.startsWith('/')) throw badRequest('a path begins with /, such as /get/key');
   if (/[?&]_token=/.test(url)) throw badRequest('a token belongs in the header Authorization, not in the URL');
   // Upstash's client does not encode the `?` of a pattern.
-  if (/^\/p?subscribe\//i.test(url)) return { kind: 'subscription', commands: [segmentsOf(url)] };
+  if (/^\/p?subscribe\//i.test(url)) return { kind: 'subscription', command: segmentsOf(url) };
   const mark = url.indexOf('?');
   const path = mark < 0 ? url : url.slice(0, mark);
   if (path === '/') return parseCall(method, path, body);
-  const kind = /^\/(pipeline|multi-exec)\/?$/.exec(path)?.[1] as Call['kind'] | undefined;
-  if (kind) return { kind, commands: new JsonBody(body).commands() };
+  const kind = batchKindOf(url);
+  if (kind) return { kind, body };
   const words = segmentsOf(path);
   if (body !== '' || ((method === 'POST' || method === 'PUT') && lacksValue(words))) words.push(body);
   if (mark >= 0) words.push(...wordsOfQuery(url.slice(mark + 1)));
-  return { kind: 'command', commands: [words] };
+  return { kind: 'command', command: words };
 }
 
 /** HTTP does not tell an empty body from none. It counts if the command needs just one more argument, which is data. */
@@ -60,10 +69,11 @@ const literal = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 const plainString = /"[ !#-[\]-\xff]*"/y;
 
 /** `JSON.parse` would round 64-bit integers, and build millions of objects before a limit could refuse them. */
-class JsonBody {
+export class JsonBody {
+  /** `nextBatch` has reached the end. */
+  isDone = false;
   readonly #text: string;
   #at = 0;
-  #words = 0;
   #nullAt: number | undefined;
 
   constructor(text: string) {
@@ -73,43 +83,58 @@ class JsonBody {
   }
 
   command(): Command {
-    return this.#whole(this.#command());
+    const command = this.#command();
+    this.#expectEnd();
+    return command;
   }
 
-  commands(): Command[] {
-    return this.#whole(this.#array(this.#command));
+  /** Parses the next commands of an array. */
+  nextBatch(visit: (command: Command) => void): void {
+    const start = this.#at;
+    if (start === 0) this.#open();
+    for (let count = 0; !this.isDone && count < batchCommands && this.#at - start < batchBytes; count++) {
+      visit(this.#command());
+      this.isDone = this.#closes();
+    }
+    if (this.isDone) this.#expectEnd();
   }
 
-  readonly #command = (): Command => {
-    const args = this.#array(this.#word);
+  #command(): Command {
+    const start = this.#at;
+    const args: string[] = [];
+    this.#open();
+    do {
+      if (args.push(this.#word()) > maxWords)
+        throw new HttpError(413, `ERR a command has at most ${maxWords} arguments; send fewer at a time`);
+      if (this.#at - start > maxCommandBytes) throw tooLarge('command', maxCommandBytes);
+    } while (!this.#closes());
     const nullAt = this.#nullAt;
     this.#nullAt = undefined;
     return nullAt === undefined ? args : Object.assign(args, { nullAt });
-  };
-
-  #whole<T>(value: T): T {
-    return this.#peek() === undefined ? value : this.#expected('the end');
   }
 
-  #array<T>(element: () => T): T[] {
+  #expectEnd(): void {
+    if (this.#peek() !== undefined) this.#expected('the end');
+  }
+
+  #open(): void {
     if (this.#peek() !== '[') this.#expected('[');
-    const elements: T[] = [];
-    do {
-      this.#at++;
-      elements.push(element());
-    } while (this.#peek() === ',');
-    if (this.#peek() !== ']') this.#expected('a comma or ]');
     this.#at++;
-    return elements;
   }
 
-  readonly #word = (): string => {
-    if (++this.#words > maxWords)
-      throw new HttpError(413, `ERR a request has at most ${maxWords} arguments; send fewer at a time`);
+  /** Passes the comma or the bracket after an element. */
+  #closes(): boolean {
+    const mark = this.#peek();
+    if (mark !== ',' && mark !== ']') this.#expected('a comma or ]');
+    this.#at++;
+    return mark === ']';
+  }
+
+  #word(): string {
     if (this.#peek() === '"') return this.#match(plainString)?.slice(1, -1) ?? this.#escapedString();
     if (this.#text.startsWith('null', this.#at)) this.#nullAt ??= this.#at;
     return this.#match(literal) ?? this.#expected('a string, a number or a boolean');
-  };
+  }
 
   #escapedString(): string {
     const text = this.#text;

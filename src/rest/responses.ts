@@ -1,120 +1,168 @@
-/** Runs the commands of a request on its link, and writes the response. */
+/**
+ * Runs the commands of a request on its link, and streams their replies.
+ *
+ * Invariants: no command runs before the whole body is known to be valid. Only one batch of a body is parsed at a time,
+ * and its arguments are not kept while it runs.
+ */
 import type { ServerResponse } from 'node:http';
-import { execute, executeOnce } from './admission.js';
+import { setImmediate } from 'node:timers/promises';
+import { respRequest } from '../protocol/resp-client.js';
 import type { HttpConnection } from './connection.js';
-import { EventWriter } from './event-writer.js';
-import { badRequest, HttpError, maxReplyBytes, noMemory } from './limits.js';
-import type { Hold, Link } from './link.js';
-import { eventOf, isError, jsonOf } from './replies.js';
-import { type Call, type Command, refusalOf } from './requests.js';
+import { badRequest, HttpError, unknownOutcome } from './limits.js';
+import { base64Format, eventFormat, type Format, isError, jsonFormat, ReplyEncoder } from './replies.js';
+import { type Call, type Command, JsonBody, refusalOf } from './requests.js';
+import { ResponseWriter } from './response-writer.js';
+import type { Session } from './session.js';
 
 /** Proxies close a stream that is silent for long. */
 const commentSeconds = 15;
-const json = 'application/json; charset=utf-8';
 
-export function respond(client: HttpConnection, response: ServerResponse, status: number, body: string, type = json) {
-  if (client.phase === 'closing') return;
-  client.enter('sending');
-  client.allowTimeFor(body.length);
-  response.writeHead(status, ['Content-Type', type, 'Content-Length', `${body.length}`, 'Cache-Control', 'no-store']);
-  response.end(body, 'latin1');
-}
-
-export async function answer(client: HttpConnection, response: ServerResponse, { kind, commands }: Call) {
-  const { 'upstash-encoding': encoding, 'upstash-response-format': format = 'json' } = response.req.headers;
-  const isBase64 = encoding === 'base64';
-  if (format !== 'json' && (format !== 'resp2' || isBase64))
+/** Not async, because a suspended function would keep the arguments of the command alive. */
+export function answer(client: HttpConnection, response: ServerResponse, call: Call): Promise<void> {
+  const { 'upstash-encoding': encoding, 'upstash-response-format': name = 'json' } = response.req.headers;
+  if (name !== 'json' && (name !== 'resp2' || encoding === 'base64'))
     throw badRequest('Upstash-Response-Format is json, or resp2 without Upstash-Encoding');
-  if (kind === 'subscription') return subscribe(client, response, commands);
-  const refusal = kind !== 'pipeline' && commands.find(refusalOf);
-  if (refusal) throw new HttpError(400, refusalOf(refusal)!);
-  let reply: string;
-  if (kind === 'command') reply = (await execute(client, commands))[0]!;
-  else if (kind === 'pipeline') reply = await pipeline(client, commands);
-  else reply = await executeOnce(client, commands, (hold) => transact(client.session!.link, commands, hold));
-  const status = kind !== 'pipeline' && isError(reply) ? 400 : 200;
-  if (format === 'resp2' && kind !== 'multi-exec')
-    return respond(client, response, status, reply, 'application/octet-stream');
-  if (kind === 'pipeline') reply = `*${commands.length}\r\n${reply}`;
-  const pieces = jsonOf(reply, kind === 'command' || isError(reply) ? 0 : 1, isBase64);
-  let piece = pieces.next();
-  if (piece.done) return respond(client, response, status, piece.value);
-  client.enter('sending');
-  response.writeHead(status, ['Content-Type', json, 'Cache-Control', 'no-store']);
-  // The node's loop runs between the pieces, so a long reply holds up no heartbeat.
-  for (; !piece.done && client.writable; piece = pieces.next()) {
-    client.allowTimeFor(piece.value.length);
-    await new Promise((resolve) => response.write(piece.value, 'latin1', () => setImmediate(resolve)));
+  const format = name === 'resp2' ? undefined : encoding === 'base64' ? base64Format : jsonFormat;
+  if (call.kind === 'pipeline') return pipeline(client, response, call.body, format);
+  if ('body' in call) return transact(client, response, call.body, format ?? jsonFormat);
+  const refusal = call.kind === 'command' && refusalOf(call.command);
+  if (refusal) throw new HttpError(400, refusal);
+  const { link } = client.session!;
+  link.send(respRequest(call.command));
+  if (call.kind === 'subscription') return subscribe(client, response);
+  return link.next().then((first) => sendReply(client, response, first, format && new ReplyEncoder(format, 0)));
+}
+
+async function sendReply(client: HttpConnection, response: ServerResponse, first: string, encoder?: ReplyEncoder) {
+  const writer = new ResponseWriter(client, response, encoder, isError(first) ? 400 : 200);
+  await writer.addReply(first);
+  writer.end();
+}
+
+/** Resolves with the number of commands in a body, and the first refusal among them. Rejects if it is malformed. */
+async function validate(text: string): Promise<{ count: number; refusal: string | undefined }> {
+  let count = 0;
+  let refusal: string | undefined;
+  const visit = (command: Command): void => {
+    count++;
+    refusal ??= refusalOf(command);
+  };
+  const body = new JsonBody(text);
+  for (body.nextBatch(visit); !body.isDone; body.nextBatch(visit)) await setImmediate();
+  return { count, refusal };
+}
+
+/** Sends the next commands. Returns a refusal or undefined for each. If it throws, none was sent. */
+function sendBatch(session: Session, body: JsonBody): (string | undefined)[] {
+  session.check();
+  const refusals: (string | undefined)[] = [];
+  let requests = '';
+  body.nextBatch((command) => {
+    const refusal = refusalOf(command);
+    refusals.push(refusal);
+    if (!refusal) requests += respRequest(command);
+  });
+  session.link.send(requests);
+  return refusals;
+}
+
+async function pipeline(client: HttpConnection, response: ServerResponse, text: string, format: Format | undefined) {
+  const session = client.session!;
+  const { link } = session;
+  const { count } = await validate(text);
+  const writer = new ResponseWriter(client, response, format && new ReplyEncoder(format, 1));
+  if (format) writer.add(`*${count}\r\n`);
+  let [sent, answered] = [0, 0];
+  try {
+    for (const body = new JsonBody(text); !body.isDone; ) {
+      const refusals = sendBatch(session, body);
+      sent += refusals.length;
+      for (const refusal of refusals) {
+        await writer.addReply(refusal ? `-${refusal}\r\n` : link.take() || (await link.next()));
+        answered++;
+      }
+    }
+  } catch (error) {
+    if (!(error instanceof HttpError) || answered === 0 || !link.isBetweenReplies) throw error;
+    // The known replies must not be lost, so each further command gets an error of its own.
+    const unsent = answered < sent ? 'TRYAGAIN an earlier command lost its reply; nothing was done' : error.message;
+    for (; answered < count; answered++) await writer.addReply(`-${answered < sent ? error.message : unsent}\r\n`);
   }
-  response.end(piece.value, 'latin1');
+  writer.end();
 }
 
-/** Resolves with the replies, one after the other. */
-async function pipeline(client: HttpConnection, commands: readonly Command[]): Promise<string> {
-  const refusals = commands.map(refusalOf);
-  const allowed = commands.filter((_, at) => !refusals[at]);
-  if (!client.hold(refusals.join('').length)) throw noMemory();
-  const replies = (await execute(client, allowed)).reverse();
-  return refusals.map((text) => (text ? `-${text}\r\n` : replies.pop())).join('');
+async function transact(client: HttpConnection, response: ServerResponse, text: string, format: Format) {
+  const { refusal } = await validate(text);
+  if (refusal) throw new HttpError(400, refusal);
+  const { link } = client.session!;
+  const first = await queueAndExec(client.session!, new JsonBody(text)).catch((error: Error) => error);
+  // After any failure the transaction may still be open.
+  if (first instanceof Error || isError(first)) link.destroy();
+  if (first instanceof Error) throw first;
+  await sendReply(client, response, first, new ReplyEncoder(format, isError(first) ? 0 : 1));
 }
 
-/** Resolves with the reply of EXEC, or with the error that discarded the transaction. */
-async function transact(link: Link, commands: readonly Command[], hold: Hold): Promise<string> {
-  // After a refused MULTI the commands would run one by one.
-  const [begun] = await link.ask([['MULTI']], hold);
-  if (isError(begun!)) return begun!;
-  const replies = await link.ask([...commands, ['EXEC']], hold);
-  const last = replies.at(-1)!;
-  if (!isError(last)) return last;
-  // A refused EXEC may leave the transaction open.
-  link.destroy();
-  return last.startsWith('-EXECABORT') ? replies.find(isError)! : last;
+/** Resolves with the first piece of the reply to EXEC, or with the error that discards the transaction. */
+async function queueAndExec(session: Session, body: JsonBody): Promise<string> {
+  const { link } = session;
+  session.check();
+  // MULTI goes alone, because after its refusal the commands would run one by one.
+  link.send(respRequest(['MULTI']));
+  const begun = await link.next();
+  if (isError(begun)) return begun;
+  let firstError: string | undefined;
+  while (!body.isDone) {
+    const { length } = sendBatch(session, body);
+    if (body.isDone) link.send(respRequest(['EXEC']));
+    for (let i = 0; i < length; i++) {
+      const reply = link.take() || (await link.next());
+      if (isError(reply)) firstError ??= reply;
+    }
+  }
+  const last = await link.next();
+  return last.startsWith('-EXECABORT') ? (firstError ?? last) : last;
 }
 
 /** Sends server-sent events until the link closes. */
-function subscribe(client: HttpConnection, response: ServerResponse, commands: readonly Command[]): Promise<void> {
+async function subscribe(client: HttpConnection, response: ServerResponse): Promise<void> {
   const session = client.session!;
   const { link } = session;
-  let seconds = 0;
+  const leave = (): void => link.destroy();
+  const first = await link.next().catch((error) => Promise.reject(session.refusal ?? error));
+  if (isError(first)) {
+    leave();
+    throw new HttpError(400, first.slice(1, -2));
+  }
+  response.writeHead(200, { 'Content-Type': 'text/event-stream', 'Cache-Control': 'no-store' });
+  client.releaseBody();
   // A client that has only closed its sending side looks like one that has left.
-  const leave = (): void => void link.destroy();
-  const events = new EventWriter(response, (bytes) => client.release(bytes));
-  // A subscriber that keeps up does not lose its stream because others have used up the budget.
-  const fits = (bytes: number): boolean =>
-    client.hold(bytes, client.socket.queued > 0 ? 'body' : 'overdraft') && client.heldBytes <= maxReplyBytes;
-  const hold: Hold = (bytes) => (!session.refusal && fits(bytes) ? 'keep' : 'fail');
-  const send = (text: string): void => (fits(text.length) ? events.add(text) : link.destroy());
-  const tick = (): void => {
-    if (hold(0) === 'fail') link.destroy();
-    else if (++seconds % commentSeconds === 0) send(':\n\n');
-    events.flush();
+  client.once('end', leave);
+  // node:http sends the headers of a response to HEAD only when it ends.
+  if (client.readableEnded || response.req.method === 'HEAD') leave();
+  const writer = new ResponseWriter(client, response, new ReplyEncoder(eventFormat, 0));
+  let seconds = 0;
+  client.onTick = () => {
+    if (session.refusal) leave();
+    if (link.isClosed && client.phase === 'running') client.enter('sending');
+    if (++seconds % commentSeconds === 0 && link.isBetweenReplies && client.socket.queued === 0)
+      response.write(':\n\n');
   };
-  return new Promise((resolve, reject) => {
-    const reply = (push: string): void => {
-      client.release(push.length);
-      if (isError(push)) {
-        reject(new HttpError(400, push.slice(1, -2)));
-        link.destroy();
-      }
-      if (link.isClosed) return;
-      if (!response.headersSent) {
-        response.writeHead(200, { 'Content-Type': 'text/event-stream', 'Cache-Control': 'no-store' });
-        client.once('end', leave);
-        client.onTick = tick;
-      }
-      // node:http sends the headers of a response to HEAD only when it ends.
-      if (response.req.method === 'HEAD') link.destroy();
-      else send(eventOf(push));
-      if (client.readableEnded) leave();
-    };
-    const closed = (error: HttpError): void => {
-      if (!response.headersSent) return void reject(session.refusal ?? error);
-      client.off('end', leave);
-      client.onTick = undefined;
-      client.enter('sending');
-      events.end();
-      resolve();
-    };
-    link.send(commands, { hold, reply, flush: () => events.flush(), closed });
-  });
+  writer.add(first);
+  await forwardEvents(session, writer).catch(() => {});
+  leave();
+  client.off('end', leave);
+  client.onTick = undefined;
+  if (!link.isBetweenReplies) throw unknownOutcome('an event is incomplete');
+  client.enter('sending');
+  writer.end();
+}
+
+/** Joins the events that are ready into one write. Rejects when the link has closed. */
+async function forwardEvents(session: Session, writer: ResponseWriter): Promise<void> {
+  const { link } = session;
+  while (!session.refusal) {
+    for (let piece = link.take(); piece !== '' && !writer.add(piece); ) piece = link.take();
+    await writer.flush();
+    await link.written();
+  }
 }

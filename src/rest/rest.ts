@@ -2,31 +2,31 @@
  * Commands over HTTP (`--rest-port`), in the form of Upstash's REST API. Only a node with that port loads this folder.
  *
  * Concept: the listener is a client of its own node. Each HTTP connection has one link in the process, which bears the
- * client's address and is logged in with its token. So permissions, admission, metrics, MONITOR and the slow log need
- * no second path.
+ * client's address and is logged in with its token. So permissions, backpressure, metrics, MONITOR and the slow log
+ * need no second path.
  *
  * Invariants: a link serves one request at a time, and gets no command that leaves state behind. A token is checked
  * directly before its commands run. A fault gets a status and a JSON `error`, because Upstash's client repeats a
  * request whose connection breaks.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { requestBytesOf } from '../commands/limits.js';
 import { ListenError, type Listener, type Socket, type Timer } from '../env/env.js';
-import { restBytes } from '../replica/health/memory.js';
 import { NodeError, type NodeRuntime } from '../server/main.js';
+import { readBody } from './body.js';
 import { HttpConnection } from './connection.js';
 import {
   badRequest,
   HttpError,
   keepAliveSeconds,
-  maxBodyBytes,
+  maxCommandBytes,
   maxPipelined,
-  noMemory,
   stopping,
   unknownOutcome,
 } from './limits.js';
-import { HttpMemory } from './memory.js';
-import { parseCall } from './requests.js';
-import { answer, respond } from './responses.js';
+import { batchKindOf, parseCall } from './requests.js';
+import { respond } from './response-writer.js';
+import { answer } from './responses.js';
 import { Session } from './session.js';
 
 const methods = ['GET', 'POST', 'PUT', 'HEAD'];
@@ -36,7 +36,6 @@ const maxExcess = 16;
 export class RestServer {
   readonly #runtime: NodeRuntime;
   readonly #takesAnyHost: boolean;
-  readonly #memory: HttpMemory;
   /** It does not listen, and parses the connections that it is given. */
   readonly #http = createServer({ keepAliveTimeout: keepAliveSeconds * 1_000, requireHostHeader: false });
   readonly #clients = new Set<HttpConnection>();
@@ -64,7 +63,6 @@ export class RestServer {
   private constructor(runtime: NodeRuntime, takesAnyHost: boolean) {
     this.#runtime = runtime;
     this.#takesAnyHost = takesAnyHost;
-    this.#memory = new HttpMemory(restBytes(runtime.options));
     // Otherwise node:http drops the responses that are due when a client closes its sending side.
     Object.assign(this.#http, { httpAllowHalfOpen: true });
     this.#http.on('request', (request, response) => this.#enqueue(request, response));
@@ -75,7 +73,7 @@ export class RestServer {
     const { env, node } = this.#runtime;
     const isAdmitted = node.connections.admitExternal();
     if (!isAdmitted && this.#excess.size >= maxExcess) return void socket.destroy();
-    const client = new HttpConnection(socket, env.network.tls, this.#memory);
+    const client = new HttpConnection(socket, env.network.tls, node.connections.memory.pools.http_bodies);
     if (!isAdmitted) this.#excess.add(client);
     if (this.#clients.add(client).size === 1) this.#ticker = env.timers.every(1_000, () => this.#tick());
     client.on('close', () => {
@@ -88,14 +86,13 @@ export class RestServer {
 
   #tick(): void {
     for (const client of this.#clients) client.tick();
-    this.#memory.tick();
   }
 
   #enqueue(request: IncomingMessage, response: ServerResponse): void {
     const client = request.socket as unknown as HttpConnection;
     const { requests } = client;
     response.on('finish', () => {
-      client.release();
+      client.releaseBody();
       client.enter(client.writable ? 'idle' : 'closing');
       requests.shift();
       requests[0]?.();
@@ -112,7 +109,8 @@ export class RestServer {
       if (!methods.includes(request.method!)) throw new HttpError(405, `ERR the methods are ${methods.join(', ')}`);
       if (!client.session?.serves(request.headers)) await this.#logIn(client, request);
       client.enter('receiving');
-      const body = await readBody(client, request);
+      const maxBytes = batchKindOf(request.url!) ? requestBytesOf(this.#runtime.node.executor.limits) : maxCommandBytes;
+      const body = await readBody(client, request, maxBytes);
       if (!client.writable) return;
       client.enter('running');
       client.session!.check();
@@ -139,7 +137,6 @@ export class RestServer {
   /** The node has closed all links by now. Their last responses get a moment to leave. */
   #close(listener: Listener): void {
     listener.close();
-    this.#memory.refuseWaiters(stopping);
     this.#runtime.env.timers.defer(() => {
       for (const client of this.#clients) {
         if (client.phase !== 'sending') client.refuse(stopping());
@@ -159,26 +156,4 @@ function parseError({ code }: NodeJS.ErrnoException): HttpError {
     return new HttpError(431, 'ERR the URL and the headers are too long; send the command in the body');
   if (code === 'HPE_INVALID_URL') return badRequest('the URL has an invalid character; percent-encode it');
   return badRequest('this is not valid HTTP/1.1; clients of Redis use the port of --port');
-}
-
-const tooLarge = () => new HttpError(413, `ERR max request size exceeded; a body has at most ${maxBodyBytes} bytes`);
-
-/** Never settles if the connection closes first. */
-function readBody(client: HttpConnection, request: IncomingMessage): string | Promise<string> {
-  const length = Number(request.headers['content-length'] ?? 0);
-  if (length > maxBodyBytes) throw tooLarge();
-  if (length === 0 && request.headers['transfer-encoding'] === undefined) return '';
-  return new Promise((resolve, reject) => {
-    let body = '';
-    const add = (chunk: Buffer): void => {
-      body += chunk.toString('latin1');
-      client.allowTimeFor(chunk.length);
-      // Each piece of a string takes memory of its own, however short it is.
-      if (body.length <= maxBodyBytes && client.hold(Math.max(chunk.length, 64))) return;
-      request.off('data', add);
-      reject(body.length > maxBodyBytes ? tooLarge() : noMemory());
-      body = '';
-    };
-    request.on('data', add).on('end', () => resolve(body));
-  });
 }

@@ -3,6 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from '../env/env.js';
 import { isLoopback } from '../protocol/address.js';
 import { LOCAL_USER } from '../protocol/local-admin.js';
+import { respRequest } from '../protocol/resp-client.js';
 import { digestOf, isToken } from '../replica/users/secrets.js';
 import { stranger } from '../replica/users/users.js';
 import { faultOfClient } from '../server/clients/encryption.js';
@@ -60,9 +61,10 @@ export class Session {
   async #prove(name: string, secret: string): Promise<void> {
     const bytes = Buffer.from(secret, 'latin1');
     if (name === LOCAL_USER || !isToken(bytes)) throw wrongToken();
-    const replies = await this.link.ask([['AUTH', name, secret]], () => 'keep').catch(() => undefined);
-    if (!replies) throw new HttpError(503, 'TRYAGAIN the node ended the log-in; nothing was done');
-    if (isError(replies[0]!)) throw wrongToken();
+    this.link.send(respRequest(['AUTH', name, secret]));
+    const reply = await this.link.next().catch(() => undefined);
+    if (!reply) throw new HttpError(503, 'TRYAGAIN the node ended the log-in; nothing was done');
+    if (isError(reply)) throw wrongToken();
     this.#login = { user: Buffer.from(name, 'latin1').toString(), digest: digestOf(this.#node.env.secrets, bytes) };
   }
 
@@ -83,5 +85,6 @@ export class Session {
     if (this.#runtime.stopping) throw stopping();
     const { refusal } = this;
     if (refusal) throw refusal;
+    if (this.link.isClosed) throw new HttpError(503, 'TRYAGAIN the node closed the connection; nothing was done');
   }
 }

@@ -27,6 +27,8 @@ export interface Pin {
   /** For the node's own thread, while the pin is held. */
   read(key: string): PinnedRecord | undefined;
   page(key: string): string | undefined;
+  /** The same without a copy. The bytes are valid until the store next reads or applies. */
+  viewOfPage(key: string): Uint8Array | undefined;
   /** False: the pin was released before. */
   release(): boolean;
 }

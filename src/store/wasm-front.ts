@@ -214,6 +214,10 @@ export class WasmFront {
     this.exports.stagedFin!(slot);
   }
 
+  holdLongReplies(on: boolean): void {
+    this.exports.holdLongReplies!(on ? 1 : 0);
+  }
+
   pause(slot: number, on: boolean): void {
     this.exports.connPause!(slot, on ? 1 : 0);
   }

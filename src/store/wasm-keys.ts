@@ -54,6 +54,13 @@ export class WasmKeys {
     return { type, value, revision: f64[argsAt / 8 + 1]!, deadline: f64[argsAt / 8 + 2]! };
   }
 
+  /** See `Pin.viewOfPage`. */
+  view(key: string, kind: number, pinnedRevision: number): Uint8Array | undefined {
+    const length = this.kernel.exports.findValue!(this.putKey(key), kind, 0, pinnedRevision, 0);
+    const at = this.u32[this.argsAt / 4]!;
+    return length < 0 ? undefined : this.kernel.u8.subarray(at, at + length);
+  }
+
   /** See `Store.keys`. */
   keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip): string[] {
     const { u32 } = this;

@@ -230,6 +230,7 @@ export class WasmState {
       isHeld: () => this.pins.has(pin),
       read: (key) => this.published.read(key, 0, timeMs, revision),
       page: (key) => this.published.read(key, Kind.page, 0, revision)?.value,
+      viewOfPage: (key) => this.published.view(key, Kind.page, revision),
       release: () => {
         const wasHeld = this.pins.delete(pin);
         if (wasHeld) this.exports.unpinForReader!(revision);

@@ -5,7 +5,7 @@ import { Forwarder } from '../../src/executor/forwarder.js';
 import { Leader } from '../../src/executor/leader.js';
 import { runTask, scriptTask } from '../../src/executor/long/task.js';
 import { itemsInRow } from '../../src/executor/pause.js';
-import { Connections } from '../../src/server/clients/connections.js';
+import { Serving } from '../../src/server/clients/serving.js';
 import { PubSub } from '../../src/server/pubsub/pubsub.js';
 import { maxWords } from '../../src/store/packed-words.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
@@ -24,7 +24,7 @@ function valuesIn(value: unknown): number {
 let crossed: readonly { readonly mock: { readonly calls: unknown; readonly results: unknown } }[] = [];
 
 beforeEach(() => {
-  crossed = [vi.spyOn(Connections.prototype, 'request'), vi.spyOn(Forwarder.prototype, 'submit')];
+  crossed = [vi.spyOn(Serving.prototype, 'request'), vi.spyOn(Forwarder.prototype, 'submit')];
   crossed = [...crossed, vi.spyOn(scriptTask as { run: typeof scriptTask.run }, 'run')];
 });
 

@@ -76,6 +76,7 @@ class Member {
         limiter: { maxConnections: 0 },
         flush,
         hasSpace: () => true,
+        memory: { report: () => ({}) },
         hold: nothing,
         judgeAll: nothing,
       },

@@ -1,27 +1,26 @@
-/** Replies over HTTP on a node with 512 MiB, whose budget for HTTP is 40 MiB. */
+/** Replies over HTTP on a node with 512 MiB. */
 import { Agent } from 'node:http';
 import { connect } from 'node:net';
-import { expect, it, onTestFinished, vi } from 'vitest';
-import { HttpConnection } from '../../src/rest/connection.js';
-import { maxBodyBytes } from '../../src/rest/limits.js';
+import { Readable } from 'node:stream';
+import { expect, it, onTestFinished } from 'vitest';
+import { maxCommandBytes } from '../../src/rest/limits.js';
 import { until } from '../support/cluster.js';
 import { smallNode } from './small-node.js';
-import { call, failure, result } from './support.js';
+import { call, result } from './support.js';
 
 it('delivers popped elements and reads while slow uploads use up the budget', async () => {
-  const { url, restPort } = await smallNode();
+  const { url, restPort, pools } = await smallNode();
   const job = 'j'.repeat(20_000);
   await call(url, ['RPUSH', 'jobs', ...Array(20).fill(job)]);
-  const { mock } = vi.spyOn(HttpConnection.prototype, 'allowTimeFor');
-  const sentBytes = maxBodyBytes - 1_000;
+  const sentBytes = maxCommandBytes - 1_000;
   for (let i = 0; i < 4; i++) {
     const upload = connect(restPort, '127.0.0.1').on('error', () => {});
     onTestFinished(() => void upload.destroy());
     upload.write(`PUT /set/k HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer t\r\n`);
-    upload.write(`Content-Length: ${maxBodyBytes}\r\n\r\n${'u'.repeat(sentBytes)}`);
+    upload.write(`Content-Length: ${maxCommandBytes}\r\n\r\n${'u'.repeat(sentBytes)}`);
   }
-  await until('the uploads', 60_000, () => mock.calls.reduce((sum, [bytes]) => sum + bytes, 0) === 4 * sentBytes);
-  expect(await call(url, ['RPUSH', 'jobs', job])).toEqual(failure(503, /nothing was done/));
+  await until('the uploads', 60_000, () => pools.http_bodies.waiters > 0);
+  expect(await call(url, ['LSET', 'jobs', 0, job])).toEqual(result('OK'));
   for (let i = 0; i < 18; i++) expect(await call(`${url}/lpop/jobs`)).toEqual(result(job));
   expect(await call(`${url}/lindex/jobs/0`)).toEqual(result(job));
   for (const path of ['pipeline', 'multi-exec'])
@@ -42,4 +41,15 @@ it.each([
   const isAnswered = async () => (await call(`${url}/pipeline`, commands, options)).body[1]?.result === value;
   expect((await Promise.all(Array.from({ length: 100 }, isAnswered))).filter(Boolean).length).toBe(100);
   expect(await call(`${url}/get/n`)).toEqual(result(count));
+});
+
+it('reads bodies of unknown length that together exceed the pool, and releases them', async () => {
+  const { url, pools } = await smallNode();
+  const upload = async () => {
+    const body = Readable.toWeb(Readable.from(Array(60).fill(Buffer.alloc(100_000, 'v')))) as ReadableStream;
+    const options = { method: 'POST', headers: { authorization: 'Bearer t' }, body, duplex: 'half' as const };
+    return (await fetch(`${url}/set/k`, options)).json();
+  };
+  expect(await Promise.all(Array.from({ length: 5 }, upload))).toEqual(Array(5).fill({ result: 'OK' }));
+  await until('empty pools', 60_000, () => Object.values(pools).every(({ bytes }) => bytes === 0));
 });

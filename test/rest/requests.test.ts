@@ -3,8 +3,9 @@ import { Agent } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { maxBodyBytes, maxWords } from '../../src/rest/limits.js';
-import { jsonOf, ReplySplitter } from '../../src/rest/replies.js';
+import { maxCommandBytes, maxWords } from '../../src/rest/limits.js';
+import { base64Format, eventFormat, type Format, jsonFormat, ReplyEncoder } from '../../src/rest/replies.js';
+import { ReplyQueue } from '../../src/rest/reply-queue.js';
 import { type RestTestServer, startTestServer } from '../../src/test-server/test-server.js';
 import { until } from '../support/cluster.js';
 import { bearer, call, failure, newSecret, open, result } from './support.js';
@@ -34,21 +35,37 @@ async function userWith(name: string, ...rules: string[]) {
   return { as, revoke: () => call(url, ['ACL', 'SETUSER', name, `<${secret}`]) };
 }
 
-it('splits replies wherever their bytes are cut', () => {
-  const replies = ['+OK\r\n', '*3\r\n$4\r\n\r\n*1\r\n*0\r\n*1\r\n$-1\r\n', '$0\r\n\r\n', '*-1\r\n', ':7\r\n'];
+/** The encoded pieces of each reply, if the node writes `size` bytes at a time. */
+function piecesOf(replies: string, size: number, format?: Format, depth: 0 | 1 = 0): string[][] {
+  const [queue, found] = [new ReplyQueue(), [[]] as string[][]];
+  const encoder = format && new ReplyEncoder(format, depth);
+  for (let at = 0; at < replies.length; at += size) {
+    queue.push(replies.slice(at, at + size));
+    for (let piece = queue.take(); piece !== ''; piece = queue.take()) {
+      found.at(-1)!.push(encoder?.encode(piece) ?? piece);
+      if (queue.isBetweenReplies) found.push([]);
+    }
+    expect(queue.bytes).toBe(0);
+  }
+  return found.slice(0, -1);
+}
+
+it('splits and encodes replies wherever their bytes are cut', () => {
+  const mixed = '$11\r\n\xf0\x9f\x98\x80\xe2\x82"\xc3\xa9\x80\xf0\r\n';
+  const replies = ['+OK\r\n', '*3\r\n$4\r\n\r\n*1\r\n*0\r\n*1\r\n$-1\r\n', '$0\r\n\r\n', mixed, '*-1\r\n', ':7\r\n'];
   const all = replies.join('');
+  const textsOf = (size: number, format?: Format) => piecesOf(all, size, format).map((pieces) => pieces.join(''));
   for (let size = 1; size <= all.length; size++) {
-    const [splitter, found] = [new ReplySplitter(), [] as string[]];
-    for (let at = 0; at < all.length; at += size) splitter.push(all.slice(at, at + size), (one) => found.push(one));
-    expect(found).toEqual(replies);
+    expect(textsOf(size)).toEqual(replies);
+    for (const format of [jsonFormat, base64Format, eventFormat])
+      expect(textsOf(size, format)).toEqual(textsOf(all.length, format));
   }
 });
 
 it.each([false, true])('makes long JSON in short pieces (base64: %s)', (isBase64) => {
   const bytes = Buffer.from('😀\0é'.repeat(100_000));
   const reply = `*3\r\n$${bytes.length}\r\n${bytes.toString('latin1')}\r\n-ERR a\r\n*90000\r\n${'*0\r\n'.repeat(90_000)}`;
-  const [generator, pieces] = [jsonOf(reply, 1, isBase64), [] as string[]];
-  for (let { value } = generator.next(); value !== undefined; { value } = generator.next()) pieces.push(value);
+  const pieces = piecesOf(reply, reply.length, isBase64 ? base64Format : jsonFormat, 1)[0]!;
   expect(Math.max(...pieces.map(({ length }) => length))).toBeLessThan(100_000);
   const expected = [
     { result: bytes.toString(isBase64 ? 'base64' : 'utf8') },
@@ -148,7 +165,7 @@ it('refuses what is malformed or too large', async () => {
   expect(await call(url, '', { method: 'OPTIONS' })).toEqual(failure(405, /GET/));
   expect(await call(url, Array(maxWords + 1).fill(0))).toEqual(failure(413, /arguments/));
   expect(await call(`${url}/get/${'k'.repeat(20_000)}`)).toEqual(failure(431, /too long/));
-  expect(await text(raw(`POST / ${headers}Content-Length: ${maxBodyBytes + 1}\r\n\r\n`))).toMatch(/^HTTP.1.1 413/);
+  expect(await text(raw(`POST / ${headers}Content-Length: ${maxCommandBytes + 1}\r\n\r\n`))).toMatch(/^HTTP.1.1 413/);
   expect(await text(raw('*1\r\n$4\r\nPING\r\n'))).toMatch(/^HTTP.1.1 400.*"error"/s);
 });
 
@@ -166,11 +183,36 @@ it('refuses slow headers and a slow body', async () => {
   for (const reply of await Promise.all(slow)) expect(reply).toMatch(/^HTTP.1.1 408.*nothing was done/s);
 });
 
-it('says that the outcome is unknown if the replies are too long', async () => {
+it('limits each command of a pipeline, and not their sum', async () => {
   const value = 'v'.repeat(500_000);
-  await call(url, ['SET', 'long', value]);
-  expect(await call(`${url}/pipeline`, Array(35).fill(['GET', 'long']))).toEqual(failure(400, /^UNKNOWN/));
-  expect(await call(`${url}/get/long`)).toEqual(result(value));
+  const results = async (commands: unknown[]) => (await call(`${url}/pipeline`, commands)).body;
+  expect(await results(Array(22).fill(['SET', 'long', value]))).toEqual(Array(22).fill({ result: 'OK' }));
+  expect(await results(Array(35).fill(['GET', 'long']))).toEqual(Array(35).fill({ result: value }));
+  const tooLong = [
+    ['DEL', 'long'],
+    ['SET', 'long', value.repeat(22)],
+  ];
+  expect(await call(`${url}/pipeline`, tooLong)).toEqual(failure(413, /a command has at most/));
+  expect(await call(`${url}/exists/long`)).toEqual(result(1));
+});
+
+it.each(['pipeline', 'multi-exec'])('runs nothing of a long /%s whose end is malformed', async (path) => {
+  const commands = Array(2_000).fill(['INCR', path]);
+  expect(await call(`${url}/${path}`, [...commands, {}])).toEqual(failure(400, /^ERR expected/));
+  expect((await call(`${url}/${path}`, commands)).body).toEqual(commands.map((_, at) => ({ result: at + 1 })));
+});
+
+it('keeps the known replies of a pipeline whose connection ends, and says which commands did not run', async () => {
+  const { as } = await userWith('brief', '~*', '+@all');
+  const counts = Array(600).fill(['INCR', 'brief']);
+  const { body } = await call(`${url}/pipeline`, [...counts, ['ACL', 'SETUSER', 'brief', 'off'], ...counts], as);
+  expect(body.slice(0, 600)).toEqual(counts.map((_, at) => ({ result: at + 1 })));
+  expect([body.length, body[601].error, body[1_200].error]).toEqual([
+    1_201,
+    expect.stringMatching(/^UNKNOWN/),
+    expect.stringMatching(/^TRYAGAIN .* nothing was done/),
+  ]);
+  expect(await call(`${url}/get/brief`)).toEqual(result('600'));
 });
 
 it("holds a token to its user's permissions, until it is revoked", async () => {

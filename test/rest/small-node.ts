@@ -19,5 +19,5 @@ export async function smallNode() {
   });
   const url = `http://127.0.0.1:${restPort}`;
   await until('a write', 120_000, async () => (await call(`${url}/rpush/ready/1`)).status === 200);
-  return { url, port, restPort };
+  return { url, port, restPort, pools: node.node.connections.memory.pools };
 }

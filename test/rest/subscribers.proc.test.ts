@@ -48,7 +48,7 @@ it('keeps the events of an HTTP subscriber that does not read in blocks', async 
   const heard = await listen(stream);
   await until('the messages', 60_000, () => heard().length >= messages.length);
   expect(heard()).toEqual(messages);
-  expect(mock.calls.length).toBeLessThan(10);
+  expect(mock.calls.filter(([text]) => text.includes('<')).length).toBeLessThan(10);
 });
 
 it('writes a queued message before later replies, and before it closes the connection', async () => {

@@ -378,6 +378,22 @@ class SeedRun {
       ...(this.#elements?.keys ?? []),
     ];
     await this.#queues.finish(paged, (condition, what) => this.#goUntil(condition, world.now + calmMs, what));
+    await this.#goUntil(
+      () => this.#heldClientMemory().length === 0,
+      world.now + calmMs,
+      () => `client memory is still leased after all requests: ${this.#heldClientMemory().join(', ')}`,
+    );
+  }
+
+  #heldClientMemory(): string[] {
+    return this.#stage.members.flatMap(({ id, running }) => {
+      const metrics = running?.metrics();
+      return ['bytes', 'waiters'].flatMap((figure) =>
+        Object.entries(metrics ? metrics[`distributed_client_memory_${figure}`]! : {}).flatMap(([pool, count]) =>
+          count === 0 ? [] : `${count} ${figure} of ${pool} on node ${id}`,
+        ),
+      );
+    });
   }
 
   /** With tiny pieces on a slow network, clients that have given up leave a backlog of minutes. It has to shrink. */

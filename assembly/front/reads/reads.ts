@@ -6,6 +6,7 @@
  * a client that does not accept replies at present, and all listings are deferred (deferred.ts), so that no client
  * waits while another one lists many keys.
  */
+import { TINY_REPLY } from '../reserved';
 import { ALL, ASK, LOOKUPS, deferRead, lookupsOf, SOME } from './deferred';
 import { conn, connAnswered, connWakeWaiting, Flag } from '../conn';
 import { front } from '../front';
@@ -116,8 +117,10 @@ function answerGroup(from: usize, to: usize): u32 {
     lookups += lookupsOf(request);
     const c = conn(requests.requestSlot(request));
     const flags = c.flags;
+    // While memory is short, all reads of a connection share the allowance of one.
+    const maxBytes = front.holdsLongReplies == 0 ? SHORT : max(SHORT / c.unanswered, TINY_REPLY);
     if ((flags & Flag.CLOSED) != 0) connAnswered(c);
-    else if ((flags & (Flag.PAUSED | Flag.DEFERRED)) != 0 || !answerRead(request, SHORT)) deferRead(request);
+    else if ((flags & (Flag.PAUSED | Flag.DEFERRED)) != 0 || !answerRead(request, maxBytes)) deferRead(request);
     request += bytes;
     front.flightAt = <u32>request;
   }

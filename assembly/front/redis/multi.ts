@@ -3,6 +3,7 @@
  * (`queued`), encoded already, and the transforms of their replies in another (`queuedTransforms`). EXEC makes one
  * COMMIT of them, so they take effect atomically, and their replies reflect the state at that point of the log.
  */
+import { replyWaits } from '../reserved';
 import { keyError, tooLong } from '../input/arguments';
 import { Cause, conn, Connection, connIdle, Flag, heldBytes, openTxn } from '../conn';
 import { commandDone, entryCanHold, entryFits, operationsAt } from '../encode';
@@ -186,7 +187,7 @@ function execute(c: Connection): u32 {
   const carried = measure(c, steps);
   if (carried == (REFUSED | Err.REPLY_TOO_LONG) && hostTakesLarge()) return execHosted(c);
   if (carried >= REFUSED) return replyWith(c, carried - REFUSED);
-  const cause = queueWaits(c, steps) ? Cause.RESERVED : writeCause(c);
+  const cause = queueWaits(c, steps) || replyWaits(carried) ? Cause.RESERVED : writeCause(c);
   if (cause != Cause.NONE) return cause;
   if (!entryFits(bytes) || (carried != 0 && !reserveCarried(c, carried - 1))) return Cause.ENTRY;
   assignExecTransform(c);

@@ -8,7 +8,7 @@ import { commandDone, operationsAt } from '../encode';
 import { front } from '../front';
 import { putPadding } from '../operation';
 import { replyWith, deletionsOnly, leaveToHost, refuseOldVersion, writeCause } from '../place';
-import { isReserved } from '../reserved';
+import { isReserved, replyWaits } from '../reserved';
 import { publishedLength } from '../reads/published';
 import { reserveCarried, stepsInForce } from '../steps';
 import { transformFits, assignCurrentTransform, addCurrent } from './transforms';
@@ -165,6 +165,7 @@ export function sendStep(c: Connection): u32 {
     if (current.outcome == Outcome.VALUE && length > front.maxValue && versionInForce() >= LARGE_VERSION) {
       return leaveToHost(c);
     }
+    if (current.outcome == Outcome.VALUE && replyWaits(length)) return Cause.RESERVED;
     if (!reserveCarried(c, length)) return Cause.ENTRY;
   }
   assignCurrentTransform(c);

@@ -5,7 +5,7 @@
  */
 import { leafBytes, Rope } from '../../format/rope.js';
 import { addCost, noteJoined, read } from '../../lua/deferred-cost.js';
-import { ValueType } from '../../store/collections.js';
+import { ID_BYTES, pageKey, ValueType } from '../../store/collections.js';
 import type { Item, Keyspace } from '../keyspace.js';
 import { Contents, emptyHead } from './collection.js';
 import { emptyField, entryOf, sequenceField } from './entries.js';
@@ -27,6 +27,9 @@ export const textOf = (keyspace: Keyspace, item: Item): string =>
 
 export const lengthOf = (keyspace: Keyspace, item: Item | undefined): number =>
   isLarge(item) ? sequenceOf(keyspace, item).length : (item?.value.length ?? 0);
+
+/** The key of the page with the nth part of a large string. */
+export const partKey = ({ value }: Item, n: number): string => pageKey(value.slice(0, ID_BYTES), 1 + n);
 
 /** The bytes from `from` on and before `to`, as far as there are any. */
 export function sliceOf(keyspace: Keyspace, item: Item | undefined, from: number, to: number): string {

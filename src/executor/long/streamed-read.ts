@@ -1,29 +1,38 @@
 /**
- * A GET or MGET with a long reply needs no thread, and no memory for that reply: the node writes it from a pinned
- * revision as the socket drains. Each piece waits for the budget of long output (src/server/clients/long-output.ts).
+ * A GET or MGET with a long reply needs no thread: the node writes it from the store's memory, and copies only what the
+ * socket does not take at once. A reply of up to 8 MiB is written in one turn. A longer one is written from a pinned
+ * revision as the socket drains. Each turn waits for the memory of long replies (src/server/clients/output.ts).
  *
  * Invariants: the values are those of one state behind the read barrier. Nothing else is written to the connection
- * meanwhile, so one that gets pushed messages takes a thread. If the store drops the pin, as under memory pressure, or
- * the client stops reading, the connection is closed, because a part of the reply has left. Between two pieces, a read
- * keeps no value in memory.
+ * meanwhile, so one that gets pushed messages takes a thread. Between two turns, a read keeps no value in memory.
+ * Because part of the reply has left, the connection is closed if the client stops reading, or if the store drops the
+ * pin, as under memory pressure, and the remaining values have changed.
  */
 
-import { lengthOf, sliceOf } from '../../commands/collections/large-strings.js';
-import { type Item, Keyspace, type Surroundings } from '../../commands/keyspace.js';
+import { assert } from '../../assert/assert.js';
+import { lengthOf, partKey } from '../../commands/collections/large-strings.js';
+import { type Item, Keyspace, type Stored, type Surroundings } from '../../commands/keyspace.js';
 import { asLongReply } from '../../commands/replies/chunks.js';
 import { limitReply, replyFits, replyTooLong } from '../../commands/replies/limit.js';
-import { encode, Failure } from '../../commands/replies/reply.js';
+import { encode, Failure, shortReplyBytes } from '../../commands/replies/reply.js';
 import { ScriptEnd } from '../../lua/values.js';
+import { storedKey } from '../../protocol/databases.js';
 import { isString, ValueType } from '../../store/collections.js';
 import type { Pin } from '../../store/pinned.js';
 import type { WasmStore } from '../../store/wasm-store.js';
 import type { Client } from '../client.js';
 import type { Executor } from '../executor.js';
-import { pause } from '../pause.js';
 import type { Call } from '../request.js';
+import { Admission } from './admission.js';
 import { sleep } from './reservations.js';
 
-const pieceBytes = 256 * 1024;
+/** A turn ends after the first size if the socket is full, and after the second in any case. */
+const minTurnBytes = 256 * 1024;
+const maxTurnBytes = 2 * 1024 ** 2;
+/** Readers are served oldest first, a few at a time. If all progressed together, all would finish last. */
+const readersTogether = 4;
+/** A reader that has kept the node waiting for this long goes on, and lets the next one begin. */
+const maxLagMs = 100;
 /** A read looks at a clogged connection at intervals that double up to this one. */
 const maxCloggedMs = 64;
 
@@ -37,113 +46,182 @@ export const isStreamable = ({ program, bulk }: Call, client: Client): boolean =
   /^m?get$/i.test(program[0]) &&
   Object.values(client.subscriptions).every(({ size }) => size === 0);
 
-/** The reply in pieces. */
-class Pieces {
+/** A keyspace without writes returns the records of its source. */
+const revisionOf = (item: Item | undefined): number => (item as Stored | undefined)?.revision ?? 0;
+
+/** One reply. */
+class Stream {
+  readonly cost = { micros: 0, hits: 0, misses: 0 };
+  readonly #executor: Executor;
+  readonly #client: Client;
   readonly #keys: readonly string[];
   readonly #isMany: boolean;
-  readonly #pin: Pin;
-  readonly #now: Surroundings;
-  readonly #client: Client;
-  /** The keys that are measured, and the bytes of their values. */
-  #measured = 0;
+  /** Taken at the first turn. */
+  #pin: Pin | undefined;
+  /** The revision of each key that is measured (0: absent), and the bytes of their values. */
+  readonly #revisions: number[] = [];
   #bytes = 0;
-  /** The next piece begins with this key, at this offset of its value. */
+  /** The next turn begins with this key. Of a large string, so many parts are written and so many bytes are left. */
   #written = 0;
-  #offset = 0;
+  #parts = 0;
+  #leftBytes = 0;
 
-  constructor([name, ...keys]: readonly string[], pin: Pin, now: Surroundings, client: Client) {
+  constructor(executor: Executor, client: Client, [name, ...keys]: readonly string[]) {
+    this.#executor = executor;
+    this.#client = client;
     this.#keys = keys;
     this.#isMany = name!.toLowerCase() === 'mget';
-    this.#pin = pin;
-    this.#now = now;
-    this.#client = client;
   }
 
   get isDone(): boolean {
     return this.#written === this.#keys.length;
   }
 
-  /** Empty while it measures the reply. Throws a Failure before the first byte. */
-  next(): string {
-    // A keyspace keeps what it has read, so it must not outlast the piece.
-    const keyspace = new Keyspace({ ...this.#pin, keys: () => [], count: () => 0 }, this.#now);
-    keyspace.begin('all', undefined, this.#client.database);
-    return this.#measured < this.#keys.length ? this.#measure(keyspace) : this.#read(keyspace);
-  }
-
-  #measure(keyspace: Keyspace): string {
-    const { length } = this.#keys;
-    for (const end = this.#bytes + pieceBytes; this.#bytes < end && this.#measured < length; )
-      this.#bytes += lengthOf(keyspace, this.#stringAt(keyspace, this.#measured++));
-    limitReply(this.#now.limits, true);
-    if (!replyFits(this.#bytes, true)) throw replyTooLong();
-    return this.#isMany && this.#measured === length ? `*${length}\r\n` : '';
-  }
-
-  #read(keyspace: Keyspace): string {
-    let text = '';
-    while (text.length < pieceBytes && !this.isDone) {
-      const item = this.#stringAt(keyspace, this.#written);
-      const length = lengthOf(keyspace, item);
-      if (this.#offset === 0) text += item ? `$${length}\r\n` : encode(null, this.#client.version === 3);
-      // The store copies an inline string whole, so it is not divided.
-      const end = item?.type === ValueType.largeString ? this.#offset + pieceBytes : length;
-      text += sliceOf(keyspace, item, this.#offset, end);
-      this.#offset = end < length ? end : 0;
-      if (end < length) break;
-      if (item) text += '\r\n';
-      this.#written++;
+  /** False: the state of the reply is gone. Throws a Failure only before the first byte. */
+  turn(now: Surroundings): boolean {
+    const isMeasured = (): boolean => this.#revisions.length === this.#keys.length;
+    if (!this.#pin?.isHeld()) {
+      // Only the kernel hands requests to the executor.
+      this.#pin = (this.#executor.replica.store as WasmStore).pin(now.logTime);
+      if (!isMeasured()) this.#revisions.length = this.#bytes = 0;
     }
-    return text;
+    // A keyspace keeps what it has read, so it must not outlast the turn.
+    const keyspace = new Keyspace({ ...this.#pin, keys: () => [], count: () => 0 }, now);
+    keyspace.begin('all', undefined, this.#client.database);
+    if (!isMeasured()) this.#measure(keyspace);
+    return !isMeasured() || this.#write(keyspace);
   }
 
-  #stringAt(keyspace: Keyspace, at: number): Item | undefined {
-    const item = this.#isMany ? keyspace.get(this.#keys[at]!) : keyspace.string(this.#keys[at]!);
+  #measure(keyspace: Keyspace): void {
+    for (const end = this.#bytes + maxTurnBytes; this.#bytes < end && this.#revisions.length < this.#keys.length; ) {
+      const key = this.#keys[this.#revisions.length]!;
+      const item = this.#stringAt(keyspace, key);
+      this.#revisions.push(revisionOf(item));
+      this.#bytes += lengthOf(keyspace, item);
+      this.cost[item ? 'hits' : 'misses']++;
+      this.#executor.hits.source.noteLookup?.(keyspace.storedKey(key), item !== undefined);
+    }
+    limitReply(keyspace.limits, true);
+    if (!replyFits(this.#bytes, true)) throw replyTooLong();
+    if (this.#isMany && this.#revisions.length === this.#keys.length) this.#send(`*${this.#keys.length}\r\n`);
+  }
+
+  #write(keyspace: Keyspace): boolean {
+    let [text, bytes, takesMore] = ['', 0, true];
+    while (!this.isDone && (this.#bytes <= shortReplyBytes || bytes < (takesMore ? maxTurnBytes : minTurnBytes))) {
+      const revision = this.#revisions[this.#written];
+      const item = revision === 0 ? undefined : keyspace.get(this.#keys[this.#written]!);
+      if (revisionOf(item) !== revision) return false;
+      const next = item?.type === ValueType.largeString ? this.#nextPart(keyspace, item) : this.#whole(item);
+      bytes += next.length;
+      if (typeof next === 'string') text += next;
+      if (typeof next === 'string' && text.length < minTurnBytes) continue;
+      takesMore = this.#send(text);
+      if (typeof next !== 'string') takesMore = this.#send(next);
+      text = '';
+    }
+    this.#send(text);
+    return true;
+  }
+
+  #whole(item: Item | undefined): string {
+    this.#written++;
+    return encode(item?.value ?? null, this.#client.version === 3);
+  }
+
+  /** The head of a large string, one of its pages, or its line end. */
+  #nextPart(keyspace: Keyspace, item: Item): string | Uint8Array {
+    if (this.#parts++ === 0) {
+      this.#leftBytes = lengthOf(keyspace, item);
+      return `$${this.#leftBytes}\r\n`;
+    }
+    if (this.#leftBytes === 0) {
+      this.#parts = 0;
+      this.#written++;
+      return '\r\n';
+    }
+    const page = this.#pin!.viewOfPage(partKey(item, this.#parts - 2));
+    assert(page !== undefined && page.length <= this.#leftBytes, 'streamed read: a page does not fit its string');
+    this.#leftBytes -= page.length;
+    return page;
+  }
+
+  #send(bytes: string | Uint8Array): boolean {
+    const isLong = typeof bytes === 'string' && bytes.length >= minTurnBytes;
+    return this.#executor.server.connections.writeAhead(this.#client, isLong ? asLongReply(bytes) : bytes);
+  }
+
+  #stringAt(keyspace: Keyspace, key: string): Item | undefined {
+    const item = this.#isMany ? keyspace.get(key) : keyspace.string(key);
     return item && isString(item.type) ? item : undefined;
   }
-}
 
-/** Waits until the client has taken its output. False: it does not read. */
-async function drained({ replica, server }: Executor, client: Client): Promise<boolean> {
-  const until = replica.now() + replica.options.transactionIdleMs;
-  await pause(replica);
-  for (let ms = 1; !server.connections.writeAhead(client, ''); ms = Math.min(2 * ms, maxCloggedMs)) {
-    if (replica.now() >= until) return false;
-    await sleep(replica, ms);
+  get hasBegun(): boolean {
+    return this.#written > 0 || this.#parts > 0;
   }
-  return true;
+
+  release(): void {
+    this.#pin?.release();
+  }
 }
 
-/** Not part of `streamRead`, whose suspended frame would keep the piece alive. */
-function writePiece({ server }: Executor, client: Client, pieces: Pieces): void {
-  const text = pieces.next();
-  if (text !== '') server.connections.writeAhead(client, asLongReply(text));
-}
+export class StreamedReads {
+  readonly #executor: Executor;
+  readonly #readers = new Admission(readersTogether);
 
-/** Writes the reply. False: the connection is closed. Rejects with a Failure if nothing was written. */
-export async function streamRead(executor: Executor, client: Client, args: readonly string[]): Promise<boolean> {
-  const { replica, reading, server } = executor;
-  // Only the kernel hands requests to the executor.
-  const { pin, now } = await reading.behindBarrier(
-    (now) => ({
-      pin: (replica.store as WasmStore).pin(now.logTime),
-      now,
-    }),
-    false,
-  );
-  const pieces = new Pieces(args, pin, now, client);
-  try {
-    while (await drained(executor, client)) {
-      await server.connections.spaceForLong();
-      if (!pin.isHeld() || server.connections.isGone(client)) break;
-      writePiece(executor, client, pieces);
-      if (pieces.isDone) return true;
+  constructor(executor: Executor) {
+    this.#executor = executor;
+  }
+
+  /** Whether a call reads one large string, which is cheaper to stream than to build, however long it is. */
+  prefers(call: Call, client: Client): boolean {
+    const { store } = this.#executor.replica;
+    if (!isStreamable(call, client) || store.loading) return false;
+    const key = storedKey(client.database, (call.program as readonly string[])[1]!);
+    return store.read(key, store.logTime)?.type === ValueType.largeString;
+  }
+
+  /** Writes the reply. False: the connection is closed. Rejects with a Failure if nothing was written. */
+  async run(client: Client, args: readonly string[]): Promise<boolean> {
+    const { reading, server, activity } = this.#executor;
+    await reading.behindBarrier(() => {}, false);
+    const stream = new Stream(this.#executor, client, args);
+    const leave = await new Promise<() => void>(
+      (admitted) => void this.#readers.run(() => new Promise<void>(admitted)),
+    );
+    try {
+      await this.#serve(stream, client, leave);
+    } catch (error) {
+      if (!(error instanceof Failure && stream.hasBegun))
+        throw error instanceof ScriptEnd ? new Failure(`ERR ${error.message}`) : error;
+    } finally {
+      leave();
+      stream.release();
     }
-    server.connections.disconnect(client);
-    return false;
-  } catch (error) {
-    throw error instanceof ScriptEnd ? new Failure(`ERR ${error.message}`) : error;
-  } finally {
-    pin.release();
+    if (stream.isDone) activity.ran(client, { program: args }, stream.cost);
+    else server.connections.disconnect(client);
+    return stream.isDone;
+  }
+
+  async #serve(stream: Stream, client: Client, leave: () => void): Promise<void> {
+    const { replica, reading, server } = this.#executor;
+    const { connections } = server;
+    const turn = (now: Surroundings): boolean => {
+      const began = replica.now();
+      const goesOn = !connections.isGone(client) && (!connections.hasSpaceForLong || stream.turn(now));
+      stream.cost.micros += Math.round(1_000 * (replica.now() - began));
+      return goesOn;
+    };
+    let lagMs = 0;
+    do {
+      for (let ms = 1, idleMs = 0; !connections.writeAhead(client, ''); ms = Math.min(2 * ms, maxCloggedMs)) {
+        if (idleMs >= replica.options.transactionIdleMs) return;
+        if (lagMs >= maxLagMs) leave();
+        await sleep(replica, ms);
+        idleMs += ms;
+        lagMs += ms;
+      }
+      await connections.spaceForLong();
+    } while ((await reading.again(turn)) && !stream.isDone);
   }
 }

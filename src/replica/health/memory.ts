@@ -7,10 +7,7 @@
  *     garbage: old objects, and buffers         24 to 64    `garbageBytes`
  *     recent entries of the log                 8 to 32     `logCacheBytes`
  *     the ring of changes                       2 to 32     `ringBytes`
- *     unread replies and waiting requests       64 to 256   `clientBytes`
- *     long replies and messages                 16 to 256   `longOutputBytes`
- *     large requests                            8 to 128    src/server/clients/intake.ts
- *     bodies and replies over HTTP              96 to 384   `restBytes`, src/rest/memory.ts
+ *     clients' requests and replies             see there   `clientPoolBytes`
  *     arenas, from 6 GiB on                     see there   `arenaBytes`
  *     threads of long requests                  the rest    `threadCount`, src/env/real-thread-main.ts
  *
@@ -80,21 +77,21 @@ export const ringBytes = (options: NodeOptions): number => options.changeRingByt
 /** Bytes of entries that the log keeps in memory after they are written. */
 export const logCacheBytes = (options: Sized): number => shareOf(options, 1 / 32, 8, 32);
 
-/** Maximum unsent output of all clients together: more than the longest reply, and `ownShare`. */
-export const clientBytes = (options: Sized): number => 48 * MIB + shareOf(options, ownShare, 16, 208);
-
-/**
- * Unsent long replies and messages, from which on others wait. Large requests get half as much. Both come out of what
- * the program and a thread leave, because the allocator keeps the peak of each.
- */
-export const longOutputBytes = ({ memoryBytes = Number.POSITIVE_INFINITY }: Sized): number =>
-  Math.floor(Math.min(Math.max(memoryBytes - 384 * MIB, 128 * MIB), memoryBytes, 2_048 * MIB) / 8);
-
-/** The budget of all clients of `--rest-port` together. Replies may exceed it (src/rest/memory.ts). */
-export const restBytes = (options: Sized): number => clientBytes(options) / 2;
-
-/** Bytes of long input in the store's heap, from which on further senders wait (src/server/clients/throttle.ts). */
-export const inputBytes = (options: Sized): number => shareOf(options, 1 / 64, 4, 64);
+/** The limit of each pool of client memory (src/server/clients/memory/client-memory.ts). */
+export function clientPoolBytes(options: Sized) {
+  const { memoryBytes = Number.POSITIVE_INFINITY } = options;
+  // A share of what the program and a thread leave, because the allocator keeps the peak of each.
+  const longBytes = Math.floor(Math.min(Math.max(memoryBytes - 384 * MIB, 128 * MIB), memoryBytes, 2_048 * MIB) / 8);
+  return {
+    http_bodies: shareOf(options, 1 / 32, 16, 256),
+    backlogs: Math.min(48 * MIB + shareOf(options, ownShare, 16, 208), Math.floor(memoryBytes / 8)),
+    requests: shareOf(options, 1 / 64, 4, 64),
+    large_requests: Math.floor(longBytes / 2),
+    messages: 4 * MIB,
+    long_replies: longBytes,
+    replies: shareOf(options, 1 / 20, 24, 128),
+  };
+}
 
 /** Threads for long requests: one for each 256 MiB. */
 export const threadCount = (options: Sized): number => Math.floor(shareOf(options, 1 / 256, 1, 4) / MIB);

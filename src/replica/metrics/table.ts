@@ -56,6 +56,9 @@ const histogram = (name: string, help: string, read: Read<Distribution>): Metric
   read,
 });
 
+const perPool = (name: string, figure: 'bytes' | 'limitBytes' | 'waiters', help: string): MetricRow =>
+  labelled(`client_memory_${name}`, 'pool', help, ({ application }) => application.connections.memory.report(figure));
+
 const cacheLabel = (prefix: string): string =>
   prefix === '' ? '*' : `${databaseOf(prefix)}:${Buffer.from(clientKey(prefix), 'latin1')}`;
 
@@ -129,6 +132,9 @@ export const metricTable: readonly MetricRow[] = [
     'Clients that may be connected.',
     ({ application }) => application.connections.limiter.maxConnections,
   ),
+  perPool('bytes', 'bytes', "Memory that clients' requests and unread replies hold."),
+  perPool('limit_bytes', 'limitBytes', 'Client memory from which requests wait.'),
+  perPool('waiters', 'waiters', 'Requests that wait for client memory. Those that wait inside the store count as one.'),
   metric('transactions', 'Open transactions.', (_, { stats }) => stats.transactions),
 
   metric(

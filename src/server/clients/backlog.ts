@@ -7,11 +7,11 @@
  * (dynamic thresholds, as in the shared buffers of switches). Replies never wait for that space.
  */
 import type { Socket } from '../../env/env.js';
+import type { ClientMemory } from './memory/client-memory.js';
+import { Lease, type Pool } from './memory/pool.js';
 
 /** Chunks are joined into blocks, so that very short ones cost no more memory than the budget counts. */
 const blockBytes = 65_536;
-/** The part of the process' memory that the budget may take. */
-const memoryShare = 1 / 8;
 /** The node closes a connection whose backlog is full, and whose client has read nothing for this long. */
 export const maxStallSeconds = 30;
 
@@ -20,24 +20,27 @@ export class Backlog {
   hasFin = false;
   /** Counted in calls of `watch`, so that a pause of the node's own process is not blamed on the client. */
   stallSeconds = 0;
-  readonly #budget: BacklogBudget;
+  readonly #lease: Lease;
+  readonly #replies: Pool;
   #blocks: Buffer[] = [];
   /** Bytes in use of the last block. */
   #used = blockBytes;
   #queued = 0;
   #inFlight: number | undefined;
 
-  constructor(budget: BacklogBudget) {
-    this.#budget = budget;
+  constructor({ pools }: ClientMemory) {
+    this.#lease = new Lease(pools.backlogs);
+    this.#replies = pools.replies;
   }
 
   get bytes(): number {
     return this.#blocks.length * blockBytes;
   }
 
-  /** Whether the node has to stop reading. `replyBytes`: the unsent output of all clients. */
-  isFull(replyBytes: number): boolean {
-    return !this.hasFin && this.bytes >= this.#budget.freeBytes - replyBytes;
+  /** Whether the node has to stop reading. */
+  get isFull(): boolean {
+    const { limitBytes, bytes } = this.#lease.pool;
+    return !this.hasFin && this.bytes >= limitBytes - bytes - this.#replies.bytes;
   }
 
   /** Copies a chunk to the end. */
@@ -45,7 +48,7 @@ export class Backlog {
     for (let at = 0; at < chunk.length; ) {
       if (this.#used === blockBytes) {
         this.#blocks.push(Buffer.allocUnsafeSlow(blockBytes));
-        this.#budget.freeBytes -= blockBytes;
+        this.#lease.resize(this.bytes);
         this.#used = 0;
       }
       const piece = chunk.subarray(at, at + blockBytes - this.#used);
@@ -58,12 +61,12 @@ export class Backlog {
   /** Removes and returns the oldest block. The owner discards a backlog once it is empty. */
   shift(): Uint8Array {
     const block = this.#blocks.shift()!;
-    this.#budget.freeBytes += blockBytes;
+    this.#lease.resize(this.bytes);
     return this.#blocks.length > 0 ? block : block.subarray(0, this.#used);
   }
 
   clear(): void {
-    this.#budget.freeBytes += this.bytes;
+    this.#lease.release();
     this.#blocks = [];
   }
 
@@ -73,17 +76,5 @@ export class Backlog {
     this.stallSeconds = isStalled ? this.stallSeconds + 1 : 0;
     this.#queued = queued;
     this.#inFlight = inFlight;
-  }
-}
-
-/** The memory that the backlogs of all clients share. */
-export class BacklogBudget {
-  readonly bytes: number;
-  freeBytes: number;
-
-  /** `memoryBytes`: the memory that the process may use, if that is known. */
-  constructor(maxBytes: number, memoryBytes = Number.POSITIVE_INFINITY) {
-    this.bytes = Math.min(maxBytes, memoryBytes * memoryShare);
-    this.freeBytes = this.bytes;
   }
 }

@@ -3,10 +3,9 @@
  * were, why there is a bound, and how to raise it. The first message comes within about a second, and further ones at
  * most every ten minutes, however many clients there are.
  */
-import { clientBytes } from '../../replica/health/memory.js';
+import { clientPoolBytes } from '../../replica/health/memory.js';
 import type { NodeOptions } from '../../replica/options.js';
 import { maxStallSeconds } from './backlog.js';
-import { maxDelayMs } from './delay-limit.js';
 
 const againMs = 600_000;
 
@@ -52,10 +51,7 @@ export class ConnectionLimiter {
     this.#turnedAway.add();
   }
 
-  /**
-   * The node has closed a connection because its client did not read, and all clients together had too much unread
-   * output.
-   */
+  /** The node has closed the connection of a stalled client, for whose memory others waited. */
   cutOff(): void {
     this.#cutOff.add();
   }
@@ -80,7 +76,7 @@ export class ConnectionLimiter {
   logSlowSubscriber(remote: string, unreadBytes: number): void {
     this.#options.log(
       'warn',
-      `closed the subscriber ${remote}: other clients have waited ${maxDelayMs / 1_000} s for the memory of its ` +
+      `closed the subscriber ${remote}: other clients need the memory of its ` +
         `${inMiB(unreadBytes)} of unread messages; let it read faster, or publish less`,
       { event: 'client.slow-subscriber', remote, unreadBytes },
     );
@@ -109,7 +105,7 @@ export class ConnectionLimiter {
       );
     const cutOff = this.#cutOff.due(now);
     if (cutOff === 0) return;
-    const bound = `all clients together may leave ${inMiB(clientBytes(this.#options))} unread`;
+    const bound = `other requests wait once ${inMiB(clientPoolBytes(this.#options).replies)} are unread`;
     log('warn', `connections closed: ${cutOff}; their clients did not read replies; ${bound}`, {
       event: 'client.unread-replies',
       count: cutOff,

@@ -6,33 +6,40 @@ import type { Permissions } from '../../protocol/permissions.js';
 import type { Backlog } from './backlog.js';
 import type { Gathered } from './gathered.js';
 import type { PacedSocket } from './paced-socket.js';
+import type { Unread } from './unread.js';
 
-export interface Connection {
+/**
+ *     opening    the first bytes have not shown the protocol yet (opening.ts)
+ *     securing   a TLS handshake is under way, and a new connection will take its place; the node may only destroy it
+ *     serving    it has a slot in the store (serving.ts)
+ *     closing    the node ignores further input, and ends it once the earlier commands are answered (closing.ts)
+ *     ended      the node executes nothing more for it; the socket may still be sending
+ */
+type State = 'opening' | 'securing' | 'serving' | 'closing' | 'ended';
+
+export class Connection {
+  state: State = 'opening';
   socket: Socket;
   /** The same as `socket`, once the connection has had long output. */
   paced: PacedSocket | undefined;
   /** The store's slot; -1 until the first bytes have shown the protocol, and after the connection has closed. */
-  slot: number;
+  slot = -1;
   head: Uint8Array | undefined;
-  held: boolean;
+  held = false;
   /** Bytes read since the store began to hold the slot. */
-  ahead: number;
-  clogged: boolean;
+  ahead = 0;
+  clogged = false;
   /** Input that the store has not got yet. Never empty. */
   backlog: Backlog | undefined;
   /** Large input that is not complete (intake.ts), and whether it has to wait for memory. */
   largeRequest: Gathered | undefined;
   largeQueue: Gathered | undefined;
-  awaitsMemory: boolean;
-  /** Bytes of unsent output at the last count. */
-  waiting: number;
-  /** When the client last took some of that output, or when it began to wait; undefined: not known yet. */
-  takenMs: number | undefined;
-  /** The node ignores further input, and ends the connection once the earlier commands are answered. */
-  isClosing: boolean;
-  ended: boolean;
-  /** The TLS handshake is under way. The node may only destroy the socket. */
-  isSecuring: boolean;
+  awaitsMemory = false;
+  /** Set once the socket has left some output queued. */
+  unread: Unread | undefined;
+  /** All bytes from the client, and for it. */
+  inputBytes = 0;
+  outputBytes = 0;
   /** Closes a client that does not close after FIN, and a connection beyond the bound that sends nothing. */
   linger: Timer | undefined;
   /** Closes a client that has to log in and does not. */
@@ -43,42 +50,25 @@ export interface Connection {
   readonly isEmbedded: boolean;
   client: Client | undefined;
   /** The client's permissions, as the store last got them. */
-  permissions: Permissions | 'all' | 'none';
+  permissions: Permissions | 'all' | 'none' = 'all';
   /** They have changed since the node's last reply, so the command under way may have passed by the old ones. */
-  hasNewPermissions: boolean;
+  hasNewPermissions = false;
   /** Bytes from a client that has to log in first. */
-  unknownBytes: number;
+  unknownBytes = 0;
   /** When its last input came, in the seconds that `Connections` counts. */
-  heardAt: number;
-}
+  heardAt = 0;
 
-/** `excess`: the bound on connections was already reached. */
-export function newConnection(socket: Socket, excess: boolean, isEmbedded = false): Connection {
-  return {
-    socket,
-    paced: undefined,
-    slot: -1,
-    head: undefined,
-    held: false,
-    ahead: 0,
-    clogged: false,
-    backlog: undefined,
-    largeRequest: undefined,
-    largeQueue: undefined,
-    awaitsMemory: false,
-    waiting: 0,
-    takenMs: undefined,
-    isClosing: false,
-    ended: false,
-    isSecuring: false,
-    linger: undefined,
-    loginDeadline: undefined,
-    excess,
-    isEmbedded,
-    client: undefined,
-    permissions: 'all',
-    hasNewPermissions: false,
-    unknownBytes: 0,
-    heardAt: 0,
-  };
+  constructor(socket: Socket, excess: boolean, isEmbedded: boolean) {
+    this.socket = socket;
+    this.excess = excess;
+    this.isEmbedded = isEmbedded;
+  }
+
+  get isEnded(): boolean {
+    return this.state === 'ended' || this.state === 'securing';
+  }
+
+  get takesInput(): boolean {
+    return this.state === 'serving' || this.state === 'opening';
+  }
 }

@@ -1,4 +1,4 @@
-/** A large request or queue (intake.ts), from its first byte to its reply. */
+/** A large request or queue (intake.ts), from its first byte to its last. */
 
 import type { Failure } from '../../commands/replies/reply.js';
 import { WordBlocks } from '../../store/packed-words.js';
@@ -9,14 +9,13 @@ const maxPieces = 1_024;
 export class Gathered {
   words: WordBlocks;
   refusal: Failure | undefined;
-  /** Received, and not yet given back to the budget. */
+  /** Received so far. */
   bytes = 0;
   /** The lengths of a request's longest word, and of its second. */
   longest = 0;
   secondBytes = 0;
   /** Bytes that are left of the current word, with its line end. */
   left = 0;
-  isComplete = false;
   /** The length of the word that is arriving, while it has no block; and its bytes so far. */
   #unplacedLength: number | undefined;
   #pieces: Buffer[] = [];
@@ -50,7 +49,8 @@ export class Gathered {
     this.#pieces.length = 0;
   }
 
-  clear(): void {
+  refuse(refusal: Failure): void {
+    this.refusal = refusal;
     this.bytes = 0;
     this.words = new WordBlocks();
     this.#pieces = [];

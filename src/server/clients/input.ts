@@ -4,7 +4,7 @@
  * While the store holds a connection's slot, the node still reads a little from it, so that it knows when a command
  * arrived. The command's time-out counts from then.
  *
- * A connection with too much unsent output (unsent.ts) is *clogged*: the store executes none of its commands. The node
+ * A connection with too much unread output (output.ts) is *clogged*: the store executes none of its commands. The node
  * keeps reading its requests into a backlog (backlog.ts), and feeds them to the store when the output has drained. It
  * reads on for a blocked client too, whose FIN must not stay unseen behind its later requests.
  *
@@ -13,10 +13,10 @@
  */
 
 import type { Replica } from '../../replica/replica.js';
-import { Backlog, BacklogBudget, maxStallSeconds } from './backlog.js';
+import { Backlog, maxStallSeconds } from './backlog.js';
 import type { Connection } from './connection.js';
+import type { Connections } from './connections.js';
 import { Throttle } from './throttle.js';
-import type { Unsent } from './unsent.js';
 
 /** The store gets this many bytes of a connection with a held slot, plus the rest of the last chunk. */
 const aheadBytes = 16_384;
@@ -26,32 +26,21 @@ const maxBlockedBytes = 1024 ** 2;
 
 const hasEnough = ({ held, ahead }: Connection): boolean => held && ahead >= aheadBytes;
 
-interface InputEvents {
-  /** The store has got all that came before the client's FIN. */
-  finished(connection: Connection): void;
-  /** The backlog is full, and the client has long taken no output. */
-  stalled(connection: Connection, budgetBytes: number): void;
-}
-
 export class Input {
   /** The node reads nothing from clients: for a while, or for good. */
   isHolding = false;
   isStopped = false;
   readonly throttle: Throttle;
   readonly #replica: Replica;
-  readonly #unsent: Pick<Unsent, 'bytes'>;
-  readonly #events: InputEvents;
-  readonly #budget: BacklogBudget;
+  readonly #connections: Connections;
   readonly #withBacklog = new Set<Connection>();
   /** Connections from whose backlog the store may get the next block. */
   readonly #toReplay = new Set<Connection>();
 
-  constructor(replica: Replica, unsent: Pick<Unsent, 'bytes' | 'maxBytes'>, events: InputEvents) {
+  constructor(replica: Replica, connections: Connections) {
     this.#replica = replica;
-    this.throttle = new Throttle(replica, (connection) => this.read(connection));
-    this.#unsent = unsent;
-    this.#events = events;
-    this.#budget = new BacklogBudget(unsent.maxBytes, replica.options.memoryBytes);
+    this.#connections = connections;
+    this.throttle = new Throttle(replica, connections.memory.pools.requests, (connection) => this.read(connection));
   }
 
   receive(connection: Connection, bytes: Uint8Array): void {
@@ -61,7 +50,7 @@ export class Input {
       return;
     }
     if (bytes.length === 0) return;
-    connection.backlog ??= new Backlog(this.#budget);
+    connection.backlog ??= new Backlog(this.#connections.memory);
     connection.backlog.push(bytes);
     this.#withBacklog.add(connection);
     this.read(connection);
@@ -88,7 +77,7 @@ export class Input {
       this.#feed(connection, backlog.shift());
       if (backlog.bytes === 0) {
         this.dropBacklog(connection);
-        if (backlog.hasFin) this.#events.finished(connection);
+        if (backlog.hasFin) this.#connections.closing.finish(connection);
       }
       this.read(connection);
     }
@@ -106,10 +95,15 @@ export class Input {
     for (const connection of [...this.#withBacklog].sort((a, b) => b.backlog!.bytes - a.backlog!.bytes)) {
       const backlog = connection.backlog!;
       backlog.watch(connection.socket);
-      if (backlog.stallSeconds > maxStallSeconds && backlog.isFull(this.#unsent.bytes))
-        this.#events.stalled(connection, this.#budget.bytes);
+      if (backlog.stallSeconds > maxStallSeconds && backlog.isFull) this.#endDeadlock(connection);
       else this.read(connection);
     }
+  }
+
+  #endDeadlock(connection: Connection): void {
+    const { limiter, memory, closing } = this.#connections;
+    limiter.logStalled(connection.socket.remote, connection.backlog!.bytes, memory.pools.backlogs.limitBytes);
+    closing.abort(connection);
   }
 
   /** Whether the store may get more input of this connection now. */
@@ -120,12 +114,12 @@ export class Input {
 
   /** Decides where the connection's next input comes from: the socket, the backlog, or neither. */
   read(connection: Connection): void {
-    const { socket, backlog, clogged, ended, client } = connection;
-    if (ended) return;
+    const { socket, backlog, clogged, isEnded, client } = connection;
+    if (isEnded) return;
     const wantsInput = this.#wantsInput(connection);
     const mayRead = !this.isStopped && !this.isHolding;
     const watchesFin = client?.isBlocked && (backlog?.bytes ?? 0) < maxBlockedBytes;
-    const readsAhead = (clogged || watchesFin) && mayRead && !backlog?.isFull(this.#unsent.bytes);
+    const readsAhead = (clogged || watchesFin) && mayRead && !backlog?.isFull;
     if (readsAhead || (wantsInput && !backlog)) socket.resume();
     else socket.pause();
     if (!wantsInput || !backlog) return;

@@ -2,9 +2,8 @@
  * Large input: requests and queues of MULTI that the kernel passes on as they arrive (assembly/front/resp/large.ts).
  * They are gathered outside the store, whose memory belongs to the data, and count until they are answered.
  *
- * All connections share one budget. When it is used up, the node reads on only for the oldest input. So one request
- * always completes, and half-received ones never wait for each other. Input that keeps others waiting by arriving
- * slowly is dropped (delay-limit.ts), and its request gets an error.
+ * A connection reserves each word when its length is known, and is not read until it has that memory (memory/pool.ts).
+ * If its client stalls while others wait, the input is dropped, and the request gets an error.
  *
  * Invariant: refused input holds no memory, and its connection stays usable.
  */
@@ -20,21 +19,18 @@ import { listings } from '../../executor/listing/listing.js';
 import { Refusal, refusalOfResp, wordsOf } from '../../protocol/permissions.js';
 import { redisCommands } from '../../protocol/redis-commands.js';
 import { isExecutable, type RedisCommand } from '../../protocol/redis-row.js';
-import { longOutputBytes } from '../../replica/health/memory.js';
 import { maxWords, PackedWords, WordBlocks } from '../../store/packed-words.js';
 import { defaultLimits, LargeInput } from '../../store/store.js';
 import type { Connection } from './connection.js';
-import { DelayLimit } from './delay-limit.js';
 import { Gathered } from './gathered.js';
 import type { Input } from './input.js';
+import { Lease, type Pool } from './memory/pool.js';
 
 const { maxKey, maxValue, maxLine, maxTransaction } = defaultLimits;
 /** What a word takes on the thread that runs it, beside its bytes. */
 const wordBytes = 64;
-/** The time that input takes at this rate is no delay, so large requests that arrive together all complete. */
-const fairBytesPerMs = 10_000;
-/** From half of the budget on, only so many inputs grow. Hundreds would overrun it with one chunk each. */
-const readTogether = 4;
+/** Reserved ahead for words whose length is not known yet: one read of a socket. */
+const aheadBytes = 65_536;
 
 const tooSlow = new Failure('TRYAGAIN this large request came too slowly while others waited; nothing was done');
 const queued = new Status('QUEUED');
@@ -45,34 +41,22 @@ export type Taken = Failure | Status | { readonly request: Submitted; readonly r
 export class Intake {
   readonly #executor: Executor;
   readonly #input: Input;
-  readonly #delayLimit: DelayLimit;
-  /** Oldest first. */
-  readonly #all = new Map<Gathered, Connection>();
-  readonly #waiting = new Set<Connection>();
-  #bytes = 0;
+  readonly #pool: Pool;
+  /** For the input of each connection that is still arriving: its request and its queue. */
+  readonly #leases = new Map<Connection, Lease>();
 
-  constructor(executor: Executor, input: Input) {
+  constructor(executor: Executor, input: Input, pool: Pool) {
     this.#executor = executor;
     this.#input = input;
-    this.#delayLimit = new DelayLimit(executor.replica, {
-      isAwaited: () => this.#waiting.size > 0,
-      holders: () => this.#awaitedSenders(),
-      evict: (connection) => this.#refuse(growingOf(connection)!, tooSlow),
-    });
-  }
-
-  get #budgetBytes(): number {
-    return longOutputBytes(this.#executor.replica.options) / 2;
+    this.#pool = pool;
   }
 
   #begin(connection: Connection, privateBytes = 0): Gathered {
-    if (!growingOf(connection)) this.#delayLimit.credit(connection);
     const gathered = new Gathered(new WordBlocks(privateBytes));
-    this.#all.set(gathered, connection);
     // The node cannot hold back a first piece, which may be long.
     const { limits } = this.#executor;
-    const isFull = this.#bytes > limits.replyBytes + requestBytesOf(limits);
-    if (isFull) this.#refuse(gathered, failure('requestsFull'));
+    const isFull = this.#pool.bytes > this.#pool.limitBytes + limits.replyBytes + requestBytesOf(limits);
+    if (isFull && !this.#leases.has(connection)) gathered.refusal = failure('requestsFull');
     return gathered;
   }
 
@@ -89,11 +73,12 @@ export class Intake {
   #piece(connection: Connection, bytes: Buffer): void {
     connection.largeRequest ??= this.#begin(connection, connection.largeQueue ? 0 : maxLine);
     const request = connection.largeRequest;
-    const mayAllocate = this.#isAmongOldest(connection, 1);
+    // Only the word that was under way has been reserved.
+    const isReserved = !connection.awaitsMemory;
     for (let at = 0; at < bytes.length && !request.refusal; ) {
       if (request.left > 0) {
         const taken = Math.min(request.left, bytes.length - at);
-        request.write(bytes, at, at + taken, mayAllocate);
+        request.write(bytes, at, at + taken, isReserved && at === 0);
         at += taken;
         continue;
       }
@@ -101,15 +86,16 @@ export class Intake {
       let length = 0;
       for (; bytes[at] !== 0x0d; at++) length = 10 * length + bytes[at]! - 0x30;
       at += 2;
-      if (isWord) this.#beginWord(request, length);
+      if (isWord) this.#beginWord(connection, request, length);
     }
-    this.#grow(request, bytes.length);
+    if (!request.refusal) request.bytes += bytes.length;
+    this.#reserve(connection);
   }
 
-  #beginWord(request: Gathered, length: number): void {
+  #beginWord(connection: Connection, request: Gathered, length: number): void {
     const { limits } = this.#executor;
-    if (length > limits.valueBytes) this.#refuse(request, valueTooLarge(length, limits));
-    else if (this.#admits(request, length, 1)) {
+    if (length > limits.valueBytes) this.#refuse(connection, valueTooLarge(length, limits));
+    else if (this.#admits(connection, length, 1)) {
       if (request.words.count === 1) request.secondBytes = length;
       request.begin(length);
       request.longest = Math.max(request.longest, length);
@@ -121,18 +107,19 @@ export class Intake {
     connection.largeQueue ??= this.#begin(connection);
     const queue = connection.largeQueue;
     const count = new PackedWords([bytes]).skip(Number.POSITIVE_INFINITY);
-    if (!queue.refusal && this.#admits(queue, bytes.length, count)) queue.words.copy(bytes, count);
-    this.#grow(queue, bytes.length);
+    if (!queue.refusal && this.#admits(connection, bytes.length, count)) queue.words.copy(bytes, count);
+    if (!queue.refusal) queue.bytes += bytes.length;
+    this.#reserve(connection);
   }
 
   /** Whether more words are within the limit of a request. If not, it is refused. */
-  #admits(gathered: Gathered, moreBytes: number, moreWords: number): boolean {
+  #admits(connection: Connection, moreBytes: number, moreWords: number): boolean {
     const { limits } = this.#executor;
-    const { largeRequest, largeQueue } = this.#all.get(gathered)!;
+    const { largeRequest, largeQueue } = connection;
     const bytes = moreBytes + (largeRequest?.words.bytes ?? 0) + (largeQueue?.words.bytes ?? 0);
     const count = moreWords + (largeRequest?.words.count ?? 0) + (largeQueue?.words.count ?? 0);
     if (bytes <= maxTransaction || bytes + wordBytes * count <= requestBytesOf(limits)) return true;
-    this.#refuse(gathered, requestTooLarge(limits));
+    this.#refuse(connection, requestTooLarge(limits));
     return false;
   }
 
@@ -141,16 +128,15 @@ export class Intake {
     const request = connection.largeRequest!;
     connection.largeRequest = undefined;
     const refusal = request.refusal ?? refusalOf(request, connection);
-    if (!refusal && !isQueued) return this.#submit(request, maxLine);
+    if (!refusal && !isQueued) return this.#submit(connection, request, maxLine);
     const queue = connection.largeQueue;
     if (!refusal && queue && !queue.refusal) {
       queue.words.addCount(request.words.count);
       queue.words.adopt(request.words);
       queue.bytes += request.bytes;
-      request.bytes = 0;
     }
     if (refusal && isQueued) connection.client!.abortsExec = true;
-    this.#release(request);
+    this.#reserve(connection);
     return refusal ?? queued;
   }
 
@@ -163,95 +149,76 @@ export class Intake {
     for (const word of args) words.add(word);
     words.adopt(queue.words);
     queue.words = words;
-    return this.#submit(queue, maxTransaction);
+    return this.#submit(connection, queue, maxTransaction);
   }
 
   /** A request of up to `roundBytes` may run in a round. A larger one stays packed, for a thread. */
-  #submit(gathered: Gathered, roundBytes: number): Taken {
+  #submit(connection: Connection, gathered: Gathered, roundBytes: number): Taken {
     const { packed, bytes } = gathered.words;
     const stream = new PackedWords(packed.blocks);
     const name = stream.take(1);
     const isBulk = packed.count > maxWords || (bytes > roundBytes && commandNamed(name[0]!)!.needs !== 'publish');
-    gathered.isComplete = true;
-    gathered.words = new WordBlocks();
-    this.#readOn();
+    const lease = this.#detach(connection)!;
     const request = isBulk ? { args: name, packed } : { args: name.concat(stream.take(maxWords)) };
-    return { request, release: () => this.#release(gathered) };
+    return { request, release: () => lease.release() };
   }
 
   /** Drops the queue of a connection; with `all`, its incomplete request too. */
   discard(connection: Connection, all = true): void {
-    const { largeQueue, largeRequest } = connection;
     connection.largeQueue = undefined;
     if (all) connection.largeRequest = undefined;
-    if (largeQueue) this.#release(largeQueue);
-    if (all && largeRequest) this.#release(largeRequest);
-  }
-
-  #release(gathered: Gathered): void {
-    this.#all.delete(gathered);
-    this.#bytes -= gathered.bytes;
-    gathered.clear();
-    this.#readOn();
+    this.#reserve(connection);
   }
 
   /** A queue fails with its command, whose rest may never come. */
-  #refuse(gathered: Gathered, refusal: Failure): void {
-    const { largeQueue } = this.#all.get(gathered)!;
-    gathered.refusal = refusal;
-    this.#release(gathered);
-    if (largeQueue && !largeQueue.refusal) this.#refuse(largeQueue, refusal);
+  #refuse(connection: Connection, refusal: Failure): void {
+    for (const gathered of growingOf(connection)) gathered.refuse(refusal);
+    this.#reserve(connection);
   }
 
-  #grow(gathered: Gathered, bytes: number): void {
-    if (gathered.refusal) return;
-    gathered.bytes += bytes;
-    this.#bytes += bytes;
-    const connection = this.#all.get(gathered)!;
-    this.#delayLimit.credit(connection, bytes / fairBytesPerMs);
-    if (!this.#mustWait(connection)) return;
-    this.#setWaiting(connection, true);
-    this.#delayLimit.watch();
+  /** Counts what a connection has sent, and reserves what it will send next. */
+  #reserve(connection: Connection): void {
+    const growing = growingOf(connection);
+    if (growing.length === 0) return void this.#detach(connection)?.release();
+    const lease = this.#leases.get(connection) ?? this.#newLease(connection);
+    const received = growing.reduce((sum, { bytes }) => sum + bytes, 0);
+    const wanted = received + (growing[0]!.left || aheadBytes);
+    lease.resize(Math.max(lease.bytes, received));
+    const granted = (): void => this.#setWaiting(connection, false);
+    this.#setWaiting(connection, !this.#pool.reserve(lease, wanted, granted));
   }
 
-  #mustWait(connection: Connection): boolean {
-    if (!growingOf(connection) || this.#bytes < this.#budgetBytes / 2) return false;
-    return !this.#isAmongOldest(connection, this.#bytes < this.#budgetBytes ? readTogether : 1);
+  #newLease(connection: Connection): Lease {
+    const isRead = () => !connection.awaitsMemory && !this.#input.isHolding && (!connection.held || connection.clogged);
+    const lease: Lease = new Lease(this.#pool, {
+      isAwaited: () => this.#leases.get(connection) === lease && isRead(),
+      transferredBytes: () => connection.inputBytes,
+      evict: () => this.#refuse(connection, tooSlow),
+    });
+    this.#leases.set(connection, lease);
+    return lease;
   }
 
-  #isAmongOldest(connection: Connection, count: number): boolean {
-    const inOrder = this.#all.values();
-    for (let i = 0; i < count; i++) if (inOrder.next().value === connection) return true;
-    return false;
+  /** No more input is expected for the connection's lease. */
+  #detach(connection: Connection): Lease | undefined {
+    const lease = this.#leases.get(connection);
+    this.#leases.delete(connection);
+    // This replaces a reservation that still waits.
+    if (lease) this.#pool.reserve(lease, 0, () => {});
+    this.#setWaiting(connection, false);
+    return lease;
   }
 
   #setWaiting(connection: Connection, waits: boolean): void {
+    if (connection.awaitsMemory === waits) return;
     connection.awaitsMemory = waits;
-    if (waits) this.#waiting.add(connection);
-    else this.#waiting.delete(connection);
     this.#input.read(connection);
-  }
-
-  #readOn(): void {
-    for (const connection of this.#waiting) if (!this.#mustWait(connection)) this.#setWaiting(connection, false);
-  }
-
-  /** The connections whose input the node would read, oldest first. None behind requests that fill the budget. */
-  #awaitedSenders(): readonly Connection[] {
-    if (this.#input.isHolding) return [];
-    const senders = new Set<Connection>();
-    let completeBytes = 0;
-    for (const [{ isComplete, bytes }, connection] of this.#all) {
-      if (isComplete) completeBytes += bytes;
-      else if (!connection.awaitsMemory && completeBytes < this.#budgetBytes) senders.add(connection);
-    }
-    return [...senders];
   }
 }
 
 /** The input of a connection that is still arriving, and holds memory. */
-const growingOf = ({ largeRequest, largeQueue }: Connection): Gathered | undefined =>
-  [largeRequest, largeQueue].find((one) => one && !one.refusal);
+const growingOf = ({ largeRequest, largeQueue }: Connection): Gathered[] =>
+  [largeRequest, largeQueue].filter((one): one is Gathered => one !== undefined && !one.refusal);
 
 /** Whether a command stores, computes on or sends its arguments. The others keep the limits of the kernel. */
 function takesLarge(row: RedisCommand): boolean {

@@ -8,26 +8,26 @@
 
 import type { Replica } from '../../replica/replica.js';
 import type { Connection } from './connection.js';
+import { Lease, type Pool } from './memory/pool.js';
 
 /** Work is counted in bytes. A message and a write each cost this much in addition to their length. */
 const messageCost = 32;
 const writeCost = 2_048;
 /** Some milliseconds. */
 const sliceCost = 512 * 1024;
-/** Subscribers share the text of a message, so the queue takes less memory than this. */
-const maxQueuedCost = 4 * 1024 ** 2;
 
 export class MessageQueue {
   readonly #replica: Replica;
   readonly #write: (connection: Connection, block: string) => void;
   /** Longest waiting first. */
   readonly #messages = new Map<Connection, string[]>();
-  readonly #waiting: (() => void)[] = [];
-  #queuedCost = 0;
+  /** Released when the queue is empty. Subscribers share the text of a message, so it takes less than this. */
+  readonly #lease: Lease;
   #isScheduled = false;
 
-  constructor(replica: Replica, write: (connection: Connection, block: string) => void) {
+  constructor(replica: Replica, pool: Pool, write: (connection: Connection, block: string) => void) {
     this.#replica = replica;
+    this.#lease = new Lease(pool);
     this.#write = write;
   }
 
@@ -35,23 +35,23 @@ export class MessageQueue {
     const messages = this.#messages.get(connection);
     if (messages) messages.push(message);
     else this.#messages.set(connection, [message]);
-    this.#queuedCost += message.length + messageCost;
+    this.#lease.resize(this.#lease.bytes + message.length + messageCost);
     this.#schedule();
   }
 
   /** If the queue is full, returns a promise that resolves when it is empty. */
   space(): Promise<void> | undefined {
-    return this.#queuedCost < maxQueuedCost ? undefined : new Promise((resolve) => this.#waiting.push(resolve));
+    const { pool } = this.#lease;
+    return pool.hasSpace() ? undefined : pool.space();
   }
 
   /** Writes the messages of a connection now. Returns the cost of that. */
   flush(connection: Connection): number {
-    const messages = this.#queuedCost > 0 && this.#messages.get(connection);
+    const messages = this.#lease.bytes > 0 && this.#messages.get(connection);
     if (!messages) return 0;
     this.#messages.delete(connection);
     const block = messages.join('');
     const cost = block.length + messages.length * messageCost;
-    this.#queuedCost -= cost;
     this.#write(connection, block);
     return cost + writeCost;
   }
@@ -69,6 +69,6 @@ export class MessageQueue {
       if (cost >= sliceCost) return void this.#schedule();
       cost += this.flush(connection);
     }
-    for (const resolve of this.#waiting.splice(0)) resolve();
+    this.#lease.release();
   }
 }

@@ -1,6 +1,7 @@
 /** Stands for a connection's socket from its first long output on. Later writes wait behind that output. */
 
 import type { Socket, SocketHandlers } from '../../env/env.js';
+import type { Lease } from './memory/pool.js';
 
 const pieceBytes = 128 * 1024;
 /** After so many bytes to one client, the node serves the others. */
@@ -14,20 +15,20 @@ interface Pending {
 }
 
 export class PacedSocket implements Socket {
-  idleSeconds = 0;
   /** Of the output that waits here, by its kind. */
   readonly pendingBytes = { short: 0, reply: 0, message: 0 };
   readonly #socket: Socket;
-  readonly #sent: (chunk: Uint8Array) => void;
+  /** Holds the long chunks. */
+  readonly #lease: Lease;
   /** By their number, from `#first` on. `#at` bytes of the first one are written. */
   readonly #pending = new Map<number, Pending>();
   #first = 0;
   #at = 0;
   #isEnded = false;
 
-  constructor(socket: Socket, sent: (chunk: Uint8Array) => void) {
+  constructor(socket: Socket, lease: Lease) {
     this.#socket = socket;
-    this.#sent = sent;
+    this.#lease = lease;
   }
 
   get remote(): string {
@@ -47,6 +48,11 @@ export class PacedSocket implements Socket {
     return this.#socket.inFlight;
   }
 
+  /** The part of the first chunk that the socket has got. The chunk counts in full until its end. */
+  get startedBytes(): number {
+    return this.#at;
+  }
+
   get isBusy(): boolean {
     return this.#pending.size > 0;
   }
@@ -59,6 +65,7 @@ export class PacedSocket implements Socket {
   add(bytes: Uint8Array, kind: Pending['kind']): void {
     this.#pending.set(this.#first + this.#pending.size, { bytes, kind });
     this.pendingBytes[kind] += bytes.length;
+    if (kind !== 'short') this.#lease.pool.share(this.#lease, bytes, 1);
   }
 
   write(bytes: Uint8Array): void {
@@ -83,7 +90,6 @@ export class PacedSocket implements Socket {
       const { bytes } = this.#pending.get(this.#first)!;
       const piece = bytes.subarray(this.#at, this.#at + pieceBytes);
       this.#socket.write(piece);
-      this.idleSeconds = 0;
       this.#at += piece.length;
       written += piece.length + 1_024;
       if (this.#at === bytes.length) this.#shift();
@@ -97,7 +103,7 @@ export class PacedSocket implements Socket {
     this.#pending.delete(this.#first++);
     this.#at = 0;
     this.pendingBytes[kind] -= bytes.length;
-    if (kind !== 'short') this.#sent(bytes);
+    if (kind !== 'short') this.#lease.pool.share(this.#lease, bytes, -1);
   }
 
   clear(): void {

@@ -15,9 +15,9 @@
 
 import { commandNamed } from '../../commands/table/lookup.js';
 import type { Timer } from '../../env/env.js';
-import { inputBytes } from '../../replica/health/memory.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Connection } from './connection.js';
+import { Lease, type Pool } from './memory/pool.js';
 
 /** A full record of TLS. */
 const longChunkBytes = 16_384;
@@ -48,6 +48,8 @@ interface Sender {
 
 export class Throttle {
   readonly #replica: Replica;
+  /** What all senders count together. */
+  readonly #lease: Lease;
   readonly #changed: (connection: Connection) => void;
   /** Oldest first. */
   readonly #senders = new Map<Connection, Sender>();
@@ -60,8 +62,9 @@ export class Throttle {
   #timer: Timer | undefined;
 
   /** `changed`: `holds` has another answer for this connection. */
-  constructor(replica: Replica, changed: (connection: Connection) => void) {
+  constructor(replica: Replica, pool: Pool, changed: (connection: Connection) => void) {
     this.#replica = replica;
+    this.#lease = new Lease(pool);
     this.#changed = changed;
   }
 
@@ -139,38 +142,39 @@ export class Throttle {
 
   #release(connection: Connection, sender: Sender): void {
     this.#senders.delete(connection);
-    if (sender.waits) this.#changed(connection);
+    this.#setWaiting(connection, sender, false);
   }
 
   /** Chooses the senders of the next loop iteration. */
   admit(): void {
     this.#iterationBytes = 0;
     this.#isFull = false;
+    this.#lease.resize(0);
     if (this.#senders.size === 0) return;
-    const { env, options, wake } = this.#replica;
+    const { env, wake } = this.#replica;
     const now = this.#replica.now();
     const elapsedMs = Math.min(now - this.#checkedAt, tickMs);
     this.#checkedAt = now;
-    const budgetBytes = inputBytes(options);
-    let freeBytes = budgetBytes;
+    const { pool } = this.#lease;
     let passing: Connection | undefined;
     for (const [connection, sender] of this.#senders) {
-      const { ended, held, awaitsMemory, largeRequest, largeQueue } = connection;
+      const { isEnded, held, awaitsMemory, largeRequest, largeQueue } = connection;
       const isAwaited = !sender.waits && !sender.isSubmitted && !held && !awaitsMemory;
       if (isAwaited) sender.lagMs = Math.min(sender.lagMs + elapsedMs, 2 * maxLagMs);
-      if ((largeRequest || sender.hasReply) && !ended) sender.bytes = this.#uncommittedBytes(connection);
+      if ((largeRequest || sender.hasReply) && !isEnded) sender.bytes = this.#uncommittedBytes(connection);
       sender.hasReply = false;
-      if (ended || sender.bytes < longChunkBytes || isOverdue(connection, sender, now)) {
+      if (isEnded || sender.bytes < longChunkBytes || isOverdue(connection, sender, now)) {
         this.#release(connection, sender);
         continue;
       }
-      if (freeBytes <= 0 && this.#plain.has(connection) && sender.lagMs < maxLagMs) passing ??= connection;
-      const waits = freeBytes <= 0 && connection !== passing && !largeRequest && !largeQueue;
+      if (!pool.hasSpace() && this.#plain.has(connection) && sender.lagMs < maxLagMs) passing ??= connection;
+      const waits = !pool.hasSpace() && connection !== passing && !largeRequest && !largeQueue;
       if (waits) sender.admittedAt = now;
+      if (waits) this.#replica.store.keepTransactionAlive?.(connection.slot);
       this.#setWaiting(connection, sender, waits);
-      freeBytes -= chargeOf(sender, budgetBytes / 2);
+      this.#lease.resize(pool.bytes + Math.ceil(waits ? sender.bytes : chargeOf(sender, pool.limitBytes / 2)));
     }
-    this.#isFull = freeBytes <= 0;
+    this.#isFull = !pool.hasSpace();
     if (!this.#isFull || this.#timer) return;
     this.#timer = env.timers.after(tickMs, () => {
       this.#timer = undefined;
@@ -181,6 +185,7 @@ export class Throttle {
   #setWaiting(connection: Connection, sender: Sender, waits: boolean): void {
     if (sender.waits === waits) return;
     sender.waits = waits;
+    this.#lease.pool.heldBack += waits ? 1 : -1;
     this.#changed(connection);
   }
 }

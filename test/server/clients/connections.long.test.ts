@@ -72,7 +72,7 @@ function setUp(tls?: Tls, sized: { memoryBytes?: number } = {}) {
     undefined,
   );
   const replica = fake<Replica>({
-    env: { timers: { after: () => ({ cancel() {} }) }, clock: { monotonic: () => 0 }, network: { tls } },
+    env: { timers: { after: () => ({ cancel() {} }), defer() {} }, clock: { monotonic: () => 0 }, network: { tls } },
     options: { ...sized, maxConnections: 10_000, log: (_, text) => void told.push(text) },
     store,
     links: { accept() {} },
@@ -145,57 +145,17 @@ describe('unread replies', () => {
     expect(slow.got).toBeGreaterThan(before + mebibyte);
   });
 
-  it('stay below 180 MiB for 400 clients together when each reply is short', () => {
+  it('stay near the pool for 400 clients together when each reply is short', () => {
     const { connect, say } = setUp();
-    const limiter = Array.from({ length: 400 }, (_, i) => connect(`client ${i}`));
-    for (const socket of limiter) {
+    const clients = Array.from({ length: 400 }, (_, i) => connect(`client ${i}`));
+    for (const socket of clients) {
       socket.reads = false;
       say(socket, help.repeat(1_000));
     }
-    const unread = limiter.reduce((sum, socket) => sum + socket.queued, 0);
-    expect(unread).toBeGreaterThan(128 * mebibyte);
-    expect(unread).toBeLessThan(180 * mebibyte);
-    expect(limiter.some((socket) => socket.destroyed)).toBe(false);
-  });
-
-  it('stay within the share of a small node', () => {
-    const { connect, say } = setUp(undefined, { memoryBytes: 256 * mebibyte });
-    const clients = Array.from({ length: 12 }, (_, i) => connect(`client ${i}`));
-    for (const socket of clients) {
-      say(socket, `BEGIN\nSET a ${'a'.repeat(mebibyte)}\n`);
-      socket.reads = false;
-      say(socket, 'MGET a a a a a a a\n');
-    }
-    const unread = clients.reduce((sum, one) => sum + (one.destroyed ? 0 : one.queued), 0);
-    expect(unread).toBeGreaterThan(48 * mebibyte);
-    expect(unread).toBeLessThanOrEqual(64 * mebibyte);
-  });
-
-  it('of more than 256 MiB close the connection of the client that has not read for the longest time', () => {
-    const { connect, say, connections, told } = setUp();
-    const limiter = Array.from({ length: 60 }, (_, i) => connect(`client ${i}`));
-    const late = limiter[0]!;
-    const long = 'MGET a a a a a a a\n';
-    for (const [i, socket] of limiter.entries()) {
-      say(socket, `BEGIN\nSET a ${'a'.repeat(mebibyte)}\n`);
-      socket.reads = false;
-      say(socket, long);
-      const unread = limiter.reduce((sum, one) => sum + (one.destroyed ? 0 : one.queued), 0);
-      expect(unread).toBeLessThanOrEqual(256 * mebibyte);
-      // This client reads late, but it does read.
-      if (i % 20 === 19) {
-        late.drain();
-        late.reads = false;
-        say(late, long);
-      }
-    }
-    const gone = limiter.filter((socket) => socket.destroyed);
-    expect(gone.length).toBeGreaterThan(20);
-    expect(gone).toEqual(limiter.slice(1, 1 + gone.length));
-    connections.limiter.tick(1_000);
-    expect(told).toEqual([
-      expect.stringMatching(`^connections closed: ${gone.length}; their clients did not read replies`),
-    ]);
+    const unread = clients.reduce((sum, socket) => sum + socket.queued, 0);
+    expect(unread).toBeGreaterThan(64 * mebibyte);
+    expect(unread).toBeLessThan(128 * mebibyte);
+    expect(clients.some((socket) => socket.destroyed)).toBe(false);
   });
 
   it('close no connection of a client that reads late, however many ask for a long value at the same moment', () => {

@@ -120,9 +120,9 @@ describe('clients that send more than the budget', () => {
   });
 
   it.each([
-    { kBPerSecond: 500, reply: /TRYAGAIN this large request came too slowly/ },
-    { kBPerSecond: 6_000, reply: /^\(integer\)/ },
-  ])('wait little for one that sends $kBPerSecond kB/s, whose connection stays', async ({ kBPerSecond, reply }) => {
+    { kBPerSecond: 2, reply: /TRYAGAIN this large request came too slowly/ },
+    { kBPerSecond: 100, reply: /^\(integer\)/ },
+  ])('wait only for a sender above the minimum rate: $kBPerSecond kB/s', async ({ kBPerSecond, reply }) => {
     const cluster = await Queues.start('trickle', small);
     const slow = cluster.client(cluster.node(2), 'resp');
     const request = Buffer.from(respRequest(measure(Array(5).fill(text(3)).join(' '), 'slow').split(' ')));
@@ -130,8 +130,9 @@ describe('clients that send more than the budget', () => {
     slow.sendRaw(request.subarray(0, sent));
     await cluster.sleep(500);
     const answers: unknown[] = [];
-    cluster.client(cluster.node(2), 'resp').send(measure(text(3)), (answer) => answers.push(answer));
-    for (let ms = 0; ms < 1_500; ms += 50, sent += 50 * kBPerSecond) {
+    const waiting = Object.assign(cluster.client(cluster.node(2), 'resp'), { patienceMs: 20_000 });
+    waiting.send(measure(text(3)), (answer) => answers.push(answer));
+    for (let ms = 0; ms < 12_000; ms += 50, sent += 50 * kBPerSecond) {
       slow.sendRaw(request.subarray(sent, sent + 50 * kBPerSecond));
       await cluster.sleep(50);
     }

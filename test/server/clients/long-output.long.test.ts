@@ -210,7 +210,7 @@ describe('a slow subscriber', () => {
       await cluster.until(() => slow.state.bytes >= read * text.length || slow.state.isClosed);
       slow.socket.pause();
     }
-    expect(closings(cluster)).toEqual([expect.stringMatching(/waited 1 s for the memory of its \d\d MiB/)]);
+    expect(closings(cluster)).toEqual([expect.stringMatching(/need the memory of its \d\d MiB/)]);
     await fast.gets(message(text).repeat(20));
     aside.socket.resume();
     await aside.gets(message(text).replace('c', 'd'));

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import type { Connection } from '../../../src/server/clients/connection.js';
+import { Pool } from '../../../src/server/clients/memory/pool.js';
 import { MessageQueue } from '../../../src/server/clients/message-queue.js';
 import { fake } from '../../support/fake.js';
 
@@ -7,7 +8,11 @@ it('writes to many subscribers in slices, while publishers wait', async () => {
   const deferred: (() => void)[] = [];
   const timers = { defer: (run: () => void) => void deferred.push(run) };
   let writes = 0;
-  const queue = new MessageQueue(fake({ env: { timers }, guard: (run) => run() }), () => writes++);
+  const queue = new MessageQueue(
+    fake({ env: { timers }, guard: (run) => run() }),
+    new Pool(4 * 1024 ** 2, timers.defer, () => {}),
+    () => writes++,
+  );
   const subscribers = Array.from({ length: 10_000 }, () => fake<Connection>({}));
   for (let i = 0; i < 20; i++) for (const one of subscribers) queue.add(one, 'message');
   const writesAtResume = queue.space()?.then(() => writes);

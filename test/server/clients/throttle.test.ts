@@ -1,8 +1,15 @@
 import { expect, it } from 'vitest';
 import type { Connection } from '../../../src/server/clients/connection.js';
+import { Pool } from '../../../src/server/clients/memory/pool.js';
 import { Throttle } from '../../../src/server/clients/throttle.js';
 import { fake } from '../../support/fake.js';
 
+const newPool = () =>
+  new Pool(
+    4 * 1024 ** 2,
+    () => {},
+    () => {},
+  );
 const value = 'v'.repeat(65_536);
 
 it.each([
@@ -11,8 +18,8 @@ it.each([
   ['the line protocol', [`SET k ${value}`]],
   ['a session', [`SEQ 7 FROM 5 ORDERED SET k ${value}`]],
 ])('plain commands in %s pass slow scripts, one at a time', (_, chunks) => {
-  const replica = { now: () => 0, options: { memoryBytes: 256 * 1024 ** 2 }, env: { timers: { after: () => ({}) } } };
-  const throttle = new Throttle(fake({ ...replica, store: {} }), () => {});
+  const replica = { now: () => 0, env: { timers: { after: () => ({}) } } };
+  const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});
   function sender(...texts: string[]): Connection {
     const connection = fake<Connection>({ client: { isBlocked: false } });
     for (const text of texts) throttle.fed(connection, Buffer.from(text));
@@ -33,8 +40,8 @@ it.each([
 
 it.each([0, 20_000])('senders of %i bytes every 100 ms soon let another one pass', (bytes) => {
   let now = 0;
-  const replica = { now: () => now, options: { memoryBytes: 256 * 1024 ** 2 }, env: { timers: { after: () => ({}) } } };
-  const throttle = new Throttle(fake(replica), () => {});
+  const replica = { now: () => now, env: { timers: { after: () => ({}) } } };
+  const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});
   const slow = Array.from({ length: 20 }, () => fake<Connection>({}));
   const fast = fake<Connection>({});
   for (const one of [...slow, fast]) throttle.fed(one, Buffer.from(value));

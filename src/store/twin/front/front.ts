@@ -70,6 +70,7 @@ export class Front {
   /** Connections whose next write waits for space in the open entry. */
   private entryWaiters: Connection[] = [];
   private words: string[] = [];
+  private holdsLongReplies = false;
   private hasSeenMarkedKey = false;
   /** Held input that has waited since `since` (ms) or earlier is refused with this line. */
   private refusal = { since: Number.NEGATIVE_INFINITY, line: '' };
@@ -136,6 +137,13 @@ export class Front {
     // The input waited because the client did not read its replies. That time does not count.
     connection.waitsSinceMs = 0;
     this.wake(connection);
+  }
+
+  holdLongReplies(on: boolean): void {
+    this.holdsLongReplies = on;
+    if (on) return;
+    for (const connection of this.entryWaiters) connection.waitsSinceMs = 0;
+    this.entryClosed();
   }
 
   release(slot: number): void {
@@ -243,6 +251,8 @@ export class Front {
     const line = connection.peekLine();
     if (line === undefined) return this.noLine(connection);
     if (line.length > this.parts.limits.maxLine) return this.lineTooLong(connection);
+    // Unlike the kernel, this front does not tell long replies from short ones.
+    if (this.holdsLongReplies) return this.waitUntilSealed(connection);
     if (!this.place(connection, line) && !this.refuseLate(connection)) return false;
     this.parsed++;
     connection.consume();

@@ -1,0 +1,65 @@
+/** Keeps the permissions of a connection current, and limits the time for its login. */
+
+import { keepsSubscriptions } from '../../executor/client.js';
+import type { Store } from '../../store/store.js';
+import type { Node } from '../node.js';
+import { identityOf } from '../users/gate.js';
+import { loginMs } from '../users/logins.js';
+import type { Connection } from './connection.js';
+import type { Connections } from './connections.js';
+import { faultOfConnection } from './encryption.js';
+
+const jsKnowsNoUsers =
+  'ERR unsupported this node runs with --store js, which knows no users; ask a node without that option';
+
+export class Access {
+  readonly #node: Node;
+  readonly #store: Store;
+  readonly #connections: Connections;
+
+  constructor(node: Node, connections: Connections) {
+    this.#node = node;
+    this.#store = node.replica.store;
+    this.#connections = connections;
+  }
+
+  /** Lets the store know what the client may do now. Ends a connection whose user may not log in any more. */
+  judge(connection: Connection): void {
+    const { client, slot } = connection;
+    if (connection.isEnded) return;
+    const { users } = this.#node.replica;
+    const permissions = users.permissionsOf(client?.identity ?? identityOf(connection.socket, users));
+    this.#awaitLogin(
+      connection,
+      permissions === 'none' || (!client && faultOfConnection(this.#node, connection) !== undefined),
+    );
+    if (!client || permissions === connection.permissions) return;
+    const { isProved } = client.identity;
+    const isOut = isProved ? permissions === 'none' : faultOfConnection(this.#node, connection) !== undefined;
+    if (isOut || !keepsSubscriptions(client, permissions)) {
+      this.#connections.closing.end(connection);
+      return;
+    }
+    if (permissions !== 'all' && this.#store.kind === 'js') {
+      this.#connections.closing.refuse(connection, jsKnowsNoUsers);
+      return;
+    }
+    connection.permissions = permissions;
+    connection.hasNewPermissions = true;
+    if (client.isTracking) this.#node.tracking.invalidateAll(client);
+    this.#store.allow(slot, permissions);
+    connection.unknownBytes = 0;
+  }
+
+  /** Starts or cancels the time for a log-in. It runs from the connection's start, whether or not the client sends. */
+  #awaitLogin(connection: Connection, isNeeded: boolean): void {
+    if (!isNeeded) {
+      connection.loginDeadline?.cancel();
+      connection.loginDeadline = undefined;
+      return;
+    }
+    connection.loginDeadline ??= this.#node.env.timers.after(loginMs, () => {
+      if (!connection.isEnded) this.#connections.closing.end(connection);
+    });
+  }
+}

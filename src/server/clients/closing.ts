@@ -1,0 +1,135 @@
+import type { Client } from '../../executor/client.js';
+import type { Store } from '../../store/store.js';
+import type { Node } from '../node.js';
+import type { Connection } from './connection.js';
+import type { Connections } from './connections.js';
+
+/** A connection beyond the bound gets this long to send, and to close. */
+export const extraMs = 1_000;
+/** How long a client may take to close after the node has sent FIN. */
+const lingerMs = 10_000;
+
+export class Closing {
+  /** Clients whose connections end after the reply under way. */
+  readonly killed = new Set<Client>();
+  readonly #node: Node;
+  readonly #store: Store;
+  readonly #connections: Connections;
+
+  constructor(node: Node, connections: Connections) {
+    this.#node = node;
+    this.#store = node.replica.store;
+    this.#connections = connections;
+  }
+
+  refuse(connection: Connection, reply: string): void {
+    connection.socket.writeLatin1(`${reply}\n`);
+    this.sendFin(connection);
+  }
+
+  sendFin(connection: Connection): void {
+    this.#connections.output.messages.flush(connection);
+    connection.state = 'ended';
+    connection.linger?.cancel();
+    this.#connections.input.dropBacklog(connection);
+    connection.socket.resume();
+    connection.socket.end();
+    connection.linger = this.#node.env.timers.after(connection.excess ? extraMs : lingerMs, () =>
+      connection.socket.destroy(),
+    );
+  }
+
+  /** The client has sent FIN. */
+  finish(connection: Connection): void {
+    if (!connection.takesInput) return;
+    this.#left(connection);
+    if (connection.backlog) {
+      connection.backlog.hasFin = true;
+      return;
+    }
+    // An incomplete first line is still a client's input, which the store refuses.
+    if (connection.slot < 0 && connection.head) this.#connections.opening.begin(connection, connection.head, 'line');
+    if (connection.slot < 0) {
+      if (!connection.isEnded) this.sendFin(connection);
+      return;
+    }
+    this.#store.finish(connection.slot);
+    this.#node.replica.wake();
+  }
+
+  #left({ client }: Connection): void {
+    if (!client) return;
+    client.hasLeft = true;
+    this.#node.executor.waiters.left(client);
+  }
+
+  #forget(connection: Connection): void {
+    const { client } = connection;
+    this.#left(connection);
+    this.#connections.intake.discard(connection);
+    if (client) this.#connections.monitors.detach(client);
+    if (client && this.#connections.byClient.delete(client)) this.#node.forget(client);
+  }
+
+  closed(connection: Connection): void {
+    connection.state = 'ended';
+    this.#forget(connection);
+    this.#connections.output.drop(connection);
+    this.#connections.input.dropBacklog(connection);
+    if (connection.slot < 0) return;
+    this.#freeSlot(connection);
+    this.#node.replica.wake();
+  }
+
+  /** Closes the connection of a client that does not read. Its unread output is lost. */
+  abort(connection: Connection): void {
+    connection.state = 'ended';
+    this.#left(connection);
+    connection.socket.destroy();
+    this.#connections.output.drop(connection);
+    this.#connections.input.dropBacklog(connection);
+  }
+
+  endKilled(): void {
+    for (const killed of this.killed) {
+      const other = this.#connections.byClient.get(killed);
+      if (other && !other.isEnded) this.end(other);
+    }
+    this.killed.clear();
+  }
+
+  /**
+   * Closes a connection as if its client had sent FIN. Each command is either answered or not run, so the client may
+   * send the unanswered ones again. It gets no further messages. One that does not read its replies is cut off.
+   */
+  whenAnswered(client: Client): void {
+    const connection = this.#connections.byClient.get(client);
+    if (!connection?.takesInput) return;
+    void this.#node.pubsub.forget(client);
+    this.#connections.input.dropBacklog(connection);
+    this.finish(connection);
+    if (!connection.isEnded) connection.state = 'closing';
+    const watch = (): void => {
+      connection.linger = this.#node.env.timers.after(lingerMs, () =>
+        connection.clogged ? this.abort(connection) : watch(),
+      );
+    };
+    watch();
+  }
+
+  /** Accepts no more input, sends what was written, and then FIN. */
+  end(connection: Connection): void {
+    this.#connections.output.messages.flush(connection);
+    this.#forget(connection);
+    this.#freeSlot(connection);
+    this.sendFin(connection);
+  }
+
+  #freeSlot(connection: Connection): void {
+    if (connection.slot < 0) return;
+    this.#connections.monitors.collect();
+    this.#connections.bySlot[connection.slot] = undefined;
+    this.#store.close(connection.slot);
+    connection.slot = -1;
+  }
+}

@@ -1,0 +1,56 @@
+/**
+ * The ledger of all memory that grows with clients' traffic. Its rule: a request waits for memory before it executes,
+ * and a client loses a reply only by its own stall (pool.ts).
+ *
+ * A request passes the pools in this order, and never waits for an earlier one, so waits cannot form a cycle:
+ *
+ *     http_bodies      bodies of HTTP requests                          src/rest/body.ts
+ *     backlogs         requests behind unread replies                   ../backlog.ts
+ *     requests         long requests and transactions in the store      ../throttle.ts
+ *     large_requests   those that are too large for the store           ../intake.ts
+ *     messages         published messages, until they are written       ../message-queue.ts
+ *     long_replies     replies and messages that are sent in pieces     ../output.ts
+ *     replies          all other unread output                          ../output.ts
+ *
+ * With one pool for each direction, a single slow transfer of 60 MiB would hold up every listing, watch and 20 kB
+ * value. The store's heap, the log's cache and the peers' windows are not here: replication never waits for clients.
+ */
+
+import type { Timer } from '../../../env/env.js';
+import { clientPoolBytes } from '../../../replica/health/memory.js';
+import type { Replica } from '../../../replica/replica.js';
+import { Pool, tickMs } from './pool.js';
+
+type PoolName = keyof ReturnType<typeof clientPoolBytes>;
+
+export class ClientMemory {
+  readonly pools: Readonly<Record<PoolName, Pool>>;
+  readonly #replica: Replica;
+  #timer: Timer | undefined;
+
+  constructor(replica: Replica) {
+    this.#replica = replica;
+    const defer = (action: () => void): void => replica.env.timers.defer(() => replica.guard(action));
+    const limits = Object.entries(clientPoolBytes(replica.options));
+    const pools = limits.map(([name, bytes]) => [name, new Pool(bytes, defer, this.#watch)]);
+    this.pools = Object.fromEntries(pools);
+  }
+
+  /** One figure for each pool, by its name. */
+  report(figure: 'bytes' | 'limitBytes' | 'waiters'): Record<string, number> {
+    return Object.fromEntries(Object.entries(this.pools).map(([name, pool]) => [name, pool[figure]]));
+  }
+
+  readonly #watch = (): void => {
+    this.#timer ??= this.#replica.env.timers.after(tickMs, () => this.#replica.guard(this.#tick));
+  };
+
+  readonly #tick = (): void => {
+    this.#timer = undefined;
+    for (const pool of Object.values(this.pools)) if (pool.tick()) this.#watch();
+  };
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+}

@@ -1,0 +1,236 @@
+/**
+ * One budget of client memory: its leases, the requests that wait for it, and the rule for stalled clients.
+ *
+ * A request whose size is known *reserves* it. A request whose reply has an unknown size waits for `space`, and the
+ * reply is then counted whatever its size, because it may be the only copy of what a write has removed.
+ *
+ * Invariants:
+ *
+ * - Only the oldest reservation may exceed the limit. So one request always completes, and partly received requests
+ *   cannot deadlock.
+ * - A holder is evicted only while others wait, and only for its own stall.
+ */
+
+import { assert } from '../../../assert/assert.js';
+import type { Timers } from '../../../env/env.js';
+
+/** Time is counted in ticks, so that a pause of the node's own process is not blamed on a client. */
+export const tickMs = 100;
+/** A client has stalled when it is `maxStallMs` behind this rate, which is 64 KiB/s. */
+const minBytesPerMs = 65.536;
+export const maxStallMs = 10_000;
+/** A subscriber gets data without asking, so it may delay others only for this long, in total, until it catches up. */
+export const maxSubscriberDelayMs = 1_000;
+/** Waiters that go on in one loop iteration. All at once would overrun the limit, and delay heartbeats. */
+const admittedTogether = 4;
+
+/** The multiple of the limit from which each use waits. So reads always leave room for the replies of writes. */
+const levels = { read: 1, write: 1.5 };
+export type Use = keyof typeof levels;
+const uses = Object.keys(levels) as Use[];
+
+/** The client behind a lease. */
+export interface Holder {
+  /** Whether the memory waits for the client to send or read, and not for the node. */
+  isAwaited(): boolean;
+  /** A running total of the bytes that the client has sent or read. */
+  transferredBytes(): number;
+  isSubscriber?(): boolean;
+  /** Must release the lease. */
+  evict(): void;
+}
+
+export class Lease {
+  bytes = 0;
+  stallMs = 0;
+  delayMs = 0;
+  /** The holder's total at the last tick. */
+  transferredBytes: number | undefined;
+  readonly pool: Pool;
+  /** Without one, the lease is never evicted. */
+  readonly holder: Holder | undefined;
+
+  constructor(pool: Pool, holder?: Holder) {
+    this.pool = pool;
+    this.holder = holder;
+  }
+
+  /** Counts memory that is in use already, so it never waits. */
+  resize(bytes: number): void {
+    if (bytes !== this.bytes) this.pool.charge(this, bytes - this.bytes);
+  }
+
+  /** Also cancels a reservation that waits. */
+  release(): void {
+    this.pool.withdraw(this);
+    this.resize(0);
+  }
+}
+
+interface Reservation {
+  readonly bytes: number;
+  readonly granted: () => void;
+}
+
+export class Pool {
+  bytes = 0;
+  /** Requests that wait in an order of their own (throttle.ts). */
+  heldBack = 0;
+  readonly limitBytes: number;
+  readonly #defer: Timers['defer'];
+  readonly #watch: () => void;
+  readonly #leases = new Set<Lease>();
+  /** The leases that have reserved, oldest first, and those among them that wait. */
+  readonly #reservers = new Set<Lease>();
+  readonly #reservations = new Map<Lease, Reservation>();
+  readonly #awaitingSpace: Record<Use, (() => void)[]> = { read: [], write: [] };
+  /** The number of leases that hold each shared chunk. */
+  readonly #shared = new Map<Uint8Array, number>();
+  #isAdmitting = false;
+
+  /** After `watch`, the owner calls `tick` until that returns false. */
+  constructor(limitBytes: number, defer: Timers['defer'], watch: () => void) {
+    this.limitBytes = limitBytes;
+    this.#defer = defer;
+    this.#watch = watch;
+  }
+
+  get waiters(): number {
+    return this.#reservations.size + this.#awaitingSpace.read.length + this.#awaitingSpace.write.length + this.heldBack;
+  }
+
+  hasSpace(use: Use = 'read'): boolean {
+    return this.bytes < levels[use] * this.limitBytes;
+  }
+
+  /** Resolves in order, once there is space. Never at once, so that a reply that has just been made counts. */
+  space(use: Use = 'read'): Promise<void> {
+    this.#admitSoon();
+    return new Promise((resolve) => this.#awaitingSpace[use].push(resolve));
+  }
+
+  /** Grows a lease to `bytes`. If it returns false, it does so later, and then calls `granted`. */
+  reserve(lease: Lease, bytes: number, granted: () => void): boolean {
+    this.#reservers.add(lease);
+    this.#reservations.delete(lease);
+    const isNext = this.#reservations.size === 0 || this.#isOldest(lease);
+    if (bytes <= lease.bytes || (isNext && this.#grant(lease, bytes))) return true;
+    this.#reservations.set(lease, { bytes, granted });
+    this.#admitSoon();
+    return false;
+  }
+
+  withdraw(lease: Lease): void {
+    this.#reservations.delete(lease);
+    if (this.#reservers.delete(lease) && this.#reservations.size > 0) this.#admitSoon();
+  }
+
+  /** Adds a chunk to a lease, or removes it. The pool counts it once, however many leases hold it. */
+  share(lease: Lease, chunk: Uint8Array, change: 1 | -1): void {
+    const before = this.#shared.get(chunk) ?? 0;
+    const after = before + change;
+    if (after > 0) this.#shared.set(chunk, after);
+    else this.#shared.delete(chunk);
+    this.charge(lease, change * chunk.length, before > 0 && after > 0 ? 0 : change * chunk.length);
+  }
+
+  charge(lease: Lease, bytes: number, poolBytes = bytes): void {
+    lease.bytes += bytes;
+    this.bytes += poolBytes;
+    if (lease.bytes > 0) {
+      this.#leases.add(lease);
+      if (lease.holder) this.#watch();
+    } else {
+      this.#leases.delete(lease);
+      lease.stallMs = lease.delayMs = 0;
+      lease.transferredBytes = undefined;
+    }
+    assert(lease.bytes >= 0 && this.bytes >= 0, 'client memory: more is released than was leased');
+    assert(this.#leases.size > 0 || this.bytes === 0, 'client memory: bytes are left without a lease');
+    if (bytes < 0 && this.waiters > this.heldBack) this.#admitSoon();
+  }
+
+  #isOldest(lease: Lease): boolean {
+    return this.#reservers.values().next().value === lease;
+  }
+
+  #fits(lease: Lease, bytes: number): boolean {
+    return this.bytes - lease.bytes + bytes <= this.limitBytes || this.#isOldest(lease);
+  }
+
+  #grant(lease: Lease, bytes: number): boolean {
+    if (!this.#fits(lease, bytes)) return false;
+    lease.resize(bytes);
+    assert(this.bytes <= this.limitBytes || this.#isOldest(lease), 'client memory: a reservation exceeds the limit');
+    return true;
+  }
+
+  #admitSoon(): void {
+    if (this.#isAdmitting) return;
+    this.#isAdmitting = true;
+    this.#defer(() => this.#admit());
+  }
+
+  #admit(): void {
+    this.#isAdmitting = false;
+    for (const lease of this.#reservers) {
+      const reservation = this.#reservations.get(lease);
+      if (!reservation) continue;
+      if (!this.#grant(lease, Math.max(reservation.bytes, lease.bytes))) break;
+      this.#reservations.delete(lease);
+      reservation.granted();
+    }
+    for (const use of uses.filter((one) => this.hasSpace(one))) {
+      for (const resolve of this.#awaitingSpace[use].splice(0, admittedTogether)) resolve();
+      if (this.#awaitingSpace[use].length > 0) this.#admitSoon();
+    }
+  }
+
+  get #isAwaited(): boolean {
+    for (const [lease, { bytes }] of this.#reservations) if (!this.#fits(lease, bytes)) return true;
+    return uses.some((use) => this.#awaitingSpace[use].length > 0 && !this.hasSpace(use));
+  }
+
+  /** Furthest behind first. */
+  get subscribers(): Lease[] {
+    return [...this.#leases].filter(({ holder }) => holder?.isSubscriber?.()).sort(largestFirst);
+  }
+
+  /** Measures stalls, and evicts. Returns whether any holder is left to watch. */
+  tick(): boolean {
+    const held = [...this.#leases].filter(({ holder }) => holder);
+    const stalled = held.filter((lease) => measureStall(lease) >= maxStallMs);
+    if (this.#isAwaited) this.#limitSubscribers();
+    for (const lease of stalled.sort(largestFirst)) if (lease.bytes > 0 && this.#isAwaited) evict(lease);
+    return held.length > 0;
+  }
+
+  #limitSubscribers(): void {
+    let otherBytes = 0;
+    for (const { holder, bytes } of this.#leases) if (!holder?.isSubscriber?.()) otherBytes += bytes;
+    if (otherBytes >= this.limitBytes) return;
+    const lagging = this.subscribers.filter(({ holder }) => holder!.isAwaited());
+    for (const lease of lagging) lease.delayMs += tickMs;
+    for (const lease of lagging) {
+      if (lease.delayMs < maxSubscriberDelayMs || !this.#isAwaited) break;
+      evict(lease);
+    }
+  }
+}
+
+const largestFirst = (a: Lease, b: Lease): number => b.bytes - a.bytes;
+
+function evict(lease: Lease): void {
+  lease.holder!.evict();
+  assert(lease.bytes === 0, 'client memory: an evicted holder keeps its lease');
+}
+
+/** Returns how far the holder is behind the minimum rate, or 0 if the node is not waiting for it. */
+function measureStall(lease: Lease): number {
+  const total = lease.holder!.transferredBytes();
+  const isAwaited = lease.holder!.isAwaited();
+  const creditMs = (total - (lease.transferredBytes ?? total)) / minBytesPerMs;
+  lease.transferredBytes = total;
+  lease.stallMs = Math.min(Math.max(lease.stallMs + (isAwaited ? tickMs : 0) - creditMs, 0), maxStallMs);
+  return isAwaited ? lease.stallMs : 0;
+}

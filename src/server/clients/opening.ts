@@ -1,0 +1,141 @@
+/** A connection in the states `opening` and `securing`: its first bytes show the protocol, and who serves it. */
+
+import type { Socket } from '../../env/env.js';
+import { newClient } from '../../executor/client.js';
+import { respOnlyKernel } from '../../protocol/resp.js';
+import { sniff } from '../../protocol/sniff.js';
+import type { Protocol, Store } from '../../store/store.js';
+import type { Node } from '../node.js';
+import { hostOf, identityOf } from '../users/gate.js';
+import type { Connection } from './connection.js';
+import type { Connections } from './connections.js';
+import { faultOfConnection, faultOfHello } from './encryption.js';
+
+const busy = 'ERR busy this node serves as many connections as it can; try another';
+const respBusy = '-ERR max number of clients reached\r';
+
+export class Opening {
+  readonly #node: Node;
+  readonly #store: Store;
+  readonly #connections: Connections;
+
+  constructor(node: Node, connections: Connections) {
+    this.#node = node;
+    this.#store = node.replica.store;
+    this.#connections = connections;
+  }
+
+  receive(connection: Connection, bytes: Uint8Array): void {
+    if (connection.isEnded) return;
+    const head = Buffer.concat(connection.head ? [connection.head, bytes] : [bytes]);
+    const what = sniff(head);
+    connection.head = undefined;
+    switch (what.kind) {
+      case 'more':
+        connection.head = head;
+        return;
+      case 'tls':
+        this.#encrypt(connection, head);
+        return;
+      // The links decide about a member's certificate.
+      case 'peer':
+        this.#connections.release(connection);
+        this.#node.replica.links.accept(connection.socket, head);
+        return;
+      case 'reject':
+        this.#node.journal.noteProtocol(hostOf(connection.socket.remote), what.reply);
+        this.#connections.closing.refuse(connection, what.reply);
+        return;
+    }
+    const fault = faultOfConnection(this.#node, connection);
+    if (fault !== undefined) this.#node.journal.noteFault(hostOf(connection.socket.remote), fault);
+    if (what.kind === 'resp') this.#beginResp(connection, head, fault);
+    else if (fault !== undefined) this.#connections.closing.refuse(connection, fault);
+    else if (what.kind === 'cluster') this.#clusterRequest(connection, what.line);
+    else this.begin(connection, head, 'line');
+  }
+
+  #beginResp(connection: Connection, head: Uint8Array, fault: string | undefined): void {
+    if (fault !== undefined) this.#connections.closing.refuse(connection, `-${fault}\r`);
+    else if (this.#store.kind === 'js') this.#connections.closing.refuse(connection, `${respOnlyKernel}\r`);
+    else this.begin(connection, head, 'resp');
+  }
+
+  /** Goes on with TLS. The connection counts until the encrypted one takes its place after the handshake. */
+  #encrypt(connection: Connection, head: Uint8Array): void {
+    const { socket } = connection;
+    const { tls } = this.#node.env.network;
+    const { log } = this.#node.options;
+    const fault = faultOfHello(socket, tls);
+    if (fault !== undefined) {
+      this.#node.journal.noteFault(hostOf(socket.remote), fault);
+      this.#connections.closing.refuse(connection, fault);
+      return;
+    }
+    connection.linger?.cancel();
+    connection.loginDeadline?.cancel();
+    connection.state = 'securing';
+    const ready = (encrypted: Socket): void => {
+      if (this.#connections.all.delete(connection)) this.#connections.accept(encrypted);
+      else encrypted.destroy();
+    };
+    const failed = (why: string): void => {
+      if (this.#connections.all.delete(connection))
+        log('debug', `no connection with ${socket.remote}: ${why}`, {
+          event: 'client.handshake-failed',
+          remote: socket.remote,
+        });
+    };
+    tls!.accept(socket, head, ready, failed);
+  }
+
+  begin(connection: Connection, head: Uint8Array, protocol: Protocol): void {
+    const refused = connection.excess && this.#connections.bounded > this.#connections.limiter.maxConnections;
+    if (!refused) connection.slot = this.#store.open(protocol);
+    if (connection.slot < 0) {
+      this.turnAway(connection, protocol === 'resp' ? respBusy : busy);
+      return;
+    }
+    const { env } = this.#node;
+    const { users } = this.#node.replica;
+    const { socket } = connection;
+    const identity = identityOf(socket, users);
+    const client = newClient(
+      ++this.#connections.totals.clients,
+      socket.remote,
+      env.clock.monotonic(),
+      protocol,
+      identity,
+    );
+    connection.client = client;
+    connection.state = 'serving';
+    // A node that is behind may not have known the user of a certificate when the client connected.
+    const owner = () => users.sessionOwner(client.identity.isProved ? client.identity : identityOf(socket, users));
+    this.#store.identify(connection.slot, owner);
+    this.#connections.byClient.set(client, connection);
+    connection.linger?.cancel();
+    this.#connections.bySlot[connection.slot] = connection;
+    this.#connections.access.judge(connection);
+    if (connection.isEnded) return;
+    if (this.#connections.input.isHolding) connection.socket.pause();
+    this.#connections.serving.receive(connection, head);
+  }
+
+  /** Serves a request of the cluster exchange. Ignores further input on the connection. */
+  #clusterRequest(connection: Connection, line: string): void {
+    connection.state = 'ended';
+    connection.linger?.cancel();
+    connection.socket.pause();
+    const reply = (answer: string): void => {
+      if (!this.#connections.all.has(connection)) return;
+      connection.socket.write(Buffer.from(`${answer}\n`, 'utf8'));
+      this.#connections.closing.sendFin(connection);
+    };
+    this.#node.answerClient(line, connection.socket, reply, () => this.#connections.release(connection));
+  }
+
+  turnAway(connection: Connection, reply = busy): void {
+    this.#connections.limiter.turnAway();
+    this.#connections.closing.refuse(connection, reply);
+  }
+}

@@ -1,0 +1,190 @@
+/**
+ * Everything that the node writes to clients, and what waits while they do not read it (memory/client-memory.ts).
+ *
+ *     unread                          what waits
+ *     1 MiB of one connection         its commands: the connection is *clogged*
+ *     half of the pool `replies`      the commands of every connection that has unread output
+ *     all of that pool                the store's deferred reads: long replies, listings and polls for changes
+ *     1.5 times that pool             writes and transactions that may return stored data
+ *     the pool `long_replies`         the executor's long reads, threads, and publishers of long messages
+ *
+ * Invariant: a reply is always accepted. The entries, batches and threads in flight bound the excess. Nothing bounds
+ * the messages in flight, so subscribers have limits of their own.
+ */
+
+import { asLongReply, budgetedBytes } from '../../commands/replies/chunks.js';
+import type { LongReply } from '../../commands/replies/reply.js';
+import type { Replica } from '../../replica/replica.js';
+import type { Connection } from './connection.js';
+import type { Connections } from './connections.js';
+import type { Pool } from './memory/pool.js';
+import { MessageQueue } from './message-queue.js';
+import { type LongKind, PacedSocket } from './paced-socket.js';
+import { Unread } from './unread.js';
+
+const cloggedBytes = 1024 ** 2;
+/** A subscriber with more unread output than this loses its connection, as in Redis. */
+const maxPushedBytes = 32 * 1024 ** 2;
+/** At this multiple of the pool, the subscribers that are furthest behind lose theirs, unless they hold very little. */
+const maxPushedLevel = 2;
+const harmlessBytes = 65_536;
+
+export class Output {
+  readonly messages: MessageQueue;
+  readonly #replica: Replica;
+  readonly #connections: Connections;
+  readonly #pool: Pool;
+  /** Connections whose long output goes on in the next loop iteration. */
+  readonly #toPump = new Set<Connection>();
+  #holdsReads = false;
+  #holdsWrites = false;
+
+  constructor(replica: Replica, connections: Connections) {
+    this.#replica = replica;
+    this.#connections = connections;
+    const { replies, messages } = connections.memory.pools;
+    this.#pool = replies;
+    this.messages = new MessageQueue(replica, messages, (connection, block) => this.push(connection, block));
+  }
+
+  /** Writes replies of the store. */
+  copy(connection: Connection, bytes: Uint8Array, start: number, end: number): void {
+    this.messages.flush(connection);
+    if (connection.client!.replies !== 'on') return;
+    connection.socket.writeCopy(bytes, start, end);
+    this.#wrote(connection, end - start);
+  }
+
+  /** Writes part of a long reply from borrowed memory, which is copied only if the socket does not take it at once. */
+  copyLong(connection: Connection, bytes: Uint8Array): void {
+    if (!connection.unread?.bytes || connection.client!.replies !== 'on') this.copy(connection, bytes, 0, bytes.length);
+    else this.#writeLong(connection, [Buffer.from(bytes)], 'reply');
+  }
+
+  /** While `long_replies` is full, the reply of a write counts in `replies`, which then holds further writes back. */
+  reply(connection: Connection, bytes: string | LongReply): void {
+    if (connection.client!.replies !== 'on') return;
+    const isLong = typeof bytes === 'string' && bytes.length >= budgetedBytes && this.#connections.hasSpaceForLong;
+    this.#write(connection, isLong ? asLongReply(bytes) : bytes, 'reply');
+  }
+
+  /** Writes something that the client has not asked for. */
+  push(connection: Connection, bytes: string | LongReply): void {
+    if (connection.isEnded) return;
+    this.#write(connection, bytes, 'message');
+    const { queued } = connection.socket;
+    if (queued > maxPushedBytes) {
+      this.#connections.limiter.cutOffSubscriber();
+      this.#connections.closing.abort(connection);
+    }
+    const pool = this.#pool;
+    while (queued > harmlessBytes && !connection.isEnded && pool.bytes > maxPushedLevel * pool.limitBytes) {
+      const [slowest] = pool.subscribers;
+      (slowest && slowest.bytes > queued ? slowest.holder : connection.unread)!.evict();
+    }
+  }
+
+  #write(connection: Connection, bytes: string | LongReply, kind: LongKind): void {
+    this.messages.flush(connection);
+    if (connection.isEnded) return;
+    if (typeof bytes !== 'string') return void this.#writeLong(connection, bytes.chunks, kind);
+    if (bytes !== '') connection.socket.writeLatin1(bytes);
+    this.#wrote(connection, bytes.length);
+  }
+
+  /** The socket gets each piece when it has taken the last, so subscribers can share the chunks of a message. */
+  #writeLong(connection: Connection, chunks: readonly Uint8Array[], kind: LongKind): void {
+    connection.paced ??= new PacedSocket(connection.socket, this.#unreadOf(connection).long);
+    connection.socket = connection.paced;
+    let bytes = 0;
+    for (const chunk of chunks) {
+      connection.paced.add(chunk, kind);
+      bytes += chunk.length;
+    }
+    this.#pumpSoon(connection);
+    this.#wrote(connection, bytes);
+  }
+
+  /** Counts a write, and stops executing the commands of a client that does not read. */
+  #wrote(connection: Connection, bytes: number): void {
+    this.#connections.totals.outputBytes += bytes;
+    connection.outputBytes += bytes;
+    const { queued } = connection.socket;
+    if ((queued === 0 && !connection.unread) || connection.isEnded) return;
+    this.#unreadOf(connection).count();
+    const maxBytes = this.#pool.bytes > this.#pool.limitBytes / 2 ? 0 : cloggedBytes;
+    if (queued > maxBytes || connection.paced?.isBusy) this.#setClogged(connection, true);
+  }
+
+  #setClogged(connection: Connection, clogged: boolean): void {
+    if (connection.clogged === clogged) return;
+    connection.clogged = clogged;
+    if (connection.slot < 0) return;
+    this.#replica.store.pause(connection.slot, clogged);
+    this.#connections.input.read(connection);
+    if (!clogged) this.#replica.wake();
+  }
+
+  #unreadOf(connection: Connection): Unread {
+    connection.unread ??= new Unread(connection, this.#connections.memory, () => this.#evict(connection));
+    return connection.unread;
+  }
+
+  #evict(connection: Connection): void {
+    const { limiter, closing } = this.#connections;
+    const { socket, unread } = connection;
+    if (unread!.isSubscriber()) limiter.logSlowSubscriber(socket.remote, unread!.bytes);
+    else limiter.cutOff();
+    closing.abort(connection);
+  }
+
+  /** The socket takes more. */
+  drained(connection: Connection): void {
+    const { paced, socket, unread, backlog } = connection;
+    if (paced && !paced.pump()) this.#pumpSoon(connection);
+    unread?.count();
+    if (backlog) backlog.stallSeconds = 0;
+    if (!paced || (!paced.isBusy && socket.queued === 0)) this.#setClogged(connection, false);
+  }
+
+  #pumpSoon(connection: Connection): void {
+    if (this.#toPump.has(connection)) return;
+    this.#toPump.add(connection);
+    this.#replica.env.timers.defer(() => {
+      this.#toPump.delete(connection);
+      if (connection.paced!.isBusy) this.#replica.guard(() => this.drained(connection));
+    });
+  }
+
+  /** The socket is destroyed. */
+  drop(connection: Connection): void {
+    connection.paced?.clear();
+    connection.unread?.short.release();
+    connection.unread = undefined;
+  }
+
+  /** Whether the store may answer deferred reads. If not, the node wakes when it may. */
+  admitsReads(): boolean {
+    if (this.#pool.hasSpace()) return true;
+    if (this.#holdsReads || this.#replica.store.aside === 0) return false;
+    this.#holdsReads = true;
+    void this.#pool.space().then(() => {
+      this.#holdsReads = false;
+      this.#replica.wake();
+    });
+    return false;
+  }
+
+  /** Tells the store whether commands that may return stored data have to wait. To be called after each drain. */
+  gateWrites(): void {
+    if (this.#holdsWrites || this.#pool.hasSpace('write')) return;
+    this.#holdWrites(true);
+    void this.#pool.space('write').then(() => this.#replica.guard(() => this.#holdWrites(false)));
+  }
+
+  #holdWrites(on: boolean): void {
+    this.#holdsWrites = on;
+    this.#replica.store.holdLongReplies(on);
+    this.#replica.wake();
+  }
+}

@@ -1,0 +1,203 @@
+/**
+ * A connection in the state `serving`: feeds the store, and handles the replies, requests and events that come back.
+ *
+ * Invariant: replies leave in the order in which the store produces them, and none after the connection has ended.
+ */
+
+import type { Client } from '../../executor/client.js';
+import { endOneShots, isSubscriber, keepsSubscriptions } from '../../executor/client.js';
+import { excerptOfPacked, monitoredSize } from '../../store/excerpts.js';
+import type { Packed } from '../../store/packed-words.js';
+import { LargeInput, type Sequenced, type Store, StoreEvent, type StoreSink } from '../../store/store.js';
+import type { Node } from '../node.js';
+import { hostOf } from '../users/gate.js';
+import type { Connection } from './connection.js';
+import type { Connections } from './connections.js';
+import type { Taken } from './intake.js';
+import { StoreEvents } from './store-events.js';
+import { answerRun, dropRun, type SubmittedRun } from './submitted.js';
+
+/** A client that has to log in first may send this much until then. */
+const maxUnknownBytes = 65_536;
+
+export class Serving implements StoreSink {
+  readonly #events = new StoreEvents((kind, slot, arg) => this.#act(kind, slot, arg));
+  /** Runs of requests among those events, by the argument of their event. */
+  #runs: SubmittedRun[] = [];
+  readonly #node: Node;
+  readonly #store: Store;
+  readonly #connections: Connections;
+
+  constructor(node: Node, connections: Connections) {
+    this.#node = node;
+    this.#store = node.replica.store;
+    this.#connections = connections;
+  }
+
+  receive(connection: Connection, bytes: Uint8Array): void {
+    if (!connection.takesInput) return;
+    connection.heardAt = this.#connections.seconds;
+    connection.inputBytes += bytes.length;
+    this.#connections.totals.inputBytes += bytes.length;
+    if (connection.permissions === 'none') {
+      connection.unknownBytes += bytes.length;
+      if (connection.unknownBytes > maxUnknownBytes) {
+        this.#connections.closing.end(connection);
+        return;
+      }
+    }
+    this.#connections.input.receive(connection, bytes);
+  }
+
+  output(slot: number, bytes: Uint8Array, start: number, end: number): void {
+    const { bySlot, input, output } = this.#connections;
+    const connection = bySlot[slot];
+    if (!connection || connection.isEnded) return;
+    output.copy(connection, bytes, start, end);
+    input.throttle.replied(connection);
+  }
+
+  event(kind: StoreEvent, slot: number, arg: number): void {
+    // This one concerns the output that follows in the same drain.
+    const client = kind === StoreEvent.oneShot && this.#connections.bySlot[slot]?.client;
+    if (client) endOneShots(client, arg);
+    this.#events.add(kind, slot, arg);
+  }
+
+  request(slot: number, args: readonly string[], isRaw: boolean, sequenced?: Sequenced, packed?: Packed): void {
+    const connection = this.#connections.bySlot[slot];
+    const client = connection?.client;
+    if (!client) return;
+    if (connection.largeQueue && args[0] === 'EXEC') {
+      this.#submitLarge(connection, this.#connections.intake.exec(connection, args));
+      return;
+    }
+    client.isRaw = isRaw;
+    if (this.#runs.at(-1)?.client !== client)
+      this.event(StoreEvent.request, slot, this.#runs.push({ client, requests: [] }) - 1);
+    this.#runs.at(-1)!.requests.push({ args, sequenced, packed });
+  }
+
+  large(slot: number, what: LargeInput, bytes: Buffer): void {
+    const connection = this.#connections.bySlot[slot];
+    if (connection && (what === LargeInput.end || what === LargeInput.endQueued)) this.#countLarge(connection);
+    const taken = connection && this.#connections.intake.take(connection, what, bytes);
+    if (taken) this.#submitLarge(connection, taken);
+  }
+
+  /** The store has not seen this command. One that was refused for its size counts as invalid. */
+  #countLarge({ slot, largeRequest }: Connection): void {
+    const args = largeRequest!.refusal ? [''] : excerptOfPacked(largeRequest!.words.packed, monitoredSize);
+    this.#store.tallyLarge?.(slot, args[0]!.toLowerCase());
+    this.#connections.monitors.addLarge(slot, args);
+  }
+
+  #submitLarge({ slot, client }: Connection, large: Taken): void {
+    this.event(StoreEvent.request, slot, this.#runs.push({ client: client!, requests: [], large }) - 1);
+  }
+
+  refused(slot: number): void {
+    const client = this.#connections.bySlot[slot]?.client;
+    if (client) this.#node.journal.note('refused', client.identity.user, hostOf(client.remote));
+  }
+
+  tracked(slot: number, keys: readonly string[]): void {
+    const client = this.#connections.bySlot[slot]?.client;
+    if (client?.isTracking) this.#node.tracking.hasRead(client, keys);
+  }
+
+  /** Writes the store's replies, then handles its events in order. */
+  flush(): void {
+    this.#connections.monitors.collect();
+    this.#store.drain(this);
+    this.#connections.monitors.send();
+    this.#events.handleAll();
+    if (this.#runs.length > 0) this.#runs = [];
+    this.#node.tracking.flushed();
+    this.#connections.output.gateWrites();
+    this.#connections.input.throttle.admit();
+    this.#connections.input.replay();
+  }
+
+  #act(kind: StoreEvent, slot: number, arg: number): void {
+    if (kind === StoreEvent.applied) this.#node.replica.outbox.decided(arg);
+    else if (kind === StoreEvent.round) this.#node.executor.forwarder.applied(arg);
+    else if (kind === StoreEvent.gap) {
+      this.#node.replica.outbox.fillGap();
+      this.#node.replica.wake();
+    } else {
+      const connection = this.#connections.bySlot[slot];
+      if (connection && !connection.isEnded) this.#actOn(connection, kind, arg);
+      else if (kind === StoreEvent.request) dropRun(this.#runs[arg]!);
+    }
+  }
+
+  #actOn(connection: Connection, kind: StoreEvent, arg: number): void {
+    switch (kind) {
+      case StoreEvent.control:
+        this.#control(connection, arg);
+        break;
+      case StoreEvent.request:
+        this.#answer(connection, this.#runs[arg]!);
+        break;
+      case StoreEvent.close:
+        this.#connections.closing.end(connection);
+        break;
+      case StoreEvent.hold:
+        connection.held = true;
+        connection.ahead = 0;
+        break;
+      case StoreEvent.unhold:
+        connection.held = false;
+        this.#connections.input.read(connection);
+        break;
+    }
+  }
+
+  #control(connection: Connection, code: number): void {
+    const { reply, quit } = this.#node.controlReply(code);
+    const bytes = Buffer.from(`${reply}\n`, 'utf8');
+    this.#connections.output.copy(connection, bytes, 0, bytes.length);
+    if (quit) this.#connections.closing.end(connection);
+    else this.#store.release(connection.slot);
+  }
+
+  #answer(connection: Connection, run: SubmittedRun): void {
+    this.#connections.input.throttle.submitted(connection);
+    const reply = answerRun(this.#node, run);
+    if (typeof reply === 'string') this.#reply(connection, run.client, reply);
+    else void this.#replyLater(connection, run.client, reply);
+    this.#connections.closing.endKilled();
+  }
+
+  async #replyLater(connection: Connection, client: Client, coming: Promise<string>): Promise<void> {
+    const reply = await coming.catch((error: Error) => error);
+    this.#node.replica.guardWith((of) => {
+      if (typeof reply !== 'string') throw reply;
+      if (of.slot >= 0 && !of.isEnded) this.#reply(of, client, reply);
+      this.#connections.closing.endKilled();
+      this.#node.replica.wake();
+    }, connection);
+  }
+
+  #reply(connection: Connection, client: Client, reply: string): void {
+    if (client.protocol === 'resp')
+      this.#store.setProtocol(connection.slot, client.version, isSubscriber(client), client.isTracking);
+    this.#store.setDatabase?.(connection.slot, client.database);
+    if (client.abortsExec) this.#store.markExecAborted(connection.slot);
+    client.abortsExec = false;
+    if (client.newOneShots !== 0) this.#store.armOneShots?.(connection.slot, client.newOneShots);
+    client.newOneShots = 0;
+    this.#connections.access.judge(connection);
+    if (connection.isEnded) return;
+    if (connection.hasNewPermissions && !keepsSubscriptions(client, connection.permissions)) {
+      this.#connections.closing.end(connection);
+      return;
+    }
+    connection.hasNewPermissions = false;
+    this.#connections.input.throttle.answered(connection);
+    this.#connections.output.reply(connection, reply);
+    if (client.isTracking) this.#node.tracking.replied(client, true);
+    this.#store.release(connection.slot);
+  }
+}

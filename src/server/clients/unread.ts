@@ -1,0 +1,61 @@
+/** The output that one client has not read: its leases, and the client's progress. */
+
+import { typeOf } from '../../executor/client.js';
+import type { Connection } from './connection.js';
+import type { ClientMemory } from './memory/client-memory.js';
+import { type Holder, Lease } from './memory/pool.js';
+
+/** What a stream keeps for each queued write, beside its bytes. */
+const writeOverheadBytes = 256;
+
+export class Unread implements Holder {
+  readonly short: Lease;
+  readonly long: Lease;
+  readonly evict: () => void;
+  readonly #connection: Connection;
+  /** The bytes in the socket at the last count, and an estimate of the writes that they came in. */
+  #queued = 0;
+  #writes = 0;
+  /** Progress within long writes, which a socket counts in full until they are complete. */
+  #partialBytes = 0;
+  #inFlight = 0;
+
+  constructor(connection: Connection, { pools }: ClientMemory, evict: () => void) {
+    this.#connection = connection;
+    this.short = new Lease(pools.replies, this);
+    this.long = new Lease(pools.long_replies, this);
+    this.evict = evict;
+  }
+
+  get bytes(): number {
+    return this.#queued + this.long.bytes;
+  }
+
+  count(): void {
+    const { queued } = this.#connection.socket;
+    if (queued > this.#queued) this.#writes++;
+    else if (queued < this.#queued) this.#writes = Math.ceil((this.#writes * queued) / this.#queued);
+    this.#queued = queued;
+    this.short.resize(queued + this.#writes * writeOverheadBytes);
+  }
+
+  isAwaited(): boolean {
+    const { paced, socket } = this.#connection;
+    return paced ? paced.isBlocked : socket.queued > 0;
+  }
+
+  /** Input counts too, because some clients write a whole pipeline before they read. */
+  transferredBytes(): number {
+    const { socket, paced, inputBytes, outputBytes } = this.#connection;
+    const inFlight = socket.inFlight ?? 0;
+    this.#partialBytes += Math.max(this.#inFlight - inFlight, 0);
+    this.#inFlight = inFlight;
+    this.count();
+    return inputBytes + outputBytes - this.bytes + (paced?.startedBytes ?? 0) + this.#partialBytes;
+  }
+
+  isSubscriber(): boolean {
+    const { client, paced } = this.#connection;
+    return (client!.isMonitor || typeOf(client!) === 'pubsub') && !paced?.pendingBytes.reply;
+  }
+}
