@@ -21,6 +21,7 @@ describe('log entries', () => {
     ['get and hset', (db, key) => [db.get(key), db.hset('h', { [key]: 'v' })]],
     ['hget and set', (db, key) => [db.hget('h', key), db.set(key, 'v')]],
     ['increment and rpush', (db, key) => [db.increment(key, 2), db.rpush('l', [key])]],
+    ['limit and hset', (db, key) => [db.limit(key, { max: 5, windowMs: 9_000 }), db.hset('h', { [key]: 'v' })]],
     ['sadd and expire', (db, key) => [db.sadd(key, ['v']), db.expire(key, { ttlMs: 9_000 })]],
     ['getMany, delete and sadd', (db, key) => [db.getMany([key, 'k']), db.delete(key), db.sadd('s', [key])]],
   ])('100 times %s through connect take at most 10', async (name, calls) => {

@@ -36,8 +36,8 @@ function throughConnect(address: Address): Driver {
     counter: (user) => count(db.increment(`views:${user % 100}`)),
     profile: (user) => count(db.hgetall(`profile:${user}`)),
     edit: (user) => count(db.hset(`profile:${user}`, { name: `user ${user}` })),
-    // INCR and PTTL.
-    limiter: (user) => db.limit(`limit:${user}`, { max: 100, windowMs: ttlMs }).then(() => 2),
+    // SET, INCR and PTTL.
+    limiter: (user) => db.limit(`limit:${user}`, { max: 100, windowMs: ttlMs }).then(() => 3),
     queue: () => count(db.rpush('jobs', [payload]), db.lpop('jobs')),
     publish: (user) => count(db.command('PUBLISH', 'events', user)),
     close: () => db.close(),

@@ -31,11 +31,13 @@ export function limit({ core, prefix }: Place, name: string, options: LimitOptio
   checkInteger('max', max, 0);
   checkInteger('windowMs', windowMs, 1, maxWindowMs);
   checkInteger('cost', cost, 1);
-  const counting = core.write(['INCR', key, `${cost}`, 'PX', `${windowMs}`], { signal, timeoutMs });
+  // INCR with PX would do both, but cannot share a commit with calls on collections. INCR reports any error.
+  core.write(['SET', key, '0', 'PX', `${windowMs}`, 'NX'], { signal, timeoutMs }).catch(() => {});
+  const counting = core.write(['INCR', key, `${cost}`], { signal, timeoutMs });
   // The call has been counted even if this read fails, so its error must not say that nothing happened.
   const timing = core.read(['PTTL', key], { signal, timeoutMs }).then(Number, () => windowMs);
   return Promise.all([counting.then(Number, naming(key)), timing]).then(async ([count, leftMs]) => {
-    // A counter that was written without a lifetime would refuse for ever.
+    // A counter without a TTL would refuse forever. INCR creates one if the window has ended just after the SET.
     if (leftMs === -1) await core.write(['PEXPIRE', key, `${windowMs}`], { signal, timeoutMs }).catch(() => {});
     const resetMs = leftMs === -1 ? windowMs : Math.max(0, leftMs);
     return { allowed: count <= max, remaining: Math.max(0, max - count), resetMs };
