@@ -48,20 +48,20 @@ it('takes plain commands on keys into a run, and holds the connection until the 
   expect(replies()).toBe('+PONG\r\n$-1\r\n');
 });
 
-it.each([
-  'GET',
-  'NONSENSE',
-  'MULTI',
-  'WATCH a',
-  'PUBLISH c m',
-  'INFO',
-  'CHANGES AFTER NOW a',
-])('ends a run before %s', (command) =>
+it.each(['GET', 'NONSENSE', 'MULTI', 'WATCH a', 'INFO', 'CHANGES AFTER NOW a'])('ends a run before %s', (command) =>
   expect(connect('resp').runOf('COPY a b', command, 'COPY b c')).toEqual(['COPY a b']));
 
-it('has runs of PUBLISH on both protocols', () => {
-  for (const protocol of ['resp', 'line'] as const)
-    expect(connect(protocol).runOf('PUBLISH c 1', 'SPUBLISH c 2', 'COPY a b')).toEqual(['PUBLISH c 1', 'SPUBLISH c 2']);
+it.each(['resp', 'line'] as const)('mixes messages and commands on keys from data version 8 on: %s', (protocol) => {
+  const run = ['PUBLISH c 1', 'SPUBLISH c 2', 'SET a 1', 'COPY a b', 'PUBLISH c 3'];
+  expect(connect(protocol, 8).runOf(...run)).toEqual(run);
+  expect(connect(protocol, 7).runOf(...run)).toEqual(run.slice(0, 2));
+});
+
+it('leaves lines to the kernel that begin a pipeline, or read a long value', () => {
+  const { runOf, replies } = connect('line');
+  expect(runOf(`SET long ${'v'.repeat(40_000)}`, 'INCR a', 'GET a')).toEqual([]);
+  replies();
+  expect(runOf('DECR a', 'GET a', 'GET long')).toEqual(['DECR a', 'GET a']);
 });
 
 it('bounds a run in commands and in bytes', () => {
@@ -99,12 +99,11 @@ it.each([
   'MULTI',
   'DISCARD',
   'SELECT 1',
-  'PUBLISH c m',
   'XGROUP x',
 ])('ends a run before a transaction with %s', (command) =>
   expect(connect('resp').runOf('COPY a b', ...transaction('SET a 1', command))).toEqual(['COPY a b']));
 
-it.each(['HELLO 3', 'SELECT 1', 'PUBLISH c m'])('begins no run with a transaction with %s', (command) =>
+it.each(['HELLO 3', 'SELECT 1'])('begins no run with a transaction with %s', (command) =>
   expect(names(connect('resp').runOf(...transaction('SADD s a', command), 'COPY a b'))).toBe('EXEC'));
 
 it('keeps a transaction out of runs if it watches keys, or has a command that the user may not run', () => {
@@ -129,15 +128,18 @@ it('does not count the time of a run against the commands that wait behind it', 
   expect(replies()).toBe('+PONG\r\n+OK\r\n');
 });
 
-it('hands over lines with their sequences and their mode, up to a command of the line protocol', () => {
+it('hands over lines with their sequences and their mode, up to a command that Redis lacks', () => {
   const { runOf, replies } = connect('line');
   const session = /\d+/.exec(replies('SESSION', 'REPLIES RAW'))![0];
-  expect(runOf('SEQ 1 DECR a', 'strlen a', 'SEQ 3 FROM 2 ORDERED MSET a 1', 'SEQ 4 SET a 2')).toEqual([
+  expect(
+    runOf('SEQ 1 DECR a', 'strlen a', 'SEQ 3 FROM 2 ORDERED MSET a 1', 'SEQ 4 SET a 2', 'SEQ 5 INCR a 2 PX 9000'),
+  ).toEqual([
     `DECR a raw ${session} 1 0 false`,
     'strlen a raw',
     `MSET a 1 raw ${session} 3 2 true`,
+    `SET a 2 raw ${session} 4 0 false`,
   ]);
-  expect(replies('GET a')).toBe('OK\n"2"\n');
+  expect(replies('GET a')).toBe('(integer) 2\n"2"\n');
 });
 
 it.each([

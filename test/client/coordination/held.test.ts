@@ -108,8 +108,10 @@ it('the engine of import does not time out while replies arrive', async () => {
     const addresses = [{ host: host.name, port: 8080 }];
     const engine = new Engine({ platform, addresses, timeoutMs: 300, extendsDeadlines: true });
     const startMs = engine.now();
-    // Each change between the two kinds of command waits for a commit.
-    const writes = Array.from({ length: 600 }, (_, i) => engine.write(i % 2 ? ['INCR', 'n'] : ['RPUSH', 'l', 'a']));
+    // INCR with PX joins no run, so each of these commands waits for a commit.
+    const writes = Array.from({ length: 600 }, (_, i) =>
+      engine.write(i % 2 ? ['INCR', 'n', 'PX', '60000'] : ['RPUSH', 'l', 'a']),
+    );
     expect((await Promise.all(writes)).at(-1)).toBe(300);
     expect(engine.now() - startMs).toBeGreaterThan(600);
   });
