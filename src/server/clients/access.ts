@@ -6,7 +6,6 @@ import type { Node } from '../node.js';
 import { identityOf } from '../users/gate.js';
 import { loginMs } from '../users/logins.js';
 import type { Connection } from './connection.js';
-import type { Connections } from './connections.js';
 import { faultOfConnection } from './encryption.js';
 
 const jsKnowsNoUsers =
@@ -15,12 +14,10 @@ const jsKnowsNoUsers =
 export class Access {
   readonly #node: Node;
   readonly #store: Store;
-  readonly #connections: Connections;
 
-  constructor(node: Node, connections: Connections) {
+  constructor(node: Node) {
     this.#node = node;
     this.#store = node.replica.store;
-    this.#connections = connections;
   }
 
   /** Lets the store know what the client may do now. Ends a connection whose user may not log in any more. */
@@ -37,11 +34,11 @@ export class Access {
     const { isProved } = client.identity;
     const isOut = isProved ? permissions === 'none' : faultOfConnection(this.#node, connection) !== undefined;
     if (isOut || !keepsSubscriptions(client, permissions)) {
-      this.#connections.closing.end(connection);
+      this.#node.connections.closing.end(connection);
       return;
     }
     if (permissions !== 'all' && this.#store.kind === 'js') {
-      this.#connections.closing.refuse(connection, jsKnowsNoUsers);
+      this.#node.connections.closing.refuse(connection, jsKnowsNoUsers);
       return;
     }
     connection.permissions = permissions;
@@ -59,7 +56,7 @@ export class Access {
       return;
     }
     connection.loginDeadline ??= this.#node.env.timers.after(loginMs, () => {
-      if (!connection.isEnded) this.#connections.closing.end(connection);
+      if (!connection.isEnded) this.#node.connections.closing.end(connection);
     });
   }
 }

@@ -2,7 +2,6 @@ import type { Client } from '../../executor/client.js';
 import type { Store } from '../../store/store.js';
 import type { Node } from '../node.js';
 import type { Connection } from './connection.js';
-import type { Connections } from './connections.js';
 
 /** A connection beyond the bound gets this long to send, and to close. */
 export const extraMs = 1_000;
@@ -14,12 +13,10 @@ export class Closing {
   readonly killed = new Set<Client>();
   readonly #node: Node;
   readonly #store: Store;
-  readonly #connections: Connections;
 
-  constructor(node: Node, connections: Connections) {
+  constructor(node: Node) {
     this.#node = node;
     this.#store = node.replica.store;
-    this.#connections = connections;
   }
 
   refuse(connection: Connection, reply: string): void {
@@ -28,10 +25,10 @@ export class Closing {
   }
 
   sendFin(connection: Connection): void {
-    this.#connections.output.messages.flush(connection);
+    this.#node.connections.output.messages.flush(connection);
     connection.state = 'ended';
     connection.linger?.cancel();
-    this.#connections.input.dropBacklog(connection);
+    this.#node.connections.input.dropBacklog(connection);
     connection.socket.resume();
     connection.socket.end();
     connection.linger = this.#node.env.timers.after(connection.excess ? extraMs : lingerMs, () =>
@@ -48,7 +45,8 @@ export class Closing {
       return;
     }
     // An incomplete first line is still a client's input, which the store refuses.
-    if (connection.slot < 0 && connection.head) this.#connections.opening.begin(connection, connection.head, 'line');
+    if (connection.slot < 0 && connection.head)
+      this.#node.connections.opening.begin(connection, connection.head, 'line');
     if (connection.slot < 0) {
       if (!connection.isEnded) this.sendFin(connection);
       return;
@@ -66,16 +64,16 @@ export class Closing {
   #forget(connection: Connection): void {
     const { client } = connection;
     this.#left(connection);
-    this.#connections.intake.discard(connection);
-    if (client) this.#connections.monitors.detach(client);
-    if (client && this.#connections.byClient.delete(client)) this.#node.forget(client);
+    this.#node.connections.intake.discard(connection);
+    if (client) this.#node.connections.monitors.detach(client);
+    if (client && this.#node.connections.byClient.delete(client)) this.#node.forget(client);
   }
 
   closed(connection: Connection): void {
     connection.state = 'ended';
     this.#forget(connection);
-    this.#connections.output.drop(connection);
-    this.#connections.input.dropBacklog(connection);
+    this.#node.connections.output.drop(connection);
+    this.#node.connections.input.dropBacklog(connection);
     if (connection.slot < 0) return;
     this.#freeSlot(connection);
     this.#node.replica.wake();
@@ -86,13 +84,13 @@ export class Closing {
     connection.state = 'ended';
     this.#left(connection);
     connection.socket.destroy();
-    this.#connections.output.drop(connection);
-    this.#connections.input.dropBacklog(connection);
+    this.#node.connections.output.drop(connection);
+    this.#node.connections.input.dropBacklog(connection);
   }
 
   endKilled(): void {
     for (const killed of this.killed) {
-      const other = this.#connections.byClient.get(killed);
+      const other = this.#node.connections.byClient.get(killed);
       if (other && !other.isEnded) this.end(other);
     }
     this.killed.clear();
@@ -103,10 +101,10 @@ export class Closing {
    * send the unanswered ones again. It gets no further messages. One that does not read its replies is cut off.
    */
   whenAnswered(client: Client): void {
-    const connection = this.#connections.byClient.get(client);
+    const connection = this.#node.connections.byClient.get(client);
     if (!connection?.takesInput) return;
     void this.#node.pubsub.forget(client);
-    this.#connections.input.dropBacklog(connection);
+    this.#node.connections.input.dropBacklog(connection);
     this.finish(connection);
     if (!connection.isEnded) connection.state = 'closing';
     const watch = (): void => {
@@ -119,7 +117,7 @@ export class Closing {
 
   /** Accepts no more input, sends what was written, and then FIN. */
   end(connection: Connection): void {
-    this.#connections.output.messages.flush(connection);
+    this.#node.connections.output.messages.flush(connection);
     this.#forget(connection);
     this.#freeSlot(connection);
     this.sendFin(connection);
@@ -127,8 +125,8 @@ export class Closing {
 
   #freeSlot(connection: Connection): void {
     if (connection.slot < 0) return;
-    this.#connections.monitors.collect();
-    this.#connections.bySlot[connection.slot] = undefined;
+    this.#node.connections.monitors.collect();
+    this.#node.connections.bySlot[connection.slot] = undefined;
     this.#store.close(connection.slot);
     connection.slot = -1;
   }

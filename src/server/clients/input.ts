@@ -13,9 +13,10 @@
  */
 
 import type { Replica } from '../../replica/replica.js';
+import type { Node } from '../node.js';
 import { Backlog, maxStallSeconds } from './backlog.js';
 import type { Connection } from './connection.js';
-import type { Connections } from './connections.js';
+import type { ClientMemory } from './memory/client-memory.js';
 import { Throttle } from './throttle.js';
 
 /** The store gets this many bytes of a connection with a held slot, plus the rest of the last chunk. */
@@ -32,15 +33,15 @@ export class Input {
   isStopped = false;
   readonly throttle: Throttle;
   readonly #replica: Replica;
-  readonly #connections: Connections;
+  readonly #node: Node;
   readonly #withBacklog = new Set<Connection>();
   /** Connections from whose backlog the store may get the next block. */
   readonly #toReplay = new Set<Connection>();
 
-  constructor(replica: Replica, connections: Connections) {
-    this.#replica = replica;
-    this.#connections = connections;
-    this.throttle = new Throttle(replica, connections.memory.pools.requests, (connection) => this.read(connection));
+  constructor(node: Node, memory: ClientMemory) {
+    this.#node = node;
+    this.#replica = node.replica;
+    this.throttle = new Throttle(node.replica, memory.pools.requests, (connection) => this.read(connection));
   }
 
   receive(connection: Connection, bytes: Uint8Array): void {
@@ -50,7 +51,7 @@ export class Input {
       return;
     }
     if (bytes.length === 0) return;
-    connection.backlog ??= new Backlog(this.#connections.memory);
+    connection.backlog ??= new Backlog(this.#node.connections.memory);
     connection.backlog.push(bytes);
     this.#withBacklog.add(connection);
     this.read(connection);
@@ -77,7 +78,7 @@ export class Input {
       this.#feed(connection, backlog.shift());
       if (backlog.bytes === 0) {
         this.dropBacklog(connection);
-        if (backlog.hasFin) this.#connections.closing.finish(connection);
+        if (backlog.hasFin) this.#node.connections.closing.finish(connection);
       }
       this.read(connection);
     }
@@ -101,7 +102,7 @@ export class Input {
   }
 
   #endDeadlock(connection: Connection): void {
-    const { limiter, memory, closing } = this.#connections;
+    const { limiter, memory, closing } = this.#node.connections;
     limiter.logStalled(connection.socket.remote, connection.backlog!.bytes, memory.pools.backlogs.limitBytes);
     closing.abort(connection);
   }

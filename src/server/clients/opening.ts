@@ -1,4 +1,4 @@
-/** A connection in the states `opening` and `securing`: its first bytes show the protocol, and who serves it. */
+/** A connection in the states `opening` and `securing`: its first bytes show the protocol. */
 
 import type { Socket } from '../../env/env.js';
 import { newClient } from '../../executor/client.js';
@@ -8,7 +8,6 @@ import type { Protocol, Store } from '../../store/store.js';
 import type { Node } from '../node.js';
 import { hostOf, identityOf } from '../users/gate.js';
 import type { Connection } from './connection.js';
-import type { Connections } from './connections.js';
 import { faultOfConnection, faultOfHello } from './encryption.js';
 
 const busy = 'ERR busy this node serves as many connections as it can; try another';
@@ -17,12 +16,10 @@ const respBusy = '-ERR max number of clients reached\r';
 export class Opening {
   readonly #node: Node;
   readonly #store: Store;
-  readonly #connections: Connections;
 
-  constructor(node: Node, connections: Connections) {
+  constructor(node: Node) {
     this.#node = node;
     this.#store = node.replica.store;
-    this.#connections = connections;
   }
 
   receive(connection: Connection, bytes: Uint8Array): void {
@@ -39,25 +36,25 @@ export class Opening {
         return;
       // The links decide about a member's certificate.
       case 'peer':
-        this.#connections.release(connection);
+        this.#node.connections.release(connection);
         this.#node.replica.links.accept(connection.socket, head);
         return;
       case 'reject':
         this.#node.journal.noteProtocol(hostOf(connection.socket.remote), what.reply);
-        this.#connections.closing.refuse(connection, what.reply);
+        this.#node.connections.closing.refuse(connection, what.reply);
         return;
     }
     const fault = faultOfConnection(this.#node, connection);
     if (fault !== undefined) this.#node.journal.noteFault(hostOf(connection.socket.remote), fault);
     if (what.kind === 'resp') this.#beginResp(connection, head, fault);
-    else if (fault !== undefined) this.#connections.closing.refuse(connection, fault);
+    else if (fault !== undefined) this.#node.connections.closing.refuse(connection, fault);
     else if (what.kind === 'cluster') this.#clusterRequest(connection, what.line);
     else this.begin(connection, head, 'line');
   }
 
   #beginResp(connection: Connection, head: Uint8Array, fault: string | undefined): void {
-    if (fault !== undefined) this.#connections.closing.refuse(connection, `-${fault}\r`);
-    else if (this.#store.kind === 'js') this.#connections.closing.refuse(connection, `${respOnlyKernel}\r`);
+    if (fault !== undefined) this.#node.connections.closing.refuse(connection, `-${fault}\r`);
+    else if (this.#store.kind === 'js') this.#node.connections.closing.refuse(connection, `${respOnlyKernel}\r`);
     else this.begin(connection, head, 'resp');
   }
 
@@ -69,18 +66,18 @@ export class Opening {
     const fault = faultOfHello(socket, tls);
     if (fault !== undefined) {
       this.#node.journal.noteFault(hostOf(socket.remote), fault);
-      this.#connections.closing.refuse(connection, fault);
+      this.#node.connections.closing.refuse(connection, fault);
       return;
     }
     connection.linger?.cancel();
     connection.loginDeadline?.cancel();
     connection.state = 'securing';
     const ready = (encrypted: Socket): void => {
-      if (this.#connections.all.delete(connection)) this.#connections.accept(encrypted);
+      if (this.#node.connections.all.delete(connection)) this.#node.connections.accept(encrypted);
       else encrypted.destroy();
     };
     const failed = (why: string): void => {
-      if (this.#connections.all.delete(connection))
+      if (this.#node.connections.all.delete(connection))
         log('debug', `no connection with ${socket.remote}: ${why}`, {
           event: 'client.handshake-failed',
           remote: socket.remote,
@@ -90,7 +87,7 @@ export class Opening {
   }
 
   begin(connection: Connection, head: Uint8Array, protocol: Protocol): void {
-    const refused = connection.excess && this.#connections.bounded > this.#connections.limiter.maxConnections;
+    const refused = connection.excess && this.#node.connections.bounded > this.#node.connections.limiter.maxConnections;
     if (!refused) connection.slot = this.#store.open(protocol);
     if (connection.slot < 0) {
       this.turnAway(connection, protocol === 'resp' ? respBusy : busy);
@@ -101,7 +98,7 @@ export class Opening {
     const { socket } = connection;
     const identity = identityOf(socket, users);
     const client = newClient(
-      ++this.#connections.totals.clients,
+      ++this.#node.connections.totals.clients,
       socket.remote,
       env.clock.monotonic(),
       protocol,
@@ -112,13 +109,13 @@ export class Opening {
     // A node that is behind may not have known the user of a certificate when the client connected.
     const owner = () => users.sessionOwner(client.identity.isProved ? client.identity : identityOf(socket, users));
     this.#store.identify(connection.slot, owner);
-    this.#connections.byClient.set(client, connection);
+    this.#node.connections.byClient.set(client, connection);
     connection.linger?.cancel();
-    this.#connections.bySlot[connection.slot] = connection;
-    this.#connections.access.judge(connection);
+    this.#node.connections.bySlot[connection.slot] = connection;
+    this.#node.connections.access.judge(connection);
     if (connection.isEnded) return;
-    if (this.#connections.input.isHolding) connection.socket.pause();
-    this.#connections.serving.receive(connection, head);
+    if (this.#node.connections.input.isHolding) connection.socket.pause();
+    this.#node.connections.serving.receive(connection, head);
   }
 
   /** Serves a request of the cluster exchange. Ignores further input on the connection. */
@@ -127,15 +124,15 @@ export class Opening {
     connection.linger?.cancel();
     connection.socket.pause();
     const reply = (answer: string): void => {
-      if (!this.#connections.all.has(connection)) return;
+      if (!this.#node.connections.all.has(connection)) return;
       connection.socket.write(Buffer.from(`${answer}\n`, 'utf8'));
-      this.#connections.closing.sendFin(connection);
+      this.#node.connections.closing.sendFin(connection);
     };
-    this.#node.answerClient(line, connection.socket, reply, () => this.#connections.release(connection));
+    this.#node.answerClient(line, connection.socket, reply, () => this.#node.connections.release(connection));
   }
 
   turnAway(connection: Connection, reply = busy): void {
-    this.#connections.limiter.turnAway();
-    this.#connections.closing.refuse(connection, reply);
+    this.#node.connections.limiter.turnAway();
+    this.#node.connections.closing.refuse(connection, reply);
   }
 }

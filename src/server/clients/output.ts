@@ -15,8 +15,9 @@
 import { asLongReply, budgetedBytes } from '../../commands/replies/chunks.js';
 import type { LongReply } from '../../commands/replies/reply.js';
 import type { Replica } from '../../replica/replica.js';
+import type { Node } from '../node.js';
 import type { Connection } from './connection.js';
-import type { Connections } from './connections.js';
+import type { ClientMemory } from './memory/client-memory.js';
 import type { Pool } from './memory/pool.js';
 import { MessageQueue } from './message-queue.js';
 import { type LongKind, PacedSocket } from './paced-socket.js';
@@ -32,19 +33,19 @@ const harmlessBytes = 65_536;
 export class Output {
   readonly messages: MessageQueue;
   readonly #replica: Replica;
-  readonly #connections: Connections;
+  readonly #node: Node;
   readonly #pool: Pool;
   /** Connections whose long output goes on in the next loop iteration. */
   readonly #toPump = new Set<Connection>();
   #holdsReads = false;
   #holdsWrites = false;
 
-  constructor(replica: Replica, connections: Connections) {
-    this.#replica = replica;
-    this.#connections = connections;
-    const { replies, messages } = connections.memory.pools;
+  constructor(node: Node, memory: ClientMemory) {
+    this.#node = node;
+    this.#replica = node.replica;
+    const { replies, messages } = memory.pools;
     this.#pool = replies;
-    this.messages = new MessageQueue(replica, messages, (connection, block) => this.push(connection, block));
+    this.messages = new MessageQueue(node.replica, messages, (connection, block) => this.push(connection, block));
   }
 
   /** Writes replies of the store. */
@@ -64,7 +65,7 @@ export class Output {
   /** While `long_replies` is full, the reply of a write counts in `replies`, which then holds further writes back. */
   reply(connection: Connection, bytes: string | LongReply): void {
     if (connection.client!.replies !== 'on') return;
-    const isLong = typeof bytes === 'string' && bytes.length >= budgetedBytes && this.#connections.hasSpaceForLong;
+    const isLong = typeof bytes === 'string' && bytes.length >= budgetedBytes && this.#node.connections.hasSpaceForLong;
     this.#write(connection, isLong ? asLongReply(bytes) : bytes, 'reply');
   }
 
@@ -74,8 +75,8 @@ export class Output {
     this.#write(connection, bytes, 'message');
     const { queued } = connection.socket;
     if (queued > maxPushedBytes) {
-      this.#connections.limiter.cutOffSubscriber();
-      this.#connections.closing.abort(connection);
+      this.#node.connections.limiter.cutOffSubscriber();
+      this.#node.connections.closing.abort(connection);
     }
     const pool = this.#pool;
     while (queued > harmlessBytes && !connection.isEnded && pool.bytes > maxPushedLevel * pool.limitBytes) {
@@ -107,7 +108,7 @@ export class Output {
 
   /** Counts a write, and stops executing the commands of a client that does not read. */
   #wrote(connection: Connection, bytes: number): void {
-    this.#connections.totals.outputBytes += bytes;
+    this.#node.connections.totals.outputBytes += bytes;
     connection.outputBytes += bytes;
     const { queued } = connection.socket;
     if ((queued === 0 && !connection.unread) || connection.isEnded) return;
@@ -121,17 +122,17 @@ export class Output {
     connection.clogged = clogged;
     if (connection.slot < 0) return;
     this.#replica.store.pause(connection.slot, clogged);
-    this.#connections.input.read(connection);
+    this.#node.connections.input.read(connection);
     if (!clogged) this.#replica.wake();
   }
 
   #unreadOf(connection: Connection): Unread {
-    connection.unread ??= new Unread(connection, this.#connections.memory, () => this.#evict(connection));
+    connection.unread ??= new Unread(connection, this.#node.connections.memory, () => this.#evict(connection));
     return connection.unread;
   }
 
   #evict(connection: Connection): void {
-    const { limiter, closing } = this.#connections;
+    const { limiter, closing } = this.#node.connections;
     const { socket, unread } = connection;
     if (unread!.isSubscriber()) limiter.logSlowSubscriber(socket.remote, unread!.bytes);
     else limiter.cutOff();

@@ -12,7 +12,6 @@ import { LargeInput, type Sequenced, type Store, StoreEvent, type StoreSink } fr
 import type { Node } from '../node.js';
 import { hostOf } from '../users/gate.js';
 import type { Connection } from './connection.js';
-import type { Connections } from './connections.js';
 import type { Taken } from './intake.js';
 import { StoreEvents } from './store-events.js';
 import { answerRun, dropRun, type SubmittedRun } from './submitted.js';
@@ -26,31 +25,29 @@ export class Serving implements StoreSink {
   #runs: SubmittedRun[] = [];
   readonly #node: Node;
   readonly #store: Store;
-  readonly #connections: Connections;
 
-  constructor(node: Node, connections: Connections) {
+  constructor(node: Node) {
     this.#node = node;
     this.#store = node.replica.store;
-    this.#connections = connections;
   }
 
   receive(connection: Connection, bytes: Uint8Array): void {
     if (!connection.takesInput) return;
-    connection.heardAt = this.#connections.seconds;
+    connection.heardAt = this.#node.connections.seconds;
     connection.inputBytes += bytes.length;
-    this.#connections.totals.inputBytes += bytes.length;
+    this.#node.connections.totals.inputBytes += bytes.length;
     if (connection.permissions === 'none') {
       connection.unknownBytes += bytes.length;
       if (connection.unknownBytes > maxUnknownBytes) {
-        this.#connections.closing.end(connection);
+        this.#node.connections.closing.end(connection);
         return;
       }
     }
-    this.#connections.input.receive(connection, bytes);
+    this.#node.connections.input.receive(connection, bytes);
   }
 
   output(slot: number, bytes: Uint8Array, start: number, end: number): void {
-    const { bySlot, input, output } = this.#connections;
+    const { bySlot, input, output } = this.#node.connections;
     const connection = bySlot[slot];
     if (!connection || connection.isEnded) return;
     output.copy(connection, bytes, start, end);
@@ -59,17 +56,17 @@ export class Serving implements StoreSink {
 
   event(kind: StoreEvent, slot: number, arg: number): void {
     // This one concerns the output that follows in the same drain.
-    const client = kind === StoreEvent.oneShot && this.#connections.bySlot[slot]?.client;
+    const client = kind === StoreEvent.oneShot && this.#node.connections.bySlot[slot]?.client;
     if (client) endOneShots(client, arg);
     this.#events.add(kind, slot, arg);
   }
 
   request(slot: number, args: readonly string[], isRaw: boolean, sequenced?: Sequenced, packed?: Packed): void {
-    const connection = this.#connections.bySlot[slot];
+    const connection = this.#node.connections.bySlot[slot];
     const client = connection?.client;
     if (!client) return;
     if (connection.largeQueue && args[0] === 'EXEC') {
-      this.#submitLarge(connection, this.#connections.intake.exec(connection, args));
+      this.#submitLarge(connection, this.#node.connections.intake.exec(connection, args));
       return;
     }
     client.isRaw = isRaw;
@@ -79,9 +76,9 @@ export class Serving implements StoreSink {
   }
 
   large(slot: number, what: LargeInput, bytes: Buffer): void {
-    const connection = this.#connections.bySlot[slot];
+    const connection = this.#node.connections.bySlot[slot];
     if (connection && (what === LargeInput.end || what === LargeInput.endQueued)) this.#countLarge(connection);
-    const taken = connection && this.#connections.intake.take(connection, what, bytes);
+    const taken = connection && this.#node.connections.intake.take(connection, what, bytes);
     if (taken) this.#submitLarge(connection, taken);
   }
 
@@ -89,7 +86,7 @@ export class Serving implements StoreSink {
   #countLarge({ slot, largeRequest }: Connection): void {
     const args = largeRequest!.refusal ? [''] : excerptOfPacked(largeRequest!.words.packed, monitoredSize);
     this.#store.tallyLarge?.(slot, args[0]!.toLowerCase());
-    this.#connections.monitors.addLarge(slot, args);
+    this.#node.connections.monitors.addLarge(slot, args);
   }
 
   #submitLarge({ slot, client }: Connection, large: Taken): void {
@@ -97,26 +94,26 @@ export class Serving implements StoreSink {
   }
 
   refused(slot: number): void {
-    const client = this.#connections.bySlot[slot]?.client;
+    const client = this.#node.connections.bySlot[slot]?.client;
     if (client) this.#node.journal.note('refused', client.identity.user, hostOf(client.remote));
   }
 
   tracked(slot: number, keys: readonly string[]): void {
-    const client = this.#connections.bySlot[slot]?.client;
+    const client = this.#node.connections.bySlot[slot]?.client;
     if (client?.isTracking) this.#node.tracking.hasRead(client, keys);
   }
 
   /** Writes the store's replies, then handles its events in order. */
   flush(): void {
-    this.#connections.monitors.collect();
+    this.#node.connections.monitors.collect();
     this.#store.drain(this);
-    this.#connections.monitors.send();
+    this.#node.connections.monitors.send();
     this.#events.handleAll();
     if (this.#runs.length > 0) this.#runs = [];
     this.#node.tracking.flushed();
-    this.#connections.output.gateWrites();
-    this.#connections.input.throttle.admit();
-    this.#connections.input.replay();
+    this.#node.connections.output.gateWrites();
+    this.#node.connections.input.throttle.admit();
+    this.#node.connections.input.replay();
   }
 
   #act(kind: StoreEvent, slot: number, arg: number): void {
@@ -126,7 +123,7 @@ export class Serving implements StoreSink {
       this.#node.replica.outbox.fillGap();
       this.#node.replica.wake();
     } else {
-      const connection = this.#connections.bySlot[slot];
+      const connection = this.#node.connections.bySlot[slot];
       if (connection && !connection.isEnded) this.#actOn(connection, kind, arg);
       else if (kind === StoreEvent.request) dropRun(this.#runs[arg]!);
     }
@@ -141,7 +138,7 @@ export class Serving implements StoreSink {
         this.#answer(connection, this.#runs[arg]!);
         break;
       case StoreEvent.close:
-        this.#connections.closing.end(connection);
+        this.#node.connections.closing.end(connection);
         break;
       case StoreEvent.hold:
         connection.held = true;
@@ -149,7 +146,7 @@ export class Serving implements StoreSink {
         break;
       case StoreEvent.unhold:
         connection.held = false;
-        this.#connections.input.read(connection);
+        this.#node.connections.input.read(connection);
         break;
     }
   }
@@ -157,17 +154,17 @@ export class Serving implements StoreSink {
   #control(connection: Connection, code: number): void {
     const { reply, quit } = this.#node.controlReply(code);
     const bytes = Buffer.from(`${reply}\n`, 'utf8');
-    this.#connections.output.copy(connection, bytes, 0, bytes.length);
-    if (quit) this.#connections.closing.end(connection);
+    this.#node.connections.output.copy(connection, bytes, 0, bytes.length);
+    if (quit) this.#node.connections.closing.end(connection);
     else this.#store.release(connection.slot);
   }
 
   #answer(connection: Connection, run: SubmittedRun): void {
-    this.#connections.input.throttle.submitted(connection);
+    this.#node.connections.input.throttle.submitted(connection);
     const reply = answerRun(this.#node, run);
     if (typeof reply === 'string') this.#reply(connection, run.client, reply);
     else void this.#replyLater(connection, run.client, reply);
-    this.#connections.closing.endKilled();
+    this.#node.connections.closing.endKilled();
   }
 
   async #replyLater(connection: Connection, client: Client, coming: Promise<string>): Promise<void> {
@@ -175,7 +172,7 @@ export class Serving implements StoreSink {
     this.#node.replica.guardWith((of) => {
       if (typeof reply !== 'string') throw reply;
       if (of.slot >= 0 && !of.isEnded) this.#reply(of, client, reply);
-      this.#connections.closing.endKilled();
+      this.#node.connections.closing.endKilled();
       this.#node.replica.wake();
     }, connection);
   }
@@ -188,15 +185,15 @@ export class Serving implements StoreSink {
     client.abortsExec = false;
     if (client.newOneShots !== 0) this.#store.armOneShots?.(connection.slot, client.newOneShots);
     client.newOneShots = 0;
-    this.#connections.access.judge(connection);
+    this.#node.connections.access.judge(connection);
     if (connection.isEnded) return;
     if (connection.hasNewPermissions && !keepsSubscriptions(client, connection.permissions)) {
-      this.#connections.closing.end(connection);
+      this.#node.connections.closing.end(connection);
       return;
     }
     connection.hasNewPermissions = false;
-    this.#connections.input.throttle.answered(connection);
-    this.#connections.output.reply(connection, reply);
+    this.#node.connections.input.throttle.answered(connection);
+    this.#node.connections.output.reply(connection, reply);
     if (client.isTracking) this.#node.tracking.replied(client, true);
     this.#store.release(connection.slot);
   }

@@ -1,18 +1,28 @@
 /** The output that one client has not read: its leases, and the client's progress. */
 
-import { typeOf } from '../../executor/client.js';
-import type { Connection } from './connection.js';
+import type { Socket } from '../../env/env.js';
+import { type Client, typeOf } from '../../executor/client.js';
 import type { ClientMemory } from './memory/client-memory.js';
 import { type Holder, Lease } from './memory/pool.js';
+import type { PacedSocket } from './paced-socket.js';
 
 /** What a stream keeps for each queued write, beside its bytes. */
 const writeOverheadBytes = 256;
+
+/** The part of a connection that shows its progress. */
+interface Traffic {
+  readonly socket: Socket;
+  readonly paced: PacedSocket | undefined;
+  readonly client: Client | undefined;
+  readonly inputBytes: number;
+  readonly outputBytes: number;
+}
 
 export class Unread implements Holder {
   readonly short: Lease;
   readonly long: Lease;
   readonly evict: () => void;
-  readonly #connection: Connection;
+  readonly #connection: Traffic;
   /** The bytes in the socket at the last count, and an estimate of the writes that they came in. */
   #queued = 0;
   #writes = 0;
@@ -20,7 +30,7 @@ export class Unread implements Holder {
   #partialBytes = 0;
   #inFlight = 0;
 
-  constructor(connection: Connection, { pools }: ClientMemory, evict: () => void) {
+  constructor(connection: Traffic, { pools }: ClientMemory, evict: () => void) {
     this.#connection = connection;
     this.short = new Lease(pools.replies, this);
     this.long = new Lease(pools.long_replies, this);

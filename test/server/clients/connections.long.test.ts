@@ -82,8 +82,11 @@ function setUp(tls?: Tls, sized: { memoryBytes?: number } = {}) {
     wake() {},
     users,
   });
-  const connections = new Connections(
+  const connections: Connections = new Connections(
     fake({
+      get connections() {
+        return connections;
+      },
       env: replica.env,
       options: replica.options,
       replica,

@@ -49,7 +49,7 @@ it.each([
   { what: 'a stalled holder', rate: 0, isAwaited: true, othersWait: true, evictedAtMs: maxStallMs },
   { what: 'a slow holder', rate: 66, isAwaited: true, othersWait: true },
   { what: 'a holder that waits for the node', rate: 0, isAwaited: false, othersWait: true },
-  { what: 'a holder that delays nobody', rate: 0, isAwaited: true, othersWait: false },
+  { what: 'a holder that delays no client', rate: 0, isAwaited: true, othersWait: false },
 ])('evicts $what at $evictedAtMs ms', ({ rate, isAwaited, othersWait, evictedAtMs }) => {
   const { pool } = newPool(100);
   let now = 0;
