@@ -96,9 +96,11 @@ export const FIRST_RESP_MESSAGE = 128;
 export const respOnlyKernel =
   '-ERR this node runs with --store js, which does not speak RESP; ask a node without that option';
 
+export const respText = (name: MessageName): string => shared[name] ?? `-${messages[name]}`;
+
 /** All texts by their number. */
 export function respTexts(): string[] {
-  const texts = messageNames.map((name) => shared[name] ?? `-${messages[name]}`);
+  const texts = messageNames.map(respText);
   const unused = Array.from({ length: FIRST_RESP_MESSAGE - texts.length }, () => '');
   return [...texts, ...unused, ...respMessageNames.map((name) => respMessages[name])];
 }

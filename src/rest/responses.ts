@@ -6,6 +6,7 @@
  */
 import type { ServerResponse } from 'node:http';
 import { setImmediate } from 'node:timers/promises';
+import { respText } from '../protocol/resp.js';
 import { respRequest } from '../protocol/resp-client.js';
 import type { HttpConnection } from './connection.js';
 import { badRequest, HttpError, unknownOutcome } from './limits.js';
@@ -16,6 +17,8 @@ import type { Session } from './session.js';
 
 /** Proxies close a stream that is silent for long. */
 const commentSeconds = 15;
+/** The replies of commands that have waited for the cluster until the request timeout. */
+const timeouts = [`${respText('noLeader')}\r\n`, `${respText('readTimeout')}\r\n`];
 
 /** Not async, because a suspended function would keep the arguments of the command alive. */
 export function answer(client: HttpConnection, response: ServerResponse, call: Call): Promise<void> {
@@ -77,10 +80,15 @@ async function pipeline(client: HttpConnection, response: ServerResponse, text: 
     for (const body = new JsonBody(text); !body.isDone; ) {
       const refusals = sendBatch(session, body);
       sent += refusals.length;
+      let timeout: string | undefined;
       for (const refusal of refusals) {
-        await writer.addReply(refusal ? `-${refusal}\r\n` : link.take() || (await link.next()));
+        const first = refusal ? `-${refusal}\r\n` : link.take() || (await link.next());
+        if (timeouts.includes(first)) timeout = first;
+        await writer.addReply(first);
         answered++;
       }
+      // Each further batch would wait for a timeout of its own.
+      if (timeout) throw new HttpError(503, timeout.slice(1, -2));
     }
   } catch (error) {
     if (!(error instanceof HttpError) || answered === 0 || !link.isBetweenReplies) throw error;
