@@ -1,10 +1,13 @@
 /** Reads the body of a request once there is memory for it. Until then its bytes wait in the socket. */
 import type { IncomingMessage } from 'node:http';
+import type { Lease } from '../server/clients/memory/pool.js';
 import type { HttpConnection } from './connection.js';
 import { tooLarge } from './limits.js';
 
 /** One read of a socket delivers so much anyway, so a body of up to this size never waits. */
 const smallBytes = 65_536;
+/** Longer bodies, and those of unknown length, have their own pool, so that a slow upload delays only its like. */
+const largeBytes = 1024 ** 2;
 /** The body is kept as text, and the commands under way a second time as RESP. */
 const copies = 2;
 
@@ -13,6 +16,7 @@ export function readBody(client: HttpConnection, request: IncomingMessage, maxBy
   const announced = Number(request.headers['content-length'] ?? 0);
   if (announced > maxBytes) throw tooLarge('body', maxBytes);
   if (announced === 0 && request.headers['transfer-encoding'] === undefined) return '';
+  const lease = announced > 0 && announced <= largeBytes ? client.lease : client.largeLease;
   return new Promise((resolve, reject) => {
     let body = '';
     let cost = 0;
@@ -21,7 +25,7 @@ export function readBody(client: HttpConnection, request: IncomingMessage, maxBy
       client.allowTimeFor(chunk.length);
       // Each piece of a string takes memory of its own, however short it is.
       cost += Math.max(copies * chunk.length, 64);
-      if (body.length <= maxBytes && cost <= 2 * copies * maxBytes) return void reserve(client, request, cost);
+      if (body.length <= maxBytes && cost <= 2 * copies * maxBytes) return void reserve(client, lease, request, cost);
       request.off('data', add);
       body = '';
       reject(tooLarge('body', maxBytes));
@@ -30,12 +34,11 @@ export function readBody(client: HttpConnection, request: IncomingMessage, maxBy
       resolve(body);
       body = '';
     });
-    reserve(client, request, copies * announced);
+    reserve(client, lease, request, copies * announced);
   });
 }
 
-function reserve(client: HttpConnection, request: IncomingMessage, bytes: number): void {
-  const { lease } = client;
+function reserve(client: HttpConnection, lease: Lease, request: IncomingMessage, bytes: number): void {
   if (bytes <= lease.bytes || client.phase === 'closing') return;
   if (bytes <= copies * smallBytes) return void lease.resize(bytes);
   const granted = (): void => {

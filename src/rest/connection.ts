@@ -3,7 +3,8 @@ import { STATUS_CODES } from 'node:http';
 import { Duplex } from 'node:stream';
 import type { Socket, Tls } from '../env/env.js';
 import { TLS_HANDSHAKE } from '../protocol/sniff.js';
-import { Lease, type Pool } from '../server/clients/memory/pool.js';
+import type { ClientMemory } from '../server/clients/memory/client-memory.js';
+import { type Holder, Lease } from '../server/clients/memory/pool.js';
 import { HttpError, keepAliveSeconds, minBytesPerSecond, transferSeconds } from './limits.js';
 import type { Session } from './session.js';
 
@@ -24,22 +25,25 @@ export class HttpConnection extends Duplex {
   readonly requests: (() => void)[] = [];
   /** Set by a subscription. */
   onTick: (() => void) | undefined;
-  /** Holds the body of the request under way, until its response is sent. */
+  /** One of these holds the body of the request under way, until its response is sent. */
   readonly lease: Lease;
+  readonly largeLease: Lease;
   awaitsMemory = false;
   #transferredBytes = 0;
   #secondsLeft = transferSeconds;
   #isSecuring = false;
   #onDrain: (() => void) | undefined;
 
-  constructor(socket: Socket, tls: Tls | undefined, pool: Pool) {
+  constructor(socket: Socket, tls: Tls | undefined, { pools }: ClientMemory) {
     super({ decodeStrings: false });
     this.socket = socket;
-    this.lease = new Lease(pool, {
+    const holder: Holder = {
       isAwaited: () => this.#awaitsClient,
       transferredBytes: () => this.#transferredBytes,
       evict: () => this.#timeOut(),
-    });
+    };
+    this.lease = new Lease(pools.http_bodies, holder);
+    this.largeLease = new Lease(pools.large_http_bodies, holder);
     this.#attach(socket, tls);
   }
 
@@ -84,6 +88,7 @@ export class HttpConnection extends Duplex {
   releaseBody(): void {
     this.awaitsMemory = false;
     this.lease.release();
+    this.largeLease.release();
   }
 
   /** To be called every second. */

@@ -73,7 +73,7 @@ export class RestServer {
     const { env, node } = this.#runtime;
     const isAdmitted = node.connections.admitExternal();
     if (!isAdmitted && this.#excess.size >= maxExcess) return void socket.destroy();
-    const client = new HttpConnection(socket, env.network.tls, node.connections.memory.pools.http_bodies);
+    const client = new HttpConnection(socket, env.network.tls, node.connections.memory);
     if (!isAdmitted) this.#excess.add(client);
     if (this.#clients.add(client).size === 1) this.#ticker = env.timers.every(1_000, () => this.#tick());
     client.on('close', () => {

@@ -8,7 +8,7 @@ import { until } from '../support/cluster.js';
 import { smallNode } from './small-node.js';
 import { call, result } from './support.js';
 
-it('delivers popped elements and reads while slow uploads use up the budget', async () => {
+it('serves pops, reads and shorter bodies while slow uploads use up the budget', async () => {
   const { url, restPort, pools } = await smallNode();
   const job = 'j'.repeat(20_000);
   await call(url, ['RPUSH', 'jobs', ...Array(20).fill(job)]);
@@ -19,7 +19,10 @@ it('delivers popped elements and reads while slow uploads use up the budget', as
     upload.write(`PUT /set/k HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer t\r\n`);
     upload.write(`Content-Length: ${maxCommandBytes}\r\n\r\n${'u'.repeat(sentBytes)}`);
   }
-  await until('the uploads', 60_000, () => pools.http_bodies.waiters > 0);
+  await until('the uploads', 60_000, () => pools.large_http_bodies.waiters === 3);
+  expect(await call(url, ['SET', 'page', 'p'.repeat(1_000_000)])).toEqual(result('OK'));
+  // It has not waited until the uploads were dropped as stalled.
+  expect(pools.large_http_bodies.waiters).toBe(3);
   expect(await call(url, ['LSET', 'jobs', 0, job])).toEqual(result('OK'));
   for (let i = 0; i < 18; i++) expect(await call(`${url}/lpop/jobs`)).toEqual(result(job));
   expect(await call(`${url}/lindex/jobs/0`)).toEqual(result(job));

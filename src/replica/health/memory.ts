@@ -83,7 +83,8 @@ export function clientPoolBytes(options: Sized) {
   // A share of what the program and a thread leave, because the allocator keeps the peak of each.
   const longBytes = Math.floor(Math.min(Math.max(memoryBytes - 384 * MIB, 128 * MIB), memoryBytes, 2_048 * MIB) / 8);
   return {
-    http_bodies: shareOf(options, 1 / 32, 16, 256),
+    http_bodies: shareOf(options, 1 / 64, 4, 128),
+    large_http_bodies: shareOf(options, 1 / 32, 16, 256),
     backlogs: Math.min(48 * MIB + shareOf(options, ownShare, 16, 208), Math.floor(memoryBytes / 8)),
     requests: shareOf(options, 1 / 64, 4, 64),
     large_requests: Math.floor(longBytes / 2),

@@ -4,13 +4,14 @@
  *
  * A request passes the pools in this order, and never waits for an earlier one, so waits cannot form a cycle:
  *
- *     http_bodies      bodies of HTTP requests                          src/rest/body.ts
- *     backlogs         requests behind unread replies                   ../backlog.ts
- *     requests         long requests and transactions in the store      ../throttle.ts
- *     large_requests   those that are too large for the store           ../intake.ts
- *     messages         published messages, until they are written       ../message-queue.ts
- *     long_replies     replies and messages that are sent in pieces     ../output.ts
- *     replies          all other unread output                          ../output.ts
+ *     http_bodies         bodies of HTTP requests                          src/rest/body.ts
+ *     large_http_bodies   those above 1 MiB, or of unknown length          src/rest/body.ts
+ *     backlogs            requests behind unread replies                   ../backlog.ts
+ *     requests            long requests and transactions in the store      ../throttle.ts
+ *     large_requests      those that are too large for the store           ../intake.ts
+ *     messages            published messages, until they are written       ../message-queue.ts
+ *     long_replies        replies and messages that are sent in pieces     ../output.ts
+ *     replies             all other unread output                          ../output.ts
  *
  * With one pool for each direction, a single slow transfer of 60 MiB would hold up every listing, watch and 20 kB
  * value. The store's heap, the log's cache and the peers' windows are not here: replication never waits for clients.
