@@ -17,7 +17,7 @@ export type Request =
   | { readonly type: 'load'; readonly kind: StoreKind; readonly shape: Shape }
   | { readonly type: 'check'; readonly operation: BenchOperation; readonly batch: number }
   | { readonly type: 'prepare'; readonly operation: BenchOperation; readonly batch: number }
-  | { readonly type: 'measure'; readonly seconds: number };
+  | { readonly type: 'measure'; readonly seconds: number; readonly hasMoreTurns?: boolean };
 
 export interface Loaded {
   readonly opsPerSecond: number;
@@ -33,6 +33,7 @@ export interface Checked {
   readonly state: string;
 }
 export interface Measured {
+  /** Commands per second of this process's CPU time. */
   readonly opsPerSecond: number;
   readonly p99Micros: number;
   readonly maxPauseMs: number;
@@ -108,6 +109,7 @@ class Row {
   readonly #batch: number;
   readonly #list: BatchList;
   #cursor = 0;
+  #isInRound = false;
 
   constructor(subject: Subject, operation: BenchOperation, batch: number, shape: Shape) {
     this.#subject = subject;
@@ -138,18 +140,20 @@ class Row {
     return { results: hash.digest('hex'), state };
   }
 
-  measure(seconds: number): Measured {
+  /** Measures one turn. The turns of a round continue in the list, so that short ones do not repeat a few keys. */
+  measure(seconds: number, hasMoreTurns = false): Measured {
     if (this.#operation === 'encode') return this.#measureEncode(seconds);
-    this.#prepare();
+    if (!this.#isInRound) this.#prepare();
+    this.#isInRound = hasMoreTurns;
     const calls = new Histogram();
     const group = Math.max(1, Math.floor(GROUP_COMMANDS / this.#batch));
     const share = group === 1 ? 1 : GROUP_SHARE;
     const grouped = this.#phase(seconds * 1000 * share, group, group === 1 ? calls : undefined);
     let longest = grouped.longest;
     if (group > 1) longest = Math.max(longest, this.#phase(seconds * 1000 * (1 - share), 1, calls).longest);
-    if (this.#list.restore) this.#restart();
+    if (this.#list.restore && !hasMoreTurns) this.#restart();
     return {
-      opsPerSecond: (grouped.calls * this.#batch * 1000) / grouped.elapsed,
+      opsPerSecond: (grouped.calls * this.#batch * 1000) / (grouped.cpu || grouped.elapsed),
       p99Micros: calls.quantile(0.99) / 1000,
       maxPauseMs: longest,
     };
@@ -159,9 +163,10 @@ class Row {
   #phase(budget: number, group: number, histogram: Histogram | undefined) {
     const { batches } = this.#list;
     const subject = this.#subject;
-    let [elapsed, longest, calls] = [0, 0, 0];
+    let [elapsed, cpu, longest, calls] = [0, 0, 0, 0];
     while (elapsed < budget) {
       if (this.#cursor === batches.length) this.#restart();
+      const cpuBefore = cpuMs();
       let before = performance.now();
       while (this.#cursor < batches.length && elapsed < budget) {
         const end = Math.min(this.#cursor + group, batches.length);
@@ -175,15 +180,17 @@ class Row {
         if (took > longest) longest = took;
         histogram?.add(took * 1e6);
       }
+      cpu += cpuMs() - cpuBefore;
     }
-    return { elapsed, longest, calls };
+    return { elapsed, cpu, longest, calls };
   }
 
   /** Measures `encode`. Discards each entry before the next one, outside the measured time. */
   #measureEncode(seconds: number): Measured {
     const { batches } = this.#list;
     const histogram = new Histogram();
-    const deadline = performance.now() + seconds * 4000;
+    const [started, cpuBefore] = [performance.now(), cpuMs()];
+    const deadline = started + seconds * 4000;
     let elapsed = 0;
     while (elapsed < seconds * 1000 && performance.now() < deadline) {
       const lines = batches[this.#cursor % batches.length]!;
@@ -195,8 +202,10 @@ class Row {
       elapsed += took;
       histogram.add(took * 1e6);
     }
+    // Reading the CPU time takes longer than a call, so the calls get their share of the total.
+    const cpu = ((cpuMs() - cpuBefore) * elapsed) / (performance.now() - started);
     return {
-      opsPerSecond: (histogram.count * this.#batch * 1000) / elapsed,
+      opsPerSecond: (histogram.count * this.#batch * 1000) / (cpu || elapsed),
       p99Micros: histogram.quantile(0.99) / 1000,
       maxPauseMs: histogram.max / 1e6,
     };
@@ -227,6 +236,12 @@ class Row {
   }
 }
 
+/** CPU time of all threads. Windows counts it in steps of 16 ms, so a difference may be 0. */
+function cpuMs(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1000;
+}
+
 /** The first error among the replies; undefined if there is none. */
 function firstError(result: Uint8Array): string | undefined {
   const text = Buffer.from(result.buffer, result.byteOffset, result.length).toString('latin1');
@@ -250,7 +265,7 @@ async function handle(request: Request): Promise<Loaded | Checked | Measured | n
     subject = await makeSubject(request.kind);
     return fill();
   }
-  if (request.type === 'measure') return row!.measure(request.seconds);
+  if (request.type === 'measure') return row!.measure(request.seconds, request.hasMoreTurns);
   // Frees the old list first.
   row = undefined;
   const next = new Row(subject, request.operation, request.batch, shape);

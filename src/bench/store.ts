@@ -6,13 +6,15 @@
  *
  * Each store runs in a process of its own (store-child.ts), started with `--expose-gc` and filled with the same keys.
  * First the benchmark runs every operation once, without timing, and compares replies and state hashes; a difference is
- * an error. Then it measures every row (operation and batch size) five times. Within each repeat the stores take
- * turns, so that a disturbance of the machine affects all of them.
+ * an error. Then it measures every row (operation and batch size) in five rounds, after one that warms up. The speed of
+ * a shared machine changes from second to second, so within a round the stores take many short turns, and a ratio is
+ * the median of the rounds' ratios.
  *
  * ## What is measured
  *
- * - opsPerSecond: commands per second, the median of five repeats. `spread` tells how much they differ. The clock is
- *   read once for about 64 commands, or once for each larger batch; for `encode`, once for every batch.
+ * - opsPerSecond: commands per second of CPU time, including that of the garbage collector's threads. It is the median
+ *   of five rounds, and `spread` tells how much they differ. The clock is read once for about 64 commands, or once for
+ *   each larger batch; for `encode`, once for every batch.
  * - p99Micros: the 99th percentile of the time for one call. One call is one batch, and these calls are timed one by
  *   one.
  * - maxPauseMs: the longest time between two readings of the clock. It includes garbage collection between calls.
@@ -33,12 +35,13 @@ import { type BenchOperation, benchOperations } from './workload.js';
 
 export const batches = [1, 16, 128] as const;
 const kinds: readonly StoreKind[] = ['wasm', 'js', 'map'];
-const REPEATS = 5;
+const ROUNDS = 5;
+const TURN_SECONDS = 0.1;
 
 export interface BenchStoreOptions {
   readonly keys: number;
   readonly valueSize: number;
-  /** Seconds for each repeat of a row. */
+  /** Seconds for each store in each round of a row. */
   readonly seconds: number;
   /** Operations to measure; default all. */
   readonly only?: readonly BenchOperation[];
@@ -53,8 +56,10 @@ interface StoreRow {
   readonly keys: number;
   readonly valueSize: number;
   readonly opsPerSecond: number;
-  /** (largest − smallest) / median of the repeats' throughput. */
+  /** (largest − smallest) / median of the rounds' throughput. */
   readonly spread: number;
+  /** The throughput in each round. */
+  readonly rounds: readonly number[];
   readonly p99Micros: number;
   readonly bytesPerKey: number;
   readonly maxPauseMs: number;
@@ -155,14 +160,30 @@ async function measureRow(
 ): Promise<Measured[][]> {
   const runs: Measured[][] = workers.map(() => []);
   for (const worker of workers) await worker.ask<null>({ type: 'prepare', operation, batch });
-  for (let repeat = 1; repeat <= REPEATS; repeat++) {
-    for (const [i, worker] of workers.entries()) {
-      runs[i]!.push(await worker.ask<Measured>({ type: 'measure', seconds }));
-    }
-    const figures = workers.map((worker, i) => `${worker.kind} ${short(runs[i]![repeat - 1]!.opsPerSecond)}/s`);
-    progress(`${operation} in batches of ${batch}, ${repeat} of ${REPEATS}: ${figures.join(', ')}`);
+  await measureRound(workers, seconds);
+  for (let n = 1; n <= ROUNDS; n++) {
+    const measured = await measureRound(workers, seconds);
+    for (const [i, run] of measured.entries()) runs[i]!.push(run);
+    const figures = workers.map((worker, i) => `${worker.kind} ${short(measured[i]!.opsPerSecond)}/s`);
+    progress(`${operation} in batches of ${batch}, ${n} of ${ROUNDS}: ${figures.join(', ')}`);
   }
   return runs;
+}
+
+/** Lets the stores take turns until each has run for `seconds`. */
+async function measureRound(workers: readonly Worker[], seconds: number): Promise<Measured[]> {
+  const count = Math.ceil(seconds / TURN_SECONDS);
+  const turns: Measured[][] = workers.map(() => []);
+  for (let n = 1; n <= count; n++) {
+    const request: Request = { type: 'measure', seconds: seconds / count, hasMoreTurns: n < count };
+    for (const [i, worker] of workers.entries()) turns[i]!.push(await worker.ask<Measured>(request));
+  }
+  return turns.map((own) => ({
+    // The mean, because a median would leave out the turns with a garbage collection.
+    opsPerSecond: own.reduce((sum, turn) => sum + turn.opsPerSecond, 0) / count,
+    p99Micros: median(own.map((turn) => turn.p99Micros)),
+    maxPauseMs: Math.max(...own.map((turn) => turn.maxPauseMs)),
+  }));
 }
 
 function summarise(
@@ -176,6 +197,7 @@ function summarise(
     ...work,
     opsPerSecond: Math.round(median(rates)),
     spread: round(spread(rates), 3),
+    rounds: rates.map(Math.round),
     p99Micros: round(median(runs.map((run) => run.p99Micros)), 2),
     bytesPerKey: Math.round(loaded.bytesPerKey),
     maxPauseMs: round(Math.max(...runs.map((run) => run.maxPauseMs)), 2),
@@ -187,7 +209,7 @@ function round(value: number, digits: number): number {
 }
 
 function formatStoreReport(report: StoreReport): string {
-  const head = ['op', 'batch', 'wasm/s', '±', 'js/s', '±', 'map/s', '±', 'wasm:js', 'wasm:map', 'js:map'];
+  const head = ['op', 'batch', 'wasm/s', '±', 'js/s', '±', 'map/s', '±', 'wasm:js', '±', 'wasm:map', 'js:map'];
   const rows: string[][] = [[...head, 'p99 us', 'js', 'map', 'longest ms', 'js', 'map']];
   for (let i = 0; i < report.results.length; i += kinds.length) {
     const [wasm, js, map] = report.results.slice(i, i + kinds.length) as [StoreRow, StoreRow, StoreRow];
@@ -195,8 +217,9 @@ function formatStoreReport(report: StoreReport): string {
     rows.push([
       wasm.op,
       String(wasm.batch),
-      ...all.flatMap((row) => [short(row.opsPerSecond), `${Math.round(row.spread * 100)}%`]),
+      ...all.flatMap((row) => [short(row.opsPerSecond), percent(row.spread)]),
       ratio(wasm, js),
+      percent(spread(ratios(wasm, js))),
       ratio(wasm, map),
       ratio(js, map),
       ...all.map((row) => row.p99Micros.toFixed(1)),
@@ -204,7 +227,7 @@ function formatStoreReport(report: StoreReport): string {
     ]);
   }
   const [first] = report.results;
-  const size = first ? `${first.keys} keys, values of ${first.valueSize} bytes; one row is one kind of batch\n` : '';
+  const size = first ? `${first.keys} keys, values of ${first.valueSize} bytes; commands a second of CPU time\n` : '';
   return [
     `${machineLine(report.machine)}\n`,
     size,
@@ -220,6 +243,14 @@ function memoryLine(l: { store: StoreKind } & Loaded): string {
   return `${l.store.padEnd(4)}  ${Math.round(l.bytesPerKey)} bytes a key, filled at ${short(l.opsPerSecond)}/s, ${pause}`;
 }
 
+function ratios(a: StoreRow, b: StoreRow): number[] {
+  return a.rounds.map((rate, i) => rate / b.rounds[i]!);
+}
+
 function ratio(a: StoreRow, b: StoreRow): string {
-  return b.opsPerSecond === 0 ? '-' : `${(a.opsPerSecond / b.opsPerSecond).toPrecision(3)}x`;
+  return b.opsPerSecond === 0 ? '-' : `${median(ratios(a, b)).toPrecision(3)}x`;
+}
+
+function percent(fraction: number): string {
+  return `${Math.round(fraction * 100)}%`;
 }
