@@ -21,7 +21,7 @@ import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import vm from 'node:vm';
 
 /** The facts about the system; tests supply their own. */
 interface MemorySources {
@@ -42,13 +42,41 @@ const { Bun } = globalThis as { Bun?: { gc(isSynchronous: boolean): void } };
 
 let collect = Bun && (() => Bun.gc(true));
 
-/** Runs a full garbage collection on this thread, which stops it for about 1 ms for each MiB of live objects. */
+/**
+ * Runs a full garbage collection on this thread, which stops it for about 1 ms for each MiB of live objects. V8 then
+ * discards the compiled code for all classes that have no live object, so the next requests are slow.
+ */
 export function collectGarbage(): void {
   if (!collect) {
     setFlagsFromString('--expose-gc');
-    collect = runInNewContext('globalThis.gc');
+    collect = vm.runInNewContext('globalThis.gc');
   }
   collect?.();
+}
+
+/**
+ * Runs a full garbage collection like those that V8 starts by itself: in small steps, and keeping compiled code.
+ *
+ * Only a measurement of memory starts one. That API is experimental, so its warning is suppressed, and a runtime
+ * without it collects at once.
+ */
+export async function collectGarbageInSteps(): Promise<void> {
+  if (Bun) return collectGarbage();
+  try {
+    await withoutWarnings(() => vm.measureMemory({ execution: 'eager' }));
+  } catch {
+    collectGarbage();
+  }
+}
+
+function withoutWarnings<T>(call: () => T): T {
+  const { emitWarning } = process;
+  process.emitWarning = () => {};
+  try {
+    return call();
+  } finally {
+    process.emitWarning = emitWarning;
+  }
 }
 
 function system(): MemorySources {

@@ -2,30 +2,43 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 
-/** Creates buffers of 24 MiB, drops them, does nothing for up to 10 s, and prints how many MiB are left. */
+/**
+ * Creates buffers of 24 MiB, drops them, and does nothing for a while. Prints how many MiB are left, and whether a
+ * function is still compiled whose objects are all gone, as those of requests are.
+ */
 const program = `
   import { setTimeout } from 'node:timers/promises';
   import { boundGarbage, collectWhenQuiet } from './dist/cli/serve/heap.js';
   import { collectGarbage } from './dist/env/memory.js';
   boundGarbage(64 * 2 ** 20);
-  if (process.argv[1] === 'quiet') collectWhenQuiet(50);
+  if (process.argv[1] === 'quiet') collectWhenQuiet();
   let buffers = Array.from({ length: 24 }, () => Buffer.alloc(2 ** 20, 1));
   // Promotes them, or any collection of young objects would free them.
   collectGarbage();
   collectGarbage();
+  class Request { constructor(id) { this.id = id; } }
+  const handle = (request) => request.id + 1;
+  %PrepareFunctionForOptimization(handle);
+  const serve = () => { for (let id = 0; id < 100; id++) handle(new Request(id)); };
+  serve();
+  %OptimizeFunctionOnNextCall(handle);
+  serve();
   buffers = undefined;
   const left = () => process.memoryUsage().arrayBuffers / 2 ** 20;
   const end = performance.now() + Number(process.argv[2]);
   while (left() > 8 && performance.now() < end) await setTimeout(20);
-  process.stdout.write(String(Math.round(left())));
+  process.stdout.write(JSON.stringify({ left: Math.round(left()), isCompiled: %ActiveTierIsTurbofan(handle) }));
 `;
 
-async function left(...args: readonly string[]): Promise<number> {
-  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program, ...args]);
-  return Number(stdout);
+async function idle(...args: readonly string[]): Promise<{ left: number; isCompiled: boolean; stderr: string }> {
+  const flags = ['--allow-natives-syntax', '--input-type=module'];
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, [...flags, '-e', program, ...args]);
+  return { ...JSON.parse(stdout), stderr };
 }
 
-it('a process gives the memory of a burst back once it is quiet, which V8 alone does not do', async () => {
-  expect(await left('quiet', '30000')).toBeLessThanOrEqual(8);
-  expect(await left('never', '1000')).toBe(24);
+it('a process gives the memory of a burst back once it is quiet, unlike V8 alone, and keeps its compiled code', async () => {
+  const { left, ...rest } = await idle('quiet', '30000');
+  expect(left).toBeLessThanOrEqual(8);
+  expect(rest).toEqual({ isCompiled: true, stderr: '' });
+  expect((await idle('never', '1000')).left).toBe(24);
 });

@@ -1,7 +1,7 @@
 /** Tunes the garbage collector of V8 for a node. */
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { collectGarbage } from '../../env/memory.js';
+import { collectGarbage, collectGarbageInSteps } from '../../env/memory.js';
 
 /** A collection must be expected to free this many bytes of buffers. */
 const worthwhileBytes = 16_777_216;
@@ -67,19 +67,19 @@ export function boundGarbage(budgetBytes: number, memoryBytes = Number.POSITIVE_
 
 /**
  * Frees the memory of a burst of large replies once the process is quiet. Otherwise V8 keeps their buffers until
- * many new ones are created, which may take days. The collection stops the process for about 10 ms.
+ * many new ones are created, which may take days.
  */
 export function collectWhenQuiet(): void {
   /** Bytes of buffers at the last sample, and the minimum since the last collection. */
   let last = 0;
   let minBytes = 0;
-  const sample = (): void => {
+  const sample = async (): Promise<void> => {
     const bytes = process.memoryUsage().arrayBuffers;
     const isQuiet = Math.abs(bytes - last) < quietBytes;
     last = bytes;
     minBytes = Math.min(minBytes, bytes);
     if (!isQuiet || bytes - minBytes < worthwhileBytes) return;
-    collectGarbage();
+    await collectGarbageInSteps();
     // What remains is in use. V8 may free some of it only after this call, which the next sample will show.
     minBytes = process.memoryUsage().arrayBuffers;
     last = minBytes;
