@@ -50,7 +50,7 @@ const LEFT = <u32>offsetof<TreapNode>('left');
 const RIGHT = <u32>offsetof<TreapNode>('right');
 export const NODE_MARK: u32 = 0xffffffff;
 
-function nodeOf(record: RecordHeader): TreapNode {
+export function nodeOf(record: RecordHeader): TreapNode {
   return changetype<TreapNode>(addressOf(record) - NODE_BYTES);
 }
 

@@ -8,7 +8,7 @@
  * writes while it writes a snapshot:
  *
  *     snapshotBegin → snapshotNext* → snapshotEnd          every record once, in no particular order
- *     loadBegin → loadChunk* → loadEnd                     into either kind of store
+ *     loadBegin → loadChunk* → loadIndex* → loadEnd        into either kind of store
  *
  * ## Invariants
  *
@@ -78,6 +78,10 @@ export interface Snapshots {
   loadBegin(expected?: SnapshotState): void;
   /** Loads a chunk. False when the chunk is malformed or memory is short; the load has then failed. */
   loadChunk(chunk: Uint8Array): boolean;
+  /**
+   * After the last chunk, indexes loaded records for about 2 ms. A caller that may block can leave this to `loadEnd`.
+   */
+  loadIndex(): 'more' | 'done';
   /**
    * Compares the loaded data with `state`, and publishes it if they agree. After a failure the store must not be used.
    *

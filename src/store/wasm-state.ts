@@ -438,6 +438,11 @@ export class WasmState {
     return this.exports.loadChunk!(target, chunk.length);
   }
 
+  loadIndex(): 'more' | 'done' {
+    this.guard.requireLoad('loadIndex');
+    return this.exports.loadIndex!() === 0 ? 'done' : 'more';
+  }
+
   loadEnd(state: SnapshotState): 'ok' | LoadFailure {
     this.guard.requireLoad('loadEnd');
     const { failure } = this.guard;

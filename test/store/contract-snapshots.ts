@@ -392,6 +392,31 @@ function deadlineTests(make: MakeHarness): void {
     expect(source.store.earliestDeadline).toBeUndefined();
   });
 
+  test.each([0, 1_000])('are indexed in up to %i slices, and by the end of the load', (calls) => {
+    const source = make();
+    // More than the kernel has piles (assembly/table/expiry-piles.ts).
+    const count = 10_000;
+    const ttl = (i: number) => 1_000 + ((i * 7_919) % 3_000);
+    const writes = Array.from({ length: count }, (_, i) => setFor(`key${i}`, 'v', ttl(i)));
+    source.commitPayload(dataPayload(peer, 1, count, joinAll(writes)));
+    source.applyAll();
+    const { state, chunks } = take(source.store);
+    const target = make();
+    // An abandoned load leaves nothing to index.
+    target.store.loadBegin();
+    for (const chunk of chunks) target.store.loadChunk(chunk);
+    target.store.loadIndex();
+    target.store.loadBegin();
+    for (const chunk of chunks) target.store.loadChunk(chunk);
+    let slices = 0;
+    while (slices < calls && target.store.loadIndex() === 'more') slices++;
+    expect(slices).toBe(target.store.kind === 'wasm' ? Math.min(calls, 2) : 0);
+    expect(target.store.loadEnd(state)).toBe('ok');
+    target.records.push(...source.records);
+    goOn(source, [target], [1_500, ...Array<number>(10).fill(200)]);
+    expect(target.store.earliestDeadline).toBeUndefined();
+  });
+
   test('of records that expire, go and come again while the snapshot is written', () => {
     const source = make();
     source.commitPayload(

@@ -50,9 +50,9 @@ export class Restore {
 
   /** Loads a slice; true when the store has all of it. Throws NodeError, LogError `corrupt`, `disk`. */
   step(): boolean {
-    this.#read();
+    if (this.#offset < this.#reader.size) this.#read();
     if (this.#filled > 0) this.#load();
-    if (this.#offset < this.#reader.size) return false;
+    if (this.#offset < this.#reader.size || this.#store.loadIndex() === 'more') return false;
     this.close();
     const outcome = this.#store.loadEnd(this.#state);
     if (outcome !== 'ok') throw failed(this.index, outcome);
