@@ -412,8 +412,14 @@ function deadlineTests(make: MakeHarness): void {
     while (slices < calls && target.store.loadIndex() === 'more') slices++;
     expect(slices).toBe(target.store.kind === 'wasm' ? Math.min(calls, 2) : 0);
     expect(target.store.loadEnd(state)).toBe('ok');
-    target.records.push(...source.records);
-    goOn(source, [target], [1_500, ...Array<number>(10).fill(200)]);
+    // All keys expire at once, and each entry removes the next 1,024 in the order of the index.
+    source.logTime += 10_000;
+    while (source.store.earliestDeadline !== undefined) {
+      goOn(source, [], [1]);
+      target.stage(source.records.at(-1)!);
+      target.applyAll();
+      expect(target.store.stats().stateHash).toBe(source.store.stats().stateHash);
+    }
     expect(target.store.earliestDeadline).toBeUndefined();
   });
 
