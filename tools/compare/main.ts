@@ -20,6 +20,7 @@ import { chosen, isRow, choices as loadChoices } from './plan.js';
 import { howToInstall, numberOf } from './programs.js';
 import { type Report, withoutBaseline } from './results.js';
 import { measureScenarios, scenarios } from './scenarios/scenarios.js';
+import { measuredCommands } from './scenarios/workloads.js';
 import { headline, intoPage, markdown, terminalText } from './text.js';
 
 const root = fileURLToPath(packageFile('.'));
@@ -31,6 +32,7 @@ const published = { rounds: 5, seconds: 2 };
 
 interface Flags {
   readonly rows?: readonly string[];
+  readonly commands?: readonly string[];
   readonly quick?: true;
   readonly rounds: number;
   readonly seconds: number;
@@ -59,6 +61,13 @@ function rowsOf(text: string): readonly string[] {
   throw new InvalidArgumentError(`There is no "${wrong}". The rows are: ${choices.join(', ')}.`);
 }
 
+function commandsOf(text: string): readonly string[] {
+  const names = text.split(',').map((name) => name.trim().toUpperCase());
+  const wrong = names.find((name) => !measuredCommands.includes(name));
+  if (wrong === undefined) return names;
+  throw new InvalidArgumentError(`No row measures "${wrong}". The commands are: ${measuredCommands.join(', ')}.`);
+}
+
 function builtProgram(folder: string): string {
   const path = resolve(folder, 'dist', 'cli', 'main.js');
   if (existsSync(path)) return path;
@@ -68,6 +77,7 @@ function builtProgram(folder: string): string {
 const program = new Command('npm run bench:compare --')
   .description('Measures Distributed beside etcd and Redis from the PATH, alternately, all on this machine.')
   .option('--rows <list>', `only some of ${choices.join(', ')}`, rowsOf)
+  .option('--commands <list>', 'only these commands in the rows costs, costs-small and costs-large', commandsOf)
   .option('--quick', 'one short measurement of the rows 1 to 7: for a first look, not for comparisons')
   .option('--rounds <n>', 'measurements for each figure', number(1, 100), published.rounds)
   .option('--seconds <n>', 'time of each measurement', number(0.1, 3_600, false), published.seconds)
@@ -82,7 +92,7 @@ const program = new Command('npm run bench:compare --')
   .addHelpText('after', '\nAll rows take about an hour.');
 
 async function measured(flags: Flags): Promise<Report> {
-  const { quick, rows = quick ? ['table'] : choices, loadProcesses, backupKeys, stallSeconds } = flags;
+  const { quick, rows = quick ? ['table'] : choices, loadProcesses, backupKeys, stallSeconds, commands } = flags;
   const settings = quick ? { rounds: 1, seconds: 1 } : { rounds: flags.rounds, seconds: flags.seconds };
   if (flags.docs) checkPublishable(settings);
   const sections = chosen(rows);
@@ -98,7 +108,7 @@ async function measured(flags: Flags): Promise<Report> {
   const fleet = new Fleet(flags.port, flags.baseline);
   try {
     const results = await measureSections(sections, fleet, { ...settings, loadProcesses });
-    const tables = await measureScenarios(picked, fleet, { ...settings, backupKeys, stallSeconds });
+    const tables = await measureScenarios(picked, fleet, { ...settings, backupKeys, stallSeconds, commands });
     return { machine: machine(), versions, ...settings, loadProcesses, sections: results, scenarios: tables };
   } finally {
     await fleet.keep(new Set());

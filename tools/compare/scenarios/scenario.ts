@@ -9,6 +9,8 @@ export interface Settings {
   readonly seconds: number;
   readonly backupKeys: number;
   readonly stallSeconds: number;
+  /** The scenarios of costs.ts measure only these commands; default: all. */
+  readonly commands?: readonly string[] | undefined;
 }
 
 export interface Scenario {

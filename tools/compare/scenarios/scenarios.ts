@@ -16,7 +16,7 @@ import type { Scenario, Settings } from './scenario.js';
 export const scenarios: readonly Scenario[] = [
   network(1),
   network(5),
-  costs,
+  ...costs,
   redisBenchmark,
   client,
   locks,
