@@ -108,8 +108,8 @@ export function collect<T>(
 ): T[] {
   const limit = new ReplyLimit(remedy, to - from);
   const shown: T[] = [];
-  for (const entry of tree.entries(from, to, isReverse)) shown.push(show(entry, limit));
-  return shown;
+  tree.forEach(from, to, (entry) => shown.push(show(entry, limit)));
+  return isReverse ? shown.reverse() : shown;
 }
 
 // Random picks

@@ -56,6 +56,9 @@ const maxFreedPages = 512;
 /** From so many items on, `addAll` saves more than a second search for the keys that exist costs. */
 export const minBulkItems = 16;
 
+/** To pass so many entries costs about as much as one search. */
+const maxWalkedEntries = 8;
+
 const runEntries = 16;
 /** Of the entries of the run that is being searched, and of its end. */
 const offsets = new Uint16Array(runEntries + 1);
@@ -139,6 +142,29 @@ export class Tree {
     return this.#isFound ? this.#pages.valueLength(page, at) : undefined;
   }
 
+  /**
+   * As `get`, for about `count` ascending keys. It walks a tree that is not much larger than that, and searches any
+   * other. The caller writes nothing meanwhile.
+   */
+  finder(count: number): (key: string) => string | undefined {
+    if (this.size > maxWalkedEntries * count) return (key) => this.get(key);
+    const leaves = this.#leaves(this.root, this.height, 0, 0, this.size, false);
+    let [page, at] = ['', 0];
+    return (key) => {
+      for (; ; at = entryEnd(page, at)) {
+        if (at === page.length) [page, at] = [leaves.next().value?.[0] ?? '', 0];
+        if (page === '') return undefined;
+        addCost(2);
+        const order = this.#pages.compare(page, at, key);
+        if (order > 0) return undefined;
+        if (order < 0) continue;
+        const value = this.#pages.value(page, at);
+        at = entryEnd(page, at);
+        return value;
+      }
+    };
+  }
+
   /** Returns whether the key is new. */
   set(key: string, value: string): boolean {
     const leaf = this.#byKey(key);
@@ -168,6 +194,11 @@ export class Tree {
   /** As `set`, without a search: the key must be greater than all others. */
   append(key: string, value: string): void {
     this.#insert(this.#byRank(this.size, this.size), key, value);
+  }
+
+  /** As `append` for each of these ascending keys, with the same pages as a result, but one edit of each leaf. */
+  appendAll(count: number, keyAt: (index: number) => string, valueAt: (index: number) => string): void {
+    this.#extend('last', 0, count, (i) => this.#pages.entry(keyAt(i), valueAt(i)));
   }
 
   /** Returns whether there was such a key. */
@@ -240,6 +271,15 @@ export class Tree {
     }
   }
 
+  /** As `entries` within the tree's ranks, for a caller that takes all: a call costs less than a generator's step. */
+  forEach(from: number, to: number, visit: (entry: TreeItem) => void): void {
+    for (let rank = from; rank < to; ) {
+      const { page, at } = this.#byRank(rank, to - 1);
+      for (let start = at; start < page.length && rank < to; start = entryEnd(page, start), rank++)
+        visit(this.#entry(page, start));
+    }
+  }
+
   /** The ranks from `from` on and before `to` whose entries have a value. The caller writes nothing meanwhile. */
   *ranksOf(value: string, from: number, to: number, isReverse: boolean): Generator<number> {
     for (const [page, first] of this.#leaves(this.root, this.height, 0, from, to, isReverse)) {
@@ -259,18 +299,7 @@ export class Tree {
 
   /** Inserts values at an end, one after the other, with one edit of each leaf. */
   push(end: 'first' | 'last', values: readonly string[], from = 0): void {
-    for (let i = from; i < values.length; ) {
-      const leaf = this.#byRank(end === 'first' ? 0 : this.size, this.size);
-      const first = i;
-      let { page } = leaf;
-      // The entry that overfills the leaf is the one that a split at this end cuts off.
-      do {
-        const field = this.#pages.field(values[i++]!, false);
-        page = end === 'first' ? emptyField + field + page : page + emptyField + field;
-      } while (i < values.length && page.length <= capacityOf(leaf));
-      addCost(4 * (i - first - 1));
-      this.#write(leaf, page, i - first);
-    }
+    this.#extend(end, from, values.length, (i) => emptyField + this.#pages.field(values[i]!, false));
   }
 
   setAt(rank: number, value: string): void {
@@ -447,6 +476,20 @@ export class Tree {
   }
 
   // Editing
+
+  /** Inserts entries at an end, one after the other. */
+  #extend(end: 'first' | 'last', from: number, to: number, entryAt: (index: number) => string): void {
+    for (let i = from; i < to; ) {
+      const leaf = this.#byRank(end === 'first' ? 0 : this.size, this.size);
+      const first = i;
+      let { page } = leaf;
+      // The entry that overfills the leaf is the one that a split at this end cuts off.
+      do page = end === 'first' ? entryAt(i++) + page : page + entryAt(i++);
+      while (i < to && page.length <= capacityOf(leaf));
+      addCost(4 * (i - first - 1));
+      this.#write(leaf, page, i - first);
+    }
+  }
 
   #insert(leaf: Place, key: string, value: string): void {
     this.#write(leaf, spliced(leaf.page, leaf.at, leaf.at, this.#pages.entry(key, value)), 1);

@@ -125,21 +125,29 @@ export const double = (text: string): Typed => new Typed(',', text, text);
 /** The limit for the kernel, for the node's own thread, and for a line. */
 export const shortReplyBytes = 8 * 1024 ** 2;
 
+const isList = (reply: Reply): reply is readonly Reply[] => Array.isArray(reply);
+
 /** About the bytes of a reply, found without making it: it may hold one long text very many times. */
 export function sizeOf(reply: Reply): number {
   if (typeof reply === 'string') return 6 + reply.length;
   if (reply === null || typeof reply !== 'object') return 3;
+  if (isList(reply)) {
+    let sum = 4;
+    for (let i = 0; i < reply.length; i++) sum += sizeOf(reply[i]!);
+    return sum;
+  }
+  if (reply instanceof Typed) return 3 + reply.text.length;
   if (reply instanceof LongReply) return reply.chunks.reduce((sum, { length }) => sum + length, 0);
   if ('text' in reply) return 3 + reply.text.length;
   if (reply instanceof Fields || reply instanceof Pairs) return sizeOf(reply.entries);
-  if (reply instanceof Several) return sizeOf(reply.replies);
-  if (reply instanceof Elements || reply instanceof Push) return sizeOf(reply.values);
-  return reply.reduce<number>((sum, one) => sum + sizeOf(one), 4);
+  return sizeOf(reply instanceof Several ? reply.replies : reply.values);
 }
 
-function bulk(mark: string, bytes: string): string {
-  return `${mark}${bytes.length}\r\n${bytes}\r\n`;
-}
+const shortHeads = Array.from({ length: 256 }, (_, length) => `$${length}\r\n`);
+
+const bulk = (bytes: string): string => `${shortHeads[bytes.length] ?? `$${bytes.length}\r\n`}${bytes}\r\n`;
+
+const verbatim = ({ format, text }: Prose): string => `=${format.length + 1 + text.length}\r\n${format}:${text}\r\n`;
 
 /** A line end in the text would end the reply. In Redis it is a text of C, which a zero byte ends. */
 function line(mark: string, text: string): string {
@@ -150,19 +158,25 @@ function line(mark: string, text: string): string {
 export function encode(reply: Reply, isResp3: boolean): string {
   if (reply === null) return isResp3 ? '_\r\n' : '$-1\r\n';
   if (typeof reply === 'number' || typeof reply === 'bigint') return `:${reply}\r\n`;
-  if (typeof reply === 'string') return bulk('$', reply);
+  if (typeof reply === 'string') return bulk(reply);
+  // First what long replies consist of.
+  if (isList(reply)) return list('*', reply, isResp3);
+  if (reply instanceof Typed) return isResp3 ? line(reply.mark, reply.text) : encode(reply.plain, false);
   if (reply instanceof Status) return line('+', reply.text);
   if (reply instanceof Failure) return line('-', reply.text);
-  if (reply instanceof Prose) return isResp3 ? bulk('=', `${reply.format}:${reply.text}`) : bulk('$', reply.text);
-  if (reply instanceof Typed) return isResp3 ? line(reply.mark, reply.text) : encode(reply.plain, false);
-  if (reply instanceof NestedFields && !isResp3) return encode(reply.entries, false);
+  if (reply instanceof Prose) return isResp3 ? verbatim(reply) : bulk(reply.text);
+  if (reply instanceof NestedFields && !isResp3) return list('*', reply.entries, false);
   if (reply instanceof Fields) return fields(reply, isResp3);
-  if (reply instanceof Pairs) return encode(isResp3 ? reply.entries : reply.entries.flat(), isResp3);
+  if (reply instanceof Pairs) return isResp3 ? list('*', reply.entries, true) : fields(reply, false);
   if (reply instanceof Ready) return isResp3 ? reply.three || inThree(reply.text) : reply.text;
   if (reply instanceof Several) return reply.replies.map((one) => encode(one, isResp3)).join('');
-  const values = reply instanceof Elements || reply instanceof Push ? reply.values : reply;
-  const mark = !isResp3 || Array.isArray(reply) ? '*' : reply instanceof Push ? '>' : '~';
-  return `${mark}${values.length}\r\n${values.map((value) => encode(value, isResp3)).join('')}`;
+  return list(!isResp3 ? '*' : reply instanceof Push ? '>' : '~', reply.values, isResp3);
+}
+
+function list(mark: string, values: readonly Reply[], isResp3: boolean): string {
+  let text = `${mark}${values.length}\r\n`;
+  for (let i = 0; i < values.length; i++) text += encode(values[i]!, isResp3);
+  return text;
 }
 
 /** The same reply in RESP3, where only what is absent differs. */
@@ -191,6 +205,7 @@ export function elementsIn(text: string): readonly string[] {
 }
 
 function fields({ entries }: Fields, isResp3: boolean): string {
-  const parts = entries.map(([name, value]) => encode(name, isResp3) + encode(value, isResp3));
-  return `${isResp3 ? `%${entries.length}` : `*${entries.length * 2}`}\r\n${parts.join('')}`;
+  let text = isResp3 ? `%${entries.length}\r\n` : `*${entries.length * 2}\r\n`;
+  for (const entry of entries) text += encode(entry[0], isResp3) + encode(entry[1], isResp3);
+  return text;
 }
