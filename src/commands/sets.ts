@@ -132,34 +132,41 @@ export const zeroIfNaN = (score: number): number => (Number.isNaN(score) ? 0 : s
 const bySize = (operands: readonly Operand[]): Operand[] => operands.toSorted((a, b) => a.tree.size - b.tree.size);
 
 export const union: Operation = (operands, aggregate) => {
-  const sorted = bySize(operands);
   const result: Result = new Map();
-  for (const operand of sorted) {
-    for (const { key, value } of entriesOf(operand)) {
-      const [old, score] = [result.get(key), zeroIfNaN(weighted(operand, value))];
+  for (const operand of bySize(operands)) {
+    operand.tree.forEach(0, operand.tree.size, ({ key, value }) => {
+      const old = result.get(key);
+      const score = zeroIfNaN(weighted(operand, value));
       if (old === undefined) addMember(result, key, score);
       else result.set(key, aggregate(old, score));
-    }
+    });
   }
   return result;
 };
 
-function* common(operands: readonly Operand[], aggregate: Aggregate): Generator<readonly [string, number]> {
-  const [smallest, ...others] = bySize(operands);
-  for (const { key, value } of entriesOf(smallest!)) {
-    let score = zeroIfNaN(weighted(smallest!, value));
-    const isInAll = others.every((other) => {
-      const found = other.tree.get(key);
-      if (found !== undefined) score = aggregate(score, weighted(other, found));
-      return found !== undefined;
-    });
-    if (isInAll) yield [key, score];
-  }
+/** The smallest operand, and the score of each of its entries, in ascending order; undefined: another one lacks it. */
+function common(operands: readonly Operand[], aggregate: Aggregate) {
+  const [smallest, ...others] = bySize(operands) as [Operand, ...Operand[]];
+  const finders = others.map(({ tree }) => tree.finder(smallest.tree.size));
+  const scoreOf = ({ key, value }: TreeItem): number | undefined => {
+    let score = zeroIfNaN(weighted(smallest, value));
+    for (let i = 0; i < others.length; i++) {
+      const found = finders[i]!(key);
+      if (found === undefined) return undefined;
+      score = aggregate(score, weighted(others[i]!, found));
+    }
+    return score;
+  };
+  return { smallest, scoreOf };
 }
 
 export const intersection: Operation = (operands, aggregate) => {
+  const { smallest, scoreOf } = common(operands, aggregate);
   const result: Result = new Map();
-  for (const [member, score] of common(operands, aggregate)) addMember(result, member, score);
+  smallest.tree.forEach(0, smallest.tree.size, (entry) => {
+    const score = scoreOf(entry);
+    if (score !== undefined) addMember(result, entry.key, score);
+  });
   return result;
 };
 
@@ -168,16 +175,18 @@ export const badLimit = new Failure("ERR LIMIT can't be negative");
 /** `limit` 0: none. */
 export function countCommon(operands: readonly Operand[], limit: number): number {
   let count = 0;
-  for (const _ of common(operands, Math.min)) if (++count === limit) break;
+  const { smallest, scoreOf } = common(operands, Math.min);
+  for (const entry of entriesOf(smallest)) if (scoreOf(entry) !== undefined && ++count === limit) break;
   return count;
 }
 
 export const difference: Operation = ([first, ...rest]) => {
   const others = bySize(rest);
-  const largest = others.pop()?.tree;
+  const inLargest = others.pop()?.tree.finder(first!.tree.size);
   const result: Result = new Map();
-  for (const { key, value } of entriesOf(first!))
-    if (!largest || !has(largest, key)) addMember(result, key, weighted(first!, value));
+  first!.tree.forEach(0, first!.tree.size, ({ key, value }) => {
+    if (inLargest?.(key) === undefined) addMember(result, key, weighted(first!, value));
+  });
   // Each further operand costs no more than its own size.
   for (const other of others) {
     if (other.tree.size < result.size) for (const { key } of entriesOf(other)) result.delete(key);
@@ -189,7 +198,9 @@ export const difference: Operation = ([first, ...rest]) => {
 /** The members of a result in byte order, in which a tree takes them fastest. */
 export function membersOf(result: Result): string[] {
   addCost(8 * result.size);
-  return [...result.keys()].sort();
+  const members = [...result.keys()];
+  // Only a union is out of order, and this test takes a fraction of the time of a sort that changes nothing.
+  return members.every((member, i) => i === 0 || members[i - 1]! < member) ? members : members.sort();
 }
 
 const setsAt = (keyspace: Keyspace, keys: readonly string[]): Operand[] =>
@@ -207,7 +218,11 @@ function store(operation: Operation): Command {
   return (keyspace, args) => {
     const members = membersOf(operation(setsAt(keyspace, args.slice(2)), Math.min));
     const set = replace(keyspace, args[1]!, ValueType.set);
-    for (const member of members) set.main.set(member, '');
+    set.main.appendAll(
+      members.length,
+      (i) => members[i]!,
+      () => '',
+    );
     set.save(args[0]!.toLowerCase());
     return members.length;
   };

@@ -81,7 +81,10 @@ function optionsOf(keyspace: Keyspace, args: readonly string[], mayStore: boolea
 
 /** As C reads a number: up to a zero byte, after spaces, and nothing as 0. */
 function numberOf(text: string | null): number {
-  const digits = read(text ?? '').split('\0', 1)[0]!;
+  const whole = read(text ?? '');
+  const plain = scoreOf(whole);
+  if (!Number.isNaN(plain)) return plain;
+  const digits = whole.split('\0', 1)[0]!;
   const number = digits === '' ? 0 : scoreOf(digits.replace(/^[ \t-\r]+/, ''));
   if (Number.isNaN(number)) throw new Failure("ERR One or more scores can't be converted into double");
   return number;

@@ -374,17 +374,34 @@ function operandsOf(keyspace: Keyspace, args: readonly string[], at: number, all
   return { operands, aggregate: aggregate!, hasScores, limit };
 }
 
-/** The keys that a result has in a main tree, in order. */
-function rankedKeys(result: Result): string[] {
-  addCost(16 * result.size);
-  return Array.from(result, ([member, number]) => scoreBytes(number) + member).sort();
+interface Row {
+  readonly member: string;
+  readonly score: number;
+}
+
+const byMember = (result: Result): Row[] => membersOf(result).map((member) => ({ member, score: result.get(member)! }));
+
+/** The sort is stable, so rows with equal scores stay in the order of their members. */
+function byScore(rows: readonly Row[]): Row[] {
+  addCost(8 * rows.length);
+  return rows.toSorted((a, b) => (a.score < b.score ? -1 : a.score > b.score ? 1 : 0));
 }
 
 /** Replaces a key with a result, and returns its size. */
 export function store(keyspace: Keyspace, key: string, result: Result, event: string): number {
   const set = replace(keyspace, key, ValueType.zset);
-  for (const ranked of rankedKeys(result)) set.main.set(ranked, '');
-  for (const member of membersOf(result)) set.side.set(member, scoreBytes(result.get(member)!));
+  const rows = byMember(result);
+  const ranked = byScore(rows);
+  set.main.appendAll(
+    rows.length,
+    (i) => scoreBytes(ranked[i]!.score) + ranked[i]!.member,
+    () => '',
+  );
+  set.side.appendAll(
+    rows.length,
+    (i) => rows[i]!.member,
+    (i) => scoreBytes(rows[i]!.score),
+  );
   set.save(event);
   return result.size;
 }
@@ -394,9 +411,9 @@ function combine(operation: Operation, ...options: readonly string[]): Command {
     const { operands, aggregate, hasScores } = operandsOf(keyspace, args, 1, [...options, 'WITHSCORES']);
     const result = operation(operands, aggregate);
     const limit = new ReplyLimit(`use ${args[0]!.toUpperCase()}STORE and ZSCAN`);
-    const members = rankedKeys(result).map((key) => limit.add(key.slice(SCORE_BYTES)));
-    if (!hasScores) return members;
-    return new Pairs(members.map((member) => [member, double(limit.add(showDouble(result.get(member)!)))]));
+    const rows = byScore(byMember(result));
+    if (!hasScores) return rows.map(({ member }) => limit.add(member));
+    return new Pairs(rows.map(({ member, score }) => [limit.add(member), double(limit.add(showDouble(score)))]));
   };
 }
 

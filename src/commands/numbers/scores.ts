@@ -11,9 +11,15 @@ export function scoreBytes(score: number): string {
   const sign = view.getInt32(0) >> 31;
   const high = view.getInt32(0) ^ (sign | 0x80000000);
   const low = view.getInt32(4) ^ sign;
-  return (
-    String.fromCharCode(high >>> 24, (high >>> 16) & 255, (high >>> 8) & 255, high & 255) +
-    String.fromCharCode(low >>> 24, (low >>> 16) & 255, (low >>> 8) & 255, low & 255)
+  return String.fromCharCode(
+    high >>> 24,
+    (high >>> 16) & 255,
+    (high >>> 8) & 255,
+    high & 255,
+    low >>> 24,
+    (low >>> 16) & 255,
+    (low >>> 8) & 255,
+    low & 255,
   );
 }
 
@@ -55,9 +61,23 @@ export function showDouble(value: number): string {
 
 const decimal = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 
+/** The usual score, a count or a time, needs no regular expression. -1: the text is not 1 to 15 digits. */
+function digitsOf(text: string): number {
+  if (text === '' || text.length > 15) return -1;
+  let number = 0;
+  for (let i = 0; i < text.length; i++) {
+    const digit = text.charCodeAt(i) - 48;
+    if (digit < 0 || digit > 9) return -1;
+    number = 10 * number + digit;
+  }
+  return number;
+}
+
 /** As `strtod`, if it takes the whole text; NaN otherwise. */
 function numberOf(text: string): number {
   addCost(2 + (text.length >> 4));
+  const digits = digitsOf(text);
+  if (digits >= 0) return digits;
   if (decimal.test(read(text))) return Number(text);
   const sign = text[0] === '-' ? -1 : 1;
   if (/^[+-]?inf(?:inity)?$/i.test(text)) return sign * Number.POSITIVE_INFINITY;
