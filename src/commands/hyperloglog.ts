@@ -40,62 +40,106 @@ function valueAt(keyspace: Keyspace, key: string): string | undefined {
 /** The offset of the three bytes that hold a register of the dense form, and three others. */
 const groupAt = (index: number): number => headerBytes + 3 * (index >> 2);
 
-/** Raises each register to that of the value. */
-function merge(registers: Uint8Array, value: string): Uint8Array {
-  addCost(size >> 3);
-  if (isDense(value)) {
-    for (let i = 0, at = headerBytes; i < size; at += 3) {
-      let four = u24At(value, at);
-      for (const end = i + 4; i < end; i++, four >>= 6) registers[i] = Math.max(registers[i]!, four & 63);
-    }
-    return registers;
-  }
+/** The registers of a sparse value that are not 0, in order, each as 64 times its index plus its value. */
+type Filled = number[];
+
+function filledIn(value: string): Filled {
+  addCost(value.length >> 2);
+  const filled: Filled = [];
   let i = 0;
   for (let at = headerBytes; at < value.length && i <= size; at++) {
     const byte = value.charCodeAt(at);
     if (byte < 0x40) i += byte + 1;
     else if (byte < 0x80) i += (((byte & 63) << 8) | value.charCodeAt(++at)) + 1;
-    else for (const end = i + (byte & 3) + 1; i < end; i++) registers[i] = Math.max(registers[i]!, (byte >> 2) - 31);
+    else for (const end = i + (byte & 3) + 1; i < end; i++) filled.push(64 * i + (byte >> 2) - 31);
   }
   if (i !== size) throw new Failure('INVALIDOBJ Corrupted HLL object detected');
+  return filled;
+}
+
+function filledOf(registers: Uint8Array): Filled {
+  const filled: Filled = [];
+  for (let i = 0; i < size; i++) if (registers[i] !== 0) filled.push(64 * i + registers[i]!);
+  return filled;
+}
+
+/** The value that is being read or written. Its bytes are faster to reach than the characters of a string. */
+const bytes = Buffer.alloc(denseBytes);
+
+const groupIn = (at: number): number => bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16);
+
+/** The larger of each of four registers, which have a byte each. The top bit of a byte takes the borrow. */
+function larger(a: number, b: number): number {
+  const keepsA = (((a | 0x80808080) - b) >>> 7) & 0x01010101;
+  return b ^ ((a ^ b) & Math.imul(keepsA, 63));
+}
+
+/** Four registers at a time. The first is in the lowest byte: the kernel too needs a little-endian machine. */
+const foursOf = ({ buffer }: Uint8Array): Int32Array => new Int32Array(buffer);
+
+/** Raises each register to that of the value. */
+function merge(registers: Uint8Array, value: string): Uint8Array {
+  addCost(size >> 3);
+  if (!isDense(value)) {
+    for (const one of filledIn(value)) registers[one >> 6] = Math.max(registers[one >> 6]!, one & 63);
+    return registers;
+  }
+  bytes.write(value, 'latin1');
+  const fours = foursOf(registers);
+  for (let i = 0; i < fours.length; i++) {
+    const group = groupIn(headerBytes + 3 * i);
+    const four = (group & 0x3f) | ((group << 2) & 0x3f00) | ((group << 4) & 0x3f0000) | ((group << 6) & 0x3f000000);
+    fours[i] = larger(fours[i]!, four);
+  }
   return registers;
 }
 
 /** Writes the runs after the header. Returns their end, or undefined if the sparse form cannot hold the registers. */
-function writeSparse(registers: Uint8Array, bytes: Buffer): number | undefined {
+function writeSparse(filled: Filled): number | undefined {
+  addCost(filled.length >> 1);
   let at = headerBytes;
-  for (let i = 0; i < size; ) {
-    const [start, value] = [i, registers[i]!];
-    const end = value === 0 ? size : Math.min(i + 4, size);
-    while (i < end && registers[i] === value) i++;
-    const more = i - start - 1;
-    if (value > 0) bytes[at++] = ((value + 31) << 2) | more;
-    else if (more < 64) bytes[at++] = more;
-    else at = bytes.writeUInt16BE(0x4000 | more, at);
-    if (value > maxSparseValue || at > maxSparseBytes) return undefined;
+  for (let i = 0, next = 0; at <= maxSparseBytes; ) {
+    const one = i < filled.length ? filled[i]! : 64 * size;
+    const zeros = (one >> 6) - next;
+    if (zeros > 64) bytes[at++] = 0x40 | ((zeros - 1) >> 8);
+    if (zeros > 0) bytes[at++] = zeros - 1;
+    if (i === filled.length) return at <= maxSparseBytes ? at : undefined;
+    if ((one & 63) > maxSparseValue) return undefined;
+    let run = 1;
+    while (run < 4 && i + run < filled.length && filled[i + run] === one + 64 * run) run++;
+    bytes[at++] = (((one & 63) + 31) << 2) | (run - 1);
+    i += run;
+    next = (one >> 6) + run;
   }
-  return at;
+  return undefined;
 }
 
-function writeDense(registers: Uint8Array, bytes: Buffer): void {
-  for (let i = 0, at = headerBytes; i < size; i += 4) {
-    const four = registers[i]! | (registers[i + 1]! << 6) | (registers[i + 2]! << 12) | (registers[i + 3]! << 18);
-    bytes[at++] = four;
-    bytes[at++] = four >> 8;
-    bytes[at++] = four >> 16;
+function writeDense(registers: Uint8Array): void {
+  const fours = foursOf(registers);
+  for (let i = 0, at = headerBytes; i < fours.length; i++) {
+    const four = fours[i]!;
+    const group = (four & 0x3f) | ((four >> 2) & 0xfc0) | ((four >> 4) & 0x3f000) | ((four >> 6) & 0xfc0000);
+    bytes[at++] = group;
+    bytes[at++] = group >> 8;
+    bytes[at++] = group >> 16;
   }
+}
+
+/** Stores what has been written after the header. Without `sparseEnd`, that is the dense form. */
+function putWritten(keyspace: Keyspace, key: string, sparseEnd: number | undefined): void {
+  const old = keyspace.get(key);
+  bytes.write(old ? sliceOf(keyspace, old, 0, headerBytes) : empty, 0, headerBytes, 'latin1');
+  bytes[4] = sparseEnd === undefined ? 0 : 1;
+  bytes[15]! |= 0x80;
+  putString(keyspace, key, bytes.toString('latin1', 0, sparseEnd), old?.deadline ?? 0);
+  keyspace.notify('$', 'pfadd', key);
 }
 
 function save(keyspace: Keyspace, key: string, registers: Uint8Array, staysDense: boolean): void {
-  const old = keyspace.get(key);
-  const bytes = Buffer.alloc(denseBytes);
-  bytes.write(old ? sliceOf(keyspace, old, 0, headerBytes) : empty, 0, headerBytes, 'latin1');
-  const sparseEnd = staysDense ? undefined : writeSparse(registers, bytes);
-  if (sparseEnd === undefined) writeDense(registers, bytes);
-  bytes[4] = sparseEnd === undefined ? 0 : 1;
-  bytes[15]! |= 0x80;
   addCost(size >> 3);
-  putString(keyspace, key, bytes.toString('latin1', 0, sparseEnd), old?.deadline ?? 0);
+  const sparseEnd = staysDense ? undefined : writeSparse(filledOf(registers));
+  if (sparseEnd === undefined) writeDense(registers);
+  putWritten(keyspace, key, sparseEnd);
 }
 
 // The hash: MurmurHash64A, with the seed of Redis
@@ -142,27 +186,48 @@ function tau(share: number): number {
   }
 }
 
-/** How many registers have each value. */
-function countsOf(registers: Uint8Array): Uint16Array {
-  const counts = new Uint16Array(64);
+/** How many registers have each value, while one estimate is made. */
+const counts = new Int32Array(64);
+
+function countRegisters(registers: Uint8Array): bigint {
+  counts.fill(0);
   for (let i = 0; i < size; i++) counts[registers[i]!]!++;
-  return counts;
+  return estimate();
 }
 
-function denseCountsOf(value: string): Uint16Array {
+function countSparse(value: string): bigint {
+  const filled = filledIn(value);
+  counts.fill(0);
+  for (const one of filled) counts[one & 63]!++;
+  counts[0] = size - filled.length;
+  return estimate();
+}
+
+/** Redis stores a count in its value. That would make PFCOUNT a write here, so the latest ones stay in memory. */
+const recent: { readonly value: string; readonly count: bigint }[] = [];
+const maxRecent = 32;
+
+function countDense(value: string): bigint {
+  // Also for a known value: the steps of a script must not depend on earlier requests.
   addCost(size >> 4);
-  const counts = new Uint16Array(64);
+  const known = recent.find((one) => one.value === value);
+  if (known) return known.count;
+  bytes.write(value, 'latin1');
+  counts.fill(0);
   for (let at = headerBytes; at < denseBytes; at += 3) {
-    const four = u24At(value, at);
+    const four = groupIn(at);
     counts[four & 63]!++;
     counts[(four >> 6) & 63]!++;
     counts[(four >> 12) & 63]!++;
     counts[four >> 18]!++;
   }
-  return counts;
+  const count = estimate();
+  // A copy, because the value may be a slice that keeps a whole request alive.
+  if (recent.unshift({ value: bytes.toString('latin1'), count }) > maxRecent) recent.pop();
+  return count;
 }
 
-function estimate(counts: Uint16Array): bigint {
+function estimate(): bigint {
   let sum = size * tau(1 - counts[restBits + 1]! / size);
   for (let rank = restBits; rank >= 1; rank--) sum = (sum + counts[rank]!) / 2;
   sum += size * sigma(counts[0]! / size);
@@ -199,9 +264,32 @@ function addToDense(keyspace: Keyspace, key: string, elements: readonly string[]
   return 1;
 }
 
+/** Undefined: the value has to become dense. */
+function addToSparse(keyspace: Keyspace, key: string, value: string, elements: readonly string[]): Reply | undefined {
+  const filled = filledIn(value);
+  let hasChanged = false;
+  for (const element of elements) {
+    const { index, rank } = placeOf(element);
+    addCost(filled.length >> 4);
+    let at = 0;
+    while (at < filled.length && filled[at]! < 64 * index) at++;
+    if (at === filled.length || filled[at]! >> 6 > index) filled.splice(at, 0, 64 * index + rank);
+    else if ((filled[at]! & 63) < rank) filled[at] = 64 * index + rank;
+    else continue;
+    hasChanged = true;
+  }
+  if (!hasChanged && keyspace.get(key)) return 0;
+  const end = writeSparse(filled);
+  if (end === undefined) return undefined;
+  putWritten(keyspace, key, end);
+  return 1;
+}
+
 function pfadd(keyspace: Keyspace, [, key, ...elements]: readonly string[]): Reply {
   if (elements.length <= maxSpliced && holdsDense(keyspace, key!)) return addToDense(keyspace, key!, elements);
   const value = valueAt(keyspace, key!);
+  const reply = elements.length <= maxSpliced ? addToSparse(keyspace, key!, value ?? empty, elements) : undefined;
+  if (reply !== undefined) return reply;
   const registers = merge(new Uint8Array(size), value ?? empty);
   let hasChanged = value === undefined;
   for (const element of elements) {
@@ -211,7 +299,6 @@ function pfadd(keyspace: Keyspace, [, key, ...elements]: readonly string[]): Rep
   }
   if (!hasChanged) return 0;
   save(keyspace, key!, registers, isDense(value ?? empty));
-  keyspace.notify('$', 'pfadd', key!);
   return 1;
 }
 
@@ -226,15 +313,16 @@ function unionOf(keyspace: Keyspace, keys: readonly string[]) {
 }
 
 function pfcount(keyspace: Keyspace, [, ...keys]: readonly string[]): Reply {
-  const value = keys.length === 1 ? valueAt(keyspace, keys[0]!) : undefined;
-  if (value && value.charCodeAt(15) < 0x80) return Buffer.from(value.slice(8, 16), 'latin1').readBigUInt64LE();
-  return estimate(value && isDense(value) ? denseCountsOf(value) : countsOf(unionOf(keyspace, keys).registers));
+  if (keys.length > 1) return countRegisters(unionOf(keyspace, keys).registers);
+  const value = valueAt(keyspace, keys[0]!);
+  if (value === undefined) return 0n;
+  if (value.charCodeAt(15) < 0x80) return Buffer.from(value.slice(8, 16), 'latin1').readBigUInt64LE();
+  return isDense(value) ? countDense(value) : countSparse(value);
 }
 
 function pfmerge(keyspace: Keyspace, [, ...keys]: readonly string[]): Reply {
   const { registers, hasDense } = unionOf(keyspace, keys);
   save(keyspace, keys[0]!, registers, hasDense);
-  keyspace.notify('$', 'pfadd', keys[0]!);
   return ok;
 }
 
