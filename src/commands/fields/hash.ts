@@ -44,6 +44,8 @@ export function openWhole(keyspace: Keyspace, key: string): Collection {
 /** Deletes those of the fields that are due, and returns their number. */
 export function expireAmong(keyspace: Keyspace, hash: Collection, fields: readonly string[]): number {
   if (!hasDeadlines(hash)) return 0;
+  // One search instead of one for each field.
+  if (fields.length > 1 && dueCount(hash, keyspace.logTime) === 0) return 0;
   let count = 0;
   for (const field of fields) if (isDue(hash, field, keyspace.logTime) && remove(hash, field)) count++;
   if (count > 0) keyspace.noteExpiredFields(hash.key);
@@ -76,7 +78,8 @@ export function expireEarliest(keyspace: Keyspace, hash: Collection, maxPages = 
 /** Returns whether the field is new. An old one keeps its deadline. */
 export function put(hash: Collection, field: string, value: string): boolean {
   const { main, meta } = hash;
-  const rank = main.size === meta.length && main.size < maxOrdered ? main.rank(field) : undefined;
+  const needsPlace = main.size === meta.length && main.size < maxOrdered && main.lengthOf(field) === undefined;
+  const rank = needsPlace ? main.rank(field) : undefined;
   if (!main.set(field, value)) return false;
   hash.keyspace.noteFieldData();
   hash.meta = rank === undefined ? '' : meta.slice(0, rank) + String.fromCharCode(meta.length) + meta.slice(rank);
