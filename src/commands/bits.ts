@@ -8,7 +8,7 @@ import type { Item, Keyspace } from './keyspace.js';
 import { type Limits, valueRemedy } from './limits.js';
 import { Failure, type Reply } from './replies/reply.js';
 
-/** BITPOS reads so much of a string at a time, and BITFIELD skips longer gaps between its fields. */
+/** BITCOUNT, BITOP and BITPOS read so much of a string at a time, and BITFIELD skips longer gaps between its fields. */
 const chunkBytes = 16 * 1024;
 
 const badOffset = new Failure('ERR bit offset is not an integer or out of range');
@@ -79,10 +79,7 @@ function performAll(keyspace: Keyspace, key: string, operations: readonly Operat
     const bytes = Buffer.alloc(to - from);
     bytes.write(old, 'latin1');
     for (const index of span.indexes.sort((a, b) => a - b)) {
-      const { reply, differs } = perform(bytes, {
-        ...operations[index]!,
-        offset: operations[index]!.offset - 8 * from,
-      });
+      const { reply, differs } = perform(bytes, operations[index]!, 8 * from);
       replies[index] = reply;
       hasEvent ||= differs !== undefined && (differs || newLength > length);
     }
@@ -133,7 +130,38 @@ function bytesWith(keyspace: Keyspace, item: Item, from: number, to: number): re
   return [from < to ? sliceOf(keyspace, item, from >>> 3, Math.ceil(to / 8)) : '', from - (from % 8)];
 }
 
-const onesIn = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll('0', '').length);
+const chunkWords = new Int32Array(chunkBytes / 4);
+const chunk = Buffer.from(chunkWords.buffer);
+
+/** Copies a value from `at` on into `chunkWords`, and returns the number of words. Zeros pad it to four words. */
+function loadChunk(value: string, at: number): number {
+  const length = chunk.write(value.slice(at, at + chunkBytes), 'latin1');
+  for (let end = length; end % 16 > 0; end++) chunk[end] = 0;
+  return (length + 3) >> 2;
+}
+
+/** Adds neighbouring bits, then pairs, then halves of bytes. The multiplication adds the four bytes. */
+function onesInWord(word: number): number {
+  const pairs = (word - ((word >>> 1) & 0x55555555)) | 0;
+  const fours = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);
+  return Math.imul((fours + (fours >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;
+}
+
+/** Adds four words at a time into a two-bit counter for each position, and counts only the carries (Harley-Seal). */
+function onesInWords(words: Int32Array, length: number): number {
+  let [ones, twos, fours] = [0, 0, 0];
+  for (let i = 0; i < length; i += 4) {
+    const first = ones ^ words[i]!;
+    const carry = (ones & words[i]!) | (first & words[i + 1]!);
+    const half = first ^ words[i + 1]!;
+    const second = half ^ words[i + 2]!;
+    const nextCarry = (half & words[i + 2]!) | (second & words[i + 3]!);
+    ones = second ^ words[i + 3]!;
+    fours = (fours + onesInWord((twos & carry) | ((twos ^ carry) & nextCarry))) | 0;
+    twos ^= carry ^ nextCarry;
+  }
+  return 4 * fours + 2 * onesInWord(twos) + onesInWord(ones);
+}
 
 function bitcount(keyspace: Keyspace, args: readonly string[]): Reply {
   const item = keyspace.string(args[1]!);
@@ -142,13 +170,13 @@ function bitcount(keyspace: Keyspace, args: readonly string[]): Reply {
   const [start, end] = [integer(args[2] ?? '0'), integer(args[3] ?? '-1')];
   if (start < 0 && start > end) return 0;
   const [from, to] = rangeOf(lengthOf(keyspace, item), Number(start), Number(end), unitOf(args[4]));
+  if (from >= to) return 0;
   const [value, base] = bytesWith(keyspace, item, from, to);
   let count = 0;
-  for (let at = from - base, stop = to - base; at < stop; ) {
-    const isWholeByte = (at & 7) === 0 && at + 8 <= stop;
-    count += isWholeByte ? onesIn[value.charCodeAt(at >>> 3)]! : bitAt(value, at);
-    at += isWholeByte ? 8 : 1;
-  }
+  for (let at = 0; at < value.length; at += chunkBytes) count += onesInWords(chunkWords, loadChunk(value, at));
+  // The first and the last byte may have bits outside the range.
+  for (let at = 0; at < from - base; at++) count -= bitAt(value, at);
+  for (let at = to - base; at < 8 * value.length; at++) count -= bitAt(value, at);
   return count;
 }
 
@@ -175,50 +203,70 @@ function bitpos(keyspace: Keyspace, args: readonly string[]): Reply {
 
 // BITOP
 
-type Operator = (a: number, b: number, at: number) => number;
-/** Makes the result from the values of some keys, in `length` bytes. */
-type Combination = (keyspace: Keyspace, keys: readonly string[], length: number) => Buffer;
+/** Combines `words` with as many of `result`. Each operator has its own loop, which a call for each word would slow. */
+type Operator = (result: Int32Array, words: Int32Array, at: number) => void;
+/** Makes the result from the values of some keys, in `length` words. */
+type Combination = (keyspace: Keyspace, keys: readonly string[], length: number) => Int32Array;
 
-/** Combines `result` with the bytes that each value has. `clearsRest`: the bytes beyond a value become zeros. */
-function fold(keyspace: Keyspace, keys: readonly string[], result: Buffer, operator: Operator, clearsRest = false) {
+const and: Operator = (result, words, at) => {
+  for (let i = 0; i < words.length; i++) result[at + i]! &= words[i]!;
+};
+const or: Operator = (result, words, at) => {
+  for (let i = 0; i < words.length; i++) result[at + i]! |= words[i]!;
+};
+const xor: Operator = (result, words, at) => {
+  for (let i = 0; i < words.length; i++) result[at + i]! ^= words[i]!;
+};
+const andNot: Operator = (result, words, at) => {
+  for (let i = 0; i < words.length; i++) result[at + i]! &= ~words[i]!;
+};
+
+/** Combines `result` with the words of each value, after which a value has zeros. */
+function fold(keyspace: Keyspace, keys: readonly string[], result: Int32Array, operator: Operator): Int32Array {
   for (const key of keys) {
     const value = valueAt(keyspace, key) ?? '';
-    for (let at = 0; at < value.length; at++) result[at] = operator(result[at]!, value.charCodeAt(at), at);
-    if (clearsRest) result.fill(0, value.length);
-    addCost((value.length >> 2) + (result.length >> 8));
+    for (let at = 0; at < value.length; at += chunkBytes)
+      operator(result, chunkWords.subarray(0, loadChunk(value, at)), at >> 2);
+    if (operator === and) result.fill(0, Math.ceil(value.length / 4));
+    addCost((value.length >> 2) + (result.length >> 6));
   }
   return result;
 }
 
+/** `initial`: each word of the result before the first value. */
 const folding =
-  (operator: Operator): Combination =>
+  (operator: Operator, initial = 0): Combination =>
   (keyspace, keys, length) =>
-    fold(keyspace, keys, Buffer.alloc(length), operator);
-const and: Operator = (a, b) => a & b;
-const union = folding((a, b) => a | b);
+    fold(keyspace, keys, new Int32Array(length).fill(initial), operator);
+const union = folding(or);
 
 /** Combines the union of all other values with the first one. */
 const againstOthers =
-  (operator: Operator, clearsRest: boolean): Combination =>
+  (operator: Operator): Combination =>
   (keyspace, [first, ...others], length) =>
-    fold(keyspace, [first!], union(keyspace, others, length), operator, clearsRest);
+    fold(keyspace, [first!], union(keyspace, others, length), operator);
+
+const onlyFirst: Combination = (keyspace, [first, ...others], length) =>
+  fold(keyspace, others, union(keyspace, [first!], length), andNot);
 
 const exactlyOne: Combination = (keyspace, keys, length) => {
-  const several = Buffer.alloc(length);
-  return fold(keyspace, keys, Buffer.alloc(length), (once, byte, at) => {
-    several[at]! |= once & byte;
-    return (once | byte) & ~several[at]!;
+  const several = new Int32Array(length);
+  return fold(keyspace, keys, new Int32Array(length), (once, words, at) => {
+    for (let i = 0; i < words.length; i++) {
+      several[at + i]! |= once[at + i]! & words[i]!;
+      once[at + i] = (once[at + i]! | words[i]!) & ~several[at + i]!;
+    }
   });
 };
 
 const combinations = new Map<string, Combination>([
-  ['AND', (keyspace, keys, length) => fold(keyspace, keys, Buffer.alloc(length, 0xff), and, true)],
+  ['AND', folding(and, -1)],
   ['OR', union],
-  ['XOR', folding((a, b) => a ^ b)],
-  ['NOT', folding((_, b) => ~b)],
-  ['DIFF', againstOthers((others, first) => first & ~others, true)],
-  ['DIFF1', againstOthers((others, first) => others & ~first, false)],
-  ['ANDOR', againstOthers(and, true)],
+  ['XOR', folding(xor)],
+  ['NOT', folding(xor, -1)],
+  ['DIFF', onlyFirst],
+  ['DIFF1', againstOthers(andNot)],
+  ['ANDOR', againstOthers(and)],
   ['ONE', exactlyOne],
 ]);
 
@@ -231,7 +279,7 @@ function bitop(keyspace: Keyspace, [, word, destination, ...keys]: readonly stri
     return new Failure(`ERR BITOP ${name} must be called with at least two source keys.`);
   const length = keys.reduce((most, key) => Math.max(most, lengthOf(keyspace, keyspace.string(key))), 0);
   addCost(length >> 4);
-  const result = combine(keyspace, keys, length);
+  const result = Buffer.from(combine(keyspace, keys, Math.ceil(length / 4)).buffer, 0, length);
   if (length === 0) deleteKey(keyspace, destination!);
   else {
     putString(keyspace, destination!, result.toString('latin1'), 0);
@@ -277,7 +325,7 @@ function fieldOf(type: string, offset: string): Field {
     throw new Failure(
       'ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.',
     );
-  return { isSigned, bits, offset: offset[0] === '#' ? offsetOf(offset.slice(1), bits) : offsetOf(offset) };
+  return { offset: offset[0] === '#' ? offsetOf(offset.slice(1), bits) : offsetOf(offset), bits, isSigned };
 }
 
 /** The number of words of each part of BITFIELD. */
@@ -290,31 +338,36 @@ function operationsOf(args: readonly string[]): readonly Operation[] {
     const name = args[i]!.toUpperCase();
     const end = i + (lengths.get(name) ?? args.length);
     if (end > args.length) throw syntaxError;
-    const [first, offset, operand = '0'] = args.slice(i + 1, end);
-    if (name === 'OVERFLOW') overflow = first!.toUpperCase();
-    else operations.push({ ...fieldOf(first!, offset!), name, operand: BigInt(integer(operand)), overflow });
-    if (!/^(WRAP|SAT|FAIL)$/.test(overflow)) throw new Failure('ERR Invalid OVERFLOW type specified');
+    if (name === 'OVERFLOW') {
+      overflow = args[i + 1]!.toUpperCase();
+      if (!/^(WRAP|SAT|FAIL)$/.test(overflow)) throw new Failure('ERR Invalid OVERFLOW type specified');
+    } else {
+      const { offset, bits, isSigned } = fieldOf(args[i + 1]!, args[i + 2]!);
+      const operand = name === 'GET' ? 0n : BigInt(integer(args[i + 3]!));
+      operations.push({ offset, bits, isSigned, name, operand, overflow });
+    }
     addCost(30);
     i = end;
   }
   return operations;
 }
 
-/** `differs`: from the old value, if the operation has written one. */
-function perform(bytes: Uint8Array, operation: Operation): { reply: Reply; differs?: boolean } {
+/** `base`: the offset of the first bit of `bytes`. `differs`: from the old value, if the operation has written one. */
+function perform(bytes: Uint8Array, operation: Operation, base: number): { reply: Reply; differs?: boolean } {
   const { name, operand, overflow, bits, isSigned } = operation;
   addCost(30);
-  const old = fieldIn(bytes, operation);
+  const field = { offset: operation.offset - base, bits, isSigned };
+  const old = fieldIn(bytes, field);
   if (name === 'GET') return { reply: old };
   // Redis takes a negative value for an unsigned field as a large one.
   const exact = name === 'INCRBY' ? old + operand : isSigned ? operand : BigInt.asUintN(64, operand);
-  let value = wrapped(operation, exact);
+  let value = wrapped(field, exact);
   if (value !== exact && overflow === 'FAIL') return { reply: null };
   if (value !== exact && overflow === 'SAT') {
     const least = isSigned ? -1n << BigInt(bits - 1) : 0n;
     value = exact < 0n ? least : least + (1n << BigInt(bits)) - 1n;
   }
-  putField(bytes, operation, value);
+  putField(bytes, field, value);
   return { reply: name === 'SET' ? old : value, differs: value !== old };
 }
 
