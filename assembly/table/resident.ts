@@ -40,7 +40,9 @@ export function residentOf(record: RecordHeader): u32 {
 
 /** The logical bytes that spilling saves; 0: the record stays as it is. */
 export function spillableOf(record: RecordHeader): u32 {
-  return record.isSystem ? 0 : logicalSize(record.keyLength + record.valueLength) - residentOf(record);
+  const keyLen = record.keyLength;
+  const valueLen = record.valueLength;
+  return record.isSystem ? 0 : logicalSize(keyLen + valueLen) - inline.always(residentSize(keyLen, valueLen));
 }
 
 /** The share of a page that a record's stub takes beyond its resident size. It may count the node of a deadline. */
@@ -56,7 +58,7 @@ function wasteOf(record: RecordHeader): u32 {
 export function countSpillable(record: RecordHeader, sign: i64): void {
   if (record.keyLength > SHORT_KEY_BYTES) residency.waste += sign * <i64>wasteOf(record);
   if (record.valueWord <= STUB_VALUE_BYTES) return;
-  const bytes = sign * <i64>spillableOf(record);
+  const bytes = sign * <i64>inline.always(spillableOf(record));
   residency.spillable += bytes;
   if (record.isSpilled) residency.spilled += bytes;
 }
