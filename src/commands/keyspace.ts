@@ -84,6 +84,7 @@ export interface Effect {
   readonly deadline: number;
   /** The value that the key had, if it was of the same type. */
   readonly old?: string | undefined;
+  readonly oldDeadline?: number | undefined;
   /** From `old`, if the request has edited the string. */
   readonly difference?: Difference | undefined;
   /** The key had a head whose pages are no trash: another key has them now, or the request has deleted them. */
@@ -559,7 +560,8 @@ export class Keyspace {
       const old = item && before?.type === type ? before.value : undefined;
       const difference = before?.rope && item?.rope?.differenceFrom(before.rope);
       const deadline = item?.deadline ?? 0;
-      effects.push({ key, value: item ? item.value : null, type, deadline, old, difference, keepsPages });
+      const oldDeadline = before?.deadline;
+      effects.push({ key, value: item ? item.value : null, type, deadline, old, oldDeadline, difference, keepsPages });
       totals.add(key, item?.value, before?.value.length);
       if (losesId && !keepsPages) totals.drop(key, before!.value);
       if (item) hasPuts = true;

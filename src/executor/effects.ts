@@ -1,12 +1,17 @@
 /** The changes of a request, as a round logs them. */
 
 import type { Changes } from '../commands/keyspace.js';
+import { ValueType } from '../store/collections.js';
 import { type Effect, effectBytes } from '../store/rounds.js';
 
 export function effectsOf({ wipes, effects, pages, trash }: Changes): Effect[] {
   const all: Effect[] = wipes ? [{ kind: 'wipe' }] : [];
-  for (const { key, value, type, deadline, old, difference, keepsPages = false } of effects) {
+  const keepsAllPages = pages.length === 0 && trash.length === 0;
+  for (const { key, value, type, deadline, old, oldDeadline, difference, keepsPages = false } of effects) {
     if (value === null) all.push({ kind: 'delete', key, keepsPages });
+    // The change feed shows any put of a collection as `modify`, but a new TTL alone must be a `touch`.
+    else if (type !== ValueType.string && keepsAllPages && deadline !== oldDeadline && value === old)
+      all.push({ kind: 'deadline', key, valueLength: value.length, deadline });
     else all.push({ kind: 'put', key, value, deadline, type, keepsPages, old, difference });
   }
   for (const value of trash) all.push({ kind: 'trash', value });
