@@ -39,7 +39,11 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   bench: ['format', 'server', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env', 'client'],
   'test-server': ['rest', 'sim', 'server', 'executor', 'replica', 'protocol', 'env'],
   ui: ['client', 'protocol'],
+  terminal: ['client', 'replica', 'env'],
+  transfer: ['terminal', 'client', 'replica', 'commands', 'protocol', 'store', 'env'],
   cli: [
+    'transfer',
+    'terminal',
     'ui',
     'test-server',
     'probes',
@@ -135,6 +139,8 @@ describe('a folder', () => {
     protocol: 'commands',
     bench: 'bench',
     cli: 'main',
+    terminal: 'report',
+    transfer: 'import',
   };
 
   it.each(Object.keys(layers))('begins with an essay in the main file of src/%s', (folder) => {
@@ -182,7 +188,9 @@ describe('the deterministic parts', () => {
     'reader',
     'rest',
     'sim',
+    'terminal',
     'test-server',
+    'transfer',
     'ui',
   ];
   const files = sources.filter((path) => !exempt.includes(folderOf(path)));

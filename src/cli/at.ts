@@ -8,10 +8,10 @@
 import type { Command } from 'commander';
 import { type Address, formatAddress, parseAddress, withoutLogin } from '../client/address.js';
 import { DATABASE_COUNT } from '../protocol/databases.js';
-import { usualNodes } from './call.js';
+import { usualNodes } from '../terminal/call.js';
+import { CliError, tell } from '../terminal/report.js';
 import { option } from './flag.js';
 import { addLogin, chooseFolder, localNodes } from './login.js';
-import { CliError, tell } from './report.js';
 import { addTls } from './tls.js';
 import * as values from './values.js';
 

@@ -2,7 +2,7 @@
 import { type Command, Option } from 'commander';
 import { formatAddress } from '../client/address.js';
 import { type OptionRow, type OptionTable, type OptionValues, optionGroups } from '../replica/option-table.js';
-import { CliError } from './report.js';
+import { CliError } from '../terminal/report.js';
 import * as values from './values.js';
 
 /** Parses the value of a flag. `before` is the previous value of a flag that the user may repeat. */

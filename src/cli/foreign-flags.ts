@@ -1,7 +1,7 @@
 /** Explains the flags of redis-cli and etcdctl, which users pass to this program's clients out of habit. */
 import type { Command } from 'commander';
 import { withoutLogin } from '../client/address.js';
-import { CliError } from './report.js';
+import { CliError } from '../terminal/report.js';
 
 const hostFlags = ['-h', '--host'];
 const portFlags = ['-p', '--port'];

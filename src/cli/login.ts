@@ -16,8 +16,8 @@ import { type Login, useLogin } from '../client/login.js';
 import { knowTls, type TlsOptions, useTls, usualTls } from '../client/tls.js';
 import { databasesOf } from '../client/url.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
+import { CliError } from '../terminal/report.js';
 import { flag } from './flag.js';
-import { CliError } from './report.js';
 import { usualDataDir } from './serve/folders.js';
 import type * as values from './values.js';
 

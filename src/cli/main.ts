@@ -25,9 +25,9 @@ async function main(): Promise<void> {
   const { isolateOutputs } = await import('./outputs.js');
   isolateOutputs(process.argv[2] === 'lock');
   const { run } = await import('./program.js');
-  const { noteCall } = await import('./call.js');
-  const { watchOutputs, withOutput } = await import('./report.js');
-  const { ignoreHangup } = await import('./signals.js');
+  const { noteCall } = await import('../terminal/call.js');
+  const { watchOutputs, withOutput } = await import('../terminal/report.js');
+  const { ignoreHangup } = await import('../terminal/signals.js');
   noteCall();
   watchOutputs();
   ignoreHangup();

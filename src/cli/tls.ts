@@ -7,8 +7,8 @@ import type { RealTls } from '../env/tls/real-tls.js';
 import type { launchOptionTable, OptionValues } from '../replica/option-table.js';
 import { NodeError, type NodeLog } from '../replica/options.js';
 import { makeTls as makeNodeTls, type NodeTls, policyOf } from '../server/tls.js';
+import { CliError } from '../terminal/report.js';
 import { flag } from './flag.js';
-import { CliError } from './report.js';
 import * as values from './values.js';
 
 type TlsFlags = OptionValues<typeof launchOptionTable, { default: unknown }>;

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { asCalled, type Caller, callOf, helpAsCalled, noteCall, noteCluster } from '../../src/cli/call.js';
+import { asCalled, type Caller, callOf, helpAsCalled, noteCall, noteCluster } from '../../src/terminal/call.js';
 
 const shell = '/usr/local/bin:/usr/bin';
 const caller = {

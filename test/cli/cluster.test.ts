@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { runCluster } from '../../src/cli/admin/cluster.js';
-import { asCalled } from '../../src/cli/call.js';
 import { parseAddress } from '../../src/client/address.js';
 import type { ClusterRequest, ClusterStatus, ListedMember, MemberKind } from '../../src/protocol/cluster.js';
+import { asCalled } from '../../src/terminal/call.js';
 import { FakeNode } from './fake-node.js';
 
 const nodes: FakeNode[] = [];

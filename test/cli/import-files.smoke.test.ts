@@ -4,8 +4,8 @@ import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { etcdKeys, jsonLines } from '../../src/cli/data/files.js';
-import { reasons } from '../../src/cli/data/source.js';
+import { etcdKeys, jsonLines } from '../../src/transfer/files.js';
+import { reasons } from '../../src/transfer/source.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'distributed-import-'));
 // A read stream closes its file asynchronously, and Windows cannot remove the directory before that.

@@ -8,8 +8,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { redisKeys } from '../../src/cli/data/redis.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../src/protocol/resp-client.js';
+import { redisKeys } from '../../src/transfer/redis.js';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
 import {

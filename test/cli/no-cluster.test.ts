@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { sendAcl } from '../../src/cli/admin/user.js';
-import { noNode, tell } from '../../src/cli/report.js';
+import { noNode, tell } from '../../src/terminal/report.js';
 import { freePort } from '../support/cluster.js';
 
 it('says how to start a cluster only if nothing listens at the default addresses', () => {

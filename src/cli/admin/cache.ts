@@ -6,8 +6,8 @@ import { explainSelect } from '../../client/error-reply.js';
 import { type ClusterRequest, cacheRequest } from '../../protocol/cluster.js';
 import { clientKey, DATABASE_COUNT, databaseOf, noDatabases } from '../../protocol/databases.js';
 import { formatBytes } from '../../protocol/shortage.js';
+import { CliError, printable, table, tell } from '../../terminal/report.js';
 import { isConfirmed } from '../confirm.js';
-import { CliError, printable, table, tell } from '../report.js';
 
 /** How long to retry while the cluster cannot answer, for example during an election. */
 const patienceMs = 10_000;

@@ -3,8 +3,8 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import { clientUri, nodeUri } from '../../protocol/certificate-names.js';
+import { CliError } from '../../terminal/report.js';
 import { option } from '../flag.js';
-import { CliError } from '../report.js';
 import * as values from '../values.js';
 import type { Issued } from './certificates.js';
 

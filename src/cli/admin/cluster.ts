@@ -5,8 +5,8 @@ import { tlsFor } from '../../client/tls.js';
 import { type ClusterRequest, type ClusterStatus, type Fields, readStatus } from '../../protocol/cluster.js';
 import { mixedReleases, releaseOf } from '../../protocol/release.js';
 import { flagsToListenAt } from '../../replica/options.js';
-import { asCalled } from '../call.js';
-import { printable, table, tell } from '../report.js';
+import { asCalled } from '../../terminal/call.js';
+import { printable, table, tell } from '../../terminal/report.js';
 import { inUnits } from '../values.js';
 import { reportOf } from './status.js';
 

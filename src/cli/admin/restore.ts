@@ -15,10 +15,10 @@ import { restoreBackup } from '../../replica/restore/from-backup.js';
 import { type Other, recoverFolder, type Survey } from '../../replica/restore/from-folder.js';
 import type { Successor } from '../../replica/restore/successor.js';
 import { crc32c } from '../../store/crc32c.js';
+import { CliError, tell } from '../../terminal/report.js';
+import { whyNoFile } from '../../transfer/streams.js';
 import { isConfirmed } from '../confirm.js';
-import { whyNoFile } from '../data/streams.js';
 import { readFlags } from '../flag.js';
-import { CliError, tell } from '../report.js';
 import { makeTls, tlsOfNode } from '../tls.js';
 
 export interface RestoreFlags {

@@ -14,8 +14,8 @@ import { encodeRequest } from '../../protocol/cluster.js';
 import { mixedReleases, releaseOf } from '../../protocol/release.js';
 import { formatBytes, shortagesOf } from '../../protocol/shortage.js';
 import type { MemberHere, NodeStatus } from '../../server/clients/status.js';
-import { noteCluster } from '../call.js';
-import { noNode, refusal, table } from '../report.js';
+import { noteCluster } from '../../terminal/call.js';
+import { noNode, refusal, table } from '../../terminal/report.js';
 
 interface MemberReport extends MemberHere {
   readonly reachable: boolean;

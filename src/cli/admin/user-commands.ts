@@ -1,9 +1,9 @@
 /** The commands `distributed user …` and their flags. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
+import { CliError, table } from '../../terminal/report.js';
 import { type AtFlags, addAt } from '../at.js';
 import { askSecrets } from '../login.js';
-import { CliError, table } from '../report.js';
 
 const userHelp = `
 On the machine of a node, these commands need no log-in if they may read its data folder

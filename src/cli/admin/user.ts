@@ -5,7 +5,7 @@ import { explain, NoReply } from '../../client/connection.js';
 import { loginFor } from '../../client/login.js';
 import { dial } from '../../client/tls.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
-import { CliError } from '../report.js';
+import { CliError } from '../../terminal/report.js';
 
 /** Longer than a node looks for a leader. */
 const answerMs = 20_000;

@@ -7,10 +7,10 @@ import { DiskError } from '../../env/env.js';
 import { realDisk } from '../../env/real-disk.js';
 import { type Backup, dateOf, encodeBackup, writeBackup } from '../../replica/backup/file.js';
 import { decodeBackup } from '../../replica/backup/transfer.js';
-import { CliError, tell } from '../report.js';
-import { onSignals } from '../signals.js';
-import { download } from './download.js';
-import { bytesOf, counted, interruptible, nameOf, print, whyNoFile, withProgress } from './streams.js';
+import { CliError, tell } from '../../terminal/report.js';
+import { onSignals } from '../../terminal/signals.js';
+import { download } from '../../transfer/download.js';
+import { bytesOf, counted, interruptible, nameOf, print, whyNoFile, withProgress } from '../../transfer/streams.js';
 
 export async function saveBackup(addresses: readonly Address[], path: string): Promise<void> {
   if (path === '-' && process.stdout.isTTY)

@@ -4,12 +4,12 @@ import type { Command } from 'commander';
 import { withoutLogin } from '../../client/address.js';
 import type { TlsOptions } from '../../client/tls.js';
 import { type Dialect, writtenVersions } from '../../commands/rdb/format.js';
+import { CliError, tell } from '../../terminal/report.js';
+import type { ImportOptions } from '../../transfer/import.js';
+import type { Findings, Source } from '../../transfer/source.js';
 import { type AtFlags, addAt, dbFlag } from '../at.js';
 import { option, withChoices } from '../flag.js';
-import { CliError, tell } from '../report.js';
 import * as values from '../values.js';
-import type { ImportOptions } from './import.js';
-import type { Findings, Source } from './source.js';
 
 const backupHelp = `
 A backup is one moment of the whole state, with all writes that were acknowledged before it began.
@@ -100,7 +100,12 @@ export function addMigration(program: Command): void {
     )
     .addHelpText('after', exportHelp)
     .action(async (prefix: string, { at, db, rdb, rdbFormat }: ExportFlags) =>
-      (await import('./export.js')).exportKeys(at, prefix, db, rdbFormat ?? (rdb ? 'redis-7.0' : undefined)),
+      (await import('../../transfer/export.js')).exportKeys(
+        at,
+        prefix,
+        db,
+        rdbFormat ?? (rdb ? 'redis-7.0' : undefined),
+      ),
     );
   connecting(program.command('import'))
     .summary('copy keys from RDB, JSON Lines, Redis or etcd')
@@ -116,7 +121,7 @@ export function addMigration(program: Command): void {
     .addOption(option('--redis-key <file>', 'the key of that certificate', values.file))
     .addHelpText('after', importHelp)
     .action(async (source: string, flags: ImportFlags) => {
-      const { importKeys } = await import('./import.js');
+      const { importKeys } = await import('../../transfer/import.js');
       const isLive = schemeOf(source) !== undefined;
       await importKeys(flags.at, (findings) => openSource(source, flags, findings), { ...flags, isLive });
     });
@@ -136,7 +141,12 @@ async function openSource(source: string, flags: ImportFlags, findings: Findings
   if (scheme === undefined) return openFile(source, flags, findings);
   if (flags.etcd) throw new CliError('--etcd reads a file; make it with: etcdctl get --prefix "" -w json', 2);
   if (scheme !== 'redis' && scheme !== 'rediss') throw noSource(source);
-  return (await import('./redis.js')).redisKeys(source, await redisTls(flags), flags.allDatabases, findings.libraries);
+  return (await import('../../transfer/redis.js')).redisKeys(
+    source,
+    await redisTls(flags),
+    flags.allDatabases,
+    findings.libraries,
+  );
 }
 
 /** Reads a regular file once before the import, so that a bad line changes nothing. A pipe can be read only once. */
@@ -144,12 +154,12 @@ async function openFile(path: string, { etcd: isEtcd, db }: ImportFlags, finding
   const exists = existsSync(path);
   // A mistyped address may hold a password.
   if (!exists && /^rediss?:|:.*@|:\d+(\/\d*)?$/i.test(path)) throw noSource(path);
-  const { etcdKeys, fileKeys } = await import('./files.js');
+  const { etcdKeys, fileKeys } = await import('../../transfer/files.js');
   const isPipe = path === '-' || (exists && !statSync(path).isFile());
   const read = (warn?: typeof tell): Source =>
     isEtcd ? etcdKeys(path, warn) : fileKeys(path, { hasOneTarget: db !== undefined, ...findings });
   if (isPipe) return read(tell);
-  const { counted, withProgress } = await import('./streams.js');
+  const { counted, withProgress } = await import('../../transfer/streams.js');
   const warnings: string[] = [];
   let keys = 0;
   const check = async (): Promise<void> => {
@@ -163,7 +173,7 @@ async function openFile(path: string, { etcd: isEtcd, db }: ImportFlags, finding
 
 async function redisTls({ redisCa, redisCert, redisKey }: ImportFlags): Promise<TlsOptions> {
   if (!redisCert !== !redisKey) throw new CliError('--redis-cert and --redis-key belong together; pass both', 2);
-  const { whyNoFile } = await import('./streams.js');
+  const { whyNoFile } = await import('../../transfer/streams.js');
   const read = (path: string): Buffer => {
     try {
       return readFileSync(path);

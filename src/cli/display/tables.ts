@@ -4,7 +4,7 @@
  *
  * Invariant: every text of a table is printable.
  */
-import { printable } from '../report.js';
+import { printable } from '../../terminal/report.js';
 import { type Json, pairsOf } from './json.js';
 import type { Cell } from './layout.js';
 import { bare, linesOf, quoted } from './words.js';

@@ -1,6 +1,6 @@
 /** Keys and values as a terminal may show them. A lone surrogate stands for a byte, as in the line protocol. */
 import { isUtf8 } from 'node:buffer';
-import { printable } from '../report.js';
+import { printable } from '../../terminal/report.js';
 
 /** In quotes and with the escapes of the line protocol, so that the user can type it again. */
 export const quoted = (text: string): string => printable(JSON.stringify(text));

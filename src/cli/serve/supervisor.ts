@@ -23,8 +23,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { toHex } from '../../log/bytes.js';
 import type { LogLevel } from '../../replica/options.js';
+import { CliError, isWarning, toldIn } from '../../terminal/report.js';
 import type { NodeAction, ProcessState } from '../../ui/api.js';
-import { CliError, isWarning, toldIn } from '../report.js';
 import { folderOf, foundingOf, hasStrayed, membersBeyond } from './folders.js';
 import { type NodeReport, readReport } from './node-report.js';
 

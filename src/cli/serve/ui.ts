@@ -2,14 +2,14 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { announce, CliError } from '../../terminal/report.js';
+import { onOrphaned, onSignals } from '../../terminal/signals.js';
 import type { HttpServer } from '../../ui/http.js';
 import { type LocalNodes, startUi } from '../../ui/ui.js';
-import { announce, CliError } from '../report.js';
 import { adviceFor } from '../shell/advice.js';
 import { ClusterClient, type ClusterClientOptions } from '../shell/cluster-client.js';
 import { replyTables } from '../shell/reply.js';
 import { Typed } from '../shell/typed.js';
-import { onOrphaned, onSignals } from '../signals.js';
 
 /** A clone builds the page when it is first needed. The package has it built, and lacks the script. */
 export function buildPage(): void {

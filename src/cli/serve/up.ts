@@ -1,12 +1,12 @@
 /** Runs `distributed up` (`npm start`): a cluster on this machine, and on a terminal also the CLI. */
 import { parseAddress } from '../../client/address.js';
 import type { LogLevel } from '../../replica/options.js';
+import { asCalled, noteCluster } from '../../terminal/call.js';
+import { announce } from '../../terminal/report.js';
+import { onOrphaned, onSignals } from '../../terminal/signals.js';
 import type { HttpServer } from '../../ui/http.js';
-import { asCalled, noteCluster } from '../call.js';
-import { announce } from '../report.js';
 import { historyPath } from '../shell/history.js';
 import { Terminal } from '../shell/terminal.js';
-import { onOrphaned, onSignals } from '../signals.js';
 import { Supervisor, type SupervisorOptions } from './supervisor.js';
 
 interface UpOptions extends Pick<SupervisorOptions, 'ports' | 'dataDir' | 'nodeFlags' | 'restPort'> {

@@ -1,6 +1,6 @@
 /** Tells what the user probably meant, if a reply shows that the command did something else. */
 import { redisOnLine } from '../../protocol/line-commands.js';
-import { asCalled } from '../call.js';
+import { asCalled } from '../../terminal/call.js';
 import { quoted } from '../display/words.js';
 import { deniedKeys, keysOfLine } from './denied.js';
 import { nameOf } from './typed.js';

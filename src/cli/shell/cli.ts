@@ -1,6 +1,6 @@
 /** Runs `distributed cli`: a prompt on a terminal; on a pipe, a filter that turns commands into replies. */
 
-import { onSignals } from '../signals.js';
+import { onSignals } from '../../terminal/signals.js';
 import type { ClusterClientOptions } from './cluster-client.js';
 import { historyPath } from './history.js';
 import { runPiped } from './pipe.js';

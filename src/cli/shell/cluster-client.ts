@@ -66,7 +66,7 @@ import { type ErrorReply, parseError } from '../../client/error-reply.js';
 import { saysNothingOfEarlier } from '../../client/sequences.js';
 import { limitFor, watchSilence } from '../../client/silence.js';
 import { messages } from '../../protocol/commands.js';
-import { reasonOf } from '../report.js';
+import { reasonOf } from '../../terminal/report.js';
 import { Sequencer } from './sequencer.js';
 
 export interface ClusterClientOptions {

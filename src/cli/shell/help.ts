@@ -2,8 +2,8 @@
 import { type Command, signature } from '../../protocol/commands.js';
 import { lineCommands } from '../../protocol/line-commands.js';
 import { redisCommands } from '../../protocol/redis-commands.js';
+import { printable } from '../../terminal/report.js';
 import { hanging, narrowed, padded, type View, widest, wrap } from '../display/layout.js';
-import { printable } from '../report.js';
 
 /**
  * Each family has groups of the Redis table, and the commands that Redis lacks or files elsewhere. No family has the

@@ -8,9 +8,10 @@
 import { fstatSync, type Stats } from 'node:fs';
 import type { Readable, Writable } from 'node:stream';
 import { LineSplitter } from '../../client/lines.js';
-import { cannotWrite, isReaderGone, tell } from '../report.js';
+import { cannotWrite, isReaderGone, tell } from '../../terminal/report.js';
+import { Utf8 } from '../../terminal/utf8.js';
 import { ClusterClient, type ClusterClientOptions } from './cluster-client.js';
-import { Script, Utf8 } from './script.js';
+import { Script } from './script.js';
 
 /**
  * The default limit of the server, in bytes. For a longer line the server closes the connection, and the lines after it

@@ -4,6 +4,8 @@
  *
  * Invariant: every text from a node passes `printable`.
  */
+
+import { printable } from '../../terminal/report.js';
 import { indentJson, type Json, parseJson } from '../display/json.js';
 import { hanging, narrowed, table, type View, wrap } from '../display/layout.js';
 import {
@@ -19,7 +21,6 @@ import {
   tableOfReply,
 } from '../display/tables.js';
 import { bare, linesOf, quoted } from '../display/words.js';
-import { printable } from '../report.js';
 import { nameOf } from './typed.js';
 
 /** Their strings are reports of several lines. */

@@ -10,39 +10,10 @@
  * written it on purpose, and warns the user with the number of the line.
  */
 import { isUtf8 } from 'node:buffer';
-import { TextDecoder } from 'node:util';
 import { closingQuote, curlyDoubt, isNothing, Typed } from './typed.js';
 
 /** The byte-order mark. It can also begin a later line, where several files were joined. */
 const mark = Buffer.from('\ufeff');
-
-/** Converts UTF-16 to UTF-8, and leaves any other text unchanged. The first two bytes show the encoding. */
-export class Utf8 {
-  #first: Buffer | undefined = Buffer.alloc(0);
-  #decoder: TextDecoder | undefined;
-
-  push(chunk: Buffer): Buffer {
-    if (this.#first === undefined) return this.#decode(chunk);
-    const start = Buffer.concat([this.#first, chunk]);
-    this.#first = start;
-    return start.length < 2 ? Buffer.alloc(0) : this.end();
-  }
-
-  /** Returns the bytes that `push` held back because it had fewer than two. */
-  end(): Buffer {
-    const start = this.#first ?? Buffer.alloc(0);
-    this.#first = undefined;
-    const [one, two] = start;
-    if ((one === 0xff && two === 0xfe) || two === 0) this.#decoder = new TextDecoder('utf-16le');
-    else if ((one === 0xfe && two === 0xff) || (one === 0 && two !== undefined))
-      this.#decoder = new TextDecoder('utf-16be');
-    return this.#decode(start);
-  }
-
-  #decode(chunk: Buffer): Buffer {
-    return this.#decoder ? Buffer.from(this.#decoder.decode(chunk, { stream: true })) : chunk;
-  }
-}
 
 /** The number of warnings about single lines. Further doubtful lines are only counted. */
 const maxWarnings = 10;

@@ -11,10 +11,10 @@
  */
 import type { ReadStream, WriteStream } from 'node:tty';
 import { blockMsOf } from '../../client/command-kind.js';
-import { asCalled, noteCluster } from '../call.js';
+import { asCalled, noteCluster } from '../../terminal/call.js';
+import { printable } from '../../terminal/report.js';
 import { minViewWidth, type View, wrap } from '../display/layout.js';
 import { type Style, terminalPaint } from '../display/style.js';
-import { printable } from '../report.js';
 import { adviceFor } from './advice.js';
 import { ClusterClient, type ClusterClientHandlers, type ClusterClientOptions } from './cluster-client.js';
 import { type Completions, complete, hint } from './completion.js';

@@ -6,7 +6,7 @@ import { DistributedError, hasCode, replyOf } from '../../client/core/errors.js'
 import { realPlatform } from '../../client/core/real-platform.js';
 import { loginFor } from '../../client/login.js';
 import { tlsFor } from '../../client/tls.js';
-import { CliError, logInFirst, noNode } from '../report.js';
+import { CliError, logInFirst, noNode } from '../../terminal/report.js';
 import type { VerbFlags } from './flags.js';
 
 /** Runs `work` with a client, and closes it. If no address can be reached at the start, that is an error at once. */

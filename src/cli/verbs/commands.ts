@@ -1,9 +1,9 @@
 /** The command lines of the commands for shell scripts: `get`, `set`, `del`, `list`, `du`, `watch` and `lock`. */
 
 import { type Command, InvalidArgumentError } from 'commander';
+import { exitOnErrorWith } from '../../terminal/report.js';
 import { addAt, dbFlag } from '../at.js';
 import { option } from '../flag.js';
-import { exitOnErrorWith } from '../report.js';
 import * as values from '../values.js';
 import type { DelFlags, DuFlags, ListFlags, LockFlags, SetFlags, VerbFlags, WatchFlags } from './flags.js';
 

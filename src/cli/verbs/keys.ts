@@ -5,10 +5,10 @@ import { DistributedError, hasCode, replyOf, tooLargeToList } from '../../client
 import { longestLine } from '../../client/core/session.js';
 import { endOf } from '../../client/db/keys.js';
 import { countPrefix, deletePrefix } from '../../client/db/prefixes.js';
+import { CliError, tell } from '../../terminal/report.js';
 import { isConfirmed } from '../confirm.js';
 import { indentJson } from '../display/json.js';
 import { bare, linesOf, quoted, textOf } from '../display/words.js';
-import { CliError, tell } from '../report.js';
 import { deniedKeys } from '../shell/denied.js';
 import { withCluster } from './cluster.js';
 import type { DelFlags, ListFlags, SetFlags, VerbFlags } from './flags.js';

@@ -1,8 +1,8 @@
 /** Standard output of the commands for scripts. */
 import { isUtf8 } from 'node:buffer';
+import { tell } from '../../terminal/report.js';
 import { type Paint, terminalPaint, uncoloured } from '../display/style.js';
 import { quoted } from '../display/words.js';
-import { tell } from '../report.js';
 
 export const isTerminal = process.stdout.isTTY === true;
 export const paint: Paint = isTerminal ? terminalPaint() : uncoloured;

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { CliError } from '../../../src/cli/report.js';
 import { callCommand } from '../../../src/commands/commands.js';
 import { Failure } from '../../../src/commands/replies/reply.js';
 import { WasmStore } from '../../../src/store/wasm-store.js';
+import { CliError } from '../../../src/terminal/report.js';
 import { Dice } from '../../store/dice.js';
 import { testOptions } from '../../store/harness.js';
 import { RoundsOnStore } from '../collections/rounds-on-store.js';

@@ -2,20 +2,20 @@
  * What `distributed export` writes: JSON Lines (docs/reference/json-lines.md) or RDB (src/commands/rdb/format.ts).
  */
 import { isUtf8 } from 'node:buffer';
-import { callCommand } from '../../commands/commands.js';
-import { hasDeadlines } from '../../commands/fields/deadlines.js';
-import { openHash } from '../../commands/fields/hash.js';
-import type { Keyspace } from '../../commands/keyspace.js';
-import { Crc64, type Dialect, Encoding, Opcode, writtenVersions } from '../../commands/rdb/format.js';
-import { libraryRecords } from '../../commands/rdb/libraries.js';
-import { encodeValue, littleEndian, rdbString } from '../../commands/rdb/writer.js';
-import { encode } from '../../commands/replies/reply.js';
-import type { Library } from '../../commands/scripts/library-records.js';
-import { dateText } from '../../env/date-text.js';
-import { Failure, respValue } from '../../protocol/resp-client.js';
-import { typeNames } from '../../store/collections.js';
-import { defaultLimits } from '../../store/store.js';
-import { CliError, printable } from '../report.js';
+import { callCommand } from '../commands/commands.js';
+import { hasDeadlines } from '../commands/fields/deadlines.js';
+import { openHash } from '../commands/fields/hash.js';
+import type { Keyspace } from '../commands/keyspace.js';
+import { Crc64, type Dialect, Encoding, Opcode, writtenVersions } from '../commands/rdb/format.js';
+import { libraryRecords } from '../commands/rdb/libraries.js';
+import { encodeValue, littleEndian, rdbString } from '../commands/rdb/writer.js';
+import { encode } from '../commands/replies/reply.js';
+import type { Library } from '../commands/scripts/library-records.js';
+import { dateText } from '../env/date-text.js';
+import { Failure, respValue } from '../protocol/resp-client.js';
+import { typeNames } from '../store/collections.js';
+import { defaultLimits } from '../store/store.js';
+import { CliError, printable } from '../terminal/report.js';
 import { type Ask, type FieldLifetimes, partsOf } from './collections.js';
 import { isExpiring, type Part, type Row } from './source.js';
 

@@ -3,8 +3,8 @@
  * etcdctl.
  */
 
-import { databaseForm, isDatabase } from '../../protocol/databases.js';
-import { CliError } from '../report.js';
+import { databaseForm, isDatabase } from '../protocol/databases.js';
+import { CliError } from '../terminal/report.js';
 import { split } from './collections.js';
 import { BadObject, type JsonFields, readObjects } from './json-objects.js';
 import { type RdbOptions, rdbKeys, useAofServer } from './rdb.js';

@@ -4,8 +4,8 @@
  * its first line.
  */
 import { isUtf8 } from 'node:buffer';
-import { CliError } from '../report.js';
-import { Utf8 } from '../shell/script.js';
+import { CliError } from '../terminal/report.js';
+import { Utf8 } from '../terminal/utf8.js';
 import { bytesOf, nameOf } from './streams.js';
 
 export type JsonFields = Readonly<Record<string, unknown>>;

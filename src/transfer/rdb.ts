@@ -1,5 +1,5 @@
 /** An RDB file as a source of `distributed import`. src/commands/rdb/format.ts has the layout. */
-import { maxLimits } from '../../commands/limits.js';
+import { maxLimits } from '../commands/limits.js';
 import {
   BadRdb,
   damaged,
@@ -8,12 +8,12 @@ import {
   MAX_REDIS_VERSION,
   Opcode,
   VALKEY_VERSION,
-} from '../../commands/rdb/format.js';
-import { Input, type Parser } from '../../commands/rdb/input.js';
-import type { Element } from '../../commands/rdb/streams.js';
-import { type CollectionFormat, collectionFormat } from '../../commands/rdb/values.js';
-import { isDatabase } from '../../protocol/databases.js';
-import { CliError } from '../report.js';
+} from '../commands/rdb/format.js';
+import { Input, type Parser } from '../commands/rdb/input.js';
+import type { Element } from '../commands/rdb/streams.js';
+import { type CollectionFormat, collectionFormat } from '../commands/rdb/values.js';
+import { isDatabase } from '../protocol/databases.js';
+import { CliError } from '../terminal/report.js';
 import { bytesIn, partBytes, partRows } from './collections.js';
 import {
   type Findings,

@@ -2,9 +2,9 @@
  * Collections in parts of bounded size: how commands of Redis read them, and how commands write them. `export` and the
  * import from Redis read with the same commands, so no code here knows how a node stores a collection.
  */
-import { maxFieldDateMs } from '../../commands/fields/deadlines.js';
-import { entriesUpTo } from '../../commands/rdb/streams.js';
-import { Failure, type RespValue } from '../../protocol/resp-client.js';
+import { maxFieldDateMs } from '../commands/fields/deadlines.js';
+import { entriesUpTo } from '../commands/rdb/streams.js';
+import { Failure, type RespValue } from '../protocol/resp-client.js';
 import type { Expiry } from './expiry.js';
 import { isExpiring, type Part, type Row, reasons, type Section, type Skip, type Words } from './source.js';
 

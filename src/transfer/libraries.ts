@@ -1,6 +1,6 @@
 /** Loads the function libraries that an import has found. Like keys, they replace those of the same names. */
-import type { Address } from '../../client/address.js';
-import { printable, tell } from '../report.js';
+import type { Address } from '../client/address.js';
+import { printable, tell } from '../terminal/report.js';
 import { writeLarge } from './large-writes.js';
 import { shown } from './tally.js';
 

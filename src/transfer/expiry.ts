@@ -4,9 +4,9 @@
  * A TTL counts from the execution of its command, so it would grow while the command waits behind the rest of its
  * batch. A date does not, but the leader reads it by its own clock, so dates are shifted by that clock's offset.
  */
-import type { Engine } from '../../client/core/engine.js';
-import { type DistributedError, replyOf } from '../../client/core/errors.js';
-import { CliError } from '../report.js';
+import type { Engine } from '../client/core/engine.js';
+import { type DistributedError, replyOf } from '../client/core/errors.js';
+import { CliError } from '../terminal/report.js';
 
 /** Converts a date by the clock of this machine to the option of a command. */
 export type Expiry = (dateMs: number) => readonly [unit: 'PX' | 'PXAT', time: string];

@@ -3,9 +3,9 @@ import { randomBytes } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
-import { DiskError, type DiskFile } from '../../env/env.js';
-import { realDisk } from '../../env/real-disk.js';
-import { CliError } from '../report.js';
+import { DiskError, type DiskFile } from '../env/env.js';
+import { realDisk } from '../env/real-disk.js';
+import { CliError } from '../terminal/report.js';
 
 const LENGTH_BYTES = 4;
 /** The caller keeps a key and a position for each value, in a Map, which ends at 2^24 entries. */

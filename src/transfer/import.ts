@@ -13,19 +13,19 @@
  *
  * An EXISTS before each batch counts the keys that it overwrites. A dry run sends only that, and a STATUS.
  */
-import type { Address } from '../../client/address.js';
-import { Connection } from '../../client/connection.js';
-import { Engine } from '../../client/core/engine.js';
-import { DistributedError, replyOf } from '../../client/core/errors.js';
-import type { Failure } from '../../client/core/greeting.js';
-import { Members } from '../../client/core/members.js';
-import { Pipeline } from '../../client/core/pipeline.js';
-import { realPlatform } from '../../client/core/real-platform.js';
-import type { Answer } from '../../client/core/reply.js';
-import type { ErrorReply } from '../../client/error-reply.js';
-import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
-import { defaultLimits } from '../../store/store.js';
-import { CliError, printable, reasonOf, refusal, tell } from '../report.js';
+import type { Address } from '../client/address.js';
+import { Connection } from '../client/connection.js';
+import { Engine } from '../client/core/engine.js';
+import { DistributedError, replyOf } from '../client/core/errors.js';
+import type { Failure } from '../client/core/greeting.js';
+import { Members } from '../client/core/members.js';
+import { Pipeline } from '../client/core/pipeline.js';
+import { realPlatform } from '../client/core/real-platform.js';
+import type { Answer } from '../client/core/reply.js';
+import type { ErrorReply } from '../client/error-reply.js';
+import { REDIS_7_4_VERSION } from '../protocol/data-versions.js';
+import { defaultLimits } from '../store/store.js';
+import { CliError, printable, reasonOf, refusal, tell } from '../terminal/report.js';
 import { bytesIn, commandsOf } from './collections.js';
 import { asTtl, type Expiry, expiryAtLeader } from './expiry.js';
 import { valueLimitOf, writeLarge } from './large-writes.js';

@@ -1,5 +1,5 @@
 /** Decodes replies of RESP2 that arrive in pieces, in time linear in their length. Bytes are Latin-1 text. */
-import { type RespValue, respValue } from '../../protocol/resp-client.js';
+import { type RespValue, respValue } from '../protocol/resp-client.js';
 
 export class ReplyDecoder {
   /** Begins with the first string, number or array header that is not decoded yet. */

@@ -2,15 +2,15 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Address, formatAddress } from '../../client/address.js';
-import { loginFor } from '../../client/login.js';
-import { dial } from '../../client/tls.js';
-import { whyClosed } from '../../env/reasons.js';
-import { CLUSTER_REPLY_BYTES, ClusterFormatError, encodeRequest, parseReply } from '../../protocol/cluster.js';
-import type { Backup } from '../../replica/backup/file.js';
-import { receiveBackup, SAVED } from '../../replica/backup/transfer.js';
-import type { Store } from '../../store/store.js';
-import { CliError } from '../report.js';
+import { type Address, formatAddress } from '../client/address.js';
+import { loginFor } from '../client/login.js';
+import { dial } from '../client/tls.js';
+import { whyClosed } from '../env/reasons.js';
+import { CLUSTER_REPLY_BYTES, ClusterFormatError, encodeRequest, parseReply } from '../protocol/cluster.js';
+import type { Backup } from '../replica/backup/file.js';
+import { receiveBackup, SAVED } from '../replica/backup/transfer.js';
+import type { Store } from '../store/store.js';
+import { CliError } from '../terminal/report.js';
 
 const connectMs = 5_000;
 /** How long a node may send nothing while this program waits for it. */
@@ -135,6 +135,6 @@ async function* remainder(first: Buffer, read: Read, name: string): AsyncGenerat
 }
 
 async function makeStore(): Promise<Store> {
-  const { WasmStore } = await import('../../store/wasm-store.js');
+  const { WasmStore } = await import('../store/wasm-store.js');
   return new WasmStore({ identity: randomBytes(16), starts: 1, nonce: 0, seed: randomBytes(16) });
 }

@@ -3,8 +3,8 @@ import { createReadStream } from 'node:fs';
 import { constants } from 'node:os';
 import { pipeline } from 'node:stream';
 import { createGunzip } from 'node:zlib';
-import { CliError, cannotWrite, tell } from '../report.js';
-import { onSignals } from '../signals.js';
+import { CliError, cannotWrite, tell } from '../terminal/report.js';
+import { onSignals } from '../terminal/signals.js';
 
 const fileFaults: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file or folder',

@@ -3,15 +3,15 @@
  * RESP, each on a connection of its own. RESP has no retry sessions: only a command that has had no effect is repeated.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Address, formatAddress } from '../../client/address.js';
-import { loginFor } from '../../client/login.js';
-import { watchSilence } from '../../client/silence.js';
-import { dial } from '../../client/tls.js';
-import { maxLimits } from '../../commands/limits.js';
-import { whyClosed } from '../../env/reasons.js';
-import { Failure, type RespValue, respRequest } from '../../protocol/resp-client.js';
-import { defaultLimits } from '../../store/store.js';
-import { CliError } from '../report.js';
+import { type Address, formatAddress } from '../client/address.js';
+import { loginFor } from '../client/login.js';
+import { watchSilence } from '../client/silence.js';
+import { dial } from '../client/tls.js';
+import { maxLimits } from '../commands/limits.js';
+import { whyClosed } from '../env/reasons.js';
+import { Failure, type RespValue, respRequest } from '../protocol/resp-client.js';
+import { defaultLimits } from '../store/store.js';
+import { CliError } from '../terminal/report.js';
 import { opened } from './download.js';
 import { ReplyDecoder } from './replies.js';
 import type { Words } from './source.js';

@@ -5,14 +5,14 @@
  */
 import { connect, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type Address, formatAddress, withoutLogin } from '../../client/address.js';
-import { dial, type TlsOptions } from '../../client/tls.js';
-import { readUrl } from '../../client/url.js';
-import { maxLimits } from '../../commands/limits.js';
-import { lacksAuthority, whyClosed } from '../../env/reasons.js';
-import { DATABASE_COUNT, isDatabase } from '../../protocol/databases.js';
-import { Failure, type RespValue, respRequest } from '../../protocol/resp-client.js';
-import { CliError, printable, tell } from '../report.js';
+import { type Address, formatAddress, withoutLogin } from '../client/address.js';
+import { dial, type TlsOptions } from '../client/tls.js';
+import { readUrl } from '../client/url.js';
+import { maxLimits } from '../commands/limits.js';
+import { lacksAuthority, whyClosed } from '../env/reasons.js';
+import { DATABASE_COUNT, isDatabase } from '../protocol/databases.js';
+import { Failure, type RespValue, respRequest } from '../protocol/resp-client.js';
+import { CliError, printable, tell } from '../terminal/report.js';
 import { partsOf, skippedFor } from './collections.js';
 import { opened, type Read, readerOf } from './download.js';
 import { ReplyDecoder } from './replies.js';

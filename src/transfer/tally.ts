@@ -1,7 +1,7 @@
 /** What an import has copied, skipped and overwritten, and the lines that report it. */
 
-import { asCalled } from '../call.js';
-import { printable } from '../report.js';
+import { asCalled } from '../terminal/call.js';
+import { printable } from '../terminal/report.js';
 import { type Part, type ReportProblem, reasons, type Skip } from './source.js';
 import { StreamIds } from './stream-ids.js';
 import { counted } from './streams.js';
