@@ -33,6 +33,10 @@ type Found = Item | Part | Skip;
 export interface RdbOptions extends Partial<Findings> {
   /** Keys of several databases would overwrite each other. */
   readonly hasOneTarget?: boolean;
+  /** Yields hash fields whose dates have passed, because the source may have renewed them since. */
+  readonly keepsExpired?: boolean;
+  /** Hears each auxiliary field. */
+  readonly onAuxiliary?: (name: string, value: string) => void;
 }
 
 const { valueBytes } = maxLimits;
@@ -150,6 +154,7 @@ class RdbFile {
   }
 
   #auxiliary(name: string, value: string): void {
+    this.#options.onAuxiliary?.(name, value);
     if (name !== 'aof-base' || value === '0') return;
     const details = `it lacks the writes in the .incr.aof files; ${useAofServer}`;
     this.#options.reportProblem?.('the file is only the base of an appendonlydir', details);
@@ -163,7 +168,7 @@ class RdbFile {
     input.hasSkipped = false;
     const [database, key, expiresMs] = [this.#checkedDatabase(), yield* input.string(), this.#expiresMs];
     this.key = key;
-    if (format) yield* partsIn(input, format, { database, key, expiresMs });
+    if (format) yield* partsIn(input, format, { database, key, expiresMs }, this.#options);
     else if (skip) yield { database, key, skipped: reasons.type(yield* skip(input)) };
     else {
       const value = yield* input.string();
@@ -195,6 +200,7 @@ function* partsIn(
   input: Input,
   [type, read]: CollectionFormat,
   about: Required<Omit<Item, 'value'>>,
+  { keepsExpired }: RdbOptions,
 ): Parser<void, Found> {
   const { database, key, expiresMs } = about;
   const nowMs = Date.now();
@@ -204,7 +210,7 @@ function* partsIn(
   const part = (isLast: boolean): Part => ({ database, key, expiresMs, type, section, rows, isFirst, isLast });
   for (const element of read(input)) {
     if (!element) yield;
-    else if ((element.expiresMs ?? Infinity) <= nowMs) hasExpired = true;
+    else if (!keepsExpired && (element.expiresMs ?? Infinity) <= nowMs) hasExpired = true;
     else if (!input.hasSkipped) {
       if (rows.length > 0 && (section !== element.section || rows.length === partRows || bytes >= partBytes)) {
         yield part(false);

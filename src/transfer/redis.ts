@@ -24,7 +24,7 @@ const groupCollections = 64;
 const { valueBytes } = maxLimits;
 
 /** `tls` applies to `rediss://`. Throws CliError. */
-function parseUrl(text: string, tls: TlsOptions): Address {
+export function parseUrl(text: string, tls: TlsOptions): Address {
   const url = readUrl(text);
   if (url) return { ...url, tls: url.tls && tls, password: url.password || process.env.REDISCLI_AUTH || undefined };
   const form = 'redis://[[user:]password@]host[:port][/database], with special characters percent-encoded';
@@ -46,7 +46,7 @@ const remedies: readonly (readonly [RegExp, string])[] = [
   [/^NOPERM/, 'its user needs the permissions +@read +select'],
 ];
 
-class Redis {
+export class Redis {
   readonly #name: string;
   readonly #socket: Socket;
   readonly #read: Read;
@@ -127,6 +127,15 @@ class Redis {
     throw this.#failed(`${reply.text.replace(/\.$/, '')}${remedy ? `; ${remedy[1]}` : ''}`);
   }
 
+  /** Hands the connection over, for a command whose answer is a stream. */
+  detach(): { readonly socket: Socket; readonly read: Read } {
+    return { socket: this.#socket, read: this.#read };
+  }
+
+  close(): void {
+    this.#socket.destroy();
+  }
+
   #failed(reason: string): CliError {
     return new CliError(`cannot read ${this.#name}: ${reason}`);
   }
@@ -183,12 +192,17 @@ async function* scan(redis: Redis, isCluster: boolean): Source {
     const [page] = await redis.ask([['SCAN', cursor, 'COUNT', String(pageKeys)]]);
     const [next, keys] = redis.expect(page) as readonly [string, Words];
     cursor = next;
-    const { groups, collections, skips } = await sortOut(redis, keys);
-    yield skips;
-    for (const group of groups) yield await fetchGroup(redis, group, isCluster);
-    for (let at = 0; at < collections.length; at += groupCollections)
-      yield* fetchCollections(redis, collections.slice(at, at + groupCollections));
+    yield* fetchKeys(redis, keys, isCluster);
   } while (cursor !== '0');
+}
+
+/** Reads these keys of the selected database. An absent key is skipped as gone. */
+export async function* fetchKeys(redis: Redis, keys: Words, isCluster = false): Source {
+  const { groups, collections, skips } = await sortOut(redis, keys);
+  yield skips;
+  for (const group of groups) yield await fetchGroup(redis, group, isCluster);
+  for (let at = 0; at < collections.length; at += groupCollections)
+    yield* fetchCollections(redis, collections.slice(at, at + groupCollections));
 }
 
 type Typed = Pick<Part, 'key' | 'type'>;
