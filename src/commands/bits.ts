@@ -203,42 +203,72 @@ function bitpos(keyspace: Keyspace, args: readonly string[]): Reply {
 
 // BITOP
 
-/** Combines `words` with as many of `result`. Each operator has its own loop, which a call for each word would slow. */
-type Operator = (result: Int32Array, words: Int32Array, at: number) => void;
-/** Makes the result from the values of some keys, in `length` words. */
+/**
+ * Combines `count` of `chunkWords`, a multiple of four, with the words of `result` from `at` on. Each operator has its
+ * own loop, which a call for each word would slow.
+ */
+type Operator = (result: Int32Array, at: number, count: number) => void;
+/** Makes the result from the values of some keys, in `length` words, a multiple of four. */
 type Combination = (keyspace: Keyspace, keys: readonly string[], length: number) => Int32Array;
 
-const and: Operator = (result, words, at) => {
-  for (let i = 0; i < words.length; i++) result[at + i]! &= words[i]!;
+const and: Operator = (result, at, count) => {
+  for (let i = 0; i < count; i += 4) {
+    result[at + i]! &= chunkWords[i]!;
+    result[at + i + 1]! &= chunkWords[i + 1]!;
+    result[at + i + 2]! &= chunkWords[i + 2]!;
+    result[at + i + 3]! &= chunkWords[i + 3]!;
+  }
 };
-const or: Operator = (result, words, at) => {
-  for (let i = 0; i < words.length; i++) result[at + i]! |= words[i]!;
+const or: Operator = (result, at, count) => {
+  for (let i = 0; i < count; i += 4) {
+    result[at + i]! |= chunkWords[i]!;
+    result[at + i + 1]! |= chunkWords[i + 1]!;
+    result[at + i + 2]! |= chunkWords[i + 2]!;
+    result[at + i + 3]! |= chunkWords[i + 3]!;
+  }
 };
-const xor: Operator = (result, words, at) => {
-  for (let i = 0; i < words.length; i++) result[at + i]! ^= words[i]!;
+const xor: Operator = (result, at, count) => {
+  for (let i = 0; i < count; i += 4) {
+    result[at + i]! ^= chunkWords[i]!;
+    result[at + i + 1]! ^= chunkWords[i + 1]!;
+    result[at + i + 2]! ^= chunkWords[i + 2]!;
+    result[at + i + 3]! ^= chunkWords[i + 3]!;
+  }
 };
-const andNot: Operator = (result, words, at) => {
-  for (let i = 0; i < words.length; i++) result[at + i]! &= ~words[i]!;
+const andNot: Operator = (result, at, count) => {
+  for (let i = 0; i < count; i += 4) {
+    result[at + i]! &= ~chunkWords[i]!;
+    result[at + i + 1]! &= ~chunkWords[i + 1]!;
+    result[at + i + 2]! &= ~chunkWords[i + 2]!;
+    result[at + i + 3]! &= ~chunkWords[i + 3]!;
+  }
 };
+
+const addCostOf = (value: string, result: Int32Array): void => addCost((value.length >> 2) + (result.length >> 6));
 
 /** Combines `result` with the words of each value, after which a value has zeros. */
 function fold(keyspace: Keyspace, keys: readonly string[], result: Int32Array, operator: Operator): Int32Array {
   for (const key of keys) {
     const value = valueAt(keyspace, key) ?? '';
-    for (let at = 0; at < value.length; at += chunkBytes)
-      operator(result, chunkWords.subarray(0, loadChunk(value, at)), at >> 2);
+    for (let at = 0; at < value.length; at += chunkBytes) operator(result, at >> 2, (loadChunk(value, at) + 3) & ~3);
     if (operator === and) result.fill(0, Math.ceil(value.length / 4));
-    addCost((value.length >> 2) + (result.length >> 6));
+    addCostOf(value, result);
   }
   return result;
 }
 
-/** `initial`: each word of the result before the first value. */
+/** Copies the first value, and combines the others with it. */
 const folding =
-  (operator: Operator, initial = 0): Combination =>
-  (keyspace, keys, length) =>
-    fold(keyspace, keys, new Int32Array(length).fill(initial), operator);
+  (operator: Operator): Combination =>
+  (keyspace, [first, ...others], length) => {
+    const [result, value] = [new Int32Array(length), valueAt(keyspace, first!) ?? ''];
+    Buffer.from(result.buffer).write(value, 'latin1');
+    addCostOf(value, result);
+    return fold(keyspace, others, result, operator);
+  };
 const union = folding(or);
+
+const inverse: Combination = (keyspace, keys, length) => fold(keyspace, keys, new Int32Array(length).fill(-1), xor);
 
 /** Combines the union of all other values with the first one. */
 const againstOthers =
@@ -246,25 +276,22 @@ const againstOthers =
   (keyspace, [first, ...others], length) =>
     fold(keyspace, [first!], union(keyspace, others, length), operator);
 
-const onlyFirst: Combination = (keyspace, [first, ...others], length) =>
-  fold(keyspace, others, union(keyspace, [first!], length), andNot);
-
 const exactlyOne: Combination = (keyspace, keys, length) => {
   const several = new Int32Array(length);
-  return fold(keyspace, keys, new Int32Array(length), (once, words, at) => {
-    for (let i = 0; i < words.length; i++) {
-      several[at + i]! |= once[at + i]! & words[i]!;
-      once[at + i] = (once[at + i]! | words[i]!) & ~several[at + i]!;
+  return fold(keyspace, keys, new Int32Array(length), (once, at, count) => {
+    for (let i = 0; i < count; i++) {
+      several[at + i]! |= once[at + i]! & chunkWords[i]!;
+      once[at + i] = (once[at + i]! | chunkWords[i]!) & ~several[at + i]!;
     }
   });
 };
 
 const combinations = new Map<string, Combination>([
-  ['AND', folding(and, -1)],
+  ['AND', folding(and)],
   ['OR', union],
   ['XOR', folding(xor)],
-  ['NOT', folding(xor, -1)],
-  ['DIFF', onlyFirst],
+  ['NOT', inverse],
+  ['DIFF', folding(andNot)],
   ['DIFF1', againstOthers(andNot)],
   ['ANDOR', againstOthers(and)],
   ['ONE', exactlyOne],
@@ -279,7 +306,7 @@ function bitop(keyspace: Keyspace, [, word, destination, ...keys]: readonly stri
     return new Failure(`ERR BITOP ${name} must be called with at least two source keys.`);
   const length = keys.reduce((most, key) => Math.max(most, lengthOf(keyspace, keyspace.string(key))), 0);
   addCost(length >> 4);
-  const result = Buffer.from(combine(keyspace, keys, Math.ceil(length / 4)).buffer, 0, length);
+  const result = Buffer.from(combine(keyspace, keys, 4 * Math.ceil(length / 16)).buffer, 0, length);
   if (length === 0) deleteKey(keyspace, destination!);
   else {
     putString(keyspace, destination!, result.toString('latin1'), 0);
