@@ -25,7 +25,7 @@ import { addCert } from './admin/cert.js';
 import { addRecover, addRestore } from './admin/restore-commands.js';
 import { addUser } from './admin/user-commands.js';
 import { type AtFlags, addAt, dbFlag } from './at.js';
-import { addBackup, addMigration } from './data/commands.js';
+import { addBackup, addCompare, addMigration } from './data/commands.js';
 import { addPassedFlags, flag, flagOf, flagsOf, option, readFlags } from './flag.js';
 import { refuseForeignFlags } from './foreign-flags.js';
 import { addLogin, logInToOwn } from './login.js';
@@ -134,6 +134,7 @@ function makeProgram(finish: (code: number) => void): Command {
   addRestore(addBackup(program));
   addRecover(program);
   addMigration(program);
+  addCompare(program, finish);
   // Last, because subcommands copy the settings of the program, and only a node may allow excess arguments.
   addNode(program, finish);
   return program;

@@ -27,13 +27,16 @@ const empty = `HYLL\x01${'\0'.repeat(11)}\x7f\xff`;
 
 const isDense = (value: string): boolean => value[4] === '\0';
 
+const isCounter = (value: string): boolean =>
+  value.startsWith('HYLL') &&
+  (isDense(value) ? value.length === denseBytes : value[4] === '\x01' && value.length >= headerBytes);
+
 function valueAt(keyspace: Keyspace, key: string): string | undefined {
   const item = keyspace.string(key);
   if (!item) return undefined;
   // No run has more than two bytes, so a longer value shows within these that it is invalid.
   const value = sliceOf(keyspace, item, 0, headerBytes + 2 * (size + 1));
-  const fits = isDense(value) ? value.length === denseBytes : value[4] === '\x01' && value.length >= headerBytes;
-  if (!fits || !value.startsWith('HYLL')) throw new Failure('WRONGTYPE Key is not a valid HyperLogLog string value.');
+  if (!isCounter(value)) throw new Failure('WRONGTYPE Key is not a valid HyperLogLog string value.');
   return value;
 }
 
@@ -92,6 +95,18 @@ function merge(registers: Uint8Array, value: string): Uint8Array {
     fours[i] = larger(fours[i]!, four);
   }
   return registers;
+}
+
+/** Whether two strings are HyperLogLogs with the same registers. Their forms and cached counts may differ. */
+export function sameCounters(one: string, other: string): boolean {
+  if (!isCounter(one) || !isCounter(other)) return false;
+  try {
+    const [registers, others] = [merge(new Uint8Array(size), one), merge(new Uint8Array(size), other)];
+    return registers.every((value, i) => value === others[i]);
+  } catch (error) {
+    if (error instanceof Failure) return false;
+    throw error;
+  }
 }
 
 /** Writes the runs after the header. Returns their end, or undefined if the sparse form cannot hold the registers. */

@@ -74,7 +74,7 @@ const quoted = (word: string): string => (/^[\w./:,\\@+-]+$/.test(word) ? word :
 
 /** The name where a command begins: in front of a flag, a subcommand, or the column that explains it. */
 const command =
-  /(?<![\w./-])distributed(?= --[a-z]| (?:backup|bench|cache|cert|cli|cluster|del|du|export|get|help|import|list|lock|recover|set|status|ui|up|user|watch)\b| COMMAND| \[options\]| {3})/g;
+  /(?<![\w./-])distributed(?= --[a-z]| (?:backup|bench|cache|cert|cli|cluster|compare|del|du|export|get|help|import|list|lock|recover|set|status|ui|up|user|watch)\b| COMMAND| \[options\]| {3})/g;
 
 const clusterCommand =
   /\bdistributed (?:cache add|cluster (?:add|databases enable|memory-limit|remove|status|transfer))\b(?! --at )/g;

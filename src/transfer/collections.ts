@@ -41,7 +41,7 @@ export function split(rows: readonly Row[]): (readonly Row[])[] {
 
 // Reading
 
-const lengthCommands = { hash: 'HLEN', list: 'LLEN', set: 'SCARD', zset: 'ZCARD', stream: 'XLEN' } as const;
+export const lengthCommands = { hash: 'HLEN', list: 'LLEN', set: 'SCARD', zset: 'ZCARD', stream: 'XLEN' } as const;
 
 /** Ends the reading of a key that was deleted or replaced, where Redis itself answers without an error. */
 const noSuchKey = new Failure('ERR no such key');

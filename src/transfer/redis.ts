@@ -3,9 +3,11 @@
  * two or three round trips: lengths first, so that values are fetched in groups of bounded size, and too long ones not
  * at all. Collections are read in groups too, whose first pages share their round trips.
  */
+import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Address, formatAddress, withoutLogin } from '../client/address.js';
+import { loginFor } from '../client/login.js';
 import { dial, type TlsOptions } from '../client/tls.js';
 import { readUrl } from '../client/url.js';
 import { maxLimits } from '../commands/limits.js';
@@ -13,7 +15,7 @@ import { lacksAuthority, whyClosed } from '../env/reasons.js';
 import { DATABASE_COUNT, isDatabase } from '../protocol/databases.js';
 import { Failure, type RespValue, respRequest } from '../protocol/resp-client.js';
 import { CliError, printable, tell } from '../terminal/report.js';
-import { partsOf, skippedFor } from './collections.js';
+import { type Ask, partsOf, skippedFor } from './collections.js';
 import { opened, type Read, readerOf } from './download.js';
 import { ReplyDecoder } from './replies.js';
 import { type Item, isCollectionType, type Part, reasons, type Skip, type Source, type Words } from './source.js';
@@ -46,15 +48,24 @@ const remedies: readonly (readonly [RegExp, string])[] = [
   [/^NOPERM/, 'its user needs the permissions +@read +select'],
 ];
 
+/** Sends each command together with the others of its turn of the event loop, after the replies to earlier ones. */
+export function gathering(send: (commands: readonly Words[]) => Promise<RespValue[]>): Ask {
+  const gathered: Words[] = [];
+  let replies = Promise.resolve<RespValue[]>([]);
+  return async (words) => {
+    const place = gathered.push(words) - 1;
+    if (place === 0) replies = replies.then(() => nextTurn()).then(() => send(gathered.splice(0)));
+    return (await replies)[place]!;
+  };
+}
+
 export class Redis {
   readonly #name: string;
   readonly #socket: Socket;
   readonly #read: Read;
   readonly #decoder = new ReplyDecoder();
   #tellsFieldLifetimes = true;
-  /** The commands of `askOne` that have not left yet, and the replies to come to the last that were gathered. */
-  #gathered: Words[] = [];
-  #replies: Promise<RespValue[]> = Promise.resolve([]);
+  readonly askOne = gathering((commands) => this.ask(commands));
 
   private constructor(name: string, socket: Socket) {
     this.#name = name;
@@ -85,6 +96,22 @@ export class Redis {
     return redis;
   }
 
+  /** Connects to a node of the cluster, with the TLS and the log-in of this program. */
+  static async openNode(address: Address): Promise<Redis> {
+    const { socket, opens } = dial(address, { noDelay: true });
+    const node = new Redis(formatAddress(address), socket);
+    await opened(socket, opens).catch((error: Error) => {
+      throw node.#failed(whyClosed(error));
+    });
+    const login = loginFor(address);
+    const [answer] = await node.ask(login ? [['AUTH', asBytes(login.user), asBytes(login.password)]] : []);
+    const [selected] = await node.ask(address.database ? [['SELECT', `${address.database}`]] : []);
+    const refusal = [login?.isOptional ? undefined : answer, selected].find((one) => one instanceof Failure);
+    if (!refusal) return node;
+    node.close();
+    throw node.#failed(refusal.text);
+  }
+
   /** Sends the commands together, and resolves with their replies. */
   async ask(commands: readonly Words[]): Promise<RespValue[]> {
     this.#socket.write(commands.map(respRequest).join(''), 'latin1');
@@ -97,14 +124,6 @@ export class Redis {
       replies.push(...decoded);
     }
     return replies;
-  }
-
-  /** Sends a command together with the others of this turn of the event loop. */
-  async askOne(words: Words): Promise<RespValue> {
-    const place = this.#gathered.push(words) - 1;
-    if (place === 0)
-      this.#replies = this.#replies.then(() => nextTurn()).then(() => this.ask(this.#gathered.splice(0)));
-    return (await this.#replies)[place]!;
   }
 
   /** See `FieldLifetimes`. A server without HPTTL has no such lifetimes. */
@@ -144,6 +163,26 @@ export class Redis {
 const asBytes = (text: string): string => Buffer.from(text).toString('latin1');
 const isWrongType = (reply: RespValue | undefined): boolean => reply instanceof Failure && reply.code === 'WRONGTYPE';
 
+/** These two read the text of INFO. */
+export const isShard = (info: string): boolean => /^cluster_enabled:1/m.test(info);
+export const databasesIn = (info: string): number[] =>
+  [...info.matchAll(/^db(\d+):keys=[1-9]/gm)].map(([, number]) => Number(number));
+
+/** No pattern but * matches a random key. Some servers hide the other keys from SCAN. */
+export const readsAllKeys = async (ask: Ask): Promise<boolean> =>
+  skippedFor(await ask(['EXISTS', `\x01${randomUUID()}`])) !== reasons.denied;
+
+/** The keys of a database, page by page. Throws the Failure of a refused SCAN. */
+export async function* keyPages(ask: Ask): AsyncGenerator<Words> {
+  for (let cursor: string | undefined; cursor !== '0'; ) {
+    const page = await ask(['SCAN', cursor ?? '0', 'COUNT', String(pageKeys)]);
+    if (page instanceof Failure) throw page;
+    const [next, keys] = page as readonly [string, Words];
+    cursor = next;
+    yield keys;
+  }
+}
+
 /** Connects and logs in. The connection ends with the process. */
 export async function redisKeys(
   text: string,
@@ -159,9 +198,9 @@ export async function redisKeys(
   const [reply, listed] = await redis.ask([['INFO'], ['FUNCTION', 'LIST', 'WITHCODE']]);
   if (Array.isArray(listed)) for (const library of listed as Words[]) libraries?.add(library.at(-1)!);
   const info = String(reply);
-  const isCluster = /^cluster_enabled:1/m.test(info);
+  const isCluster = isShard(info);
   if (isCluster) tell('this is one node of a Redis Cluster; import each of its masters');
-  const used = [...info.matchAll(/^db(\d+):keys=[1-9]/gm)].map(([, number]) => Number(number));
+  const used = databasesIn(info);
   if (allDatabases) {
     if (reply instanceof Failure)
       throw new CliError(`--all-databases needs INFO (+info), which Redis refuses: ${reply.text}`);
@@ -187,13 +226,9 @@ async function* scanAll(redis: Redis, isCluster: boolean, used: readonly number[
 }
 
 async function* scan(redis: Redis, isCluster: boolean): Source {
-  let cursor = '0';
-  do {
-    const [page] = await redis.ask([['SCAN', cursor, 'COUNT', String(pageKeys)]]);
-    const [next, keys] = redis.expect(page) as readonly [string, Words];
-    cursor = next;
+  for await (const keys of keyPages(async (words) => redis.expect(await redis.askOne(words)))) {
     yield* fetchKeys(redis, keys, isCluster);
-  } while (cursor !== '0');
+  }
 }
 
 /** Reads these keys of the selected database. An absent key is skipped as gone. */
@@ -254,7 +289,7 @@ async function* fetchCollections(redis: Redis, collections: readonly Typed[]): S
     if (skipped) return yield { key, skipped };
     const ttlMs = Number(redis.expect(lifetimes[i]));
     const about = { key, type, expiresMs: ttlMs === -1 ? undefined : askedMs + ttlMs };
-    yield* partsOf(redis.askOne.bind(redis), about, redis.fieldLifetimes.bind(redis));
+    yield* partsOf(redis.askOne, about, redis.fieldLifetimes.bind(redis));
   });
   try {
     const firsts = await Promise.all(readers.map((reader) => reader.next()));

@@ -4,12 +4,13 @@ import type { Command } from 'commander';
 import { withoutLogin } from '../../client/address.js';
 import type { TlsOptions } from '../../client/tls.js';
 import { type Dialect, writtenVersions } from '../../commands/rdb/format.js';
-import { CliError, tell } from '../../terminal/report.js';
+import { CliError, exitOnErrorWith, tell } from '../../terminal/report.js';
 import type { ImportOptions } from '../../transfer/import.js';
 import type { Findings, Source } from '../../transfer/source.js';
 import { type AtFlags, addAt, dbFlag } from '../at.js';
 import { option, withChoices } from '../flag.js';
 import * as values from '../values.js';
+import type { CompareFlags } from './compare.js';
 
 const backupHelp = `
 A backup is one moment of the whole state, with all writes that were acknowledged before it began.
@@ -48,6 +49,16 @@ Examples:
 
 Exit codes: 0 done, also if keys were skipped, unless --strict; 1 error, reported in one line;
 2 wrong usage.`;
+
+const compareHelp = `
+Compares values and TTLs of all types, in all databases unless the URL or --db names one. It only
+reads. A key that differs is read three more times; if both sides keep changing, it is undecided.
+
+Examples:
+  REDISCLI_AUTH=password distributed compare redis://10.0.0.9:6379
+  distributed compare redis://10.0.0.9:6379/2 --db 2 --json
+
+Exit codes: 0 no key is missing, extra or different; 1 some are; 2 wrong usage; 3 error.`;
 
 interface ExportFlags extends AtFlags {
   readonly rdb?: boolean;
@@ -127,6 +138,32 @@ export function addMigration(program: Command): void {
     });
 }
 
+export function addCompare(program: Command, finish: (code: number) => void): void {
+  // The first hook, because those of `addAt` may fail.
+  connecting(program.command('compare').hook('preAction', () => exitOnErrorWith(3)))
+    .summary('find the keys that differ from a running Redis')
+    .description('Finds the keys in which the cluster differs from a running Redis.')
+    .argument('<url>', 'redis[s]://[user@]host[:port][/database]')
+    .addOption(dbFlag('only this database of the cluster'))
+    .addOption(option('--ttl-tolerance <time>', 'by how much TTLs may differ (default: 5s)', values.duration(1, 1e12)))
+    .addOption(option('--examples <n>', 'keys to name of each kind', values.integer(0, 1_000_000)).default(5))
+    .option('--json', 'print JSON')
+    .addOption(option('--redis-ca <file>', "for rediss://: the authority of Redis's certificate", values.file))
+    .addOption(option('--redis-cert <file>', 'a certificate for Redis, if it asks for one', values.file))
+    .addOption(option('--redis-key <file>', 'the key of that certificate', values.file))
+    .addHelpText('after', compareHelp)
+    .action(async (source: string, flags: CompareFlags & ImportFlags) => {
+      const [{ parseUrl }, { compare }] = [await import('../../transfer/redis.js'), await import('./compare.js')];
+      checkTlsFlags(source, flags);
+      finish(await compare(parseUrl(source, await redisTls(flags)), flags));
+    });
+}
+
+function checkTlsFlags(source: string, { redisCa, redisCert, redisKey }: ImportFlags): void {
+  if (schemeOf(source) !== 'rediss' && (redisCa ?? redisCert ?? redisKey) !== undefined)
+    throw new CliError('--redis-ca, --redis-cert and --redis-key need an address that begins with rediss://', 2);
+}
+
 const schemeOf = (source: string): string | undefined => /^([a-z][\w+-]+):\/\//i.exec(source)?.[1]?.toLowerCase();
 
 const noSource = (source: string): CliError =>
@@ -134,8 +171,7 @@ const noSource = (source: string): CliError =>
 
 async function openSource(source: string, flags: ImportFlags, findings: Findings): Promise<Source> {
   const scheme = schemeOf(source);
-  if (scheme !== 'rediss' && (flags.redisCa ?? flags.redisCert ?? flags.redisKey) !== undefined)
-    throw new CliError('--redis-ca, --redis-cert and --redis-key need an address that begins with rediss://', 2);
+  checkTlsFlags(source, flags);
   if (flags.allDatabases && flags.db !== undefined)
     throw new CliError('--all-databases keeps the numbers, so it takes no --db or URL with a number', 2);
   if (scheme === undefined) return openFile(source, flags, findings);

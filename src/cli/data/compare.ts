@@ -1,0 +1,45 @@
+/** Runs `distributed compare`: counts the differences, and prints some of each kind. */
+import { isUtf8 } from 'node:buffer';
+import type { Address } from '../../client/address.js';
+import { printable } from '../../terminal/report.js';
+import { type Difference, differences } from '../../transfer/compare.js';
+import { counted, print, withProgress } from '../../transfer/streams.js';
+import { shown } from '../../transfer/tally.js';
+
+export interface CompareFlags {
+  readonly at: readonly Address[];
+  readonly db?: number;
+  readonly ttlTolerance?: number;
+  readonly examples: number;
+  readonly json?: boolean;
+}
+
+/** Resolves with the exit code. */
+export async function compare(url: Address, { at, db, ttlTolerance, examples, json }: CompareFlags): Promise<number> {
+  const keys = { source: 0, cluster: 0 };
+  const counts = { missing: 0, extra: 0, different: 0, undecided: 0 };
+  const kept: Difference[] = [];
+  const summary = (): string => {
+    const kinds = Object.entries(counts).map(([kind, count]) => `${count.toLocaleString('en')} ${kind}`);
+    return `${counted(keys.source, 'key')} in Redis, ${keys.cluster.toLocaleString('en')} here: ${kinds.join(', ')}`;
+  };
+  const onProgress = (side: keyof typeof keys, count: number): void => {
+    keys[side] += count;
+  };
+  await withProgress(summary, async () => {
+    for await (const one of differences(url, at, { db, ttlToleranceMs: ttlTolerance, onProgress }))
+      if (counts[one.kind]++ < examples) kept.push(one);
+  });
+  const result = { sourceKeys: keys.source, clusterKeys: keys.cluster, ...counts, examples: kept.map(asJson) };
+  await print(json ? `${printable(JSON.stringify(result))}\n` : `${summary()}\n${kept.map(asLine).join('')}`);
+  return counts.missing + counts.extra + counts.different > 0 ? 1 : 0;
+}
+
+const asLine = ({ database, key, kind, what }: Difference): string =>
+  `  ${kind} ${shown(key)}${database === 0 ? '' : ` in database ${database}`} (${printable(what)})\n`;
+
+function asJson({ database, key, kind, what }: Difference): object {
+  const bytes = Buffer.from(key, 'latin1');
+  const name = isUtf8(bytes) ? { key: bytes.toString() } : { keyBase64: bytes.toString('base64') };
+  return { kind, db: database, ...name, what };
+}

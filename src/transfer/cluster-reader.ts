@@ -1,0 +1,70 @@
+/** Reads a cluster with the commands of Redis. Reads can be repeated, so it goes on through a failover. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Address, formatAddress } from '../client/address.js';
+import { Failure, type RespValue } from '../protocol/resp-client.js';
+import { CliError, logInFirst, noNode } from '../terminal/report.js';
+import { gathering, Redis } from './redis.js';
+import type { Words } from './source.js';
+
+const patienceMs = 30_000;
+const pauseMs = 200;
+
+const isTransient = (reply: RespValue): reply is Failure =>
+  reply instanceof Failure && /^(TRYAGAIN|CLUSTERDOWN|LOADING)$/.test(reply.code);
+
+export class ClusterReader {
+  readonly #addresses: readonly Address[];
+  #node: Redis | undefined;
+  #database = 0;
+  /** The connections that have failed; it selects the next address. */
+  #failures = 0;
+  #wasReached = false;
+
+  constructor(addresses: readonly Address[]) {
+    this.#addresses = addresses;
+  }
+
+  readonly askOne = gathering((commands) => this.#ask(commands));
+
+  /** False: the cluster has no such database. No other command may be under way. */
+  async select(database: number): Promise<boolean> {
+    const reply = database === this.#database ? 'OK' : await this.askOne(['SELECT', `${database}`]);
+    if (reply instanceof Failure && /out of range/.test(reply.text)) return false;
+    this.expect(reply);
+    this.#database = database;
+    return true;
+  }
+
+  /** Returns the reply, unless it is an error. */
+  expect(reply: RespValue): RespValue {
+    if (!(reply instanceof Failure)) return reply;
+    throw new CliError(`cannot read the cluster: ${reply.code === 'NOAUTH' ? logInFirst : reply.text}`);
+  }
+
+  close(): void {
+    this.#node?.close();
+    this.#node = undefined;
+  }
+
+  async #ask(commands: readonly Words[]): Promise<RespValue[]> {
+    const reasons = new Map<string, { text: string }>();
+    for (const deadline = performance.now() + patienceMs; ; this.#failures++) {
+      const address = this.#addresses[this.#failures % this.#addresses.length]!;
+      try {
+        this.#node ??= await Redis.openNode({ ...address, database: this.#database });
+        const replies = await this.#node.ask(commands);
+        this.#wasReached = true;
+        const refusal = replies.find(isTransient);
+        if (!refusal) return replies;
+        throw new CliError(`${formatAddress(address)}: ${refusal.text}`);
+      } catch (error) {
+        if (!(error instanceof CliError)) throw error;
+        reasons.set(formatAddress(address), { text: error.message.replace(/^cannot read /, '') });
+      }
+      this.close();
+      const isLate = this.#wasReached ? performance.now() > deadline : this.#failures + 1 >= this.#addresses.length;
+      if (isLate) throw new CliError(noNode([...reasons.values()]));
+      if (this.#wasReached) await sleep(pauseMs);
+    }
+  }
+}

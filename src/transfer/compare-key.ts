@@ -1,0 +1,182 @@
+/**
+ * Compares one key of Redis with its copy, a page at a time. Lists and streams are read side by side. The elements of
+ * the other collections are looked up in the copy, and then the lengths must agree: so their order does not matter, nor
+ * an element that a scan returns twice.
+ */
+import { sameCounters } from '../commands/hyperloglog.js';
+import { Failure, type RespValue } from '../protocol/resp-client.js';
+import { type Ask, type FieldLifetimes, lengthCommands, partsOf, skippedFor } from './collections.js';
+import { MAX_LIFETIME_MS, SHIFT_MS, shiftedAfter } from './position.js';
+import { isCollectionType, type Part, type Row, reasons, type Section, type Words } from './source.js';
+import { shown } from './tally.js';
+
+/** What one side has where the two differ: a text, or a date in ms. */
+export type Seen = string | number;
+
+export interface Mismatch {
+  readonly kind: 'missing' | 'extra' | 'different';
+  /** The first thing that differs, in words. */
+  readonly what: string;
+  readonly seen: readonly [source: Seen, copy: Seen];
+}
+
+export interface Pair {
+  readonly source: Ask;
+  readonly copy: Ask;
+  readonly fieldLifetimes: FieldLifetimes;
+  /** Dates of the copy may be shifted (position.ts). */
+  readonly isShifted: boolean;
+  readonly toleranceMs: number;
+}
+
+const chunkBytes = 256 * 1024;
+const never = Number.POSITIVE_INFINITY;
+/** Imports cut the longest lifetimes, so all above this count as equal. */
+const longestMs = 0.95 * MAX_LIFETIME_MS;
+/** The key was deleted or replaced between two commands. */
+const changed = new Failure('ERR no such key');
+
+const differs = (what: string, ...seen: Mismatch['seen']): Mismatch => ({ kind: 'different', what, seen });
+const dateOf = (ttlMs: number): number => (ttlMs < 0 ? never : Date.now() + ttlMs);
+const scoreOf = (text: string): number => Number(text.replace('inf', 'Infinity'));
+
+async function call<T extends RespValue>(ask: Ask, ...words: Words): Promise<T> {
+  const reply = await ask(words);
+  if (reply instanceof Failure) throw reply;
+  return reply as T;
+}
+
+const both = <T extends RespValue>({ source, copy }: Pair, ...words: Words): Promise<[T, T]> =>
+  Promise.all([call<T>(source, ...words), call<T>(copy, ...words)]);
+
+/** Undefined: the two agree. Rejects with the Failure of a side that refuses a command. */
+export async function compareKey(pair: Pair, key: string): Promise<Mismatch | undefined> {
+  const [types, ttls] = await Promise.all([both<string>(pair, 'TYPE', key), both<number>(pair, 'PTTL', key)]);
+  const [type, copyType] = types;
+  if (type !== copyType) {
+    if (copyType === 'none') return { kind: 'missing', what: type, seen: types };
+    if (type === 'none') return { kind: 'extra', what: copyType, seen: types };
+    return differs(`the type: ${type} in Redis, ${copyType} here`, ...types);
+  }
+  const ofDates = compareDates(pair, 'the TTL', dateOf(ttls[0]), dateOf(ttls[1]));
+  try {
+    return (await compareValues(pair, key, type)) ?? ofDates;
+  } catch (error) {
+    if (skippedFor(error) !== reasons.gone) throw error;
+    return differs('it was deleted or replaced while being read', '', '');
+  }
+}
+
+async function compareValues(pair: Pair, key: string, type: string): Promise<Mismatch | undefined> {
+  if (type === 'string') return compareStrings(pair, key);
+  if (!isCollectionType(type)) return undefined;
+  if (type === 'list' || type === 'stream') return compareInOrder(pair, key, type);
+  const [ofElements, lengths] = await Promise.all([
+    lookUpAll(pair, key, type),
+    both<number>(pair, lengthCommands[type], key),
+  ]);
+  if (ofElements || lengths[0] === lengths[1]) return ofElements;
+  return differs(`the length: ${lengths[0]} in Redis, ${lengths[1]} here`, `${lengths[0]}`, `${lengths[1]}`);
+}
+
+function compareDates(pair: Pair, what: string, date: number, stored: number): Mismatch | undefined {
+  if (date === stored) return undefined;
+  const now = Date.now();
+  const copy = pair.isShifted && stored > shiftedAfter(now) ? stored - SHIFT_MS : stored;
+  const areDistant = [date, copy].every((one) => one !== never && one > now + longestMs);
+  if (areDistant || Math.abs(date - copy) <= pair.toleranceMs) return undefined;
+  const left = (one: number): string => (one === never ? 'none' : `${Math.round((one - now) / 1_000)} s`);
+  return differs(`${what}: ${left(date)} in Redis, ${left(copy)} here`, date, copy);
+}
+
+async function compareStrings(pair: Pair, key: string): Promise<Mismatch | undefined> {
+  for (let at = 0; ; at += chunkBytes) {
+    const [one, copy] = await both<string>(pair, 'GETRANGE', key, `${at}`, `${at + chunkBytes - 1}`);
+    if (one !== copy && !(at === 0 && sameCounters(one, copy))) return differs('the value', one, copy);
+    if (one.length < chunkBytes) return undefined;
+  }
+}
+
+async function* partsIn(ask: Ask, key: string, type: Part['type'], dates?: FieldLifetimes): AsyncGenerator<Part> {
+  for await (const part of partsOf(ask, { key, type, expiresMs: undefined }, dates)) {
+    if ('skipped' in part) throw part.skipped === reasons.denied ? new Failure(`NOPERM for ${shown(key)}`) : changed;
+    yield part;
+  }
+}
+
+async function lookUpAll(pair: Pair, key: string, type: 'hash' | 'set' | 'zset'): Promise<Mismatch | undefined> {
+  const lookUp = { hash: lookUpFields, set: lookUpMembers, zset: lookUpScores }[type];
+  for await (const { rows } of partsIn(pair.source, key, type, pair.fieldLifetimes)) {
+    const mismatch = await lookUp(pair, key, rows);
+    if (mismatch) return mismatch;
+  }
+  return undefined;
+}
+
+const namesOf = (rows: readonly Row[]): Words => rows.map(([name]) => name!);
+const lacks = (noun: string, name: string): Mismatch => differs(`the ${noun} ${shown(name)} is missing`, name, name);
+
+async function lookUpMembers({ copy }: Pair, key: string, rows: readonly Row[]): Promise<Mismatch | undefined> {
+  const at = (await call<number[]>(copy, 'SMISMEMBER', key, ...namesOf(rows))).indexOf(0);
+  return at < 0 ? undefined : lacks('member', rows[at]![0]!);
+}
+
+async function lookUpScores({ copy }: Pair, key: string, rows: readonly Row[]): Promise<Mismatch | undefined> {
+  for (const [i, found] of (await call<(string | null)[]>(copy, 'ZMSCORE', key, ...namesOf(rows))).entries()) {
+    const [member, score] = rows[i] as [string, string];
+    if (found === null) return lacks('member', member);
+    if (scoreOf(score) !== scoreOf(found))
+      return differs(`the score of ${shown(member)}: ${score} in Redis, ${found} here`, score, found);
+  }
+  return undefined;
+}
+
+async function lookUpFields(pair: Pair, key: string, rows: readonly Row[]): Promise<Mismatch | undefined> {
+  const [values, ttls] = await Promise.all([
+    call<(string | null)[]>(pair.copy, 'HMGET', key, ...namesOf(rows)),
+    pair.copy(['HPTTL', key, 'FIELDS', `${rows.length}`, ...namesOf(rows)]),
+  ]);
+  // A cluster with an older member has no such TTLs.
+  if (ttls instanceof Failure && ttls.code !== 'ERR') throw ttls;
+  for (const [i, found] of values.entries()) {
+    const [field, value, date] = rows[i] as [string, string, string?];
+    if (found === null) return lacks('field', field);
+    if (found !== value) return differs(`the value of the field ${shown(field)}`, value, found);
+    const [one, copy] = [Number(date ?? never), dateOf(Array.isArray(ttls) ? ttls[i] : -1)];
+    const mismatch = one !== copy && compareDates(pair, `the TTL of the field ${shown(field)}`, one, copy);
+    if (mismatch) return mismatch;
+  }
+  return undefined;
+}
+
+/** For each section of a stream, what a row is called, and the words of it that count: no idle time or entries-read. */
+const streamRows: Readonly<Record<Section, (row: Row) => readonly [name: string, words: Row]>> = {
+  value: (row) => [`the entry ${row[0]}`, row],
+  ids: (row) => ['the last id, or the counts of the stream', row],
+  groups: (row) => [`the group ${shown(row[0]!)}`, row.slice(0, 2)],
+  consumers: (row) => [`the consumer ${shown(row[1]!)} of the group ${shown(row[0]!)}`, row],
+  pending: (row) => [`the pending entry ${row[2]} of the group ${shown(row[0]!)}`, row.toSpliced(3, 1)],
+};
+
+async function* rowsIn(ask: Ask, key: string, type: 'list' | 'stream') {
+  let index = 0;
+  for await (const { section, rows } of partsIn(ask, key, type))
+    for (const row of rows) {
+      const [name, words] = type === 'list' ? [`the element ${index++}`, row] : streamRows[section](row);
+      yield { section, name, words };
+    }
+}
+
+async function compareInOrder(pair: Pair, key: string, type: 'list' | 'stream'): Promise<Mismatch | undefined> {
+  const [rows, copies] = [rowsIn(pair.source, key, type), rowsIn(pair.copy, key, type)];
+  for (;;) {
+    const [{ value: one }, { value: copy }] = await Promise.all([rows.next(), copies.next()]);
+    if (!one && !copy) return undefined;
+    // Redis before 7.0 has only the first word of the ids.
+    const words = one?.section === 'ids' ? copy?.words.slice(0, one.words.length) : copy?.words;
+    const isSame = one && one.section === copy?.section && one.words.length === words?.length;
+    if (isSame && one.words.every((word, i) => word === words[i])) continue;
+    const places = `${one?.name ?? 'the end'} in Redis, ${copy?.name ?? 'the end'} here`;
+    return differs(one && one.name === copy?.name ? one.name : places, `${one?.words}`, `${words}`);
+  }
+}

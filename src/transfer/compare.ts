@@ -1,0 +1,161 @@
+/**
+ * Finds the keys in which a cluster differs from a running Redis. It only reads, and its memory does not grow with the
+ * data: it scans Redis and compares each key with its copy, and then scans the cluster for keys that Redis lacks.
+ *
+ * Both sides may be in use, and a copy may lag. So a key that differs is read three more times, and is reported only if
+ * it never agrees. If both sides have changed meanwhile, it is undecided.
+ */
+import { createHash } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Address } from '../client/address.js';
+import { DATABASE_COUNT } from '../protocol/databases.js';
+import { Failure } from '../protocol/resp-client.js';
+import { CliError } from '../terminal/report.js';
+import { ClusterReader } from './cluster-reader.js';
+import type { Ask } from './collections.js';
+import { compareKey, type Mismatch, type Pair, type Seen } from './compare-key.js';
+import { isPositionKey, POSITION_KEY } from './position.js';
+import { databasesIn, isShard, keyPages, Redis, readsAllKeys } from './redis.js';
+import type { Words } from './source.js';
+
+export interface Difference {
+  /** Of the cluster. */
+  readonly database: number;
+  readonly key: string;
+  /** `missing`: only Redis has the key. `extra`: only the cluster has it. */
+  readonly kind: Mismatch['kind'] | 'undecided';
+  readonly what: string;
+}
+
+export interface CompareOptions {
+  /** With this, or a database in the address of Redis, one is compared: as for an import, the other defaults to 0. */
+  readonly db?: number | undefined;
+  /** By how much two TTLs may differ. An import extends them by the time that their commands wait. */
+  readonly ttlToleranceMs?: number | undefined;
+  /** Hears of each page of keys of one side that has been checked. */
+  readonly onProgress?: (side: 'source' | 'cluster', keys: number) => void;
+}
+
+const keysAtOnce = 64;
+/** So many differing keys share the pauses before they are read again. */
+const maxSuspects = 10_000;
+const pausesMs = [100, 400, 1_000];
+
+/** A scan may return a key twice, so rarely a key is yielded twice. Throws CliError. */
+export async function* differences(
+  url: Address,
+  addresses: readonly Address[],
+  options: CompareOptions = {},
+): AsyncGenerator<Difference> {
+  const [redis, cluster] = [await Redis.open(url), new ClusterReader(addresses)];
+  try {
+    const info = String(await redis.askOne(['INFO']));
+    if (isShard(info)) throw new CliError('this is one node of a Redis Cluster, which has only some of the keys');
+    const [source, copy] = [checked(redis), checked(cluster)];
+    if (!(await readsAllKeys(source))) throw new CliError('the user of Redis may read only some keys; it needs ~*');
+    if (!(await readsAllKeys(copy))) throw new CliError('this user may read only some keys; pass another with --user');
+    const isShifted = cluster.expect(await copy(['EXISTS', POSITION_KEY])) === 1;
+    const used = databasesIn(info);
+    for (const [from, database] of databasePairs(url, options, used)) {
+      const selected = from === (url.database ?? 0) ? 'OK' : await source(['SELECT', `${from}`]);
+      if (used.includes(from)) redis.expect(selected);
+      const pair = {
+        source: selected instanceof Failure ? emptyDatabase : source,
+        copy: (await cluster.select(database)) ? copy : emptyDatabase,
+        fieldLifetimes: redis.fieldLifetimes.bind(redis),
+        isShifted,
+        toleranceMs: options.ttlToleranceMs ?? 5_000,
+      };
+      yield* new Comparison(pair, database, options).run();
+    }
+  } catch (error) {
+    throw error instanceof Failure ? new CliError(`cannot compare: ${error.text}`) : error;
+  } finally {
+    redis.close();
+    cluster.close();
+  }
+}
+
+/** Names the side that refuses a command or lacks a log-in. Errors about a key, or an optional HPTTL, are replies. */
+const checked =
+  (side: Redis | ClusterReader): Ask =>
+  async (words) => {
+    const reply = await side.askOne(words);
+    const isRefused = reply instanceof Failure && /^(NOAUTH|NOPERM .*command)/.test(reply.text);
+    return isRefused ? side.expect(reply) : reply;
+  };
+
+const emptyDatabase: Ask = async ([name]) => (name === 'SCAN' ? ['0', []] : name === 'TYPE' ? 'none' : 0);
+
+function databasePairs({ database }: Address, { db }: CompareOptions, used: readonly number[]): [number, number][] {
+  if (database !== undefined || db !== undefined) return [[database ?? 0, db ?? 0]];
+  return [...new Set([...Array(DATABASE_COUNT).keys(), ...used])].map((number) => [number, number]);
+}
+
+interface Suspect extends Mismatch {
+  readonly hasChanged: readonly [source: boolean, copy: boolean];
+}
+
+const digestOf = (seen: Seen): Seen =>
+  typeof seen === 'number' ? seen : createHash('sha256').update(seen, 'latin1').digest('base64');
+
+/** Of one database. */
+class Comparison {
+  readonly #pair: Pair;
+  readonly #database: number;
+  readonly #options: CompareOptions;
+  readonly #suspects = new Map<string, Suspect>();
+
+  constructor(pair: Pair, database: number, options: CompareOptions) {
+    this.#pair = pair;
+    this.#database = database;
+    this.#options = options;
+  }
+
+  async *run(): AsyncGenerator<Difference> {
+    const { source, copy } = this.#pair;
+    for (const side of ['source', 'cluster'] as const)
+      for await (const page of keyPages(side === 'source' ? source : copy)) {
+        const keys = page.filter((key) => !isPositionKey(this.#database, key));
+        await this.#check(side === 'source' ? keys : await this.#absentInSource(keys));
+        this.#options.onProgress?.(side, keys.length);
+        if (this.#suspects.size >= maxSuspects) yield* this.#decide();
+      }
+    yield* this.#decide();
+  }
+
+  async #absentInSource(keys: Words): Promise<Words> {
+    const counts = await Promise.all(keys.map((key) => this.#pair.source(['EXISTS', key])));
+    return keys.filter((_, i) => counts[i] !== 1);
+  }
+
+  async #check(keys: Words): Promise<void> {
+    for (let at = 0; at < keys.length; at += keysAtOnce)
+      await Promise.all(
+        keys.slice(at, at + keysAtOnce).map(async (key) => this.#note(key, await compareKey(this.#pair, key))),
+      );
+  }
+
+  #note(key: string, mismatch: Mismatch | undefined): void {
+    if (!mismatch) return void this.#suspects.delete(key);
+    const before = this.#suspects.get(key);
+    const seen = [digestOf(mismatch.seen[0]), digestOf(mismatch.seen[1])] as const;
+    const changed = (side: 0 | 1): boolean => {
+      const [old = seen[side], now] = [before?.seen[side], seen[side]];
+      // A date is measured with some error. For texts, the distance is NaN.
+      const isSame = old === now || Math.abs(Number(old) - Number(now)) <= this.#pair.toleranceMs;
+      return before?.hasChanged[side] || !isSame;
+    };
+    this.#suspects.set(key, { ...mismatch, seen, hasChanged: [changed(0), changed(1)] });
+  }
+
+  async *#decide(): AsyncGenerator<Difference> {
+    for (const ms of pausesMs) {
+      if (this.#suspects.size > 0) await sleep(ms);
+      await this.#check([...this.#suspects.keys()]);
+    }
+    for (const [key, { kind, what, hasChanged }] of this.#suspects)
+      yield { database: this.#database, key, what, kind: hasChanged.every(Boolean) ? 'undecided' : kind };
+    this.#suspects.clear();
+  }
+}

@@ -1,0 +1,61 @@
+/** A real Redis and a real node for the tests of one file. Both are empty when a test begins. */
+import { spawn } from 'node:child_process';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach } from 'vitest';
+import { Failure, type RespValue } from '../../src/protocol/resp-client.js';
+import { Redis } from '../../src/transfer/redis.js';
+import {
+  freePort,
+  hangMs,
+  NodePlace,
+  removeFolder,
+  runProgram,
+  temporaryFolder,
+  until,
+  watchOver,
+} from '../support/cluster.js';
+
+/** Sends lines of words, and resolves with the last reply. Words are bytes as Latin-1 text. */
+export type Send = (...lines: string[]) => Promise<RespValue>;
+
+export async function send(port: number, lines: readonly string[]): Promise<RespValue> {
+  const server = await Redis.open({ host: '127.0.0.1', port });
+  const replies = await server.ask(lines.map((line) => line.split(' '))).finally(() => server.close());
+  for (const reply of replies) if (reply instanceof Failure) throw new Error(reply.text);
+  return replies.at(-1)!;
+}
+
+/** Resolves with the function that stops it. */
+export async function startRedis(port: number, folder: string, ...args: string[]): Promise<() => void> {
+  const server = spawn('redis-server', ['--bind', '127.0.0.1', '--port', `${port}`, '--save', '', ...args], {
+    cwd: folder,
+  });
+  watchOver(server);
+  let output = '';
+  server.stdout.on('data', (text) => (output += text));
+  await until('Redis is ready', hangMs, () => output.includes('Ready to accept connections'));
+  return () => void server.kill();
+}
+
+export async function useServers() {
+  const folder = temporaryFolder();
+  const node = new NodePlace({ id: 1, port: await freePort(), directory: join(folder, 'node') });
+  const port = await freePort();
+  const redis: Send = (...lines) => send(port, lines);
+  const own: Send = (...lines) => send(node.port, lines);
+  let stop = (): void => {};
+  beforeAll(async () => {
+    [stop] = await Promise.all([startRedis(port, folder), node.start()]);
+  });
+  beforeEach(async () => void (await Promise.all([redis('FLUSHALL'), own('FLUSHALL')])));
+  afterAll(async () => {
+    stop();
+    await node.kill();
+    removeFolder(folder);
+  });
+  const run = (...args: string[]) => runProgram([...args, '--at', node.address]);
+  return { folder, node, port, url: `redis://127.0.0.1:${port}`, redis, own, run };
+}
+
+export const numbers = (count: number, word = (n: number): string => `${n}`): string =>
+  Array.from({ length: count }, (_, i) => word(i)).join(' ');
