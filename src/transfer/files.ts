@@ -36,7 +36,10 @@ export async function* fileKeys(path: string, options: RdbOptions): Source {
     throw new CliError(`${path}, offset 0: it is empty; copy it again`);
   else if (/^(\*\d|#TS:|file )/.test(start) || (start === '' && /\.aof(\.gz)?$/.test(path)))
     throw new CliError(`${nameOf(path)} belongs to an append-only log of Redis, and is no dump; ${useAofServer}`);
-  else yield* jsonLines(path, options.hasOneTarget, bytes);
+  else {
+    options.refusePartial?.('JSON Lines have no end marker, so some may be cut off');
+    yield* jsonLines(path, options.hasOneTarget, bytes);
+  }
 }
 
 /** `hasOneTarget`: keys of several databases would overwrite each other. */

@@ -3,7 +3,7 @@
  *
  * Keys go in batches of plain SETs on a pipeline per database, while the source reads on. A SET can be repeated, so
  * after a lost node or an election the rest of the batch is sent again, in its order, and an import that was killed is
- * simply run again. A key counts as copied when all of its batch is acknowledged.
+ * simply run again. A key counts as copied when its write is acknowledged.
  *
  * The commands that add to a collection cannot be repeated. They follow the SETs of their batch in a retry session, so
  * that each happens once and in order. A DEL precedes them, so the import as a whole can be repeated.
@@ -12,6 +12,9 @@
  * A command with a large value goes alone (large-writes.ts), after those before it.
  *
  * An EXISTS before each batch counts the keys that it overwrites. A dry run sends only that, and a STATUS.
+ *
+ * With `--if-absent`, strings go as SET NX. A collection is built under a temporary name and published by RENAMENX, so
+ * that a killed import leaves no half collection for the next one to keep. That one reuses the name, and so removes it.
  */
 import type { Address } from '../client/address.js';
 import { Connection } from '../client/connection.js';
@@ -26,8 +29,9 @@ import type { ErrorReply } from '../client/error-reply.js';
 import { REDIS_7_4_VERSION } from '../protocol/data-versions.js';
 import { defaultLimits } from '../store/store.js';
 import { CliError, printable, reasonOf, refusal, tell } from '../terminal/report.js';
-import { bytesIn, commandsOf } from './collections.js';
+import { bytesIn, commandsOf, split } from './collections.js';
 import { asTtl, type Expiry, expiryAtLeader } from './expiry.js';
+import { ExtraKeys } from './extra-keys.js';
 import { valueLimitOf, writeLarge } from './large-writes.js';
 import { loadLibraries } from './libraries.js';
 import { type MemoryStatus, storedBytes, whyNoFit } from './memory-estimate.js';
@@ -135,6 +139,13 @@ function commandsFor(write: Part | Skip, expiry: Expiry): Words[] {
   return [...commandsOf(write, expiry), [unit === 'PX' ? 'PEXPIRE' : 'PEXPIREAT', key, time]];
 }
 
+/** It begins with the key, so it is within the same permissions. */
+const temporaryName = (key: string): string => `${key}\0distributed:importing`;
+
+function refusePartial(reason: string): never {
+  throw new CliError(`--delete-extra needs all keys of the source, but ${reason}; leave the flag out`);
+}
+
 export interface ImportOptions {
   /** The database of all keys; undefined: as the source says. */
   readonly db?: number;
@@ -145,6 +156,10 @@ export interface ImportOptions {
   readonly dryRun?: boolean;
   /** A copy that is not exact is an error, after all else was copied. */
   readonly strict?: boolean;
+  /** After a complete copy, deletes the keys that the source lacks. */
+  readonly deleteExtra?: boolean;
+  /** Leaves each key that exists as it is. */
+  readonly ifAbsent?: boolean;
 }
 
 export async function importKeys(
@@ -154,25 +169,36 @@ export async function importKeys(
 ): Promise<void> {
   const importer = new Importer(addresses, options);
   const { tally } = importer;
+  const notes: string[] = [];
   const work = async (): Promise<void> => {
     const libraries = new Set<string>();
-    const source = await open({ reportProblem: tally.reportProblem, libraries });
+    const source = await open({
+      reportProblem: tally.reportProblem,
+      libraries,
+      ...(options.dryRun && { notes }),
+      ...(options.deleteExtra && { refusePartial }),
+    });
     const target = await importer.target();
     const status = options.dryRun ? await target.status() : {};
-    if (options.isLive) await warnOfExistingKeys(target, options);
+    if (options.isLive && !options.deleteExtra && !options.ifAbsent) await warnOfExistingKeys(target, options);
     await withProgress(
       () => `importing: ${tally.counts}`,
       () => importer.copy(source),
     );
-    await loadLibraries(target.members.addresses, libraries, options.dryRun);
-    const excess = whyNoFit(tally.storedBytes, status, tally.overwritten > 0 || !tally.knowsOverwritten);
+    await loadLibraries(target.members.addresses, libraries, options.dryRun, options.ifAbsent);
+    await withProgress(
+      () => `looking for keys that the source lacks: ${tally.deleted.count.toLocaleString('en')}`,
+      () => importer.deleteExtra(),
+    );
+    const onlyAdds = tally.overwritten + tally.kept + tally.deleted.count === 0 && tally.knowsOverwritten;
+    const excess = whyNoFit(tally.storedBytes, status, !onlyAdds);
     if (excess) tally.reportProblem('the keys do not fit', excess);
   };
   const interrupted = (): string => `interrupted${importer.remains || '; nothing was copied'}`;
   await interruptible(work, interrupted, () => importer.settle()).catch((error: Error) => {
     throw importer.remains === '' ? error : new CliError(`${error.message}${importer.remains}`);
   });
-  await print(tally.report);
+  await print(tally.report + notes.join(''));
   if (options.strict && tally.shortfall) throw new CliError(`${tally.shortfall}, which --strict makes an error`);
 }
 
@@ -181,10 +207,10 @@ async function warnOfExistingKeys(target: Target, { allDatabases, db = 0 }: Impo
   const total = allDatabases ? (await target.status()).keys : undefined;
   const count = total ?? (await target.size());
   if (count === 0) return;
-  const [place, flush] = total === undefined ? [`database ${db}`, 'FLUSHDB'] : ['the cluster', 'FLUSHALL'];
+  const place = total === undefined ? `database ${db}` : 'the cluster';
   tell(
     `${place} already has ${counted(count, 'key')}. If an earlier import wrote them, keys that Redis has deleted ` +
-      `since then remain here; in that case, run ${flush} on the cluster (not on Redis) and import again`,
+      'since then remain here; --delete-extra deletes all keys that Redis lacks',
   );
 }
 
@@ -201,11 +227,15 @@ class Importer {
   #valueBytes: number | undefined;
   /** Likewise its data version, at the first field with a lifetime. */
   #version: number | undefined;
+  readonly #extraKeys: ExtraKeys | undefined;
+  /** Whether all of the source was read and written. An interrupted copy also ends without an error. */
+  #isComplete = false;
 
   constructor(addresses: readonly Address[], options: ImportOptions) {
     this.tally = new Tally(options.dryRun === true);
     this.#addresses = addresses;
     this.#options = options;
+    this.#extraKeys = options.deleteExtra ? new ExtraKeys(options.allDatabases) : undefined;
   }
 
   /** What an import that has stopped early leaves in the cluster, as the end of a message; empty: nothing. */
@@ -214,7 +244,10 @@ class Importer {
     const doubt = targets.some(({ isInDoubt }) => isInDoubt);
     const [first, ...others] = targets.flatMap(({ incomplete }) => [...incomplete]);
     const rest = others.length > 0 ? ` and ${others.length.toLocaleString('en')} more` : '';
-    const incomplete = first === undefined ? '' : `; ${shown(first)}${rest} may be incomplete`;
+    const incomplete =
+      first === undefined
+        ? ''
+        : `; ${this.#options.ifAbsent ? 'the temporary copy of ' : ''}${shown(first)}${rest} may be incomplete`;
     return `${incomplete}${this.tally.progress}` || (doubt ? '; some keys may have been copied' : '');
   }
 
@@ -223,12 +256,7 @@ class Importer {
     let target = this.#targets.get(database);
     if (target) return target;
     const [first] = this.#targets.values();
-    target = new Target(
-      first?.members.addresses ?? this.#addresses,
-      database,
-      this.tally,
-      this.#options.dryRun === true,
-    );
+    target = new Target(first?.members.addresses ?? this.#addresses, database, this.tally, this.#options);
     this.#targets.set(database, target);
     await target.begin();
     return target;
@@ -244,9 +272,17 @@ class Importer {
         // The next `await` reports the failure.
         this.#writing.catch(() => {});
       }
+      await this.#writing;
+      this.#isComplete = !this.#settling;
     } finally {
       await this.settle();
     }
+  }
+
+  async deleteExtra(): Promise<void> {
+    if (!this.#extraKeys || !this.#isComplete) return;
+    for await (const [database, keys] of this.#extraKeys.find((await this.target()).members.addresses))
+      for (const rows of split(keys.map((key) => [key]))) await (await this.target(database)).delete(rows.flat());
   }
 
   /** Lets the batch that is under way end, and deletes the collection that it leaves incomplete. */
@@ -285,6 +321,7 @@ class Importer {
         batches.set(database, batch);
         if (isLarge(item)) this.#valueBytes ??= await valueLimitOf((await this.target()).members.addresses);
         const skipped = problemOf(item, this.#valueBytes ?? defaultLimits.maxValue);
+        if (earlier === undefined) this.#extraKeys?.spare(database, item.key, skipped);
         if (earlier !== 'skipped') {
           if (skipped === undefined) batch.add(hasExpiringFields(item) ? await this.#fitted(item) : item);
           else this.tally.skip({ key: item.key, skipped });
@@ -302,7 +339,7 @@ class Importer {
 /** Writes batches to one database. */
 class Target {
   readonly #tally: Tally;
-  readonly #isDryRun: boolean;
+  readonly #options: ImportOptions;
   readonly members: Members;
   readonly #pipeline: Pipeline;
   /** Until when the open calls are repeated; undefined: they have had no setback since the last result. */
@@ -315,9 +352,9 @@ class Target {
   /** Whether SETs were sent whose outcome is not known. */
   isInDoubt = false;
 
-  constructor(addresses: readonly Address[], database: number, tally: Tally, isDryRun: boolean) {
+  constructor(addresses: readonly Address[], database: number, tally: Tally, options: ImportOptions) {
     this.#tally = tally;
-    this.#isDryRun = isDryRun;
+    this.#options = options;
     this.members = new Members({
       platform: realPlatform(Connection.open),
       addresses,
@@ -379,8 +416,9 @@ class Target {
   }
 
   async write({ replaced, strings, writes }: Batch): Promise<void> {
-    const overwritten = await this.#countExisting(replaced);
-    if (this.#isDryRun) {
+    const { dryRun, ifAbsent } = this.#options;
+    const existing = ifAbsent && !dryRun ? 0 : await this.#countExisting(replaced);
+    if (dryRun) {
       this.#tally.copied += strings.length;
       for (const one of [...strings, ...writes]) if (!('skipped' in one)) this.#tally.storedBytes += storedBytes(one);
       for (const part of writes) if ('rows' in part && part.isLast) this.#tally.complete(part);
@@ -389,7 +427,16 @@ class Target {
       for (const item of strings.filter(isLarge)) await this.#writeLargeString(item);
       await this.#writeCollections(writes);
     }
-    this.#tally.overwritten += overwritten;
+    this.#tally[ifAbsent ? 'kept' : 'overwritten'] += existing;
+    if (ifAbsent) this.#tally.copied -= existing;
+  }
+
+  async delete(keys: Words): Promise<void> {
+    this.#deadlineMs = undefined;
+    const line = () => `DEL ${keys.map(quoted).join(' ')}`;
+    const refused = !this.#options.dryRun && (await this.#send(line).then(() => undefined, refusalIn));
+    if (refused) throw new CliError(`cannot delete keys such as ${shown(keys[0]!)}: ${refusal(refused)}`);
+    for (const key of keys) this.#tally.deleted.add(key);
   }
 
   /** A key that the batch has twice overwrites itself, as it would in two batches. */
@@ -423,11 +470,14 @@ class Target {
     const engine = this.#engine;
     const write = (words: Words) => engine.write(words.map((word) => Buffer.from(word, 'latin1')));
     const expiry = writes.some(hasTtl) ? await this.#expiry(engine) : asTtl;
+    const { ifAbsent } = this.#options;
+    const nameOf = (key: string): string => (ifAbsent ? temporaryName(key) : key);
+    const commands = (one: Part | Skip): Words[] => commandsFor({ ...one, key: nameOf(one.key) }, expiry);
     const writeInTurn = async (one: Part | Skip): Promise<void> => {
-      for (const words of commandsFor(one, expiry)) await writeLarge(this.#nodes, words);
+      for (const words of commands(one)) await writeLarge(this.#nodes, words);
     };
     // A node waits for a commit wherever DEL and collection commands alternate, so the deletions go ahead together.
-    const deletions = writes.map((one) => isFirstPart(one) && write(['DEL', one.key]));
+    const deletions = writes.map((one) => isFirstPart(one) && write(['DEL', nameOf(one.key)]));
     const failed = new Map<string, Error>();
     const outcomes: Promise<unknown>[] = [];
     for (const [i, one] of writes.entries()) {
@@ -435,31 +485,51 @@ class Target {
       // A large part fills its batch, so no other follows it.
       const writing = isLarge(one)
         ? Promise.all([deletions[i], ...outcomes]).then(() => writeInTurn(one))
-        : Promise.all([deletions[i], ...commandsFor(one, expiry).map(write)]);
+        : Promise.all([deletions[i], ...commands(one).map(write)]);
       outcomes.push(writing.catch((error: Error) => error));
     }
+    const built: Part[] = [];
     // In order: a collection is complete only if none of its parts has failed.
     for (const [i, one] of writes.entries()) {
       const outcome = await outcomes[i];
       if (outcome instanceof Error && !failed.has(one.key)) failed.set(one.key, outcome);
       if (failed.has(one.key) || ('rows' in one && !one.isLast)) this.incomplete.add(one.key);
+      else if (ifAbsent && 'rows' in one) built.push(one);
       else {
         this.incomplete.delete(one.key);
         if ('rows' in one) this.#tally.complete(one);
       }
     }
+    await Promise.all(built.map((last) => this.#publish(last, write).catch((error) => failed.set(last.key, error))));
     for (const [key, { message }] of failed) throw new CliError(`cannot write ${shown(key)}: ${printable(message)}`);
+  }
+
+  /** Gives a complete collection its name, unless that is taken. */
+  async #publish(last: Part, write: (words: Words) => Promise<unknown>): Promise<void> {
+    const { key } = last;
+    const renamed = await write(['RENAMENX', temporaryName(key), key]).then(Number, (error: Error) => {
+      if (!/no such key/.test(error.message)) throw error;
+    });
+    if (renamed === 0) await write(['DEL', temporaryName(key)]);
+    this.incomplete.delete(key);
+    if (renamed === 0) this.#tally.kept++;
+    else if (renamed === 1) this.#tally.complete(last);
+    else
+      this.#tally.skip({
+        key,
+        skipped: last.expiresMs !== undefined || last.type === 'hash' ? reasons.expired : reasons.replaced,
+      });
   }
 
   async #writeStrings(items: readonly Item[]): Promise<void> {
     if (items.length === 0) return;
     this.isInDoubt = true;
     this.#deadlineMs = undefined;
+    const condition = this.#options.ifAbsent ? ' NX' : '';
     const refusals = await Promise.all(
-      items.map((item) => this.#send(() => setOf(item)).then(() => undefined, refusalIn)),
+      items.map((item) => this.#send(() => setOf(item) + condition).then(this.#countSet, refusalIn)),
     );
     this.isInDoubt = false;
-    this.#tally.copied += refusals.filter((one) => !one).length;
     const first = refusals.findIndex(Boolean);
     if (first >= 0) throw new CliError(`cannot write ${shown(items[first]!.key)}: ${refusal(refusals[first]!)}`);
   }
@@ -467,12 +537,20 @@ class Target {
   async #writeLargeString({ key, value, expiresMs }: Item): Promise<void> {
     const lifetime = expiresMs === undefined ? [] : ['PX', `${lifetimeMs(expiresMs, Date.now())}`];
     this.isInDoubt = true;
-    await writeLarge(this.#nodes, ['SET', key, value, ...lifetime]).catch(({ message }: Error) => {
-      throw new CliError(`cannot write ${shown(key)}: ${printable(message)}`);
-    });
+    const condition = this.#options.ifAbsent ? ['NX'] : [];
+    await writeLarge(this.#nodes, ['SET', key, value, ...lifetime, ...condition]).then(
+      this.#countSet,
+      ({ message }: Error) => {
+        throw new CliError(`cannot write ${shown(key)}: ${printable(message)}`);
+      },
+    );
     this.isInDoubt = false;
-    this.#tally.copied++;
   }
+
+  /** A SET NX that is sent again after a failover finds its own key, which then counts as kept. */
+  readonly #countSet = (reply: unknown): undefined => {
+    this.#tally[reply === null ? 'kept' : 'copied']++;
+  };
 
   async #send(line: () => string): Promise<Answer> {
     const answer = await this.#pipeline.call('idempotent', () => asBytes(`${line()}\n`));

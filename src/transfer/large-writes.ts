@@ -28,9 +28,10 @@ export async function valueLimitOf(addresses: readonly Address[]): Promise<numbe
 }
 
 /** Rejects with a CliError. */
-export async function writeLarge(addresses: readonly Address[], words: Words): Promise<void> {
+export async function writeLarge(addresses: readonly Address[], words: Words): Promise<RespValue> {
   const reply = await askAny(addresses, words);
   if (reply instanceof Failure) throw new CliError(reply.text);
+  return reply;
 }
 
 async function askAny(addresses: readonly Address[], words: Words): Promise<RespValue> {

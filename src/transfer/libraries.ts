@@ -1,4 +1,4 @@
-/** Loads the function libraries that an import has found. Like keys, they replace those of the same names. */
+/** Loads the function libraries that an import has found. They replace those of the same names if keys do. */
 import type { Address } from '../client/address.js';
 import { printable, tell } from '../terminal/report.js';
 import { writeLarge } from './large-writes.js';
@@ -9,11 +9,12 @@ export async function loadLibraries(
   addresses: readonly Address[],
   sources: Iterable<string>,
   isDryRun = false,
+  ifAbsent = false,
 ): Promise<void> {
   for (const source of sources) {
     const library = `the function library ${shown(/name=\W?(\w*)/i.exec(source)?.[1] ?? '')}`;
     try {
-      if (!isDryRun) await writeLarge(addresses, ['FUNCTION', 'LOAD', 'REPLACE', source]);
+      if (!isDryRun) await writeLarge(addresses, ['FUNCTION', 'LOAD', ...(ifAbsent ? [] : ['REPLACE']), source]);
       tell(`${isDryRun ? 'would load' : 'loaded'} ${library}`);
     } catch (error) {
       tell(`${library} is left out: ${printable((error as Error).message)}`);

@@ -43,6 +43,7 @@ const { valueBytes } = maxLimits;
 /** A piece fills about one batch of the import. */
 const [pieceRows, pieceBytes] = [4_096, 1024 ** 2];
 export const useAofServer = 'start Redis on its append-only files, and import redis://HOST:PORT';
+const reasonOfShard = 'the file is from one node of a Redis Cluster';
 const useServer = 'load it into its server, and import redis://HOST:PORT';
 
 export async function* rdbKeys(name: string, bytes: AsyncIterator<Buffer>, options: RdbOptions = {}): Source {
@@ -137,6 +138,7 @@ class RdbFile {
 
   *#operation(code: number): Parser<void> {
     const input = this.#input;
+    if (code === Opcode.slotSizes || code === Opcode.slotNumber) this.#options.refusePartial?.(reasonOfShard);
     if (code === Opcode.expiresMs) this.#expiresMs = yield* input.time();
     else if (code === Opcode.expiresSeconds) this.#expiresMs = (yield* input.bytes(4)).readInt32LE() * 1_000;
     else if (code === Opcode.select) this.#database = yield* input.length();
@@ -155,7 +157,9 @@ class RdbFile {
 
   #auxiliary(name: string, value: string): void {
     this.#options.onAuxiliary?.(name, value);
+    if (name === 'slot-info') this.#options.refusePartial?.(reasonOfShard);
     if (name !== 'aof-base' || value === '0') return;
+    this.#options.refusePartial?.('the file is only the base of an appendonlydir');
     const details = `it lacks the writes in the .incr.aof files; ${useAofServer}`;
     this.#options.reportProblem?.('the file is only the base of an appendonlydir', details);
   }

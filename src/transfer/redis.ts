@@ -18,7 +18,16 @@ import { CliError, printable, tell } from '../terminal/report.js';
 import { type Ask, partsOf, skippedFor } from './collections.js';
 import { opened, type Read, readerOf } from './download.js';
 import { ReplyDecoder } from './replies.js';
-import { type Item, isCollectionType, type Part, reasons, type Skip, type Source, type Words } from './source.js';
+import {
+  type Findings,
+  type Item,
+  isCollectionType,
+  type Part,
+  reasons,
+  type Skip,
+  type Source,
+  type Words,
+} from './source.js';
 
 const pageKeys = 2_000;
 const groupBytes = 1024 ** 2;
@@ -188,7 +197,7 @@ export async function redisKeys(
   text: string,
   tls: TlsOptions,
   allDatabases = false,
-  libraries?: Set<string>,
+  { libraries, refusePartial }: Partial<Findings> = {},
 ): Promise<Source> {
   const url = parseUrl(text, tls);
   if (allDatabases && url.database !== undefined)
@@ -199,6 +208,9 @@ export async function redisKeys(
   if (Array.isArray(listed)) for (const library of listed as Words[]) libraries?.add(library.at(-1)!);
   const info = String(reply);
   const isCluster = isShard(info);
+  if (reply instanceof Failure) refusePartial?.('without INFO (+info), Redis may be one node of a Redis Cluster');
+  if (isCluster) refusePartial?.('this is one node of a Redis Cluster');
+  if (refusePartial && !(await readsAllKeys(redis.askOne))) refusePartial('the user of Redis may read only some');
   if (isCluster) tell('this is one node of a Redis Cluster; import each of its masters');
   const used = databasesIn(info);
   if (allDatabases) {

@@ -51,6 +51,10 @@ export interface Findings {
   readonly reportProblem: ReportProblem;
   /** The sources of function libraries. */
   readonly libraries: Set<string>;
+  /** Set in a dry run. A server adds lines about what else a move would meet. */
+  readonly notes?: string[] | undefined;
+  /** Set if the import needs all keys. A source that may lack some calls it with the reason. */
+  readonly refusePartial?: ((reason: string) => never) | undefined;
 }
 
 export const reasons = {

@@ -24,6 +24,10 @@ class Keys {
 export class Tally {
   copied = 0;
   overwritten = 0;
+  /** The keys that `--if-absent` has left as they were. */
+  kept = 0;
+  /** By `--delete-extra`. */
+  readonly deleted = new Keys();
   /** Of the keys that a dry run would copy. */
   storedBytes = 0;
   /** False if the user may not read some of the keys that it writes. */
@@ -95,13 +99,17 @@ export class Tally {
 
   /** Scripts read the first line, and the indented ones as the reasons for skipped keys. */
   get report(): string {
-    const [overwrote, dropped] = this.#isDryRun ? ['would overwrite', 'would drop'] : ['overwrote', 'dropped'];
+    const [overwrote, dropped, kept, deleted] = this.#isDryRun
+      ? ['would overwrite', 'would drop', 'would keep', 'would delete']
+      : ['overwrote', 'dropped', 'kept', 'deleted'];
     const fields = `${counted(this.#expiringFields, 'hash field')} in ${counted(this.#expiringHashes.count, 'key')}`;
     const pending = counted(this.#droppedPending.count, 'pending id');
     return [
       `${this.counts}\n`,
       ...[...this.#skipped].map(([reason, keys]) => keys.line(`  ${keys.count.toLocaleString('en')} ${reason}`)),
       this.overwritten > 0 ? `${overwrote} ${counted(this.overwritten, 'key')}\n` : '',
+      this.kept > 0 ? `${kept} ${counted(this.kept, 'existing key')}\n` : '',
+      this.deleted.line(`${deleted} ${counted(this.deleted.count, 'key')} that the source lacks`),
       this.knowsOverwritten ? '' : 'cannot count all overwritten keys: the user may not read them\n',
       this.#expiringHashes.line(`${dropped} the lifetime of ${fields}: upgrade all members, and import again`),
       this.#changed.line(`${counted(this.#changed.count, 'collection')} changed while being read, and may be inexact`),
@@ -112,9 +120,10 @@ export class Tally {
 
   /** Ends the message of an import that has stopped early. */
   get progress(): string {
-    if (this.#isDryRun || this.copied === 0) return '';
+    if (this.#isDryRun || this.copied + this.deleted.count === 0) return '';
+    const deleted = this.deleted.count > 0 ? `, and ${this.deleted.count.toLocaleString('en')} deleted` : '';
     const done = `${counted(this.copied, 'key')} ${this.copied === 1 ? 'was' : 'were'} copied before that`;
-    return ` (${done}; the import can be repeated)`;
+    return ` (${done}${deleted}; the import can be repeated)`;
   }
 }
 

@@ -37,8 +37,8 @@ Examples:
 Exit codes: 0 done; 1 error, and the output is incomplete; 2 wrong usage.`;
 
 const importHelp = `
-Keys of the same name are overwritten, and all others stay, even those that the source has deleted
-since an earlier import. To migrate, stop the writers first, and import into an empty database.
+Keys of the same name are overwritten. All others stay, even those that the source has deleted since
+an earlier import, unless --delete-extra. To migrate, stop the writers first.
 The last lines count what was copied and overwritten, and what was skipped and why.
 
 Examples:
@@ -125,7 +125,9 @@ export function addMigration(program: Command): void {
     .option('--etcd', 'the file is the output of: etcdctl get --prefix "" -w json')
     .addOption(dbFlag('the database to write to (default: as in the file, else 0)'))
     .option('--all-databases', 'copy each database of Redis to the same number')
-    .option('--dry-run', 'read the source and print the counts, but write nothing')
+    .option('--delete-extra', 'at the end, delete the keys that Redis or the RDB file lacks')
+    .addOption(option('--if-absent', 'leave each key that exists as it is').conflicts('deleteExtra'))
+    .option('--dry-run', 'write nothing; print the counts, and what Redis uses and a cluster lacks')
     .option('--strict', 'exit with 1 if a live key is skipped, or the copy is not exact or cannot fit')
     .addOption(option('--redis-ca <file>', "for rediss://: the authority of Redis's certificate", values.file))
     .addOption(option('--redis-cert <file>', 'a certificate for Redis, if it asks for one', values.file))
@@ -177,12 +179,10 @@ async function openSource(source: string, flags: ImportFlags, findings: Findings
   if (scheme === undefined) return openFile(source, flags, findings);
   if (flags.etcd) throw new CliError('--etcd reads a file; make it with: etcdctl get --prefix "" -w json', 2);
   if (scheme !== 'redis' && scheme !== 'rediss') throw noSource(source);
-  return (await import('../../transfer/redis.js')).redisKeys(
-    source,
-    await redisTls(flags),
-    flags.allDatabases,
-    findings.libraries,
-  );
+  const [{ parseUrl, redisKeys }, tls] = [await import('../../transfer/redis.js'), await redisTls(flags)];
+  const keys = await redisKeys(source, tls, flags.allDatabases, findings);
+  findings.notes?.push(await (await import('../../transfer/compatibility.js')).compatibilityOf(parseUrl(source, tls)));
+  return keys;
 }
 
 /** Reads a regular file once before the import, so that a bad line changes nothing. A pipe can be read only once. */
@@ -191,6 +191,7 @@ async function openFile(path: string, { etcd: isEtcd, db }: ImportFlags, finding
   // A mistyped address may hold a password.
   if (!exists && /^rediss?:|:.*@|:\d+(\/\d*)?$/i.test(path)) throw noSource(path);
   const { etcdKeys, fileKeys } = await import('../../transfer/files.js');
+  if (isEtcd) findings.refusePartial?.('the output of etcdctl may have only some');
   const isPipe = path === '-' || (exists && !statSync(path).isFile());
   const read = (warn?: typeof tell): Source =>
     isEtcd ? etcdKeys(path, warn) : fileKeys(path, { hasOneTarget: db !== undefined, ...findings });

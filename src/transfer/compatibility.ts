@@ -1,0 +1,69 @@
+/** What `import --dry-run` tells about a running Redis beside its keys: what its programs use and a cluster lacks. */
+import type { Address } from '../client/address.js';
+import { redisRows } from '../protocol/redis-commands.js';
+import { Failure, type RespValue } from '../protocol/resp-client.js';
+import { newUser } from '../replica/users/record.js';
+import { applyRules } from '../replica/users/rules.js';
+import { asCalled } from '../terminal/call.js';
+import { printable } from '../terminal/report.js';
+import { Redis } from './redis.js';
+import type { Words } from './source.js';
+import { counted } from './streams.js';
+import { shown } from './tally.js';
+
+/** Only replicas and the nodes of a Redis Cluster send these. */
+const internalCommands = /^(psync|sync|replconf|restore-asking)$/;
+/** ACL LIST shows these for every user, and they grant nothing that a cluster could withhold. */
+const idleRules = /^((skip-)?sanitize-payload|alldbs)$/;
+
+/** Lines that do not begin with a blank, because scripts read those as the reasons for skipped keys. */
+export async function compatibilityOf(url: Address): Promise<string> {
+  const redis = await Redis.open(url);
+  const [info, users] = await redis
+    .ask([
+      ['INFO', 'ALL'],
+      ['ACL', 'LIST'],
+    ])
+    .finally(() => redis.close());
+  const lines = [
+    ...(typeof info === 'string' ? aboutServer(info) : [unchecked('commands, modules and eviction', '+info', info)]),
+    ...(Array.isArray(users) ? users.flatMap(aboutUser) : [unchecked('users', '+acl|list', users)]),
+  ];
+  return lines.map((line) => `${printable(line)}\n`).join('');
+}
+
+function unchecked(what: string, permission: string, reply: RespValue | undefined): string {
+  const isDenied = reply instanceof Failure && reply.code === 'NOPERM';
+  return `cannot check ${what}: ${isDenied ? `the user of Redis needs ${permission}` : 'Redis does not tell'}`;
+}
+
+export function aboutServer(info: string): Words {
+  const used = [...info.matchAll(/^cmdstat_([^:]+):calls=([1-9]\d*)/gm)]
+    .map(([, name, calls]) => ({ name: name!.toLowerCase(), calls: Number(calls) }))
+    .filter(({ name }) => !internalCommands.test(name));
+  const lacking = used
+    .filter(({ name }) => !redisRows.has(name))
+    .sort((a, b) => b.calls - a.calls)
+    .map(({ name, calls }) => `${name.toUpperCase().replace('|', ' ')} (${counted(calls, 'call')})`);
+  const modules = [...info.matchAll(/^module:name=([^,]+)/gm)].map(([, name]) => name);
+  const policy = /^maxmemory:[1-9]/m.test(info) ? /^maxmemory_policy:(?!noeviction)(\S+)/m.exec(info)?.[1] : undefined;
+  const remedy = asCalled('declare them with distributed cache add PREFIX, or a full cluster refuses writes');
+  return [
+    used.length === 0 ? 'cannot check commands: Redis has no statistics of them' : '',
+    used.length > 0 && lacking.length === 0 ? 'Distributed has every command in the statistics of Redis' : '',
+    lacking.length > 0 ? `Redis has run commands that Distributed lacks: ${lacking.join(', ')}` : '',
+    modules.length > 0 ? `Redis has modules, whose commands and types Distributed lacks: ${modules.join(', ')}` : '',
+    policy ? `Redis evicts keys (${policy}), and a cluster evicts only those of caches; ${remedy}` : '',
+  ].filter((line) => line !== '');
+}
+
+/** For a line of ACL LIST. The hashes of passwords are never printed. */
+function aboutUser(line: string): Words {
+  const [, name = '', ...rules] = line.match(/\([^)]*\)|\S+/g) ?? [];
+  const refused = rules.filter(
+    (rule) => !rule.startsWith('#') && !idleRules.test(rule) && typeof applyRules(newUser(name), [rule]) === 'string',
+  );
+  if (refused.length === 0) return [];
+  const reason = 'permissions go by key prefix and command category';
+  return [`the user ${shown(name)} has rules that Distributed refuses, because ${reason}: ${refused.join(' ')}`];
+}

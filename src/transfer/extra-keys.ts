@@ -1,0 +1,96 @@
+/**
+ * Finds the keys of a cluster that a source lacks, for `import --delete-extra`. The names of both sides go to a
+ * temporary file in buckets, so only one bucket of them is in memory at a time.
+ */
+import type { Address } from '../client/address.js';
+import { DATABASE_COUNT, isDatabase } from '../protocol/databases.js';
+import { defaultLimits } from '../store/store.js';
+import { CliError } from '../terminal/report.js';
+import { ClusterReader } from './cluster-reader.js';
+import { isPositionKey } from './position.js';
+import { keyPages } from './redis.js';
+import { reasons, type Words } from './source.js';
+import { Spool } from './spool.js';
+
+const bucketCount = 256;
+const blockBytes = 16 * 1024;
+
+/** FNV-1a. */
+function bucketOf(name: string): number {
+  let hash = 0x811c9dc5;
+  for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193);
+  return (hash >>> 8) % bucketCount;
+}
+
+/** A name is a key after one character for its database. */
+class Names {
+  readonly #spool = new Spool(1024 ** 2);
+  readonly #buckets = Array.from({ length: bucketCount }, () => ({ blocks: [] as number[], rest: '' }));
+
+  add(database: number, key: string): void {
+    const name = String.fromCharCode(database) + key;
+    const bucket = this.#buckets[bucketOf(name)]!;
+    bucket.rest += `${JSON.stringify(name)},`;
+    if (bucket.rest.length < blockBytes) return;
+    bucket.blocks.push(this.#spool.add(Buffer.from(bucket.rest, 'latin1'), 0));
+    bucket.rest = '';
+  }
+
+  *inBucket(index: number): Generator<string> {
+    const { blocks, rest } = this.#buckets[index]!;
+    const namesIn = (block: string): Words => JSON.parse(`[${block.slice(0, -1)}]`);
+    for (const position of blocks) yield* namesIn(this.#spool.read(position));
+    yield* namesIn(rest);
+  }
+}
+
+const absences: readonly (string | undefined)[] = [reasons.expired, reasons.gone, reasons.empty];
+
+export class ExtraKeys {
+  readonly #ofSource = new Names();
+  readonly #databases: Set<number>;
+  #isEmpty = true;
+
+  /** Otherwise only the databases in which the source has keys are searched. */
+  constructor(allDatabases = false) {
+    this.#databases = new Set(allDatabases ? Array(DATABASE_COUNT).keys() : []);
+  }
+
+  /** Takes each key of the source. One that cannot be copied is spared too, unless the source no longer has it. */
+  spare(database: number, key: string, skipped: string | undefined): void {
+    if (!isDatabase(database) || key.length > defaultLimits.maxKey) return;
+    this.#databases.add(database);
+    if (absences.includes(skipped)) return;
+    this.#ofSource.add(database, key);
+    this.#isEmpty = false;
+  }
+
+  /** After the whole source. Yields each key once. */
+  async *find(addresses: readonly Address[]): AsyncGenerator<readonly [database: number, keys: Words]> {
+    if (this.#isEmpty)
+      throw new CliError('the source has no keys, so --delete-extra deletes nothing; to delete all keys, use FLUSHDB');
+    const ofCluster = await this.#list(new ClusterReader(addresses));
+    for (let bucket = 0; bucket < bucketCount; bucket++) {
+      const extra = new Set(ofCluster.inBucket(bucket));
+      for (const name of this.#ofSource.inBucket(bucket)) extra.delete(name);
+      for (const database of this.#databases) {
+        const keys = [...extra].filter((name) => name.charCodeAt(0) === database).map((name) => name.slice(1));
+        if (keys.length > 0) yield [database, keys];
+      }
+    }
+  }
+
+  async #list(cluster: ClusterReader): Promise<Names> {
+    const names = new Names();
+    try {
+      for (const database of this.#databases) {
+        if (!(await cluster.select(database))) continue;
+        for await (const keys of keyPages(async (words) => cluster.expect(await cluster.askOne(words))))
+          for (const key of keys) if (!isPositionKey(database, key)) names.add(database, key);
+      }
+      return names;
+    } finally {
+      cluster.close();
+    }
+  }
+}

@@ -1,0 +1,141 @@
+/** `import` with --delete-extra, --if-absent and --dry-run, from a real Redis and from files. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { aboutServer } from '../../src/transfer/compatibility.js';
+import { ExtraKeys } from '../../src/transfer/extra-keys.js';
+import { freePort, hangMs, program, until, watchOver } from '../support/cluster.js';
+import { numbers, startRedis, useServers } from './servers.js';
+
+const { folder, node, url, redis, own, run } = await useServers();
+const keysIn = (database: number) => own(`SELECT ${database}`, 'KEYS *');
+const dump = join(folder, 'dump.rdb');
+
+function fromPipe(flag: string) {
+  const args = [program, 'import', '-', flag, '--at', node.address];
+  const child = spawn(process.execPath, args, { cwd: folder, stdio: ['pipe', 'ignore', 'ignore'] });
+  watchOver(child);
+  return child;
+}
+
+describe('--delete-extra', () => {
+  it('deletes what Redis lacks in the imported databases, after a dry run that only counts', async () => {
+    await redis('SET a 1', 'HSET h f 1', 'SELECT 2', 'SET b 1');
+    await own('MSET a 0 b 0 "\xff\n 0', 'SADD s x', 'SELECT 2', 'MSET a 0 b 0', 'SELECT 3', 'SET c 0');
+    const dry = await run('import', url, '--delete-extra', '--dry-run');
+    expect(dry.stdout).toMatch(/^would copy 2 keys, skip 0\nwould overwrite 1 key\nwould delete 3 keys that the/);
+    expect(await own('DBSIZE')).toBe(4);
+    expect((await run('import', url, '--delete-extra')).stdout).toContain('\ndeleted 3 keys that the source lacks (');
+    expect([await keysIn(0), await keysIn(2), await keysIn(3)]).toEqual([['a', 'h'], ['a', 'b'], ['c']]);
+    expect(await run('import', url, '--delete-extra', '--all-databases')).toMatchObject({ code: 0, stderr: '' });
+    expect([await keysIn(0), await keysIn(2), await keysIn(3)]).toEqual([['a', 'h'], ['b'], []]);
+  });
+
+  it('deletes nothing for a damaged file, and for a whole one also the keys that have expired in it', async () => {
+    await redis('SET a 1', 'SET old 1 PX 500', 'SAVE');
+    await own('MSET old 0 extra 0', 'SELECT 1', 'SET other 0');
+    await until('the key has expired', hangMs, async () => (await redis('EXISTS old')) === 0);
+    const piped = fromPipe('--delete-extra');
+    piped.stdin.end(readFileSync(dump).subarray(0, -9));
+    expect(await once(piped, 'close')).toEqual([1, null]);
+    expect(await own('EXISTS a')).toBe(1);
+    expect(await own('EXISTS old extra')).toBe(2);
+    expect((await run('import', dump, '--delete-extra')).code).toBe(0);
+    expect([await keysIn(0), await keysIn(1)]).toEqual([['a'], ['other']]);
+  });
+
+  it('spares skipped keys, also among more names than it keeps in memory', async () => {
+    await own('MSET 7 0 699999 0 skipped 0 extra 0');
+    const extra = new ExtraKeys();
+    for (let i = 0; i < 700_000; i++) extra.spare(0, `${i}`, undefined);
+    extra.spare(0, 'skipped', 'of type graph');
+    const found = [];
+    for await (const one of extra.find([{ host: '127.0.0.1', port: node.port }])) found.push(one);
+    expect(found).toEqual([[0, ['extra']]]);
+  });
+
+  it('refuses a source that may be incomplete', async () => {
+    await own('SET mine 1');
+    await redis('ACL SETUSER some on >pw ~app:* +@all', 'ACL SETUSER blind on >pw ~* +@read');
+    const [lines, shardPort] = [join(folder, 'lines'), await freePort()];
+    writeFileSync(lines, '{"key":"a","value":"1"}\n');
+    const bus = `${await freePort()}`;
+    onTestFinished(
+      await startRedis(shardPort, folder, '--cluster-enabled', 'yes', '--cluster-port', bus, '--dbfilename', 'no'),
+    );
+    const sources = {
+      'the source has no keys': url,
+      'may read only some': url.replace('//', '//some:pw@'),
+      'without INFO': url.replace('//', '//blind:pw@'),
+      'this is one node of a Redis Cluster': `redis://127.0.0.1:${shardPort}`,
+      'no end marker': lines,
+    };
+    for (const [reason, source] of Object.entries(sources))
+      expect(await run('import', source, '--delete-extra')).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining(reason),
+      });
+    expect(await keysIn(0)).toEqual(['mine']);
+  });
+});
+
+describe('--if-absent', () => {
+  it('adds the missing keys with their TTLs, and leaves the others as they are', async () => {
+    const large = 'x'.repeat(1_100_000);
+    await redis('SET a new', 'SET b new EX 1000', 'HSET h f new', 'SADD s new', 'EXPIRE s 1000', `SET large ${large}`);
+    await redis(`RPUSH long ${numbers(3_000)}`, `RPUSH taken ${numbers(3_000)}`);
+    await own('SET a old', 'HSET h g old', 'SET taken old', 'SET large old');
+    const dry = await run('import', url, '--if-absent', '--dry-run');
+    expect(dry.stdout).toMatch(/^would copy 3 keys, skip 0\nwould keep 4 existing keys\n/);
+    const stdout = 'copied 3 keys, skipped 0\nkept 4 existing keys\n';
+    expect(await run('import', url, '--if-absent', '--strict')).toMatchObject({ code: 0, stdout, stderr: '' });
+    expect(await keysIn(0)).toEqual(['a', 'b', 'h', 'large', 'long', 's', 'taken']);
+    expect(await own('MGET a b taken large')).toEqual(['old', 'new', 'old', 'old']);
+    expect([await own('HGETALL h'), await own('LLEN long')]).toEqual([['g', 'old'], 3_000]);
+    for (const key of ['b', 's']) expect(await own(`TTL ${key}`)).toBeGreaterThan(500);
+  });
+
+  it('leaves no half collection when it is killed, and the next run removes its remains', async () => {
+    const [first, last] = [
+      '{"key":"l","type":"list","value":["1"],"more":true}\n',
+      '{"key":"l","type":"list","value":["2"]}\n',
+    ];
+    const killed = fromPipe('--if-absent');
+    killed.stdin.write(first);
+    await until('the first part is written', hangMs, async () => (await own('DBSIZE')) === 1);
+    killed.kill('SIGKILL');
+    await once(killed, 'close');
+    expect(await own('EXISTS l')).toBe(0);
+    writeFileSync(join(folder, 'list'), first + last);
+    await run('import', join(folder, 'list'), '--if-absent');
+    expect([await keysIn(0), await own('LRANGE l 0 -1')]).toEqual([['l'], ['1', '2']]);
+  });
+});
+
+describe('--dry-run', () => {
+  it('names the commands, the eviction and the rules that would not carry over, and what it may not read', async () => {
+    await redis('CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru', 'PFADD p a', 'PFDEBUG TODENSE p');
+    await redis('ACL SETUSER app on >pw ~app:* ~*:cart +@read -keys (~x*)', 'ACL SETUSER reader on >pw ~* +@read');
+    const { code, stdout } = await run('import', url, '--dry-run', '--strict');
+    expect(code).toBe(0);
+    expect(stdout).toMatch(/^Redis has run commands that Distributed lacks: .*PFDEBUG \(1 call\)/m);
+    expect(stdout).toContain('\nRedis evicts keys (allkeys-lru)');
+    expect(stdout).toMatch(/^the user "app" has rules .*: ~\*:cart .*-keys \(~x\* [^()]*\)$/m);
+    expect(stdout).not.toMatch(/"default"|#|^ /m);
+    const limited = await run('import', url.replace('//', '//reader:pw@'), '--dry-run');
+    expect(limited.stdout).toMatch(/cannot check commands.* needs \+info\ncannot check users: .*\+acl\|list\n/);
+  });
+
+  it('names modules, and leaves out replication and refused calls', () => {
+    const stats = ['get:calls=5', 'config|get:calls=1', 'psync:calls=1', 'debug:calls=0'].map(
+      (one) => `cmdstat_${one},`,
+    );
+    const info = ['maxmemory:0', 'maxmemory_policy:allkeys-lru', 'module:name=ReJSON,ver=1', ...stats].join('\r\n');
+    expect(aboutServer(info)).toEqual([
+      'Distributed has every command in the statistics of Redis',
+      'Redis has modules, whose commands and types Distributed lacks: ReJSON',
+    ]);
+  });
+});
