@@ -72,6 +72,22 @@ test('waiting transactions do not fill the heap with old versions', () => {
   }
 });
 
+test('only a large transaction loses its snapshot while entries have space', () => {
+  const h = withSteps({}, 128 * MIB);
+  const writer = h.open();
+  const fill = (count: number): void => {
+    for (let i = 0; i < count; i++) h.send(writer, `SET filler${i} ${value.slice(0, 60_000)}\n`);
+  };
+  h.send(writer, 'SET changed 1\n');
+  fill(1_400);
+  const [small, large] = [begin(h, 'SET own 1\n'), begin(h, `SET own ${value}\n`)];
+  h.send(writer, 'SET changed 2\n');
+  fill(300);
+  expect(h.send(begin(h, `SET a ${value}\n`), 'SET b 1\nCOMMIT\n')).toBe('OK\nOK\n');
+  expect(h.send(large, 'GET changed\nCOMMIT\n')).toMatch(aborted);
+  expect(h.send(small, 'GET changed\n')).toBe('"1"\n');
+});
+
 test('large requests are accepted although gaps fill the heap', () => {
   const h = withSteps({}, 128 * MIB);
   const writer = h.open();

@@ -5,16 +5,18 @@
  *   admitted to overdraw until it ends, so partial transactions cannot deadlock. If it stalls, the next one is admitted
  *   too, because its client may be waiting for a reply on another connection.
  * - *Their snapshots,* which keep all that is overwritten or evicted while they wait. Before that takes the last
- *   quarter of the heap, the old snapshots are released. Their transactions stay open (txn.ts).
+ *   quarter of the heap, they lose their old snapshots, and stay open (txn.ts). A small transaction keeps its snapshot
+ *   until the next entry would ask for it anyway.
  *
  * Invariants: connections wait only while `front.overdrawing` is set. COMMIT and ROLLBACK never wait here.
  */
+import { Cause, conn } from '../conn';
 import { front } from '../front';
 import { gatesHold } from './gates';
 import { Transaction } from './structures';
 import { endOverdraft, releaseSnapshot } from './txn';
 import { clientBudget, fronts } from '../../memory/fronts';
-import { heap, heapBytes } from '../../memory/pages';
+import { heap, heapBytes, SPARE_PAGES } from '../../memory/pages';
 
 /** A transaction is large from this size on, or with an unfinished line of this size. */
 export const LARGE_BYTES: u32 = 64 << 10;
@@ -40,16 +42,23 @@ export function makeInputSpace(): void {
   releaseOldSnapshots(heapBytes() / 8);
 }
 
-/** Unless `wantedBytes` are free, releases the snapshots since whose BEGIN old versions took 1/16 of the heap. */
+/** Unless `wantedBytes` are free, releases snapshots since whose BEGIN old versions took 1/16 of the heap. */
 function releaseOldSnapshots(wantedBytes: u64): void {
-  const usedBytes = ((<u64>fronts.statePages) << 16) + fronts.clients;
-  if (usedBytes + wantedBytes < (<u64>heap.limit) << 16 || fronts.keptBytes < front.nextSearch) return;
+  const freeBytes = ((<i64>heap.limit - fronts.statePages) << 16) - <i64>fronts.clients;
+  if (freeBytes > <i64>wantedBytes || fronts.keptBytes < front.nextSearch) return;
   front.nextSearch = fronts.keptBytes + SEARCH_BYTES;
+  const isFull = freeBytes <= (<i64>SPARE_PAGES) << 16;
   let txn = front.oldestSnapshot;
   while (txn != null) {
-    if (txn.hasSnapshot && fronts.keptBytes - txn.keptBefore > heapBytes() / 16) releaseSnapshot(txn);
+    const isOld = txn.hasSnapshot && fronts.keptBytes - txn.keptBefore > heapBytes() / 16;
+    if (isOld && (isFull || isLarge(txn))) releaseSnapshot(txn);
     txn = txn.newer;
   }
+}
+
+/** The host withholds only long input. */
+function isLarge(txn: Transaction): bool {
+  return txn.bytes >= LARGE_BYTES || txn.withheldAt != 0 || conn(txn.slot).cause == Cause.BUDGET;
 }
 
 /** Enforces the time limits of the transaction that others wait for. */
