@@ -53,6 +53,17 @@ it.each([
   await cluster.until(() => leasedBytes() === 0);
 });
 
+it('lets writes with long replies take turns beyond the request timeout', async () => {
+  const { cluster, node, send } = await start();
+  node.slowDisk(100, 100);
+  const clients = Array.from({ length: 40 }, () =>
+    send(resp("EVAL redis.call('incr','n')return\tredis.call('get','k') 0")),
+  );
+  for (const { socket } of clients) socket.resume();
+  await cluster.until(() => clients.every(({ bytes }) => bytes > 0), 60_000);
+  expect(await cluster.ask(node, 'GET n')).toBe('"40"');
+});
+
 it('closes stalled clients once others wait, and keeps one that reads slowly', async () => {
   const { cluster, node, send } = await start();
   const seven = 'MGET k k k k k k k\n';
