@@ -13,7 +13,7 @@
  */
 import type { Socket as NetSocket } from 'node:net';
 import type { Encryption, Socket, SocketHandlers } from './env.js';
-import { descriptorOf, inFlightOf, readDirectly, writeDirectly } from './socket-handle.js';
+import { descriptorOf, inFlightOf, isFullRead, readDirectly, setReading, writeDirectly } from './socket-handle.js';
 
 const NOTHING = Buffer.alloc(0);
 /** Bytes that an encrypted socket may have under way without counting as queued. */
@@ -35,6 +35,9 @@ export class RealSocket implements Socket {
   #destroyed = false;
   /** Known after the first read: by then the socket is connected, and its owner has decided about TLS. */
   #descriptor: number | undefined;
+  /** Only then does a pause stop reading. Otherwise the end of the connection must still be seen. */
+  #hasMoreInput = false;
+  #isStopped = false;
   readonly #written = (): void => {
     if (this.#destroyed || !this.#awaitsDrain) return;
     const drained = this.queued === 0;
@@ -49,12 +52,14 @@ export class RealSocket implements Socket {
     if (!this.#destroyed) this.#handlers?.end();
   };
   readonly #onData = (bytes: Buffer): void => {
+    this.#hasMoreInput = isFullRead(bytes);
     if (!this.#destroyed) this.#handlers?.data(bytes);
     if (this.#descriptor !== undefined || !this.#handlers) return;
     this.#descriptor = descriptorOf(this.#socket);
     readDirectly(this.#socket, this.#onBorrowed);
   };
   readonly #onBorrowed = (bytes: Buffer): void => {
+    this.#hasMoreInput = isFullRead(bytes);
     this.#handlers?.data(this.#handlers.borrows ? bytes : Buffer.from(bytes));
   };
 
@@ -131,10 +136,17 @@ export class RealSocket implements Socket {
 
   pause(): void {
     this.#socket.pause();
+    if (this.#hasMoreInput && !this.encryption) this.#setStopped(true);
   }
 
   resume(): void {
     this.#socket.resume();
+    this.#setStopped(false);
+  }
+
+  #setStopped(isStopped: boolean): void {
+    if (this.#isStopped !== isStopped) setReading(this.#socket, !isStopped);
+    this.#isStopped = isStopped;
   }
 
   end(): void {
@@ -163,6 +175,7 @@ export class RealSocket implements Socket {
   release(first: Uint8Array): NetSocket {
     const socket = this.#socket;
     this.#handlers = undefined;
+    this.#setStopped(false);
     socket.pause();
     socket.off('data', this.#onData);
     socket.off('end', this.#onEnd);

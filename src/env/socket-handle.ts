@@ -19,6 +19,7 @@ interface Handle {
   readonly _parent?: Handle | null;
   reading: boolean;
   onread: (this: Handle) => void;
+  readStart(): number;
   readStop(): number;
   useUserBuffer(buffer: Uint8Array): void;
 }
@@ -57,6 +58,20 @@ export function readDirectly(socket: Socket, take: (bytes: Buffer) => void): voi
       handle.readStop();
     }
   };
+}
+
+/** Whether the system probably holds more input behind this chunk. */
+export const isFullRead = (bytes: Uint8Array): boolean => bytes.length === input.length;
+
+/**
+ * Stops or restarts reading without the stream's knowledge. A stream that is merely paused reads one more chunk, and
+ * keeps it: 64 KiB for each client that waits.
+ */
+export function setReading(socket: Socket, on: boolean): void {
+  const handle = handleOf(socket);
+  if (!handle?.useUserBuffer || !handle.reading) return;
+  if (on) handle.readStart();
+  else handle.readStop();
 }
 
 /** The descriptor of a connected socket without TLS; -1: none. It is valid until the socket is destroyed. */

@@ -42,9 +42,10 @@ function reserve(client: HttpConnection, lease: Lease, request: IncomingMessage,
   if (bytes <= lease.bytes || client.phase === 'closing') return;
   if (bytes <= copies * smallBytes) return void lease.resize(bytes);
   const granted = (): void => {
-    client.awaitsMemory = false;
+    client.setAwaitsMemory(false);
     request.resume();
   };
-  client.awaitsMemory = !lease.pool.reserve(lease, bytes, granted);
-  if (client.awaitsMemory) request.pause();
+  const waits = !lease.pool.reserve(lease, bytes, granted);
+  client.setAwaitsMemory(waits);
+  if (waits) request.pause();
 }

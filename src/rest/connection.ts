@@ -28,7 +28,7 @@ export class HttpConnection extends Duplex {
   /** One of these holds the body of the request under way, until its response is sent. */
   readonly lease: Lease;
   readonly largeLease: Lease;
-  awaitsMemory = false;
+  #awaitsMemory = false;
   #transferredBytes = 0;
   #secondsLeft = transferSeconds;
   #isSecuring = false;
@@ -81,12 +81,20 @@ export class HttpConnection extends Duplex {
 
   /** Only such time counts against the client. */
   get #awaitsClient(): boolean {
-    if (this.phase === 'receiving') return !this.awaitsMemory;
+    if (this.phase === 'receiving') return !this.#awaitsMemory;
     return this.phase === 'sending' ? this.socket.queued > 0 : this.phase !== 'running';
   }
 
+  /** Pausing the request alone would leave a chunk in each stream below it. */
+  setAwaitsMemory(waits: boolean): void {
+    if (this.#awaitsMemory === waits) return;
+    this.#awaitsMemory = waits;
+    if (waits) this.socket.pause();
+    else this._read();
+  }
+
   releaseBody(): void {
-    this.awaitsMemory = false;
+    this.setAwaitsMemory(false);
     this.lease.release();
     this.largeLease.release();
   }
@@ -111,7 +119,7 @@ export class HttpConnection extends Duplex {
   }
 
   override _read(): void {
-    if (!this.#isSecuring) this.socket.resume();
+    if (!this.#isSecuring && !this.#awaitsMemory) this.socket.resume();
   }
 
   /** All strings of this folder are Latin-1. */

@@ -1,8 +1,11 @@
 import dns from 'node:dns';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, vi } from 'vitest';
 import { Names, systemNames } from '../../src/env/names.js';
 import { realNetwork } from '../../src/env/real-network.js';
+import { RealSocket } from '../../src/env/real-socket.js';
 import { authority, certificateOf, tlsOf } from '../support/certificates.js';
 import { describeNetwork, onlyTls } from './network-contract.js';
 
@@ -30,6 +33,32 @@ describeNetwork('encrypted', () => {
 });
 
 describe('the real network', () => {
+  it('reads no further chunk of a long input while it is paused', async () => {
+    const server = createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const client = connect((server.address() as AddressInfo).port, '127.0.0.1').end(Buffer.alloc(1e6));
+    const [stream] = await once(server, 'connection');
+    await until(() => !client.connecting);
+    await settle();
+    const socket = new RealSocket(stream, 'client');
+    let [bytes, fullChunks] = [0, 0];
+    const data = ({ length }: Uint8Array): void => {
+      bytes += length;
+      if (length === 65_536 && ++fullChunks <= 2) socket.pause();
+    };
+    socket.on({ data, end() {}, drain() {}, close() {} });
+    for (const count of [1, 2]) {
+      socket.resume();
+      await until(() => fullChunks === count);
+      await settle();
+      expect(stream.bytesRead).toBe(bytes);
+    }
+    socket.resume();
+    await until(() => bytes === 1e6);
+    socket.destroy();
+    server.close();
+  });
+
   it('says why it cannot listen on an address of another machine', async () => {
     await expect(realNetwork().listen('192.0.2.1', 0, () => {})).rejects.toMatchObject({
       code: 'other',
