@@ -40,18 +40,26 @@ export function memoryOfProcess(sources: MemorySources = system()): number {
 /** Bun runs on JavaScriptCore, and throws when a V8 flag is set. */
 const { Bun } = globalThis as { Bun?: { gc(isSynchronous: boolean): void } };
 
-let collect = Bun && (() => Bun.gc(true));
+let collect: ((options?: { type: 'minor' }) => void) | undefined = Bun && ((options) => Bun.gc(!options));
+
+function collector(): NonNullable<typeof collect> {
+  if (collect) return collect;
+  setFlagsFromString('--expose-gc');
+  collect = vm.runInNewContext('globalThis.gc') ?? (() => {});
+  return collect!;
+}
 
 /**
  * Runs a full garbage collection on this thread, which stops it for about 1 ms for each MiB of live objects. V8 then
  * discards the compiled code for all classes that have no live object, so the next requests are slow.
  */
 export function collectGarbage(): void {
-  if (!collect) {
-    setFlagsFromString('--expose-gc');
-    collect = vm.runInNewContext('globalThis.gc');
-  }
-  collect?.();
+  collector()();
+}
+
+/** Collects only young objects and their buffers, which is cheap and keeps compiled code. */
+export function collectYoungGarbage(): void {
+  collector()({ type: 'minor' });
 }
 
 /**

@@ -29,6 +29,7 @@ import type { Reply } from '../commands/replies/reply.js';
 import { Reader, readValue, Writer } from '../commands/replies/wire.js';
 import type { Script } from '../commands/scripts/run.js';
 import { HEADER_BYTES } from '../format/format.js';
+import { largeBuffer } from '../format/large-buffer.js';
 import { DATABASE_COUNT } from '../protocol/databases.js';
 import { Quarters } from '../store/reserve.js';
 import { isNumber } from '../store/session-record.js';
@@ -190,7 +191,7 @@ export class BatchWriter extends Writer {
   }
 
   finish({ origin, sequence }: Batch): Uint8Array {
-    const record = Buffer.allocUnsafe(RUNS_AT + this.content.length).fill(0, 0, RUNS_AT);
+    const record = largeBuffer(RUNS_AT + this.content.length, Buffer.allocUnsafe).fill(0, 0, RUNS_AT);
     record.set(origin, HEADER_BYTES);
     record.writeBigUInt64LE(BigInt(sequence), SEQUENCE_AT);
     record.writeUInt32LE(this.tasks, TASKS_AT);

@@ -3,7 +3,9 @@
  * and padding to a multiple of 4. A request may have four million, whose strings would take the node's thread a second.
  * So one with more than `maxWords`, or with very many bytes, stays packed, and is read in slices or on another thread.
  */
+
 import { pad4 } from '../format/format.js';
+import { isLarge, largeBuffer, mapped } from '../format/large-buffer.js';
 
 /** The steps of a round pay for 2^17 arguments of a script. Such a script is short, and must not wait for a thread. */
 export const maxWords = 132_000;
@@ -81,15 +83,15 @@ export class PackedWords implements WordStream {
 
 /**
  * V8 does not count shared memory when it decides to collect garbage. So each block keeps an ordinary buffer of its
- * size alive, which counts, and takes no memory because nothing writes to it. That buffer is resizable, so V8 maps it
- * apart: `malloc` would give it resident memory, which other buffers then lack.
+ * size alive, which counts, and takes no memory because nothing writes to it. That buffer is mapped apart:
+ * `malloc` would give it resident memory, which other buffers then lack.
  */
 const ballast = new WeakMap<SharedArrayBuffer, ArrayBuffer>();
 
 function sharedBlock(bytes: number): Buffer {
-  const memory = new SharedArrayBuffer(bytes);
-  ballast.set(memory, Reflect.construct(ArrayBuffer, [bytes, { maxByteLength: bytes }]));
-  return Buffer.from(memory);
+  const memory = isLarge(bytes) ? mapped(SharedArrayBuffer, bytes) : new SharedArrayBuffer(bytes);
+  ballast.set(memory, mapped(ArrayBuffer, bytes));
+  return Buffer.from(memory, 0, bytes);
 }
 
 /** Packs words as they arrive. The blocks are shared memory, so a thread reads them without a copy. */
@@ -153,7 +155,7 @@ export class WordBlocks {
     if (this.#end + bytes > this.#block.length) {
       this.#close();
       const size = Math.max(bytes, firstBlockBytes, Math.min(this.bytes, fullBlockBytes));
-      this.#block = this.bytes + size <= this.#privateBytes ? Buffer.alloc(size) : sharedBlock(size);
+      this.#block = this.bytes + size <= this.#privateBytes ? largeBuffer(size, Buffer.alloc) : sharedBlock(size);
     }
     this.#at = this.#end;
     this.#end += bytes;

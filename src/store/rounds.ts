@@ -9,7 +9,9 @@
  *
  * Invariant: `finish` returns only rounds that every store can stage and finds well-formed.
  */
+
 import { HEAD_BYTES, HEADER_BYTES, ORIGIN_BYTES, pad4 } from '../format/format.js';
+import { largeBuffer } from '../format/large-buffer.js';
 import { type Latin1Buffer, writeText } from '../format/latin1.js';
 import { type Difference, differenceOf } from '../format/rope.js';
 import type { Crc32c } from '../log/types.js';
@@ -319,7 +321,7 @@ export class RoundWriter {
   finish(results: Uint8Array, pieces = 0): { readonly record: Uint8Array; readonly payloadCrc: number } {
     if (!this.fits([], results.length)) throw new RangeError(`a round has at most ${MAX_RECORD_BYTES} bytes`);
     const resultsAt = this.bytes - this.#keptBytes;
-    const record = Buffer.alloc(resultsAt + results.length) as Latin1Buffer;
+    const record = largeBuffer(resultsAt + results.length, Buffer.alloc) as Latin1Buffer;
     record[TYPE_AT] = EntryType.round;
     writeU64(record, BASE_AT, this.#base);
     record.writeUInt32LE(this.#batches.length, BATCH_COUNT_AT);

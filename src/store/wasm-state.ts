@@ -10,6 +10,7 @@
  */
 
 import { HEADER_BYTES } from '../format/format.js';
+import { largeBuffer } from '../format/large-buffer.js';
 import { address, copyBytes, type Kernel, type KernelExports, loadKernel, Outcome } from '../kernel/kernel.js';
 import type { Crc32c } from '../log/types.js';
 import { Kind } from './collections.js';
@@ -458,7 +459,7 @@ export class WasmState {
 
 /** A plain Uint8Array with a buffer of its own, for the caller to fill. */
 function newBytes(length: number): Uint8Array {
-  return new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
+  return new Uint8Array(largeBuffer(length, Buffer.allocUnsafeSlow).buffer, 0, length);
 }
 
 /** Splits 16 hexadecimal digits into two 32-bit halves, the low one first. */

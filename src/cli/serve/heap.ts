@@ -1,7 +1,7 @@
 /** Tunes the garbage collector of V8 for a node. */
 import { PerformanceObserver } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { collectGarbage, collectGarbageInSteps } from '../../env/memory.js';
+import { cachedDataVersionTag, getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { collectGarbage, collectGarbageInSteps, collectYoungGarbage } from '../../env/memory.js';
 
 /** A collection must be expected to free this many bytes of buffers. */
 const worthwhileBytes = 16_777_216;
@@ -12,12 +12,30 @@ const sampleMs = 10_000;
 const busySampleMs = 20;
 /** The space for young objects, once it has grown as far as V8 lets it on a large machine. */
 const youngBytes = 33_554_432;
+const maxResetMs = 20;
+/** `malloc` keeps the peak of all buffers, so garbage has to be scarce while this much memory is still left. */
+const tightBytes = 167_772_160;
 
 /** Bytes of old objects, and of buffers, live or not. */
 function usage() {
   const old = getHeapSpaceStatistics().filter(({ space_name }) => !space_name.startsWith('new_'));
   const objects = old.reduce((sum, space) => sum + space.space_used_size, 0);
   return { objects, buffers: getHeapStatistics().external_memory };
+}
+
+/** The space for young objects must not outgrow a small budget. */
+const stopYoungGrowth = (): void => setFlagsFromString('--semi-space-growth-factor=1');
+
+/**
+ * A new thread resets that flag as it starts, and the next collection would then double the space for good. So this
+ * blocks until the tag, which is a hash of all flags, shows the reset.
+ */
+function stopYoungGrowthAfterReset(): void {
+  const tag = cachedDataVersionTag();
+  stopYoungGrowth();
+  const cell = new Int32Array(new SharedArrayBuffer(4));
+  for (let ms = 0; ms < maxResetMs && cachedDataVersionTag() === tag; ms++) Atomics.wait(cell, 0, 0, 1);
+  stopYoungGrowth();
 }
 
 /**
@@ -31,16 +49,21 @@ function usage() {
  * warning and continues.
  *
  * V8 marks in small steps, while large requests leave megabytes in each. So close to `memoryBytes`, all that the
- * process may use, the node collects at once, and earlier.
+ * process may use, the node collects at once, and earlier: young objects first, and all if that is not enough.
  */
 export function boundGarbage(budgetBytes: number, memoryBytes = Number.POSITIVE_INFINITY): void {
   /** What the last full collection has left. Only such a collection makes the old objects fewer. */
   let live = usage();
   let last = live;
   let percent = 0;
-  const isTight = (garbage: number): boolean =>
-    garbage > Math.max(budgetBytes, live.objects) / 2 &&
-    process.memoryUsage.rss() + budgetBytes + garbage > memoryBytes;
+  const isTight = (garbage: number): boolean => {
+    if (garbage <= Math.max(budgetBytes, live.objects / 2) / 4) return false;
+    const leftBytes = memoryBytes - process.memoryUsage.rss();
+    if (leftBytes < Math.min(memoryBytes / 8, tightBytes / 2)) return true;
+    const isMuch = garbage > Math.max(budgetBytes, live.objects / 2) / 2;
+    return isMuch && leftBytes < Math.max(budgetBytes + garbage, Math.min(memoryBytes / 3, tightBytes));
+  };
+  const garbageOf = ({ objects, buffers }: typeof live): number => objects - live.objects + buffers - live.buffers;
   const adjust = (): void => {
     const now = usage();
     if (now.objects < last.objects) live = now;
@@ -52,16 +75,23 @@ export function boundGarbage(budgetBytes: number, memoryBytes = Number.POSITIVE_
     const wanted = 10 * Math.ceil((10 * Math.max(budgetBytes / 2, budgetBytes - objects)) / live.objects);
     if (wanted !== percent) setFlagsFromString(`--heap-growing-percent=${wanted}`);
     percent = wanted;
-    // The space for young objects must not outgrow a small budget. V8 resets this flag whenever a thread starts.
-    if (budgetBytes < youngBytes) setFlagsFromString('--semi-space-growth-factor=1');
+    if (budgetBytes < youngBytes) stopYoungGrowth();
     // V8 has set its limit in the middle of a large request. A forced collection discards compiled code, so it is rare.
-    const garbage = objects + now.buffers - live.buffers;
-    if (garbage <= 2 * Math.max(budgetBytes, live.objects / 2) && !isTight(garbage)) return;
+    const garbage = garbageOf(now);
+    if (garbage <= 2 * Math.max(budgetBytes, live.objects / 2)) {
+      if (!isTight(garbage)) return;
+      collectYoungGarbage();
+      last = usage();
+      if (!isTight(garbageOf(last))) return;
+    }
     collectGarbage();
     live = last = usage();
   };
+  // Otherwise a busy machine frees dead buffers long after their collection.
+  setFlagsFromString('--no-concurrent-array-buffer-sweeping');
   const timer = setTimeout(adjust, busySampleMs).unref();
   adjust();
+  if (budgetBytes < youngBytes && !process.versions.bun) process.on('worker', stopYoungGrowthAfterReset);
   new PerformanceObserver(adjust).observe({ entryTypes: ['gc'] });
 }
 

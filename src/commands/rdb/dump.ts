@@ -48,7 +48,7 @@ function dump(keyspace: Keyspace, [, key]: readonly string[]): Reply {
     writer.text(piece);
   }
   writer.text(littleEndian(writtenVersions[encoding === Encoding.expiringHash ? 'redis-7.4' : 'redis-7.0'], 2));
-  const checksum = writer.chunks.reduce((crc, chunk) => crc.add(chunk), new Crc64()).bytes;
+  const checksum = checksumOf(writer.chunks);
   const [payload, bytes] = [[...writer.chunks, checksum], writer.bytes + checksum.length];
   // These bytes go to the socket as they are. As a string, they would take their memory three times.
   if (bytes > shortReplyBytes && takesLongReplies() && !keyspace.isInScript)
@@ -188,3 +188,18 @@ function loadStream(keyspace: Keyspace, key: string, elements: Iterable<Element>
 }
 
 export const dumpCommands: Family = { dump, restore, 'restore-asking': restore };
+
+const slice = Buffer.allocUnsafeSlow(65_536);
+
+/** A loop over a mapped chunk (large-buffer.ts) takes three times as long as one over copies of its slices. */
+function checksumOf(chunks: readonly Uint8Array[]): Buffer {
+  const crc = new Crc64();
+  for (const chunk of chunks) {
+    for (let at = 0; at < chunk.length; at += slice.length) {
+      const part = chunk.subarray(at, at + slice.length);
+      slice.set(part);
+      crc.add(slice.subarray(0, part.length));
+    }
+  }
+  return crc.bytes;
+}

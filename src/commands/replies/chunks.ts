@@ -1,5 +1,6 @@
 /** Encodes replies of RESP that may be long, as chunks of bytes: no string ever holds all of one. */
 
+import { bufferOfText } from '../../format/large-buffer.js';
 import { read } from '../../lua/deferred-cost.js';
 import { Elements, encode, Fields, LongReply, NestedFields, Pairs, Push, type Reply } from './reply.js';
 
@@ -62,7 +63,7 @@ export class ChunkWriter {
   }
 
   #flush(): void {
-    if (this.#text !== '') this.#chunks.push(Buffer.from(read(this.#text), 'latin1'));
+    if (this.#text !== '') this.#chunks.push(bufferOfText(read(this.#text)));
     this.#text = '';
   }
 

@@ -27,7 +27,7 @@ export const MIB = 1024 ** 2;
 const ownBytes = 192 * MIB;
 const ownShare = 1 / 16;
 /** What a burst of large requests takes beyond that part. */
-const burstBytes = 32 * MIB;
+const burstBytes = 80 * MIB;
 const minHeapBytes = 64 * MIB;
 /** About the largest store, and a memory limit that fits into it whatever the data is. */
 const largestHeapBytes = 3_998 * MIB;
@@ -46,7 +46,7 @@ export function heapBytes(memoryBytes: number | undefined): number | undefined {
  */
 export function softHeapBytes(memoryBytes: number | undefined): number | undefined {
   const bytes = heapBytes(memoryBytes);
-  return bytes && bytes - Math.min(burstBytes, Math.floor((bytes - minHeapBytes) / 7));
+  return bytes && bytes - Math.min(burstBytes, Math.floor((5 * (bytes - minHeapBytes)) / 14));
 }
 
 /**
@@ -75,7 +75,7 @@ function shareOf({ memoryBytes = Number.POSITIVE_INFINITY }: Sized, share: numbe
 export const ringBytes = (options: NodeOptions): number => options.changeRingBytes ?? shareOf(options, 1 / 128, 2, 32);
 
 /** Bytes of entries that the log keeps in memory after they are written. */
-export const logCacheBytes = (options: Sized): number => shareOf(options, 1 / 32, 8, 32);
+export const logCacheBytes = (options: Sized): number => shareOf(options, 1 / 64, 8, 32);
 
 /** The limit of each pool of client memory (src/server/clients/memory/client-memory.ts). */
 export function clientPoolBytes(options: Sized) {
@@ -84,10 +84,11 @@ export function clientPoolBytes(options: Sized) {
   const longBytes = Math.floor(Math.min(Math.max(memoryBytes - 384 * MIB, 128 * MIB), memoryBytes, 2_048 * MIB) / 8);
   return {
     http_bodies: shareOf(options, 1 / 64, 4, 128),
-    large_http_bodies: shareOf(options, 1 / 32, 16, 256),
+    large_http_bodies: shareOf(options, 1 / 64, 8, 256),
     backlogs: Math.min(48 * MIB + shareOf(options, ownShare, 16, 208), Math.floor(memoryBytes / 8)),
     requests: shareOf(options, 1 / 64, 4, 64),
-    large_requests: Math.floor(longBytes / 2),
+    // Each is copied several times on its way into the log.
+    large_requests: Math.floor(Math.max(longBytes / 4, longBytes / 2 - 4 * MIB)),
     messages: 4 * MIB,
     long_replies: longBytes,
     replies: shareOf(options, 1 / 20, 24, 128),

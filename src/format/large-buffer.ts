@@ -1,0 +1,28 @@
+/**
+ * Allocates buffers that may have megabytes.
+ *
+ * `malloc` keeps freed memory resident, and large blocks leave gaps between small ones that live longer: a node held
+ * twice the bytes of its buffers. V8 maps a resizable buffer apart, and returns it to the system when it is collected.
+ * That costs a page fault for each 4 KiB, so shorter buffers stay with `malloc`.
+ */
+
+const minMappedBytes = 1024 ** 2;
+
+/** Filled with zeros, and never resized. */
+export function mapped<T>(kind: new (bytes: number) => T, bytes: number): T {
+  return Reflect.construct(kind, [bytes, { maxByteLength: bytes }]);
+}
+
+export const isLarge = (bytes: number): boolean => bytes >= minMappedBytes;
+
+/** `allocateShort` makes a buffer that is not large, such as `Buffer.alloc`. */
+export function largeBuffer(bytes: number, allocateShort: (bytes: number) => Buffer): Buffer {
+  return isLarge(bytes) ? Buffer.from(mapped(ArrayBuffer, bytes), 0, bytes) : allocateShort(bytes);
+}
+
+/** The bytes of Latin-1 text. */
+export function bufferOfText(text: string): Buffer {
+  const buffer = largeBuffer(text.length, Buffer.allocUnsafe);
+  buffer.write(text, 'latin1');
+  return buffer;
+}
