@@ -16,6 +16,7 @@ import { formatBytes, shortagesOf } from '../../protocol/shortage.js';
 import type { MemberHere, NodeStatus } from '../../server/clients/status.js';
 import { noteCluster } from '../../terminal/call.js';
 import { noNode, refusal, table } from '../../terminal/report.js';
+import { POSITION_KEY } from '../../transfer/position.js';
 
 interface MemberReport extends MemberHere {
   readonly reachable: boolean;
@@ -53,10 +54,24 @@ export async function runStatus(
   const shortages = shortagesOf(statuses).map(({ text }) => text);
   for (const text of [...oldLeaders(reports), ...shortages, ...tooSmall(reports), mixedReleases(statuses)])
     if (text) tell(text);
+  if (statuses.some(({ leader }) => leader) && (await hasUnfinishedImport(via))) tell(unfinishedImport);
   const faults = [findDivergence(reports), lackOfLeader(reports)].filter((fault) => fault !== undefined);
   for (const fault of faults) tell(fault);
   return faults.length === 0 ? 0 : 1;
 }
+
+const unfinishedImport =
+  'an import is unfinished, so the data may be incomplete and keys do not expire; ' +
+  'distributed import SOURCE --finish ends it';
+
+/** False if the user may not read the key. */
+const hasUnfinishedImport = (via: Address): Promise<boolean> =>
+  Client.connect({ ...via, database: 0 }, timeoutMs, timeoutMs)
+    .then((client) => client.line(`EXISTS ${POSITION_KEY}`).finally(() => client.close()))
+    .then(
+      (line) => line === '(integer) 1',
+      () => false,
+    );
 
 async function findMembers(
   addresses: readonly Address[],

@@ -5,6 +5,7 @@ import { withoutLogin } from '../../client/address.js';
 import type { TlsOptions } from '../../client/tls.js';
 import { type Dialect, writtenVersions } from '../../commands/rdb/format.js';
 import { CliError, exitOnErrorWith, tell } from '../../terminal/report.js';
+import type { FollowOptions } from '../../transfer/follow/follow.js';
 import type { ImportOptions } from '../../transfer/import.js';
 import type { Findings, Source } from '../../transfer/source.js';
 import { type AtFlags, addAt, dbFlag } from '../at.js';
@@ -45,6 +46,7 @@ Examples:
   distributed import dump.rdb
   distributed import all.jsonl --dry-run --strict
   REDISCLI_AUTH=password distributed import redis://127.0.0.1:6379/0
+  distributed import redis://127.0.0.1:6379 --follow
   etcdctl get --prefix "" -w json > etcd.json && distributed import --etcd etcd.json
 
 Exit codes: 0 done, also if keys were skipped, unless --strict; 1 error, reported in one line;
@@ -65,7 +67,9 @@ interface ExportFlags extends AtFlags {
   readonly rdbFormat?: Dialect;
 }
 
-interface ImportFlags extends AtFlags, ImportOptions {
+interface ImportFlags extends AtFlags, ImportOptions, FollowOptions {
+  readonly follow?: boolean;
+  readonly finish?: boolean;
   readonly etcd?: boolean;
   readonly redisCa?: string;
   readonly redisCert?: string;
@@ -129,11 +133,21 @@ export function addMigration(program: Command): void {
     .addOption(option('--if-absent', 'leave each key that exists as it is').conflicts('deleteExtra'))
     .option('--dry-run', 'write nothing; print the counts, and what Redis uses and a cluster lacks')
     .option('--strict', 'exit with 1 if a live key is skipped, or the copy is not exact or cannot fit')
+    .addOption(
+      option('--follow', 'copy all of Redis into an empty cluster, and keep following its writes').conflicts(once),
+    )
+    .addOption(option('--finish', 'end --follow, once the writers have stopped').conflicts([...once, ...onlyFollow]))
+    .option('--scan', 'follow without PSYNC, by scan and keyspace events; deletes keys that Redis lacks')
+    .option('--replace', 'with --follow: delete all keys of an unfinished import, and copy again')
+    .option('--drop-deleted-pending', 'with --follow or --finish: accept the loss of pending ids of deleted entries')
     .addOption(option('--redis-ca <file>', "for rediss://: the authority of Redis's certificate", values.file))
     .addOption(option('--redis-cert <file>', 'a certificate for Redis, if it asks for one', values.file))
     .addOption(option('--redis-key <file>', 'the key of that certificate', values.file))
     .addHelpText('after', importHelp)
     .action(async (source: string, flags: ImportFlags) => {
+      if (flags.follow || flags.finish) return followRedis(source, flags);
+      if (flags.scan || flags.replace || flags.dropDeletedPending)
+        throw new CliError('--scan, --replace and --drop-deleted-pending need --follow', 2);
       const { importKeys } = await import('../../transfer/import.js');
       const isLive = schemeOf(source) !== undefined;
       await importKeys(flags.at, (findings) => openSource(source, flags, findings), { ...flags, isLive });
@@ -159,6 +173,25 @@ export function addCompare(program: Command, finish: (code: number) => void): vo
       checkTlsFlags(source, flags);
       finish(await compare(parseUrl(source, await redisTls(flags)), flags));
     });
+}
+
+/** The flags of an import that copies once, and those that `--finish` does not take either. */
+const once = ['etcd', 'db', 'deleteExtra', 'ifAbsent'];
+const onlyFollow = ['follow', 'replace', 'dryRun'];
+
+async function followRedis(source: string, flags: ImportFlags): Promise<void> {
+  if (!/^rediss?:/i.test(source)) throw new CliError('--follow and --finish need an address: redis://HOST:PORT', 2);
+  checkTlsFlags(source, flags);
+  const url = (await import('../../transfer/redis.js')).parseUrl(source, await redisTls(flags));
+  if (url.database !== undefined)
+    throw new CliError(`--follow copies every database; leave out the /${url.database}`, 2);
+  if (flags.finish) return (await import('../../transfer/follow/finish.js')).finish(flags.at, url, flags);
+  const { follow, rehearse } = await import('../../transfer/follow/follow.js');
+  if (!flags.dryRun) return follow(flags.at, url, flags);
+  const all = { ...flags, allDatabases: true, isLive: true };
+  await rehearse(url, flags);
+  const { importKeys } = await import('../../transfer/import.js');
+  await importKeys(flags.at, (findings) => openSource(source, all, findings), all);
 }
 
 function checkTlsFlags(source: string, { redisCa, redisCert, redisKey }: ImportFlags): void {

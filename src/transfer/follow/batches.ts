@@ -1,0 +1,58 @@
+/** Cuts Redis' replication stream into batches. A batch never ends inside a command or a transaction. */
+
+import { ReplyDecoder } from '../replies.js';
+import type { Words } from '../source.js';
+import { Stop } from './errors.js';
+
+/** A batch that is much larger overruns the budget of the leader's thread, and runs again as a long request. */
+export const batchCommands = 200;
+export const batchBytes = 512 * 1024;
+
+/** A place in the stream: the bytes before it, and the database that is selected there. */
+export interface Place {
+  readonly offset: number;
+  readonly database: number;
+}
+
+export interface Batch extends Place {
+  /** They begin in database 0, and lead to the place. */
+  readonly commands: readonly Words[];
+  readonly changesLibraries: boolean;
+}
+
+/** They change no data. Subscribers of Redis have had the messages. */
+const ignored = new Set(['PING', 'REPLCONF', 'PUBLISH', 'SPUBLISH', 'SCRIPT']);
+
+/** Redis writes the shortest form, so the arguments tell how many bytes they took. */
+const encodedLength = (args: Words): number =>
+  args.reduce((sum, { length }) => sum + `${length}`.length + length + 5, `${args.length}`.length + 3);
+
+/** Yields what has arrived without waiting for more. Ends at the offset `until`. Names are in upper case. */
+export async function* batchesIn(pieces: AsyncIterable<Buffer>, from: Place, until = Infinity): AsyncGenerator<Batch> {
+  const decoder = new ReplyDecoder();
+  let { offset, database } = from;
+  let [start, selected, changesLibraries, isInMulti] = [offset, 0, false, false];
+  let commands: Words[] = [];
+  if (offset >= until) return;
+  for await (const piece of pieces) {
+    const decoded = decoder.push(piece.toString('latin1'));
+    if (!decoded?.every(Array.isArray)) throw new Stop(`Redis sent no command after offset ${offset}`);
+    for (const args of decoded as string[][]) {
+      offset += encodedLength(args);
+      const name = args[0]!.toUpperCase();
+      if (name === 'MULTI' || name === 'EXEC') isInMulti = name === 'MULTI';
+      else if (name === 'SELECT') database = Number(args[1]);
+      else if (name === 'FUNCTION') changesLibraries = true;
+      else if (!ignored.has(name)) {
+        if (selected !== database) commands.push(['SELECT', `${database}`]);
+        selected = database;
+        commands.push(args.with(0, name));
+      }
+      const isFull = commands.length >= batchCommands || offset - start >= batchBytes || offset >= until;
+      if (isInMulti || !(isFull || args === decoded.at(-1))) continue;
+      yield { commands, offset, database, changesLibraries };
+      if (offset >= until) return;
+      [commands, start, selected, changesLibraries] = [[], offset, 0, false];
+    }
+  }
+}

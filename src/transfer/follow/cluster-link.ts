@@ -1,0 +1,53 @@
+/** A RESP connection to some node of the cluster. RESP carries values of any size, which the line protocol does not. */
+import type { Address } from '../../client/address.js';
+import { Connection } from '../../client/connection.js';
+import { Members } from '../../client/core/members.js';
+import { realPlatform } from '../../client/core/real-platform.js';
+import { isFound, type Outcome } from '../../client/core/search.js';
+import { Failure, type RespValue } from '../../protocol/resp-client.js';
+import { CliError, reasonOf } from '../../terminal/report.js';
+import { Redis } from '../redis.js';
+import type { Words } from '../source.js';
+import { pauseAfter, Stop } from './errors.js';
+
+const isSetback = (reply: RespValue): reply is Failure =>
+  reply instanceof Failure && /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN)$/.test(reply.code);
+
+export class ClusterLink {
+  readonly members: Members;
+  #node: Redis | undefined;
+
+  constructor(addresses: readonly Address[]) {
+    this.members = new Members({ platform: realPlatform(Connection.open), addresses, staysWithCluster: true });
+  }
+
+  /** Sends the commands until a node has answered all of them, so they must be safe to repeat. One call at a time. */
+  async ask(commands: readonly Words[]): Promise<RespValue[]> {
+    for (;;) {
+      try {
+        this.#node ??= await this.#connect();
+        const replies = await this.#node.ask(commands);
+        const setback = replies.find(isSetback);
+        if (!setback) return replies;
+        throw new CliError(`the cluster does not serve: ${setback.text}`);
+      } catch (error) {
+        this.#node?.close();
+        this.#node = undefined;
+        await pauseAfter(error);
+      }
+    }
+  }
+
+  async #connect(): Promise<Redis> {
+    const { members } = this;
+    const outcome = await new Promise<Outcome>((resolve) => members.search(members.addresses, false, resolve));
+    if (isFound(outcome)) {
+      outcome.wire.close();
+      // The next search is after a failure of this node.
+      members.tryLast(outcome.wire.address);
+      return Redis.openNode({ ...outcome.wire.address, database: 0 });
+    }
+    const mayCome = members.wasReached ? !members.verdict(outcome) : outcome.some(({ isUnready }) => isUnready);
+    throw new (mayCome ? CliError : Stop)(reasonOf(outcome));
+  }
+}

@@ -1,0 +1,187 @@
+/** The copy in the cluster, and its position. follow.ts states the invariants that this class keeps. */
+import { randomBytes } from 'node:crypto';
+import type { Address } from '../../client/address.js';
+import { DATABASE_COUNT, MAX_KEY_BYTES } from '../../protocol/databases.js';
+import { Failure, type RespValue } from '../../protocol/resp-client.js';
+import { printable } from '../../terminal/report.js';
+import { bytesIn } from '../collections.js';
+import { POSITION_KEY, SHIFT_MS, shiftedAfter } from '../position.js';
+import type { Words } from '../source.js';
+import { shown } from '../tally.js';
+import { batchBytes, batchCommands, type Place } from './batches.js';
+import { ClusterLink } from './cluster-link.js';
+import { copyAgain, Stop } from './errors.js';
+import { type Notes, Rewriter } from './rewrite.js';
+import { commitScript, takeOverScript, unshiftScript } from './scripts.js';
+
+export interface Position extends Place {
+  readonly phase: 'copying' | 'following' | 'finishing' | 'failed';
+  /** The replication id of the source. */
+  readonly id: string;
+  /** The address of a source that is followed by scan. It has no id that would tell it from another server. */
+  readonly scanned?: string;
+  /** The names of the function libraries that the import has loaded. */
+  readonly libraries: readonly string[];
+  readonly notes?: Notes;
+  /** Why the import has failed: in words, or as the command that the cluster has refused. */
+  readonly failure?: string;
+  readonly refusal?: readonly [command: string, key: string, error: string];
+}
+
+export function failureOf({ failure, refusal }: Pick<Position, 'failure' | 'refusal'>): string {
+  if (!refusal) return failure!;
+  const [command, key, error] = refusal;
+  const reason = /unknown redis command/i.test(error) ? 'Distributed does not have this command' : printable(error);
+  return `cannot copy ${printable(command)} ${shown(key)}: ${reason}; remove the cause, and ${copyAgain}`;
+}
+
+const parsed = (value: string): Position | undefined =>
+  value.includes(' {"') ? (JSON.parse(value.slice(value.indexOf(' '))) as Position) : undefined;
+
+function checked(reply: RespValue | undefined): RespValue {
+  if (!(reply instanceof Failure)) return reply ?? null;
+  const remedy = reply.code === 'OOM' ? '; raise it with distributed cluster memory-limit' : '';
+  throw new Stop(`the cluster refuses the import: ${printable(reply.text)}${remedy}`);
+}
+
+/** A script that exceeds a limit writes nothing, and does not tell which of its commands has done that. */
+function tooLarge(commands: readonly Words[], { text }: Failure): Stop {
+  const weight = (args: Words): number => ((args[1]?.length ?? 0) > MAX_KEY_BYTES ? Infinity : bytesIn(args));
+  const [command, key = ''] = commands.reduce((a, b) => (weight(b) > weight(a) ? b : a));
+  return new Stop(failureOf({ refusal: [command!, key, text] }));
+}
+
+const fenced = (): Stop => new Stop('another import, or --finish, has taken over; this one ends');
+
+export class Copy {
+  readonly rewriter: Rewriter;
+  readonly #link: ClusterLink;
+  readonly #owner = randomBytes(8).toString('hex');
+  #commits = 0;
+  /** What this importer has left in the position key. */
+  #value = '';
+  #position: Position = { phase: 'copying', id: '', offset: 0, database: 0, libraries: [] };
+
+  constructor(addresses: readonly Address[], dropsPending: boolean) {
+    this.#link = new ClusterLink(addresses);
+    this.rewriter = new Rewriter(dropsPending);
+  }
+
+  get position(): Position {
+    return this.#position;
+  }
+
+  get members(): readonly Address[] {
+    return this.#link.members.addresses;
+  }
+
+  /** Leaves the position to its owner. */
+  async peek(): Promise<Position | undefined> {
+    return parsed(String(await this.#call(['GET', POSITION_KEY])));
+  }
+
+  /** Fences the earlier owner, and goes on from its last commit. */
+  async takeOver({ phase }: Position): Promise<void> {
+    const value = String(await this.#call(['EVAL', takeOverScript, '1', POSITION_KEY, this.#owner, phase]));
+    if (!value.startsWith(this.#owner)) throw new Stop('the import has just changed its phase; run this again');
+    this.#value = value;
+    this.#position = parsed(value)!;
+    this.rewriter.notes = { ...this.#position.notes };
+  }
+
+  /** Writes the first position, without anything of an earlier one. */
+  begin(commands: readonly Words[], start: Partial<Position>): Promise<void> {
+    this.#position = { phase: 'copying', id: '', offset: 0, database: 0, libraries: this.#position.libraries };
+    this.rewriter.notes = {};
+    return this.commit(commands, start);
+  }
+
+  /** Applies the commands, which begin in database 0, and the changes of the position: together, and once. */
+  async commit(commands: readonly Words[], changes: Partial<Position> = {}): Promise<void> {
+    const position = { ...this.#position, ...changes, notes: this.rewriter.notes };
+    const stamp = `${this.#owner}:${++this.#commits} `;
+    const value = stamp + Buffer.from(JSON.stringify(position)).toString('latin1');
+    const args = ['EVAL', commitScript, '1', POSITION_KEY, this.#value, value];
+    for (const command of commands) {
+      args.push(`${command.length}`);
+      for (const arg of command) args.push(arg);
+    }
+    const [reply] = await this.#link.ask([args]);
+    if (reply instanceof Failure && reply.code === 'ERR' && commands.length > 0) throw tooLarge(commands, reply);
+    const found = String(checked(reply));
+    if (found !== value) throw found.startsWith(stamp) ? new Stop(failureOf(parsed(found)!)) : fenced();
+    [this.#value, this.#position] = [value, position];
+  }
+
+  /** Commits commands that need not be atomic, in batches. */
+  async write(commands: AsyncIterable<readonly [database: number, commands: readonly Words[]]>): Promise<void> {
+    let batch: Words[] = [];
+    let [selected, bytes] = [0, 0];
+    for await (const [database, some] of commands)
+      for (const command of some) {
+        if (database !== selected) batch.push(['SELECT', `${database}`]);
+        selected = database;
+        // An element costs the leader about as much as 64 bytes of a string.
+        bytes += bytesIn(command) + 64 * command.length;
+        if (batch.push(command) < batchCommands && bytes < batchBytes) continue;
+        await this.commit(batch);
+        [batch, selected, bytes] = [[], 0, 0];
+      }
+    if (batch.length > 0) await this.commit(batch);
+  }
+
+  /** `libraries`: their sources by name. Scripts cannot load libraries, so a commit before each step is the fence. */
+  async replaceLibraries(libraries: ReadonlyMap<string, string>): Promise<void> {
+    const old = this.#position.libraries;
+    await this.commit([], { libraries: [...new Set([...old, ...libraries.keys()])] });
+    for (const name of old) await this.#link.ask([['FUNCTION', 'DELETE', name]]);
+    for (const [name, source] of libraries) {
+      await this.commit([]);
+      const [reply] = await this.#link.ask([['FUNCTION', 'LOAD', 'REPLACE', source]]);
+      if (reply instanceof Failure)
+        throw new Stop(`cannot load the function library ${shown(name)}: ${reply.text}; change it in Redis`);
+    }
+  }
+
+  /** Gives these keys their real dates. Returns how many dates were shifted. */
+  async unshift(database: number, keys: Words): Promise<number> {
+    const fields = this.#position.notes?.hasFieldDates ? 1 : 0;
+    const settings = [database, SHIFT_MS, Math.floor(shiftedAfter()), fields].map(String);
+    const count = await this.#call(['EVAL', unshiftScript, '1', POSITION_KEY, this.#value, ...settings, ...keys]);
+    if (typeof count !== 'number') throw fenced();
+    return count;
+  }
+
+  async end(): Promise<void> {
+    if ((await this.#call(['EVAL', commitScript, '1', POSITION_KEY, this.#value, ''])) !== '') throw fenced();
+  }
+
+  /** The number of keys in each database, without the position key. */
+  async sizes(): Promise<number[]> {
+    const sizes: number[] = [];
+    for (let database = 0; database < DATABASE_COUNT; database++)
+      sizes.push(Number(await this.#callIn(database, ['DBSIZE'])));
+    return sizes.with(0, sizes[0]! - Number(await this.#call(['EXISTS', POSITION_KEY])));
+  }
+
+  /** All keys but the position key, in pages. */
+  async *keys(): AsyncGenerator<readonly [database: number, keys: Words]> {
+    for (const [database, size] of (await this.sizes()).entries())
+      for (let cursor = size > 0 ? '0' : ''; cursor !== ''; ) {
+        const scan = ['SCAN', cursor, 'COUNT', `${batchCommands}`];
+        const [next, keys] = (await this.#callIn(database, scan)) as [string, Words];
+        yield [database, database === 0 ? keys.filter((key) => key !== POSITION_KEY) : keys];
+        cursor = next === '0' ? '' : next;
+      }
+  }
+
+  /** Null if the cluster has no such database. */
+  async #callIn(database: number, command: Words): Promise<RespValue> {
+    const [selected, reply] = await this.#link.ask([['SELECT', `${database}`], command, ['SELECT', '0']]);
+    return database > 0 && selected instanceof Failure ? null : checked(reply);
+  }
+
+  async #call(command: Words): Promise<RespValue> {
+    return checked((await this.#link.ask([command]))[0]);
+  }
+}

@@ -1,0 +1,98 @@
+/**
+ * Runs `distributed import --finish`: brings the copy up to the source, and gives its keys their real dates.
+ *
+ * Invariant: once the phase is `finishing`, nothing is copied any more. Programs may run here by then, and a late
+ * deletion from the source could remove a lock that they have taken.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Address } from '../../client/address.js';
+import { tell } from '../../terminal/report.js';
+import { counted, print } from '../streams.js';
+import { Copy, type Position } from './copy.js';
+import { copyAgain, Stop } from './errors.js';
+import { checkResumable, type FollowOptions, recordingFailure, showing } from './follow.js';
+import { applyStream, takeOverStream } from './psync.js';
+import { Replication } from './replication.js';
+import { repair } from './scan.js';
+import { type Info, infoOf, librariesOf, sizesIn, writesBetween } from './source-info.js';
+
+const quietMs = 2_000;
+
+export async function finish(addresses: readonly Address[], url: Address, options: FollowOptions): Promise<void> {
+  const copy = new Copy(addresses, options.dropDeletedPending === true);
+  const position = await copy.peek();
+  if (!position) throw new Stop('the cluster has no unfinished import; --follow begins one');
+  if (position.phase === 'finishing') await copy.takeOver(position);
+  else await recordingFailure(copy, () => catchUp(url, copy, position));
+  tell('the copy is complete, and programs may start; keys expire late until this command ends');
+  await restoreDates(copy);
+  const count = (await copy.sizes()).reduce((sum, size) => sum + size);
+  await copy.end();
+  const { cutLifetimes, droppedPending } = copy.position.notes ?? {};
+  await print(`finished: the cluster has ${counted(count, 'key')}\n`);
+  if (cutLifetimes) await print(`cut ${counted(cutLifetimes, 'TTL')} to 40 years\n`);
+  if (droppedPending) await print(`dropped ${counted(droppedPending, 'pending id')} of deleted stream entries\n`);
+}
+
+async function catchUp(url: Address, copy: Copy, position: Position): Promise<void> {
+  checkResumable(position, url);
+  // This comes before the takeover, so that a refusal leaves the importer running.
+  const quiet = await awaitQuiet(url);
+  let keys = 0;
+  const progress = (): string => `comparing: ${counted(keys, 'key')} of both sides`;
+  const add = (count: number): void => {
+    keys += count;
+  };
+  await (position.scanned ? showing(progress, repair(url, copy, position, add)) : drain(url, copy, position));
+  await copy.replaceLibraries(await librariesOf(url));
+  checkQuiet(quiet, await infoOf(url), '. The importer has ended, so start --follow again meanwhile');
+  await copy.commit([], { phase: 'finishing' });
+}
+
+/** A replica shows that it is up to date only when its primary sends something, such as a PING every 10 s. */
+async function awaitQuiet(url: Address): Promise<Info> {
+  const first = await infoOf(url);
+  if (!Object.keys(first).some((field) => field.startsWith('cmdstat_')))
+    tell('cannot verify that the writers have stopped, because INFO has no commandstats');
+  for (;;) {
+    await sleep(quietMs);
+    const info = await infoOf(url);
+    checkQuiet(first, info);
+    if (info.role !== 'slave' || info.master_repl_offset !== first.master_repl_offset) return first;
+  }
+}
+
+function checkQuiet(before: Info, after: Info, more = ''): void {
+  const writes = writesBetween(before, after).join(', ').toUpperCase();
+  if (writes) throw new Stop(`Redis still takes writes (${writes}); stop all writers, including queue workers${more}`);
+}
+
+/** The counts at one offset reveal keys that were evicted here, or that another client has written. */
+async function drain(url: Address, copy: Copy, position: Position): Promise<void> {
+  await takeOverStream(url, copy, position);
+  const info = await infoOf(url);
+  const [{ id, offset }, until] = [copy.position, Number(info.master_repl_offset)];
+  if (offset < until) {
+    const replication = Replication.resume(url, id, offset);
+    await showing(() => `following: ${replication.lag}`, applyStream(url, copy, replication, until));
+  }
+  const expected = sizesIn(info);
+  for (const [database, size] of (await copy.sizes()).entries()) {
+    const wanted = expected.get(database) ?? 0;
+    if (size === wanted) continue;
+    const remedy = `distributed compare names them. Delete extra keys and run --finish again, or ${copyAgain}`;
+    throw new Stop(`database ${database} has ${counted(size, 'key')} here and ${wanted} in Redis; ${remedy}`);
+  }
+}
+
+/** Programs may rename a key to where the scan has been, so it repeats until it finds no shifted date. */
+async function restoreDates(copy: Copy): Promise<void> {
+  let count = 0;
+  const work = async (): Promise<void> => {
+    for (let before = -1; before < count; ) {
+      before = count;
+      for await (const [database, keys] of copy.keys()) count += await copy.unshift(database, keys);
+    }
+  };
+  await showing(() => `finishing: ${counted(count, 'TTL')} restored`, work());
+}

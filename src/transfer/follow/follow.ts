@@ -1,0 +1,119 @@
+/**
+ * Runs `distributed import --follow`: keeps a copy of a live Redis in an empty cluster, until finish.ts ends that.
+ * It follows by PSYNC (psync.ts), or by scan and keyspace events (scan.ts).
+ *
+ * Invariants:
+ * - Every write goes through one script (scripts.ts), which checks the position key, runs a batch, and stores the next
+ *   position. So a batch can be repeated after any doubt, and an importer that another has replaced writes nothing.
+ * - A batch that the cluster refuses leaves the phase `failed` in the same commit.
+ * - Only the source expires keys, because all dates are shifted (position.ts).
+ * - The source is only read, and it forks once: no PSYNC is sent that INFO shows it would refuse.
+ *
+ *     (none) ─▶ copying ─▶ following ─▶ finishing ─▶ (none)        a scan begins in `following`
+ *                  └───────────┴─▶ failed ─▶ --replace
+ */
+import { type Address, formatAddress } from '../../client/address.js';
+import { CliError, tell } from '../../terminal/report.js';
+import { counted, print, withProgress } from '../streams.js';
+import { Copy, failureOf, type Position } from './copy.js';
+import { copyAgain, Stop, Unrecoverable } from './errors.js';
+import { applyStream, copySnapshot, takeOverStream } from './psync.js';
+import { Replication } from './replication.js';
+import { checkEvents, Scanner } from './scan.js';
+import { infoOf, librariesOf, replicationCosts } from './source-info.js';
+import { Spool } from './spool.js';
+
+export interface FollowOptions {
+  readonly scan?: boolean;
+  /** Deletes the keys of an unfinished import, and begins again. */
+  readonly replace?: boolean;
+  readonly dropDeletedPending?: boolean;
+}
+
+const logMs = 60_000;
+
+/** Ends only with an error. */
+export async function follow(addresses: readonly Address[], url: Address, options: FollowOptions): Promise<void> {
+  const copy = new Copy(addresses, options.dropDeletedPending === true);
+  const earlier = await copy.peek();
+  if (earlier?.phase === 'finishing') throw new Stop('the import is being finished; if that has stopped, run --finish');
+  const resumed = options.replace ? undefined : earlier;
+  if (resumed) checkResumable(resumed, url);
+  if (resumed && options.scan && !resumed.scanned) throw new Stop(`the import began without --scan; ${copyAgain}`);
+  if (!earlier) await checkEmpty(copy);
+  const begin = async (start: Partial<Position>): Promise<void> => {
+    if (earlier) await copy.takeOver(earlier);
+    else await checkEmpty(copy);
+    await copy.begin(earlier ? [['FLUSHALL']] : [], start);
+  };
+  const version = (await infoOf(url)).redis_version ?? '';
+  const libraries = await librariesOf(url);
+  await recordingFailure(copy, async () => {
+    if (options.scan || resumed?.scanned) {
+      await checkEvents(url);
+      await (resumed ? copy.takeOver(resumed) : begin({ phase: 'following', scanned: formatAddress(url) }));
+      const scanner = new Scanner(url, copy);
+      return showing(() => scanner.progress, scanner.run());
+    }
+    // Older versions replicate scripts and relative times, which would have other effects here.
+    if (Number.parseInt(version, 10) < 7) throw new Stop(`Redis ${version} is older than 7.0; follow it with --scan`);
+    const replication = await (resumed ? resume(url, copy, resumed) : copyAll(url, copy, begin));
+    await copy.replaceLibraries(libraries);
+    await showing(() => `following: ${replication.lag}`, applyStream(url, copy, replication));
+  });
+}
+
+/** The part of a dry run that concerns following. */
+export async function rehearse(url: Address, { scan }: FollowOptions): Promise<void> {
+  await librariesOf(url);
+  await (scan ? checkEvents(url) : print(await replicationCosts(url)));
+}
+
+/** Throws unless the import can go on from this position, with this source. */
+export function checkResumable(position: Position, url: Address): void {
+  const { phase, scanned = formatAddress(url) } = position;
+  if (phase === 'failed') throw new Stop(`the import has failed: ${failureOf(position)}`);
+  if (phase === 'copying') throw new Stop(`the snapshot is not copied yet; if that import has stopped, ${copyAgain}`);
+  if (scanned !== formatAddress(url)) throw new Stop(`the import follows ${scanned}; name that, or ${copyAgain}`);
+}
+
+export async function recordingFailure(copy: Copy, work: () => Promise<void>): Promise<void> {
+  try {
+    await work();
+  } catch (error) {
+    if (error instanceof Unrecoverable) await copy.commit([], { phase: 'failed', failure: error.message });
+    throw error;
+  }
+}
+
+async function checkEmpty(copy: Copy): Promise<void> {
+  const count = (await copy.sizes()).reduce((sum, size) => sum + size);
+  if (count > 0) throw new Stop(`--follow needs an empty cluster, and this one has ${counted(count, 'key')}`);
+}
+
+async function copyAll(url: Address, copy: Copy, begin: (start: Partial<Position>) => Promise<void>) {
+  const snapshot = new Spool();
+  const replication = await Replication.begin(url, snapshot);
+  await begin({ id: replication.id, offset: replication.start });
+  let keys = 0;
+  const copying = copySnapshot(copy, snapshot, () => keys++).catch((error: Error) => {
+    const lacksRemedy = error instanceof CliError && !/--replace|taken over/.test(error.message);
+    throw lacksRemedy ? new Unrecoverable(`${error.message}; then ${copyAgain}`) : error;
+  });
+  await showing(() => `copying: ${counted(keys, 'key')}`, copying);
+  tell(`copied ${counted(keys, 'key')}, now following`);
+  return replication;
+}
+
+async function resume(url: Address, copy: Copy, position: Position): Promise<Replication> {
+  await takeOverStream(url, copy, position);
+  const { id, offset } = copy.position;
+  tell(`now following from offset ${offset}`);
+  return Replication.resume(url, id, offset);
+}
+
+/** Shows progress on a terminal, and otherwise logs it every minute. */
+export async function showing(progress: () => string, work: Promise<void>): Promise<void> {
+  const timer = process.stderr.isTTY ? undefined : setInterval(() => tell(progress()), logMs);
+  await withProgress(progress, () => work).finally(() => clearInterval(timer));
+}

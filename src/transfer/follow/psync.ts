@@ -1,0 +1,49 @@
+/** Following by PSYNC: the snapshot, and then the stream of commands. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Address } from '../../client/address.js';
+import { rdbKeys } from '../rdb.js';
+import { batchesIn } from './batches.js';
+import type { Copy, Position } from './copy.js';
+import { Stop } from './errors.js';
+import { lostBacklog, type Replication } from './replication.js';
+import { canResume, infoOf, librariesOf } from './source-info.js';
+import type { Spool } from './spool.js';
+
+export async function copySnapshot(copy: Copy, snapshot: Spool, onKey: () => void): Promise<void> {
+  // The stream of a replica goes on in the database that its primary has selected.
+  let database = 0;
+  const onAuxiliary = (name: string, value: string): void => {
+    if (name === 'repl-stream-db') database = Math.max(0, Number(value));
+  };
+  async function* commands() {
+    for await (const piece of rdbKeys("Redis' snapshot", snapshot.pieces(), { keepsExpired: true, onAuxiliary }))
+      for (const item of piece) {
+        // The cluster is empty, and a snapshot has each key once.
+        yield [item.database ?? 0, copy.rewriter.item(item).filter(([name]) => name !== 'DEL')] as const;
+        if (!('rows' in item) || item.isLast) onKey();
+      }
+  }
+  await copy.write(commands());
+  await copy.commit([], { phase: 'following', database });
+}
+
+/** Ends at the offset `until`. */
+export async function applyStream(url: Address, copy: Copy, replication: Replication, until?: number): Promise<void> {
+  for await (const batch of batchesIn(replication.stream.pieces(), copy.position, until)) {
+    const { commands, offset, database } = batch;
+    if (batch.changesLibraries) await copy.replaceLibraries(await librariesOf(url));
+    await copy.commit(await copy.rewriter.commands(commands), { id: replication.id, offset, database });
+    replication.acknowledge(offset);
+  }
+}
+
+/** A running importer may have writes in its spool that the backlog has lost, so this lets it catch up first. */
+export async function takeOverStream(url: Address, copy: Copy, seen: Position): Promise<void> {
+  for (let position = seen; !canResume(await infoOf(url), position.id, position.offset); ) {
+    await sleep(2_000);
+    const next = await copy.peek();
+    if (next?.phase !== 'following' || next.offset === position.offset) throw new Stop(lostBacklog);
+    position = next;
+  }
+  await copy.takeOver(seen);
+}

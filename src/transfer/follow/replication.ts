@@ -1,0 +1,172 @@
+/**
+ * The import as a replica of Redis. It reads the socket into spools whatever the cluster does, and reconnects from the
+ * last byte that it has received. The conversation:
+ *
+ *     PSYNC ? -1          +FULLRESYNC id offset, a snapshot, and the commands after that offset
+ *     PSYNC id offset+1   +CONTINUE id, and the commands after that offset
+ *
+ * A snapshot follows `$length`, or lies between `$EOF:mark` and the mark. Newlines before it keep the link alive.
+ */
+import type { Socket } from 'node:net';
+import type { Address } from '../../client/address.js';
+import { whyClosed } from '../../env/reasons.js';
+import { Failure, respRequest } from '../../protocol/resp-client.js';
+import { formatBytes } from '../../protocol/shortage.js';
+import { CliError } from '../../terminal/report.js';
+import type { Read } from '../download.js';
+import { Redis } from '../redis.js';
+import { copyAgain, pauseAfter, Stop, Unrecoverable } from './errors.js';
+import { canResume, infoOf } from './source-info.js';
+import { Spool } from './spool.js';
+
+export const lostBacklog = `Redis no longer has the writes that the copy lacks; raise its repl-backlog-size, and ${copyAgain}`;
+
+const noPsync = (text: string): Stop =>
+  new Stop(`Redis refuses to replicate: ${text}; allow its user +psync +replconf, or follow it with --scan`);
+
+class Link {
+  readonly socket: Socket;
+  readonly #read: Read;
+  #rest: Buffer = Buffer.alloc(0);
+
+  constructor(redis: Redis) {
+    ({ socket: this.socket, read: this.#read } = redis.detach());
+  }
+
+  /** Resolves with the link and the words of the answer. */
+  static async psync(url: Address, id: string, offset: number): Promise<readonly [Link, string[]]> {
+    const redis = await Redis.open(url);
+    const link = new Link(redis);
+    try {
+      // Valkey sends hash field TTLs only to a replica that names a version with them. Redis refuses that option.
+      const [reply] = await redis.ask([
+        ['REPLCONF', 'capa', 'eof', 'capa', 'psync2'],
+        ['REPLCONF', 'version', '9.0.0'],
+      ]);
+      if (reply instanceof Failure) throw noPsync(reply.text);
+      link.socket.write(respRequest(['PSYNC', id, `${offset}`]));
+      const line = await link.line();
+      if (line.startsWith('+')) return [link, line.slice(1).split(' ')];
+      throw /^-(ERR|NOPERM)/.test(line) ? noPsync(line.slice(1)) : new CliError(`Redis answers ${line.slice(1)}`);
+    } catch (error) {
+      redis.close();
+      throw error;
+    }
+  }
+
+  async bytes(max = Infinity): Promise<Buffer> {
+    const bytes = this.#rest.length > 0 ? this.#rest : await this.#read().catch((error: Error) => error);
+    if (!Buffer.isBuffer(bytes)) throw new CliError(`lost the link to Redis: ${whyClosed(bytes)}`);
+    this.#rest = bytes.subarray(max);
+    return bytes.subarray(0, max);
+  }
+
+  async line(): Promise<string> {
+    let line = '';
+    while (!line.endsWith('\r\n')) line = (line + (await this.bytes(1)).toString('latin1')).trimStart();
+    return line.trimEnd();
+  }
+
+  /** Redis sends nothing behind the mark until it gets an acknowledgement. */
+  async receiveSnapshot(spool: Spool): Promise<void> {
+    const header = await this.line();
+    const mark = /^\$EOF:(.{40})$/.exec(header)?.[1];
+    let [left, tail] = [mark ? Infinity : Number(header.slice(1)), ''];
+    while (left > 0 && tail !== mark) {
+      const bytes = await this.bytes(left);
+      left -= bytes.length;
+      tail = (tail + bytes.subarray(-40).toString('latin1')).slice(-40);
+      await spool.write(bytes);
+    }
+  }
+}
+
+export class Replication {
+  readonly stream = new Spool();
+  /** It changes when a replica of the source is promoted. The new one also stands for all earlier offsets. */
+  id: string;
+  readonly start: number;
+  readonly #url: Address;
+  #link: Link | undefined;
+  #received: number;
+  #committed = 0;
+  /** When the bytes after these offsets arrived, for the lag. */
+  #arrivals: { readonly offset: number; readonly timeMs: number }[] = [];
+
+  private constructor(url: Address, id: string, offset: number) {
+    this.#url = url;
+    this.id = id;
+    this.start = this.#received = offset;
+  }
+
+  /** Makes Redis fork, and fills `snapshot`. */
+  static async begin(url: Address, snapshot: Spool): Promise<Replication> {
+    const [link, [, id, offset]] = await Link.psync(url, '?', -1);
+    const replication = new Replication(url, id!, Number(offset));
+    const received = (): void => {
+      snapshot.end();
+      void replication.#receive(link);
+    };
+    const failed = ({ message }: Error): void => snapshot.end(new Unrecoverable(`${message}; ${copyAgain}`));
+    link.receiveSnapshot(snapshot).then(received, failed);
+    return replication;
+  }
+
+  static resume(url: Address, id: string, offset: number): Replication {
+    const replication = new Replication(url, id, offset);
+    replication.#committed = offset;
+    void replication.#receive();
+    return replication;
+  }
+
+  get lag(): string {
+    const seconds = (performance.now() - (this.#arrivals[0]?.timeMs ?? performance.now())) / 1_000;
+    const bytes = this.#received - Math.max(this.#committed, this.start);
+    return this.#link ? `${seconds.toFixed(1)} s and ${formatBytes(bytes)} behind` : 'not connected';
+  }
+
+  /** Only for offsets that the cluster has committed, because WAIT in Redis counts this replica. */
+  acknowledge(offset = this.#committed): void {
+    this.#committed = offset;
+    const next = this.#arrivals.findLastIndex((arrival) => arrival.offset <= offset);
+    this.#arrivals.splice(0, offset === this.#received ? Infinity : next);
+    this.#link?.socket.write(respRequest(['REPLCONF', 'ACK', `${offset}`]));
+  }
+
+  async #receive(first?: Link): Promise<void> {
+    setInterval(() => this.acknowledge(), 1_000).unref();
+    try {
+      for (let link = first; ; link = undefined) await this.#drain(link).catch(pauseAfter);
+    } catch (error) {
+      this.stream.end(error as Error);
+    }
+  }
+
+  async #drain(open: Link | undefined): Promise<never> {
+    const link = open ?? (await this.#reconnect());
+    this.#link = link;
+    try {
+      for (this.acknowledge(); ; ) {
+        const bytes = await link.bytes();
+        const timeMs = performance.now();
+        if (timeMs > (this.#arrivals.at(-1)?.timeMs ?? 0) + 50) this.#arrivals.push({ offset: this.#received, timeMs });
+        this.#received += bytes.length;
+        await this.stream.write(bytes);
+      }
+    } finally {
+      link.socket.destroy();
+      this.#link = undefined;
+    }
+  }
+
+  async #reconnect(): Promise<Link> {
+    if (!canResume(await infoOf(this.#url), this.id, this.#received)) throw new Stop(lostBacklog);
+    const [link, [answer, id = this.id]] = await Link.psync(this.#url, this.id, this.#received + 1);
+    if (answer !== 'CONTINUE') {
+      link.socket.destroy();
+      throw new Unrecoverable(lostBacklog);
+    }
+    this.id = id;
+    return link;
+  }
+}

@@ -1,0 +1,210 @@
+/**
+ * Following without PSYNC: a scan copies all keys, and each key that a keyspace event names is copied again.
+ *
+ * The subscription begins before the scan, and a key leaves the set of changed keys before it is read. So the last
+ * write to a key is always followed by a copy. Some writes have no event, which is why `--finish` compares.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Address } from '../../client/address.js';
+import { whyClosed } from '../../env/reasons.js';
+import { Failure, respRequest } from '../../protocol/resp-client.js';
+import { CliError, tell } from '../../terminal/report.js';
+import { differences } from '../compare.js';
+import { fetchKeys, keyPages, Redis } from '../redis.js';
+import { ReplyDecoder } from '../replies.js';
+import type { Words } from '../source.js';
+import { counted } from '../streams.js';
+import type { Copy, Position } from './copy.js';
+import { copyAgain, pauseAfter, Stop } from './errors.js';
+import { askSource, infoOf, librariesOf, sizesIn } from './source-info.js';
+
+const pageKeys = 1_000;
+/** XACK and XREADGROUP have no event, so streams are copied this often, but for at most a tenth of the time. */
+const streamsMs = 10_000;
+
+/** Names of keys by database, in bounded memory. */
+class KeySet {
+  size = 0;
+  #bytes = 0;
+  #keys = new Map<number, Set<string>>();
+
+  /** Returns false if the set is full. */
+  add(database: number, key: string): boolean {
+    const keys = this.#keys.get(database) ?? new Set();
+    if (keys.has(key)) return true;
+    if (this.#bytes > 32 * 1024 ** 2) return false;
+    // A slice would keep all of the text that it arrived in.
+    this.#keys.set(database, keys.add(Buffer.from(key, 'latin1').toString('latin1')));
+    this.#bytes += key.length + 64;
+    this.size++;
+    return true;
+  }
+
+  /** Empties the set. */
+  *pages(): Generator<readonly [database: number, keys: Words]> {
+    const all = this.#keys;
+    [this.#keys, this.#bytes, this.size] = [new Map(), 0, 0];
+    for (const [database, set] of all)
+      for (let at = 0, keys = [...set]; at < keys.length; at += pageKeys)
+        yield [database, keys.slice(at, at + pageKeys)];
+  }
+}
+
+/** Never changes the setting. Most managed services do not even show it. */
+export async function checkEvents(url: Address): Promise<void> {
+  const reply = await askSource(url, ['CONFIG', 'GET', 'notify-keyspace-events']);
+  const classes = Array.isArray(reply) ? (reply[1] as string | undefined) : undefined;
+  const remedy = 'set notify-keyspace-events to EA in Redis';
+  if (classes === undefined) tell(`cannot verify that keyspace events are on; unless they are, ${remedy}`);
+  else if (!/[KE]/.test(classes) || !(classes.includes('A') || [...'g$lshzxet'].every((one) => classes.includes(one))))
+    throw new Stop(`--scan needs keyspace events of all types; ${remedy}`);
+}
+
+/** Copies keys as they are now. A key that Redis lacks is deleted. */
+async function recopy(redis: Redis, copy: Copy, database: number, keys: Words, streams?: KeySet): Promise<void> {
+  await select(redis, database);
+  async function* commands() {
+    for await (const piece of fetchKeys(redis, keys))
+      for (const item of piece) {
+        if ('rows' in item && item.type === 'stream') streams?.add(database, item.key);
+        yield [database, copy.rewriter.item(item, streams !== undefined)] as const;
+      }
+  }
+  await copy.write(commands());
+}
+
+async function select(redis: Redis, database: number): Promise<void> {
+  redis.expect((await redis.ask([['SELECT', `${database}`]]))[0]);
+}
+
+/** The databases in which Redis has keys. If it has restarted without its data, the copy is all that is left. */
+async function usedDatabases(url: Address, copy: Copy): Promise<number[]> {
+  const databases = [...sizesIn(await infoOf(url)).keys()];
+  if (databases.length > 0 || !(await copy.sizes()).some(Boolean)) return databases;
+  throw new Stop(`Redis has no keys, and the copy has some; if it should be empty too, ${copyAgain}`);
+}
+
+export class Scanner {
+  readonly #url: Address;
+  readonly #copy: Copy;
+  readonly #streams = new KeySet();
+  #changed = new KeySet();
+  /** Of the scan that is under way. */
+  #scanned: number | undefined = 0;
+
+  constructor(url: Address, copy: Copy) {
+    this.#url = url;
+    this.#copy = copy;
+  }
+
+  get progress(): string {
+    if (this.#scanned !== undefined) return `copying: ${counted(this.#scanned, 'key')}`;
+    return `following: ${counted(this.#changed.size, 'key')} behind`;
+  }
+
+  /** Events may be missed whenever a connection is lost, so each attempt begins with a scan. */
+  async run(): Promise<never> {
+    for (;;) {
+      const open: Redis[] = [];
+      try {
+        while (open.length < 2) open.push(await Redis.open(this.#url));
+        const [subscriber, reader] = open as [Redis, Redis];
+        await this.#follow(reader, await this.#subscribe(subscriber));
+      } catch (error) {
+        await pauseAfter(error);
+      } finally {
+        for (const redis of open) redis.close();
+      }
+    }
+  }
+
+  /** Resolves with a function that throws once events were missed. */
+  async #subscribe(redis: Redis): Promise<() => void> {
+    const { socket, read } = redis.detach();
+    const changed = new KeySet();
+    this.#changed = changed;
+    const decoder = new ReplyDecoder();
+    const hear = async (): Promise<void> => {
+      const bytes = await read().catch((error: Error) => error);
+      if (!Buffer.isBuffer(bytes)) throw new CliError(`lost the keyspace events of Redis: ${whyClosed(bytes)}`);
+      for (const reply of decoder.push(bytes.toString('latin1')) ?? []) {
+        if (reply instanceof Failure) throw new Stop(`--scan needs +psubscribe +ping &__key*__:*, but ${reply.text}`);
+        const [kind, , channel = '', message = ''] = reply as Words;
+        const found = kind === 'pmessage' && /^__key(space|event)@(\d+)__:/.exec(channel);
+        if (found && !changed.add(Number(found[2]), found[1] === 'event' ? message : channel.slice(found[0].length)))
+          throw new CliError('keys change faster than they can be copied');
+      }
+    };
+    socket.write(respRequest(['PSUBSCRIBE', '__key*__:*']));
+    await hear();
+    const pings = setInterval(() => socket.write(respRequest(['PING'])), 10_000);
+    let lost: Error | undefined;
+    void (async () => {
+      while (!lost) lost = (await hear().then(undefined, (error: Error) => error)) ?? undefined;
+      clearInterval(pings);
+    })();
+    return () => {
+      if (lost) throw lost;
+    };
+  }
+
+  async #follow(redis: Redis, checkSubscription: () => void): Promise<never> {
+    const copySet = async (set: KeySet): Promise<void> => {
+      checkSubscription();
+      for (const [database, keys] of set.pages()) await recopy(redis, this.#copy, database, keys, this.#streams);
+    };
+    const startMs = performance.now();
+    this.#scanned = 0;
+    await this.#copy.replaceLibraries(await librariesOf(this.#url));
+    for await (const [database, keys] of allKeys(this.#url, redis, this.#copy)) {
+      await recopy(redis, this.#copy, database, keys, this.#streams);
+      this.#scanned += keys.length;
+      await copySet(this.#changed);
+    }
+    const seconds = Math.ceil((performance.now() - startMs) / 1_000);
+    tell(`copied ${counted(this.#scanned, 'key')}, now following; --finish will compare them for about ${seconds} s`);
+    this.#scanned = undefined;
+    for (let dueMs = 0; ; await sleep(50)) {
+      await copySet(this.#changed);
+      const nowMs = performance.now();
+      if (nowMs < dueMs) continue;
+      // These keep an idle connection open, and show an idle importer that another has taken over.
+      await select(redis, 0);
+      await this.#copy.commit([]);
+      await copySet(this.#streams);
+      dueMs = performance.now() + Math.max(streamsMs, 10 * (performance.now() - nowMs));
+    }
+  }
+}
+
+/** The keys of Redis, and then those that only the copy has. */
+async function* allKeys(
+  url: Address,
+  redis: Redis,
+  copy: Copy,
+): AsyncGenerator<readonly [database: number, keys: Words]> {
+  for (const database of await usedDatabases(url, copy)) {
+    const ask = async (args: Words) => redis.expect((await redis.ask([['SELECT', `${database}`], args]))[1]);
+    for await (const keys of keyPages(ask)) yield [database, keys];
+  }
+  for await (const [database, keys] of copy.keys()) {
+    await select(redis, database);
+    const found = await redis.ask(keys.map((key) => ['EXISTS', key]));
+    yield [database, keys.filter((_, i) => found[i] !== 1)];
+  }
+}
+
+/** Compares all keys, and copies those that differ. The writers must have stopped. */
+export async function repair(url: Address, copy: Copy, position: Position, onKeys: (count: number) => void) {
+  await usedDatabases(url, copy);
+  await copy.takeOver(position);
+  const differing = new KeySet();
+  const flush = async (): Promise<void> => {
+    const redis = await Redis.open(url);
+    for (const [database, keys] of differing.pages()) await recopy(redis, copy, database, keys);
+    redis.close();
+  };
+  for await (const { database, key } of differences(url, copy.members, { onProgress: (_, count) => onKeys(count) }))
+    while (!differing.add(database, key)) await flush();
+  await flush();
+}

@@ -1,0 +1,78 @@
+/**
+ * The scripts through which a following import writes. KEYS[1] is the position key, whose value is a stamp, a space
+ * and JSON. Each script returns the value that it leaves, which is empty if the key is absent.
+ */
+
+/** ARGV[1] is the value that this importer has left. With any other, the script does nothing. */
+const fence = `
+local found = redis.call('GET', KEYS[1]) or ''
+if found ~= ARGV[1] then return found end`;
+
+/** ARGV: an owner and a phase. Stamps the position with the owner, if it is still in that phase. */
+export const takeOverScript = `
+local found = redis.call('GET', KEYS[1]) or ''
+if found:find(ARGV[1], 1, true) or not found:find('"phase":"' .. ARGV[2] .. '"', 1, true) then return found end
+found = ARGV[1] .. found:match(' .*')
+redis.call('SET', KEYS[1], found)
+return found`;
+
+const stride = 250;
+
+/**
+ * ARGV: the old value, the new one, and then each command after its number of arguments.
+ *
+ * The key is absent while the commands run, so that FLUSHALL and SWAPDB need no care. An error undoes nothing, so it
+ * goes into the position, where it is found even if the reply is lost.
+ * `spread` passes more arguments than the 8,000 of `unpack`.
+ */
+export const commitScript = `${fence}
+local A = ARGV
+local function spread(first, last, ...)
+  if last < first then return ... end
+  if last - first < ${stride} then return spread(first, last - 1, A[last], ...) end
+  local i = last - ${stride}
+  return spread(first, i, ${Array.from({ length: stride }, (_, i) => `A[i+${i + 1}]`).join(',')}, ...)
+end
+redis.call('DEL', KEYS[1])
+local value, at = A[2], 3
+while at <= #A do
+  local last, reply = at + A[at]
+  if last - at < 7000 then reply = redis.pcall(unpack(A, at + 1, last)) else reply = redis.pcall(spread(at + 1, last)) end
+  if type(reply) == 'table' and reply.err then
+    local refusal = {A[at + 1], last > at + 1 and A[at + 2]:sub(1, 61) or '', reply.err}
+    value = value:gsub('"phase":"%a+"', '"phase":"failed"', 1)
+    value = value:sub(1, -2) .. ',"refusal":' .. cjson.encode(refusal) .. '}'
+    break
+  end
+  at = last + 1
+end
+redis.call('SELECT', 0)
+if value ~= '' then redis.call('SET', KEYS[1], value) end
+return value`;
+
+/**
+ * ARGV: the value, a database, the shift, the date above which dates are shifted, 1 if hash fields may have dates, and
+ * keys. Gives the keys their real dates, and returns how many dates it has changed, unless it is fenced.
+ */
+export const unshiftScript = `${fence}
+redis.call('SELECT', ARGV[2])
+local shift, after, count = tonumber(ARGV[3]), tonumber(ARGV[4]), 0
+local function real(date)
+  count = count + 1
+  return string.format('%.0f', date - shift)
+end
+for i = 6, #ARGV do
+  local key, cursor = ARGV[i], '0'
+  while ARGV[5] == '1' and redis.call('TYPE', key).ok == 'hash' do
+    local page = redis.call('HSCAN', key, cursor, 'COUNT', 1000, 'NOVALUES')
+    local fields = page[2]
+    for j, date in ipairs(#fields > 0 and redis.call('HPEXPIRETIME', key, 'FIELDS', #fields, unpack(fields)) or {}) do
+      if date > after then redis.call('HPEXPIREAT', key, real(date), 'FIELDS', 1, fields[j]) end
+    end
+    cursor = page[1]
+    if cursor == '0' then break end
+  end
+  local date = redis.call('PEXPIRETIME', key)
+  if date > after then redis.call('PEXPIREAT', key, real(date)) end
+end
+return count`;

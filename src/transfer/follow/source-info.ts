@@ -1,0 +1,80 @@
+/** What the source tells about itself. Each question has its own connection, since Redis may close an idle one. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Address } from '../../client/address.js';
+import { isDatabase } from '../../protocol/databases.js';
+import { redisRows } from '../../protocol/redis-commands.js';
+import { Failure, type RespValue } from '../../protocol/resp-client.js';
+import { formatBytes } from '../../protocol/shortage.js';
+import { CliError } from '../../terminal/report.js';
+import { Redis } from '../redis.js';
+import type { Words } from '../source.js';
+import { Stop } from './errors.js';
+
+export async function askSource(url: Address, command: Words): Promise<RespValue> {
+  const redis = await Redis.open(url);
+  const [reply] = await redis.ask([command]).finally(() => redis.close());
+  return reply!;
+}
+
+/** The fields of INFO, which are of one moment. */
+export type Info = Readonly<Record<string, string | undefined>>;
+
+export async function infoOf(url: Address): Promise<Info> {
+  const reply = await askSource(url, ['INFO', 'ALL']);
+  if (reply instanceof Failure) throw new CliError(`following needs INFO (+info), which Redis refuses: ${reply.text}`);
+  const info: Info = Object.fromEntries([...`${reply}`.matchAll(/^([^:\s]+):(.*)/gm)].map((found) => found.slice(1)));
+  if (info.cluster_enabled === '1') throw new Stop('cannot follow a Redis Cluster; import each of its masters once');
+  if (info.master_link_status === 'down') throw new CliError('Redis is a replica, and has no link to its primary');
+  const beyond = [...sizesIn(info).keys()].find((database) => !isDatabase(database));
+  if (beyond === undefined) return info;
+  throw new Stop(`Redis has keys in database ${beyond}, and a cluster has 0 to 15; move them to another database`);
+}
+
+/** The number of keys by database. */
+export function sizesIn(info: Info): Map<number, number> {
+  const databases = Object.keys(info).filter((name) => /^db\d+$/.test(name));
+  return new Map(databases.map((name) => [Number(name.slice(2)), Number(/keys=(\d+)/.exec(info[name]!)?.[1])]));
+}
+
+/** Whether PSYNC would continue from here. If it did not, Redis would fork for a snapshot. */
+export function canResume(info: Info, id: string, offset: number): boolean {
+  const isKnown = id === info.master_replid || (id === info.master_replid2 && offset < Number(info.second_repl_offset));
+  const isKept = info.repl_backlog_active === '1' && offset + 1 >= Number(info.repl_backlog_first_byte_offset);
+  return isKnown && isKept && offset <= Number(info.master_repl_offset);
+}
+
+/** The write commands that were called between two moments. A replica cannot tell a deletion from an expiry. */
+export function writesBetween(before: Info, after: Info): string[] {
+  return Object.keys(after)
+    .filter((field) => field.startsWith('cmdstat_') && before[field]?.split(',')[0] !== after[field]!.split(',')[0])
+    .filter((field) => !after[field]!.startsWith('calls=0,'))
+    .map((field) => field.slice('cmdstat_'.length))
+    .filter((name) => redisRows.get(name)?.flags.includes('write') ?? /^(delifeq|increx)$/.test(name))
+    .filter((name) => after.role !== 'slave' || !/^(del|unlink|hdel)$/.test(name));
+}
+
+/** The sources of the function libraries, by name. */
+export async function librariesOf(url: Address): Promise<Map<string, string>> {
+  const reply = await askSource(url, ['FUNCTION', 'LIST', 'WITHCODE']);
+  if (Array.isArray(reply)) return new Map((reply as Words[]).map((library) => [library[1]!, library.at(-1)!]));
+  if (reply instanceof Failure && /^ERR unknown command/i.test(reply.text)) return new Map();
+  const text = reply instanceof Failure ? reply.text : reply;
+  throw new Stop(`following needs FUNCTION LIST (+function|list), which Redis refuses: ${text}`);
+}
+
+/** What PSYNC would cost the source. Without a replica it has no offset, so its input stands in for its writes. */
+export async function replicationCosts(url: Address): Promise<string> {
+  const before = await infoOf(url);
+  await sleep(1_000);
+  const info = await infoOf(url);
+  const counter = info.repl_backlog_active === '1' ? 'master_repl_offset' : 'total_net_input_bytes';
+  const [backlog, rate] = [Number(info.repl_backlog_size), Number(info[counter]) - Number(before[counter])];
+  const lasts = rate > 1_000 ? `lasts about ${Math.floor(backlog / rate).toLocaleString('en')} s` : 'hardly fills';
+  const setting = await askSource(url, ['CONFIG', 'GET', 'min-replicas-to-write']);
+  const minReplicas = Array.isArray(setting) ? setting[1] : 'unknown';
+  return [
+    `the backlog of ${formatBytes(backlog)} ${lasts} at the present load; a longer interruption needs a new copy\n`,
+    `Redis would fork once, which can take up to ${formatBytes(Number(info.used_memory))} of further memory\n`,
+    minReplicas === '0' ? '' : `min-replicas-to-write is ${minReplicas}, and the import would count as a replica\n`,
+  ].join('');
+}

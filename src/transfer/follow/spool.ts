@@ -1,0 +1,92 @@
+/**
+ * A queue of bytes in a temporary file. It takes what Redis sends while the cluster is slow or elects a leader, because
+ * Redis disconnects a replica that does not read, and its backlog may last only seconds.
+ */
+import { randomBytes } from 'node:crypto';
+import { closeSync, ftruncateSync, openSync, readSync, unlinkSync, writeSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Stop } from './errors.js';
+
+const pieceBytes = 256 * 1024;
+/** A file that has grown beyond this is truncated when it is empty. */
+const keptBytes = 16 * 1024 ** 2;
+
+/** For one writer and one reader. The file is a ring. */
+export class Spool {
+  readonly #capacity: number;
+  /** Has no name, so it goes when the process ends, however that happens. */
+  readonly #file: number;
+  #written = 0;
+  #read = 0;
+  #end: Error | true | undefined;
+  /** The writer waits only while the ring is full, and the reader only while it is empty. */
+  #wake = (): void => {};
+
+  constructor(capacity = 8 * 1024 ** 3) {
+    this.#capacity = capacity;
+    const path = join(tmpdir(), `distributed-import-${randomBytes(8).toString('hex')}`);
+    this.#file = onDisk(() => openSync(path, 'wx+', 0o600));
+    unlinkSync(path);
+  }
+
+  async write(bytes: Buffer): Promise<void> {
+    for (let from = 0; from < bytes.length && !this.#end; ) {
+      const at = this.#written % this.#capacity;
+      const length = Math.min(bytes.length - from, this.#capacity - at, this.#capacity - this.#written + this.#read);
+      if (length === 0) await this.#change();
+      else {
+        const count = onDisk(() => writeSync(this.#file, bytes, from, length, at));
+        from += count;
+        this.#written += count;
+        this.#wake();
+      }
+    }
+  }
+
+  /** The reader gets the error after the bytes that were written before it. */
+  end(error?: Error): void {
+    this.#end ??= error ?? true;
+    this.#wake();
+  }
+
+  async *pieces(): AsyncGenerator<Buffer, void> {
+    try {
+      while (this.#read < this.#written || !this.#end) {
+        if (this.#read === this.#written) await this.#change();
+        else yield this.#next();
+      }
+      if (this.#end !== true) throw this.#end;
+    } finally {
+      this.end();
+      closeSync(this.#file);
+    }
+  }
+
+  #next(): Buffer {
+    const at = this.#read % this.#capacity;
+    const bytes = Buffer.allocUnsafe(Math.min(pieceBytes, this.#written - this.#read, this.#capacity - at));
+    const count = onDisk(() => readSync(this.#file, bytes, 0, bytes.length, at));
+    this.#read += count;
+    if (this.#read === this.#written) {
+      if (this.#written > keptBytes) onDisk(() => ftruncateSync(this.#file));
+      this.#read = this.#written = 0;
+    }
+    this.#wake();
+    return bytes.subarray(0, count);
+  }
+
+  #change(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#wake = resolve;
+    });
+  }
+}
+
+function onDisk<T>(work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    throw new Stop(`cannot buffer what Redis sends: ${(error as Error).message}; set TMPDIR to a larger disk`);
+  }
+}

@@ -1,0 +1,194 @@
+import { expect, it } from 'vitest';
+import { POSITION_KEY } from '../../../src/transfer/position.js';
+import { authority, certificateOf, filesOf } from '../../support/certificates.js';
+import { freePort, hangMs, runProgram, until } from '../../support/cluster.js';
+import { differences } from './contents.js';
+import { Migration, startCluster, startRedis, withEvents } from './servers.js';
+
+async function start(...redisArgs: string[]) {
+  const [cluster, redis] = await Promise.all([startCluster(1), startRedis(...redisArgs)]);
+  const migration = new Migration(cluster, redis);
+  return { cluster, redis, migration, target: await migration.target() };
+}
+
+const refusal = (text: string | RegExp) => ({ code: 1, stderr: expect.stringMatching(text) });
+
+it('follows with TLS and a password, and status warns until the import is finished', async () => {
+  const [port, files] = [
+    await freePort(),
+    filesOf(authority, await certificateOf(authority, { names: ['localhost'] })),
+  ];
+  const tls = `--tls-port ${port} --tls-cert-file ${files.cert} --tls-key-file ${files.key} --tls-auth-clients no`;
+  const { cluster, redis, target } = await start(...tls.split(' '), '--repl-diskless-sync', 'no');
+  await redis.call(
+    ...'ACL SETUSER importer on >secret ~* +@read +select +info +function|list +psync +replconf'.split(' '),
+  );
+  await redis.call('SET', 'session', 'Ada', 'EX', 3_600);
+  const migration = new Migration(cluster, redis, [
+    `rediss://importer:secret@localhost:${port}`,
+    '--redis-ca',
+    files.ca,
+  ]);
+  await migration.caughtUp(await migration.follow());
+  const status = async () => (await runProgram(['status', '--at', cluster.nodes[0]!.address])).stderr;
+  expect(await status()).toContain('an import is unfinished');
+  expect(await migration.run('--finish')).toMatchObject({ code: 0, stdout: 'finished: the cluster has 2 keys\n' });
+  expect(await status()).not.toContain('import');
+  expect(await differences(redis, target)).toEqual({ keys: 2, different: [] });
+  // From now on the cluster may be in use, and no flag empties it.
+  expect(await migration.run('--follow', '--replace')).toMatchObject(refusal('needs an empty cluster'));
+  expect(await migration.run('--finish')).toMatchObject(refusal('no unfinished import'));
+});
+
+it('copies wide commands, large values, functions, flushes and far dates, and reconnects without a fork', async () => {
+  const { redis, migration, target } = await start();
+  const library = (name: string) => `#!lua name=${name}\nredis.register_function('${name}', function() return 7 end)`;
+  await redis.all([
+    ['FUNCTION', 'LOAD', library('old')],
+    ['SET', 'flushed', 1],
+  ]);
+  const importer = await migration.follow();
+  await redis.all([['FLUSHALL'], ['SET', 'swapped', 1], ['SWAPDB', 0, 2], ['CLIENT', 'KILL', 'TYPE', 'replica']]);
+  await redis.all([['RPUSH', 'wide', ...Array.from({ length: 100_000 }, (_, i) => i)]]);
+  await redis.all([
+    ['SET', 'large', 'x'.repeat(10e6), 'EX', 3e9],
+    ['FUNCTION', 'DELETE', 'old'],
+  ]);
+  await redis.call('FUNCTION', 'LOAD', library('new'));
+  await migration.caughtUp(importer);
+  expect((await target.call<string[][]>('FUNCTION', 'LIST')).map(([, name]) => name)).toEqual(['new']);
+  expect(await migration.run('--finish')).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('cut 1 TTL to 40'),
+  });
+  expect(await differences(redis, target)).toEqual({ keys: 4, different: [] });
+  expect(await redis.info('sync_full')).toBe('1');
+});
+
+it('follows a replica in the database that its primary has selected, and through its promotion', async () => {
+  const { cluster, redis: primary, target } = await start();
+  const replica = await startRedis('--replicaof', '127.0.0.1', `${primary.port}`);
+  await until('the replica is in sync', hangMs, async () => (await replica.info('master_link_status')) === 'up');
+  await primary.all([
+    ['SELECT', 3],
+    ['SET', 'before', 1],
+    ['WAIT', 1, 0],
+  ]);
+  const migration = new Migration(cluster, replica);
+  const importer = await migration.follow();
+  await primary.all([
+    ['SET', 'after', 1],
+    ['WAIT', 1, 0],
+  ]);
+  await replica.call('REPLICAOF', 'NO', 'ONE');
+  await migration.caughtUp(importer);
+  expect(await migration.run('--finish')).toMatchObject({ code: 0 });
+  expect(await differences(replica, target)).toEqual({ keys: 3, different: [] });
+  expect(await replica.info('sync_full')).toBe('1');
+});
+
+it('stops for good at a command that the cluster refuses, until --replace', async () => {
+  const { redis, migration, target } = await start();
+  const importer = await migration.follow();
+  await target.call('SET', 'list', 'of another client');
+  await redis.call('RPUSH', 'list', 1);
+  const failed = refusal(/cannot copy RPUSH "list": WRONGTYPE.*--follow --replace/);
+  expect({ ...(await importer.finish()), stderr: importer.stderr }).toMatchObject(failed);
+  expect(await migration.run('--follow')).toMatchObject(failed);
+  expect(await migration.run('--finish')).toMatchObject(failed);
+  const [second, key] = [await migration.follow('--replace'), 'k'.repeat(70_000)];
+  await redis.all([
+    ['SET', key, 1],
+    ['DEL', key],
+  ]);
+  await second.finish();
+  expect(second.stderr).toMatch(/cannot copy (SET|DEL) "k+…": ERR key of 70000 bytes/);
+  await migration.follow('--replace');
+  await target.call('SET', 'foreign', 1);
+  expect(await migration.run('--finish')).toMatchObject(refusal('has 2 keys here and 1 in Redis'));
+  expect(await target.call('DEL', 'foreign')).toBe(1);
+  expect(await migration.run('--finish')).toMatchObject({ code: 0 });
+});
+
+it('stops at the memory limit, and resumes below it', async () => {
+  const { cluster, redis, migration, target } = await start();
+  const limit = (size: string) => runProgram(['cluster', 'memory-limit', size, '--at', cluster.nodes[0]!.address]);
+  expect(await limit('16MiB')).toMatchObject({ code: 0 });
+  const importer = await migration.follow();
+  await redis.all(Array.from({ length: 300 }, (_, i) => ['APPEND', `key:${i}`, 'x'.repeat(100_000)]));
+  expect({ ...(await importer.finish()), stderr: importer.stderr }).toMatchObject(refusal('OOM.*memory-limit'));
+  await limit('256MiB');
+  expect(await migration.run('--finish')).toMatchObject({ code: 0 });
+  expect(await differences(redis, target)).toEqual({ keys: 300, different: [] });
+});
+
+it('does not make Redis fork when its backlog is gone', async () => {
+  const { redis, migration } = await start('--repl-backlog-size', '16kb');
+  const importer = await migration.follow();
+  importer.signal('SIGKILL');
+  await until('Redis has no replica', hangMs, async () => (await redis.info('connected_slaves')) === '0');
+  for (let i = 0; i < 100; i++) await redis.call('SET', 'key', 'x'.repeat(10_000));
+  expect(await migration.run('--follow')).toMatchObject(refusal('repl-backlog-size'));
+  expect(await migration.run('--finish')).toMatchObject(refusal('repl-backlog-size'));
+  expect(await redis.info('sync_full')).toBe('1');
+});
+
+const deletedPending = ['XADD s 1 f v', 'XGROUP CREATE s g 0', 'XREADGROUP GROUP g me STREAMS s >', 'XDEL s 1'].map(
+  (line) => line.split(' '),
+);
+
+it('loses the pending ids of deleted entries only with a flag', async () => {
+  const { redis, migration } = await start();
+  await redis.all(deletedPending);
+  expect(await migration.run('--follow')).toMatchObject(refusal('"s": the id 1-0 .*--drop-deleted-pending'));
+  expect(await migration.run('--finish')).toMatchObject(refusal('has failed'));
+  await migration.follow('--replace', '--drop-deleted-pending');
+  expect(await migration.run('--finish')).toMatchObject({ code: 0, stdout: expect.stringContaining('1 pending id') });
+});
+
+it('does not lose them by scan either', async () => {
+  const { redis, migration } = await start(...withEvents);
+  await redis.all(deletedPending);
+  await migration.follow('--scan');
+  expect(await migration.run('--finish')).toMatchObject(refusal('"s": the id 1-0 .*--drop-deleted-pending'));
+  expect(await migration.run('--finish', '--drop-deleted-pending')).toMatchObject({ code: 0 });
+});
+
+it('names --scan where PSYNC is blocked, and repairs at --finish what had no event', async () => {
+  const { cluster, redis, migration, target } = await start('--rename-command', 'PSYNC', '');
+  await redis.call('MSET', 'flushed', 1, 'kept', 1);
+  expect(await migration.run('--follow')).toMatchObject(refusal('with --scan'));
+  expect(await migration.run('--follow', '--scan')).toMatchObject(refusal('notify-keyspace-events'));
+  expect(await migration.position()).toBeNull();
+  await redis.call('CONFIG', 'SET', withEvents[0]!.slice(2), 'KA');
+  const importer = await migration.follow('--scan');
+  await redis.all([
+    ['CLIENT', 'KILL', 'TYPE', 'pubsub'],
+    ['SET', 'missed', 1],
+  ]);
+  await until('a new scan', hangMs, async () => (await target.call('GET', 'missed')) === '1');
+  await migration.caughtUp(importer);
+  const other = new Migration(cluster, await startRedis(...withEvents));
+  expect(await other.run('--finish')).toMatchObject(refusal('the import follows 127.0.0.1'));
+  await redis.all([['CONFIG', 'SET', 'notify-keyspace-events', ''], ['FLUSHALL']]);
+  expect(await migration.run('--finish')).toMatchObject(refusal('Redis has no keys'));
+  await redis.all([
+    ['MSET', 'kept', 2, 'new', 1],
+    ['EXPIRE', 'new', 3_600],
+  ]);
+  expect(await migration.run('--finish')).toMatchObject({ code: 0 });
+  expect(await differences(redis, target)).toEqual({ keys: 2, different: [] });
+  expect(await target.call('EXISTS', POSITION_KEY)).toBe(0);
+});
+
+it('keeps a hash field that is renewed while the import lags, where Redis has field TTLs', async () => {
+  const { redis, migration, target } = await start();
+  const expire = (ms: number, ...fields: string[]) => ['HPEXPIRE', 'cart', ms, 'FIELDS', fields.length, ...fields];
+  await redis.all([['HSET', 'cart', 'old', 1, 'new', 2, 'gone', 3, 'plain', 4], expire(3_600_000, 'old')]);
+  const importer = await migration.follow();
+  importer.signal('SIGSTOP');
+  await redis.all([expire(1_000, 'new', 'gone'), expire(7_200_000, 'new'), ['SET', 'clock', 1, 'PX', 1_500]]);
+  await until('the first TTL has passed', hangMs, async () => (await redis.call('EXISTS', 'clock')) === 0);
+  expect(await migration.run('--finish')).toMatchObject({ code: 0 });
+  expect(await differences(redis, target)).toEqual({ keys: 1, different: [] });
+});

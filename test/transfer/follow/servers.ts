@@ -1,0 +1,145 @@
+/**
+ * A real Redis, a cluster and the importer between them. FOLLOW_REDIS names another server program than
+ * `redis-server`, such as that of Redis 8 or Valkey.
+ */
+import { spawn } from 'node:child_process';
+import { onTestFinished } from 'vitest';
+import { Failure, type RespValue, respRequest, respValue } from '../../../src/protocol/resp-client.js';
+import { POSITION_KEY } from '../../../src/transfer/position.js';
+import { RespConnection } from '../../redis/play.js';
+import {
+  Cluster,
+  freePort,
+  hangMs,
+  Program,
+  runProgram,
+  temporaryFolder,
+  until,
+  watchOver,
+} from '../../support/cluster.js';
+
+export type Args = readonly (string | number)[];
+
+export class Client {
+  readonly port: number;
+  readonly #connection: RespConnection;
+  #last: Promise<unknown> = Promise.resolve();
+
+  constructor(port: number) {
+    this.port = port;
+    this.#connection = new RespConnection(port);
+    onTestFinished(() => this.close());
+  }
+
+  /** Errors are among the replies. */
+  all(commands: readonly Args[]): Promise<RespValue[]> {
+    const replies = this.#last.then(async () => {
+      this.#connection.send(Buffer.from(commands.map((args) => respRequest(args.map(String))).join(''), 'latin1'));
+      const values: RespValue[] = [];
+      for (const _ of commands) values.push(respValue(await this.#connection.reply())!.value);
+      return values;
+    });
+    this.#last = replies;
+    return replies;
+  }
+
+  async call<T = RespValue>(...args: Args): Promise<T> {
+    const [reply] = await this.all([args]);
+    if (reply instanceof Failure) throw new Error(`${args[0]}: ${reply.text}`);
+    return reply as T;
+  }
+
+  async info(field: string): Promise<string | undefined> {
+    return new RegExp(`^${field}:(.*)`, 'm').exec(await this.call('INFO', 'ALL'))?.[1];
+  }
+
+  close(): void {
+    this.#connection.close();
+  }
+}
+
+export async function startRedis(...args: string[]): Promise<Client> {
+  const port = await freePort();
+  const settings = `--port ${port} --bind 127.0.0.1 --repl-diskless-sync-delay 0 --repl-backlog-size 256mb`;
+  const server = spawn(process.env.FOLLOW_REDIS ?? 'redis-server', [...settings.split(' '), '--save', '', ...args], {
+    cwd: temporaryFolder(),
+    // SORT ALPHA follows the locale in Redis, and compares bytes here.
+    env: { ...process.env, LC_ALL: 'C' },
+  });
+  watchOver(server);
+  onTestFinished(() => void server.kill('SIGKILL'));
+  let log = '';
+  server.stdout.on('data', (bytes) => {
+    log += bytes;
+  });
+  await until('Redis starts', hangMs, () => log.includes('Ready to accept connections'));
+  return new Client(port);
+}
+
+export async function startCluster(size: number, ...args: string[]): Promise<Cluster> {
+  const cluster = await Cluster.start({ size, args });
+  onTestFinished(() => cluster.stop());
+  return cluster;
+}
+
+export const withEvents = ['--notify-keyspace-events', 'EA'];
+
+export class Migration {
+  readonly #cluster: Cluster;
+  readonly #redis: Client;
+  readonly #args: readonly string[];
+
+  constructor(cluster: Cluster, redis: Client, source = [`redis://127.0.0.1:${redis.port}`]) {
+    this.#cluster = cluster;
+    this.#redis = redis;
+    this.#args = ['import', ...source, '--at', cluster.nodes.map(({ address }) => address).join(',')];
+  }
+
+  run(...flags: string[]) {
+    return runProgram([...this.#args, ...flags]);
+  }
+
+  start(...flags: string[]): Program {
+    const program = new Program([...this.#args, '--follow', ...flags]);
+    onTestFinished(() => program.signal('SIGKILL'));
+    return program;
+  }
+
+  /** Resolves when the first copy is complete. */
+  async follow(...flags: string[]): Promise<Program> {
+    const program = this.start(...flags);
+    await until('the import follows', hangMs, () => program.stderr.includes('now following') || !!program.exit);
+    if (program.exit) throw new Error(program.stderr);
+    return program;
+  }
+
+  async target(): Promise<Client> {
+    return new Client((await this.#cluster.leader()).port);
+  }
+
+  /** Waits until a write that Redis takes now has arrived. */
+  async caughtUp(program: Program): Promise<void> {
+    const mark = `${Math.random()}`;
+    await until('the import catches up', hangMs, async () => {
+      // Random commands may flush or swap the lower databases.
+      await this.#redis.all([
+        ['SELECT', 9],
+        ['SET', 'mark', mark],
+        ['SELECT', 0],
+      ]);
+      const target = await this.target();
+      const [, found] = await target
+        .all([
+          ['SELECT', 9],
+          ['GET', 'mark'],
+        ])
+        .finally(() => target.close());
+      return found === mark || !!program.exit;
+    });
+    if (program.exit) throw new Error(program.stderr);
+  }
+
+  async position(): Promise<string | null> {
+    return (await this.target()).call('GET', POSITION_KEY);
+  }
+}
