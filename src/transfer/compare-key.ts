@@ -155,7 +155,7 @@ const streamRows: Readonly<Record<Section, (row: Row) => readonly [name: string,
   ids: (row) => ['the last id, or the counts of the stream', row],
   groups: (row) => [`the group ${shown(row[0]!)}`, row.slice(0, 2)],
   consumers: (row) => [`the consumer ${shown(row[1]!)} of the group ${shown(row[0]!)}`, row],
-  pending: (row) => [`the pending entry ${row[2]} of the group ${shown(row[0]!)}`, row.toSpliced(3, 1)],
+  pending: (row) => [`the pending entry ${row[2]} of the group ${shown(row[0]!)}`, row.slice(0, 3)],
 };
 
 async function* rowsIn(ask: Ask, key: string, type: 'list' | 'stream') {
@@ -164,6 +164,8 @@ async function* rowsIn(ask: Ask, key: string, type: 'list' | 'stream') {
     for (const row of rows) {
       const [name, words] = type === 'list' ? [`the element ${index++}`, row] : streamRows[section](row);
       yield { section, name, words };
+      // Named apart, because Redis does not replicate each increment.
+      if (section === 'pending') yield { section, name: `the delivery count of ${name}`, words: row.slice(4) };
     }
 }
 

@@ -50,7 +50,7 @@ const planted: Record<string, readonly [readonly string[], string, string | RegE
   group: [stream, 'XGROUP SETID K g 1-1', 'different: the group "g"'],
   consumer: [stream, 'XGROUP CREATECONSUMER K g d', /the consumer "d" of the group "g" here$/],
   pending: [stream, 'XACK K g 2-1', 'different: the pending entry 2-1 of the group "g" in Redis, the end here'],
-  deliveries: [stream, 'XCLAIM K g c 0 1-1', 'different: the pending entry 1-1 of the group "g"'],
+  deliveries: [stream, 'XCLAIM K g c 0 1-1', 'different: the delivery count of the pending entry 1-1 of the group "g"'],
 };
 
 it('finds no difference after an import, and then each planted one', async () => {
