@@ -81,7 +81,9 @@ async function drain(url: Address, copy: Copy, position: Position): Promise<void
     const wanted = expected.get(database) ?? 0;
     if (size === wanted) continue;
     const remedy = `distributed compare names them. Delete extra keys and run --finish again, or ${copyAgain}`;
-    throw new Stop(`database ${database} has ${counted(size, 'key')} here and ${wanted} in Redis; ${remedy}`);
+    throw new Stop(
+      `database ${database} has ${counted(size, 'key')} here and ${wanted.toLocaleString('en')} in Redis; ${remedy}`,
+    );
   }
 }
 

@@ -17,11 +17,12 @@ interface Bull {
 
 // The random commands flush and swap the databases 0, 1 and 15.
 const [jobDatabase, sessionDatabase, resultDatabase] = [3, 4, 5];
+const seed = Number(process.env.SEED ?? 91);
 const [sessionCount, sessionMs] = [50, 3_000];
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** The commands of one family on a few keys, which then move out of the way, so that no later case hides a fault. */
-function randomCase(dice: Dice, number: number): Args[] {
+function randomCase(dice: Dice, number: number, isKept = true): Args[] {
   const name = dice.of('strings', ...Object.keys(families).filter((one) => one !== 'blocking'));
   const family = families[name];
   const one = (): Args => {
@@ -31,7 +32,11 @@ function randomCase(dice: Dice, number: number): Args[] {
     }
     const command = dice.of(...Object.keys(family.commands));
     const args = [...command.split(' '), ...family.commands[command]!(dice)];
-    return (family.admits?.(args) ?? true) ? args : one();
+    // Newer servers cut the index of LSET to 32 bits, where a node refuses it and so stops the import.
+    const overflows = command === 'lset' && Math.abs(Number(args[2])) >= 2 ** 31;
+    // A BITFIELD that fails still extends its key, which Redis does not replicate.
+    const isUnreplicated = command === 'bitfield' && args.some((arg) => /^fail$/i.test(arg));
+    return !overflows && !isUnreplicated && (family.admits?.(args) ?? true) ? args : one();
   };
   const step = (): Args[] => {
     if (dice.once(8)) return [['MULTI'], ...dice.many(1, 4, one), ['EXEC']];
@@ -41,7 +46,8 @@ function randomCase(dice: Dice, number: number): Args[] {
     ['COPY', key, `${name}:${number}:${key}`, 'DB', resultDatabase],
     ['DEL', key],
   ]);
-  return [...(family?.fill(dice) ?? []), ...dice.many(10, 30, step).flat(), ['SELECT', 0], ...moves];
+  const steps = [...dice.many(10, 30, step).flat(), ['SELECT', 0]];
+  return isKept ? [...(family?.fill(dice) ?? []), ...steps, ...moves] : steps;
 }
 
 /** Programs on Redis. `stop` resolves when they write no more. */
@@ -54,7 +60,7 @@ async function startPrograms(port: number) {
     new bull.Worker('mail', async ({ data }: { data: number }) => runs[data]!++, options(at));
   const [queue, worker] = [new bull.Queue('mail', options(port)), work(port)];
   const addJob = (delay: number) => queue.add('job', runs.push(0) - 1, { delay, removeOnComplete: 20 });
-  const [random, sessions, dice] = [new Client(port), new Client(port), new Dice(Number(process.env.SEED ?? 91))];
+  const [random, sessions, dice] = [new Client(port), new Client(port), new Dice(seed)];
   const names = Array.from({ length: sessionCount }, (_, i) => `session:${i}`);
   await sessions.call('SELECT', sessionDatabase);
   // Redis replicates the SET only if the session is missing there: at first, and if this process was stalled.
@@ -72,12 +78,15 @@ async function startPrograms(port: number) {
   const loops = Promise.all([
     repeat(50, () => addJob(runs.length % 5 ? 0 : 500)),
     repeat(200, () => renew(sessionMs)),
-    repeat(400, () => random.all(randomCase(dice, cases++))),
+    // The data must not grow without bound on a slow machine, so later cases stay in their few keys.
+    repeat(300, () => random.all(randomCase(dice, cases, cases++ < 150))),
     // A batch that is applied twice, or never, shows in a counter.
     repeat(10, () => sessions.call('INCR', 'visits')),
   ]);
-  onTestFinished(() => {
+  onTestFinished(async () => {
     isRunning = false;
+    await Promise.allSettled([loops, worker.close()]);
+    await queue.close();
   });
   const stop = async (): Promise<void> => {
     await worker.close();
@@ -121,7 +130,7 @@ it.each([
   expect(await migration.run('--finish')).toMatchObject({ code: 1, stderr: expect.stringContaining('takes writes') });
   await migration.caughtUp(importer);
   await programs.stop();
-  expect(await migration.run('--finish', '--drop-deleted-pending')).toMatchObject({ code: 0 });
+  await migration.finish('--drop-deleted-pending');
   expect((await importer.finish()).code).toBe(1);
 
   const target = await migration.target();
@@ -136,4 +145,16 @@ it.each([
   expect(new Set(programs.runs)).toEqual(new Set([1]));
   expect(await redis.info('sync_full')).toBe(mode === 'PSYNC' ? '1' : '0');
   expect(await redis.call('CONFIG', 'GET', '*')).toEqual(settings);
+});
+
+it('many random commands have the same effects here', async () => {
+  const [cluster, redis] = await Promise.all([startCluster(1), startRedis()]);
+  const [migration, dice] = [new Migration(cluster, redis), new Dice(seed)];
+  const importer = await migration.follow();
+  for (let i = 0; i < 500; i++) await redis.all(randomCase(dice, i));
+  await migration.caughtUp(importer);
+  await migration.finish();
+  const { keys, different } = await differences(redis, await migration.target());
+  expect(different).toEqual([]);
+  expect(keys).toBeGreaterThan(500);
 });

@@ -82,7 +82,7 @@ it('follows a replica in the database that its primary has selected, and through
   ]);
   await replica.call('REPLICAOF', 'NO', 'ONE');
   await migration.caughtUp(importer);
-  expect(await migration.run('--finish')).toMatchObject({ code: 0 });
+  await migration.finish();
   expect(await differences(replica, target)).toEqual({ keys: 3, different: [] });
   expect(await replica.info('sync_full')).toBe('1');
 });
@@ -107,7 +107,7 @@ it('stops for good at a command that the cluster refuses, until --replace', asyn
   await target.call('SET', 'foreign', 1);
   expect(await migration.run('--finish')).toMatchObject(refusal('has 2 keys here and 1 in Redis'));
   expect(await target.call('DEL', 'foreign')).toBe(1);
-  expect(await migration.run('--finish')).toMatchObject({ code: 0 });
+  await migration.finish();
 });
 
 it('stops at the memory limit, and resumes below it', async () => {
@@ -118,7 +118,7 @@ it('stops at the memory limit, and resumes below it', async () => {
   await redis.all(Array.from({ length: 300 }, (_, i) => ['APPEND', `key:${i}`, 'x'.repeat(100_000)]));
   expect({ ...(await importer.finish()), stderr: importer.stderr }).toMatchObject(refusal('OOM.*memory-limit'));
   await limit('256MiB');
-  expect(await migration.run('--finish')).toMatchObject({ code: 0 });
+  await migration.finish();
   expect(await differences(redis, target)).toEqual({ keys: 300, different: [] });
 });
 
@@ -151,7 +151,7 @@ it('does not lose them by scan either', async () => {
   await redis.all(deletedPending);
   await migration.follow('--scan');
   expect(await migration.run('--finish')).toMatchObject(refusal('"s": the id 1-0 .*--drop-deleted-pending'));
-  expect(await migration.run('--finish', '--drop-deleted-pending')).toMatchObject({ code: 0 });
+  await migration.finish('--drop-deleted-pending');
 });
 
 it('names --scan where PSYNC is blocked, and repairs at --finish what had no event', async () => {
@@ -176,7 +176,7 @@ it('names --scan where PSYNC is blocked, and repairs at --finish what had no eve
     ['MSET', 'kept', 2, 'new', 1],
     ['EXPIRE', 'new', 3_600],
   ]);
-  expect(await migration.run('--finish')).toMatchObject({ code: 0 });
+  await migration.finish();
   expect(await differences(redis, target)).toEqual({ keys: 2, different: [] });
   expect(await target.call('EXISTS', POSITION_KEY)).toBe(0);
 });
@@ -189,6 +189,6 @@ it('keeps a hash field that is renewed while the import lags, where Redis has fi
   importer.signal('SIGSTOP');
   await redis.all([expire(1_000, 'new', 'gone'), expire(7_200_000, 'new'), ['SET', 'clock', 1, 'PX', 1_500]]);
   await until('the first TTL has passed', hangMs, async () => (await redis.call('EXISTS', 'clock')) === 0);
-  expect(await migration.run('--finish')).toMatchObject({ code: 0 });
+  await migration.finish();
   expect(await differences(redis, target)).toEqual({ keys: 1, different: [] });
 });

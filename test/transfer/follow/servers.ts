@@ -113,6 +113,13 @@ export class Migration {
     return program;
   }
 
+  /** Resolves with the report. */
+  async finish(...flags: string[]): Promise<string> {
+    const { code, stdout, stderr } = await this.run('--finish', ...flags);
+    if (code !== 0) throw new Error(stderr);
+    return stdout;
+  }
+
   async target(): Promise<Client> {
     return new Client((await this.#cluster.leader()).port);
   }
