@@ -1,6 +1,6 @@
 /** A RESP connection to some node of the cluster. RESP carries values of any size, which the line protocol does not. */
 import type { Address } from '../../client/address.js';
-import { Connection } from '../../client/connection.js';
+import { Connection, ConnectionError } from '../../client/connection.js';
 import { Members } from '../../client/core/members.js';
 import { realPlatform } from '../../client/core/real-platform.js';
 import { isFound, type Outcome } from '../../client/core/search.js';
@@ -9,6 +9,8 @@ import { CliError, reasonOf } from '../../terminal/report.js';
 import { Redis } from '../redis.js';
 import type { Words } from '../source.js';
 import { pauseAfter, Stop } from './errors.js';
+
+const statusMs = 5_000;
 
 const isSetback = (reply: RespValue): reply is Failure =>
   reply instanceof Failure && /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN)$/.test(reply.code);
@@ -25,7 +27,7 @@ export class ClusterLink {
   async ask(commands: readonly Words[]): Promise<RespValue[]> {
     for (;;) {
       try {
-        this.#node ??= await this.#connect();
+        this.#node ??= await Redis.openNode(await this.#find());
         const replies = await this.#node.ask(commands);
         const setback = replies.find(isSetback);
         if (!setback) return replies;
@@ -38,14 +40,29 @@ export class ClusterLink {
     }
   }
 
-  async #connect(): Promise<Redis> {
+  /** Only the line protocol's STATUS lists them. */
+  async hasCaches(): Promise<boolean> {
+    const isListed = async (address: Address): Promise<boolean> => {
+      const connection = await Connection.open(address, statusMs);
+      const [status] = await connection.exchange(Buffer.from('STATUS\n'), statusMs).finally(() => connection.close());
+      return status!.includes('"caches":[');
+    };
+    for (;;)
+      try {
+        return await isListed(await this.#find());
+      } catch (error) {
+        await pauseAfter(error instanceof ConnectionError ? new CliError(error.message) : error);
+      }
+  }
+
+  async #find(): Promise<Address> {
     const { members } = this;
     const outcome = await new Promise<Outcome>((resolve) => members.search(members.addresses, false, resolve));
     if (isFound(outcome)) {
       outcome.wire.close();
       // The next search is after a failure of this node.
       members.tryLast(outcome.wire.address);
-      return Redis.openNode({ ...outcome.wire.address, database: 0 });
+      return { ...outcome.wire.address, database: 0 };
     }
     const mayCome = members.wasReached ? !members.verdict(outcome) : outcome.some(({ isUnready }) => isUnready);
     throw new (mayCome ? CliError : Stop)(reasonOf(outcome));

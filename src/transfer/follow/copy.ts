@@ -75,6 +75,12 @@ export class Copy {
     return this.#link.members.addresses;
   }
 
+  /** A key that is evicted here, and then written again by the stream, would be wrong without any sign. */
+  async refuseCaches(): Promise<void> {
+    if (await this.#link.hasCaches())
+      throw new Stop('the cluster may evict keys of the copy; run distributed cache remove, and add caches afterwards');
+  }
+
   /** Leaves the position to its owner. */
   async peek(): Promise<Position | undefined> {
     return parsed(String(await this.#call(['GET', POSITION_KEY])));

@@ -36,6 +36,7 @@ export async function finish(addresses: readonly Address[], url: Address, option
 
 async function catchUp(url: Address, copy: Copy, position: Position): Promise<void> {
   checkResumable(position, url);
+  await copy.refuseCaches();
   // This comes before the takeover, so that a refusal leaves the importer running.
   const quiet = await awaitQuiet(url);
   let keys = 0;

@@ -41,6 +41,7 @@ export async function follow(addresses: readonly Address[], url: Address, option
   if (resumed) checkResumable(resumed, url);
   if (resumed && options.scan && !resumed.scanned) throw new Stop(`the import began without --scan; ${copyAgain}`);
   if (!earlier) await checkEmpty(copy);
+  await copy.refuseCaches();
   const begin = async (start: Partial<Position>): Promise<void> => {
     if (earlier) await copy.takeOver(earlier);
     else await checkEmpty(copy);

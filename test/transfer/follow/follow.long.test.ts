@@ -192,3 +192,30 @@ it('keeps a hash field that is renewed while the import lags, where Redis has fi
   await migration.finish();
   expect(await differences(redis, target)).toEqual({ keys: 1, different: [] });
 });
+
+it('refuses a cluster that may evict keys', async () => {
+  const { cluster, migration } = await start();
+  await migration.follow();
+  expect(await runProgram(['cache', 'add', 'pages/', '--at', cluster.nodes[0]!.address])).toMatchObject({ code: 0 });
+  for (const flag of ['--follow', '--finish']) expect(await migration.run(flag)).toMatchObject(refusal('may evict'));
+});
+
+it('finishes from a replica only when that has heard from its primary', async () => {
+  const { cluster, redis: primary, target } = await start('--repl-ping-replica-period', '3600');
+  const replica = await startRedis('--replicaof', '127.0.0.1', `${primary.port}`);
+  await until('the replica is in sync', hangMs, async () => (await replica.info('master_link_status')) === 'up');
+  const migration = new Migration(cluster, replica);
+  await migration.follow();
+  await primary.all([
+    ['SET', 'key', 1],
+    ['WAIT', 1, 0],
+  ]);
+  const infos = async () => Number(/\d+/.exec((await replica.info('cmdstat_info'))!));
+  const [before, finishing] = [await infos(), migration.finish()];
+  let own = 0;
+  await until('--finish keeps asking', hangMs, async () => (await infos()) - before - ++own >= 3);
+  expect(await migration.position()).toContain('"phase":"following"');
+  await primary.call('CONFIG', 'SET', 'repl-ping-replica-period', 1);
+  await finishing;
+  expect(await differences(primary, target)).toEqual({ keys: 1, different: [] });
+});
