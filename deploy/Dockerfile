@@ -28,5 +28,8 @@ VOLUME /var/lib/distributed
 ENV DISTRIBUTED_DATA_DIR=/var/lib/distributed/data
 # Every address, IPv4 and IPv6.
 ENV DISTRIBUTED_HOST=::
+# Makes glibc return large freed buffers to the system, which lowers the peak of resident memory.
+ENV MALLOC_MMAP_THRESHOLD_=262144
+ENV MALLOC_TRIM_THRESHOLD_=4194304
 EXPOSE 8080
 ENTRYPOINT ["distributed"]

@@ -18,6 +18,10 @@ const memoryMiB = 512;
 const maxSmallMs = 10_000;
 const timeout = 300_000;
 
+/** The node runs with the allocator settings of the image. */
+const dockerfile = readFileSync(`${root}/deploy/Dockerfile`, 'utf8');
+const env = Object.fromEntries([...dockerfile.matchAll(/^ENV (MALLOC_\w+)=(\d+)/gm)].map((match) => match.slice(1)));
+
 let cluster: Cluster;
 let ports: Ports;
 
@@ -26,7 +30,7 @@ beforeAll(async () => {
   const container = `data:text/javascript,process.constrainedMemory = () => ${memoryMiB * MIB}`;
   const http = await freePort();
   const args = ['--request-timeout', '30s', '--rest-port', `${http}`];
-  cluster = await Cluster.start({ size: 1, nodeArgs: ['--import', container], args });
+  cluster = await Cluster.start({ size: 1, nodeArgs: ['--import', container], args, env });
   const node = cluster.node(1);
   ports = { tcp: node.port, http };
   await newestVersion(node);
