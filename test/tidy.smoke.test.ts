@@ -41,7 +41,9 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   ui: ['client', 'protocol'],
   terminal: ['client', 'replica', 'env'],
   transfer: ['terminal', 'client', 'replica', 'commands', 'protocol', 'store', 'env'],
+  archive: ['transfer', 'terminal', 'client', 'replica', 'protocol', 'transport', 'raft', 'log', 'store', 'env'],
   cli: [
+    'archive',
     'transfer',
     'terminal',
     'ui',
@@ -125,7 +127,7 @@ describe('imports', () => {
   it('name few packages, and no native addon', () => {
     const packages = new Set(imports.map(({ from }) => from).filter((from) => !/^(\.|node:)/.test(from)));
     // msgpackr's main entry would load a native addon where there is one.
-    const ofProgram = ['@peculiar/x509', 'commander', 'msgpackr/pack', 'prom-client'];
+    const ofProgram = ['@peculiar/x509', 'age-encryption', 'commander', 'msgpackr/pack', 'prom-client'];
     const ofPage = ['preact', 'preact/hooks', 'uplot', 'uplot/dist/uPlot.min.css'];
     expect([...packages].sort()).toEqual([...ofProgram, ...ofPage].sort());
   });
@@ -141,6 +143,7 @@ describe('a folder', () => {
     cli: 'main',
     terminal: 'report',
     transfer: 'import',
+    archive: 'storage',
   };
 
   it.each(Object.keys(layers))('begins with an essay in the main file of src/%s', (folder) => {
@@ -178,6 +181,7 @@ describe('the checkers of the simulation', () => {
 describe('the deterministic parts', () => {
   /** The folders that reach the real world. Every other one is deterministic, and so is a new one. */
   const exempt = [
+    'archive',
     'bench',
     'cli',
     'client',

@@ -1,0 +1,112 @@
+/** A storage in a directory. An object is written under a temporary name, synced, and renamed. */
+import { randomBytes } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { CliError } from '../terminal/report.js';
+import { whyNoFile } from '../transfer/streams.js';
+import type { Body, Storage } from './types.js';
+
+const temporaryName = (): string => `.distributed-${randomBytes(8).toString('hex')}.partial`;
+const isTemporary = (name: string): boolean => /^\.distributed-[\da-f]{16}\.partial$/.test(name);
+/** A temporary file that nothing has written to for this long belongs to a process that was killed. */
+const abandonedMs = 3_600_000;
+
+export class DirectoryStorage implements Storage {
+  readonly name: string;
+  readonly #root: string;
+  readonly #swept = new Set<string>();
+
+  constructor(location: string) {
+    this.name = location.replace(/(?<=.)\/+$/, '');
+    this.#root = resolve(location);
+  }
+
+  async *list(prefix: string): AsyncGenerator<{ key: string; bytes: number }> {
+    try {
+      yield* this.#walk('', prefix);
+    } catch (error) {
+      throw new CliError(`cannot list ${this.name}: ${whyNoFile(error as Error)}`);
+    }
+  }
+
+  async *get(key: string): AsyncGenerator<Uint8Array> {
+    try {
+      yield* createReadStream(join(this.#root, key));
+    } catch (error) {
+      throw this.#failure('read', key, error);
+    }
+  }
+
+  async put(key: string, body: Body): Promise<void> {
+    const failed = (error: unknown): never => {
+      throw this.#failure('write', key, error);
+    };
+    const path = join(this.#root, key);
+    const temporary = join(dirname(path), temporaryName());
+    await this.#prepare(dirname(path)).catch(failed);
+    const file = await open(temporary, 'wx', 0o600).catch(failed);
+    try {
+      for await (const bytes of body) await file.appendFile(bytes).catch(failed);
+      await file.sync().catch(failed);
+      await file.close().catch(failed);
+      await rename(temporary, path).catch(failed);
+      await syncDirectory(dirname(path)).catch(failed);
+    } catch (error) {
+      await file.close().catch(() => {});
+      await rm(temporary, { force: true }).catch(() => {});
+      throw error;
+    }
+  }
+
+  async delete(key: string): Promise<void> {
+    await rm(join(this.#root, key), { force: true }).catch((error) => {
+      throw this.#failure('delete', key, error);
+    });
+  }
+
+  async *#walk(above: string, prefix: string): AsyncGenerator<{ key: string; bytes: number }> {
+    const entries = (await readdir(join(this.#root, above), { withFileTypes: true }).catch(ifAbsent)) ?? [];
+    const keys = entries
+      // Only root may read lost+found, which an archive on a volume of its own has.
+      .filter(({ name }) => !isTemporary(name) && name !== 'lost+found')
+      .map((entry) => above + entry.name + (entry.isDirectory() ? '/' : ''));
+    for (const key of keys.sort()) {
+      if (key.endsWith('/')) {
+        if (key.startsWith(prefix) || prefix.startsWith(key)) yield* this.#walk(key, prefix);
+      } else if (key.startsWith(prefix)) {
+        const found = await stat(join(this.#root, key)).catch(ifAbsent);
+        if (found?.isFile()) yield { key, bytes: found.size };
+      }
+    }
+  }
+
+  /** Creates a directory durably, and once an hour removes what killed writers have left in it. */
+  async #prepare(directory: string): Promise<void> {
+    const first = await mkdir(directory, { recursive: true, mode: 0o700 });
+    if (first !== undefined)
+      for (let made = directory; made.length >= first.length; made = dirname(made)) await syncDirectory(dirname(made));
+    if (this.#swept.has(directory)) return;
+    this.#swept.add(directory);
+    setTimeout(() => this.#swept.delete(directory), abandonedMs).unref();
+    for (const name of (await readdir(directory)).filter(isTemporary)) {
+      const found = await stat(join(directory, name)).catch(ifAbsent);
+      if (found && Date.now() - found.mtimeMs > abandonedMs) await rm(join(directory, name), { force: true });
+    }
+  }
+
+  #failure(verb: string, key: string, error: unknown): CliError {
+    return new CliError(`cannot ${verb} ${this.name}/${key}: ${whyNoFile(error as Error)}`);
+  }
+}
+
+function ifAbsent(error: NodeJS.ErrnoException): undefined {
+  if (error.code !== 'ENOENT') throw error;
+}
+
+async function syncDirectory(path: string): Promise<void> {
+  // Windows cannot sync a directory.
+  if (process.platform === 'win32') return;
+  const directory = await open(path, 'r');
+  await directory.sync().finally(() => directory.close());
+}

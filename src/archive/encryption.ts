@@ -1,0 +1,75 @@
+/** Encrypts with the package age-encryption. It is large, so it is an optional peer dependency that loads on demand. */
+import { CliError } from '../terminal/report.js';
+
+type Age = typeof import('age-encryption');
+
+async function loadAge(): Promise<Age> {
+  try {
+    return await import('age-encryption');
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    throw new CliError(
+      code === 'ERR_MODULE_NOT_FOUND'
+        ? 'encryption needs the package age-encryption; install it beside this one: npm install age-encryption'
+        : `cannot load the package age-encryption, which needs Node.js 20.19 or newer: ${message}`,
+    );
+  }
+}
+
+/** Throws unless it can encrypt to these recipients. No error shows one, since it may be a secret key by mistake. */
+export async function encrypterFor(recipients: readonly string[]): Promise<InstanceType<Age['Encrypter']>> {
+  const encrypter = new (await loadAge()).Encrypter();
+  try {
+    for (const recipient of recipients) encrypter.addRecipient(recipient);
+  } catch {
+    throw new CliError('a recipient is no public key of age; age-keygen -y FILE prints one, which begins with age1', 2);
+  }
+  return encrypter;
+}
+
+export async function* encrypted(
+  body: AsyncIterable<Uint8Array>,
+  recipients: readonly string[],
+): AsyncGenerator<Uint8Array> {
+  const encrypter = await encrypterFor(recipients);
+  yield* await encrypter.encrypt(webStream(body));
+}
+
+export async function* decrypted(
+  body: AsyncIterable<Uint8Array>,
+  name: string,
+  identities: readonly string[] = [],
+): AsyncGenerator<Uint8Array> {
+  const source = webStream(body);
+  try {
+    if (identities.length === 0)
+      throw new CliError(`${name} is encrypted; pass --identity and the file with its secret key`);
+    const decrypter = new (await loadAge()).Decrypter();
+    try {
+      for (const identity of identities) decrypter.addIdentity(identity);
+    } catch {
+      throw new CliError('an identity is no secret key of age, as age-keygen writes it', 2);
+    }
+    yield* await decrypter.decrypt(source);
+  } catch (error) {
+    if (error instanceof CliError) throw error;
+    const { message } = error as Error;
+    if (/no identity matched/.test(message))
+      throw new CliError(`${name} is encrypted to another key than those of --identity, or is damaged`);
+    throw new CliError(`${name} is damaged or truncated (age: ${message})`);
+  } finally {
+    await body[Symbol.asyncIterator]().return?.();
+  }
+}
+
+function webStream(body: AsyncIterable<Uint8Array>): ReadableStream<Uint8Array> {
+  const iterator = body[Symbol.asyncIterator]();
+  return new ReadableStream({
+    async pull(controller) {
+      const next = await iterator.next();
+      if (next.done) controller.close();
+      else controller.enqueue(next.value);
+    },
+    cancel: async () => void (await iterator.return?.()),
+  });
+}
