@@ -19,23 +19,24 @@ import { copyAgain, pauseAfter, Stop } from './errors.js';
 import { askSource, infoOf, librariesOf, sizesIn } from './source-info.js';
 
 const pageKeys = 1_000;
+const maxSetBytes = 32 * 1024 ** 2;
 /** XACK and XREADGROUP have no event, so streams are copied this often, but for at most a tenth of the time. */
 const streamsMs = 10_000;
 
 /** Names of keys by database, in bounded memory. */
 class KeySet {
   size = 0;
-  #bytes = 0;
+  bytes = 0;
   #keys = new Map<number, Set<string>>();
 
   /** Returns false if the set is full. */
   add(database: number, key: string): boolean {
     const keys = this.#keys.get(database) ?? new Set();
     if (keys.has(key)) return true;
-    if (this.#bytes > 32 * 1024 ** 2) return false;
+    if (this.bytes > maxSetBytes) return false;
     // A slice would keep all of the text that it arrived in.
     this.#keys.set(database, keys.add(Buffer.from(key, 'latin1').toString('latin1')));
-    this.#bytes += key.length + 64;
+    this.bytes += key.length + 64;
     this.size++;
     return true;
   }
@@ -43,7 +44,7 @@ class KeySet {
   /** Empties the set. */
   *pages(): Generator<readonly [database: number, keys: Words]> {
     const all = this.#keys;
-    [this.#keys, this.#bytes, this.size] = [new Map(), 0, 0];
+    [this.#keys, this.bytes, this.size] = [new Map(), 0, 0];
     for (const [database, set] of all)
       for (let at = 0, keys = [...set]; at < keys.length; at += pageKeys)
         yield [database, keys.slice(at, at + pageKeys)];
@@ -159,7 +160,9 @@ export class Scanner {
     for await (const [database, keys] of allKeys(this.#url, redis, this.#copy)) {
       await recopy(redis, this.#copy, database, keys, this.#streams);
       this.#scanned += keys.length;
-      await copySet(this.#changed);
+      checkSubscription();
+      // Not after each page, because a large key that keeps changing would be copied each time.
+      if (this.#changed.bytes > maxSetBytes / 4) await copySet(this.#changed);
     }
     const seconds = Math.ceil((performance.now() - startMs) / 1_000);
     tell(`copied ${counted(this.#scanned, 'key')}, now following; --finish will compare them for about ${seconds} s`);
