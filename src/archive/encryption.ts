@@ -1,5 +1,7 @@
 /** Encrypts with the package age-encryption. It is large, so it is an optional peer dependency that loads on demand. */
+import { readFileSync } from 'node:fs';
 import { CliError } from '../terminal/report.js';
+import { whyNoFile } from '../transfer/streams.js';
 
 type Age = typeof import('age-encryption');
 
@@ -14,6 +16,22 @@ async function loadAge(): Promise<Age> {
         : `cannot load the package age-encryption, which needs Node.js 20.19 or newer: ${message}`,
     );
   }
+}
+
+/** The secret keys in a file that `age-keygen` wrote. No error shows any of its content. */
+export function readIdentities(path: string | undefined): string[] {
+  if (path === undefined) return [];
+  // The path is not shown either, since it may be the key itself.
+  const unusable = (why: string) => new CliError(`cannot read the file of --identity: ${why}`);
+  let text: string;
+  try {
+    text = readFileSync(path, 'utf8');
+  } catch (error) {
+    throw unusable(whyNoFile(error as Error).replace(path, '…'));
+  }
+  const identities = text.match(/^AGE-SECRET-KEY-\S+/gm);
+  if (!identities) throw unusable('no line begins with AGE-SECRET-KEY-; name a file that age-keygen wrote');
+  return identities;
 }
 
 /** Throws unless it can encrypt to these recipients. No error shows one, since it may be a secret key by mistake. */

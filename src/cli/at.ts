@@ -37,18 +37,22 @@ interface Target {
 export const dbFlag = (help = 'the database, 0 to 15 (default: 0)') =>
   option('--db <n>', help, values.integer(0, DATABASE_COUNT - 1));
 
-/** Adds `--at`, `--data-dir`, and the TLS and log-in flags, whose values `tlsFor` and `loginFor` have. */
-export function addAt(command: Command, role: Role): Command {
+/**
+ * Adds `--at`, `--data-dir`, and the TLS and log-in flags, whose values `tlsFor` and `loginFor` have. `connects`: false
+ * if this run needs no cluster, so that none is looked for and no password is asked for.
+ */
+export function addAt(command: Command, role: Role, connects = () => true): Command {
   const at = option('--at <list>', atHelp, values.addressList);
   command.addOption(takesAddresses(command) ? at : at.env('DISTRIBUTED_AT'));
   // Not `flag`: DISTRIBUTED_DATA_DIR adds a place to the usual ones, and this flag replaces them.
   addTls(command.addOption(option('--data-dir <folder>', dataDirHelp, values.folder)));
   let target: Target;
   command.hook('preAction', async () => {
+    if (!connects()) return;
     target = named(command, role) ?? (await found(role));
     command.setOptionValue('at', target.nodes);
   });
-  addLogin(command, () => role === 'administrator' || target.usesFolder === true);
+  addLogin(command, () => role === 'administrator' || target.usesFolder === true, connects);
   return command;
 }
 

@@ -22,9 +22,10 @@ import { usualDataDir } from './serve/folders.js';
 import type * as values from './values.js';
 
 /** Adds the flag `--user`. `isLocal`: whether the command may be the administrator of this machine. */
-export function addLogin(command: Command, isLocal: () => boolean): void {
+export function addLogin(command: Command, isLocal: () => boolean, connects = () => true): void {
   command.addOption(flag('--user <name>', 'log in as this user; the password is asked for'));
   command.hook('preAction', async () => {
+    if (!connects()) return;
     const { user } = command.opts<{ user?: string }>();
     const url = applyUrls(command);
     if (url && (user === undefined || user === url.user)) await logInAs(url.user, isLocal(), url.password);

@@ -10,7 +10,6 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Address } from '../client/address.js';
 import { stringAt } from '../commands/collections/large-strings.js';
 import { dueCount, pendingCount } from '../commands/fields/deadlines.js';
 import { openHash } from '../commands/fields/hash.js';
@@ -21,13 +20,12 @@ import type { Dialect } from '../commands/rdb/format.js';
 import { limitReply } from '../commands/replies/limit.js';
 import { libraryStateIn } from '../commands/scripts/library-records.js';
 import { DATABASE_PREFIX_BYTES, databaseOf, isMarked } from '../protocol/databases.js';
-import type { BackupHeader } from '../replica/backup/file.js';
+import type { Backup, BackupHeader } from '../replica/backup/file.js';
 import { isLiveKey, recordsIn } from '../replica/backup/records.js';
 import { settingsIn } from '../replica/settings.js';
 import { Kind, ValueType } from '../store/collections.js';
 import { isOfNode, SETTINGS_KEY } from '../store/config.js';
 import { CliError, tell } from '../terminal/report.js';
-import { type Download, download } from './download.js';
 import { type ExportedKey, type ExportFormat, jsonFormat, RdbFormat } from './export-formats.js';
 import { Spool } from './spool.js';
 import { counted, interruptible, print, withProgress } from './streams.js';
@@ -36,14 +34,20 @@ import { counted, interruptible, print, withProgress } from './streams.js';
 const maxDateMs = 8.64e15;
 const printedBytes = 64 * 1024;
 
+/** The download from a node, or a stored backup. */
+export interface ExportSource extends Backup {
+  /** Otherwise only the settings among the records tell. */
+  readonly promisesDatabases?: boolean;
+}
+
 export async function exportKeys(
-  addresses: readonly Address[],
+  open: () => Promise<ExportSource>,
   prefix: string,
   database?: number,
   rdb?: Dialect,
 ): Promise<void> {
   if (rdb && process.stdout.isTTY) throw new CliError('an RDB file is binary; add > dump.rdb to the command', 2);
-  const backup = await download(addresses);
+  const backup = await open();
   const format = rdb ? new RdbFormat(rdb) : jsonFormat;
   const exporter = new Exporter(backup, format, { prefix: Buffer.from(prefix), database });
   const work = async (): Promise<void> => {
@@ -79,7 +83,7 @@ interface Wanted {
 export class Exporter {
   keys = 0;
   expiringFields = 0;
-  readonly #backup: Download;
+  readonly #backup: ExportSource;
   readonly #format: ExportFormat;
   readonly #wanted: Wanted;
   readonly #kept = new Kept();
@@ -87,7 +91,7 @@ export class Exporter {
   /** Undefined: not known yet. */
   #hasDatabases: boolean | undefined;
 
-  constructor(backup: Download, format: ExportFormat, wanted: Wanted) {
+  constructor(backup: ExportSource, format: ExportFormat, wanted: Wanted) {
     this.#backup = backup;
     this.#format = format;
     this.#wanted = wanted;

@@ -1,8 +1,8 @@
 /** What `distributed backup restore` says of its file. */
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { realDisk } from '../../src/env/real-disk.js';
-import { BackupReader } from '../../src/replica/backup/file.js';
+import { decodeBackup } from '../../src/replica/backup/transfer.js';
 import { freePort, NodePlace, removeFolder, runProgram, temporaryFolder } from '../support/cluster.js';
 
 it('restore names the date at which the backup was saved', async () => {
@@ -15,16 +15,16 @@ it('restore names the date at which the backup was saved', async () => {
   const path = join(folder, 'backup');
   // The first run waits for the leader and its first entries.
   for (let i = 0; i < 2; i++) await runProgram(['backup', 'save', path, '--at', `127.0.0.1:${port}`]);
-  const reader = new BackupReader(realDisk(), path);
-  reader.close();
+  const { header } = await decodeBackup([readFileSync(path)], path);
   const { stdout } = await runProgram(['backup', 'restore', path, '--data-dir', join(folder, 'new')]);
-  expect(stdout).toContain(`restored the backup of ${new Date(reader.header.savedMs!).toISOString()};`);
+  expect(stdout).toContain(`restored the backup of ${new Date(header.savedMs!).toISOString()};`);
 });
 
 it('restore says in plain words why it cannot read its file', async () => {
   const folder = temporaryFolder();
   onTestFinished(() => removeFolder(folder));
-  const { stderr, code } = await runProgram(['backup', 'restore', folder, '--data-dir', join(folder, 'new')]);
-  expect(stderr).toBe(`distributed: cannot read ${folder}: it is a folder or a pipe; name the file of the backup\n`);
+  const path = join(folder, 'none');
+  const { stderr, code } = await runProgram(['backup', 'restore', path, '--data-dir', join(folder, 'new')]);
+  expect(stderr).toBe(`distributed: cannot read ${path}: there is no such file or folder\n`);
   expect(code).toBe(1);
 });

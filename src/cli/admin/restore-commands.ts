@@ -1,6 +1,7 @@
 /** The command line of `backup restore` and `recover`. */
 import type { Command } from 'commander';
 import { launchOptionTable, nodeOptionTable } from '../../replica/option-table.js';
+import { addOpenFlags } from '../data/open-flags.js';
 import { flagOf, option } from '../flag.js';
 import * as values from '../values.js';
 import type { RecoverFlags, RestoreFlags } from './restore.js';
@@ -32,10 +33,9 @@ const dataDir = (help: string) =>
 
 export function addRestore(backup: Command): void {
   const id = values.integer(...nodeOptionTable.id.bounds);
-  backup
-    .command('restore')
+  addOpenFlags(backup.command('restore'))
     .description('Makes an empty folder a new cluster of one node, with the data of a backup.')
-    .argument('<file>', 'the backup', values.file)
+    .argument('<file>', 'the backup, which may be gzipped; - for standard input', values.file)
     .addOption(dataDir('the data folder of the node: empty, or not there yet'))
     .addOption(option('--id <n>', 'the --id of that node', id).env('DISTRIBUTED_ID').default(1))
     .addHelpText('after', restoreHelp)

@@ -1,7 +1,7 @@
 /** Runs `distributed backup restore` and `distributed recover`, which make a new cluster of one in a data folder. */
-import { accessSync, constants, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
+import { type OpenOptions, openBackup } from '../../archive/open.js';
 import { dateText } from '../../env/date-text.js';
 import { memoryOfProcess } from '../../env/memory.js';
 import { realEnv } from '../../env/real.js';
@@ -16,12 +16,11 @@ import { type Other, recoverFolder, type Survey } from '../../replica/restore/fr
 import type { Successor } from '../../replica/restore/successor.js';
 import { crc32c } from '../../store/crc32c.js';
 import { CliError, tell } from '../../terminal/report.js';
-import { whyNoFile } from '../../transfer/streams.js';
 import { isConfirmed } from '../confirm.js';
 import { readFlags } from '../flag.js';
 import { makeTls, tlsOfNode } from '../tls.js';
 
-export interface RestoreFlags {
+export interface RestoreFlags extends OpenOptions {
   readonly dataDir: string;
   readonly id: number;
 }
@@ -43,19 +42,10 @@ const log: NodeLog = (_level, text) => {
   if (process.stderr.isTTY) tell(text);
 };
 
-function checkReadable(file: string): void {
-  try {
-    accessSync(file, constants.R_OK);
-    if (!statSync(file).isFile()) throw new Error('it is a folder or a pipe; name the file of the backup');
-  } catch (error) {
-    throw new CliError(`cannot read ${file}: ${whyNoFile(error as Error)}`);
-  }
-}
-
-export async function runRestore(file: string, { dataDir: given, id }: RestoreFlags): Promise<void> {
-  checkReadable(file);
-  const dataDir = resolve(given);
-  const options = { file, dataDir, id, log, memoryBytes: memoryOfProcess() };
+export async function runRestore(file: string, flags: RestoreFlags): Promise<void> {
+  const dataDir = resolve(flags.dataDir);
+  const open = () => openBackup(file, flags);
+  const options = { open, dataDir, id: flags.id, log, memoryBytes: memoryOfProcess() };
   const { header, limitBytes, successor } = await restoreBackup(realEnv(), options);
   if (limitBytes < header.state.limitBytes)
     tell(`the memory limit is ${inMiB(limitBytes)}, not ${inMiB(header.state.limitBytes)}: no more fits this machine`);

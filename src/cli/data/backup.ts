@@ -2,15 +2,15 @@
 import { randomBytes } from 'node:crypto';
 import { accessSync, constants, readdirSync, realpathSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { type OpenOptions, openBackup } from '../../archive/open.js';
 import type { Address } from '../../client/address.js';
 import { DiskError } from '../../env/env.js';
 import { realDisk } from '../../env/real-disk.js';
 import { type Backup, dateOf, encodeBackup, writeBackup } from '../../replica/backup/file.js';
-import { decodeBackup } from '../../replica/backup/transfer.js';
 import { CliError, tell } from '../../terminal/report.js';
 import { onSignals } from '../../terminal/signals.js';
 import { download } from '../../transfer/download.js';
-import { bytesOf, counted, interruptible, nameOf, print, whyNoFile, withProgress } from '../../transfer/streams.js';
+import { counted, interruptible, print, whyNoFile, withProgress } from '../../transfer/streams.js';
 
 export async function saveBackup(addresses: readonly Address[], path: string): Promise<void> {
   if (path === '-' && process.stdout.isTTY)
@@ -89,18 +89,22 @@ async function toFile(backup: Backup, target: string): Promise<void> {
   }
 }
 
-export async function verifyBackup(path: string, isJson: boolean): Promise<void> {
-  const { header, chunks } = await decodeBackup(bytesOf(path), nameOf(path));
+export interface VerifyFlags extends OpenOptions {
+  readonly json?: boolean;
+}
+
+export async function verifyBackup(path: string, flags: VerifyFlags): Promise<void> {
+  const { header, chunks, name } = await openBackup(path, flags);
   for await (const _ of chunks);
   const { cluster, dataVersion, state } = header;
   const facts = { date: dateOf(header), revision: state.revision, keys: state.keys, dataVersion, cluster };
   const lines = [
-    `${nameOf(path)} is a complete backup`,
+    `${name} is a complete backup`,
     `date          ${facts.date}`,
     `revision      ${state.revision}`,
     `keys          ${state.keys}`,
     `data version  ${dataVersion}`,
     `cluster       ${cluster}`,
   ];
-  await print(`${isJson ? JSON.stringify(facts) : lines.join('\n')}\n`);
+  await print(`${flags.json ? JSON.stringify(facts) : lines.join('\n')}\n`);
 }

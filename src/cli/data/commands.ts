@@ -1,17 +1,21 @@
 /** The commands `distributed backup`, `export` and `import`, and their flags. */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import type { Command } from 'commander';
+import type { OpenOptions } from '../../archive/open.js';
 import { withoutLogin } from '../../client/address.js';
 import type { TlsOptions } from '../../client/tls.js';
 import { type Dialect, writtenVersions } from '../../commands/rdb/format.js';
 import { CliError, exitOnErrorWith, tell } from '../../terminal/report.js';
+import type { ExportSource } from '../../transfer/export.js';
 import type { FollowOptions } from '../../transfer/follow/follow.js';
 import type { ImportOptions } from '../../transfer/import.js';
 import type { Findings, Source } from '../../transfer/source.js';
 import { type AtFlags, addAt, dbFlag } from '../at.js';
 import { option, withChoices } from '../flag.js';
 import * as values from '../values.js';
+import type { VerifyFlags } from './backup.js';
 import type { CompareFlags } from './compare.js';
+import { addOpenFlags, openFlagIn } from './open-flags.js';
 
 const backupHelp = `
 A backup is one moment of the whole state, with all writes that were acknowledged before it began.
@@ -34,6 +38,7 @@ Examples:
   distributed export > all.jsonl
   distributed export config: > config.jsonl
   distributed export --rdb > dump.rdb
+  distributed export --from monday.backup.gz --rdb > dump.rdb
 
 Exit codes: 0 done; 1 error, and the output is incomplete; 2 wrong usage.`;
 
@@ -62,7 +67,8 @@ Examples:
 
 Exit codes: 0 no key is missing, extra or different; 1 some are; 2 wrong usage; 3 error.`;
 
-interface ExportFlags extends AtFlags {
+interface ExportFlags extends AtFlags, OpenOptions {
+  readonly from?: string;
   readonly rdb?: boolean;
   readonly rdbFormat?: Dialect;
 }
@@ -89,19 +95,20 @@ export function addBackup(program: Command): Command {
     .description('Saves the state of a running cluster. The file appears when it is complete.')
     .argument('<file>', 'where to save it; - for standard output', values.file)
     .action(async (file: string, { at }: AtFlags) => (await import('./backup.js')).saveBackup(at, file));
-  backup
-    .command('verify')
+  addOpenFlags(backup.command('verify'))
     .description('Reads all of a backup, and prints its date, revision, keys and data version.')
-    .argument('<file>', 'the backup; - for standard input', values.file)
+    .argument('<file>', 'the backup, which may be gzipped; - for standard input', values.file)
     .option('--json', 'print JSON')
-    .action(async (file: string, { json }: { readonly json?: boolean }) =>
-      (await import('./backup.js')).verifyBackup(file, json === true),
-    );
+    .action(async (file: string, flags: VerifyFlags) => (await import('./backup.js')).verifyBackup(file, flags));
   return backup;
 }
 
 export function addMigration(program: Command): void {
-  connecting(program.command('export'))
+  const exporting = program.command('export');
+  addAt(exporting, 'administrator', () => exporting.opts<ExportFlags>().from === undefined).addOption(
+    option('--from <backup>', 'read this backup, and no cluster; - for standard input', values.file),
+  );
+  addOpenFlags(exporting)
     .summary('write keys as JSON Lines or RDB')
     .description('Writes the keys of one moment to standard output, as JSON Lines or RDB.')
     .argument('[prefix]', 'only keys that begin with this (no pattern)', '')
@@ -114,14 +121,11 @@ export function addMigration(program: Command): void {
       ),
     )
     .addHelpText('after', exportHelp)
-    .action(async (prefix: string, { at, db, rdb, rdbFormat }: ExportFlags) =>
-      (await import('../../transfer/export.js')).exportKeys(
-        at,
-        prefix,
-        db,
-        rdbFormat ?? (rdb ? 'redis-7.0' : undefined),
-      ),
-    );
+    .action(async (prefix: string, flags: ExportFlags) => {
+      const dialect = flags.rdbFormat ?? (flags.rdb ? 'redis-7.0' : undefined);
+      const { exportKeys } = await import('../../transfer/export.js');
+      await exportKeys(() => exportSource(exporting), prefix, flags.db, dialect);
+    });
   connecting(program.command('import'))
     .summary('copy keys from RDB, JSON Lines, Redis or etcd')
     .description('Copies keys into a cluster, with their lifetimes.')
@@ -152,6 +156,18 @@ export function addMigration(program: Command): void {
       const isLive = schemeOf(source) !== undefined;
       await importKeys(flags.at, (findings) => openSource(source, flags, findings), { ...flags, isLive });
     });
+}
+
+async function exportSource(command: Command): Promise<ExportSource> {
+  const flags = command.opts<ExportFlags>();
+  if (flags.from !== undefined) {
+    if (command.getOptionValueSource('at') === 'cli' || command.getOptionValueSource('dataDir') === 'cli')
+      throw new CliError('--from reads no cluster, so it takes no --at or --data-dir', 2);
+    return (await import('../../archive/open.js')).openBackup(flags.from, flags);
+  }
+  const stray = openFlagIn(command);
+  if (stray !== undefined) throw new CliError(`${stray} needs --from and a backup`, 2);
+  return (await import('../../transfer/download.js')).download(flags.at);
 }
 
 export function addCompare(program: Command, finish: (code: number) => void): void {

@@ -24,7 +24,7 @@
  */
 import { dateText } from '../../env/date-text.js';
 import { diskFailure } from '../../env/disk-errors.js';
-import type { Disk, DiskFile } from '../../env/env.js';
+import type { Disk } from '../../env/env.js';
 import { getU32, putU32 } from '../../log/bytes.js';
 import { write } from '../../log/files.js';
 import { crc32c } from '../../store/crc32c.js';
@@ -38,7 +38,6 @@ const START_BYTES = 16;
 const HEAD_BYTES = 16;
 /** Above the largest record and the largest entry of the log. */
 const MAX_BODY_BYTES = 64 * 1024 ** 2;
-const readBytes = 1024 ** 2;
 
 /** The kinds from `snapshot` on occur only between a node and the saving side (transfer.ts), never in a file. */
 export const FrameKind = { header: 1, records: 2, end: 3, snapshot: 4, entry: 5, failure: 6, alive: 7 } as const;
@@ -156,8 +155,7 @@ export class FrameDecoder {
   #checkMagic(): void {
     const found = String.fromCharCode(...this.#bytes.subarray(0, Math.min(this.#filled, MAGIC.length)));
     if (MAGIC.startsWith(found)) return;
-    const advice = found.startsWith('\x1f\x8b') ? 'unpack it with gunzip first' : '"distributed backup save" makes one';
-    throw new NodeError(`${this.#name} is not a backup of Distributed; ${advice}`);
+    throw new NodeError(`${this.#name} is not a backup of Distributed; "distributed backup save" makes one`);
   }
 
   #complete(frames: Frame[]): void {
@@ -203,64 +201,19 @@ function parseHeader(body: Uint8Array): BackupHeader | undefined {
   }
 }
 
-/** Reads a backup file from front to back. Throws NodeError (damaged, cut short, newer) or DiskError. */
-export class BackupReader {
-  readonly header: BackupHeader;
-  readonly #file: DiskFile;
-  readonly #decoder: FrameDecoder;
-  readonly #buffer = new Uint8Array(readBytes);
-  #frames: Frame[] = [];
-  #position = 0;
-
-  /** Reads the header. The caller must `close` the reader, unless this throws. */
-  constructor(disk: Disk, path: string) {
-    this.#file = disk.open(path, { readOnly: true });
-    this.#decoder = new FrameDecoder(path);
-    try {
-      this.header = this.#decoder.header(this.#frame()!);
-    } catch (error) {
-      this.close();
-      throw error;
-    }
-  }
-
-  /** The next chunk for `Store.loadChunk`; undefined once the whole file has proved complete. */
-  next(): Uint8Array | undefined {
-    for (let frame = this.#frame(); frame; frame = this.#frame()) {
-      if (frame.kind === FrameKind.records) return frame.body;
-      if (frame.kind !== FrameKind.end) throw this.#decoder.damaged(`it has a part of the unknown kind ${frame.kind}`);
-    }
-    return undefined;
-  }
-
-  /** How much of the file is read, from 0 to 1. */
-  get share(): number {
-    return this.#position / this.#file.size();
-  }
-
-  close(): void {
-    this.#file.close();
-  }
-
-  #frame(): Frame | undefined {
-    while (this.#frames.length === 0) {
-      const read = this.#file.readSync(this.#buffer, this.#position);
-      if (read === 0) {
-        this.#decoder.end();
-        return undefined;
-      }
-      this.#position += read;
-      this.#frames = this.#decoder.push(this.#buffer.subarray(0, read));
-    }
-    return this.#frames.shift();
-  }
-}
-
 /** A state, as it goes into a backup. */
 export interface Backup {
   readonly header: BackupHeader;
   /** Chunks of whole entries. */
   readonly chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+}
+
+/** A backup that is being read. */
+export interface OpenedBackup extends Backup {
+  /** What messages call it. */
+  readonly name: string;
+  /** How much of it is read, from 0 to 1, if that is known. */
+  readonly share?: (() => number) | undefined;
 }
 
 /** The bytes of a backup file. The end frame comes only if `chunks` ends without an error. */

@@ -1,4 +1,4 @@
-/** `backup restore`: makes an empty folder a new cluster of one, with the state in a backup file. */
+/** `backup restore`: makes an empty folder a new cluster of one, with the state in a backup. */
 import type { Disk, Env } from '../../env/env.js';
 import { join } from '../../log/files.js';
 import { readMeta } from '../../log/meta.js';
@@ -6,7 +6,7 @@ import { contentOf, finishReplacement, isBeingReplaced } from '../../log/recover
 import { crc32c } from '../../store/crc32c.js';
 import { HEAP_LIMIT_BYTES } from '../../store/resident.js';
 import type { Store } from '../../store/store.js';
-import { type BackupHeader, BackupReader } from '../backup/file.js';
+import type { BackupHeader, OpenedBackup } from '../backup/file.js';
 import { isInUse } from '../folder.js';
 import { arenaBytes, arenaLimit, fittingLimit, heapBytes } from '../health/memory.js';
 import { readNote } from '../membership/notes.js';
@@ -25,7 +25,8 @@ import {
 } from './successor.js';
 
 export interface RestoreOptions extends SuccessorOptions {
-  readonly file: string;
+  /** Called once the folder has proved usable. */
+  readonly open: () => Promise<OpenedBackup>;
   readonly id: number;
 }
 
@@ -37,14 +38,14 @@ export interface Restored {
   readonly successor: Successor | undefined;
 }
 
-/** Rejects with NodeError. The folder is not touched before the whole file has proved good. */
+/** Rejects with NodeError, or as `open` does. The folder is not touched before the whole backup has proved good. */
 export async function restoreBackup(env: Env, options: RestoreOptions): Promise<Restored> {
   const { disk } = env;
   const { dataDir, id } = options;
   try {
     if (disk.exists(join(dataDir, 'lock')) && (await isInUse(env, dataDir))) throw inUse(dataDir);
     if (disk.exists(dataDir) && !isBeingReplaced(disk, dataDir)) checkEmpty(disk, dataDir);
-    const { header, store } = load(env, options);
+    const { header, store } = await load(env, options);
     const limitBytes = limitFor(header, options);
     disk.mkdir(dataDir);
     const successor = await withLock(env, dataDir, async () => {
@@ -73,31 +74,27 @@ function holds(disk: Disk, { dataDir, id }: RestoreOptions, { state }: BackupHea
   return kind === 'backup' && stateHash === state.stateHash && readMeta(disk, dataDir, crc32c)?.nodeId === id;
 }
 
-/** Loads the file as a node will: that checks every record and the state hash, and that the data fits. */
-function load(env: Env, options: RestoreOptions): { header: BackupHeader; store: Store } {
-  const { file, memoryBytes } = options;
-  if (!env.disk.exists(file)) throw new NodeError(`there is no file ${file}`);
-  const reader = new BackupReader(env.disk, file);
-  try {
-    const { header } = reader;
-    const { state } = header;
-    const heap = heapBytes(memoryBytes) ?? Number.POSITIVE_INFINITY;
-    firstRevision(env.clock.wall(), state.revision, header.dateMs);
-    const refusal = tooLarge(file, state.logicalBytes, memoryBytes, 'restore');
-    if (state.logicalBytes > Math.min(heap, memoryBytes ?? heap)) throw refusal;
-    const store = emptyStore(env, options);
-    store.loadBegin(state);
-    const progress = new LoadProgress(env.clock, options.log);
-    for (let chunk = reader.next(); chunk && store.loadChunk(chunk); chunk = reader.next())
-      progress.report('backup', reader.share);
-    const outcome = store.loadEnd(state);
-    if (outcome === 'no-memory' || (outcome === 'ok' && store.stats().usedBytes > heap)) throw refusal;
-    if (outcome !== 'ok' || state.applied === 0)
-      throw new NodeError(`${file} is damaged: its records do not match its header (${outcome}); use another backup`);
-    return { header, store };
-  } finally {
-    reader.close();
+/** Loads the backup as a node will: that checks every record and the state hash, and that the data fits. */
+async function load(env: Env, options: RestoreOptions): Promise<{ header: BackupHeader; store: Store }> {
+  const { memoryBytes } = options;
+  const { header, chunks, name, share } = await options.open();
+  const { state } = header;
+  const heap = heapBytes(memoryBytes) ?? Number.POSITIVE_INFINITY;
+  firstRevision(env.clock.wall(), state.revision, header.dateMs);
+  const refusal = tooLarge(name, state.logicalBytes, memoryBytes, 'restore');
+  if (state.logicalBytes > Math.min(heap, memoryBytes ?? heap)) throw refusal;
+  const store = emptyStore(env, options);
+  store.loadBegin(state);
+  const progress = new LoadProgress(env.clock, options.log);
+  for await (const chunk of chunks) {
+    if (!store.loadChunk(chunk)) break;
+    if (share) progress.report('backup', share());
   }
+  const outcome = store.loadEnd(state);
+  if (outcome === 'no-memory' || (outcome === 'ok' && store.stats().usedBytes > heap)) throw refusal;
+  if (outcome !== 'ok' || state.applied === 0)
+    throw new NodeError(`${name} is damaged: its records do not match its header (${outcome}); use another backup`);
+  return { header, store };
 }
 
 /**

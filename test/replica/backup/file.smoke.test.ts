@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { realDisk } from '../../../src/env/real-disk.js';
-import { type Backup, BackupReader, encodeBackup, writeBackup } from '../../../src/replica/backup/file.js';
+import { type Backup, encodeBackup, writeBackup } from '../../../src/replica/backup/file.js';
 import { decodeBackup } from '../../../src/replica/backup/transfer.js';
 import { NodeError } from '../../../src/replica/options.js';
 import { versions } from '../../../src/store/store.js';
@@ -75,7 +75,5 @@ it('replaces a file only by a complete one, which only its owner may read', asyn
   await writeBackup(disk, path, `${path}.part`, { header, chunks });
   // Windows has no permission bits: a file inherits the access control list of its directory.
   expect(statSync(path).mode & 0o777).toBe(process.platform === 'win32' ? 0o666 : 0o600);
-  const reader = new BackupReader(disk, path);
-  expect([reader.header, reader.next(), reader.next()]).toEqual([header, ...chunks, undefined]);
-  reader.close();
+  expect(await decode(readFileSync(path))).toEqual({ header, chunks });
 });

@@ -1,8 +1,9 @@
 /** Backups, restores and recoveries on the machines of a simulated cluster. */
 import { expect } from 'vitest';
 import type { Env } from '../../../src/env/env.js';
-import { readWhole, writeWhole } from '../../../src/log/files.js';
+import { readWhole } from '../../../src/log/files.js';
 import { encodeBackup } from '../../../src/replica/backup/file.js';
+import { decodeBackup } from '../../../src/replica/backup/transfer.js';
 import { versionIn } from '../../../src/replica/membership/versions.js';
 import type { NodeObserver } from '../../../src/replica/observer.js';
 import { type RestoreOptions, restoreBackup } from '../../../src/replica/restore/from-backup.js';
@@ -14,7 +15,6 @@ import { JsStore } from '../../../src/store/twin/js-store.js';
 import { kinds, statusOf, wipe } from '../../support/sim-clusters.js';
 
 export const dataDir = '/data';
-const file = '/backups/file';
 const stores = new WeakMap<SimNode, Store>();
 
 export const observerOf = (node: SimNode): NodeObserver => ({
@@ -95,9 +95,9 @@ const optionsOf = (node: SimNode) => ({
 });
 
 export function restore(cluster: SimCluster, node: SimNode, backup: Uint8Array, options: Partial<RestoreOptions> = {}) {
-  node.disk.mkdir('/backups');
-  writeWhole(node.disk, '/backups', 'file', backup);
-  return run(cluster, node, (env) => restoreBackup(env, { ...optionsOf(node), file, id: node.id, ...options }));
+  const name = 'the backup';
+  const open = async () => ({ ...(await decodeBackup([backup], name)), name });
+  return run(cluster, node, (env) => restoreBackup(env, { ...optionsOf(node), open, id: node.id, ...options }));
 }
 
 export function recover(cluster: SimCluster, node: SimNode, options: Partial<RecoverOptions> = {}) {

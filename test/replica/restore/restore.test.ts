@@ -1,7 +1,8 @@
 /** What `backup restore` and `recover` make of a folder, and what they refuse. */
 import { describe, expect, it } from 'vitest';
 import { writeWhole } from '../../../src/log/files.js';
-import { BackupReader, encodeBackup } from '../../../src/replica/backup/file.js';
+import { encodeBackup } from '../../../src/replica/backup/file.js';
+import { decodeBackup } from '../../../src/replica/backup/transfer.js';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
 import type { SimDisk } from '../../../src/sim/disk.js';
 import { aloneOptions, change, statusOf } from '../../support/sim-clusters.js';
@@ -68,7 +69,6 @@ describe('a restore', () => {
     const damaged = backup.map((byte, at) => (at === backup.length - 30 ? byte ^ 1 : byte));
     await expect(restore(cluster, node, damaged)).rejects.toThrow(/is damaged/);
     await expect(restore(cluster, node, backup.subarray(0, -1))).rejects.toThrow(/is cut short/);
-    await expect(restore(cluster, node, backup, { file: '/none' })).rejects.toThrow('there is no file /none');
     node.host.jump(-1_000);
     await expect(restore(cluster, node, backup)).rejects.toThrow(/the clock of this machine .* before the date/);
     expect(node.disk.exists(dataDir)).toBe(false);
@@ -88,7 +88,7 @@ describe('a restore', () => {
     await cluster.ask(node, 'GET begun');
     expect(await cluster.ask(node, 'STATUS')).toContain(`"limit":${32 * 1024 ** 2}`);
 
-    const { header } = new BackupReader(node.disk, '/backups/file');
+    const { header } = await decodeBackup([backup], 'it');
     const large = { ...header, state: { ...header.state, logicalBytes: 2 ** 30 } };
     const pieces: Uint8Array[] = [];
     for await (const piece of encodeBackup({ header: large, chunks: [] })) pieces.push(piece);
