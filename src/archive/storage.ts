@@ -25,6 +25,7 @@ export function isArchive(location: string): boolean {
 
 /** Creates nothing: a directory is made by the first `put`, and lists as empty until then. */
 export async function openStorage(location: string): Promise<Storage> {
-  if (isUrl(location)) throw new CliError('an archive is a directory, and not a URL', 2);
+  if (/^s3:\/\//i.test(location)) return (await import('./s3/s3.js')).openS3(location, process.env);
+  if (isUrl(location)) throw new CliError('an archive is a directory or s3://BUCKET/PREFIX, and no other URL', 2);
   return new DirectoryStorage(location);
 }

@@ -1,0 +1,118 @@
+/** A storage in a bucket of S3, or of a compatible server. The usual variables of AWS configure it. */
+import { CliError } from '../../terminal/report.js';
+import type { Body, Storage } from '../types.js';
+import { Bucket, bucketUrl, regionIn, S3Error, textIn } from './bucket.js';
+import { credentialSource } from './credentials.js';
+
+/** An upload has at most 10,000 parts, so an object has at most 78 GiB, which is more than a node holds. */
+export const PART_BYTES = 8 * 1024 ** 2;
+
+export async function openS3(location: string, env: NodeJS.ProcessEnv): Promise<Storage> {
+  const [, bucket, path = ''] = /^s3:\/\/([a-z\d][\w.-]*)(?:\/(.*))?$/i.exec(location) ?? [];
+  const parts = path.split('/').filter((part) => part !== '');
+  // The location is not shown, since it may hold a key.
+  if (bucket === undefined || parts.some((part) => /^\.\.?$/.test(part)))
+    throw new CliError('name a bucket as s3://BUCKET/PREFIX; its keys and its server come from AWS_… variables', 2);
+  const requests = new Bucket(bucketUrl(bucket, env), regionIn(env), await credentialSource(env));
+  return new S3Storage(['s3:/', bucket, ...parts].join('/'), requests, parts.map((part) => `${part}/`).join(''));
+}
+
+class S3Storage implements Storage {
+  readonly name: string;
+  readonly #bucket: Bucket;
+  /** Empty, or ends with `/`. */
+  readonly #root: string;
+
+  constructor(name: string, bucket: Bucket, root: string) {
+    this.name = name;
+    this.#bucket = bucket;
+    this.#root = root;
+  }
+
+  async *list(prefix: string): AsyncGenerator<{ key: string; bytes: number }> {
+    const found: { key: string; bytes: number }[] = [];
+    const failed = (why: string): never => {
+      throw new CliError(`cannot list ${this.name}: ${why}`);
+    };
+    let token: string | undefined;
+    do {
+      const query = { 'list-type': '2', prefix: this.#root + prefix, ...(token && { 'continuation-token': token }) };
+      const { xml } = await this.#bucket.ask({ method: 'GET', key: '', query }).catch(({ message }) => failed(message));
+      if (!xml.includes('</ListBucketResult>')) failed('the server does not answer as S3 does; check AWS_ENDPOINT_URL');
+      for (const [item] of xml.matchAll(/<Contents>.*?<\/Contents>/gs))
+        found.push({ key: textIn(item, 'Key')!.slice(this.#root.length), bytes: Number(textIn(item, 'Size')) });
+      token =
+        textIn(xml, 'IsTruncated') === 'true'
+          ? textIn(xml, 'NextContinuationToken') || failed('the server sends only a part of the list')
+          : undefined;
+    } while (token);
+    // Consoles make empty objects that stand for folders. Not every server sorts.
+    yield* found.filter(({ key }) => !/(^|\/)$/.test(key)).sort((a, b) => (a.key < b.key ? -1 : 1));
+  }
+
+  async *get(key: string): AsyncGenerator<Uint8Array> {
+    try {
+      yield* this.#bucket.download(this.#root + key);
+    } catch (error) {
+      throw this.#failure('read', key, error);
+    }
+  }
+
+  async put(key: string, body: Body): Promise<void> {
+    const ask: Ask = (method, query, bytes) =>
+      this.#bucket.ask({ method, key: this.#root + key, query, ...(bytes && { body: bytes }) }).catch((error) => {
+        throw this.#failure('write', key, error);
+      });
+    let uploadId: string | undefined;
+    const parts: string[] = [];
+    try {
+      for await (const { bytes, isLast } of partsOf(body)) {
+        if (isLast && uploadId === undefined) return void (await ask('PUT', {}, bytes));
+        uploadId ??= textIn((await ask('POST', { uploads: '' })).xml, 'UploadId');
+        if (!uploadId) throw this.#failure('write', key, new Error('the server has no multipart uploads'));
+        const partNumber = `${parts.length + 1}`;
+        const tag = (await ask('PUT', { partNumber, uploadId }, bytes)).headers.get('etag');
+        parts.push(`<Part><PartNumber>${partNumber}</PartNumber><ETag>${tag}</ETag></Part>`);
+      }
+      const list = Buffer.from(`<CompleteMultipartUpload>${parts.join('')}</CompleteMultipartUpload>`);
+      const { xml } = await ask('POST', { uploadId: uploadId! }, list);
+      if (!xml.includes('</CompleteMultipartUploadResult>'))
+        throw this.#failure('write', key, new Error('the server has not confirmed the upload'));
+    } catch (error) {
+      if (uploadId) await ask('DELETE', { uploadId }).catch(() => {});
+      throw error;
+    }
+  }
+
+  async delete(key: string): Promise<void> {
+    await this.#bucket.ask({ method: 'DELETE', key: this.#root + key }).catch((error) => {
+      if (!(error instanceof S3Error && error.code === 'NoSuchKey')) throw this.#failure('delete', key, error);
+    });
+  }
+
+  #failure(verb: string, key: string, error: unknown): CliError {
+    return new CliError(`cannot ${verb} ${this.name}/${key}: ${(error as Error).message}`);
+  }
+}
+
+type Ask = (
+  method: 'PUT' | 'POST' | 'DELETE',
+  query: Readonly<Record<string, string>>,
+  bytes?: Buffer,
+) => ReturnType<Bucket['ask']>;
+
+/** All parts but the last have the same size, which some servers require. Only an empty body has an empty part. */
+async function* partsOf(body: Body): AsyncGenerator<{ readonly bytes: Buffer; readonly isLast: boolean }> {
+  let pieces: Uint8Array[] = [];
+  let size = 0;
+  for await (const piece of body) {
+    pieces.push(piece);
+    size += piece.length;
+    if (size <= PART_BYTES) continue;
+    let rest = Buffer.concat(pieces);
+    for (; rest.length > PART_BYTES; rest = rest.subarray(PART_BYTES))
+      yield { bytes: rest.subarray(0, PART_BYTES), isLast: false };
+    [pieces, size] = [[rest], rest.length];
+  }
+  yield { bytes: Buffer.concat(pieces), isLast: true };
+}

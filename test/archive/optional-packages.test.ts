@@ -1,0 +1,15 @@
+/** Without its optional packages, the archive fails and says what to install. */
+import { expect, it, vi } from 'vitest';
+import { seal } from '../../src/archive/codec.js';
+import { credentialSource } from '../../src/archive/s3/credentials.js';
+
+vi.mock('age-encryption', () => Promise.reject(new Error('absent')));
+vi.mock('@aws-sdk/credential-provider-node', () => Promise.reject(new Error('absent')));
+
+it('yields no byte that it cannot encrypt', async () => {
+  await expect(seal([Buffer.from('secret')], { recipients: ['age1'] }).next()).rejects.toThrow('age-encryption');
+});
+
+it('needs keys in the environment', async () => {
+  await expect(credentialSource({})).rejects.toThrow(/set AWS_ACCESS_KEY_ID.*npm install @aws-sdk/);
+});
