@@ -41,6 +41,8 @@ export class PendingDeletions {
   readonly #core: Core;
   /** By prefix. None is empty. */
   readonly #lists = new Map<string, List>();
+  /** The end of the writes in flight, by key. */
+  readonly #writes = new Map<string, Promise<unknown>>();
   #weight = 0;
   #lastTicket = 0;
   #isRetrying = false;
@@ -62,8 +64,24 @@ export class PendingDeletions {
     return { pendingDeletes: (tickets?.size ?? 0) - pendingClears, pendingClears };
   }
 
+  /** Resolves when the writes of a key that are in flight now have ended, so that `has` knows their outcome. */
+  afterWrites(key: string): Promise<unknown> | undefined {
+    return this.#writes.get(key);
+  }
+
   /** Runs a write, and remembers its target if it fails without being refused. */
-  async track<R>(target: Target, write: () => Promise<R>): Promise<R> {
+  track<R>(target: Target, write: () => Promise<R>): Promise<R> {
+    const { key } = target;
+    const result = this.#run(target, write);
+    if (key === undefined) return result;
+    const ended: Promise<unknown> = Promise.allSettled([this.#writes.get(key), result]).then(
+      () => this.#writes.get(key) === ended && this.#writes.delete(key),
+    );
+    this.#writes.set(key, ended);
+    return result;
+  }
+
+  async #run<R>(target: Target, write: () => Promise<R>): Promise<R> {
     const ticket = ++this.#lastTicket;
     try {
       const result = await write();

@@ -57,7 +57,10 @@ export class Remote {
     const { core } = this;
     const sentAt = core.now();
     const wasPending = this.#pending.has(this.prefix + key);
+    const earlierWrites = this.#pending.afterWrites(this.prefix + key);
     const answer = await this.#send('read', ['ENTRY', this.prefix + key]);
+    // The reply may be handled before the failure of an earlier write.
+    if (earlierWrites) await earlierWrites;
     if (wasPending || this.#pending.has(this.prefix + key))
       throw new DistributedError('unreachable', 'the deletion of the key is pending');
     const { revision, entries } = answer as { revision: number; entries: ([Buffer, number, number] | null)[] };

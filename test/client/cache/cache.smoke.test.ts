@@ -384,6 +384,20 @@ describe('a write that fails in an outage', () => {
       expect([pendingOf(a), await keysOf(cluster)]).toEqual([[0, 0], left]);
     })());
 
+  it(
+    'hides the old value from a later read whose reply comes before the failure',
+    withTwo(async (cluster, { cache }) => {
+      await cache.set('k', 'old');
+      const failing = vi.spyOn(Engine.prototype, 'write').mockImplementationOnce(async () => {
+        await cluster.sleep(100);
+        throw new DistributedError('unreachable', 'no leader');
+      });
+      onTestFinished(() => failing.mockRestore());
+      const results = await Promise.all([cache.delete('k').catch(({ code }) => code), cache.get('k')]);
+      expect(results).toEqual(['unreachable', undefined]);
+    }),
+  );
+
   it.each([
     ['denied', 0],
     ['disk-full', 1],
