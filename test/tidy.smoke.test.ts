@@ -128,9 +128,8 @@ describe('imports', () => {
     const packages = new Set(imports.map(({ from }) => from).filter((from) => !/^(\.|node:)/.test(from)));
     // msgpackr's main entry would load a native addon where there is one.
     const ofProgram = ['@peculiar/x509', 'aws4fetch', 'commander', 'msgpackr/pack', 'prom-client'];
-    const optional = ['@aws-sdk/credential-provider-node', 'age-encryption'];
     const ofPage = ['preact', 'preact/hooks', 'uplot', 'uplot/dist/uPlot.min.css'];
-    expect([...packages].sort()).toEqual([...ofProgram, ...optional, ...ofPage].sort());
+    expect([...packages].sort()).toEqual([...ofProgram, ...ofPage].sort());
   });
 });
 

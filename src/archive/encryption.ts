@@ -2,12 +2,11 @@
 import { readFileSync } from 'node:fs';
 import { CliError } from '../terminal/report.js';
 import { whyNoFile } from '../transfer/streams.js';
+import { type Encrypter, loadOptional } from './optional.js';
 
-type Age = typeof import('age-encryption');
-
-async function loadAge(): Promise<Age> {
+async function loadAge() {
   try {
-    return await import('age-encryption');
+    return await loadOptional('age-encryption');
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     throw new CliError(
@@ -35,7 +34,7 @@ export function readIdentities(path: string | undefined): string[] {
 }
 
 /** Throws unless it can encrypt to these recipients. No error shows one, since it may be a secret key by mistake. */
-export async function encrypterFor(recipients: readonly string[]): Promise<InstanceType<Age['Encrypter']>> {
+export async function encrypterFor(recipients: readonly string[]): Promise<Encrypter> {
   const encrypter = new (await loadAge()).Encrypter();
   try {
     for (const recipient of recipients) encrypter.addRecipient(recipient);

@@ -1,11 +1,8 @@
 /** Finds the keys for S3: in the environment, or else as the AWS SDK does, which is an optional peer dependency. */
 import { CliError } from '../../terminal/report.js';
+import { type Credentials, loadOptional } from '../optional.js';
 
-export interface Credentials {
-  readonly accessKeyId: string;
-  readonly secretAccessKey: string;
-  readonly sessionToken?: string | undefined;
-}
+export type { Credentials };
 
 const setKeys = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY';
 
@@ -15,7 +12,7 @@ export async function credentialSource(env: NodeJS.ProcessEnv): Promise<() => Pr
   if (accessKeyId && secretAccessKey)
     return async () => ({ accessKeyId, secretAccessKey, sessionToken: env.AWS_SESSION_TOKEN || undefined });
   if (accessKeyId || secretAccessKey) throw new CliError(`S3 has only one of its two keys; ${setKeys}`, 2);
-  const { defaultProvider } = await import('@aws-sdk/credential-provider-node').catch(() => {
+  const { defaultProvider } = await loadOptional('@aws-sdk/credential-provider-node').catch(() => {
     const install = 'npm install @aws-sdk/credential-provider-node';
     throw new CliError(`S3 needs keys: ${setKeys}. For a role or a profile, run beside this package: ${install}`, 2);
   });
