@@ -54,6 +54,9 @@ export async function runStatus(
   const shortages = shortagesOf(statuses).map(({ text }) => text);
   for (const text of [...oldLeaders(reports), ...shortages, ...tooSmall(reports), mixedReleases(statuses)])
     if (text) tell(text);
+  const archiveAges = statuses.flatMap(({ archiveAgeMs }) => archiveAgeMs ?? []);
+  if (archiveAges.length > 0 && !json)
+    out(`continuous backup: stored up to ${Math.round(Math.min(...archiveAges) / 1_000)} s ago\n`);
   if (statuses.some(({ leader }) => leader) && (await hasUnfinishedImport(via))) tell(unfinishedImport);
   const faults = [findDivergence(reports), lackOfLeader(reports)].filter((fault) => fault !== undefined);
   for (const fault of faults) tell(fault);

@@ -39,8 +39,18 @@ const HEAD_BYTES = 16;
 /** Above the largest record and the largest entry of the log. */
 const MAX_BODY_BYTES = 64 * 1024 ** 2;
 
-/** The kinds from `snapshot` on occur only between a node and the saving side (transfer.ts), never in a file. */
-export const FrameKind = { header: 1, records: 2, end: 3, snapshot: 4, entry: 5, failure: 6, alive: 7 } as const;
+/** A backup file has only the first three kinds. The others are for transfer.ts, feed.ts and an archive's segments. */
+export const FrameKind = {
+  header: 1,
+  records: 2,
+  end: 3,
+  snapshot: 4,
+  entry: 5,
+  failure: 6,
+  alive: 7,
+  mark: 8,
+  segment: 9,
+} as const;
 
 export interface Frame {
   readonly kind: number;

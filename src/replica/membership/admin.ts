@@ -55,7 +55,8 @@ export function answerRequest(replica: Replica, line: string, answer: (line: str
   const { raft } = replica;
   if (request.request === 'status') reply(status(replica));
   else if (request.request === 'report') void replica.application.reportOf(request.id).then(answer);
-  else if (request.request === 'backup') reply(failure('a backup needs a connection of its own', null, false));
+  else if (request.request === 'backup' || request.request === 'log')
+    reply(failure('a backup needs a connection of its own', null, false));
   else if (/^(join|add)$/.test(request.request) && replica.options.staysAlone) reply(failure(aloneReason, null, false));
   else if (raft?.role !== 'leader') reply(elsewhere(replica));
   else if (request.request === 'join') join(replica, raft, request, reply);
@@ -148,7 +149,10 @@ function elsewhere({ id, raft, roster }: Replica): ClusterError {
   return failure(`node ${id} does not lead, node ${leader.id} does`, leader.address, true);
 }
 
-type Change = Exclude<ClusterRequest, { readonly request: 'status' | 'report' | 'transfer' | 'backup' | 'databases' }>;
+type Change = Exclude<
+  ClusterRequest,
+  { readonly request: 'status' | 'report' | 'transfer' | 'backup' | 'log' | 'databases' }
+>;
 
 function change(replica: Replica, raft: Raft, request: Change, reply: (value: object) => void): void {
   replica.changes.add(goalOf(replica, raft, request), (outcome) => {

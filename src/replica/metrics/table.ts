@@ -236,6 +236,11 @@ export const metricTable: readonly MetricRow[] = [
     ({ backups }) => seconds(backups.lastSavedMs ?? 0),
   ),
   metric(
+    'archived_timestamp_seconds',
+    'The newest moment that backup follow has stored from this node; 0 if none since its start.',
+    ({ backups }) => seconds(backups.archivedMs ?? 0),
+  ),
+  metric(
     'certificate_expiry_timestamp_seconds',
     'When the certificate of this node, or one above it, expires. Only with TLS.',
     ({ env }) => seconds(env.network.tls?.expires),

@@ -19,17 +19,16 @@ import type { ClusterStatus } from '../../protocol/cluster.js';
 import { MEMBERS_KEY } from '../../store/config.js';
 import { recordToApply } from '../../store/rounds.js';
 import type { Store } from '../../store/store.js';
-import { outOfMemory } from '../health/memory.js';
 import { askStatus } from '../membership/ask.js';
 import { succeeds } from '../membership/lineage.js';
 import { isOutgoing, isVoter, type Member, type Members, parseMembers, takesPart } from '../membership/members.js';
 import { readNote } from '../membership/notes.js';
-import { checkVersion, versionSetBy } from '../membership/versions.js';
 import { NodeError } from '../options.js';
 import { FirstLoad } from '../snapshots/first-load.js';
 import { LoadProgress } from '../snapshots/progress.js';
 import { DIVERGED_FILE } from '../snapshots/rebuild.js';
 import { decodeSnapshotMeta } from '../snapshots/snapshot-meta.js';
+import { applyStaged, stageEntry } from './replay.js';
 import {
   asNodeError,
   emptyStore,
@@ -150,22 +149,10 @@ function applyAll(log: ReadOnlyLog, store: Store, onStep: () => void): number | 
   for (const entry of log.entriesFrom(Math.min(store.applied + 1, log.lastIndex))) {
     dateMs = readHeader(entry.bytes).wall;
     if (entry.index <= (log.snapshot?.index ?? 0)) continue;
-    const version = versionSetBy(entry);
-    if (version !== undefined) checkVersion(version, store.versions);
-    const record = recordToApply(entry, log, log.lastIndex);
-    if (store.stage(record)) continue;
-    applyStaged(store);
-    onStep();
-    if (!store.stage(record)) throw new Error(`the store has no space for entry ${entry.index}`);
+    if (stageEntry(store, { ...entry, bytes: recordToApply(entry, log, log.lastIndex) })) onStep();
   }
   applyStaged(store);
   return dateMs;
-}
-
-function applyStaged(store: Store): void {
-  for (let state = store.apply(); state !== 'done'; state = store.apply())
-    if (state === 'no-memory') throw outOfMemory(`entry ${store.applied + 1}`);
-  while (store.sweep());
 }
 
 function ask(env: Env, member: Member): Promise<Other> {

@@ -46,12 +46,14 @@ export class Snapshots {
   readonly #rebuild: Rebuild;
   /** The store does not have the installed snapshot yet. */
   isBeingLoaded = false;
+  /** Bytes of all entries that the store has received since the node started. */
+  stagedBytes = 0;
   #restore: Restore | undefined;
   #backlog: Backlog;
 
   constructor(replica: Replica) {
     this.#replica = replica;
-    this.#taking = new SnapshotTaking(replica, () => this.#sending.needed);
+    this.#taking = new SnapshotTaking(replica, () => Math.min(this.#sending.needed, replica.backups.needed));
     this.#sending = new SnapshotSending(replica, this);
     this.#receiving = new SnapshotReceiving(replica, this);
     this.#rebuild = new Rebuild(replica);
@@ -150,6 +152,7 @@ export class Snapshots {
 
   /** The store receives this many bytes of entries. */
   stages(bytes: number): void {
+    this.stagedBytes += bytes;
     this.#taking.stages(bytes);
   }
 

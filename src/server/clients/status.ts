@@ -52,7 +52,7 @@ export type NodeStatus = ReturnType<typeof status>;
 
 /** The state hash and the applied index are from the same moment. */
 function status(node: Node) {
-  const { raft, store, log } = node.replica;
+  const { raft, store, log, backups } = node.replica;
   const { tls } = node.env.network;
   const stats = store.stats();
   const { memory: level, disk } = node.replica.shortages.measure();
@@ -89,6 +89,10 @@ function status(node: Node) {
     transactions: stats.transactions,
     connections: node.connections.connected,
     ...(tls ? { certificateExpires: dateText(tls.expires) } : {}),
+    /** The age of the newest moment that `backup follow` has stored from this node. */
+    ...(backups.archivedMs !== undefined && {
+      archiveAgeMs: Math.max(0, Math.round(node.env.clock.wall() - backups.archivedMs)),
+    }),
     counters: stats.counters,
     members: members(node),
     /** Null until the node belongs to a cluster. */

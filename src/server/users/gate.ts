@@ -76,7 +76,7 @@ export async function answerClient(
   }
   const { login, ...plain } = request;
   const needsNoUser = (): boolean => node.replica.users.isOpen || mayBeNode(node, socket.encryption, plain);
-  if (needsNoUser() && plain.request !== 'backup') {
+  if (needsNoUser() && !takesConnection(plain)) {
     node.answerRequest(line, answer);
     return;
   }
@@ -104,9 +104,15 @@ export async function answerClient(
     user,
     remote: socket.remote,
   });
-  if (plain.request !== 'backup') answer(await askLeader(node, plain));
-  else if (release()) node.replica.backups.serve(socket, client, judge);
+  if (!takesConnection(plain)) return answer(await askLeader(node, plain));
+  if (!release()) return;
+  const receiver = { socket, client, refusal: judge };
+  if (plain.request === 'log') node.replica.backups.feed(receiver, plain);
+  else node.replica.backups.serve(receiver);
 }
+
+/** Whether data follows the answer. */
+const takesConnection = ({ request }: ClusterRequest): boolean => request === 'backup' || request === 'log';
 
 /** Whether it changes nothing. Every user that has logged in may ask. */
 const isQuery = ({ request }: ClusterRequest): boolean => request === 'status' || request === 'report';

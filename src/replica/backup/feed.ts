@@ -1,0 +1,130 @@
+/**
+ * The log feed: sends the entries that this node has applied to a continuous backup (src/archive/). Any member can.
+ *
+ * The client sends `@cluster {"request":"log","cluster":"…","after":N}`, or only the request, to begin at the present.
+ * After the answer `{"done":true,"cluster":"…","after":N}`, frames (file.ts) follow until the connection ends:
+ *
+ *     (entry* mark)*       one mark each second; `failure` may replace any frame
+ *
+ * A refusal has the code `compacted` if the node no longer has the entries, and `other-cluster` if it belongs to
+ * another cluster. The client reports the date of each mark that it has stored with `storedLine`.
+ *
+ * ## Invariants
+ *
+ * - A mark is confirmed by a read index. So a node that is cut off sends none, and does not look like an idle cluster.
+ * - A mark never lies inside a chain, and the round of an interrupted chain is sent as a no-op. So a client applies all
+ *   that precedes a mark as it is, and can resume after any mark on any member.
+ * - A feed keeps the entries that it has not sent in the log, until it is too far behind or the disk needs the space.
+ */
+
+import { toHex } from '../../log/bytes.js';
+import type { LogRequest } from '../../protocol/cluster.js';
+import { recordToApply } from '../../store/rounds.js';
+import type { Replica } from '../replica.js';
+import { FrameKind } from './file.js';
+import { type Receiver, Sending, type Steps, Unavailable } from './sending.js';
+
+const markEveryMs = 1_000;
+const stepBytes = 256 * 1024;
+/** A feed keeps entries in the log until it is behind by this multiple of `snapshotLogBytes`. */
+export const maxLagRatio = 4;
+const maxLineChars = 32;
+
+export interface Mark {
+  readonly index: number;
+  /** The state hash after that entry. */
+  readonly stateHash: string;
+  /** Every write that was acknowledged before this date is in an entry up to `index`. */
+  readonly dateMs: number;
+}
+
+export const storedLine = (dateMs: number): string => `stored ${dateMs}\n`;
+
+export class Feed extends Sending {
+  protected readonly subject = 'log feed';
+  readonly #request: LogRequest;
+  /** The client has all entries up to this one. */
+  #sent: number;
+  /** `Snapshots.stagedBytes` at the last mark that was sent. */
+  #stagedBytes: number;
+  /** The client's incomplete line. */
+  #heard = '';
+
+  constructor(replica: Replica, receiver: Receiver, closed: () => void, request: LogRequest) {
+    super(replica, receiver, closed);
+    this.#request = request;
+    this.#sent = request.after ?? Number.POSITIVE_INFINITY;
+    this.#stagedBytes = replica.snapshots.stagedBytes;
+  }
+
+  /** The log should keep all entries after this index. */
+  get needed(): number {
+    const { snapshots, options } = this.replica;
+    const isTooLate = snapshots.stagedBytes - this.#stagedBytes > maxLagRatio * options.snapshotLogBytes;
+    return isTooLate ? Number.POSITIVE_INFINITY : this.#sent;
+  }
+
+  protected hear(bytes: Uint8Array): void {
+    const lines = (this.#heard + Buffer.from(bytes).toString('latin1')).split('\n');
+    this.#heard = lines.pop()!.slice(0, maxLineChars);
+    if (this.phase !== 'frames') return;
+    for (const line of lines) {
+      const date = /^stored (\d{1,15})$/.exec(line)?.[1];
+      if (date) this.replica.backups.archivedMs = Math.min(Number(date), this.replica.env.clock.wall());
+    }
+  }
+
+  protected release(): void {
+    this.#sent = Number.POSITIVE_INFINITY;
+  }
+
+  protected *run(): Steps {
+    const { log, snapshots } = this.replica;
+    this.#checkCluster();
+    let mark = yield* this.#nextMark();
+    this.#checkCluster();
+    this.#sent = this.#request.after ?? mark.index;
+    this.#checkLog();
+    yield this.accept({ cluster: toHex(log.founding!.clusterId), after: this.#sent });
+    for (;;) {
+      const { stagedBytes } = snapshots;
+      const dueAt = this.replica.now() + markEveryMs;
+      while (this.#sent < mark.index) yield this.#entriesUpTo(mark.index);
+      yield this.encoder.frame(FrameKind.mark, Buffer.from(JSON.stringify(mark)));
+      this.#stagedBytes = stagedBytes;
+      yield Math.max(0, dueAt - this.replica.now());
+      mark = yield* this.#nextMark();
+    }
+  }
+
+  *#nextMark(): Steps<Mark> {
+    const { applier, store } = this.replica;
+    const { after = 0 } = this.#request;
+    const { askedMs } = yield* this.catchUp(
+      (index) => !applier.isBusy && applier.serves(index) && store.applied >= after,
+    );
+    return { index: store.applied, stateHash: store.stats().stateHash, dateMs: askedMs };
+  }
+
+  #checkCluster(): void {
+    const { founding } = this.replica.log;
+    const own = founding && toHex(founding.clusterId);
+    if (own && own !== (this.#request.cluster ?? own))
+      throw new Unavailable('other-cluster', `it belongs to cluster ${own}`);
+  }
+
+  #checkLog(): void {
+    if (this.#sent + 1 < this.replica.log.firstIndex())
+      throw new Unavailable('compacted', `its log no longer has entry ${this.#sent + 1}`);
+  }
+
+  /** The frames of one step. */
+  #entriesUpTo(last: number): Uint8Array {
+    const { log } = this.replica;
+    this.#checkLog();
+    const entries = log.entries(this.#sent + 1, last, stepBytes);
+    this.#sent += entries.length;
+    const frames = entries.map((entry) => this.encoder.frame(FrameKind.entry, recordToApply(entry, log, last)));
+    return frames.length === 1 ? frames[0]! : Buffer.concat(frames);
+  }
+}

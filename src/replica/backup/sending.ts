@@ -1,0 +1,195 @@
+/**
+ * A connection on which a node sends frames (file.ts) to an administrator: a backup (backups.ts) or its log (feed.ts).
+ *
+ * ## Invariants
+ *
+ * - The node sends one block at a time, when the socket has taken the one before. So a slow reader delays no write.
+ * - The permission is checked again before each step, because a node that was behind may not have known the users.
+ */
+
+import type { Socket, Timer } from '../../env/env.js';
+import { LogError } from '../../log/types.js';
+import { NodeError } from '../options.js';
+import type { Replica } from '../replica.js';
+import { FrameEncoder, FrameKind } from './file.js';
+
+/** How often a step that waits looks whether its index is applied, or its snapshot finished. */
+const pollMs = 20;
+
+/** The other end of the connection. */
+export interface Receiver {
+  readonly socket: Socket;
+  /** What the node's log calls the client. */
+  readonly client: string;
+  /** Why the client may not have the data; undefined if it may. */
+  refusal(): string | undefined;
+}
+
+/** A read index, and both clocks when it was confirmed. */
+export interface Barrier {
+  readonly index: number;
+  readonly wallMs: number;
+  readonly logTimeMs: number;
+  /** The wall clock before the node asked for it. The index covers every write that was acknowledged by then. */
+  readonly askedMs: number;
+}
+
+/** Bytes to send, or a pause in ms; undefined: there is nothing yet. */
+export type Steps<Result = void> = Generator<Uint8Array | number | undefined, Result>;
+
+/** Another attempt on this node would fail too. */
+export class Unavailable extends NodeError {
+  /** For programs, in the field `code` of the answer. */
+  readonly kind: string;
+
+  constructor(kind: string, message: string) {
+    super(message);
+    this.kind = kind;
+  }
+}
+
+const lineOf = (value: object): Uint8Array => Buffer.from(`${JSON.stringify(value)}\n`);
+
+export abstract class Sending {
+  /** When the socket last took bytes. */
+  movedAt: number;
+  protected readonly replica: Replica;
+  protected readonly receiver: Receiver;
+  protected readonly encoder: FrameEncoder;
+  protected phase: 'barrier' | 'frames' | 'sent' | 'failed' | 'closed' = 'barrier';
+  /** What the node's log calls the data. */
+  protected abstract readonly subject: string;
+  readonly #closed: () => void;
+  readonly #steps = this.run();
+  /** The number of the open request for a read index. */
+  #readId: number | undefined;
+  #askedMs = 0;
+  #barrier: Barrier | undefined;
+  #timer: Timer | undefined;
+  #awaitsDrain = false;
+
+  constructor(replica: Replica, receiver: Receiver, closed: () => void) {
+    this.replica = replica;
+    this.receiver = receiver;
+    this.encoder = new FrameEncoder(replica.store.crc32c);
+    this.#closed = closed;
+    this.movedAt = replica.now();
+  }
+
+  /** May throw NodeError or LogError, which the client is told. */
+  protected abstract run(): Steps;
+
+  /** Receives what the client sends after its request. */
+  protected abstract hear(bytes: Uint8Array): void;
+
+  /** No step follows. May be called more than once. */
+  protected abstract release(): void;
+
+  start(): void {
+    const { socket } = this.receiver;
+    socket.on({
+      data: (bytes) => this.hear(bytes),
+      end: () => this.close(),
+      drain: () => (this.#awaitsDrain ? this.#next() : undefined),
+      close: () => this.close(),
+    });
+    socket.resume();
+    this.replica.env.timers.defer(this.#next);
+  }
+
+  answer(id: number, index: number, logTime: number | undefined): void {
+    if (id !== this.#readId) return;
+    this.#readId = undefined;
+    if (index < 0) return;
+    const { env, store } = this.replica;
+    const wallMs = Math.floor(env.clock.wall());
+    this.#barrier = { index, wallMs, logTimeMs: logTime ?? store.logTime, askedMs: this.#askedMs };
+  }
+
+  close(): void {
+    if (this.phase === 'closed') return;
+    this.#end('closed');
+    this.receiver.socket.destroy();
+    this.#closed();
+  }
+
+  /** The answer to the request, after which frames follow. */
+  protected accept(facts: object): Uint8Array {
+    this.phase = 'frames';
+    return lineOf({ done: true, ...facts });
+  }
+
+  /** Asks for a read index, and waits until the store is as far as `hasReached` demands. */
+  protected *catchUp(hasReached: (index: number) => boolean): Steps<Barrier> {
+    const { replica } = this;
+    const deadline = replica.now() + replica.options.requestTimeoutMs;
+    for (this.#forgetBarrier(); !this.#barrier || replica.snapshots.loading || !hasReached(this.#barrier.index); ) {
+      if (replica.now() > deadline)
+        throw new NodeError(this.#barrier ? 'it is behind the other members' : 'it reaches no leader with a majority');
+      if (!this.#barrier && this.#readId === undefined && replica.raft) {
+        this.#readId = replica.reads.newId();
+        this.#askedMs = Math.floor(replica.env.clock.wall());
+        replica.consensus.raftForInput()?.readIndex(this.#readId);
+        replica.wake();
+      }
+      yield;
+    }
+    return this.#barrier;
+  }
+
+  #forgetBarrier(): void {
+    this.#barrier = undefined;
+  }
+
+  #end(phase: 'sent' | 'failed' | 'closed'): void {
+    this.phase = phase;
+    this.#timer?.cancel();
+    this.release();
+    if (this.#readId !== undefined) this.replica.raft?.cancelRead(this.#readId);
+  }
+
+  readonly #next = (): void => {
+    this.#awaitsDrain = false;
+    if (this.phase === 'barrier' || this.phase === 'frames') this.replica.guard(() => this.#step());
+  };
+
+  #step(): void {
+    const refusal = this.receiver.refusal();
+    if (refusal !== undefined) {
+      this.#fail(refusal, false);
+      return;
+    }
+    try {
+      if (this.replica.snapshots.wrong) throw new NodeError('its state differs from that of the other members');
+      const { done, value } = this.#steps.next();
+      if (done) this.#end('sent');
+      else if (typeof value === 'object') this.#send(value);
+      else this.#timer = this.replica.env.timers.after(value ?? pollMs, this.#next);
+    } catch (error) {
+      if (!(error instanceof NodeError || error instanceof LogError)) throw error;
+      // The next attempt must not find the same damaged file.
+      if (error instanceof LogError && error.code === 'corrupt') this.replica.snapshots.take();
+      if (error instanceof Unavailable) this.#fail(error.message, false, error.kind);
+      else this.#fail(error.message, true);
+    }
+  }
+
+  #send(bytes: Uint8Array): void {
+    const { socket } = this.receiver;
+    this.movedAt = this.replica.now();
+    socket.write(bytes);
+    this.#awaitsDrain = socket.queued > 0;
+    if (!this.#awaitsDrain) this.replica.env.timers.defer(this.#next);
+  }
+
+  /** `again`: another attempt, or another node, may succeed. */
+  #fail(error: string, again: boolean, code?: string): void {
+    const { socket, client } = this.receiver;
+    this.replica.options.log('warn', `no ${this.subject} for ${client}: ${error}`, { event: 'backup.failed', client });
+    const hasBegun = this.phase === 'frames';
+    this.#end('failed');
+    const frame = () => this.encoder.frame(FrameKind.failure, Buffer.from(error));
+    socket.write(hasBegun ? frame() : lineOf({ error, leader: null, again, code }));
+    socket.end();
+  }
+}
