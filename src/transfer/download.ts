@@ -6,7 +6,13 @@ import { type Address, formatAddress } from '../client/address.js';
 import { loginFor } from '../client/login.js';
 import { dial } from '../client/tls.js';
 import { whyClosed } from '../env/reasons.js';
-import { CLUSTER_REPLY_BYTES, ClusterFormatError, encodeRequest, parseReply } from '../protocol/cluster.js';
+import {
+  CLUSTER_REPLY_BYTES,
+  ClusterFormatError,
+  type ClusterRequest,
+  encodeRequest,
+  parseReply,
+} from '../protocol/cluster.js';
 import type { Backup } from '../replica/backup/file.js';
 import { receiveBackup, SAVED } from '../replica/backup/transfer.js';
 import type { Store } from '../store/store.js';
@@ -14,7 +20,7 @@ import { CliError } from '../terminal/report.js';
 
 const connectMs = 5_000;
 /** How long a node may send nothing while this program waits for it. */
-const silenceMs = 30_000;
+const usualSilenceMs = 30_000;
 /** How long to ask again while the cluster cannot answer, for example during an election. */
 const patienceMs = 10_000;
 const pauseMs = 200;
@@ -24,47 +30,81 @@ export interface Download extends Backup {
   readonly promisesDatabases: boolean;
   /** Tells the node that the backup is stored, for its metrics and its log. */
   confirm(): Promise<void>;
+  close(): void;
 }
 
 interface Refusal {
   readonly reason: string;
   readonly again: boolean;
+  readonly code?: string | undefined;
 }
 
-/** Rejects with a CliError that gives the reason for each node. The connection ends with the process. */
-export async function download(addresses: readonly Address[]): Promise<Download> {
+/** No node has accepted a request. The message gives the reason for each. */
+export class Refused extends CliError {
+  /** The codes in the answers. */
+  readonly codes: readonly string[];
+
+  constructor(refusals: readonly Refusal[]) {
+    super(`no node sends its data: ${refusals.map(({ reason }) => reason).join('; ')}`);
+    this.codes = refusals.flatMap(({ code }) => code ?? []);
+  }
+}
+
+/** A connection on which a node has accepted a request. */
+export interface Accepted {
+  readonly address: Address;
+  readonly name: string;
+  readonly socket: Socket;
+  /** The answer, and all that follows it. */
+  readonly line: string;
+  readonly bytes: AsyncIterable<Uint8Array>;
+}
+
+/** Rejects with a CliError that gives the reason for each node. */
+export function download(addresses: readonly Address[]): Promise<Download> {
+  return askNodes(addresses, { request: 'backup' }, usualSilenceMs, async ({ name, socket, line, bytes }) => ({
+    ...(await receiveBackup(orFailure(bytes, name), name, makeStore)),
+    promisesDatabases: (JSON.parse(line) as { readonly databases?: unknown }).databases === true,
+    confirm: () => new Promise<void>((resolve) => void socket.write(SAVED, () => resolve())),
+    close: () => void socket.destroy(),
+  }));
+}
+
+/** Returns what `begin` makes of the first node that accepts the request. If `begin` fails, the next node is asked. */
+export async function askNodes<T>(
+  addresses: readonly Address[],
+  request: ClusterRequest,
+  silenceMs: number,
+  begin: (accepted: Accepted) => Promise<T>,
+): Promise<T> {
   const deadline = performance.now() + patienceMs;
   for (;;) {
     const refusals: Refusal[] = [];
     for (const address of addresses) {
-      const result = await ask(address);
-      if ('header' in result) return result;
-      refusals.push(result);
+      const outcome = await ask(address, request, silenceMs, begin);
+      if ('result' in outcome) return outcome.result;
+      refusals.push(outcome);
     }
-    if (!refusals.some(({ again }) => again) || performance.now() > deadline)
-      throw new CliError(`no node sends its data: ${refusals.map(({ reason }) => reason).join('; ')}`);
+    if (!refusals.some(({ again }) => again) || performance.now() > deadline) throw new Refused(refusals);
     await sleep(pauseMs);
   }
 }
 
-async function ask(address: Address): Promise<Download | Refusal> {
+async function ask<T>(
+  address: Address,
+  request: ClusterRequest,
+  silenceMs: number,
+  begin: (accepted: Accepted) => Promise<T>,
+): Promise<{ readonly result: T } | Refusal> {
   const name = formatAddress(address);
   const { socket, opens } = dial(address);
-  const read = readerOf(socket);
+  const read = readerOf(socket, silenceMs);
   try {
     await opened(socket, opens);
-    socket.write(encodeRequest({ request: 'backup' }, loginFor(address)));
+    socket.write(encodeRequest(request, loginFor(address)));
     const { line, rest } = await firstLine(read);
     const refusal = refusalIn(line);
-    if (refusal === undefined) {
-      const backup = await receiveBackup(remainder(rest, read, name), name, makeStore);
-      const promisesDatabases = (JSON.parse(line) as { readonly databases?: unknown }).databases === true;
-      return {
-        ...backup,
-        promisesDatabases,
-        confirm: () => new Promise((resolve) => void socket.write(SAVED, () => resolve())),
-      };
-    }
+    if (!refusal) return { result: await begin({ address, name, socket, line, bytes: remainder(rest, read) }) };
     socket.destroy();
     return { ...refusal, reason: `${name}: ${refusal.reason}` };
   } catch (error) {
@@ -91,7 +131,7 @@ export function opened(socket: Socket, opens: string): Promise<void> {
 export type Read = () => Promise<Buffer | undefined>;
 
 /** The socket is read only on demand, and only the time of that wait counts as silence. */
-export function readerOf(socket: Socket): Read {
+export function readerOf(socket: Socket, silenceMs = usualSilenceMs): Read {
   const pieces: AsyncIterator<Buffer, undefined> = socket[Symbol.asyncIterator]();
   return async () => {
     const timer = setTimeout(() => socket.destroy(new Error(`no answer for ${silenceMs / 1_000} s`)), silenceMs);
@@ -118,17 +158,23 @@ function refusalIn(line: string): Refusal | undefined {
   try {
     const reply = parseReply(line);
     if (!('error' in reply)) return undefined;
-    const isOld = reply.error.includes('there is no request "backup"');
-    return { reason: isOld ? 'it runs an older program without backups; upgrade it' : reply.error, again: reply.again };
+    const unknown = /there is no request "(backup|log)"/.exec(reply.error)?.[1];
+    const lacking = unknown === 'log' ? 'continuous backups' : 'backups';
+    const reason = unknown ? `it runs an older program without ${lacking}; upgrade it` : reply.error;
+    return { reason, again: reply.again, code: (JSON.parse(line) as Pick<Refusal, 'code'>).code };
   } catch (error) {
     if (!(error instanceof ClusterFormatError)) throw error;
     return { reason: line.startsWith('ERR ') ? line : 'not a node of Distributed', again: false };
   }
 }
 
-async function* remainder(first: Buffer, read: Read, name: string): AsyncGenerator<Uint8Array> {
+async function* remainder(first: Buffer, read: Read): AsyncGenerator<Uint8Array> {
+  for (let piece: Buffer | undefined = first; piece; piece = await read()) yield piece;
+}
+
+async function* orFailure(bytes: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<Uint8Array> {
   try {
-    for (let piece: Buffer | undefined = first; piece; piece = await read()) yield piece;
+    yield* bytes;
   } catch (error) {
     throw new CliError(`${name} did not send the whole backup: ${whyClosed(error as Error)}; run this again`);
   }

@@ -13,6 +13,7 @@ import type { Findings, Source } from '../../transfer/source.js';
 import { type AtFlags, addAt, dbFlag } from '../at.js';
 import { option, withChoices } from '../flag.js';
 import * as values from '../values.js';
+import { addArchive } from './archive-commands.js';
 import type { VerifyFlags } from './backup.js';
 import type { CompareFlags } from './compare.js';
 import { addOpenFlags, openFlagIn } from './open-flags.js';
@@ -100,6 +101,7 @@ export function addBackup(program: Command): Command {
     .argument('<file>', 'the backup, which may be gzipped; - for standard input', values.file)
     .option('--json', 'print JSON')
     .action(async (file: string, flags: VerifyFlags) => (await import('./backup.js')).verifyBackup(file, flags));
+  addArchive(backup);
   return backup;
 }
 

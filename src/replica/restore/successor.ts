@@ -71,7 +71,7 @@ export interface Successor {
 }
 
 /** A store to load the old state into. It seals no entry. */
-export function emptyStore({ random }: Env, { memoryBytes, makeStore }: SuccessorOptions): Store {
+export function emptyStore({ random }: Env, { memoryBytes, makeStore }: Omit<SuccessorOptions, 'dataDir'>): Store {
   const origin = { identity: random.bytes(16), starts: 0, nonce: 0 };
   const arenas = { bytes: arenaBytes(memoryBytes) };
   const options = { ...origin, seed: random.bytes(16), heapBytes: heapBytes(memoryBytes), arenas };

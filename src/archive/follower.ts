@@ -1,0 +1,167 @@
+/**
+ * `backup follow`: writes the log feed of a cluster into an archive, as segments. It needs no store, and never reads
+ * an object, so it needs no key that decrypts.
+ *
+ * ## Invariants
+ *
+ * - Each segment begins where the last stored one ends, unless no node has these entries any more. Then a new run
+ *   begins, whose feed is open before its base is asked for, so the base lies inside the run.
+ * - An error before the first stored segment ends the program: it most likely comes from a wrong flag. After that, the
+ *   program tries again for ever.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Address, formatAddress } from '../client/address.js';
+import { CliError } from '../terminal/report.js';
+import { type BaseOptions, Bases } from './bases.js';
+import { historiesOf, listObjects } from './catalog.js';
+import { type LogFeed, openFeed, type Position, resumeFeed } from './log-feed.js';
+import { type Marked, putSegment } from './objects.js';
+
+/** An idle cluster gets a segment after so many intervals. It proves that nothing was written. */
+const idleIntervals = 6;
+const maxSegmentBytes = 16 * 1024 ** 2;
+const pauseMs = 1_000;
+/** An error that repeats is logged this often. */
+const repeatMs = 60_000;
+
+export interface FollowOptions extends BaseOptions {
+  /** The time between two segments. */
+  readonly intervalMs: number;
+  /** Ends the work, after storing what has arrived. */
+  readonly signal: AbortSignal;
+}
+
+export class Follower {
+  readonly #options: FollowOptions;
+  #addresses: readonly Address[];
+  /** The end of what is stored, and the bases of its run. */
+  #position: Position | undefined;
+  #bases: Bases | undefined;
+  /** What has arrived since. */
+  #parts: Marked[] = [];
+  #bytes = 0;
+  /** Undefined before the first segment. */
+  #storedAt: number | undefined;
+  /** The date of the last stored mark, until the node is told. */
+  #unreportedMs: number | undefined;
+  #warning = { text: '', at: 0 };
+
+  constructor(options: FollowOptions) {
+    this.#options = options;
+    this.#addresses = options.addresses;
+  }
+
+  async run(): Promise<void> {
+    const { signal } = this.#options;
+    try {
+      while (!signal.aborted) {
+        await this.#read().catch((error: unknown) => (signal.aborted ? undefined : this.#survive(error)));
+        await this.#store();
+      }
+    } finally {
+      await this.#bases?.stop();
+    }
+  }
+
+  /** Reads one feed until it fails. */
+  async #read(): Promise<void> {
+    const { signal, log } = this.#options;
+    const feed = await this.#open();
+    const { address, cluster, after } = feed;
+    // If this node fails, the others are asked first.
+    this.#addresses = [...this.#addresses.filter((other) => other !== address), address];
+    signal.addEventListener('abort', feed.close);
+    try {
+      if (signal.aborted) return;
+      const text = `following cluster ${cluster} at ${formatAddress(address)}, after entry ${after}`;
+      log('info', text, { event: 'archive.following' });
+      for await (const part of feed.parts) {
+        this.#add(part);
+        if (this.#isDue) await this.#store();
+        this.#bases!.check(part.mark.dateMs);
+        this.#report(feed);
+      }
+    } finally {
+      signal.removeEventListener('abort', feed.close);
+      feed.close();
+    }
+  }
+
+  async #open(): Promise<LogFeed> {
+    const { archive, log } = this.#options;
+    const resumed = this.#position && (await resumeFeed(this.#addresses, this.#position));
+    if (resumed) return resumed;
+    const feed = await openFeed(this.#addresses);
+    const { cluster, after } = feed;
+    await this.#bases?.stop();
+    this.#unreportedMs = undefined;
+    if (cluster === this.#position?.cluster) {
+      const text = `no node has entry ${this.#position.after + 1} any more, so the archive has a gap until the next base`;
+      log('warn', text, { event: 'archive.gap' });
+      this.#position = { cluster, after };
+      this.#bases = new Bases(this.#options, this.#position);
+      return feed;
+    }
+    feed.close();
+    const objects = await listObjects(archive.storage, cluster);
+    // A base may be ahead of the segments, which still have to reach it.
+    const run = historiesOf(objects)
+      .get(cluster)
+      ?.findLast(({ segments }) => segments.length > 0);
+    this.#position = { cluster, after: run?.end.last ?? after };
+    this.#bases = new Bases(this.#options, { cluster, after: run?.after ?? after }, objects);
+    return this.#open();
+  }
+
+  #add({ entries, mark }: Marked): void {
+    // Of several marks of one state, the last one says it all.
+    const before = entries.length === 0 ? this.#parts.pop() : undefined;
+    this.#parts.push({ entries: before?.entries ?? entries, mark });
+    for (const entry of entries) this.#bytes += entry.length;
+  }
+
+  get #isDue(): boolean {
+    if (this.#storedAt === undefined || this.#bytes >= maxSegmentBytes) return true;
+    // Marks come each second, and the nearest one counts.
+    const ageMs = performance.now() - this.#storedAt + 500;
+    return ageMs >= this.#options.intervalMs * (this.#bytes > 0 ? 1 : idleIntervals);
+  }
+
+  /** While the storage fails, the feed stays open and unread, so that its node keeps the entries. */
+  async #store(): Promise<void> {
+    const { archive, signal } = this.#options;
+    while (this.#parts.length > 0) {
+      const { cluster, after } = this.#position!;
+      const began = performance.now();
+      try {
+        const segment = await putSegment(archive, cluster, after, this.#parts);
+        this.#position = { cluster, after: segment.last };
+        this.#bases!.count(segment);
+        this.#parts = [];
+        this.#bytes = 0;
+        this.#storedAt = began;
+        this.#unreportedMs = segment.dateMs;
+      } catch (error) {
+        if (signal.aborted) throw error;
+        await this.#survive(error);
+      }
+    }
+  }
+
+  /** Segments without a base restore nothing, so they must not silence an alert. */
+  #report(feed: LogFeed): void {
+    if (this.#unreportedMs === undefined || !this.#bases!.newest) return;
+    feed.report(this.#unreportedMs);
+    this.#unreportedMs = undefined;
+  }
+
+  async #survive(error: unknown): Promise<void> {
+    if (!(error instanceof CliError) || this.#storedAt === undefined) throw error;
+    const { log, signal } = this.#options;
+    if (error.message !== this.#warning.text || performance.now() - this.#warning.at > repeatMs) {
+      this.#warning = { text: error.message, at: performance.now() };
+      log('warn', `${error.message}; trying again`, { event: 'archive.failed' });
+    }
+    await sleep(pauseMs, undefined, { signal }).catch(() => {});
+  }
+}

@@ -1,0 +1,63 @@
+/** The client of a node's log feed (src/replica/backup/feed.ts). */
+import type { Address } from '../client/address.js';
+import { whyClosed } from '../env/reasons.js';
+import { storedLine } from '../replica/backup/feed.js';
+import { FrameDecoder, FrameKind } from '../replica/backup/file.js';
+import { CliError } from '../terminal/report.js';
+import { type Accepted, askNodes, Refused } from '../transfer/download.js';
+import { jsonIn, type Marked } from './objects.js';
+
+/** A node sends a mark each second, or gives up by itself. */
+const silenceMs = 10_000;
+
+export interface Position {
+  readonly cluster: string;
+  readonly after: number;
+}
+
+export interface LogFeed extends Position {
+  readonly address: Address;
+  /** Ends only with an error. */
+  readonly parts: AsyncIterable<Marked>;
+  /** Tells the node up to which moment the archive restores. */
+  report(dateMs: number): void;
+  close(): void;
+}
+
+/** Without a position, the feed begins at the present. */
+export function openFeed(addresses: readonly Address[], from?: Position): Promise<LogFeed> {
+  return askNodes(addresses, { request: 'log', ...from }, silenceMs, async (accepted) => {
+    const { address, socket, line } = accepted;
+    const { cluster, after } = JSON.parse(line) as Position;
+    const report = (dateMs: number): void => void socket.write(storedLine(dateMs));
+    return { cluster, after, address, parts: partsOf(accepted), report, close: () => void socket.destroy() };
+  });
+}
+
+/** Undefined: the nodes no longer have these entries, or belong to another cluster now. */
+export function resumeFeed(addresses: readonly Address[], from: Position): Promise<LogFeed | undefined> {
+  return openFeed(addresses, from).catch((error: unknown) => {
+    const isLost = error instanceof Refused && error.codes.some((code) => /^(compacted|other-cluster)$/.test(code));
+    if (!isLost) throw error;
+    return undefined;
+  });
+}
+
+async function* partsOf({ name, bytes }: Accepted): AsyncGenerator<Marked> {
+  const decoder = new FrameDecoder('the feed');
+  let entries: Uint8Array[] = [];
+  try {
+    for await (const piece of bytes) {
+      for (const { kind, body } of decoder.push(piece)) {
+        if (kind === FrameKind.failure) throw new Error(Buffer.from(body).toString());
+        if (kind === FrameKind.entry) entries.push(body);
+        if (kind !== FrameKind.mark) continue;
+        yield { entries, mark: jsonIn(body) };
+        entries = [];
+      }
+    }
+    throw new Error(whyClosed(undefined));
+  } catch (error) {
+    throw new CliError(`the log feed of ${name} has ended: ${whyClosed(error as Error)}`);
+  }
+}

@@ -1,0 +1,144 @@
+/**
+ * Writes and reads the bases and segments of an archive. A segment consists of the frames of a backup file:
+ *
+ *     segment  (entry* mark)+  end
+ *
+ * Invariant: a reader fails unless an object's content is what its name says, so a name can be trusted after a read.
+ */
+import { readHeader } from '../log/record.js';
+import type { Entry } from '../raft/types.js';
+import type { Mark } from '../replica/backup/feed.js';
+import {
+  type Backup,
+  type BackupHeader,
+  encodeBackup,
+  FrameDecoder,
+  FrameEncoder,
+  FrameKind,
+} from '../replica/backup/file.js';
+import { decodeBackup } from '../replica/backup/transfer.js';
+import { CliError } from '../terminal/report.js';
+import { type Described, keyOf, type Stored } from './catalog.js';
+import { type Keys, seal, unseal } from './codec.js';
+import type { Body, Storage } from './storage.js';
+
+export const ARCHIVE_FORMAT = 1;
+/** Small frames are joined, since each piece costs a call of the compressor. */
+const pieceBytes = 256 * 1024;
+
+export interface Archive {
+  readonly storage: Storage;
+  readonly keys: Keys;
+}
+
+/** A mark, and the entries since the mark before it. */
+export interface Marked {
+  readonly entries: readonly Uint8Array[];
+  readonly mark: Mark;
+}
+
+export const nameIn = ({ storage }: Archive, { key }: Stored): string => `${storage.name}/${key}`;
+
+async function put({ storage, keys }: Archive, described: Described, body: Body): Promise<Stored> {
+  const key = keyOf(described, keys);
+  let bytes = 0;
+  async function* counting(): AsyncGenerator<Uint8Array> {
+    for await (const piece of seal(body, keys)) {
+      bytes += piece.length;
+      yield piece;
+    }
+  }
+  await storage.put(key, counting());
+  return { ...described, key, bytes };
+}
+
+const get = (archive: Archive, object: Stored) =>
+  unseal(archive.storage.get(object.key), nameIn(archive, object), archive.keys);
+
+function checkName(name: string, named: Described, found: Omit<Described, 'kind'>): void {
+  if (found.cluster !== named.cluster) throw new CliError(`${name} belongs to another cluster, ${found.cluster}`);
+  if (found.after !== named.after || found.last !== named.last || found.dateMs !== named.dateMs)
+    throw new CliError(`${name} is not the object that its name says; it was renamed or overwritten`);
+}
+
+function describeBase({ cluster, state, savedMs, dateMs }: BackupHeader): Described {
+  return { kind: 'base', cluster, after: state.applied, last: state.applied, dateMs: savedMs ?? dateMs };
+}
+
+export const putBase = (archive: Archive, backup: Backup): Promise<Stored> =>
+  put(archive, describeBase(backup.header), encodeBackup(backup));
+
+export async function getBase(archive: Archive, base: Stored): Promise<Backup> {
+  const backup = await decodeBackup(get(archive, base), nameIn(archive, base));
+  checkName(nameIn(archive, base), base, describeBase(backup.header));
+  return backup;
+}
+
+/** `parts` has at least one mark, and begins with the entry after `after`. */
+export function putSegment(archive: Archive, cluster: string, after: number, parts: readonly Marked[]) {
+  const { index: last, dateMs } = parts.at(-1)!.mark;
+  const header = { format: ARCHIVE_FORMAT, cluster, after, last, dateMs };
+  return put(archive, { kind: 'segment', cluster, after, last, dateMs }, joined(segmentFrames(header, parts)));
+}
+
+function* segmentFrames(header: object, parts: readonly Marked[]): Generator<Uint8Array> {
+  const encoder = new FrameEncoder();
+  yield encoder.frame(FrameKind.segment, Buffer.from(JSON.stringify(header)));
+  for (const { entries, mark } of parts) {
+    for (const entry of entries) yield encoder.frame(FrameKind.entry, entry);
+    yield encoder.frame(FrameKind.mark, Buffer.from(JSON.stringify(mark)));
+  }
+  yield encoder.frame(FrameKind.end);
+}
+
+function* joined(frames: Iterable<Uint8Array>): Generator<Uint8Array> {
+  const waiting: Uint8Array[] = [];
+  let bytes = 0;
+  for (const frame of frames) {
+    waiting.push(frame);
+    bytes += frame.length;
+    if (bytes < pieceBytes) continue;
+    yield Buffer.concat(waiting.splice(0));
+    bytes = 0;
+  }
+  if (bytes > 0) yield Buffer.concat(waiting);
+}
+
+export const jsonIn = <T>(body: Uint8Array): T => JSON.parse(Buffer.from(body).toString()) as T;
+
+export interface SegmentVisitor {
+  /** `wallMs`: the leader's clock when it appended the entry. */
+  entry(entry: Entry, wallMs: number): void;
+  mark(mark: Mark): void;
+}
+
+/** Reads a whole segment. */
+export async function readSegment(archive: Archive, segment: Stored, visitor: SegmentVisitor): Promise<void> {
+  const name = nameIn(archive, segment);
+  const decoder = new FrameDecoder(name);
+  /** Undefined before the header. */
+  let last: number | undefined;
+  for await (const piece of get(archive, segment)) {
+    for (const { kind, body } of decoder.push(piece)) {
+      if (last === undefined) {
+        if (kind !== FrameKind.segment) throw new CliError(`${name} is not a segment of an archive`);
+        const header = jsonIn<Described & { readonly format: number }>(body);
+        if (header.format > ARCHIVE_FORMAT) throw tooNew(name, header.format);
+        checkName(name, segment, header);
+        last = segment.after;
+      } else if (kind === FrameKind.entry) {
+        const { index, term, wall } = readHeader(body);
+        if (index !== ++last) throw decoder.damaged(`it lacks entry ${last}`);
+        visitor.entry({ index, term, bytes: body }, wall);
+      } else if (kind === FrameKind.mark) visitor.mark(jsonIn(body));
+      else if (kind !== FrameKind.end) throw decoder.damaged(`it has a part of the unknown kind ${kind}`);
+    }
+  }
+  decoder.end();
+  if (last !== segment.last) throw decoder.damaged(`it does not end with entry ${segment.last}`);
+}
+
+function tooNew(name: string, format: number): CliError {
+  const fact = `has archive format ${format}, and this program reads up to ${ARCHIVE_FORMAT}`;
+  return new CliError(`${name} ${fact}; use a newer release of Distributed`);
+}

@@ -1,0 +1,74 @@
+/**
+ * Chooses the objects that restore a moment, or says why the archive cannot.
+ *
+ * Invariant: it never settles for an older moment than was asked for. The loss of the newest objects cannot be
+ * detected, so a date after the last mark is refused.
+ */
+import { dateText } from '../env/date-text.js';
+import { CliError } from '../terminal/report.js';
+import { covers, gapBetween, historiesOf, listObjects, type Run, type Stored } from './catalog.js';
+import type { Storage } from './storage.js';
+
+/** With neither `until` nor `beforeIndex`: the newest moment. */
+export interface Target {
+  /** In ms since the Unix epoch. */
+  readonly until?: number | undefined;
+  readonly beforeIndex?: number | undefined;
+  /** A cluster id, or its beginning. */
+  readonly cluster?: string | undefined;
+}
+
+export interface Plan {
+  readonly run: Run;
+  readonly base: Stored;
+}
+
+/** The runs of each cluster whose id begins with `cluster`. Throws CliError if there are none. */
+export async function historiesIn(storage: Storage, cluster = ''): Promise<Run[][]> {
+  const all = historiesOf(await listObjects(storage));
+  if (all.size === 0) throw new CliError(`${storage.name} holds no archive; distributed backup follow writes one`);
+  const histories = [...all.values()].filter(([run]) => run!.cluster.startsWith(cluster));
+  if (histories.length === 0)
+    throw new CliError(`${storage.name} has no cluster ${cluster}, only ${[...all.keys()].join(', ')}`);
+  return histories.sort((a, b) => a.at(-1)!.end.dateMs - b.at(-1)!.end.dateMs);
+}
+
+export async function planFor(storage: Storage, target: Target): Promise<Plan> {
+  const histories = await historiesIn(storage, target.cluster);
+  const { until, beforeIndex } = target;
+  const isNewest = until === undefined && beforeIndex === undefined;
+  const runs = isNewest ? histories.at(-1)!.slice(-1) : histories.flat();
+  const plans = runs.flatMap((run) => {
+    const base = baseIn(run, target);
+    return base ? [{ run, base }] : [];
+  });
+  const clusters = [...new Set(plans.map(({ run }) => run.cluster))];
+  const wanted =
+    until !== undefined ? dateText(until) : isNewest ? 'its newest moment' : `the state before entry ${beforeIndex}`;
+  if (clusters.length > 1)
+    throw new CliError(`${storage.name} has ${wanted} of several clusters; pass --cluster ${clusters.join(' or ')}`);
+  if (plans.length > 0) return plans.at(-1)!;
+  const reasons = (isNewest ? histories.slice(-1) : histories).map(
+    (history) => `${histories.length > 1 ? `in cluster ${history[0]!.cluster}, ` : ''}${whyNot(history, target)}`,
+  );
+  const advice = 'distributed backup list shows what --until can restore';
+  throw new CliError(`${storage.name} cannot restore ${wanted}: ${reasons.join('; ')}; ${advice}`);
+}
+
+function baseIn(run: Run, { until, beforeIndex }: Target): Stored | undefined {
+  if (until !== undefined) return covers(run, until) ? run.bases.findLast(({ dateMs }) => dateMs <= until) : undefined;
+  if (beforeIndex === undefined) return run.bases.at(-1);
+  return beforeIndex <= run.end.last + 1 ? run.bases.findLast(({ last }) => last < beforeIndex) : undefined;
+}
+
+function whyNot(runs: readonly Run[], { until, beforeIndex }: Target): string {
+  const reaches = ({ end }: Run): boolean =>
+    until !== undefined ? until <= end.dateMs : beforeIndex === undefined || beforeIndex <= end.last + 1;
+  const at = until === undefined && beforeIndex === undefined ? runs.length - 1 : runs.findIndex(reaches);
+  const place = ({ dateMs, last }: Stored): string => `${dateText(dateMs)}, after entry ${last}`;
+  if (at < 0) return `it ends at ${place(runs.at(-1)!.end)}`;
+  const [before, run] = [runs[at - 1], runs[at]!];
+  if (before) return `it has a gap from ${dateText(before.end.dateMs)} on: ${gapBetween(before, run)}`;
+  const first = runs.find(({ bases }) => bases.length > 0)?.bases[0];
+  return first ? `it begins at ${place(first)}` : `it has no base for the segments from ${run.segments[0]!.key} on`;
+}

@@ -1,0 +1,53 @@
+/** The command lines of `backup follow` and `backup list`, and the flags that choose a moment in an archive. */
+import { type Command, InvalidArgumentError } from 'commander';
+import { addAt } from '../at.js';
+import { option } from '../flag.js';
+import * as values from '../values.js';
+import type { FollowFlags } from './archive.js';
+import { moment, period } from './moment.js';
+
+const followHelp = `
+It runs until it is stopped, moves to another node when one fails, and continues where it ended.
+The archive holds every value that was written, also deleted ones. Only administrators may follow.
+
+Examples:
+  distributed backup follow /srv/archive --keep 7d
+  distributed export cart: --from /srv/archive --until 10m | distributed import - --if-absent
+  distributed backup restore /srv/archive --until 2030-01-31T14:04Z --data-dir data/node-1
+
+Exit codes: 0 stopped by a signal; 1 it could not begin, or store the last segment; 2 wrong usage.`;
+
+const location = 'the archive: a directory';
+
+export function addArchive(backup: Command): void {
+  const interval = values.duration(1_000, 3_600_000);
+  addAt(backup.command('follow'), 'administrator')
+    .description('Keeps a continuous backup in an archive, from which any moment can be restored.')
+    .argument('<archive>', location, values.file)
+    .addOption(option('--keep <time>', 'delete what only older moments need, such as 7d (default: keep all)', period))
+    .addOption(option('--interval <time>', 'how often to store new writes', interval).default(10_000, '10s'))
+    .addHelpText('after', followHelp)
+    .action(async (archive: string, flags: FollowFlags) => (await import('./archive.js')).runFollow(archive, flags));
+  backup
+    .command('list')
+    .description('Shows which moments an archive can restore, and its gaps.')
+    .argument('<archive>', location, values.file)
+    .option('--json', 'print JSON')
+    .action(async (archive: string, { json }: { readonly json?: boolean }) =>
+      (await import('./archive.js')).runList(archive, json === true),
+    );
+}
+
+function clusterId(text: string): string {
+  if (/^[\da-f]{1,32}$/.test(text)) return text;
+  throw new InvalidArgumentError('It should be a cluster id as backup list shows it, or its beginning.');
+}
+
+/** Adds the flags of a `Target`. */
+export function addTarget(command: Command): Command {
+  const index = values.integer(1, Number.MAX_SAFE_INTEGER);
+  return command
+    .addOption(option('--until <date>', 'of an archive: this moment, as 2030-01-31T14:04Z or 10m (ago)', moment))
+    .addOption(option('--before-index <n>', 'of an archive: the state before this log entry', index).conflicts('until'))
+    .addOption(option('--cluster <id>', 'of an archive with several clusters: this one', clusterId));
+}

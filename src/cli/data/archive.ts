@@ -1,0 +1,59 @@
+/** Runs `distributed backup follow` and `distributed backup list`. */
+import { gapBetween, type Run } from '../../archive/catalog.js';
+import { Follower } from '../../archive/follower.js';
+import { historiesIn } from '../../archive/plan.js';
+import { openStorage } from '../../archive/storage.js';
+import { dateText } from '../../env/date-text.js';
+import { formatBytes } from '../../protocol/shortage.js';
+import { logToStderr } from '../../terminal/report.js';
+import { onOrphaned, onSignals } from '../../terminal/signals.js';
+import { counted, print } from '../../transfer/streams.js';
+import type { AtFlags } from '../at.js';
+
+export interface FollowFlags extends AtFlags {
+  readonly keep?: number;
+  readonly interval: number;
+}
+
+export async function runFollow(location: string, flags: FollowFlags): Promise<void> {
+  const { at: addresses, keep: keepMs, interval: intervalMs } = flags;
+  const archive = { storage: await openStorage(location), keys: {} };
+  const controller = new AbortController();
+  const stop = (): void => controller.abort();
+  const stopListening = onSignals(stop, () => process.exit(1));
+  onOrphaned(stop);
+  const { signal } = controller;
+  const log = logToStderr('info');
+  await new Follower({ archive, addresses, keepMs, intervalMs, signal, log }).run().finally(stopListening);
+}
+
+/** `from` is null if the run has no base, and so restores nothing. `gap`: what is missing before it. */
+function factsOf(run: Run, before: Run | undefined) {
+  const { bases, segments, end } = run;
+  const [first] = bases;
+  return {
+    from: first ? dateText(first.dateMs) : null,
+    to: dateText(end.dateMs),
+    firstIndex: first?.last ?? null,
+    lastIndex: end.last,
+    bases: bases.length,
+    segments: segments.length,
+    bytes: [...bases, ...segments].reduce((sum, { bytes }) => sum + bytes, 0),
+    gap: before ? gapBetween(before, run) : null,
+  };
+}
+
+function linesOf({ from, to, firstIndex, lastIndex, bases, segments, bytes, gap }: ReturnType<typeof factsOf>) {
+  const size = `${counted(bases, 'base')}, ${counted(segments, 'segment')}, ${formatBytes(bytes)}`;
+  const range = from ? `${from} to ${to}  entries ${firstIndex} to ${lastIndex}` : `not restorable, up to ${to}`;
+  return [...(gap ? [`  gap: ${gap}`] : []), `  ${range}  ${size}`];
+}
+
+export async function runList(location: string, isJson: boolean): Promise<void> {
+  const clusters = (await historiesIn(await openStorage(location))).map((runs) => ({
+    cluster: runs[0]!.cluster,
+    ranges: runs.map((run, at) => factsOf(run, runs[at - 1])),
+  }));
+  const lines = clusters.flatMap(({ cluster, ranges }) => [`cluster ${cluster}`, ...ranges.flatMap(linesOf)]);
+  await print(`${isJson ? JSON.stringify({ clusters }) : lines.join('\n')}\n`);
+}

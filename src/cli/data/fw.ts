@@ -1,0 +1,279 @@
+/**
+ * This node's runs on their way through the leader. Those that arrive together share a batch, which takes a number of
+ * the node's sequence: so the outbox sends it again and gives it up as it does an entry, and it takes effect once.
+ *
+ * Invariant: a run learns its results only when this node applies the round that has them.
+ */
+
+import { assert } from '../assert/assert.js';
+import type { Message } from '../commands/keyspace.js';
+import { budgetedBytes } from '../commands/replies/chunks.js';
+import { encodeFor, lineReply } from '../commands/replies/line-reply.js';
+import { type Failure, type Reply, Status } from '../commands/replies/reply.js';
+import { commandNamed } from '../commands/table/lookup.js';
+import { HEADER_BYTES } from '../format/format.js';
+import { ROUND_VERSION, readRound } from '../store/rounds.js';
+import type { GiveUp } from '../store/store.js';
+import { BatchWriter, readResults, splitResults } from './batch.js';
+import type { Client } from './client.js';
+import { failure, malformed, refusedFor, tooLarge, unknownFor, writeLost } from './errors.js';
+import type { Executor } from './executor.js';
+import { sleep } from './long/reservations.js';
+import { type Commit, noProgress, type Progress, partsOf, Repeated, type Run } from './request.js';
+import { awaitVersion } from './versions.js';
+
+/** So many batches may be undecided, with about as many tasks as a round takes: plain entries wait behind them. */
+const maxBatches = 4;
+const maxTasks = 1_024;
+/** A batch ends with the task that reaches this many bytes. */
+const enoughBytes = 1024 ** 2;
+/** No batch follows so many undecided bytes. A full cache returns large writes, and each try copies them. */
+const maxBytes = 3.5 * enoughBytes;
+const pieceMs = 50;
+/** How soon a chain that the leader cannot append yet is sent again. */
+const earlyMs = 5;
+/** Once rounds have returned a run for so long, one batch goes at a time, so that newer runs cannot overtake it. */
+const starvingMs = 250;
+
+interface Waiting {
+  run: Run;
+  readonly arrivedAt: number;
+  /** The request timeout counts from here. */
+  since: number;
+  readonly resolve: (progress: Progress) => void;
+}
+
+export class Forwarder {
+  readonly #executor: Executor;
+  #waiting: Waiting[] = [];
+  readonly #awaitingSpace = new Set<readonly Waiting[]>();
+  #batches = 0;
+  #tasks = 0;
+  #bytes = 0;
+  /** That of this node's batches; undefined before the first one. */
+  #origin: Uint8Array | undefined;
+  /** From the round that was applied last, by sequence. */
+  readonly #results = new Map<number, string>();
+  /** When a batch last had long replies. Such replies take turns, and that wait does not count for the timeout. */
+  #longRepliesAt = Number.NEGATIVE_INFINITY;
+  #isStarving = false;
+  #hasAnswered = false;
+  #isStopped = false;
+
+  constructor(executor: Executor) {
+    this.#executor = executor;
+  }
+
+  /** Resolves with at least one reply, or with the reason why the leader has returned the first task. */
+  submit(run: Run): Promise<Progress> {
+    return new Promise((resolve) => {
+      const now = this.#executor.replica.now();
+      this.#waiting.push({ run, arrivedAt: now, since: now, resolve });
+      if (this.#isStopped) this.stop();
+      this.#executor.replica.wake();
+    });
+  }
+
+  /** Resolves with `reply`, the earlier reply of its session, or a Failure. Undefined: a check has failed. */
+  async commit(commit: Omit<Commit, 'line'>, reply: Reply, client: Client): Promise<Reply | undefined> {
+    const { replica, reservations } = this.#executor;
+    await awaitVersion(this.#executor, ROUND_VERSION);
+    const tasks = [{ ...commit, line: commit.sequenced ? lineReply(reply, client.isRaw) : '' }];
+    const run = { identity: client.identity, encoding: undefined, tasks };
+    let progress = await this.submit(run);
+    for (; progress.stop === 'reserved'; progress = await this.submit(run))
+      await (commit.chain ? sleep(replica, earlyMs) : reservations.ended());
+    const [outcome] = progress.replies;
+    if (typeof outcome === 'string') return new Repeated(outcome);
+    if (outcome instanceof Status) return reply;
+    // A commit that writes nothing comes back if the disks have no space even for that.
+    return outcome === null ? undefined : (outcome ?? failure('diskFull'));
+  }
+
+  /** Whether a run has got its results since the last call. */
+  takeAnswered(): boolean {
+    const hasAnswered = this.#hasAnswered;
+    this.#hasAnswered = false;
+    return hasAnswered;
+  }
+
+  get canSeal(): boolean {
+    const hasSpace = this.#batches < (this.#isStarving ? 1 : maxBatches) && this.#tasks < maxTasks;
+    return hasSpace && this.#bytes < maxBytes && this.#waiting.length > 0 && !this.#executor.replica.store.loading;
+  }
+
+  get waitingRuns(): number {
+    return this.#waiting.length;
+  }
+
+  get fillsRound(): boolean {
+    let tasks = 0;
+    for (let at = 0; at < this.#waiting.length && tasks < maxTasks; at++) tasks += this.#waiting[at]!.run.tasks.length;
+    return tasks >= maxTasks;
+  }
+
+  /** Puts waiting runs into the outbox. Returns the number of their tasks. */
+  seal(): number {
+    const before = this.#tasks;
+    if (!this.#executor.server.connections.hasSpaceForWrites) this.#holdLongReplies();
+    while (this.canSeal) {
+      const writer = new BatchWriter();
+      const runs: Waiting[] = [];
+      const taken = new Set<Waiting>();
+      for (const waiting of this.#waiting) {
+        if (this.#tasks + writer.tasks >= maxTasks || writer.content.length >= enoughBytes) break;
+        const { run } = waiting;
+        const count = writer.run(run, enoughBytes);
+        if (count === 0 && runs.length > 0) break;
+        taken.add(waiting);
+        if (count < run.tasks.length) waiting.run = { ...run, tasks: run.tasks.slice(0, Math.max(count, 1)) };
+        if (count === 0) fail(waiting, tooLarge);
+        else runs.push(waiting);
+      }
+      this.#waiting = this.#waiting.filter((waiting) => !taken.has(waiting));
+      if (runs.length > 0) this.#send(writer, runs);
+    }
+    return this.#tasks - before;
+  }
+
+  #send(writer: BatchWriter, runs: readonly Waiting[]): void {
+    const { store, outbox } = this.#executor.replica;
+    assert(this.#batches < maxBatches, 'forwarder: too many batches are undecided');
+    const { origin, sequence } = store.sealBatch();
+    const record = writer.finish({ origin, sequence });
+    const { tasks } = writer;
+    let isGivenUp = false;
+    this.#origin = origin;
+    this.#batches++;
+    this.#tasks += tasks;
+    this.#bytes += record.length;
+    const since = runs.reduce((first, { since }) => Math.min(first, since), Number.POSITIVE_INFINITY);
+    outbox.add({ sequence, record, payloadCrc: store.crc32c(record.subarray(HEADER_BYTES)) }, since, {
+      patienceMs: patienceFor(runs),
+      givenUp: (why, mayHaveLeft) => {
+        isGivenUp = true;
+        for (const waiting of runs) fail(waiting, mayHaveLeft ? unknownFor(why) : refusedFor(why));
+      },
+      decided: () => {
+        const text = this.#results.get(sequence);
+        const results = text === undefined ? undefined : readResults(text);
+        this.#results.delete(sequence);
+        this.#batches--;
+        this.#tasks -= tasks;
+        this.#bytes -= record.length;
+        assert(this.#batches >= 0, 'forwarder: a batch is decided twice');
+        assert(this.#batches > 0 || this.#tasks === 0, 'forwarder: tasks are undecided without a batch');
+        if (!isGivenUp) this.#answer(runs, results, text?.length ?? 0);
+        // Its clients have got UNKNOWN, but it has taken effect.
+        else if (results) void this.#executor.dispatcher.publish(messagesOf(runs, results));
+      },
+    });
+  }
+
+  /** `results` undefined: the round is part of a snapshot. */
+  #answer(runs: readonly Waiting[], results: readonly Progress[] | undefined, resultBytes: number): void {
+    const { connections } = this.#executor.server;
+    const lacksSpace = resultBytes >= budgetedBytes && !connections.hasSpaceForLong;
+    const returned: Waiting[] = [];
+    runs.forEach((waiting, at) => {
+      const progress = results?.[at];
+      if (progress && waiting.run.onWritten) {
+        waiting.run.onWritten(Number(progress.details.at(-2)), Number(progress.details.at(-1)));
+        progress.details = progress.details.slice(0, -2);
+      }
+      if (!progress) fail(waiting, results ? malformed : writeLost);
+      else if (progress.replies.length === 0 && progress.stop === 'later') returned.push(waiting);
+      else waiting.resolve(progress);
+    });
+    if (resultBytes >= budgetedBytes) this.#longRepliesAt = this.#executor.replica.now();
+    for (const waiting of returned) waiting.since = Math.max(waiting.since, this.#longRepliesAt);
+    // Long replies have filled the round of these runs, and theirs may be as long.
+    if (lacksSpace && returned.length > 0) void this.#submitAfter(connections.spaceForLong(), returned.splice(0));
+    // They go first in the next batch, so that each run makes progress.
+    if (returned.length > 0) this.#waiting = [...returned, ...this.#waiting].sort((a, b) => a.arrivedAt - b.arrivedAt);
+    const hasOld = this.#waiting.length > 0 && this.#executor.replica.now() - this.#waiting[0]!.arrivedAt > starvingMs;
+    this.#isStarving = hasOld && (this.#isStarving || returned.length > 0);
+    this.#hasAnswered = true;
+  }
+
+  #holdLongReplies(): void {
+    const held = this.#waiting.filter(mayReturnData);
+    if (held.length === 0) return;
+    this.#waiting = this.#waiting.filter((waiting) => !mayReturnData(waiting));
+    void this.#submitAfter(this.#executor.server.connections.spaceForWrites(), held);
+  }
+
+  /** Clients have to read first. That time does not count for the request timeout. */
+  async #submitAfter(space: Promise<void>, runs: readonly Waiting[]): Promise<void> {
+    this.#awaitingSpace.add(runs);
+    await space;
+    if (this.#awaitingSpace.delete(runs)) for (const { run, resolve } of runs) void this.submit(run).then(resolve);
+  }
+
+  /** The round at this index has taken effect, and decides batches of this node. */
+  applied(index: number): void {
+    const { log } = this.#executor.replica;
+    if (index < log.firstIndex() || this.#origin === undefined) return;
+    const round = readRound(log.entries(index, index, 1)[0]!.bytes);
+    assert(round !== undefined, 'forwarder: an entry that took effect as a round is none');
+    const { origins, results } = round;
+    const texts = splitResults(results);
+    origins.forEach(({ origin, sequence }, at) => {
+      if (Buffer.compare(origin, this.#origin!) === 0) this.#results.set(sequence, texts[at] ?? '');
+    });
+  }
+
+  /** Refuses the runs that are in no batch, and have waited since `placeBy` or earlier (outbox.ts, `giveUp`). */
+  refuse(placeBy: number, why: GiveUp): void {
+    if (this.#waiting.length === 0) return;
+    for (const waiting of this.#waiting) if (waiting.since <= placeBy) fail(waiting, refusedFor(why));
+    this.#waiting = this.#waiting.filter(({ since }) => since > placeBy);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#waiting = this.#waiting.concat(...this.#awaitingSpace);
+    this.#awaitingSpace.clear();
+    this.refuse(Number.POSITIVE_INFINITY, 'stopping');
+  }
+}
+
+/** A thread's commit has its reply already, and must not wait while it holds a reservation. */
+const mayReturnData = ({ run }: Waiting): boolean =>
+  run.tasks.some(
+    (task) => 'program' in task && !partsOf(task.program).every((part) => !('source' in part) && hasShortReply(part)),
+  );
+
+/** A write that needs no permission to read cannot return stored data. */
+function hasShortReply(args: readonly string[]): boolean {
+  const needs = commandNamed(args[0]!)?.needs;
+  if (needs === 'set') return !args.slice(3).some((option) => /^get$/i.test(option));
+  return needs === 'write' || needs === 'score';
+}
+
+/** The time that a batch gets beyond the request time-out: a slow disk needs it for the pieces of a chain. */
+const patienceFor = (runs: readonly Waiting[]): number =>
+  runs.reduce(
+    (ms, { run: { tasks } }) => ms + ('checks' in tasks[0]! ? (tasks[0].chain?.pieces ?? 0) * pieceMs : 0),
+    0,
+  );
+
+/** What runs have published. A commit is alone in its run. */
+function messagesOf(runs: readonly Waiting[], results: readonly Progress[]): Iterable<Message> {
+  const ofEach = results.map(({ replies, messages }, at) => {
+    // The dispatcher removes calls from their run when it has their replies.
+    const [task] = runs[at]!.run.tasks;
+    return task && 'checks' in task && replies[0] instanceof Status ? (task.messages ?? []) : messages;
+  });
+  return (function* () {
+    for (const messages of ofEach) yield* messages;
+  })();
+}
+
+/** Answers all tasks of a run with one error. */
+export function failed({ encoding, tasks }: Run, error: Failure): Progress {
+  const reply = encoding ? encodeFor(encoding, error) : error;
+  return { ...noProgress(), replies: tasks.map(() => reply) };
+}
+
+const fail = ({ run, resolve }: Waiting, error: Failure): void => resolve(failed(run, error));

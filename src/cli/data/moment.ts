@@ -1,0 +1,56 @@
+/** Parses the dates and periods of continuous backups. */
+import { InvalidArgumentError } from 'commander';
+
+const unitMs: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 };
+const periodForm = /^(\d{1,4}(?:\.\d{1,3})?) ?(s|secs?|seconds?|m|mins?|minutes?|h|hours?|d|days?|w|weeks?)$/;
+const dateForm = /^(?:(\d{4}-\d\d-\d\d)(?:[T ]|$))?(?:(\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)?)? ?(.*)$/i;
+const zoneForm = /^(?:Z|UTC|GMT|(?:UTC|GMT)?([+-])(\d\d?):?(\d\d)?)$/i;
+
+function periodIn(text: string): number | undefined {
+  const [, count, unit] = periodForm.exec(text) ?? [];
+  return unit === undefined ? undefined : Math.round(Number(count) * unitMs[unit[0]!]!);
+}
+
+/** A period such as 12h or 7d, in ms. */
+export function period(text: string): number {
+  const ms = periodIn(text);
+  if (!ms) throw new InvalidArgumentError('It should be a time with its unit, such as 12h or 7d.');
+  return ms;
+}
+
+/** A date with a zone, a time of the last 24 hours with a zone, or a period before now; in ms since the Unix epoch. */
+export const moment = (text: string): number => momentAt(text, Date.now());
+
+export function momentAt(given: string, nowMs: number): number {
+  const text = given.trim();
+  const ago = periodIn(text.replace(/ ago$/, ''));
+  if (ago !== undefined) return nowMs - ago;
+  const [, day, time, seconds = ':00', zone = ''] = dateForm.exec(text) ?? [];
+  if (day === undefined && time === undefined) return spelledOut(text);
+  const offset = offsetOf(zone, `${day ? `${day}T` : ''}${time ?? '00:00'}`);
+  const date = day ?? new Date(nowMs).toISOString().slice(0, 10);
+  const ms = Date.parse(`${date}T${(time ?? '00:00').padStart(5, '0')}${seconds.replace(',', '.')}Z`);
+  // JavaScript takes February 30 for a day in March.
+  if (Number.isNaN(ms) || !new Date(ms).toISOString().startsWith(date))
+    throw new InvalidArgumentError('There is no such date.');
+  const dayMs = unitMs.d!;
+  return day ? ms - offset : ms - offset + Math.floor((nowMs - ms + offset) / dayMs) * dayMs;
+}
+
+/** `local`: the date without its zone, for the advice. */
+function offsetOf(zone: string, local: string): number {
+  const [isZone, sign, hours = '0', minutes = '0'] = zoneForm.exec(zone) ?? [];
+  if (isZone && Number(hours) <= 14 && Number(minutes) < 60)
+    return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
+  const fault = zone === '' ? 'It has no time zone' : `'${zone}' is not a known time zone`;
+  throw new InvalidArgumentError(`${fault}; write ${local}Z for UTC, or an offset as in ${local}+01:00.`);
+}
+
+/** As `date -u`, `date -R` and HTTP write it. */
+function spelledOut(text: string): number {
+  const isComplete = /^[a-z]{3},? .*\b\d{4}\b/i.test(text) && /\d:\d\d (UTC|GMT|[+-]\d{4})\b/.test(text);
+  const ms = isComplete ? Date.parse(text) : Number.NaN;
+  if (Number.isNaN(ms))
+    throw new InvalidArgumentError('It should be a date such as 2030-01-31T14:04Z, or 10m for ten minutes ago.');
+  return ms;
+}

@@ -1,0 +1,86 @@
+/** `backup follow` and `backup list` on real processes. */
+import { readdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { listObjects } from '../../src/archive/catalog.js';
+import { openStorage } from '../../src/archive/storage.js';
+import { Client } from '../../src/client/client.js';
+import { Cluster, hangMs, Program, runProgram, until } from '../support/cluster.js';
+import { valuesAt } from './states.js';
+
+let cluster: Cluster;
+let client: Client;
+let at: string[];
+
+beforeAll(async () => {
+  cluster = await Cluster.start({ size: 1 });
+  const { address } = await cluster.leader();
+  at = ['--at', address];
+  client = await Client.connect(address);
+});
+afterAll(() => {
+  client.close();
+  return cluster.stop();
+});
+
+const follow = (folder: string, ...flags: string[]) =>
+  new Program(['backup', 'follow', folder, '--interval', '1s', ...at, ...flags]);
+
+/** Waits until the archive has a base, and a mark after now. */
+async function stored(folder: string): Promise<void> {
+  const [storage, nowMs] = [await openStorage(folder), Date.now()];
+  await until('the present is stored', hangMs, async () => {
+    // An idle cluster gets fewer segments.
+    await client.set('tick', 'v');
+    const objects = await listObjects(storage);
+    const base = objects.find(({ kind }) => kind === 'base');
+    return objects.some(({ kind, dateMs }) => kind === 'segment' && base && dateMs > Math.max(nowMs, base.dateMs));
+  });
+}
+
+it('continues after a kill without a gap, and undoes a deletion', async () => {
+  const folder = join(cluster.folder, 'archive');
+  const first = follow(folder);
+  await stored(folder);
+  first.signal('SIGKILL');
+  await first.exited;
+  await client.set('cart:1', 'apples');
+  await client.set('cart:2', 'pears');
+  const before = new Date();
+  await until('the clock moves', hangMs, () => Date.now() > before.getTime() + 1);
+  await client.del('cart:1', 'cart:2');
+  await client.set('cart:2', 'newer');
+  const second = follow(folder);
+  await stored(folder);
+  await until('status shows it', hangMs, async () =>
+    /continuous backup: stored up to \d+ s ago/.test((await runProgram(['status', ...at])).stdout),
+  );
+  second.signal('SIGTERM');
+  expect(await second.finish(), second.stderr).toEqual({ code: 0, signal: null });
+  expect((await runProgram(['backup', 'list', folder])).stdout).toMatch(
+    /^cluster \w{32}\n {2}\S+Z to \S+Z {2}entries \d+ to \d+ {2}1 base, \d+ segments, .*\n$/,
+  );
+  const archive = { storage: await openStorage(folder), keys: {} };
+  expect(await valuesAt(archive, { until: before.getTime() })).toMatchObject({ 'cart:1': 'apples', 'cart:2': 'pears' });
+});
+
+it('deletes what --keep does not need, and no other file', async () => {
+  const folder = join(cluster.folder, 'kept');
+  const follower = follow(folder, '--keep', '1s');
+  await stored(folder);
+  const storage = await openStorage(folder);
+  const base = (await listObjects(storage)).find(({ kind }) => kind === 'base')!;
+  writeFileSync(join(folder, base.cluster, 'notes.txt'), '');
+  await until('the base is deleted', hangMs, async () => !(await listObjects(storage)).some((o) => o.key === base.key));
+  follower.signal('SIGTERM');
+  expect((await follower.finish()).code, follower.stderr).toBe(0);
+  expect(readdirSync(join(folder, base.cluster))).toContain('notes.txt');
+  expect(await valuesAt({ storage, keys: {} })).toMatchObject({ tick: 'v' });
+});
+
+it('ends with one error if it cannot begin', async () => {
+  const file = join(cluster.folder, 'file');
+  writeFileSync(file, '');
+  const failed = await runProgram(['backup', 'follow', file, ...at]);
+  expect(failed).toMatchObject({ code: 1, stderr: expect.stringMatching(/^distributed: cannot list .*\n$/) });
+});

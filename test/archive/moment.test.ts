@@ -1,0 +1,40 @@
+/** `--until` takes dates as people type them, and never guesses a zone. */
+import { expect, it } from 'vitest';
+import { momentAt, period } from '../../src/cli/data/moment.js';
+
+const nowMs = Date.parse('2030-01-31T15:00Z');
+
+it.each([
+  ['2030-01-31T14:04Z', '2030-01-31T14:04Z'],
+  ['2030-01-31T14:04:05.678Z', '2030-01-31T14:04:05.678Z'],
+  ['2030-01-31 14:04:05 UTC', '2030-01-31T14:04:05Z'],
+  ['2030-01-31 9:04 +0530', '2030-01-31T03:34Z'],
+  ['2030-01-31T14:04:05,5-08:00', '2030-01-31T22:04:05.500Z'],
+  ['2030-01-31 UTC', '2030-01-31T00:00Z'],
+  ['14:04Z', '2030-01-31T14:04Z'],
+  ['16:04Z', '2030-01-30T16:04Z'],
+  ['0:30+10', '2030-01-31T14:30Z'],
+  ['Thu Jan 31 14:04:05 UTC 2030', '2030-01-31T14:04:05Z'],
+  ['Thu, 31 Jan 2030 14:04:05 +0100', '2030-01-31T13:04:05Z'],
+  ['10m', '2030-01-31T14:50Z'],
+  ['2 days ago', '2030-01-29T15:00Z'],
+])('reads %s', (text, date) => {
+  expect(momentAt(text, nowMs)).toBe(Date.parse(date));
+});
+
+it.each([
+  ['2030-01-31 14:04', /no time zone; write 2030-01-31T14:04Z/],
+  ['2030-01-31', /no time zone/],
+  ['14:04 CET', /'CET' is not a known time zone/],
+  ['2030-02-30T14:04Z', /no such date/],
+  ['25:00Z', /no such date/],
+  ['10', /such as/],
+  ['Thu Jan 31 14:04:05 2030', /such as/],
+])('refuses %s', (text, message) => {
+  expect(() => momentAt(text, nowMs)).toThrow(message);
+});
+
+it('needs a unit for a period', () => {
+  expect(period('7d')).toBe(7 * 86_400_000);
+  for (const text of ['7', '0d', '7ms']) expect(() => period(text)).toThrow(/with its unit/);
+});

@@ -1,0 +1,207 @@
+/** An archive restores the moment that is asked for, or names what is wrong with it; and retention keeps it so. */
+import { gunzipSync, gzipSync } from 'node:zlib';
+import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { keyOf, listObjects, obsolete, type Stored } from '../../src/archive/catalog.js';
+import { type Archive, type Marked, putBase, putSegment } from '../../src/archive/objects.js';
+import type { Body, Storage } from '../../src/archive/storage.js';
+import { RecordOffset } from '../../src/log/record.js';
+import { FrameEncoder, FrameKind } from '../../src/replica/backup/file.js';
+import { decodeBackup } from '../../src/replica/backup/transfer.js';
+import { BackupClient } from '../../src/sim/backup-client.js';
+import { SimCluster } from '../../src/sim/cluster.js';
+import { FeedClient } from '../../src/sim/feed-client.js';
+import { valuesAt } from './states.js';
+
+class MemoryStorage implements Storage {
+  readonly name = 'archive';
+  readonly objects: Map<string, Buffer>;
+
+  constructor(...others: readonly MemoryStorage[]) {
+    this.objects = new Map(others.flatMap(({ objects }) => [...objects]));
+  }
+
+  async *list(prefix: string) {
+    for (const [key, { length }] of this.objects) if (key.startsWith(prefix)) yield { key, bytes: length };
+  }
+
+  async *get(key: string) {
+    yield this.objects.get(key)!;
+  }
+
+  async put(key: string, body: Body): Promise<void> {
+    const pieces: Uint8Array[] = [];
+    for await (const piece of body) pieces.push(piece);
+    this.objects.set(key, Buffer.concat(pieces));
+  }
+
+  async delete(key: string): Promise<void> {
+    this.objects.delete(key);
+  }
+}
+
+/** Segment n sets the key `n` to n. Bases follow the segments 0 and 3. The last segment is idle. */
+async function record(seed: string) {
+  const cluster = new SimCluster(seed, ['wasm']);
+  cluster.startAll();
+  const node = await cluster.leader();
+  const archive = { storage: new MemoryStorage(), keys: {} };
+  const waiting: Marked[] = [];
+  const feed = new FeedClient(cluster, node, { onMark: (mark, entries) => waiting.push({ mark, entries }) });
+  const [segments, bases, parts]: [Stored[], Stored[], Marked[][]] = [[], [], []];
+  await cluster.until(() => waiting.length > 0);
+  for (let n = 0; n <= 6; n++) {
+    if (n < 6) expect(await cluster.ask(node, `SET n ${n}`)).toBe('OK');
+    await cluster.sleep(2_500);
+    parts.push(waiting.splice(0));
+    const after = segments.at(-1)?.last ?? feed.answer!.after!;
+    segments.push(await putSegment(archive, feed.answer!.cluster!, after, parts[n]!));
+    if (n !== 0 && n !== 3) continue;
+    const client = new BackupClient(cluster, node);
+    await cluster.until(() => client.isOver);
+    bases.push(await putBase(archive, await client.backup()));
+    await cluster.sleep(100);
+  }
+  return { storage: archive.storage, segments, bases, parts, id: feed.answer!.cluster! };
+}
+
+let own: Awaited<ReturnType<typeof record>>;
+let other: typeof own;
+let archive: Archive & { readonly storage: MemoryStorage };
+beforeAll(async () => {
+  [own, other] = [await record('own'), await record('other')];
+});
+beforeEach(() => {
+  archive = { storage: new MemoryStorage(own.storage), keys: {} };
+});
+
+const dateOf = (segment: number): number => own.segments[segment]!.dateMs;
+const at = async (until?: number): Promise<string | undefined> => (await valuesAt(archive, { until })).n;
+const wallOf = (entry: Uint8Array): number => Number(Buffer.from(entry).readBigUInt64LE(RecordOffset.wall));
+const writeIn = (segment: number): Uint8Array => own.parts[segment]!.flatMap(({ entries }) => entries).at(-1)!;
+
+describe('an archive', () => {
+  it('restores each moment, to the millisecond and to the entry', async () => {
+    for (const n of [1, 2, 3, 4, 5]) {
+      const wallMs = wallOf(writeIn(n));
+      expect([await at(wallMs - 1), await at(wallMs)]).toEqual([`${n - 1}`, `${n}`]);
+      expect(await valuesAt(archive, { beforeIndex: own.segments[n]!.last })).toEqual({ n: `${n - 1}` });
+    }
+    expect([await at(dateOf(6)), await at()]).toEqual(['5', '5']);
+  });
+
+  it('refuses what lies before its first base, or after its last mark', async () => {
+    await expect(at(own.bases[0]!.dateMs - 1)).rejects.toThrow(/it begins at/);
+    await expect(at(dateOf(6) + 1)).rejects.toThrow(/it ends at/);
+    await expect(valuesAt(archive, { beforeIndex: own.segments[6]!.last + 2 })).rejects.toThrow(/it ends at/);
+    await archive.storage.delete(own.segments[6]!.key);
+    await expect(at(dateOf(5) + 1)).rejects.toThrow(/it ends at/);
+  });
+
+  it('stops before the first later entry, although the clock then goes back', async () => {
+    const parts = structuredClone(own.parts[1]!);
+    const entry = parts.flatMap(({ entries }) => entries).at(-1)!;
+    new DataView(entry.buffer, entry.byteOffset).setBigUint64(RecordOffset.wall, BigInt(dateOf(5)), true);
+    await putSegment(archive, own.id, own.segments[1]!.after, parts);
+    expect(await at(dateOf(2))).toBe('0');
+  });
+
+  it('takes the overlapping segments of two writers', async () => {
+    await putSegment(archive, own.id, own.segments[1]!.after, [...own.parts[1]!, ...own.parts[2]!]);
+    await putSegment(archive, own.id, own.segments[2]!.after, own.parts.slice(2, 6).flat());
+    await archive.storage.delete(own.segments[4]!.key);
+    expect([await at(dateOf(2)), await at(dateOf(4)), await at()]).toEqual(['2', '4', '5']);
+  });
+
+  it('needs the cluster for a date that two have', async () => {
+    archive = { storage: new MemoryStorage(own.storage, other.storage), keys: {} };
+    const beforeIndex = own.segments[2]!.last;
+    await expect(valuesAt(archive, { beforeIndex })).rejects.toThrow(/several clusters; pass --cluster/);
+    expect(await valuesAt(archive, { beforeIndex, cluster: own.id.slice(0, 8) })).toEqual({ n: '1' });
+  });
+
+  it('has bases that gunzip makes ordinary backups', async () => {
+    const { header, chunks } = await decodeBackup([gunzipSync(own.storage.objects.get(own.bases[1]!.key)!)], 'it');
+    for await (const _ of chunks);
+    expect(header.state.keys).toBe(1);
+  });
+});
+
+describe('a missing segment', () => {
+  it('is a gap until the next base, which names its neighbours', async () => {
+    const { segments } = own;
+    await archive.storage.delete(segments[2]!.key);
+    for (const until of [dateOf(1) + 1, dateOf(3)])
+      await expect(at(until)).rejects.toThrow(`missing, between ${segments[1]!.key} and ${segments[3]!.key}`);
+    expect([await at(dateOf(1)), await at(dateOf(4))]).toEqual(['1', '4']);
+  });
+
+  it('does not make an older moment the newest', async () => {
+    await archive.storage.delete(own.segments[4]!.key);
+    await expect(at()).rejects.toThrow(/cannot restore its newest moment: it has a gap/);
+  });
+});
+
+describe.each([
+  ['base', () => own.bases[1]!, () => other.bases[1]!, () => own.bases[0]!],
+  ['segment', () => own.segments[4]!, () => other.segments[4]!, () => own.segments[5]!],
+  ['idle segment at the end', () => own.segments[6]!, () => other.segments[6]!, () => own.segments[5]!],
+])('a bad %s gets an error that names it', (_, object, foreign, sibling) => {
+  const flipped = (bytes: Buffer): Buffer => Buffer.from(bytes.map((byte, i) => byte ^ Number(i === 40)));
+  const damages: Record<string, (bytes: Buffer) => Buffer> = {
+    empty: () => Buffer.of(),
+    truncated: (bytes) => bytes.subarray(0, -1),
+    'truncated inside': (bytes) => gzipSync(gunzipSync(bytes).subarray(0, -16)),
+    altered: flipped,
+    'altered inside': (bytes) => gzipSync(flipped(gunzipSync(bytes))),
+    'from another cluster': () => other.storage.objects.get(foreign().key)!,
+    renamed: () => own.storage.objects.get(sibling().key)!,
+    'a text': () => Buffer.from('Access denied'),
+  };
+
+  it.each(Object.keys(damages))('if it is %s', async (name) => {
+    const { key } = object();
+    archive.storage.objects.set(key, damages[name]!(own.storage.objects.get(key)!));
+    await expect(at()).rejects.toThrow(`archive/${key}`);
+  });
+});
+
+describe('a well-formed segment', () => {
+  it('is refused if it leads to another state hash', async () => {
+    const parts = own.parts[4]!.map(({ entries, mark }) => ({ entries, mark: { ...mark, stateHash: '0'.repeat(16) } }));
+    const { key } = await putSegment(archive, own.id, own.segments[4]!.after, parts);
+    await expect(at()).rejects.toThrow(`${key} does not continue the objects before it`);
+  });
+
+  it('is refused if its format is newer', async () => {
+    const frame = new FrameEncoder().frame(FrameKind.segment, Buffer.from('{"format":2}'));
+    await archive.storage.put(own.segments[4]!.key, [frame]);
+    await expect(at()).rejects.toThrow(/has archive format 2.*use a newer release/);
+  });
+});
+
+describe('retention', () => {
+  const strangers = (): string[] => [`${own.id}/notes.txt`, `${keyOf(own.bases[0]!, {})}.copy`];
+
+  async function prune(sinceMs: number): Promise<void> {
+    for (const { key } of obsolete(await listObjects(archive.storage, own.id), sinceMs))
+      await archive.storage.delete(key);
+  }
+
+  it('keeps every moment of its window', async () => {
+    for (const first of [1, 2, 3, 4, 5, 6]) {
+      await prune(dateOf(first));
+      for (let n = first; n <= 6; n++) expect(await at(dateOf(n))).toBe(`${Math.min(n, 5)}`);
+    }
+    const left = [own.bases[1]!, ...own.segments.slice(4)].map(({ key }) => key);
+    expect([...archive.storage.objects.keys()].sort()).toEqual(left.sort());
+  });
+
+  it('leaves other files, and other clusters', async () => {
+    archive = { storage: new MemoryStorage(own.storage, other.storage), keys: {} };
+    for (const key of strangers()) await archive.storage.put(key, []);
+    await prune(Number.POSITIVE_INFINITY);
+    const kept = [...strangers(), ...other.storage.objects.keys()];
+    expect([...archive.storage.objects.keys()]).toEqual(expect.arrayContaining(kept));
+    expect(archive.storage.objects.has(own.bases[0]!.key)).toBe(false);
+  });
+});
