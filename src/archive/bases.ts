@@ -51,7 +51,7 @@ export class Bases {
     this.#taking = this.#take()
       .catch((error: Error) => {
         this.#notBefore = performance.now() + retryMs;
-        if (!this.#isStopped) this.#options.log('warn', error.message, { event: 'archive.failed' });
+        if (!this.#isStopped) this.#options.log('warn', error.message, { event: 'archive.base-failed' });
       })
       .finally(() => {
         this.#taking = this.#cancel = undefined;

@@ -1,21 +1,42 @@
 /** Opens what `backup verify`, `backup restore` and `export --from` read. */
-import { statSync } from 'node:fs';
-import type { OpenedBackup } from '../replica/backup/file.js';
+import { existsSync, statSync } from 'node:fs';
+import { dateText } from '../env/date-text.js';
+import { dateOf, type OpenedBackup } from '../replica/backup/file.js';
 import { decodeBackup } from '../replica/backup/transfer.js';
+import { CliError, tell } from '../terminal/report.js';
 import { bytesOf, nameOf } from '../transfer/streams.js';
 import { type Keys, unseal } from './codec.js';
 import { readIdentities } from './encryption.js';
+import type { Target } from './plan.js';
+import { isArchive, openStorage } from './storage.js';
 
 /** The flags that the three commands share. */
-export interface OpenOptions {
+export interface OpenOptions extends Target {
   /** A file with secret keys of age. */
   readonly identity?: string | undefined;
 }
 
-/** `location`: a backup, which may be gzipped and encrypted, or `-`. Damage may show only at the end of the chunks. */
+/**
+ * `location`: an archive, a backup, which may be gzipped and encrypted, or `-`. Damage may show only at the end of the
+ * chunks.
+ */
 export async function openBackup(location: string, options: OpenOptions): Promise<OpenedBackup> {
   const keys = { identities: readIdentities(options.identity) };
+  if (location !== '-' && isArchive(location)) return await openMoment(location, keys, options);
+  const isThere = location === '-' || existsSync(location);
+  if (isThere && (options.until ?? options.beforeIndex ?? options.cluster) !== undefined)
+    throw new CliError(`${nameOf(location)} is one backup; --until, --before-index and --cluster need an archive`, 2);
   return await openFile(location, keys);
+}
+
+async function openMoment(location: string, keys: Keys, target: Target): Promise<OpenedBackup> {
+  const storage = await openStorage(location);
+  const { stateAt } = await import('./state-at.js');
+  const { endMs, ...backup } = await stateAt({ storage, keys }, target);
+  const { header } = backup;
+  const chosen = `${dateOf(header)}, after entry ${header.state.applied} of cluster ${header.cluster}`;
+  tell(`chose ${chosen}; the archive goes on to ${dateText(endMs)}`);
+  return { ...backup, name: `${storage.name} at ${dateOf(header)}` };
 }
 
 async function openFile(path: string, keys: Keys): Promise<OpenedBackup> {

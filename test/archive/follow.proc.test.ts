@@ -60,8 +60,15 @@ it('continues after a kill without a gap, and undoes a deletion', async () => {
   expect((await runProgram(['backup', 'list', folder])).stdout).toMatch(
     /^cluster \w{32}\n {2}\S+Z to \S+Z {2}entries \d+ to \d+ {2}1 base, \d+ segments, .*\n$/,
   );
-  const archive = { storage: await openStorage(folder), keys: {} };
-  expect(await valuesAt(archive, { until: before.getTime() })).toMatchObject({ 'cart:1': 'apples', 'cart:2': 'pears' });
+  const moment = ['--until', before.toISOString()];
+  const exported = await runProgram(['export', 'cart:', '--from', folder, ...moment]);
+  expect(exported.stderr).toContain(`chose ${before.toISOString()}, after entry`);
+  expect((await runProgram(['import', '-', '--if-absent', ...at], { input: exported.stdout })).code).toBe(0);
+  expect((await client.mget('cart:1', 'cart:2')).map(String)).toEqual(['apples', 'newer']);
+  const restored = await runProgram(['backup', 'restore', folder, ...moment, '--data-dir', `${folder}-restored`]);
+  expect(restored).toMatchObject({ code: 0, stdout: expect.stringContaining(': 3 keys, revision') });
+  const late = await runProgram(['backup', 'verify', folder, '--until', '0s']);
+  expect(late).toMatchObject({ code: 1, stderr: expect.stringMatching(/^.*it ends at .*\n$/) });
 });
 
 it('deletes what --keep does not need, and no other file', async () => {

@@ -35,7 +35,7 @@ export function addRestore(backup: Command): void {
   const id = values.integer(...nodeOptionTable.id.bounds);
   addOpenFlags(backup.command('restore'))
     .description('Makes an empty folder a new cluster of one node, with the data of a backup.')
-    .argument('<file>', 'the backup, which may be gzipped; - for standard input', values.file)
+    .argument('<file>', 'the backup, which may be gzipped, or an archive; - for standard input', values.file)
     .addOption(dataDir('the data folder of the node: empty, or not there yet'))
     .addOption(option('--id <n>', 'the --id of that node', id).env('DISTRIBUTED_ID').default(1))
     .addHelpText('after', restoreHelp)

@@ -16,6 +16,7 @@ import { type Other, recoverFolder, type Survey } from '../../replica/restore/fr
 import type { Successor } from '../../replica/restore/successor.js';
 import { crc32c } from '../../store/crc32c.js';
 import { CliError, tell } from '../../terminal/report.js';
+import { counted } from '../../transfer/streams.js';
 import { isConfirmed } from '../confirm.js';
 import { readFlags } from '../flag.js';
 import { makeTls, tlsOfNode } from '../tls.js';
@@ -49,9 +50,11 @@ export async function runRestore(file: string, flags: RestoreFlags): Promise<voi
   const { header, limitBytes, successor } = await restoreBackup(realEnv(), options);
   if (limitBytes < header.state.limitBytes)
     tell(`the memory limit is ${inMiB(limitBytes)}, not ${inMiB(header.state.limitBytes)}: no more fits this machine`);
+  const expired = header.state.keys - (successor ?? header.state).keys;
   print(
     `restored the backup of ${dateOf(header)}; users and passwords are those of that date`,
     successor ? describe(dataDir, successor) : `an interrupted restore of ${dataDir} is finished`,
+    ...(expired > 0 ? [`left out ${counted(expired, 'key')} whose TTL has ended since`] : []),
     nextSteps,
   );
 }

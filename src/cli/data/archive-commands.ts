@@ -1,10 +1,10 @@
-/** The command lines of `backup follow` and `backup list`, and the flags that choose a moment in an archive. */
-import { type Command, InvalidArgumentError } from 'commander';
+/** The command lines of `backup follow` and `backup list`. */
+import type { Command } from 'commander';
 import { addAt } from '../at.js';
 import { option } from '../flag.js';
 import * as values from '../values.js';
 import type { FollowFlags } from './archive.js';
-import { moment, period } from './moment.js';
+import { period } from './moment.js';
 
 const followHelp = `
 It runs until it is stopped, moves to another node when one fails, and continues where it ended.
@@ -36,18 +36,4 @@ export function addArchive(backup: Command): void {
     .action(async (archive: string, { json }: { readonly json?: boolean }) =>
       (await import('./archive.js')).runList(archive, json === true),
     );
-}
-
-function clusterId(text: string): string {
-  if (/^[\da-f]{1,32}$/.test(text)) return text;
-  throw new InvalidArgumentError('It should be a cluster id as backup list shows it, or its beginning.');
-}
-
-/** Adds the flags of a `Target`. */
-export function addTarget(command: Command): Command {
-  const index = values.integer(1, Number.MAX_SAFE_INTEGER);
-  return command
-    .addOption(option('--until <date>', 'of an archive: this moment, as 2030-01-31T14:04Z or 10m (ago)', moment))
-    .addOption(option('--before-index <n>', 'of an archive: the state before this log entry', index).conflicts('until'))
-    .addOption(option('--cluster <id>', 'of an archive with several clusters: this one', clusterId));
 }

@@ -98,7 +98,7 @@ export function addBackup(program: Command): Command {
     .action(async (file: string, { at }: AtFlags) => (await import('./backup.js')).saveBackup(at, file));
   addOpenFlags(backup.command('verify'))
     .description('Reads all of a backup, and prints its date, revision, keys and data version.')
-    .argument('<file>', 'the backup, which may be gzipped; - for standard input', values.file)
+    .argument('<file>', 'the backup, which may be gzipped, or an archive; - for standard input', values.file)
     .option('--json', 'print JSON')
     .action(async (file: string, flags: VerifyFlags) => (await import('./backup.js')).verifyBackup(file, flags));
   addArchive(backup);
@@ -108,7 +108,7 @@ export function addBackup(program: Command): Command {
 export function addMigration(program: Command): void {
   const exporting = program.command('export');
   addAt(exporting, 'administrator', () => exporting.opts<ExportFlags>().from === undefined).addOption(
-    option('--from <backup>', 'read this backup, and no cluster; - for standard input', values.file),
+    option('--from <backup>', 'read this backup or archive, and no cluster; - for standard input', values.file),
   );
   addOpenFlags(exporting)
     .summary('write keys as JSON Lines or RDB')

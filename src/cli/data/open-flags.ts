@@ -1,9 +1,22 @@
 /** The flags of the commands that read a backup: `OpenOptions` of src/archive/open.ts. */
-import type { Command } from 'commander';
+import { type Command, InvalidArgumentError } from 'commander';
 import { option } from '../flag.js';
 import * as values from '../values.js';
+import { moment } from './moment.js';
 
-const openFlags = () => [option('--identity <file>', 'the secret key of age, for an encrypted backup', values.file)];
+function clusterId(text: string): string {
+  if (/^[\da-f]{1,32}$/.test(text)) return text;
+  throw new InvalidArgumentError('It should be a cluster id as backup list shows it, or its beginning.');
+}
+
+const index = values.integer(1, Number.MAX_SAFE_INTEGER);
+
+const openFlags = () => [
+  option('--until <date>', 'of an archive: this moment, as 2030-01-31T14:04Z or 10m (ago)', moment),
+  option('--before-index <n>', 'of an archive: the state before this log entry', index).conflicts('until'),
+  option('--cluster <id>', 'of an archive with several clusters: this one', clusterId),
+  option('--identity <file>', 'the secret key of age, for an encrypted backup', values.file),
+];
 
 export function addOpenFlags(command: Command): Command {
   for (const flag of openFlags()) command.addOption(flag);

@@ -29,7 +29,7 @@ import { getU32, putU32 } from '../../log/bytes.js';
 import { write } from '../../log/files.js';
 import { crc32c } from '../../store/crc32c.js';
 import { isState, type SnapshotState } from '../../store/snapshot.js';
-import { versions } from '../../store/store.js';
+import { type Store, versions } from '../../store/store.js';
 import { NodeError } from '../options.js';
 
 const MAGIC = 'DISTRIBUTED\n';
@@ -224,6 +224,8 @@ export interface OpenedBackup extends Backup {
   readonly name: string;
   /** How much of it is read, from 0 to 1, if that is known. */
   readonly share?: (() => number) | undefined;
+  /** A store that has the state already, so that a restore need not hold it twice. */
+  readonly store?: Store;
 }
 
 /** The bytes of a backup file. The end frame comes only if `chunks` ends without an error. */

@@ -77,12 +77,14 @@ function holds(disk: Disk, { dataDir, id }: RestoreOptions, { state }: BackupHea
 /** Loads the backup as a node will: that checks every record and the state hash, and that the data fits. */
 async function load(env: Env, options: RestoreOptions): Promise<{ header: BackupHeader; store: Store }> {
   const { memoryBytes } = options;
-  const { header, chunks, name, share } = await options.open();
+  const { header, chunks, name, share, store: filled } = await options.open();
   const { state } = header;
   const heap = heapBytes(memoryBytes) ?? Number.POSITIVE_INFINITY;
   firstRevision(env.clock.wall(), state.revision, header.dateMs);
   const refusal = tooLarge(name, state.logicalBytes, memoryBytes, 'restore');
   if (state.logicalBytes > Math.min(heap, memoryBytes ?? heap)) throw refusal;
+  if (filled && filled.stats().usedBytes > heap) throw refusal;
+  if (filled) return { header, store: filled };
   const store = emptyStore(env, options);
   store.loadBegin(state);
   const progress = new LoadProgress(env.clock, options.log);
