@@ -6,7 +6,10 @@ COPY package.json package-lock.json tsconfig.json asconfig.json ./
 COPY scripts scripts
 COPY assembly assembly
 COPY src src
+# Nothing can be installed in a container later, so the image gets the optional packages, as the lock file has them.
 RUN node scripts/prepare.mjs --page && node scripts/prepare.mjs --runtime \
+  && npm pkg delete devDependencies peerDependencies peerDependenciesMeta \
+  && npm pkg set 'dependencies.age-encryption=*' 'dependencies.@aws-sdk/credential-provider-node=*' \
   && npm ci --omit=dev --ignore-scripts --no-audit --no-fund
 
 # Debian's image has `flock`, with which a node locks its data folder against other containers.

@@ -63,6 +63,19 @@ backup:
     size: 8Gi
     className: ''
 
+# A continuous backup, from which any moment can be restored. It logs in with the Secret of `backup`.
+archive:
+  # As s3://BUCKET/PREFIX. Default: no continuous backup.
+  location: ''
+  # How far back it must reach. Empty: nothing is deleted.
+  keep: 7d
+  # Public keys of age, to which it is encrypted.
+  recipients: []
+  # The Secret with the variables for S3, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION.
+  secret: ''
+  # A ServiceAccount that has a role for the bucket, instead of keys.
+  serviceAccountName: ''
+
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []

@@ -243,6 +243,18 @@ tests:
             exp_annotations: { summary: 'The cluster distributed has had no backup for 26 hours.' }
   - interval: 1m
     input_series:
+      - { series: 'distributed_archived_timestamp_seconds{job="distributed", instance="n1"}', values: '0 60 120 0x20' }
+      - { series: 'distributed_archived_timestamp_seconds{job="distributed-healthy", instance="n1"}', values: '60x22' }
+      - { series: 'distributed_archived_timestamp_seconds{job="distributed-healthy", instance="n2"}', values: '0+60x22' }
+      - { series: 'distributed_archived_timestamp_seconds{job="distributed-without", instance="n1"}', values: '0x22' }
+    alert_rule_test:
+      - alertname: DistributedArchiveTooOld
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed }
+            exp_annotations: { summary: 'The continuous backup of distributed has stored nothing for 10 minutes.' }
+  - interval: 1m
+    input_series:
       - { series: 'distributed_certificate_expiry_timestamp_seconds{job="distributed", instance="n1"}', values: '864000x10' }
       - { series: 'distributed_certificate_expiry_timestamp_seconds{job="distributed-healthy", instance="n1"}', values: '8640000x10' }
     alert_rule_test:

@@ -138,6 +138,14 @@ groups:
           severity: warning
         annotations:
           summary: 'The cluster {{ $labels.job }} has had no backup for 26 hours.'
+      # A node that has never fed an archive reports 0, so a cluster without one gets no alert.
+      - alert: DistributedArchiveTooOld
+        expr: time() - max by (job) (max_over_time(distributed_archived_timestamp_seconds[26h]) > 0) > 300
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The continuous backup of {{ $labels.job }} has stored nothing for 10 minutes.'
       - alert: DistributedCertificateExpiring
         expr: distributed_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 5m

@@ -62,6 +62,8 @@ export interface Cluster {
   /** Keys evicted from caches, if any. */
   readonly evictions?: number | undefined;
   readonly shortages?: readonly Shortage[];
+  /** The age of the newest moment that `backup follow` has stored, in whole seconds; absent if no member knows one. */
+  readonly archiveAgeMs?: number | undefined;
   /** Why the cluster cannot be shown, or does not serve. */
   readonly problem?: string;
 }

@@ -138,12 +138,14 @@ export class Monitor {
     const shortages = shortagesOf(
       members.flatMap(({ id }) => answering.find(({ status }) => status.id === id)?.status ?? []),
     );
+    const archiveAges = answering.flatMap(({ status }) => status.archiveAgeMs ?? []);
     return {
       members,
       leader,
       memoryLimit,
       evictions,
       shortages,
+      archiveAgeMs: archiveAges.length > 0 ? Math.round(Math.min(...archiveAges) / 1_000) * 1_000 : undefined,
       problem: leader === null ? whyNoLeader(members) : undefined,
     };
   }

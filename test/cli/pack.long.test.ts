@@ -114,6 +114,7 @@ async function makeTarball(): Promise<string> {
     'dist/cli/main.js',
     'dist/client/client.d.ts',
     'build/release.wasm',
+    'deploy/distributed-backup.service',
     'deploy/distributed.service',
     'README.md',
     'LICENSE',
@@ -122,7 +123,7 @@ async function makeTarball(): Promise<string> {
   expect(
     paths.filter(
       (path) =>
-        !/^(dist\/|docs\/|deploy\/(helm|monitoring)\/|deploy\/(haproxy\.cfg|distributed\.service)$|(ARCHITECTURE|CHANGELOG|CONTRIBUTING)\.md$|build\/release\.wasm$|scripts\/(distributed|node-version)\.mjs$|README\.md$|LICENSE$|package\.json$)/.test(
+        !/^(dist\/|docs\/|deploy\/(helm|monitoring)\/|deploy\/(haproxy\.cfg|distributed(-backup)?\.service)$|(ARCHITECTURE|CHANGELOG|CONTRIBUTING)\.md$|build\/release\.wasm$|scripts\/(distributed|node-version)\.mjs$|README\.md$|LICENSE$|package\.json$)/.test(
           path,
         ),
     ),

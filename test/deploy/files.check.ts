@@ -101,8 +101,8 @@ function startService({ services, secrets }: Compose, name: string, address: str
 }
 
 describe('deploy/', () => {
-  it('has a unit that systemd accepts without a warning', async () => {
-    const words = [find('systemd-analyze'), 'verify', join(root, 'deploy/distributed.service')];
+  it.each(['distributed', 'distributed-backup'])('has a unit %s that systemd accepts without a warning', async (name) => {
+    const words = [find('systemd-analyze'), 'verify', join(root, `deploy/${name}.service`)];
     const verify = new Process(words, { cwd: folder, env: { PATH: pathWith() } });
     expect({ code: await verify.exited, log: verify.log }).toEqual({ code: 0, log: '' });
   });
@@ -112,6 +112,7 @@ describe('deploy/', () => {
     expect(image.user).toBe('1000:1000');
     const packages = readdirSync(inStage(image, '/opt/distributed/node_modules'));
     expect(packages.filter((name) => /^(commander|typescript|assemblyscript)$/.test(name))).toEqual(['commander']);
+    expect(packages).toEqual(expect.arrayContaining(['@aws-sdk', 'age-encryption']));
   });
 
   it('has an image that serves the web page', async () => {

@@ -163,7 +163,9 @@ describe('the chart', () => {
     const render = 'helm template db deploy/helm --set image=x,';
     await expect(run(`${render}replicas=2`)).rejects.toThrow('replicas must be at least 3');
     await expect(run(`${render}backup.keep=0`)).rejects.toThrow('backup.keep must be at least 1');
+    await expect(run(`${render}archive.location=/srv`)).rejects.toThrow('archive.location must be like s3://');
     const optional = [
+      'archive.location=s3://b/p,archive.recipients[0]=age1,archive.secret=s3,archive.serviceAccountName=s3',
       'maintenance=2,backup.enabled=false,storage.className=fast,extraArgs[0]=--read=lease,podAnnotations.a=b',
       'imagePullSecrets[0].name=pull,nodeSelector.disk=ssd,tolerations[0].operator=Exists',
       'affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey=zone',

@@ -61,3 +61,26 @@ securityContext:
   capabilities:
     drop: [ALL]
 {{- end }}
+
+{{/* The variables with which a backup reaches the cluster. They need "distributed.authorityVolume". */}}
+{{- define "distributed.backupLogin" -}}
+- name: DISTRIBUTED_AT
+  value: {{ .Release.Name }}.{{ include "distributed.domain" . }}:{{ .Values.port }}
+- name: DISTRIBUTED_TLS_CA
+  value: /etc/distributed/{{ .Values.tls.ca }}
+- name: DISTRIBUTED_TOKEN
+  valueFrom:
+    secretKeyRef:
+      name: {{ .Values.backup.secret | default (printf "%s-backup" .Release.Name) }}
+      key: token
+{{- end }}
+
+{{/* The authority alone, and no key of a node. */}}
+{{- define "distributed.authorityVolume" -}}
+- name: tls
+  secret:
+    secretName: {{ include "distributed.tlsSecret" . }}
+    items:
+      - key: {{ .Values.tls.ca }}
+        path: {{ .Values.tls.ca }}
+{{- end }}

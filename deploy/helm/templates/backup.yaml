@@ -77,16 +77,7 @@ spec:
                   ln -sf "$file" latest.backup
                   echo "kept as $file"
                   ls -r [0-9]*Z.backup | tail -n +{{ add1 .Values.backup.keep }} | xargs -r rm -v
-              env:
-                - name: DISTRIBUTED_AT
-                  value: {{ .Release.Name }}.{{ include "distributed.domain" . }}:{{ .Values.port }}
-                - name: DISTRIBUTED_TLS_CA
-                  value: /etc/distributed/{{ .Values.tls.ca }}
-                - name: DISTRIBUTED_TOKEN
-                  valueFrom:
-                    secretKeyRef:
-                      name: {{ .Values.backup.secret | default (printf "%s-backup" .Release.Name) }}
-                      key: token
+              env: {{- include "distributed.backupLogin" . | nindent 16 }}
               volumeMounts:
                 - name: backups
                   mountPath: /var/backups/distributed
@@ -97,11 +88,5 @@ spec:
             - name: backups
               persistentVolumeClaim:
                 claimName: {{ .Release.Name }}-backups
-            # The authority alone, and no key of a node.
-            - name: tls
-              secret:
-                secretName: {{ include "distributed.tlsSecret" . }}
-                items:
-                  - key: {{ .Values.tls.ca }}
-                    path: {{ .Values.tls.ca }}
+            {{- include "distributed.authorityVolume" . | nindent 12 }}
 {{- end }}

@@ -7,6 +7,10 @@ metadata:
   labels: {{- include "distributed.labels" (list $ "maintenance") | nindent 4 }}
 spec:
   {{- include "distributed.pod" $ | nindent 2 }}
+  {{- $archive := $.Values.archive | default dict }}
+  {{- with $archive.serviceAccountName }}
+  serviceAccountName: {{ quote . }}
+  {{- end }}
   # As process 1, `sleep` ignores SIGTERM.
   terminationGracePeriodSeconds: 1
   containers:
@@ -14,6 +18,11 @@ spec:
       {{- include "distributed.container" $ | nindent 6 }}
       command: [sleep, infinity]
       workingDir: /var/lib/distributed
+      {{- with $archive.secret }}
+      envFrom:
+        - secretRef:
+            name: {{ quote . }}
+      {{- end }}
       env:
         - name: DISTRIBUTED_ID
           value: {{ quote $id }}

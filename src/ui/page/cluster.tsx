@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import type { Cluster, Demo, Election, Member, NodeAction } from '../api.js';
 import { Caches, cachedBytes } from './caches.js';
 import { type Live, request, useAction } from './connection.js';
-import { clock, count, counted, rounded, size } from './format.js';
+import { clock, count, counted, duration, rounded, size } from './format.js';
 import { conditionOf, healthOf, isUp, leaderOf, roleOf } from './health.js';
 import { Card, Empty, Figure, Notice } from './parts.js';
 import { Picture } from './picture.js';
@@ -34,6 +34,7 @@ export function ClusterView({ live }: { readonly live: Live }) {
           </section>
           <div class="side">
             {demo && <DemoCard demo={demo} cluster={cluster} />}
+            {cluster.archiveAgeMs !== undefined && <ArchiveCard ageMs={cluster.archiveAgeMs} />}
             <Elections elections={live.elections} />
           </div>
           <Plots live={live} />
@@ -145,6 +146,23 @@ function DemoCard({ demo, cluster }: { readonly demo: Demo; readonly cluster: Cl
       </div>
       {/* Without a leader, the headline says why the load waits. */}
       <Notice>{failure?.message ?? (leaderOf(cluster) && demo.problem)}</Notice>
+    </Card>
+  );
+}
+
+/** As in the alert DistributedArchiveTooOld. */
+const staleArchiveMs = 600_000;
+
+function ArchiveCard({ ageMs }: { readonly ageMs: number }) {
+  const isStale = ageMs > staleArchiveMs;
+  return (
+    <Card title="Continuous backup">
+      <dl>
+        <Figure label="Stored up to" tone={isStale ? 'bad' : undefined}>
+          {duration(ageMs)} ago
+        </Figure>
+      </dl>
+      <Notice>{isStale ? 'Later writes cannot be restored. Read the log of backup follow.' : undefined}</Notice>
     </Card>
   );
 }
