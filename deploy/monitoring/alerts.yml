@@ -139,6 +139,7 @@ groups:
         annotations:
           summary: 'The cluster {{ $labels.job }} has had no backup for 26 hours.'
       # A node that has never fed an archive reports 0, so a cluster without one gets no alert.
+      # Raise the threshold for an --interval above 90s: an idle cluster stores a segment every six intervals.
       - alert: DistributedArchiveTooOld
         expr: time() - max by (job) (max_over_time(distributed_archived_timestamp_seconds[26h]) > 0) > 300
         for: 5m

@@ -101,7 +101,10 @@ function startService({ services, secrets }: Compose, name: string, address: str
 }
 
 describe('deploy/', () => {
-  it.each(['distributed', 'distributed-backup'])('has a unit %s that systemd accepts without a warning', async (name) => {
+  it.each([
+    'distributed',
+    'distributed-backup',
+  ])('has a unit %s that systemd accepts without a warning', async (name) => {
     const words = [find('systemd-analyze'), 'verify', join(root, `deploy/${name}.service`)];
     const verify = new Process(words, { cwd: folder, env: { PATH: pathWith() } });
     expect({ code: await verify.exited, log: verify.log }).toEqual({ code: 0, log: '' });

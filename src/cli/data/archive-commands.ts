@@ -9,15 +9,18 @@ import { period } from './moment.js';
 const followHelp = `
 It runs until it is stopped, moves to another node when one fails, and continues where it ended.
 The archive holds every value that was written, also deleted ones. Only administrators may follow.
+S3 takes AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL.
 
 Examples:
   distributed backup follow /srv/archive --keep 7d
+  distributed backup follow s3://bucket/prod --keep 7d --recipient "$(cat backup.pub)"
   distributed export cart: --from /srv/archive --until 10m | distributed import - --if-absent
   distributed backup restore /srv/archive --until 2030-01-31T14:04Z --data-dir data/node-1
 
 Exit codes: 0 stopped by a signal; 1 it could not begin, or store the last segment; 2 wrong usage.`;
 
-const location = 'the archive: a directory';
+const location = 'the archive: a directory, or s3://BUCKET/PREFIX';
+const append = (text: string, before: readonly string[] = []): readonly string[] => [...before, text];
 
 export function addArchive(backup: Command): void {
   const interval = values.duration(1_000, 3_600_000);
@@ -26,6 +29,7 @@ export function addArchive(backup: Command): void {
     .argument('<archive>', location, values.file)
     .addOption(option('--keep <time>', 'delete what only older moments need, such as 7d (default: keep all)', period))
     .addOption(option('--interval <time>', 'how often to store new writes', interval).default(10_000, '10s'))
+    .addOption(option('--recipient <key>', 'encrypt to this public key of age; may be repeated', append))
     .addHelpText('after', followHelp)
     .action(async (archive: string, flags: FollowFlags) => (await import('./archive.js')).runFollow(archive, flags));
   backup

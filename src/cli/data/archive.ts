@@ -1,5 +1,6 @@
 /** Runs `distributed backup follow` and `distributed backup list`. */
 import { gapBetween, type Run } from '../../archive/catalog.js';
+import { encrypterFor } from '../../archive/encryption.js';
 import { Follower } from '../../archive/follower.js';
 import { historiesIn } from '../../archive/plan.js';
 import { openStorage } from '../../archive/storage.js';
@@ -13,11 +14,14 @@ import type { AtFlags } from '../at.js';
 export interface FollowFlags extends AtFlags {
   readonly keep?: number;
   readonly interval: number;
+  readonly recipient?: readonly string[];
 }
 
 export async function runFollow(location: string, flags: FollowFlags): Promise<void> {
-  const { at: addresses, keep: keepMs, interval: intervalMs } = flags;
-  const archive = { storage: await openStorage(location), keys: {} };
+  const { at: addresses, keep: keepMs, interval: intervalMs, recipient: recipients } = flags;
+  // A wrong key or a missing package shows before a node works for it.
+  if (recipients) await encrypterFor(recipients);
+  const archive = { storage: await openStorage(location), keys: { recipients } };
   const controller = new AbortController();
   const stop = (): void => controller.abort();
   const stopListening = onSignals(stop, () => process.exit(1));
