@@ -84,6 +84,7 @@ describe('a cluster under faults', () => {
       'flushed databases',
       'backups',
       'backups from memory',
+      'marks of log feeds',
       'calls answered',
       'calls that mix a pipeline',
       'elements popped by connect',

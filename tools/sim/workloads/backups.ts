@@ -1,16 +1,19 @@
 /**
  * Workload: backups from any node, while a client writes numbers to a ring of keys (../check/backups.ts). A backup
- * may fail, but one that arrives must be right. Some readers stall for a while.
+ * may fail, but one that arrives must be right. Some readers stall for a while. feeds.ts follows the log from them.
  */
 import { BackupClient } from '../../../src/sim/backup-client.js';
 import type { SimNode } from '../../../src/sim/cluster.js';
 import { SeededRandom } from '../../../src/sim/random.js';
 import { checkBackup } from '../check/backups.js';
 import { Violation } from '../check/violation.js';
+import { Feeds } from './feeds.js';
 import { tally, type Works, work } from './worker.js';
 
 const ringSize = 5;
 const keyAt = (position: number): string => `backup-${position}`;
+const ringOf = (read: (key: string) => string | undefined): number[] =>
+  Array.from({ length: ringSize }, (_, at) => Number(read(keyAt(at)) ?? 0));
 /** The average pause between two writes, and between two backups. */
 const writeRestMs = 150;
 const backupRestMs = 1_200;
@@ -18,7 +21,8 @@ const backupRestMs = 1_200;
 const patienceMs = 8_000;
 
 export class Backups {
-  readonly counts = { backups: 0, 'backups from memory': 0 };
+  readonly #counts = { backups: 0, 'backups from memory': 0 };
+  readonly #feeds: Feeds;
   readonly #works: Works;
   readonly #random: SeededRandom;
   #acknowledged = 0;
@@ -27,6 +31,17 @@ export class Backups {
   constructor(works: Works, seed: number | string) {
     this.#works = works;
     this.#random = new SeededRandom(`${seed}/backups`);
+    this.#feeds = new Feeds(works, seed, (name) => {
+      const acknowledged = this.#acknowledged;
+      return (store) => {
+        const ring = ringOf((key) => store.read(key, store.logTime)?.value);
+        checkBackup({ name, ring, acknowledged, sent: this.#acknowledged + 1 });
+      };
+    });
+  }
+
+  get counts() {
+    return { ...this.#counts, 'marks of log feeds': this.#feeds.marks };
   }
 
   /** Each backup makes a node take a snapshot, so only some runs have them. */
@@ -81,7 +96,7 @@ export class Backups {
       timer.cancel();
       if (client.isComplete) this.#check(client, name, acknowledged).catch(stage.fail);
       if (client.isComplete && node.lines.slice(firstLine).some((line) => line.endsWith('backup from memory')))
-        this.counts['backups from memory']++;
+        this.#counts['backups from memory']++;
       done();
     });
     if (!this.#random.chance(0.2)) return;
@@ -94,8 +109,8 @@ export class Backups {
     const { values } = await client.state().catch((error: Error) => {
       throw new Violation('backup', `${name}: ${error.message}`);
     });
-    const ring = Array.from({ length: ringSize }, (_, at) => Number(values.get(keyAt(at)) ?? 0));
-    checkBackup({ name, ring, acknowledged, sent });
-    this.counts.backups++;
+    checkBackup({ name, ring: ringOf((key) => values.get(key)), acknowledged, sent });
+    this.#counts.backups++;
+    await this.#feeds.offer(() => client.backup());
   }
 }
