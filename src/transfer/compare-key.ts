@@ -8,6 +8,7 @@ import { Failure, type RespValue } from '../protocol/resp-client.js';
 import { type Ask, type FieldLifetimes, lengthCommands, partsOf, skippedFor } from './collections.js';
 import { MAX_LIFETIME_MS, SHIFT_MS, shiftedAfter } from './position.js';
 import { isCollectionType, type Part, type Row, reasons, type Section, type Words } from './source.js';
+import { StreamIds } from './stream-ids.js';
 import { shown } from './tally.js';
 
 /** What one side has where the two differ: a text, or a date in ms. */
@@ -20,6 +21,16 @@ export interface Mismatch {
   readonly seen: readonly [source: Seen, copy: Seen];
 }
 
+/** What may differ in a correct copy by replication. */
+export interface Allowances {
+  /** Redis does not replicate that a consumer has read a pending entry again. */
+  readonly deliveryCounts?: boolean;
+  /** Time without a leader does not count towards a TTL. Only the import writes shifted dates. */
+  readonly laterShiftedDates?: boolean;
+  /** The pending ids of deleted entries, whose loss the user has accepted. */
+  readonly deletedPending?: boolean;
+}
+
 export interface Pair {
   readonly source: Ask;
   readonly copy: Ask;
@@ -27,6 +38,7 @@ export interface Pair {
   /** Dates of the copy may be shifted (position.ts). */
   readonly isShifted: boolean;
   readonly toleranceMs: number;
+  readonly allows?: Allowances | undefined;
 }
 
 const chunkBytes = 256 * 1024;
@@ -55,6 +67,8 @@ export async function compareKey(pair: Pair, key: string): Promise<Mismatch | un
   const [type, copyType] = types;
   if (type !== copyType) {
     if (copyType === 'none') return { kind: 'missing', what: type, seen: types };
+    // Redis hides an expired key at once, and may replicate its deletion much later.
+    if (type === 'none' && realDate(pair, dateOf(ttls[1])) <= Date.now()) return undefined;
     if (type === 'none') return { kind: 'extra', what: copyType, seen: types };
     return differs(`the type: ${type} in Redis, ${copyType} here`, ...types);
   }
@@ -79,10 +93,14 @@ async function compareValues(pair: Pair, key: string, type: string): Promise<Mis
   return differs(`the length: ${lengths[0]} in Redis, ${lengths[1]} here`, `${lengths[0]}`, `${lengths[1]}`);
 }
 
+const realDate = ({ isShifted }: Pair, stored: number): number =>
+  isShifted && stored > shiftedAfter() ? stored - SHIFT_MS : stored;
+
 function compareDates(pair: Pair, what: string, date: number, stored: number): Mismatch | undefined {
   if (date === stored) return undefined;
   const now = Date.now();
-  const copy = pair.isShifted && stored > shiftedAfter(now) ? stored - SHIFT_MS : stored;
+  const copy = realDate(pair, stored);
+  if (pair.allows?.laterShiftedDates && copy !== stored && copy > date) return undefined;
   const areDistant = [date, copy].every((one) => one !== never && one > now + longestMs);
   if (areDistant || Math.abs(date - copy) <= pair.toleranceMs) return undefined;
   const left = (one: number): string => (one === never ? 'none' : `${Math.round((one - now) / 1_000)} s`);
@@ -158,19 +176,24 @@ const streamRows: Readonly<Record<Section, (row: Row) => readonly [name: string,
   pending: (row) => [`the pending entry ${row[2]} of the group ${shown(row[0]!)}`, row.slice(0, 3)],
 };
 
-async function* rowsIn(ask: Ask, key: string, type: 'list' | 'stream') {
+async function* rowsIn(ask: Ask, key: string, type: 'list' | 'stream', allows: Allowances = {}) {
   let index = 0;
-  for await (const { section, rows } of partsIn(ask, key, type))
+  const ids = type === 'stream' && allows.deletedPending ? new StreamIds() : undefined;
+  for await (const { section, rows } of partsIn(ask, key, type)) {
+    if (section === 'value' && rows.length > 0) ids?.add(rows);
     for (const row of rows) {
+      if (section === 'pending' && ids && !ids.has(row[2]!)) continue;
       const [name, words] = type === 'list' ? [`the element ${index++}`, row] : streamRows[section](row);
       yield { section, name, words };
       // Named apart, because Redis does not replicate each increment.
-      if (section === 'pending') yield { section, name: `the delivery count of ${name}`, words: row.slice(4) };
+      if (section === 'pending' && !allows.deliveryCounts)
+        yield { section, name: `the delivery count of ${name}`, words: row.slice(4) };
     }
+  }
 }
 
 async function compareInOrder(pair: Pair, key: string, type: 'list' | 'stream'): Promise<Mismatch | undefined> {
-  const [rows, copies] = [rowsIn(pair.source, key, type), rowsIn(pair.copy, key, type)];
+  const [rows, copies] = [rowsIn(pair.source, key, type, pair.allows), rowsIn(pair.copy, key, type, pair.allows)];
   for (;;) {
     const [{ value: one }, { value: copy }] = await Promise.all([rows.next(), copies.next()]);
     if (!one && !copy) return undefined;

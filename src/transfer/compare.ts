@@ -10,13 +10,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Address } from '../client/address.js';
 import { DATABASE_COUNT } from '../protocol/databases.js';
 import { Failure } from '../protocol/resp-client.js';
-import { CliError } from '../terminal/report.js';
+import { CliError, printable } from '../terminal/report.js';
 import { ClusterReader } from './cluster-reader.js';
 import type { Ask } from './collections.js';
-import { compareKey, type Mismatch, type Pair, type Seen } from './compare-key.js';
+import { type Allowances, compareKey, type Mismatch, type Pair, type Seen } from './compare-key.js';
 import { isPositionKey, POSITION_KEY } from './position.js';
 import { databasesIn, isShard, keyPages, Redis, readsAllKeys } from './redis.js';
 import type { Words } from './source.js';
+import { shown } from './tally.js';
 
 export interface Difference {
   /** Of the cluster. */
@@ -27,11 +28,15 @@ export interface Difference {
   readonly what: string;
 }
 
+export const describeDifference = ({ database, key, kind, what }: Difference): string =>
+  `${kind} ${shown(key)}${database === 0 ? '' : ` in database ${database}`} (${printable(what)})`;
+
 export interface CompareOptions {
   /** With this, or a database in the address of Redis, one is compared: as for an import, the other defaults to 0. */
   readonly db?: number | undefined;
   /** By how much two TTLs may differ. An import extends them by the time that their commands wait. */
   readonly ttlToleranceMs?: number | undefined;
+  readonly allows?: Allowances;
   /** Hears of each page of keys of one side that has been checked. */
   readonly onProgress?: (side: 'source' | 'cluster', keys: number) => void;
 }
@@ -65,6 +70,7 @@ export async function* differences(
         fieldLifetimes: redis.fieldLifetimes.bind(redis),
         isShifted,
         toleranceMs: options.ttlToleranceMs ?? 5_000,
+        allows: options.allows,
       };
       yield* new Comparison(pair, database, options).run();
     }

@@ -7,7 +7,7 @@ import type { TlsOptions } from '../../client/tls.js';
 import { type Dialect, writtenVersions } from '../../commands/rdb/format.js';
 import { CliError, exitOnErrorWith, tell } from '../../terminal/report.js';
 import type { ExportSource } from '../../transfer/export.js';
-import type { FollowOptions } from '../../transfer/follow/follow.js';
+import type { FinishOptions } from '../../transfer/follow/finish.js';
 import type { ImportOptions } from '../../transfer/import.js';
 import type { Findings, Source } from '../../transfer/source.js';
 import { type AtFlags, addAt, dbFlag } from '../at.js';
@@ -48,6 +48,9 @@ Keys of the same name are overwritten. All others stay, even those that the sour
 an earlier import, unless --delete-extra. To migrate, stop the writers first.
 The last lines count what was copied and overwritten, and what was skipped and why.
 
+--follow owns the cluster until --finish: a DEL or FLUSHALL in Redis also deletes keys that other
+clients have written to the cluster.
+
 Examples:
   distributed import dump.rdb
   distributed import all.jsonl --dry-run --strict
@@ -74,7 +77,7 @@ interface ExportFlags extends AtFlags, OpenOptions {
   readonly rdbFormat?: Dialect;
 }
 
-interface ImportFlags extends AtFlags, ImportOptions, FollowOptions {
+interface ImportFlags extends AtFlags, ImportOptions, FinishOptions {
   readonly follow?: boolean;
   readonly finish?: boolean;
   readonly etcd?: boolean;
@@ -139,18 +142,20 @@ export function addMigration(program: Command): void {
     .addOption(option('--if-absent', 'leave each key that exists as it is').conflicts('deleteExtra'))
     .option('--dry-run', 'write nothing; print the counts, and what Redis uses and a cluster lacks')
     .option('--strict', 'exit with 1 if a live key is skipped, or the copy is not exact or cannot fit')
-    .addOption(
-      option('--follow', 'copy all of Redis into an empty cluster, and keep following its writes').conflicts(once),
-    )
+    .addOption(option('--follow', 'mirror Redis into an empty cluster, which it owns until --finish').conflicts(once))
     .addOption(option('--finish', 'end --follow, once the writers have stopped').conflicts([...once, ...onlyFollow]))
     .option('--scan', 'follow without PSYNC, by scan and keyspace events; deletes keys that Redis lacks')
     .option('--replace', 'with --follow: delete all keys of an unfinished import, and copy again')
+    .option('--repair', 'with --finish: copy keys that differ again, and delete those that Redis lacks')
+    .addOption(option('--skip-compare', 'with --finish: check only the key counts, not the values').conflicts('repair'))
     .option('--drop-deleted-pending', 'with --follow or --finish: accept the loss of pending ids of deleted entries')
     .addOption(option('--redis-ca <file>', "for rediss://: the authority of Redis's certificate", values.file))
     .addOption(option('--redis-cert <file>', 'a certificate for Redis, if it asks for one', values.file))
     .addOption(option('--redis-key <file>', 'the key of that certificate', values.file))
     .addHelpText('after', importHelp)
     .action(async (source: string, flags: ImportFlags) => {
+      if ((flags.repair || flags.skipCompare) && !flags.finish)
+        throw new CliError('--repair and --skip-compare need --finish', 2);
       if (flags.follow || flags.finish) return followRedis(source, flags);
       if (flags.scan || flags.replace || flags.dropDeletedPending)
         throw new CliError('--scan, --replace and --drop-deleted-pending need --follow', 2);

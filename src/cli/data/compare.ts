@@ -2,9 +2,8 @@
 import { isUtf8 } from 'node:buffer';
 import type { Address } from '../../client/address.js';
 import { printable } from '../../terminal/report.js';
-import { type Difference, differences } from '../../transfer/compare.js';
+import { type Difference, describeDifference, differences } from '../../transfer/compare.js';
 import { counted, print, withProgress } from '../../transfer/streams.js';
-import { shown } from '../../transfer/tally.js';
 
 export interface CompareFlags {
   readonly at: readonly Address[];
@@ -35,8 +34,7 @@ export async function compare(url: Address, { at, db, ttlTolerance, examples, js
   return counts.missing + counts.extra + counts.different > 0 ? 1 : 0;
 }
 
-const asLine = ({ database, key, kind, what }: Difference): string =>
-  `  ${kind} ${shown(key)}${database === 0 ? '' : ` in database ${database}`} (${printable(what)})\n`;
+const asLine = (one: Difference): string => `  ${describeDifference(one)}\n`;
 
 function asJson({ database, key, kind, what }: Difference): object {
   const bytes = Buffer.from(key, 'latin1');

@@ -5,8 +5,9 @@
  * deletion from the source could remove a lock that they have taken.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Address } from '../../client/address.js';
+import { type Address, formatAddress } from '../../client/address.js';
 import { tell } from '../../terminal/report.js';
+import { describeDifference, differences } from '../compare.js';
 import { counted, print } from '../streams.js';
 import { Copy, type Position } from './copy.js';
 import { copyAgain, Stop } from './errors.js';
@@ -16,26 +17,36 @@ import { Replication } from './replication.js';
 import { repair } from './scan.js';
 import { type Info, infoOf, librariesOf, sizesIn, writesBetween } from './source-info.js';
 
-const quietMs = 2_000;
+export interface FinishOptions extends FollowOptions {
+  /** Copies the keys that differ again, and deletes those that Redis lacks. */
+  readonly repair?: boolean;
+  readonly skipCompare?: boolean;
+}
 
-export async function finish(addresses: readonly Address[], url: Address, options: FollowOptions): Promise<void> {
+const quietMs = 2_000;
+const remedies = `--finish --repair makes the cluster equal to Redis, and deletes extra keys. Or ${copyAgain}`;
+
+export async function finish(addresses: readonly Address[], url: Address, options: FinishOptions): Promise<void> {
   const copy = new Copy(addresses, options.dropDeletedPending === true);
   const position = await copy.peek();
   if (!position) throw new Stop('the cluster has no unfinished import; --follow begins one');
   if (position.phase === 'finishing') await copy.takeOver(position);
-  else await recordingFailure(copy, () => catchUp(url, copy, position));
+  else await recordingFailure(copy, () => catchUp(url, copy, position, options));
   tell('the copy is complete, and programs may start; keys expire late until this command ends');
   await restoreDates(copy);
   const count = (await copy.sizes()).reduce((sum, size) => sum + size);
   await copy.end();
   const { cutLifetimes, droppedPending } = copy.position.notes ?? {};
   await print(`finished: the cluster has ${counted(count, 'key')}\n`);
+  if (options.skipCompare) await print('the values were not compared with Redis (--skip-compare)\n');
   if (cutLifetimes) await print(`cut ${counted(cutLifetimes, 'TTL')} to 40 years\n`);
   if (droppedPending) await print(`dropped ${counted(droppedPending, 'pending id')} of deleted stream entries\n`);
 }
 
-async function catchUp(url: Address, copy: Copy, position: Position): Promise<void> {
+async function catchUp(url: Address, copy: Copy, position: Position, options: FinishOptions): Promise<void> {
   checkResumable(position, url);
+  if (position.scanned && options.skipCompare)
+    throw new Stop('only the comparison makes a copy by scan exact; leave out --skip-compare');
   await copy.refuseCaches();
   // This comes before the takeover, so that a refusal leaves the importer running.
   const quiet = await awaitQuiet(url);
@@ -44,7 +55,16 @@ async function catchUp(url: Address, copy: Copy, position: Position): Promise<vo
   const add = (count: number): void => {
     keys += count;
   };
-  await (position.scanned ? showing(progress, repair(url, copy, position, add)) : drain(url, copy, position));
+  if (position.scanned) await showing(progress, repair(url, copy, position, add));
+  else if (options.repair) {
+    await drain(url, copy, position);
+    // A key that is copied again is ahead of the offset, so the stream must never be resumed.
+    await copy.commit([], { scanned: formatAddress(url) });
+    await showing(progress, repair(url, copy, position, add));
+  } else {
+    await checkSizes(copy, await drain(url, copy, position));
+    if (!options.skipCompare) await showing(progress, checkValues(url, copy, add));
+  }
   await copy.replaceLibraries(await librariesOf(url));
   checkQuiet(quiet, await infoOf(url), '. The importer has ended, so start --follow again meanwhile');
   await copy.commit([], { phase: 'finishing' });
@@ -68,8 +88,8 @@ function checkQuiet(before: Info, after: Info, more = ''): void {
   if (writes) throw new Stop(`Redis still takes writes (${writes}); stop all writers, including queue workers${more}`);
 }
 
-/** The counts at one offset reveal keys that were evicted here, or that another client has written. */
-async function drain(url: Address, copy: Copy, position: Position): Promise<void> {
+/** Resolves with the INFO of the offset that the copy has reached. */
+async function drain(url: Address, copy: Copy, position: Position): Promise<Info> {
   await takeOverStream(url, copy, position);
   const info = await infoOf(url);
   const [{ id, offset }, until] = [copy.position, Number(info.master_repl_offset)];
@@ -77,15 +97,34 @@ async function drain(url: Address, copy: Copy, position: Position): Promise<void
     const replication = Replication.resume(url, id, offset);
     await showing(() => `following: ${replication.lag}`, applyStream(url, copy, replication, until));
   }
+  return info;
+}
+
+/** The counts at one offset reveal keys that were evicted here, or that another client has written. */
+async function checkSizes(copy: Copy, info: Info): Promise<void> {
   const expected = sizesIn(info);
   for (const [database, size] of (await copy.sizes()).entries()) {
     const wanted = expected.get(database) ?? 0;
     if (size === wanted) continue;
-    const remedy = `distributed compare names them. Delete extra keys and run --finish again, or ${copyAgain}`;
+    const remedy = `distributed compare names them. ${remedies}`;
     throw new Stop(
       `database ${database} has ${counted(size, 'key')} here and ${wanted.toLocaleString('en')} in Redis; ${remedy}`,
     );
   }
+}
+
+/** Finds writes of other clients, and changes that Redis does not replicate. Stops at the first difference. */
+async function checkValues(url: Address, copy: Copy, onKeys: (count: number) => void): Promise<void> {
+  const { id, offset, notes } = copy.position;
+  const allows = { deliveryCounts: true, laterShiftedDates: true, deletedPending: Boolean(notes?.droppedPending) };
+  // Keys and fields go on expiring in Redis, and only the stream deletes them here.
+  const replication = Replication.resume(url, id, offset);
+  const following = applyStream(url, copy, replication);
+  const found = differences(url, copy.members, { allows, onProgress: (_, count) => onKeys(count) });
+  const comparing = found.next().finally(() => replication.stream.end());
+  const [first] = await Promise.all([comparing, following]);
+  await found.return(undefined);
+  if (!first.done) throw new Stop(`the copy differs from Redis: ${describeDifference(first.value)}; ${remedies}`);
 }
 
 /** Programs may rename a key to where the scan has been, so it repeats until it finds no shifted date. */

@@ -31,6 +31,9 @@ export interface FollowOptions {
 }
 
 const logMs = 60_000;
+const ownership =
+  'the import mirrors Redis, and owns the cluster until --finish; ' +
+  'a DEL or FLUSHALL in Redis also deletes keys that other clients write here';
 
 /** Ends only with an error. */
 export async function follow(addresses: readonly Address[], url: Address, options: FollowOptions): Promise<void> {
@@ -49,6 +52,7 @@ export async function follow(addresses: readonly Address[], url: Address, option
   };
   const version = (await infoOf(url)).redis_version ?? '';
   const libraries = await librariesOf(url);
+  tell(ownership);
   await recordingFailure(copy, async () => {
     if (options.scan || resumed?.scanned) {
       await checkEvents(url);

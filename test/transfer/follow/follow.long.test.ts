@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { POSITION_KEY } from '../../../src/transfer/position.js';
+import { POSITION_KEY, SHIFT_MS } from '../../../src/transfer/position.js';
 import { authority, certificateOf, filesOf } from '../../support/certificates.js';
 import { freePort, hangMs, runProgram, until } from '../../support/cluster.js';
 import { differences } from './contents.js';
@@ -110,6 +110,46 @@ it('stops for good at a command that the cluster refuses, until --replace', asyn
   await migration.finish();
 });
 
+it('refuses to finish with a value that another client has changed, until --repair', async () => {
+  const { redis, migration, target } = await start();
+  for (const server of [redis, target]) await server.call('SELECT', 2);
+  await redis.call('SET', 'owner', 'Ada');
+  await migration.follow();
+  await target.call('SET', 'owner', 'Bob');
+  expect(await migration.run('--finish')).toMatchObject(refusal(/"owner" in database 2 \(the value\).*--repair/));
+  expect(await migration.position()).toContain('"phase":"following"');
+  await target.call('SET', 'foreign', 1);
+  await migration.finish('--repair');
+  expect(await differences(redis, target)).toEqual({ keys: 1, different: [] });
+});
+
+it('says that --skip-compare has not compared the values', async () => {
+  const { redis, migration, target } = await start();
+  await redis.call('SET', 'owner', 'Ada');
+  expect(await migration.run('--follow', '--skip-compare')).toMatchObject({ code: 2 });
+  await migration.follow();
+  await target.call('SET', 'owner', 'Bob');
+  expect(await migration.finish('--skip-compare')).toContain('the values were not compared');
+});
+
+it('finishes although an entry was read again, a TTL has grown, and keys keep expiring', async () => {
+  const { redis, migration, target } = await start();
+  await redis.all([...deletedPending.slice(0, 3), ['SET', 'session', 'Ada', 'EX', 3_600]]);
+  await migration.follow();
+  await redis.call(...'XREADGROUP GROUP g me STREAMS s 0'.split(' '));
+  await target.call('PEXPIRE', 'session', SHIFT_MS + 3_660_000);
+  await redis.all(Array.from({ length: 2_000 }, (_, i) => ['SET', `brief:${i}`, 1, 'PX', 1_000 + 10 * i]));
+  expect(await migration.finish()).toContain('finished');
+});
+
+it('compare does not call a key extra whose expiry Redis has yet to replicate', async () => {
+  const { cluster, redis, migration, target } = await start();
+  await migration.follow();
+  await target.call('SET', 'expired', 1, 'PX', SHIFT_MS - 1_000);
+  const args = ['compare', `redis://127.0.0.1:${redis.port}`, '--at', cluster.nodes[0]!.address];
+  expect(await runProgram(args)).toMatchObject({ code: 0 });
+});
+
 it('stops at the memory limit, and resumes below it', async () => {
   const { cluster, redis, migration, target } = await start();
   const limit = (size: string) => runProgram(['cluster', 'memory-limit', size, '--at', cluster.nodes[0]!.address]);
@@ -151,6 +191,7 @@ it('does not lose them by scan either', async () => {
   await redis.all(deletedPending);
   await migration.follow('--scan');
   expect(await migration.run('--finish')).toMatchObject(refusal('"s": the id 1-0 .*--drop-deleted-pending'));
+  expect(await migration.run('--finish', '--skip-compare')).toMatchObject(refusal('leave out --skip-compare'));
   await migration.finish('--drop-deleted-pending');
 });
 

@@ -36,6 +36,7 @@ it('the guide follows Redis, compares, switches and goes back', async () => {
 
   const importer = startNext();
   await until('the import follows', hangMs, () => importer.output.includes('now following'));
+  expect(importer.output).toMatch(/^.*owns the cluster until --finish/);
   await redis.call('RPUSH', 'jobs', 'in Redis');
   await until('the write arrives', hangMs, async () => (await target.call('LLEN', 'jobs')) === 1);
   expect(await runNext()).toContain('0 missing, 0 extra, 0 different');
