@@ -25,6 +25,8 @@ export interface Mismatch {
 export interface Allowances {
   /** Redis does not replicate that a consumer has read a pending entry again. */
   readonly deliveryCounts?: boolean;
+  /** Nor that a consumer has read nothing. One with pending entries is still compared, as their owner. */
+  readonly idleConsumers?: boolean;
   /** Time without a leader does not count towards a TTL. Only the import writes shifted dates. */
   readonly laterShiftedDates?: boolean;
   /** The pending ids of deleted entries, whose loss the user has accepted. */
@@ -180,6 +182,7 @@ async function* rowsIn(ask: Ask, key: string, type: 'list' | 'stream', allows: A
   let index = 0;
   const ids = type === 'stream' && allows.deletedPending ? new StreamIds() : undefined;
   for await (const { section, rows } of partsIn(ask, key, type)) {
+    if (section === 'consumers' && allows.idleConsumers) continue;
     if (section === 'value' && rows.length > 0) ids?.add(rows);
     for (const row of rows) {
       if (section === 'pending' && ids && !ids.has(row[2]!)) continue;

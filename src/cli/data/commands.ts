@@ -211,8 +211,8 @@ async function followRedis(source: string, flags: ImportFlags): Promise<void> {
   if (flags.finish) return (await import('../../transfer/follow/finish.js')).finish(flags.at, url, flags);
   const { follow, rehearse } = await import('../../transfer/follow/follow.js');
   if (!flags.dryRun) return follow(flags.at, url, flags);
-  const all = { ...flags, allDatabases: true, isLive: true };
-  await rehearse(url, flags);
+  const all = { ...flags, allDatabases: true };
+  await rehearse(flags.at, url, flags);
   const { importKeys } = await import('../../transfer/import.js');
   await importKeys(flags.at, (findings) => openSource(source, all, findings), all);
 }

@@ -116,7 +116,8 @@ async function checkSizes(copy: Copy, info: Info): Promise<void> {
 /** Finds writes of other clients, and changes that Redis does not replicate. Stops at the first difference. */
 async function checkValues(url: Address, copy: Copy, onKeys: (count: number) => void): Promise<void> {
   const { id, offset, notes } = copy.position;
-  const allows = { deliveryCounts: true, laterShiftedDates: true, deletedPending: Boolean(notes?.droppedPending) };
+  const deletedPending = Boolean(notes?.droppedPending);
+  const allows = { deliveryCounts: true, idleConsumers: true, laterShiftedDates: true, deletedPending };
   // Keys and fields go on expiring in Redis, and only the stream deletes them here.
   const replication = Replication.resume(url, id, offset);
   const following = applyStream(url, copy, replication);

@@ -69,7 +69,10 @@ export async function follow(addresses: readonly Address[], url: Address, option
 }
 
 /** The part of a dry run that concerns following. */
-export async function rehearse(url: Address, { scan }: FollowOptions): Promise<void> {
+export async function rehearse(addresses: readonly Address[], url: Address, { scan }: FollowOptions): Promise<void> {
+  const copy = new Copy(addresses, false);
+  if (!(await copy.peek())) await checkEmpty(copy);
+  await copy.refuseCaches();
   await librariesOf(url);
   await (scan ? checkEvents(url) : print(await replicationCosts(url)));
 }

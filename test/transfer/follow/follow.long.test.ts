@@ -132,11 +132,12 @@ it('says that --skip-compare has not compared the values', async () => {
   expect(await migration.finish('--skip-compare')).toContain('the values were not compared');
 });
 
-it('finishes although an entry was read again, a TTL has grown, and keys keep expiring', async () => {
+it('finishes although an entry was read again, a consumer is idle, a TTL has grown, and keys expire', async () => {
   const { redis, migration, target } = await start();
   await redis.all([...deletedPending.slice(0, 3), ['SET', 'session', 'Ada', 'EX', 3_600]]);
   await migration.follow();
   await redis.call(...'XREADGROUP GROUP g me STREAMS s 0'.split(' '));
+  await redis.call(...'XREADGROUP GROUP g idle STREAMS s >'.split(' '));
   await target.call('PEXPIRE', 'session', SHIFT_MS + 3_660_000);
   await redis.all(Array.from({ length: 2_000 }, (_, i) => ['SET', `brief:${i}`, 1, 'PX', 1_000 + 10 * i]));
   expect(await migration.finish()).toContain('finished');
@@ -234,11 +235,21 @@ it('keeps a hash field that is renewed while the import lags, where Redis has fi
   expect(await differences(redis, target)).toEqual({ keys: 1, different: [] });
 });
 
+it('refuses in a dry run a cluster that has keys, unless they are those of an unfinished import', async () => {
+  const { migration, target } = await start();
+  await target.call('SET', 'foreign', 1);
+  expect(await migration.run('--follow', '--dry-run')).toMatchObject(refusal('needs an empty cluster'));
+  await target.call('DEL', 'foreign');
+  await migration.follow();
+  expect(await migration.run('--follow', '--dry-run')).toMatchObject({ code: 0, stderr: '' });
+});
+
 it('refuses a cluster that may evict keys', async () => {
   const { cluster, migration } = await start();
   await migration.follow();
   expect(await runProgram(['cache', 'add', 'pages/', '--at', cluster.nodes[0]!.address])).toMatchObject({ code: 0 });
   for (const flag of ['--follow', '--finish']) expect(await migration.run(flag)).toMatchObject(refusal('may evict'));
+  expect(await migration.run('--follow', '--dry-run')).toMatchObject(refusal('may evict'));
 });
 
 it('finishes from a replica only when that has heard from its primary', async () => {
