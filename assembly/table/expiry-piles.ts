@@ -46,8 +46,8 @@ function pilesBefore(record: RecordHeader): u32 {
   for (let n = piles.count; n > 0; ) {
     const half = n >> 1;
     const pile = pileAt(low + half);
-    const winsTie = <u32>(pile.deadline == deadline) & <u32>(pile.revision < revision);
-    const isBefore = <u32>(pile.deadline < deadline) | winsTie;
+    const winsTie = u32(pile.deadline == deadline) & u32(pile.revision < revision);
+    const isBefore = u32(pile.deadline < deadline) | winsTie;
     low += (n - half) & -isBefore;
     n = half;
   }
