@@ -25,9 +25,11 @@ export function momentAt(given: string, nowMs: number): number {
   const text = given.trim();
   const ago = periodIn(text.replace(/ ago$/, ''));
   if (ago !== undefined) return nowMs - ago;
-  const [, day, time, seconds = ':00', zone = ''] = dateForm.exec(text) ?? [];
+  const [, day, time, seconds = '', zone = ''] = dateForm.exec(text) ?? [];
   if (day === undefined && time === undefined) return spelledOut(text);
-  const offset = offsetOf(zone, `${day ? `${day}T` : ''}${time ?? '00:00'}`);
+  // Advice that left these out would name another moment.
+  if (/^[ap]\.?m\b/i.test(zone)) throw new InvalidArgumentError('It should use the 24-hour clock, as in 14:04Z.');
+  const offset = offsetOf(zone, `${day ? `${day}T` : ''}${time ?? '00:00'}${seconds}`);
   const date = day ?? new Date(nowMs).toISOString().slice(0, 10);
   const ms = Date.parse(`${date}T${(time ?? '00:00').padStart(5, '0')}${seconds.replace(',', '.')}Z`);
   // JavaScript takes February 30 for a day in March.
@@ -48,7 +50,7 @@ function offsetOf(zone: string, local: string): number {
 
 /** As `date -u`, `date -R` and HTTP write it. */
 function spelledOut(text: string): number {
-  const isComplete = /^[a-z]{3},? .*\b\d{4}\b/i.test(text) && /\d:\d\d (UTC|GMT|[+-]\d{4})\b/.test(text);
+  const isComplete = /^[a-z]{3},? .*\b\d{4}\b/i.test(text) && /\d:\d\d ([AP]M )?(UTC|GMT|[+-]\d{4})\b/.test(text);
   const ms = isComplete ? Date.parse(text) : Number.NaN;
   if (Number.isNaN(ms))
     throw new InvalidArgumentError('It should be a date such as 2030-01-31T14:04Z, or 10m for ten minutes ago.');
