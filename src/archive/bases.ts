@@ -12,10 +12,14 @@ const dayMs = 86_400_000;
 /** Less than this replays in a moment, however small the base is. */
 const minSegmentBytes = 16 * 1024 ** 2;
 const retryMs = 10_000;
+/** The newest base is looked for after so many intervals. */
+const lookIntervals = 6;
 
 export interface BaseOptions {
   readonly archive: Archive;
   readonly addresses: readonly Address[];
+  /** The time between two segments. */
+  readonly intervalMs: number;
   /** Undefined: nothing is deleted. */
   readonly keepMs?: number | undefined;
   readonly log: NodeLog;
@@ -30,6 +34,7 @@ export class Bases {
   #segmentBytes = 0;
   #taking: Promise<void> | undefined;
   #notBefore = 0;
+  #lookedAt = performance.now();
   #isStopped = false;
   #cancel: (() => void) | undefined;
 
@@ -45,10 +50,12 @@ export class Bases {
     this.#segmentBytes += segment.bytes;
   }
 
-  /** Begins a base if one is due at this date of the cluster. */
+  /** Begins a base if one is due at this date of the cluster, or if the newest one has vanished. */
   check(dateMs: number): void {
-    if (this.#taking || performance.now() < this.#notBefore || !this.#isDue(dateMs)) return;
-    this.#taking = this.#take()
+    if (this.#taking || performance.now() < this.#notBefore) return;
+    const isDue = this.#isDue(dateMs);
+    if (!isDue && performance.now() - this.#lookedAt < lookIntervals * this.#options.intervalMs) return;
+    this.#taking = (isDue ? this.#take() : this.#lookFor(this.newest!))
       .catch((error: Error) => {
         this.#notBefore = performance.now() + retryMs;
         if (!this.#isStopped) this.#options.log('warn', error.message, { event: 'archive.base-failed' });
@@ -74,6 +81,15 @@ export class Bases {
     const { newest } = this;
     if (!newest || this.#segmentBytes > Math.max(newest.bytes, minSegmentBytes)) return true;
     return dateMs - newest.dateMs >= Math.min(dayMs, this.#options.keepMs ?? dayMs);
+  }
+
+  /** If somebody empties the archive or replaces its disk, the new segments restore nothing without a new base. */
+  async #lookFor({ key }: Stored): Promise<void> {
+    const { archive, log } = this.#options;
+    this.#lookedAt = performance.now();
+    for await (const found of archive.storage.list(key)) if (found.key === key) return;
+    this.newest = undefined;
+    log('warn', `${archive.storage.name}/${key} is gone, so a new base is taken`, { event: 'archive.base-lost' });
   }
 
   async #take(): Promise<void> {

@@ -25,8 +25,6 @@ const pauseMs = 1_000;
 const repeatMs = 60_000;
 
 export interface FollowOptions extends BaseOptions {
-  /** The time between two segments. */
-  readonly intervalMs: number;
   /** Ends the work, after storing what has arrived. */
   readonly signal: AbortSignal;
 }

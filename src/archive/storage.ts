@@ -27,5 +27,6 @@ export function isArchive(location: string): boolean {
 export async function openStorage(location: string): Promise<Storage> {
   if (/^s3:\/\//i.test(location)) return (await import('./s3/s3.js')).openS3(location, process.env);
   if (isUrl(location)) throw new CliError('an archive is a directory or s3://BUCKET/PREFIX, and no other URL', 2);
+  if (location === '-') throw new CliError('an archive is a directory or s3://BUCKET/PREFIX, and cannot be a pipe', 2);
   return new DirectoryStorage(location);
 }

@@ -1,5 +1,5 @@
 /** `backup follow` and `backup list` on real processes. */
-import { readdirSync, writeFileSync } from 'node:fs';
+import { readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { listObjects } from '../../src/archive/catalog.js';
@@ -83,6 +83,22 @@ it('deletes what --keep does not need, and no other file', async () => {
   expect((await follower.finish()).code, follower.stderr).toBe(0);
   expect(readdirSync(join(folder, base.cluster))).toContain('notes.txt');
   expect(await valuesAt({ storage, keys: {} })).toMatchObject({ tick: 'v' });
+});
+
+it('takes a new base if the archive is moved away under it', async () => {
+  const folder = join(cluster.folder, 'moved');
+  const follower = follow(folder);
+  await stored(folder);
+  renameSync(folder, `${folder}-away`);
+  await stored(folder);
+  follower.signal('SIGTERM');
+  expect((await follower.finish()).code, follower.stderr).toBe(0);
+  expect(follower.stderr).toMatch(/base-\S+ is gone/);
+  expect(await valuesAt({ storage: await openStorage(folder), keys: {} })).toMatchObject({ tick: 'v' });
+});
+
+it('does not take - for the name of a directory', async () => {
+  await expect(openStorage('-')).rejects.toThrow(/cannot be a pipe/);
 });
 
 it('ends with one error if it cannot begin', async () => {
