@@ -26,7 +26,8 @@ export class DirectoryStorage implements Storage {
     try {
       yield* this.#walk('', prefix);
     } catch (error) {
-      throw new CliError(`cannot list ${this.name}: ${whyNoFile(error as Error)}`);
+      const { path = this.#root } = error as NodeJS.ErrnoException;
+      throw new CliError(`cannot list ${path === this.#root ? this.name : path}: ${whyNoFile(error as Error)}`);
     }
   }
 

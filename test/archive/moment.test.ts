@@ -17,6 +17,7 @@ it.each([
   ['Thu Jan 31 14:04:05 UTC 2030', '2030-01-31T14:04:05Z'],
   ['Thu, 31 Jan 2030 14:04:05 +0100', '2030-01-31T13:04:05Z'],
   ['Thu Jan 31 02:04:05 PM UTC 2030', '2030-01-31T14:04:05Z'],
+  ['Fri, 01 Feb 2030 00:04:05 +1100', '2030-01-31T13:04:05Z'],
   ['10m', '2030-01-31T14:50Z'],
   ['2 days ago', '2030-01-29T15:00Z'],
 ])('reads %s', (text, date) => {
@@ -30,6 +31,7 @@ it.each([
   ['2030-01-31', /no time zone/],
   ['14:04 CET', /'CET' is not a known time zone/],
   ['2030-02-30T14:04Z', /no such date/],
+  ['Wed Feb 30 23:58:17 UTC 2030', /no such date/],
   ['25:00Z', /no such date/],
   ['10', /such as/],
   ['Thu Jan 31 14:04:05 2030', /such as/],

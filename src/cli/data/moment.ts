@@ -54,5 +54,9 @@ function spelledOut(text: string): number {
   const ms = isComplete ? Date.parse(text) : Number.NaN;
   if (Number.isNaN(ms))
     throw new InvalidArgumentError('It should be a date such as 2030-01-31T14:04Z, or 10m for ten minutes ago.');
+  // A day beyond the end of its month would overflow into the next one.
+  const [day] = /\b\d\d?\b/.exec(text)!;
+  const inItsZone = new Date(Date.parse(text.replace(/(UTC|GMT)?[+-]\d{4}\b/, 'UTC')));
+  if (inItsZone.getUTCDate() !== Number(day)) throw new InvalidArgumentError('There is no such date.');
   return ms;
 }
