@@ -39,6 +39,11 @@ const formatTables = [
   'PageFormat',
 ];
 
+const dataVersions = (tables) =>
+  Object.keys(tables)
+    .filter((name) => name.endsWith('_VERSION'))
+    .map((name) => `export const ${name}: u64 = ${tables[name]};\n`);
+
 /** The key specifications that the kernel can map, as `first last step`. */
 const positionsBySpec = { '': 'none', '1 1 1': 'first', '2 2 1': 'second', '1 -1 1': 'all', '1 -1 2': 'pairs' };
 
@@ -66,7 +71,7 @@ function modulesOf(tables) {
   const errors = numbered(messageNames, 0).filter(([name]) => /^(ERR|UNKNOWN) /.test(messages[name]));
   return {
     errors: [namespace('Err', errors)],
-    format: formatTables.map((name) => namespace(name, Object.entries(tables[name]))),
+    format: [...formatTables.map((name) => namespace(name, Object.entries(tables[name]))), ...dataVersions(tables)],
     line: [
       namespace('Msg', numbered(messageNames, 0)),
       namespace('Cmd', codesOf(commands)),

@@ -8,7 +8,19 @@ import { VALIDATE_STATE } from '../layout';
 import { hashKey } from '../table/hash';
 import { none, pad4 } from '../memory/memory';
 import * as stepFormat from './operations/step-format';
-import { Condition, Effect, Op, OpFlag, Outcome } from '../format';
+import {
+  ATOMIC_VERSION,
+  Condition,
+  Effect,
+  Op,
+  OpFlag,
+  Outcome,
+  OWNER_VERSION,
+  RANGE_VERSION,
+  ROUND_VERSION,
+  STEP_VERSION,
+  WIPE_VERSION,
+} from '../format';
 import { FLAG_SYSTEM, NODE_BYTES, REC_KEY, RecordHeader } from '../table/record';
 import { locate, slotRecord } from '../table/table';
 import { COUNTER_BYTES, PAGE_KEY_BYTES, pagedHeads, pagesId } from '../table/trash';
@@ -51,24 +63,6 @@ export const HEAD: u32 = 12;
 export const HEAD_RESERVED: u32 = 2;
 /** The first word of a guard. */
 export const GUARD_HEAD: u32 = Op.STEP | (Condition.EQUAL << 16);
-/** The first version with the flags ATOMIC, GUARD, ORDERED and CLOSE, and with stamps. */
-export const ATOMIC_VERSION: u64 = 6;
-/** The first version with STEPs. */
-export const STEP_VERSION: u64 = 2;
-/** The first version with RANGEs. */
-export const RANGE_VERSION: u64 = 3;
-/** The first version in which a STEP can delete all users' keys, and RANGEs can have more of them. */
-export const WIPE_VERSION: u64 = 5;
-/** The first version in which a session can have an owner. */
-export const OWNER_VERSION: u64 = 6;
-/** The first version with rounds. */
-export const ROUND_VERSION: u64 = 6;
-/** The first version with a reserve above the memory limit, and in which the limit counts trash (records.ts). */
-export const RESERVE_VERSION: u64 = 7;
-/** The first version with large values, rounds of several entries, and subtrees in the trash. */
-export const LARGE_VERSION: u64 = 8;
-/** The first version with evictions, and in which the limit gives credit for the pages of a head (records.ts). */
-export const CACHE_VERSION: u64 = 9;
 export const OWNER_BYTES: u32 = 8;
 /** The value of a RANGE: u64 seed, u64 sum of hashes, u32 number of keys, u32 1: with revisions, and the key `to`. */
 export const RANGE_NUMBER: u32 = 16;

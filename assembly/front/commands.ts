@@ -16,7 +16,7 @@ import {
   commandDone, encodeCas, encodeClose, encodeDelKey, encodeFence, encodeIncr, encodePersist, encodeSession, encodeSet,
   entryCanHold, entryFits, operationsAt, persistsFull, sequenceBytes, sessionsFull,
 } from './encode';
-import { Condition, DeadlineEffect, Effect, OpFlag, Outcome } from '../format';
+import { Condition, DeadlineEffect, Effect, OpFlag, Outcome, OWNER_VERSION } from '../format';
 import { changesCommand } from './changes/waits';
 import { front } from './front';
 import { leaveGate, mustWait } from './txn/gates';
@@ -46,7 +46,6 @@ import { delexCommand, encodeStep, expireCommand, stepsInForce } from './steps';
 import * as transact from './txn/transact';
 import { txnDrop } from './txn/txn';
 import { versionInForce } from '../apply/apply';
-import { OWNER_VERSION } from '../apply/validate';
 import { keysBytes, putWord, word, wordCount } from './input/words';
 import { F_SCRATCH, OWN } from '../layout';
 import { Word } from './input/word';

@@ -3,6 +3,7 @@
  * entry (src/store/store.ts, "Connections"). The functions that return a cause return Cause.NONE when that is done, and
  * otherwise the cause for which the command must wait. In the second case nothing has changed.
  */
+import { ATOMIC_VERSION } from '../format';
 import { replyNow } from './answer';
 import { Cause, Connection, connIdle, connJoined, connLate, connSince, connSlot, Flag } from './conn';
 import { reserveCommand, entryFull, sessionsFull } from './encode';
@@ -15,7 +16,6 @@ import { emitWords } from './output';
 import { transformFits, assignCurrentTransform } from './redis/transforms';
 import { ANSWERED, BEGIN, MAX_REQUESTS, showsTime } from '../apply/requests';
 import { versionInForce } from '../apply/apply';
-import { ATOMIC_VERSION } from '../apply/validate';
 import { F_LOCAL_REPLY_BYTES, OWN } from '../layout';
 import { localOutcome, localReplyBytes } from './local-reply';
 import { isQueueing, queueLocalReply } from './redis/queue';

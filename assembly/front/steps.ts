@@ -15,9 +15,9 @@ import { inTransaction, txnDeleteIf, txnExpire } from './txn/transact';
 import { word, wordCount } from './input/words';
 import { versionInForce } from '../apply/apply';
 import { Err } from '../apply/errors';
-import { Condition, DeadlineCondition, DeadlineEffect, Effect, Op, OpFlag, Outcome } from '../format';
+import { Condition, DeadlineCondition, DeadlineEffect, Effect, Op, OpFlag, Outcome, STEP_VERSION } from '../format';
 import { MAX_EXPECTED } from '../apply/seal';
-import { HEAD, LARGEST_TTL, STEP_VERSION } from '../apply/validate';
+import { HEAD, LARGEST_TTL } from '../apply/validate';
 import { Word } from './input/word';
 import { ownChannel } from '../memory/fronts';
 

@@ -5,10 +5,9 @@
  * Invariant: no limit is lower than that of data version 7.
  */
 
-import { ARENA_VERSION, REDIS_7_4_VERSION } from '../protocol/data-versions.js';
+import { ARENA_VERSION, LARGE_VERSION, REDIS_7_4_VERSION } from '../protocol/data-versions.js';
 import type { DatabaseMode } from '../protocol/databases.js';
 import { upgradeRemedy } from '../protocol/resp.js';
-import { LARGE_VERSION } from '../store/rounds.js';
 import { Failure, shortReplyBytes } from './replies/reply.js';
 
 export interface Limits {

@@ -385,8 +385,6 @@ export function readResults(batch: string): readonly Progress[] {
   return runs;
 }
 
-/** Results may have costs from this data version on. */
-export const COST_VERSION = 9;
 /** Enough for any run on the node's thread. */
 export const costBytes = 10;
 const hasCosts = 64;

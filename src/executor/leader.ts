@@ -14,8 +14,8 @@
 import { assert } from '../assert/assert.js';
 import { hasTrash } from '../commands/collections/trash.js';
 import type { Surroundings } from '../commands/keyspace.js';
+import { ROUND_VERSION } from '../protocol/data-versions.js';
 import type { Proposal } from '../raft/types.js';
-import { ROUND_VERSION } from '../store/rounds.js';
 import { headOf, isBatch, originOf, readBatch } from './batch.js';
 import type { Executor } from './executor.js';
 import { internalFailure } from './internal-errors.js';

@@ -21,12 +21,13 @@ import { type Allowed, type Changes, Keyspace, type Surroundings } from '../comm
 import { encodeFor, lineReply } from '../commands/replies/line-reply.js';
 import { packedValues } from '../commands/replies/packed.js';
 import { type Failure, ok, type Reply, sizeOf } from '../commands/replies/reply.js';
+import { COST_VERSION, RESERVE_VERSION } from '../protocol/data-versions.js';
 import type { Proposal } from '../raft/types.js';
-import { ceilingOf, excessIn, Quarters, RESERVE_VERSION } from '../store/reserve.js';
+import { ceilingOf, excessIn, Quarters } from '../store/reserve.js';
 import { type Effect, effectBytes, firstRevision, RoundWriter } from '../store/rounds.js';
 import { repliedTo, sessionSize, withReply } from '../store/session-record.js';
 import { MAX_RECORD_BYTES, type Sequenced } from '../store/store.js';
-import { COST_VERSION, costBytes, encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
+import { costBytes, encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
 import { effectsOf, RoundPages } from './effects.js';
 import { failure, malformed, tooLarge } from './errors.js';
 import type { Executor } from './executor.js';

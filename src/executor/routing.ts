@@ -1,8 +1,8 @@
 /** Decides whether calls run on this node, behind the read barrier, or in a round of the leader. */
 
+import { ROUND_VERSION } from '../protocol/data-versions.js';
 import { storedKey } from '../protocol/databases.js';
 import { newestCommandVersion } from '../protocol/redis-commands.js';
-import { ROUND_VERSION } from '../store/rounds.js';
 import { repliedTo } from '../store/session-record.js';
 import { blockingKeysOf, onlyReads } from './calls.js';
 import type { Client } from './client.js';

@@ -1,4 +1,64 @@
-/** The first data version with lifetimes of hash fields, functions, events of writes, and commands of Redis 8. */
+/**
+ * The table of data versions: each constant is the first version with a feature. scripts/numbers.mjs generates the
+ * kernel's constants from it, and docs/internals/data-versions.md describes the versions for users.
+ *
+ * Invariant: the number of a released feature never changes, because stored entries are applied by it.
+ */
+
+/** The version of a cluster whose log sets none. */
+export const FIRST_VERSION = 1;
+
+/** STEP, the general write operation. */
+export const STEP_VERSION = 2;
+/** Requests between members, outside the log. */
+export const PEER_REQUEST_VERSION = 2;
+
+/** RANGE, with which a commit checks the keys that its transaction has listed. */
+export const RANGE_VERSION = 3;
+
+/** Users and stored scripts. */
+export const USERS_VERSION = 4;
+
+/** A STEP can delete all keys, and a RANGE can cover more of them. */
+export const WIPE_VERSION = 5;
+
+/** Rounds, and with them collections. */
+export const ROUND_VERSION = 6;
+/** The flags ATOMIC, GUARD, ORDERED and CLOSE, and stamps. */
+export const ATOMIC_VERSION = 6;
+/** A session can have an owner. */
+export const OWNER_VERSION = 6;
+/** Password hashes with their parameters. */
+export const PARAMETERS_VERSION = 6;
+/** The peer request `cursor`, which lets a SCAN continue on another node. */
+export const CURSOR_VERSION = 6;
+/** The peer request `messages`, which delivers published messages again after a link was down. */
+export const RELAY_VERSION = 6;
+
+/** The reserve above the memory limit. A deleted collection counts for the limit until it is freed. */
+export const RESERVE_VERSION = 7;
+
+/** Large values, rounds of several entries, and subtrees in the trash. */
+export const LARGE_VERSION = 8;
+
+/** Settings and evictions. A full store lets a SET replace a large value. */
+export const CACHE_VERSION = 9;
+/** The results of a round include their costs. */
+export const COST_VERSION = 9;
+
+/** Databases, geo writes and HGETDEL. */
+export const DATABASE_VERSION = 10;
+
+/** Hash field TTLs, functions, keyspace events for writes, and commands of Redis 8. */
 export const REDIS_7_4_VERSION = 11;
-/** The first data version with a resident limit, and so with memory limits above 3 GiB. */
+
+/** The resident limit, and with it memory limits above 3 GiB. */
 export const ARENA_VERSION = 12;
+
+/** Permissions for single commands, and for exact key and channel names. */
+export const COMMAND_RULES_VERSION = 13;
+/** A stream consumer has separate times for its last attempt and its last success. */
+export const CONSUMER_TIMES_VERSION = 13;
+
+/** The highest version that a cluster activates. It rises once all features of the next version are complete. */
+export const NEWEST_VERSION = 12;

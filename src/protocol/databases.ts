@@ -7,8 +7,6 @@
  */
 
 export const DATABASE_COUNT = 16;
-/** The data version from which a cluster can have databases. */
-export const DATABASE_VERSION = 10;
 
 export const isDatabase = (value: unknown): value is number =>
   Number.isInteger(value) && Number(value) >= 0 && Number(value) < DATABASE_COUNT;

@@ -6,6 +6,8 @@
  * Groups, versions and the names of arguments are those of Redis, because programs read them. The summaries are this
  * program's own. COMMAND lists the commands in the order of the rows.
  */
+
+import { DATABASE_VERSION, REDIS_7_4_VERSION } from './data-versions.js';
 import { allKeys, countedKeys, keyRange, oneKey, secondKey } from './redis-keys.js';
 import { cost, groupOf, help, type RedisCommand, sub } from './redis-row.js';
 import { bitRows } from './redis-rows/bits.js';
@@ -268,12 +270,12 @@ const ofNode = [
     .with({ runs: 'executor' })
     .docs('6.2.0', bytes, 'source destination [DB destination-db] [REPLACE]', 'Copies a key'),
   generic('move', 3, 'write fast', 'update')
-    .needsVersion(10)
+    .needsVersion(DATABASE_VERSION)
     .keys(oneKey, 'RW access update')
     .with({ runs: 'executor' })
     .docs('1.0.0', fixed, 'key db<integer>', 'Moves a key to another database'),
   server('swapdb', 3, 'write fast', 'flush')
-    .needsVersion(10)
+    .needsVersion(DATABASE_VERSION)
     .with({ categories: ['keyspace', 'dangerous'], runs: 'executor' })
     .docs('4.0.0', keys, 'index1<integer> index2<integer>', 'Swaps the keys of two databases'),
   generic('keys', 2, 'readonly', 'find')
@@ -376,12 +378,12 @@ const ofNode = [
   scripting('fcall', -3, ofScripts, 'script')
     .keys(countedKeys(2), 'RW access update', 'A function may read and write each key')
     .with({ runs: 'executor' })
-    .needsVersion(11)
+    .needsVersion(REDIS_7_4_VERSION)
     .docs('7.0.0', varies, 'function numkeys [key...] [arg...]', 'Runs a function of a library as one step'),
   scripting('fcall_ro', -3, `readonly ${ofScripts}`, 'script')
     .keys(countedKeys(2), 'RO access', 'A function may read each key')
     .with({ runs: 'executor' })
-    .needsVersion(11)
+    .needsVersion(REDIS_7_4_VERSION)
     .docs('7.0.0', varies, 'function numkeys [key...] [arg...]', 'Runs a function that only reads'),
   scripting('function', -2, 'noscript', 'scripting')
     .subcommands(

@@ -10,11 +10,10 @@
 
 import { HEADER_BYTES } from '../format/format.js';
 import { writeRecordHeader } from '../log/record.js';
-import { ARENA_VERSION } from '../protocol/data-versions.js';
-import { DATABASE_VERSION } from '../protocol/databases.js';
+import { ARENA_VERSION, DATABASE_VERSION, USERS_VERSION } from '../protocol/data-versions.js';
 import { Raft } from '../raft/raft.js';
 import type { Membership, MembershipRefusal, NodeId, Proposal, Ready, TransferRefusal } from '../raft/types.js';
-import { type Config, USERS_VERSION } from '../store/config.js';
+import type { Config } from '../store/config.js';
 import { HEAP_LIMIT_BYTES } from '../store/resident.js';
 import { EntryType } from '../store/store.js';
 import type { PeerMessage } from '../transport/types.js';

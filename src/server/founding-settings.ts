@@ -6,9 +6,8 @@
 
 import { equalBytes } from '../log/bytes.js';
 import { type ClusterRequest, cacheRequest } from '../protocol/cluster.js';
-import { DATABASE_VERSION } from '../protocol/databases.js';
+import { CACHE_VERSION, DATABASE_VERSION } from '../protocol/data-versions.js';
 import { settingsIn } from '../replica/settings.js';
-import { CACHE_VERSION } from '../store/config.js';
 import type { Node } from './node.js';
 
 export class FoundingSettings {

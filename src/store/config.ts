@@ -31,10 +31,6 @@ export const VERSION_KEY = 'version';
 export const USERS_KEY = 'users';
 export const SETTINGS_KEY = 'cluster';
 const SCRIPT_PREFIX = 'script';
-/** The first version with users and scripts. */
-export const USERS_VERSION = 4;
-/** The first version with settings and evictions, and in which a full store lets a SET replace a large value. */
-export const CACHE_VERSION = 9;
 /** Largest value of a record that only the node interprets, in bytes. */
 export const MAX_MEMBERS_BYTES = 65_536;
 /** Largest number of records in a config entry. */

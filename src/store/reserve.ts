@@ -5,9 +5,6 @@
  */
 import { EXCESS_KEY, numberOf } from './config.js';
 
-/** The first version with the reserve, and in which a collection counts until its trash is freed. */
-export const RESERVE_VERSION = 7;
-
 /** The quarters of the reserve that a write may use. So none can take all that those after it in this list need. */
 export const Quarters = { none: 0, fieldTtls: 1, consumers: 2, claims: 3, locks: 3, sessions: 4 } as const;
 export type Quarters = (typeof Quarters)[keyof typeof Quarters];

@@ -15,17 +15,13 @@ import { largeBuffer } from '../format/large-buffer.js';
 import { type Latin1Buffer, writeText } from '../format/latin1.js';
 import { type Difference, differenceOf } from '../format/rope.js';
 import type { Crc32c } from '../log/types.js';
+import { CACHE_VERSION, LARGE_VERSION } from '../protocol/data-versions.js';
 import type { Entry } from '../raft/types.js';
 import { PAGE_KEY_BYTES, trashEndKey, typeNames, ValueType } from './collections.js';
-import { CACHE_VERSION } from './config.js';
 import { crc32c as crc32cInScript } from './crc32c.js';
 import { isGoodSession, sessionKey } from './session-record.js';
 import { type Batch, EntryType, type KeyTest, MAX_RECORD_BYTES, type Store } from './store.js';
 
-/** The first data version with rounds. */
-export const ROUND_VERSION = 6;
-/** The first data version with large values, rounds of several entries, and subtrees in the trash. */
-export const LARGE_VERSION = 8;
 export const MAX_ROUND_BATCHES = 1_024;
 
 /**

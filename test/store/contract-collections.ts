@@ -1,7 +1,8 @@
 /** Types, pages, splices and trash (docs/internals/formats.md, "Collections"). */
 import { describe, expect, it } from 'vitest';
+import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
 import { noPages, pageKey, trashEndKey, trashId, ValueType } from '../../src/store/collections.js';
-import { type Effect, LARGE_VERSION } from '../../src/store/rounds.js';
+import type { Effect } from '../../src/store/rounds.js';
 import { EntryType } from '../../src/store/store.js';
 import type { MakeHarness } from './contract.js';
 import { bytesOf, type Harness } from './harness.js';

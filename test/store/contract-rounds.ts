@@ -2,8 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { HEADER_BYTES } from '../../src/format/format.js';
 import { messages } from '../../src/protocol/commands.js';
+import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
 import { pageKey, trashEndKey, trashId } from '../../src/store/collections.js';
-import { type Effect, EffectCode, firstRevision, LARGE_VERSION } from '../../src/store/rounds.js';
+import { type Effect, EffectCode, firstRevision } from '../../src/store/rounds.js';
 import { Outcome, repliedTo, sessionKey, withAnswer, withReply } from '../../src/store/session-record.js';
 import { EntryType, MAX_RECORD_BYTES, StoreEvent } from '../../src/store/store.js';
 import type { MakeHarness } from './contract.js';

@@ -1,7 +1,9 @@
 /** Rounds for tests of stores. */
+
+import { ROUND_VERSION } from '../../src/protocol/data-versions.js';
 import { ValueType } from '../../src/store/collections.js';
 import { originBytes } from '../../src/store/origins.js';
-import { type Effect, ROUND_VERSION, RoundWriter } from '../../src/store/rounds.js';
+import { type Effect, RoundWriter } from '../../src/store/rounds.js';
 import { type Batch, EntryType } from '../../src/store/store.js';
 import type { Harness } from './harness.js';
 import { configPayload, u64 } from './payloads.js';

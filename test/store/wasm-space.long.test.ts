@@ -4,10 +4,10 @@
  */
 
 import { describe, expect, test } from 'vitest';
+import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
 import { respRequest } from '../../src/protocol/resp-client.js';
 import { PinnedReader } from '../../src/store/pinned.js';
 import type { Effect } from '../../src/store/rounds.js';
-import { LARGE_VERSION } from '../../src/store/rounds.js';
 import { withReply } from '../../src/store/session-record.js';
 import { EntryType, type Store } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';

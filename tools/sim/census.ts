@@ -1,9 +1,10 @@
 /** Counts how often the ways of large requests are taken, which no reply shows. It judges nothing. */
 import { readResults, splitResults } from '../../src/executor/batch.js';
+import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
 import type { Entry } from '../../src/raft/types.js';
 import { versionSetBy } from '../../src/replica/membership/versions.js';
 import { ValueType } from '../../src/store/collections.js';
-import { EffectCode, EffectReader, isRound, LARGE_VERSION, readRound } from '../../src/store/rounds.js';
+import { EffectCode, EffectReader, isRound, readRound } from '../../src/store/rounds.js';
 import type { Store } from '../../src/store/store.js';
 
 export class Census {

@@ -2,8 +2,8 @@
  * What operations have in common when they judge and write records: live records, the memory limit, and the header of a
  * new record.
  */
-import { CACHE_VERSION, deadlineOf, HEAD, mayExpire, RESERVE_VERSION, validation } from '../validate';
-import { OpFlag } from '../../format';
+import { deadlineOf, HEAD, mayExpire, validation } from '../validate';
+import { CACHE_VERSION, OpFlag, RESERVE_VERSION } from '../../format';
 import { RECORDS_STATE } from '../../layout';
 import { check, copy, FAIL_MEMORY, none } from '../../memory/memory';
 import { expired, flagsOf, freeBlank, kindOf, logicalSize, newRecord, RecordHeader } from '../../table/record';

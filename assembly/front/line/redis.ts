@@ -2,6 +2,7 @@
  * Commands of the Redis table on the line protocol (src/protocol/line-commands.ts). The front checks them in the order
  * of docs/internals/protocol.md and hands them to the host, which answers in one line. Causes are as in commands.ts.
  */
+import { LARGE_VERSION } from '../../format';
 import { Cause, Connection, connIdle, connSlot, Flag } from '../conn';
 import { front } from '../front';
 import { errorWord, tooLong, valueError } from '../input/arguments';
@@ -16,7 +17,6 @@ import { RedisCommand, RUN_OF_EXECUTOR } from '../redis/command';
 import { arityFits, indexOf, redisCommand } from '../redis/names';
 import { noteCommand } from '../tally';
 import { versionInForce } from '../../apply/apply';
-import { LARGE_VERSION } from '../../apply/validate';
 
 export function commandNamed(w: Word): RedisCommand | null {
   const command = redisCommand(w);

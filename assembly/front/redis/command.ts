@@ -1,6 +1,6 @@
 /** A row of the table of RESP commands, as src/store/text-blob.ts writes it. names.ts finds the rows. */
+import { LARGE_VERSION } from '../../format';
 import { versionInForce } from '../../apply/apply';
-import { LARGE_VERSION } from '../../apply/validate';
 import { TEXT_BASE } from '../../layout';
 
 /** The kind of run of the commands that the executor can run. */

@@ -15,6 +15,7 @@
  *
  * A transaction that joins a run (runs.ts) has MULTI as word 0. The host also replies to its MULTI and its commands.
  */
+import { ROUND_VERSION } from '../../format';
 import { Cause, conn, Connection, connIdle, connSlot, Flag } from '../conn';
 import { front } from '../front';
 import { listBytes, listReserve, listAdvance } from '../lists';
@@ -26,7 +27,6 @@ import { mustSpill, spillQueue } from '../resp/large';
 import { RespMsg } from '../resp/messages';
 import { versionInForce } from '../../apply/apply';
 import { asList, LIST_HEADER } from '../../apply/requests';
-import { ROUND_VERSION } from '../../apply/validate';
 import { pad4 } from '../../memory/memory';
 import { MAX_RUN_BYTES, RUN_OF_EXECUTOR, runOf } from './command';
 import { redisCommand } from './names';

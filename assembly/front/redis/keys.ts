@@ -16,8 +16,7 @@ import { EMPTY_KEY, queuePart, queueStep, sendStep, step, stepIfDeadline, stepTi
 import { versionInForce } from '../../apply/apply';
 import { Err } from '../../apply/errors';
 import { EXISTS, EXPIRES, PTTL, TYPE } from '../../apply/requests';
-import { DeadlineCondition, DeadlineEffect, Effect, Outcome } from '../../format';
-import { WIPE_VERSION } from '../../apply/validate';
+import { DeadlineCondition, DeadlineEffect, Effect, Outcome, WIPE_VERSION } from '../../format';
 import { isQueueing } from './queue';
 import { Word } from '../input/word';
 

@@ -7,6 +7,7 @@
  * EVENT_LARGE:   0  u32  a `Large`      4  its bytes, if it has any
  * ```
  */
+import { LARGE_VERSION } from '../../format';
 import { Cause, Connection, connIdle, connSlot, Flag } from '../conn';
 import { front } from '../front';
 import { listBytes } from '../lists';
@@ -16,7 +17,6 @@ import { LARGE_COMMAND, noteCommand } from '../tally';
 import { versionInForce } from '../../apply/apply';
 import { Err } from '../../apply/errors';
 import { asList, LIST_HEADER } from '../../apply/requests';
-import { LARGE_VERSION } from '../../apply/validate';
 import { PartialRequest, skip } from './request';
 
 /** As `LargeInput` in src/store/store.ts. */

@@ -1,11 +1,9 @@
 /** Finds a cursor of SCAN on whichever node has made it. */
 
 import { Cursors } from '../../commands/listing/cursors.js';
+import { CURSOR_VERSION } from '../../protocol/data-versions.js';
 import type { RespValue } from '../../protocol/resp-client.js';
 import type { Replica } from '../../replica/replica.js';
-
-/** Members know the request `cursor` from this data version on. */
-const firstVersion = 6;
 
 /** The cursors of this node, and the search for those of other nodes. */
 export class ClusterCursors extends Cursors {
@@ -21,7 +19,7 @@ export class ClusterCursors extends Cursors {
   async find(scope: string, cursor: string): Promise<string | undefined> {
     const { id, versions, roster, links, consensus } = this.#replica;
     const own = this.get(scope, cursor);
-    if (own !== undefined || versions.active < firstVersion) return own;
+    if (own !== undefined || versions.active < CURSOR_VERSION) return own;
     const others = roster.peers.map((peer) => peer.id).filter((peer) => peer !== id);
     // The leader may reach a node that this one cannot. It does not relay the request any further.
     const needsRelay = others.some((peer) => !links.isUp(peer));

@@ -17,7 +17,7 @@
 import { assert } from '../../assert/assert.js';
 import type { Surroundings } from '../../commands/keyspace.js';
 import { Failure } from '../../commands/replies/reply.js';
-import { LARGE_VERSION } from '../../store/rounds.js';
+import { LARGE_VERSION } from '../../protocol/data-versions.js';
 import type { Trace } from '../activity/trace.js';
 import type { Executor } from '../executor.js';
 import { type LongRequest, noReplies, noWrites, type Rechecked, type Result } from '../request.js';

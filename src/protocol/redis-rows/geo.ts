@@ -1,9 +1,11 @@
 /** The rows of the geo commands. */
+
+import { DATABASE_VERSION } from '../data-versions.js';
 import { keyAfter, oneKey, secondKey } from '../redis-keys.js';
 import { cost, groupOf } from '../redis-row.js';
 
 const inGroup = groupOf('geo', 'geo');
-const geo: typeof inGroup = (...columns) => inGroup(...columns).needsVersion(10);
+const geo: typeof inGroup = (...columns) => inGroup(...columns).needsVersion(DATABASE_VERSION);
 
 const nearby = 'O(N log N) for N elements in and around the area';
 

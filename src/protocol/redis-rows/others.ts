@@ -1,5 +1,5 @@
 /** The rows of MSETEX, LCS, SORT, OBJECT, MEMORY, DUMP and RESTORE. */
-import { REDIS_7_4_VERSION } from '../data-versions.js';
+import { DATABASE_VERSION, REDIS_7_4_VERSION } from '../data-versions.js';
 import { countedKeys, keyRange, oneKey, secondKey, sortPatterns, sortStore } from '../redis-keys.js';
 import { cost, groupOf, help, sub, varying } from '../redis-row.js';
 
@@ -14,7 +14,7 @@ const sortUsage = `key [BY pattern] [LIMIT offset_count(offset count)] [GET patt
 
 const restoring = (row: ReturnType<typeof dangerous>, since: string, summary: string) =>
   row
-    .needsVersion(10)
+    .needsVersion(DATABASE_VERSION)
     .keys(oneKey, 'OW update')
     .history(['3.0.0', 'Takes REPLACE'], ['5.0.0', 'Takes ABSTTL'], ['5.0.0', 'Takes IDLETIME and FREQ'])
     .docs(
@@ -94,7 +94,7 @@ export const otherRows = [
     )
     .docs('4.0.0', cost.varies, '', 'Reports the use of memory'),
   generic('dump', 2, 'readonly', 'read')
-    .needsVersion(10)
+    .needsVersion(DATABASE_VERSION)
     .keys(oneKey, 'RO access')
     .tips(varying)
     .docs('2.6.0', cost.elements, 'key', 'Serializes a value in the format of Redis'),

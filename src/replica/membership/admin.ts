@@ -15,18 +15,24 @@ import {
   type MemberKind,
   parseRequest,
 } from '../../protocol/cluster.js';
-import { ARENA_VERSION, REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
-import { DATABASE_VERSION, storedKey } from '../../protocol/databases.js';
+import {
+  ARENA_VERSION,
+  CACHE_VERSION,
+  DATABASE_VERSION,
+  PARAMETERS_VERSION,
+  REDIS_7_4_VERSION,
+  USERS_VERSION,
+} from '../../protocol/data-versions.js';
+import { storedKey } from '../../protocol/databases.js';
 import { eventClassesIn, hasNewerClass } from '../../protocol/event-classes.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
-import { CACHE_VERSION, USERS_VERSION } from '../../store/config.js';
 import { HEAP_LIMIT_BYTES } from '../../store/resident.js';
 import { handOver } from '../health/handover.js';
 import { aloneReason } from '../options.js';
 import type { Replica } from '../replica.js';
 import { nextLimitIn } from '../settings.js';
-import { hasParameters, PARAMETERS_VERSION } from '../users/secrets.js';
+import { hasParameters } from '../users/secrets.js';
 import { askStatus } from './ask.js';
 import { addGoal, cacheGoal, eventsGoal, type Goal, joinGoal, removeGoal, scriptGoal, userGoal } from './changes.js';
 import { originIn } from './incarnations.js';

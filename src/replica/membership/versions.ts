@@ -31,7 +31,7 @@
 
 import { HEADER_BYTES } from '../../format/format.js';
 import { RecordOffset } from '../../log/record.js';
-import { DATABASE_VERSION } from '../../protocol/databases.js';
+import { DATABASE_VERSION, FIRST_VERSION } from '../../protocol/data-versions.js';
 import { memberIds } from '../../raft/membership.js';
 import type { Entry, NodeId } from '../../raft/types.js';
 import { numberOf, VERSION_KEY, versionOfConfig } from '../../store/config.js';
@@ -41,13 +41,10 @@ import type { Replica } from '../replica.js';
 import { settingsIn } from '../settings.js';
 import { formatMembers } from './members.js';
 
-/** The version of a cluster whose log sets none. */
-const firstVersion = 1;
-
 /** The active version as of the last applied entry. */
 export function versionIn(store: Store): number {
   const value = store.system(VERSION_KEY);
-  return value === undefined ? firstVersion : numberOf(value);
+  return value === undefined ? FIRST_VERSION : numberOf(value);
 }
 
 /** Throws NodeError for a version that the store does not support. */
@@ -101,7 +98,7 @@ export class Versions {
    */
   founding(members: readonly NodeId[]): number | undefined {
     const version = this.#highest(members) ?? this.known.oldest;
-    return version > firstVersion ? version : undefined;
+    return version > FIRST_VERSION ? version : undefined;
   }
 
   /** The node has accepted a peer's hello. */
@@ -207,5 +204,5 @@ export class Versions {
 export function versionSetBy({ index, bytes }: Entry): number | undefined {
   const isConfig = bytes[RecordOffset.type] === EntryType.config;
   const set = isConfig ? versionOfConfig(bytes.subarray(HEADER_BYTES)) : undefined;
-  return set ?? (index === 1 ? firstVersion : undefined);
+  return set ?? (index === 1 ? FIRST_VERSION : undefined);
 }

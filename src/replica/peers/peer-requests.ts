@@ -13,13 +13,12 @@
  */
 
 import type { Timer } from '../../env/env.js';
+import { PEER_REQUEST_VERSION } from '../../protocol/data-versions.js';
 import { type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
 import { MAX_PEER_REQUEST_BYTES, type PeerRequest, type PeerResponse } from '../../transport/types.js';
 import type { Replica } from '../replica.js';
 
-/** Members know peer requests from this data version on. */
-const firstVersion = 2;
 /** The first and the longest pause before `askUntilAnswered` repeats its request. */
 const minRepeatMs = 1_000;
 const maxRepeatMs = 16_000;
@@ -62,13 +61,15 @@ export class Peers {
   /** Whether a request can be sent to another member now. */
   takes(peer: number, args: readonly string[]): boolean {
     const { links, versions } = this.#replica;
-    return versions.active >= firstVersion && links.isUp(peer) && respRequest(args).length <= MAX_PEER_REQUEST_BYTES;
+    return (
+      versions.active >= PEER_REQUEST_VERSION && links.isUp(peer) && respRequest(args).length <= MAX_PEER_REQUEST_BYTES
+    );
   }
 
   /** The answers of all other members that can be reached, or of one of them alone. */
   async ask(args: readonly string[], only?: number): Promise<readonly RespValue[]> {
     const { id, env, options, links, roster, versions } = this.#replica;
-    if (versions.active < firstVersion) return [];
+    if (versions.active < PEER_REQUEST_VERSION) return [];
     const peers = roster.peers.filter((peer) => peer.id !== id && (only ?? peer.id) === peer.id && links.isUp(peer.id));
     const request = respRequest(args);
     if (peers.length === 0 || request.length > MAX_PEER_REQUEST_BYTES) return [];

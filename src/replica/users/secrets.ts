@@ -10,9 +10,7 @@
  * p = 1. Such hashes stay valid.
  */
 import type { Env, ScryptCost, Secrets } from '../../env/env.js';
-
-/** The first data version whose members all read hashes with parameters. */
-export const PARAMETERS_VERSION = 6;
+import { PARAMETERS_VERSION } from '../../protocol/data-versions.js';
 
 const SALT_BYTES = 16;
 /** Of the sets in OWASP's Password Storage Cheat Sheet, one that takes 16 MiB. */

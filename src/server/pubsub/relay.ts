@@ -20,16 +20,14 @@
 import type { Message } from '../../commands/keyspace.js';
 import { maxLimits } from '../../commands/limits.js';
 import type { Count } from '../../executor/listing/matcher.js';
+import { LARGE_VERSION, RELAY_VERSION } from '../../protocol/data-versions.js';
 import type { RespValue } from '../../protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Peers } from '../../replica/peers/peer-requests.js';
 import type { Replica } from '../../replica/replica.js';
 import { leaseClock } from '../../replica/time/lease-clock.js';
-import { LARGE_VERSION } from '../../store/rounds.js';
 import { MAX_PEER_REQUEST_BYTES } from '../../transport/types.js';
 
-/** Programs that know this data version know the request `messages`. */
-const firstVersion = 6;
 export const maxBacklogBytes = 16 * 1024 ** 2;
 /** What a message counts in a backlog beside its channel and text. */
 const overheadBytes = 256;
@@ -167,11 +165,11 @@ export class Relay {
 
   /** Whether `send` may be used. A node that has applied nothing does not know the version yet, and keeps messages. */
   get isActive(): boolean {
-    return this.#replica.versions.active >= firstVersion || this.#replica.store.applied === 0;
+    return this.#replica.versions.active >= RELAY_VERSION || this.#replica.store.applied === 0;
   }
 
   #reaches(peer: NodeId): boolean {
-    return this.#replica.versions.active >= firstVersion && this.#replica.links.isUp(peer);
+    return this.#replica.versions.active >= RELAY_VERSION && this.#replica.links.isUp(peer);
   }
 
   /** Resolves with the number of subscribers on each member that has answered within the request time-out. */

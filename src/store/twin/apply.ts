@@ -9,6 +9,7 @@
 
 import { HEAD_BYTES, HEADER_BYTES, PAYLOAD_HEADER_BYTES } from '../../format/format.js';
 import { HashSum, type StateHasher } from '../../format/state-hash.js';
+import { ROUND_VERSION } from '../../protocol/data-versions.js';
 import { isUserKind, Kind, PAGE_KEY_BYTES } from '../collections.js';
 import {
   decodeConfig,
@@ -21,7 +22,7 @@ import {
   VERSION_KEY,
 } from '../config.js';
 import { lastSequence, originBytes } from '../origins.js';
-import { isWellFormed, ROUND_VERSION, type Round, readRound } from '../rounds.js';
+import { isWellFormed, type Round, readRound } from '../rounds.js';
 import { isGoodSession, isSessionKey } from '../session-record.js';
 import type { SnapshotState } from '../snapshot.js';
 import { type Batch, EntryType, type Found, type Origin, originKey } from '../store.js';

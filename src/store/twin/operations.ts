@@ -10,8 +10,8 @@
 import { Effect, HEAD_BYTES, Op, OpFlag, pad4, TTL_BYTES } from '../../format/format.js';
 import { quote } from '../../format/quote.js';
 import { StateHasher } from '../../format/state-hash.js';
-import { CACHE_VERSION } from '../config.js';
-import { ceilingOf, Quarters, RESERVE_VERSION } from '../reserve.js';
+import { CACHE_VERSION, RESERVE_VERSION } from '../../protocol/data-versions.js';
+import { ceilingOf, Quarters } from '../reserve.js';
 import { INTEGER_DATA, MAX_COMMIT_DATA } from '../session-record.js';
 import { type Found, logicalSize } from '../store.js';
 import type { Texts } from '../texts.js';

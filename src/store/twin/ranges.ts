@@ -1,13 +1,14 @@
 /** RANGE in a COMMIT: whether the keys of a range are still the same (docs/internals/formats.md, "Ranges"). */
 import { allocate } from '../../format/latin1.js';
 import { HashSum, StateHasher } from '../../format/state-hash.js';
+import { WIPE_VERSION } from '../../protocol/data-versions.js';
 import type { EntryView } from './entry-view.js';
 import type { Table } from './table.js';
 
 /** Bytes of the value of a RANGE before the key `to`. */
 export const RANGE_HEAD = 24;
 /** Maximum keys in the RANGEs of a COMMIT. */
-export const maxRanged = (version: number) => (version < 5 ? 10_000 : 1_000_000);
+export const maxRanged = (version: number) => (version < WIPE_VERSION ? 10_000 : 1_000_000);
 const FIRST_CAPACITY = 4_096;
 
 export class RangeCheck {

@@ -16,6 +16,14 @@ import {
   Outcome,
   pad4,
 } from '../../format/format.js';
+import {
+  ATOMIC_VERSION,
+  OWNER_VERSION,
+  RANGE_VERSION,
+  ROUND_VERSION,
+  STEP_VERSION,
+  WIPE_VERSION,
+} from '../../protocol/data-versions.js';
 import { isNumber } from '../session-record.js';
 import type { EntryView } from './entry-view.js';
 import { readU64, ttlBytes, unitsOf } from './operations.js';
@@ -128,20 +136,21 @@ export class Validation {
 
   private allowed(code: number, flags: number): boolean {
     if (this.bodyEnd > 0 && this.list !== 0) return false;
-    if (this.bodyEnd > 0 && code === Op.range) return flags === 0 && this.version >= 3;
-    const others = flags & ~bodyFlags & ~(this.version >= 6 ? OpFlag.keepType : 0);
+    if (this.bodyEnd > 0 && code === Op.range) return flags === 0 && this.version >= RANGE_VERSION;
+    const others = flags & ~bodyFlags & ~(this.version >= ROUND_VERSION ? OpFlag.keepType : 0);
     if (this.bodyEnd > 0) return code === Op.set ? setFlags(others, flags) : flags === 0 && code === Op.del;
     if (this.more && code !== Op.del) return false;
     if (code === Op.fence) return flags === 0 && this.sequenced;
     if (code === Op.get) return flags === 0 && !this.sequenced && this.allowsGet;
     if (code === Op.session || code === Op.seq) {
       const flag = code === Op.seq ? OpFlag.ordered : OpFlag.close;
-      return !this.sequenced && (flags === 0 || (flags === flag && this.version >= 6));
+      return !this.sequenced && (flags === 0 || (flags === flag && this.version >= ATOMIC_VERSION));
     }
-    if (code === Op.commit && (flags === OpFlag.atomic || flags === OpFlag.guard)) return this.version >= 6;
+    if (code === Op.commit && (flags === OpFlag.atomic || flags === OpFlag.guard))
+      return this.version >= ATOMIC_VERSION;
     if (code === Op.set) return setFlags(flags & ~(conditions | bodyFlags), flags);
     if (code === Op.del) return flags === 0 || flags === OpFlag.more;
-    if (code === Op.commit && this.version >= 2 && !this.sequenced) return (flags & ~OpFlag.list) === 0;
+    if (code === Op.commit && this.version >= STEP_VERSION && !this.sequenced) return (flags & ~OpFlag.list) === 0;
     return flags === 0 && plainCodes.has(code);
   }
 
@@ -170,7 +179,7 @@ export class Validation {
     const data = this.at + HEAD_BYTES;
     const isSeq = code === Op.seq;
     const keyFits = keyLength === 8 ? code !== Op.fence : keyLength === 0 && !isSeq;
-    const hasOwner = code === Op.session && keyLength === 0 && valueLength === 8 && this.version >= 6;
+    const hasOwner = code === Op.session && keyLength === 0 && valueLength === 8 && this.version >= OWNER_VERSION;
     const valueFits = hasOwner || valueLength === (isSeq ? 16 : 0);
     if (!keyFits || !valueFits || data + keyLength + valueLength > limit) return false;
     if (keyLength + valueLength > 0 && !isNumber(readU64(view, data))) return false;
@@ -185,7 +194,7 @@ export class Validation {
   private part(head: number, limit: number, keyLength: number, valueLength: number): boolean {
     const { at, view } = this;
     const inBody = this.bodyEnd > 0;
-    if (this.version < 2 || (inBody ? this.list === 0 : this.more)) return false;
+    if (this.version < STEP_VERSION || (inBody ? this.list === 0 : this.more)) return false;
     const flags = (head >>> 8) & 15;
     const time = ttlBytes(flags);
     const length = HEAD_BYTES + pad4(keyLength + valueLength) + time;
@@ -193,8 +202,8 @@ export class Validation {
     if (!dataFits(view, head, at + HEAD_BYTES + keyLength, valueLength)) return false;
     if (time > 0 && !isTime(view, at + length - time)) return false;
     const [outcome, effect, hasMore] = [(head >>> 12) & 15, (head >>> 24) & 15, (flags & OpFlag.more) !== 0];
-    if (effect === Effect.wipe && (this.version < 5 || this.more || this.sequenced)) return false;
-    if (effect === Effect.stamp && this.version < 6) return false;
+    if (effect === Effect.wipe && (this.version < WIPE_VERSION || this.more || this.sequenced)) return false;
+    if (effect === Effect.stamp && this.version < ATOMIC_VERSION) return false;
     if (inBody && this.list === OpFlag.atomic && !fitsAtomic(head, at + length === limit)) return false;
     if (hasMore && (!inBody || outcome !== Outcome.status)) return false;
     if (this.hasEffect && (effect === Effect.add || effect === Effect.splice)) return false;
