@@ -39,7 +39,7 @@ export class Databases {
 
   constructor(node: Node) {
     this.#node = node;
-    node.replica.peers.on('databases', ([, index]) => this.#confirm(Number(index)));
+    node.replica.peers.on('databases', ([index]) => this.#confirm(Number(index)));
     this.refresh();
   }
 
@@ -121,7 +121,7 @@ export class Databases {
     const [index, term] = [store.applied, this.#node.replica.raft?.term];
     const [applied, refused] = [new Map<NodeId, number>(), [] as string[]];
     const ask = async (member: NodeId) => {
-      const answer = await (member === id ? this.#confirm(index) : peers.askOne(member, ['databases', String(index)]));
+      const answer = await (member === id ? this.#confirm(index) : peers.askOne(member, ['databases', `${index}`]));
       if (!Array.isArray(answer) || answer.length === 0) return;
       applied.set(member, Number(answer[0]));
       refused.push(...answer.slice(1).map(String));

@@ -32,7 +32,7 @@ it('PUBLISH does not wait for the time-out while a node that is back has its lin
   }
 });
 
-/** One of two members, which answers with the first word of the request. Its messages stay in `sent`. */
+/** One of two members, which answers `cluster` with its argument. Its messages stay in `sent`. */
 function member(id: number) {
   const sent: (PeerRequest | PeerResponse)[] = [];
   const timers: (() => void)[] = [];
@@ -50,14 +50,14 @@ function member(id: number) {
     links: { send: (message: PeerRequest | PeerResponse) => sent.push(message), isUp: () => true, flush() {} },
   };
   const peers = new Peers(host as unknown as Replica);
-  for (const word of ['old', 'new', 'again']) peers.on(word, () => word);
+  peers.on('cluster', ([text]) => text);
   return { sent, timers, host, peers };
 }
 
 it('a node does not take the answer to a request from before its restart', async () => {
   const [before, after, asked] = [member(1), member(1), member(2)];
-  void before.peers.askOne(2, ['old']);
-  const answer = after.peers.askOne(2, ['new']);
+  void before.peers.askOne(2, ['cluster', 'old']);
+  const answer = after.peers.askOne(2, ['cluster', 'new']);
   for (const request of [...before.sent, ...after.sent]) asked.peers.receive(request);
   for (const reply of asked.sent) after.peers.receive(reply);
   expect(await answer).toBe('new');
@@ -65,7 +65,7 @@ it('a node does not take the answer to a request from before its restart', async
 
 it('a request that is lost on a link that stays up is repeated', async () => {
   const [asking, asked] = [member(1), member(2)];
-  const answer = asking.peers.askUntilAnswered(2, ['again']);
+  const answer = asking.peers.askUntilAnswered(2, ['cluster', 'again']);
   asking.timers[0]!();
   asked.peers.receive(asking.sent[1]!);
   asking.peers.receive(asked.sent[0]!);
@@ -74,8 +74,8 @@ it('a request that is lost on a link that stays up is repeated', async () => {
 
 it('a request has one handler, and an unknown one gets an empty list', async () => {
   const [asking, asked] = [member(1), member(2)];
-  expect(() => asked.peers.on('old', () => 0)).toThrow('has a handler already');
-  const answer = asking.peers.askOne(2, ['unknown']);
+  expect(() => asked.peers.on('cluster', () => '')).toThrow('has a handler already');
+  const answer = asking.peers.askOne(2, ['report']);
   asked.peers.receive(asking.sent[0]!);
   asking.peers.receive(asked.sent[0]!);
   expect(await answer).toEqual([]);

@@ -171,8 +171,8 @@ it('replicates opaque entries in one order, through the loss of its leader, and 
   expect([seen, writer.payloads]).toEqual(Array(2).fill([...order, '<<after the leader>>']));
 
   let answer: unknown;
-  reader.replica.peers.on('echo', (words, from) => `${words[1]} from ${from}`);
-  void writer.replica.peers.askOne(reader.options.id, ['echo', 'hello']).then((value) => {
+  reader.replica.peers.on('cluster', ([text], from) => `${text} from ${from}`);
+  void writer.replica.peers.askOne(reader.options.id, ['cluster', 'hello']).then((value) => {
     answer = value;
   });
   await until(() => answer !== undefined);

@@ -8,6 +8,7 @@
 
 import type { Source } from '../../commands/keyspace.js';
 import type { Cache } from '../../replica/application.js';
+import type { ArgsOf } from '../../replica/peers/table.js';
 import type { Replica } from '../../replica/replica.js';
 import type { OnLookup } from '../../store/store.js';
 import type { Caches } from './caches.js';
@@ -60,10 +61,10 @@ export class Hits {
     this.#reportedAt = replica.now();
     replica.store.takeHits?.(this.#noteBytes);
     if (this.#batch.size === 0 && this.#lookups.size === 0) return;
-    const report = ['hits', Buffer.from(Int32Array.from(this.#batch).buffer).toString('latin1')];
+    const report: ArgsOf<'hits'> = [Buffer.from(Int32Array.from(this.#batch).buffer).toString('latin1')];
     for (const [prefix, { hits, misses }] of this.#lookups) report.push(prefix, String(hits), String(misses));
     this.#count(report);
-    void replica.peers.ask(report);
+    void replica.peers.ask(['hits', ...report]);
     this.#batch.clear();
     this.#lookups.clear();
   }
@@ -84,7 +85,7 @@ export class Hits {
     if (this.#batch.size < maxBatchHashes) this.#batch.add(hash);
   }
 
-  #count([, text = '', ...lookups]: readonly string[]): void {
+  #count([text, ...lookups]: ArgsOf<'hits'>): void {
     for (let at = 0; at + 2 < lookups.length; at += 3) {
       const cache = this.#caches.of(lookups[at]!);
       if (!cache) continue;

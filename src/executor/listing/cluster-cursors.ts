@@ -2,7 +2,7 @@
 
 import { Cursors } from '../../commands/listing/cursors.js';
 import { CURSOR_VERSION } from '../../protocol/data-versions.js';
-import type { RespValue } from '../../protocol/resp-client.js';
+import type { ArgsOf } from '../../replica/peers/table.js';
 import type { Replica } from '../../replica/replica.js';
 
 /** The cursors of this node, and the search for those of other nodes. */
@@ -33,9 +33,9 @@ export class ClusterCursors extends Cursors {
   }
 
   /** Answers another member with the key of a cursor, or 0. */
-  async #answer([, reach, scope, cursor]: readonly string[]): Promise<RespValue> {
+  async #answer([reach, scope, cursor]: ArgsOf<'cursor'>): Promise<string | 0> {
     const { id, consensus } = this.#replica;
     const relays = reach === 'relay' && consensus.leader === id;
-    return (relays ? await this.find(scope!, cursor!) : this.get(scope!, cursor!)) ?? 0;
+    return (relays ? await this.find(scope, cursor) : this.get(scope, cursor)) ?? 0;
   }
 }

@@ -6,6 +6,7 @@
 import { assert } from '../../assert/assert.js';
 import type { Timer } from '../../env/env.js';
 import type { NodeId } from '../../raft/types.js';
+import type { ArgsOf, ReserveVerbs } from '../../replica/peers/table.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Trace } from '../activity/trace.js';
 import { refusedFor } from '../errors.js';
@@ -97,14 +98,15 @@ export class Holder {
     for (let first = 0; ; first += hashesInPart) {
       const isLast = first + hashesInPart >= hashes.length;
       const part = textOf(hashes.subarray(first, first + hashesInPart));
-      const answer = await this.#ask(member, 'keys', seed, hashes.length, first, part, ...(isLast ? words : []));
+      const bounds = isLast ? words : [];
+      const answer = await this.#ask(member, 'keys', `${seed}`, `${hashes.length}`, `${first}`, part, ...bounds);
       if (isLast || answer === refused) return answer;
     }
   }
 
   /** Has the leader hold the log time that is so many ms away. */
   async holdTime(leadMs: number): Promise<void> {
-    const logTime = await this.#ask(this.#leader, 'time', leadMs);
+    const logTime = await this.#ask(this.#leader, 'time', `${leadMs}`);
     if (this.#accepts(logTime)) [this.heldTime, this.#heldFrom] = [logTime, this.#replica.now() + leadMs];
   }
 
@@ -121,7 +123,9 @@ export class Holder {
     for (let number = 0; pieces.length + inFlight.length > 0; ) {
       const piece = inFlight.length < piecesInFlight ? pieces.shift() : undefined;
       if (piece)
-        inFlight.push(this.#ask(this.#leader, 'piece', number++, runTime, piece.lifetimes, textOf(piece.record)));
+        inFlight.push(
+          this.#ask(this.#leader, 'piece', `${number++}`, `${runTime}`, piece.lifetimes, textOf(piece.record)),
+        );
       else if (!this.#accepts(await inFlight.shift()!)) return false;
     }
     return true;
@@ -139,7 +143,7 @@ export class Holder {
     return [id, ...roster.peers.map((peer) => peer.id).filter((other) => other !== id)];
   }
 
-  #tellAll(verb: string): void {
+  #tellAll(verb: 'keep' | 'end'): void {
     for (const member of this.#members) void this.#ask(member, verb);
   }
 
@@ -148,9 +152,13 @@ export class Holder {
     return !this.#isRefused;
   }
 
-  async #ask(member: NodeId, verb: string, ...args: readonly (string | number)[]): Promise<number> {
+  async #ask<Verb extends keyof ReserveVerbs>(
+    member: NodeId,
+    verb: Verb,
+    ...args: ReserveVerbs[Verb]
+  ): Promise<number> {
     const replica = this.#replica;
-    const words = [verb, this.id, this.#term, ...args].map(String);
+    const words = [verb, this.id, this.#term, ...args].map(String) as ArgsOf<'reserve'>;
     if (replica.isStopped) return refused;
     if (member === replica.id) {
       await pause(replica);

@@ -23,6 +23,7 @@
 import { assert } from '../../assert/assert.js';
 import type { Timer } from '../../env/env.js';
 import type { Proposal } from '../../raft/types.js';
+import type { ArgsOf, ReserveVerbs } from '../../replica/peers/table.js';
 import type { Replica } from '../../replica/replica.js';
 import { indexOf, isWellFormed } from '../../store/rounds.js';
 import { refusedFor } from '../errors.js';
@@ -42,6 +43,8 @@ const maxPauseMs = 250;
 const maxSettleMs = 250;
 /** How soon a returned request is sent again by a node that knows of no reservation. */
 const retryMs = 20;
+
+const verbArgs = <Args extends string[]>([, , , ...args]: [string, string, string, ...Args]): Args => args;
 
 interface Claim {
   readonly id: number;
@@ -72,7 +75,7 @@ export class Reservations {
 
   constructor(replica: Replica) {
     this.#replica = replica;
-    replica.peers.on('reserve', (args) => this.answer(args.slice(1)));
+    replica.peers.on('reserve', (args) => this.answer(args));
   }
 
   /** The keys that are reserved. */
@@ -158,8 +161,8 @@ export class Reservations {
 
   // The requests of holders
 
-  /** `args`: a verb, the id and the term of the reservation, and the verb's own. */
-  answer([verb, idText, termText, ...args]: readonly string[]): number | Promise<number> {
+  answer(request: ArgsOf<'reserve'>): number | Promise<number> {
+    const [verb, idText, termText] = request;
     const [id, term] = [Number(idText), Number(termText)];
     this.tick();
     if (this.#isStopped || term !== this.#replica.raft?.term) return refused;
@@ -170,10 +173,10 @@ export class Reservations {
     const current = this.#current;
     if (current?.id !== id) return refused;
     current.heardAt = this.#replica.now();
-    if (this.#leads) this.#replica.options.observer?.reserved?.(verb!);
-    if (verb === 'keys') return this.#addKeys(current, args);
-    if (verb === 'time') return this.#holdTime(Number(args[0]));
-    if (verb === 'piece') return this.#addPiece(current, args);
+    if (this.#leads) this.#replica.options.observer?.reserved?.(verb);
+    if (request[0] === 'keys') return this.#addKeys(current, verbArgs(request));
+    if (request[0] === 'time') return this.#holdTime(Number(request[3]));
+    if (request[0] === 'piece') return this.#addPiece(current, verbArgs(request));
     if (verb === 'end') this.end();
     return 0;
   }
@@ -211,9 +214,12 @@ export class Reservations {
   }
 
   /** A part of a footprint. The answer to the last one is an applied index that covers this node's earlier writes. */
-  #addKeys(current: Reservation, [seed, count, first, text, ...bounds]: readonly string[]): number | Promise<number> {
+  #addKeys(
+    current: Reservation,
+    [seed, count, first, text, ...bounds]: ReserveVerbs['keys'],
+  ): number | Promise<number> {
     const { store } = this.#replica;
-    const part = Buffer.from(text!, 'latin1');
+    const part = Buffer.from(text, 'latin1');
     if (first === '0') current.arriving = new Float64Array(Number(count));
     const hashes = current.arriving;
     const end = 8 * Number(first) + part.length;
@@ -250,12 +256,12 @@ export class Reservations {
   }
 
   /** Piece 0 begins a new chain. */
-  #addPiece(current: Reservation, [number, runTime, lifetimes, text]: readonly string[]): number {
+  #addPiece(current: Reservation, [number, runTime, lifetimes, text]: ReserveVerbs['piece']): number {
     const { store, consensus } = this.#replica;
     if (number === '0') current.upload = new Upload(store.crc32c, Number(runTime));
-    const record = Buffer.from(text!, 'latin1');
+    const record = Buffer.from(text, 'latin1');
     if (!consensus.leading() || current.upload?.count !== Number(number) || !isWellFormed(record)) return refused;
-    current.upload.add({ record, lifetimes: lifetimes! });
+    current.upload.add({ record, lifetimes });
     return 0;
   }
 }

@@ -59,7 +59,7 @@ export class Libraries {
 
   constructor(executor: Executor) {
     this.#executor = executor;
-    executor.replica.peers.on('functions', ([, base, json]) => this.#swap(Number(base), json!));
+    executor.replica.peers.on('functions', ([base, json]) => this.#swap(Number(base), json));
   }
 
   /** As of the last applied entry. */

@@ -4,7 +4,7 @@
  * if the answer is too long for a message, after which the receiver would close the link.
  *
  * A request's first word names it, and the part that answers it registers a handler (`on`). An unknown request gets
- * an empty list.
+ * an empty list. All requests are listed in table.ts.
  *
  * Each direction has a link of its own. After a restart one is up before the other, so an answer may wait for its link.
  *
@@ -18,6 +18,7 @@ import { type RespValue, respRequest, respValue } from '../../protocol/resp-clie
 import type { NodeId } from '../../raft/types.js';
 import { MAX_PEER_REQUEST_BYTES, type PeerRequest, type PeerResponse } from '../../transport/types.js';
 import type { Replica } from '../replica.js';
+import type { AnswerOf, ArgsOf, Received, RequestName, RequestOf } from './table.js';
 
 /** The first and the longest pause before `askUntilAnswered` repeats its request. */
 const minRepeatMs = 1_000;
@@ -35,12 +36,12 @@ interface Held {
   readonly timer: Timer;
 }
 
-/** Answers a request of another member, now or later. Arguments and values are bytes as Latin-1 text. */
-export type Answering = (args: readonly string[], from: number) => RespValue | Promise<RespValue>;
+/** Answers a request of another member, now or later. */
+type Handler<Args, Answer> = (args: Args, from: NodeId) => Answer | Promise<Answer>;
 
 export class Peers {
   readonly #replica: Replica;
-  readonly #handlers = new Map<string, Answering>();
+  readonly #handlers = new Map<string, Handler<never, RespValue>>();
   readonly #open = new Map<number, Open>();
   /** Answers that wait for their link, until the request time-out. */
   readonly #held = new Set<Held>();
@@ -53,21 +54,13 @@ export class Peers {
   }
 
   /** Registers the handler of the requests that begin with this word. */
-  on(name: string, handler: Answering): void {
+  on<Name extends RequestName>(name: Name, handler: Handler<ArgsOf<Name>, AnswerOf<Name>>): void {
     if (this.#handlers.has(name)) throw new Error(`the request ${name} has a handler already`);
     this.#handlers.set(name, handler);
   }
 
-  /** Whether a request can be sent to another member now. */
-  takes(peer: number, args: readonly string[]): boolean {
-    const { links, versions } = this.#replica;
-    return (
-      versions.active >= PEER_REQUEST_VERSION && links.isUp(peer) && respRequest(args).length <= MAX_PEER_REQUEST_BYTES
-    );
-  }
-
   /** The answers of all other members that can be reached, or of one of them alone. */
-  async ask(args: readonly string[], only?: number): Promise<readonly RespValue[]> {
+  async ask<Name extends RequestName>(args: RequestOf<Name>, only?: number): Promise<readonly Received<Name>[]> {
     const { id, env, options, links, roster, versions } = this.#replica;
     if (versions.active < PEER_REQUEST_VERSION) return [];
     const peers = roster.peers.filter((peer) => peer.id !== id && (only ?? peer.id) === peer.id && links.isUp(peer.id));
@@ -87,11 +80,11 @@ export class Peers {
     });
     const found = await Promise.all(answers);
     timer.cancel();
-    return found.filter((answer) => answer !== undefined);
+    return found.filter((answer) => answer !== undefined) as Received<Name>[];
   }
 
   /** The answer of one member; undefined: there is none. */
-  async askOne(id: NodeId, args: readonly string[]): Promise<RespValue | undefined> {
+  async askOne<Name extends RequestName>(id: NodeId, args: RequestOf<Name>): Promise<Received<Name> | undefined> {
     return (await this.ask(args, id))[0];
   }
 
@@ -100,7 +93,10 @@ export class Peers {
    * member that is not ready, or a broken link in the other direction loses it without a sign. So it has to be
    * idempotent.
    */
-  async askUntilAnswered(peer: NodeId, args: readonly string[]): Promise<RespValue | undefined> {
+  async askUntilAnswered<Name extends RequestName>(
+    peer: NodeId,
+    args: RequestOf<Name>,
+  ): Promise<Received<Name> | undefined> {
     const { env, links } = this.#replica;
     const id = ++this.#lastId;
     const request = respRequest(args);
@@ -113,7 +109,7 @@ export class Peers {
       } else this.#close(id, undefined);
     };
     attempt(minRepeatMs);
-    return answer.finally(() => timer?.cancel());
+    return answer.finally(() => timer?.cancel()) as Promise<Received<Name> | undefined>;
   }
 
   #close(id: number, answer: RespValue | undefined): void {
@@ -141,7 +137,8 @@ export class Peers {
     if (type === 'peerRequest') {
       const args = found.value as readonly string[];
       const handler = this.#handlers.get(args[0]!);
-      const answer = handler ? handler(args, from) : [];
+      // Members are trusted to send the arguments that the table lists.
+      const answer = handler ? handler(args.slice(1) as never, from) : [];
       if (answer instanceof Promise) void answer.then((later) => this.#reply(from, id, later));
       else this.#reply(from, id, answer);
       return;

@@ -16,7 +16,6 @@ import type { Client } from '../../executor/client.js';
 import { type Count, Patterns, refusalOfPatterns } from '../../executor/listing/matcher.js';
 import { inSlices } from '../../executor/pause.js';
 import { mayHear } from '../../protocol/permissions.js';
-import type { RespValue } from '../../protocol/resp-client.js';
 import { sentinelChannels } from '../../protocol/sentinel.js';
 import type { Node } from '../node.js';
 import { maxBacklogBytes, Relay } from './relay.js';
@@ -55,9 +54,12 @@ export class PubSub {
   constructor(node: Node) {
     this.#node = node;
     this.#patterns = new Patterns(node.executor.matcher);
-    for (const name of ['publish', 'audience', 'names', 'counts'])
-      node.replica.peers.on(name, (args) => this.#asked(args));
-    this.relay = new Relay(node.replica, node.replica.peers, {
+    const { peers } = node.replica;
+    peers.on('publish', ([kind, channel, text]) => this.#deliver({ kind, channel, text }));
+    peers.on('audience', ([kind, channel]) => this.#ownAudience(kind, channel));
+    peers.on('names', ([kind]) => this.#ownNames(kind));
+    peers.on('counts', ([kind, ...names]) => this.#ownCounts(kind, names));
+    this.relay = new Relay(node.replica, peers, {
       deliver: (message) => this.#paced(message, this.#deliver(message)),
       missed: (from) =>
         this.disconnectSubscribers(
@@ -240,32 +242,23 @@ export class PubSub {
 
   // PUBSUB
 
-  /** Answers a request of another member: a message, or what this node's clients have subscribed to. */
-  #asked([what, kind, ...args]: readonly string[]): RespValue | Promise<RespValue> {
-    if (what === 'publish') return this.#deliver({ kind: kind as Message['kind'], channel: args[0]!, text: args[1]! });
-    if (what === 'audience') return this.#ownAudience(kind as Message['kind'], args[0]!);
-    const of = this.#subscribers[kind as Kind];
-    if (what === 'names') return [...of.keys()];
-    return args.map((name) => of.get(name)?.size ?? 0);
+  #ownNames(kind: Kind): readonly string[] {
+    return [...this.#subscribers[kind].keys()];
+  }
+
+  #ownCounts(kind: Kind, names: readonly string[]): readonly number[] {
+    return names.map((name) => this.#subscribers[kind].get(name)?.size ?? 0);
   }
 
   /** The names of all nodes, without repetition. */
   async names(kind: Kind): Promise<readonly string[]> {
-    const request = ['names', kind];
-    const answers = [
-      this.#asked(request),
-      ...(await this.#node.replica.peers.ask(request)),
-    ] as readonly (readonly string[])[];
+    const answers = [this.#ownNames(kind), ...(await this.#node.replica.peers.ask(['names', kind]))];
     return [...new Set(answers.flat())];
   }
 
   /** How many clients on all nodes have subscribed to each name. */
   async counts(kind: Kind, names: readonly string[]): Promise<readonly number[]> {
-    const request = ['counts', kind, ...names];
-    const answers = [
-      this.#asked(request),
-      ...(await this.#node.replica.peers.ask(request)),
-    ] as readonly (readonly number[])[];
+    const answers = [this.#ownCounts(kind, names), ...(await this.#node.replica.peers.ask(['counts', kind, ...names]))];
     return names.map((_, i) => answers.reduce((sum, counts) => sum + counts[i]!, 0));
   }
 }

@@ -21,9 +21,9 @@ import type { Message } from '../../commands/keyspace.js';
 import { maxLimits } from '../../commands/limits.js';
 import type { Count } from '../../executor/listing/matcher.js';
 import { LARGE_VERSION, RELAY_VERSION } from '../../protocol/data-versions.js';
-import type { RespValue } from '../../protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Peers } from '../../replica/peers/peer-requests.js';
+import type { ArgsOf, RequestOf } from '../../replica/peers/table.js';
 import type { Replica } from '../../replica/replica.js';
 import { leaseClock } from '../../replica/time/lease-clock.js';
 import { MAX_PEER_REQUEST_BYTES } from '../../transport/types.js';
@@ -103,17 +103,17 @@ class Backlog {
   }
 
   /** The request with the oldest messages, and the number of the first one. */
-  batch(now: number): { readonly first: number; readonly args: readonly string[] } {
+  batch(now: number): { readonly first: number; readonly args: RequestOf<'messages'> } {
     const first = this.#first;
-    const age = (at: number | undefined): string => String(at === undefined ? -1 : Math.floor(now - at));
-    const args = ['messages', this.stream, String(first), age(this.#droppedAt)];
+    const age = (at: number | undefined): `${number}` => `${at === undefined ? -1 : Math.floor(now - at)}`;
+    const messages: string[] = [];
     for (let i = 0, bytes = 0; i < this.#entries.size; i++) {
       const { message, at } = this.#entries.get(first + i)!;
       bytes += sizeOf(message);
       if (i > 0 && bytes > batchBytes) break;
-      args.push(message.kind, message.channel, message.text, age(at));
+      messages.push(message.kind, message.channel, message.text, age(at));
     }
-    return { first, args };
+    return { first, args: ['messages', this.stream, `${first}`, age(this.#droppedAt), ...messages] };
   }
 
   /** The peer has answered a batch, of which some messages may have been dropped meanwhile. */
@@ -213,7 +213,7 @@ export class Relay {
     while (!backlog.isEmpty && this.#reaches(peer) && this.#backlogs.get(peer) === backlog) {
       const { first, args } = backlog.batch(this.#replica.env.clock.monotonic());
       const counts = await this.#peers.askUntilAnswered(peer, args);
-      if (counts !== undefined) backlog.acknowledge(first, counts as readonly number[]);
+      if (counts !== undefined) backlog.acknowledge(first, counts);
     }
     backlog.release();
     backlog.isSending = false;
@@ -231,8 +231,8 @@ export class Relay {
   // Receiving
 
   /** Answers a batch with the number of subscribers for each message. */
-  #receive(args: readonly string[], from: NodeId): Promise<RespValue> {
-    const [stream, first, droppedAge] = [args[1]!, Number(args[2]), Number(args[3])];
+  #receive([stream, firstText, ageText, ...args]: ArgsOf<'messages'>, from: NodeId): Promise<number[]> {
+    const [first, droppedAge] = [Number(firstText), Number(ageText)];
     const now = this.#clock();
     const known = this.#expected.get(from);
     const next = known?.stream === stream ? known.next : 0;
@@ -242,7 +242,7 @@ export class Relay {
       this.#subscribers.missed(from);
     }
     const counts: Count[] = [];
-    for (let at = 4; at < args.length; at += 4) {
+    for (let at = 0; at < args.length; at += 4) {
       const isDue = first + counts.length >= next && now - Number(args[at + 3]) >= this.#horizon;
       const message = isDue && this.#completed({ kind: args[at]!, channel: args[at + 1]!, text: args[at + 2]! }, from);
       counts.push(message ? this.#subscribers.deliver(message) : 0);

@@ -4,6 +4,7 @@ import { Failure, Fields, nullArray, ok, Prose, type Reply } from '../../command
 import { integerIn, subcommandSyntaxError } from '../../commands/table/lookup.js';
 import type { Timer } from '../../env/env.js';
 import { type Client, typeOf } from '../../executor/client.js';
+import type { RequestOf } from '../../replica/peers/table.js';
 import { OneShot } from '../../store/store.js';
 import type { Node } from '../node.js';
 import { redirectOf, trackingCommands } from '../notifications/tracking-commands.js';
@@ -101,7 +102,10 @@ export function namedClients(node: Node, type: string): string {
 const listMs = 1_000;
 
 /** The texts with which the other members answer a request. */
-export async function askOthers({ replica }: Node, request: readonly [string, string]): Promise<readonly string[]> {
+export async function askOthers(
+  { replica }: Node,
+  request: RequestOf<'clients' | 'running'>,
+): Promise<readonly string[]> {
   const { id, env, roster, peers } = replica;
   let timer: Timer | undefined;
   const late = new Promise<void>((resolve) => {

@@ -101,7 +101,7 @@ function encoded({ node, client }: Request, reply: Reply): string | Promise<stri
 }
 
 export function answerMembers(node: Node): void {
-  node.replica.peers.on('clients', ([, type]) => namedClients(node, type!));
+  node.replica.peers.on('clients', ([type]) => namedClients(node, type));
   node.replica.peers.on('running', () => runningHere(node));
 }
 

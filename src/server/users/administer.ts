@@ -13,9 +13,9 @@ export function answerAdministration(node: Node): void {
   const { peers } = node.replica;
   const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
   peers.on('report', () => reportOf(node, node.replica.id).then(bytesOf));
-  peers.on('users', ([, index]) => node.replica.users.until(Number(index)).then(() => 1));
-  peers.on('cluster', ([, text]) => {
-    const line = Buffer.from(text!, 'latin1').toString();
+  peers.on('users', ([index]) => node.replica.users.until(Number(index)).then(() => 1));
+  peers.on('cluster', ([text]) => {
+    const line = Buffer.from(text, 'latin1').toString();
     return new Promise((resolve) => node.answerRequest(line, (answer) => resolve(bytesOf(answer))));
   });
 }
@@ -76,7 +76,7 @@ export async function changeUser(
   node.options.log('info', `${what} by ${by}`, { event: 'user.changed', user: name, by, removed: !rules });
   await node.replica.users.until(index);
   const others = node.replica.roster.peers.map(({ id }) => id);
-  const confirmed = await Promise.all(others.map((id) => node.replica.peers.askOne(id, ['users', String(index)])));
+  const confirmed = await Promise.all(others.map((id) => node.replica.peers.askOne(id, ['users', `${index}`])));
   const late = others.filter((_, i) => confirmed[i] === undefined);
   if (late.length > 0)
     node.options.log('warn', `${what}, ${unconfirmed(late)}`, { event: 'user.change-unconfirmed', user: name });
