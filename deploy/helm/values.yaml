@@ -27,6 +27,9 @@ restPort: null
 # Prefixes whose keys may be evicted, such as pages/, or '*' for all keys. They count when the cluster is founded.
 caches: []
 
+# The highest data version to activate, so that an upgrade can be rolled back. 0 ends the hold.
+maxDataVersion: 0
+
 # More flags of the nodes, such as --read=lease.
 extraArgs: []
 

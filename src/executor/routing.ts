@@ -65,11 +65,11 @@ async function readOrSubmit(executor: Executor, run: RunOfCalls, expectsToWait: 
 function submit(executor: Executor, run: RunOfCalls): Promise<Progress> | Progress {
   const { forwarder, reading, replica } = executor;
   const calls: readonly Call[] = run.tasks;
-  const { active } = replica.versions;
-  const at = active < newestCommandVersion ? calls.findIndex((call) => refusalAt(active, call)) : -1;
+  const { versions } = replica;
+  const at = versions.active < newestCommandVersion ? calls.findIndex((call) => refusalAt(versions, call)) : -1;
   if (at < 0) return forwarder.submit(run);
   const first = { ...run, tasks: calls.slice(0, Math.max(at, 1)) };
   if (at > 0) return forwarder.submit(first);
   if (onlyReads(calls[0]!)) return reading.run(first, replica.users.permissionsOf(run.identity));
-  return failed(first, refusalAt(active, calls[0]!)!);
+  return failed(first, refusalAt(versions, calls[0]!)!);
 }

@@ -2,21 +2,23 @@
 
 import { Failure } from '../commands/replies/reply.js';
 import { commandNamed } from '../commands/table/lookup.js';
+import type { Versions } from '../replica/membership/versions.js';
 import { refusedFor } from './errors.js';
 import type { Executor } from './executor.js';
 import { type Call, partsOf } from './request.js';
 
 /**
- * Why a call cannot go to a leader at the data version `active`; undefined: it can. A leader trusts the node that was
+ * Why a call cannot go to a leader at the active data version; undefined: it can. A leader trusts the node that was
  * asked to have checked each name. A script gets its leader's own error.
  */
-export function refusalAt(active: number, { program }: Call): Failure | undefined {
+export function refusalAt(versions: Versions, { program }: Call): Failure | undefined {
   for (const part of partsOf(program)) {
     const args = 'source' in part ? [part.isFunction ? 'fcall' : 'eval'] : part;
     const { dataVersion, isNewerForm } = commandNamed(args[0]!)!;
-    if (dataVersion <= active || isNewerForm?.(args) === false) continue;
+    if (dataVersion <= versions.active || isNewerForm?.(args) === false) continue;
     const cause = `this ${args[0]!.toUpperCase()} needs data version ${dataVersion}`;
-    return new Failure(`ERR unsupported ${cause}; nothing was done, upgrade all members first`);
+    const remedy = versions.holdBelow(dataVersion) ?? 'upgrade all members first';
+    return new Failure(`ERR unsupported ${cause}; nothing was done, ${remedy}`);
   }
   return undefined;
 }

@@ -54,6 +54,8 @@ export const REDIS_7_4_VERSION = 11;
 
 /** The resident limit, and with it memory limits above 3 GiB. */
 export const ARENA_VERSION = 12;
+/** The lowest value of `--max-data-version`: the version of release 0.6, to which a rollback is tested. */
+export const MIN_HELD_VERSION = 12;
 
 /** Permissions for single commands, and for exact key and channel names. */
 export const COMMAND_RULES_VERSION = 13;

@@ -130,7 +130,7 @@ export class Links {
   }
 
   #hello(): Hello {
-    const { options, address, log, store, roster, moves, nonce } = this.#host;
+    const { options, address, log, replica, roster, moves, nonce } = this.#host;
     return {
       protocol: 1,
       id: options.id,
@@ -141,7 +141,7 @@ export class Links {
       founding: this.#isMember ? log.founding : undefined,
       peers: options.peers ?? [],
       members: roster.asOf,
-      versions: store.versions,
+      versions: replica.versions.announced,
       movedAt: moves.movedAt,
     };
   }

@@ -8,6 +8,7 @@
  */
 import type { LogEvent } from '../env/log-event.js';
 import { MAX_LIMIT_BYTES } from '../protocol/cluster.js';
+import { MIN_HELD_VERSION, NEWEST_VERSION } from '../protocol/data-versions.js';
 
 /** In order of severity. */
 export const logLevels = ['debug', 'info', 'warn', 'error'] as const;
@@ -221,6 +222,16 @@ export const nodeOptionTable = {
     default: '127.0.0.1:8080',
     help: 'node whose cluster an empty node joins if its id is not 1, and it has neither `peers` nor `join`',
     hidden: true,
+  },
+  /** Keeps the cluster from activating a higher data version, so that an upgrade can be rolled back. */
+  maxDataVersion: {
+    flag: '--max-data-version <n>',
+    group: 'cluster',
+    type: 'integer',
+    bounds: [MIN_HELD_VERSION, NEWEST_VERSION],
+    help: 'highest data version to activate, so that an upgrade can be rolled back',
+    docs: 'highest data version to activate, so that an upgrade can be [rolled back](../operating/upgrading.md)',
+    up: true,
   },
   /** The implementation of the store: the WebAssembly kernel, or its twin in plain TypeScript. */
   store: {

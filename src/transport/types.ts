@@ -145,7 +145,7 @@ export interface Hello extends Origin {
   readonly peers: readonly { readonly id: NodeId; readonly address: string }[];
   /** Index of the entry with the newest member list that this node knows; 0: the list from the founding. */
   readonly members: number;
-  /** The versions by which this node's program can apply entries. */
+  /** The versions by which this node's program can apply entries, up to its `--max-data-version`. */
   readonly versions: VersionRange;
   /**
    * The start at which the folder last moved; `starts` itself for a node with `--moved`. 0 or absent: it never has.

@@ -4,6 +4,7 @@ import { askCluster } from '../../client/cluster.js';
 import { tlsFor } from '../../client/tls.js';
 import { type ClusterRequest, type ClusterStatus, type Fields, readStatus } from '../../protocol/cluster.js';
 import { mixedReleases, releaseOf } from '../../protocol/release.js';
+import { describeHolds } from '../../protocol/version-hold.js';
 import { flagsToListenAt } from '../../replica/options.js';
 import { asCalled } from '../../terminal/call.js';
 import { printable, table, tell } from '../../terminal/report.js';
@@ -45,12 +46,13 @@ async function leadersStatus(addresses: readonly Address[]): Promise<ClusterStat
   return statusAt(parseAddress(leader.address)).catch(() => informed);
 }
 
-/** Asks each member for its release; null: it does not answer, or takes no part. */
+/** Asks each member for its hold and its release; null: it does not answer, or takes no part. */
 async function withReleases(cluster: ClusterStatus, via: Address) {
   const members = cluster.members.map(async (member) => {
     const takesPart = member.kind !== 'invited' && member.kind !== 'removed';
     const report = takesPart ? await reportOf({ ...member, voter: member.kind !== 'learner' }, via) : undefined;
-    return { ...member, release: report?.status?.id === member.id ? releaseOf(report.status) : null };
+    const status = report?.status?.id === member.id ? report.status : undefined;
+    return { ...member, release: status ? releaseOf(status) : null, maxDataVersion: status?.version?.max };
   });
   return { ...cluster, members: await Promise.all(members) };
 }
@@ -145,9 +147,13 @@ function describeStatus({ id, members, leader, version, newestVersion }: StatusW
       release ?? '',
     ]),
   ];
-  const waiting = newestVersion > version ? `, ${newestVersion} once the programs of all members know it` : '';
+  const holds = describeHolds(
+    members.map(({ id, maxDataVersion: max }) => ({ id, version: { active: version, max } })),
+  );
+  const waiting =
+    newestVersion > version && holds.length === 0 ? `, ${newestVersion} once the programs of all members know it` : '';
   const alone = leader === null ? `no leader: these are the members as node ${id} knows them\n` : '';
   const mixed = mixedReleases(members.flatMap(({ id, release }) => (release === null ? [] : { id, release })));
   const notes = `${alone}${mixed ? `${mixed}\n` : ''}version ${version} is in force${waiting}`;
-  return `${table(rows, (heading) => heading !== 'id')}\n${notes}\n`;
+  return `${table(rows, (heading) => heading !== 'id')}\n${[notes, ...holds].join('\n')}\n`;
 }

@@ -13,6 +13,7 @@ import { tlsFor } from '../../client/tls.js';
 import { encodeRequest } from '../../protocol/cluster.js';
 import { mixedReleases, releaseOf } from '../../protocol/release.js';
 import { formatBytes, shortagesOf } from '../../protocol/shortage.js';
+import { describeHolds } from '../../protocol/version-hold.js';
 import type { MemberHere, NodeStatus } from '../../server/clients/status.js';
 import { noteCluster } from '../../terminal/call.js';
 import { noNode, refusal, table } from '../../terminal/report.js';
@@ -54,6 +55,7 @@ export async function runStatus(
   const shortages = shortagesOf(statuses).map(({ text }) => text);
   for (const text of [...oldLeaders(reports), ...shortages, ...tooSmall(reports), mixedReleases(statuses)])
     if (text) tell(text);
+  if (!json) for (const text of describeHolds(statuses)) out(`${text}\n`);
   const archiveAges = statuses.flatMap(({ archiveAgeMs }) => archiveAgeMs ?? []);
   if (archiveAges.length > 0 && !json)
     out(`continuous backup: stored up to ${Math.round(Math.min(...archiveAges) / 1_000)} s ago\n`);

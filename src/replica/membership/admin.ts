@@ -100,6 +100,8 @@ const withoutParameters = failure(
 
 /** A new cluster has its version within a second after all nodes are linked, so the request is worth repeating. */
 function lacking({ versions }: Replica, feature: string, version: number): ClusterError {
+  const hold = versions.holdBelow(version);
+  if (hold !== undefined) return failure(`${feature} need data version ${version}, but ${hold}`, null, false);
   const isOld = !versions.mayReach(version);
   const why = isOld
     ? `a member of the cluster runs an older program, which knows no ${feature}; upgrade all members first`

@@ -13,6 +13,9 @@
  * to each of them. So an operator restarts one member after another with a newer program, and the last restart
  * activates the new version.
  *
+ * A member with `--max-data-version` announces no higher version than that, so it holds the whole cluster, whichever
+ * member leads. The hold only prevents a raise: the member still applies any version that it supports.
+ *
  * ## Invariants
  *
  * - The store gets an entry only if it supports the version that is active at that entry; the same holds for a
@@ -31,7 +34,8 @@
 
 import { HEADER_BYTES } from '../../format/format.js';
 import { RecordOffset } from '../../log/record.js';
-import { DATABASE_VERSION, FIRST_VERSION } from '../../protocol/data-versions.js';
+import { DATABASE_VERSION, FIRST_VERSION, MIN_HELD_VERSION } from '../../protocol/data-versions.js';
+import { howToEndHold, lateHold } from '../../protocol/version-hold.js';
 import { memberIds } from '../../raft/membership.js';
 import type { Entry, NodeId } from '../../raft/types.js';
 import { numberOf, VERSION_KEY, versionOfConfig } from '../../store/config.js';
@@ -67,6 +71,7 @@ export class Versions {
   #isFounding = false;
   /** Since its start, the node has not applied all that a leader has committed, and the rest may matter. */
   #isCatchingUp: boolean;
+  #hasWarnedOfHold = false;
   /** The versions that each peer supports, from its last accepted hello. */
   readonly #supported = new Map<NodeId, VersionRange>();
 
@@ -81,7 +86,7 @@ export class Versions {
     return this.#isCatchingUp;
   }
 
-  /** Whether later entries may change how a front has to encode commands. */
+  /** Whether later entries may change how a front has to encode commands. They may predate a hold. */
   get #mayChange(): boolean {
     const { store } = this.#replica;
     if (this.active < this.known.newest) return true;
@@ -90,6 +95,13 @@ export class Versions {
 
   get known(): VersionRange {
     return this.#replica.store.versions;
+  }
+
+  /** The versions that this node agrees to activate, for its hello. */
+  get announced(): VersionRange {
+    const { oldest, newest } = this.known;
+    const { maxDataVersion = newest } = this.#replica.options;
+    return { oldest, newest: Math.min(newest, Math.max(maxDataVersion, this.active)) };
   }
 
   /**
@@ -157,6 +169,7 @@ export class Versions {
   /** Every second: the leader raises the version as far as all members support it. */
   tick(): void {
     this.#checkCatchUp();
+    this.#warnOfLateHold();
     const { consensus, roster, store } = this.#replica;
     const { role, membership } = consensus.raft ?? { role: 'follower' };
     // The entry counts as a change of the members, to the same ones, and only one may be under way. This node learns
@@ -168,17 +181,47 @@ export class Versions {
     consensus.proposeMembers(membership.membership, { members: formatMembers(roster.members), version });
   }
 
-  /** Whether the cluster may come to this version without another program for one of the linked members. */
+  #warnOfLateHold(): void {
+    const { id, options } = this.#replica;
+    const { maxDataVersion = this.active } = options;
+    if (this.#hasWarnedOfHold || maxDataVersion >= this.active) return;
+    this.#hasWarnedOfHold = true;
+    options.log('warn', lateHold(id, maxDataVersion, this.active), {
+      event: 'version.above-hold',
+      version: this.active,
+    });
+  }
+
+  /** Whether the cluster may reach this version without a restart of one of the linked members. */
   mayReach(version: number): boolean {
     const { id, links, roster } = this.#replica;
     return roster.members.every((member) => {
-      const range = member.id === id ? this.known : links.isUp(member.id) ? this.#supported.get(member.id) : undefined;
+      const range =
+        member.id === id ? this.announced : links.isUp(member.id) ? this.#supported.get(member.id) : undefined;
       return range === undefined || range.newest >= version;
     });
   }
 
+  /** Names the hold that may keep the cluster below a version, and the remedy. Undefined: this node knows of none. */
+  holdBelow(version: number): string | undefined {
+    const { id, consensus } = this.#replica;
+    const { newest } = this.announced;
+    if (version > this.known.newest) return undefined;
+    if (newest < version)
+      return `node ${id} holds the data version at ${newest} with --max-data-version; ${howToEndHold}`;
+    // A hello does not tell a held member from an older one.
+    const peer = memberIds(consensus.membership).find((member) => {
+      const highest = this.#highest([member]) ?? version;
+      return highest >= MIN_HELD_VERSION && highest < version;
+    });
+    if (peer === undefined) return undefined;
+    return `node ${peer} runs an older program or has --max-data-version; upgrade all members first, without that option`;
+  }
+
   /** The member that keeps the cluster below a version, and the remedy. Undefined: this node knows of none. */
   obstacleTo(version: number): string | undefined {
+    const hold = this.holdBelow(version);
+    if (hold !== undefined) return hold;
     const members = memberIds(this.#replica.consensus.membership);
     const old = members.find((member) => (this.#highest([member]) ?? version) < version);
     if (old !== undefined) return `node ${old} runs an older program; upgrade all members first`;
@@ -189,7 +232,7 @@ export class Versions {
 
   /** The highest version that all these members support; undefined if one of them has no link. */
   #highest(members: readonly NodeId[]): number | undefined {
-    let highest = this.known.newest;
+    let highest = this.announced.newest;
     for (const member of members) {
       if (member === this.#replica.id) continue;
       const range = this.#replica.links.isUp(member) ? this.#supported.get(member) : undefined;

@@ -54,6 +54,7 @@ export type NodeStatus = ReturnType<typeof status>;
 function status(node: Node) {
   const { raft, store, log, backups } = node.replica;
   const { tls } = node.env.network;
+  const max = node.options.maxDataVersion;
   const stats = store.stats();
   const { memory: level, disk } = node.replica.shortages.measure();
   return {
@@ -70,7 +71,11 @@ function status(node: Node) {
     store: store.kind,
     read: node.options.read,
     requestTimeoutMs: node.options.requestTimeoutMs,
-    version: { active: node.replica.versions.active, ...node.replica.versions.known },
+    version: {
+      active: node.replica.versions.active,
+      ...node.replica.versions.known,
+      ...(max !== undefined && { max }),
+    },
     memory: {
       logical: stats.logicalBytes,
       limit: stats.limitBytes,

@@ -1,0 +1,71 @@
+/** `--max-data-version`, with a program that supports one data version more than the held one. */
+import { expect, it, vi } from 'vitest';
+import { NEWEST_VERSION } from '../../../src/protocol/data-versions.js';
+import { describeHolds } from '../../../src/protocol/version-hold.js';
+import { Versions } from '../../../src/replica/membership/versions.js';
+import type { NodeOptions } from '../../../src/replica/options.js';
+import type { NodeStatus } from '../../../src/server/clients/status.js';
+import { SimCluster } from '../../../src/sim/cluster.js';
+import { NextStore, nextVersion } from '../../support/next-store.js';
+
+const held = { maxDataVersion: NEWEST_VERSION };
+
+/** Starts a cluster with one member for each set of options. Further nodes can join it. */
+function start(...members: Partial<NodeOptions>[]): SimCluster {
+  const makeStore: NodeOptions['makeStore'] = (options) => new NextStore(options);
+  const cluster = new SimCluster('hold', ['js', 'js', 'js'], { makeStore });
+  const peers = cluster.peers.slice(0, members.length);
+  for (const [i, options] of members.entries()) cluster.start(cluster.node(i + 1), { peers, ...options });
+  return cluster;
+}
+
+/** Gives the leader simulated time to raise the version, and checks that the node serves. */
+async function statusOf(cluster: SimCluster, id: number): Promise<NodeStatus> {
+  await cluster.sleep(5_000);
+  expect(await cluster.ask(cluster.node(id), 'SET k v')).toBe('OK');
+  return JSON.parse((await cluster.ask(cluster.node(id), 'STATUS'))!) as NodeStatus;
+}
+
+async function versionsOfNodes(cluster: SimCluster): Promise<Set<Versions>> {
+  const tick = vi.spyOn(Versions.prototype, 'tick');
+  await cluster.until(() => new Set(tick.mock.contexts).size === cluster.nodes.length);
+  const found = new Set(tick.mock.contexts as Versions[]);
+  tick.mockRestore();
+  return found;
+}
+
+it.each([1, 2, 3])('node %i alone holds a new cluster, also while down, until it restarts unheld', async (id) => {
+  const cluster = start(...[1, 2, 3].map((member) => (member === id ? held : {})));
+  const other = (id % 3) + 1;
+  expect((await statusOf(cluster, id)).version).toMatchObject({ active: NEWEST_VERSION, max: NEWEST_VERSION });
+  for (const versions of await versionsOfNodes(cluster)) {
+    expect(versions.mayReach(nextVersion)).toBe(false);
+    expect(versions.obstacleTo(nextVersion)).toMatch(new RegExp(`^node ${id} .*--max-data-version`));
+    expect(versions.isCatchingUp).toBe(false);
+  }
+  cluster.kill(cluster.node(id));
+  expect((await statusOf(cluster, other)).dataVersion).toBe(NEWEST_VERSION);
+  cluster.restart(cluster.node(id));
+  const status = await statusOf(cluster, id);
+  expect([status.dataVersion, describeHolds([status])]).toEqual([nextVersion, []]);
+});
+
+it('a node that joins without the option does not end the hold', async () => {
+  const cluster = start(held);
+  cluster.start(cluster.node(2), { peers: undefined, join: [cluster.peers[0]!.address] });
+  expect((await statusOf(cluster, 2)).dataVersion).toBe(NEWEST_VERSION);
+});
+
+it.each(['restarts', 'joins'])('a node that %s with a hold below the active version serves and warns', async (how) => {
+  const cluster = how === 'joins' ? start({}, {}) : start({}, {}, {});
+  const node = cluster.node(3);
+  expect((await statusOf(cluster, 1)).dataVersion).toBe(nextVersion);
+  cluster.kill(node);
+  node.host.restart();
+  cluster.start(node, { ...held, peers: undefined, join: [cluster.peers[0]!.address] });
+  expect(describeHolds([await statusOf(cluster, 3)])).toEqual([
+    expect.stringContaining(`held at ${nextVersion} by --max-data-version on node 3`),
+    expect.stringContaining(`cannot be rolled back to ${NEWEST_VERSION}`),
+  ]);
+  expect(node.lines.filter((line) => line.includes('cannot be rolled back'))).toHaveLength(1);
+});
