@@ -178,6 +178,13 @@ export class Keyspace {
   readonly reportBug: Surroundings['reportBug'];
   /** Whether a script has called the running command. */
   isInScript = false;
+  /**
+   * An optional write is bookkeeping that must not make its request fail. Only a caller that can run the request again
+   * without such writes allows them.
+   */
+  allowsOptionalWrites = false;
+  /** Whether the running request has made an optional write. */
+  hasOptionalWrites = false;
   verified: Verified | undefined;
   /** The last head that was saved without a side tree. It spares most writes of hashes the search of `hasSide`. */
   headWithoutSide = '';
@@ -462,6 +469,7 @@ export class Keyspace {
     this.#events = noEvents;
     this.#quarters = Quarters.none;
     this.#addsFieldData = false;
+    this.hasOptionalWrites = false;
   }
 
   /** Takes back all that the last request has done. */

@@ -5,7 +5,7 @@
  * Invariant: no limit is lower than that of data version 7.
  */
 
-import { ARENA_VERSION, LARGE_VERSION, REDIS_7_4_VERSION } from '../protocol/data-versions.js';
+import { ARENA_VERSION, CONSUMER_TIMES_VERSION, LARGE_VERSION, REDIS_7_4_VERSION } from '../protocol/data-versions.js';
 import type { DatabaseMode } from '../protocol/databases.js';
 import { upgradeRemedy } from '../protocol/resp.js';
 import { Failure, shortReplyBytes } from './replies/reply.js';
@@ -16,6 +16,8 @@ export interface Limits {
   readonly hasFieldLifetimes: boolean;
   /** The cluster's data version can have a resident limit. */
   readonly hasArenaVersion: boolean;
+  /** Stream consumers have an active time, and reads and claims that find nothing count as seeing them. */
+  readonly hasConsumerTimes: boolean;
   readonly databases: DatabaseMode;
   /** The classes of writes whose events are on, a letter each. */
   readonly eventClasses: string;
@@ -43,6 +45,7 @@ export function limitsOf(version: number, limitBytes = 0, memoryBytes = Number.P
     hasLargeVersion,
     hasFieldLifetimes: version >= REDIS_7_4_VERSION,
     hasArenaVersion: version >= ARENA_VERSION,
+    hasConsumerTimes: version >= CONSUMER_TIMES_VERSION,
     databases: 'off',
     eventClasses: '',
     valueBytes: hasLargeVersion ? shareOf(dataBytes, 1 / 8, 1, 64) : MIB,
@@ -54,7 +57,7 @@ export function limitsOf(version: number, limitBytes = 0, memoryBytes = Number.P
 }
 
 /** Those of a large cluster with the newest data version. */
-export const maxLimits = limitsOf(ARENA_VERSION);
+export const maxLimits = limitsOf(CONSUMER_TIMES_VERSION);
 
 /** Of a request or a queue of MULTI, which the node that was asked holds in its memory. */
 export const requestBytesOf = ({ commitBytes, replyBytes }: Limits): number => Math.min(commitBytes, 2 * replyBytes);

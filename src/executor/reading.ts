@@ -89,12 +89,13 @@ export class Reading {
   #runCalls({ encoding, tasks }: Run, permissions: Allowed, now: Surroundings, slice: Slice): Progress | undefined {
     const { hasSpaceForLong } = this.#executor.server.connections;
     const keyspace = new Keyspace(this.#executor.hits.source, now);
+    keyspace.allowsOptionalWrites = !this.#executor.replica.freeSpace.refuses;
     const progress = noProgress();
     let totalBytes = 0;
     for (const call of tasks as readonly Call[]) {
       if (call.sequenced) return { ...progress, stop: 'writes' };
       const ran = runCall(call, permissions, keyspace, slice, encoding);
-      if ('stop' in ran) return { ...progress, ...ran };
+      if ('stop' in ran) return ran.optional ? { ...progress, stop: 'writes' } : { ...progress, ...ran };
       const { wipes, effects, events } = ran.changes;
       if (wipes || effects.length > 0 || events !== '') return { ...progress, stop: 'writes' };
       const reply = encoding ? encodeFor(encoding, ran.reply, ran.changes.messages.length === 0) : ran.reply;

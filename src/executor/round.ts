@@ -6,7 +6,8 @@
  *
  * - A round takes only the batch that is the next one of its origin, and decides all of it: each task gets a reply, or
  *   is returned with the rest of its run.
- * - Each task is judged on its own. One that is refused or returned leaves no trace.
+ * - Each task is judged on its own. One that is refused or returned leaves no trace, except for the optional writes
+ *   of one that blocks.
  * - No task follows a commit that writes, because the write buffer does not have its effects.
  * - No entry of a round is larger than a store can stage.
  * - No task but its holder's commit writes a key that is reserved (long/reservations.ts).
@@ -253,10 +254,18 @@ export class Round {
       return this.#reply(progress, encodeReply(run, this.#fallback.failure));
     }
     if ('program' in task && task.needsSources) return 'needs-sources';
+    return this.#execute(task, run, permissions, progress, true);
+  }
+
+  /** A task that is refused or held up after an optional write runs again without such writes. */
+  #execute(task: Task, run: Run, permissions: Allowed, progress: Progress, isFirstRun: boolean): Stop | undefined {
+    const { sequenced } = task;
+    this.#keyspace.allowsOptionalWrites = isFirstRun;
     const outcome =
       'checks' in task ? this.#commit(task) : runCall(task, permissions, this.#keyspace, this.#slice, run.encoding);
     if (outcome === undefined) return this.#reply(progress, null);
     if ('stop' in outcome) {
+      if (outcome.optional) this.#keepIfPossible(outcome.optional);
       progress.details = outcome.details;
       this.#resultBytes += sizeOf(outcome.details);
       return outcome.stop;
@@ -265,7 +274,7 @@ export class Round {
     const stop = packedValues(reply) > maxReplyValues ? 'overrun' : this.#isReserved(outcome) ? 'reserved' : undefined;
     if (stop) {
       this.#keyspace.undo();
-      return stop;
+      return this.#keyspace.hasOptionalWrites ? this.#execute(task, run, permissions, progress, false) : stop;
     }
     if (outcome.cost && this.#executor.replica.versions.active >= COST_VERSION) noteCost(progress, outcome.cost);
     const line = sequenced && ('checks' in task ? task.line : String(reply).slice(0, -1));
@@ -273,11 +282,17 @@ export class Round {
     if (refusal === undefined) return undefined;
     this.#keyspace.undo();
     if (typeof refusal === 'string') return refusal;
+    if (this.#keyspace.hasOptionalWrites) return this.#execute(task, run, permissions, progress, false);
     // A session keeps the refusal if it can, so that a late copy of the request gets it too.
     const refused = { reply: encodeReply(run, refusal), changes: noChanges };
     const isKept =
       sequenced && !this.#keep(refused, refused.reply, this.#noted(sequenced, lineReply(refusal, false)), progress);
     return isKept ? undefined : this.#reply(progress, refused.reply);
+  }
+
+  #keepIfPossible(changes: Changes): void {
+    const result = { reply: null, changes };
+    if (this.#isReserved(result) || this.#keep(result, null, undefined, noProgress())) this.#keyspace.undo();
   }
 
   /** Undefined: a check has failed. */

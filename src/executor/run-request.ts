@@ -2,7 +2,7 @@
  * Runs one request on a Keyspace: a command, a script, or the queue of an EXEC. Requests are plain data, and run in the
  * same way on any thread.
  *
- * Invariant: `runRequest` does not throw, and a request that is not `done` has changed nothing.
+ * Invariant: `runRequest` does not throw, and a request that is not `done` has made only optional writes.
  */
 
 import { callCommand, KeyTooLong, keyRefusal, refusalInScript } from '../commands/commands.js';
@@ -54,8 +54,8 @@ export type Outcome =
   | { readonly kind: 'conflict' }
   /** The budget, or the stack of this thread, was too small. */
   | { readonly kind: 'overrun' }
-  /** It is a blocking command on its own, and has found nothing. */
-  | { readonly kind: 'blocks'; readonly blocked: Blocked }
+  /** It is a blocking command on its own, and has found nothing. `changes` are its optional writes. */
+  | { readonly kind: 'blocks'; readonly blocked: Blocked; readonly changes?: Changes }
   /** It has to run again with answers to these server calls, and with those that it had. */
   | { readonly kind: 'asks'; readonly serverCalls: readonly string[] };
 
@@ -180,6 +180,7 @@ export function runRequest(request: Request, keyspace: Keyspace, budget: Budget)
     }
     const { blocked } = keyspace;
     if (blocked && Array.isArray(program)) {
+      if (keyspace.hasOptionalWrites) return { kind: 'blocks', blocked, changes: keyspace.finish() };
       keyspace.undo();
       return { kind: 'blocks', blocked };
     }

@@ -53,7 +53,8 @@ export class Slice {
 
 export type CallResult =
   | { readonly reply: Reply; readonly changes: Changes; readonly cost?: Cost }
-  | { readonly stop: Stop; readonly details: readonly string[] };
+  /** A call that blocks may have made optional writes. */
+  | { readonly stop: Stop; readonly details: readonly string[]; readonly optional?: Changes | undefined };
 
 /** Runs a call. Until the next one begins, `keyspace.undo()` takes its changes back. */
 export function runCall(
@@ -83,7 +84,8 @@ export function runCall(
     };
   }
   if (outcome.kind === 'conflict') return { reply: noReplies, changes: noChanges };
-  if (outcome.kind === 'blocks') return { stop: 'blocks', details: blockedAsTexts(outcome.blocked) };
+  if (outcome.kind === 'blocks')
+    return { stop: 'blocks', details: blockedAsTexts(outcome.blocked), optional: outcome.changes };
   return { stop: outcome.kind, details: outcome.kind === 'asks' ? outcome.serverCalls : [] };
 }
 

@@ -38,7 +38,9 @@ function dump(keyspace: Keyspace, [, key]: readonly string[]): Reply {
   if (keyspace.get(key!)?.type === ValueType.hash) openWhole(keyspace, key!);
   const item = keyspace.get(key!);
   if (!item) return null;
-  const [encoding, pieces] = encodeValue(keyspace, key!, item, 'redis-7.4');
+  // Redis 7.0 would refuse a stream with the active times of its consumers.
+  const dialect = item.type === ValueType.stream ? 'redis-7.0' : 'redis-7.4';
+  const [encoding, pieces] = encodeValue(keyspace, key!, item, dialect);
   const writer = new ChunkWriter();
   writer.text(String.fromCharCode(encoding));
   for (const piece of pieces) {
@@ -181,7 +183,7 @@ function loadStream(keyspace: Keyspace, key: string, elements: Iterable<Element>
       group.lastId = idOf(second);
       group.entriesRead = BigInt(third);
       group.put();
-    } else if (section === 'consumers') group!.touch(second, Number(third));
+    } else if (section === 'consumers') group!.touch(second, Number(third), Number(row[3]));
     else group!.assign({ consumer: second, id: idOf(third), time: Number(row[3]), deliveries: BigInt(row[4]!) });
   }
   stream.save();

@@ -32,6 +32,7 @@ export const Encoding = {
   zset: 5,
   module: 7,
   stream: 19,
+  streamWithActiveTimes: 21,
   valkeyExpiringHash: 22,
   expiringHash: 24,
   array: 28,

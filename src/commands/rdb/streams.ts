@@ -13,8 +13,8 @@ import type { Input, Parser } from './input.js';
 import { listpack } from './packed.js';
 
 /**
- * A row of a collection, as in docs/reference/json-lines.md, "Collections". But a consumer also has the time when it
- * was seen, and a pending entry has the time of its delivery in place of its idle time.
+ * A row of a collection, as in docs/reference/json-lines.md, "Collections". But a consumer also has the times when it
+ * was seen and active (-1: never), and a pending entry has its delivery time in place of its idle time.
  */
 export interface Element {
   readonly section: 'value' | 'ids' | 'groups' | 'consumers' | 'pending';
@@ -129,8 +129,8 @@ function* readGroup(input: Input, group: string, revision: number, extent: Exten
     check(!unowned.has(id), 'pending entries');
     unowned.set(id, [yield* input.time(), BigInt.asIntN(64, yield* input.u64())]);
   }
-  function* owned(consumer: string, seenMs: number, count: number): Parser<void, Element> {
-    yield { section: 'consumers', row: [group, consumer, timeText(seenMs)] };
+  function* owned(consumer: string, seenMs: number, activeMs: number, count: number): Parser<void, Element> {
+    yield { section: 'consumers', row: [group, consumer, timeText(seenMs), activeMs < 0 ? '-1' : timeText(activeMs)] };
     for (let left = count; left > 0; left--) {
       const id = yield* readRawId(input);
       const pending = unowned.get(id);
@@ -141,12 +141,12 @@ function* readGroup(input: Input, group: string, revision: number, extent: Exten
   }
   for (let left = yield* input.length(); left > 0; left--) {
     const [name, seenMs] = [yield* input.string(), yield* input.time()];
-    if (revision >= 3) yield* input.time();
-    yield* owned(name, seenMs, yield* input.length());
+    const activeMs = revision >= 3 ? yield* input.time() : seenMs;
+    yield* owned(name, seenMs, activeMs, yield* input.length());
   }
   // XPENDING of Redis shows the entries that XNACK has released under the empty name too.
   const released = revision >= 5 ? yield* input.length() : 0;
-  if (released > 0) yield* owned('', 0, released);
+  if (released > 0) yield* owned('', 0, -1, released);
   check(unowned.size === 0, 'pending entries');
 }
 

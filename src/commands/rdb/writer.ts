@@ -34,7 +34,7 @@ export const rdbString = (text: string): string => rdbLength(text.length) + text
 /** The encoding of a key's value, and the value in pieces. */
 type EncodedValue = readonly [number, Iterable<string>];
 
-/** The dialect matters only for a hash whose fields have lifetimes. */
+/** The dialect matters only for streams, and for hashes with field TTLs. */
 export function encodeValue(keyspace: Keyspace, key: string, item: Item, dialect: Dialect): EncodedValue {
   const each = (show: (entry: TreeItem) => string) => elements(new Contents(keyspace, item.value), show);
   switch (item.type) {
@@ -47,7 +47,10 @@ export function encodeValue(keyspace: Keyspace, key: string, item: Item, dialect
     case ValueType.zset:
       return [Encoding.zset, each(scoredMember)];
     case ValueType.stream:
-      return [Encoding.stream, streamPieces(new Stream(keyspace, key))];
+      return [
+        dialect === 'redis-7.0' ? Encoding.stream : Encoding.streamWithActiveTimes,
+        streamPieces(new Stream(keyspace, key), dialect),
+      ];
     default:
       return [Encoding.string, stringPieces(keyspace, item)];
   }
@@ -103,7 +106,7 @@ const [nodeEntries, nodeBytes] = [100, 4_096];
 
 const rdbId = (id: Id): string => rdbLength(i64At(id, 0)) + rdbLength(i64At(id, 8));
 
-function* streamPieces(stream: Stream): Generator<string> {
+function* streamPieces(stream: Stream, dialect: Dialect): Generator<string> {
   let nodes = 0;
   for (const _ of nodesOf(stream)) nodes++;
   yield rdbLength(nodes);
@@ -115,8 +118,9 @@ function* streamPieces(stream: Stream): Generator<string> {
     for (const { id, time, deliveries } of group.pending(undefined, Infinity))
       yield id + littleEndian(time) + rdbLength(deliveries);
     yield rdbLength(group.consumerCount);
-    for (const { name, seenTime } of group.consumers()) {
-      yield rdbString(name) + littleEndian(seenTime) + rdbLength(group.pendingCount(name));
+    for (const { name, seenTime, activeTime } of group.consumers()) {
+      const times = littleEndian(seenTime) + (dialect === 'redis-7.0' ? '' : littleEndian(activeTime));
+      yield rdbString(name) + times + rdbLength(group.pendingCount(name));
       for (const { id } of group.pending(name, Infinity)) yield id;
     }
   }

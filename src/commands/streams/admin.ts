@@ -6,7 +6,7 @@ import type { Keyspace } from '../keyspace.js';
 import { Failure, Fields, ok, type Reply } from '../replies/reply.js';
 import { helpOf } from '../table/docs.js';
 import { subcommandOf, subcommandSyntaxError } from '../table/lookup.js';
-import { Group, unknownCount } from './group.js';
+import { Group, neverActive, unknownCount } from './group.js';
 import { boundOf, idOf, idText } from './ids.js';
 import { exactInteger, replyLimit, runEntries, Stream } from './stream.js';
 
@@ -71,14 +71,14 @@ const groupSubcommands: Family = {
   },
   createconsumer(keyspace, args) {
     const group = groupOf(existing(keyspace, args, noStream), args);
-    if (group.hasConsumer(args[4]!)) return 0;
+    if (group.findConsumer(args[4]!)) return 0;
     group.touch(args[4]!, keyspace.wallTime);
     group.save();
     return 1;
   },
   delconsumer(keyspace, args) {
     const group = groupOf(existing(keyspace, args, noStream), args);
-    if (!group.hasConsumer(args[4]!)) return 0;
+    if (!group.findConsumer(args[4]!)) return 0;
     const count = group.deleteConsumer(args[4]!);
     group.save('xgroup-delconsumer');
     return count;
@@ -111,8 +111,14 @@ function detailsOf(group: Group, count: number, limit: ReplyLimit): Reply {
     ...progressOf(group),
     'pel-count': group.pendingCount(),
     pending: list(undefined),
-    consumers: Array.from(group.consumers(), ({ name, seenTime }) =>
-      fields({ name, 'seen-time': seenTime, 'pel-count': group.pendingCount(name), pending: list(name) }),
+    consumers: Array.from(group.consumers(), ({ name, seenTime, activeTime }) =>
+      fields({
+        name,
+        'seen-time': seenTime,
+        ...(group.stream.keyspace.limits.hasConsumerTimes && { 'active-time': activeTime }),
+        'pel-count': group.pendingCount(name),
+        pending: list(name),
+      }),
     ),
   });
 }
@@ -153,8 +159,14 @@ const infoSubcommands: Family = {
     ),
   consumers(keyspace, args) {
     const group = groupOf(existing(keyspace, args, noKey), args);
-    return Array.from(group.consumers(), ({ name, seenTime }) =>
-      fields({ name, pending: group.pendingCount(name), idle: Math.max(0, keyspace.wallTime - seenTime) }),
+    const since = (time: number) => Math.max(0, keyspace.wallTime - time);
+    return Array.from(group.consumers(), ({ name, seenTime, activeTime }) =>
+      fields({
+        name,
+        pending: group.pendingCount(name),
+        idle: since(seenTime),
+        ...(keyspace.limits.hasConsumerTimes && { inactive: activeTime === neverActive ? -1 : since(activeTime) }),
+      }),
     );
   },
   help: () => helpOf('xinfo'),

@@ -3,7 +3,7 @@
  * length, so that neither is a prefix of another. The tree counts, so no count is stored.
  *
  *     g group       → last delivered id (16)  entries read (i64; -1: unknown)
- *     c G consumer  → time last seen (u64)
+ *     c G consumer  → time last seen (u64)  time last active (i64; -1: never; absent before data version 13)
  *     p G id        → delivery time (u64)  deliveries (i64)  consumer
  *     o G C id      → nothing
  *
@@ -27,8 +27,15 @@ export interface Pending {
 
 export interface Consumer {
   readonly name: string;
+  /** When it last tried to read or claim entries. */
   readonly seenTime: number;
+  /** When it last got a pending entry, or `neverActive`. */
+  readonly activeTime: number;
 }
+
+export const neverActive = -1;
+/** A consumer that finds nothing is written at most this often, so that polling rarely changes the stream. */
+const pollRefreshMs = 2_000;
 
 export const unknownCount = -1n;
 
@@ -44,6 +51,11 @@ function checkName(kind: string, { length }: string): void {
 
 function pendingOf(id: Id, record: string): Pending {
   return { id, time: Number(u64At(record, 0)), deliveries: i64At(record, 8), consumer: record.slice(16) };
+}
+
+function consumerOf(name: string, record: string): Consumer {
+  const seenTime = Number(u64At(record, 0));
+  return { name, seenTime, activeTime: record.length > 8 ? Number(i64At(record, 8)) : seenTime };
 }
 
 export class Group {
@@ -109,17 +121,31 @@ export class Group {
   *consumers(): Generator<Consumer> {
     const prefix = `c${this.#prefix}`;
     for (const { key, value } of entriesIn(this.#tree, spanOf(this.#tree, prefix)))
-      yield { name: key.slice(prefix.length), seenTime: Number(u64At(value, 0)) };
+      yield consumerOf(key.slice(prefix.length), value);
   }
 
-  hasConsumer(name: string): boolean {
-    return this.#tree.get(`c${this.#prefix}${name}`) !== undefined;
+  findConsumer(name: string): Consumer | undefined {
+    const record = this.#tree.get(`c${this.#prefix}${name}`);
+    return record === undefined ? undefined : consumerOf(name, record);
   }
 
-  /** Notes when a consumer was seen, and creates it if it is new. */
-  touch(consumer: string, time: number): void {
+  /** Notes when a consumer was seen, and creates it if it is new. By default it keeps its active time. */
+  touch(consumer: string, time: number, activeTime = this.findConsumer(consumer)?.activeTime ?? neverActive): void {
     checkName('consumer', consumer);
-    if (this.#update(`c${this.#prefix}${consumer}`, u64(time)) === undefined) this.stream.hasNewConsumer = true;
+    const record = u64(time) + (this.stream.keyspace.limits.hasConsumerTimes ? u64(activeTime) : '');
+    if (this.#update(`c${this.#prefix}${consumer}`, record) === undefined) this.stream.hasNewConsumer = true;
+  }
+
+  /** Notes that a consumer has found nothing, as an optional write. Returns whether the group must be saved. */
+  notePoll(consumer: string): boolean {
+    const { keyspace } = this.stream;
+    const { allowsOptionalWrites, limits, wallTime } = keyspace;
+    if (!allowsOptionalWrites || !limits.hasConsumerTimes || consumer.length > maxKeyBytes) return false;
+    const known = this.findConsumer(consumer);
+    if (known && Math.abs(wallTime - known.seenTime) < pollRefreshMs) return false;
+    this.touch(consumer, wallTime);
+    keyspace.hasOptionalWrites = true;
+    return true;
   }
 
   /** Returns how many pending entries go with the consumer. */

@@ -74,7 +74,7 @@ function claimOf({ wallTime }: Keyspace, [name, , , consumer, idle]: readonly st
 /** Gives an entry to the claiming consumer. `old` is the count of its deliveries so far. */
 function transfer(keyspace: Keyspace, group: Group, id: Id, value: string, old: bigint, claim: Claim): Reply {
   const { consumer, time, deliveries, isIdOnly, limit } = claim;
-  group.touch(consumer, keyspace.wallTime);
+  group.touch(consumer, keyspace.wallTime, keyspace.wallTime);
   group.assign({ id, consumer, time, deliveries: deliveries >= 0n ? deliveries : old + (isIdOnly ? 0n : 1n) });
   return isIdOnly ? limit.add(idText(id)) : entryReply({ key: id, value }, limit);
 }
@@ -109,6 +109,7 @@ function xclaim(keyspace: Keyspace, args: readonly string[]): Reply {
     else if (pending ? idleTime(keyspace, pending) >= claim.minIdle : forces)
       replies.push(transfer(keyspace, group, id, value, pending?.deliveries ?? 1n, claim));
   }
+  if (replies.length === 0) group.notePoll(claim.consumer);
   group.save();
   return replies;
 }
@@ -145,6 +146,7 @@ function xautoclaim(keyspace: Keyspace, args: readonly string[]): Reply {
       claimed.push(transfer(keyspace, group, id, value, deliveries, claim));
     [pending] = group.pending(undefined, 1, after(id));
   }
+  if (claimed.length === 0) group.notePoll(claim.consumer);
   group.save();
   return [idText(pending?.id ?? minId), claimed, deleted];
 }

@@ -1,4 +1,4 @@
-/** XREAD and XREADGROUP. A call that finds nothing writes nothing, so a blocked one may be repeated at will. */
+/** XREAD and XREADGROUP. A call that finds nothing only notes its consumer, so a blocked one may be repeated. */
 
 import { type Command, type Family, syntaxError } from '../arguments.js';
 import type { TreeItem } from '../collections/tree.js';
@@ -7,7 +7,7 @@ import type { Keyspace } from '../keyspace.js';
 import { replyFits, replyTooLong, takesLongReplies } from '../replies/limit.js';
 import { Failure, NestedFields, nullArray, type Reply, sizeOf } from '../replies/reply.js';
 import { Group } from './group.js';
-import { after, type Id, idOf, idText, maxId } from './ids.js';
+import { after, type Id, idOf, idText, maxId, minId } from './ids.js';
 import { entryReply, fewerEntries, Stream } from './stream.js';
 
 /** The COUNT of a call that has waited and names none, as in Redis. */
@@ -48,10 +48,11 @@ function optionsOf(args: readonly string[], hasGroup: boolean, isInScript: boole
   return options;
 }
 
-const lastIdInGroup = new Failure(
-  'ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by ' +
-    'specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.',
-);
+const lastIdInGroup = (id: string) =>
+  new Failure(
+    `ERR The ${id} ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by ` +
+      `specifying a proper ID, or use the > ID to get new messages. The ${id} ID would just return an empty result set.`,
+  );
 const newIdWithoutGroup = new Failure(
   'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
 );
@@ -61,11 +62,12 @@ function positionOf(keyspace: Keyspace, key: string, text: string, { group }: Op
   const stream = new Stream(keyspace, key);
   if (group === undefined) {
     if (text === '>') throw newIdWithoutGroup;
+    if (text === '+') return stream.entries.size > 1 ? stream.entries.at(stream.entries.size - 2).key : minId;
     return text === '$' ? stream.lastId : idOf(text);
   }
   if (!Group.find(stream, group))
     throw new Failure(`NOGROUP No such key '${key}' or consumer group '${group}' in XREADGROUP with GROUP option`);
-  if (text === '$') throw lastIdInGroup;
+  if (text === '$' || text === '+') throw lastIdInGroup(text);
   return text === '>' ? maxId : idOf(text);
 }
 
@@ -109,8 +111,11 @@ function entriesAfter({ entries }: Stream, id: Id, count: number, space: Space) 
 function deliverNew(group: Group, time: number, options: Options, space: Space): Reply | undefined {
   const { count, consumer, needsAck } = options;
   const found = entriesAfter(group.stream, group.lastId, count, space);
-  if (!found) return undefined;
-  group.touch(consumer, time);
+  if (!found) {
+    if (group.notePoll(consumer)) group.save();
+    return undefined;
+  }
+  group.touch(consumer, time, needsAck ? time : undefined);
   group.advance(found.ids);
   if (needsAck) for (const id of found.ids) group.assign({ id, consumer, time, deliveries: 1n });
   group.save();

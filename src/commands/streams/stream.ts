@@ -85,6 +85,7 @@ export function exactInteger(text: string, failure = notInteger): bigint {
 const emptyMeta = minId + minId + u64(0);
 
 export class Stream {
+  readonly keyspace: Keyspace;
   readonly exists: boolean;
   readonly entries: Tree;
   lastId: Id;
@@ -97,6 +98,7 @@ export class Stream {
 
   /** Throws for a key of another type. */
   constructor(keyspace: Keyspace, key: string) {
+    this.keyspace = keyspace;
     this.#collection = open(keyspace, key, ValueType.stream);
     this.exists = this.#collection.exists;
     this.entries = this.#collection.main;

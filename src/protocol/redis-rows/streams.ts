@@ -1,6 +1,6 @@
 /** The rows of the commands for streams. */
 
-import { REDIS_7_4_VERSION } from '../data-versions.js';
+import { CONSUMER_TIMES_VERSION, REDIS_7_4_VERSION } from '../data-versions.js';
 import { oneKey, secondKey, streamKeys } from '../redis-keys.js';
 import { cost, groupOf, help, sub, varying } from '../redis-row.js';
 
@@ -17,6 +17,12 @@ const xreadgroupUsage = `GROUP group_consumer(group consumer) [COUNT count] [BLO
   streams(key... id...)`;
 const xclaimUsage = `key group consumer min-idle-time id... [IDLE ms<integer>] [TIME unix-time-milliseconds]
   [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]`;
+
+/** Whether one of the ids of an XREAD is `+`. */
+function readsLastEntry(args: readonly string[]): boolean {
+  const firstKey = args.findIndex((arg) => /^streams$/i.test(arg)) + 1;
+  return args.includes('+', (firstKey + args.length) >> 1);
+}
 
 export const streamRows = [
   stream('xadd', -5, 'write denyoom fast', 'write')
@@ -39,6 +45,7 @@ export const streamRows = [
       'Returns a range of entries, in reverse',
     ),
   stream('xread', -4, 'readonly blocking movablekeys', 'read')
+    .needsVersion(CONSUMER_TIMES_VERSION, readsLastEntry)
     .keys(streamKeys(1), 'RO access')
     .docs(
       '5.0.0',

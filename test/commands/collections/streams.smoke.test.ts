@@ -1,15 +1,18 @@
 import { describe, expect, test } from 'vitest';
 import { callCommand } from '../../../src/commands/commands.js';
 import type { Changes, Keyspace } from '../../../src/commands/keyspace.js';
-import { maxLimits } from '../../../src/commands/limits.js';
+import { limitsOf, maxLimits } from '../../../src/commands/limits.js';
+import { encodeValue } from '../../../src/commands/rdb/writer.js';
 import { encode, Failure, NestedFields, nullArray, ok, type Reply } from '../../../src/commands/replies/reply.js';
 import { Dice } from '../../store/dice.js';
 import { keyspaceOver, limitToShortReplies, MapSource } from '../../support/keyspace.js';
+import { payloadOf } from '../rdb/samples.js';
 
 /** Runs each command as a request of its own, at a time that the test sets. */
 class Server {
   time = 1_000;
   limits = maxLimits;
+  allowsOptionalWrites = false;
   keyspace!: Keyspace;
   changes!: Changes;
   readonly #source = new MapSource();
@@ -17,6 +20,7 @@ class Server {
   call(...words: readonly (string | number)[]): Reply {
     this.keyspace = keyspaceOver(this.#source, { wallTime: this.time, limits: this.limits });
     this.keyspace.begin('all');
+    this.keyspace.allowsOptionalWrites = this.allowsOptionalWrites;
     limitToShortReplies();
     const reply = callCommand(this.keyspace, words.map(String));
     this.changes = this.keyspace.finish();
@@ -193,4 +197,72 @@ describe('streams', () => {
     expect(reply).toEqual(new Failure(expect.stringContaining('with COUNT')));
     expect(server.changes.effects).toEqual([]);
   });
+});
+
+describe('the times of a consumer', () => {
+  const read = ['XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 's', '>'];
+
+  function withGroup(limits = maxLimits): Server {
+    const server = Object.assign(new Server(), { limits, allowsOptionalWrites: true });
+    server.call('XGROUP', 'CREATE', 's', 'g', 0, 'MKSTREAM');
+    return server;
+  }
+
+  /** `idle` and `inactive`. */
+  function timesOf(server: Server, key = 's'): number[] {
+    const reply = encode(server.call('XINFO', 'CONSUMERS', key, 'g'), false);
+    return Array.from(reply.matchAll(/(?:idle|inactive)\r\n:(-?\d+)/g), ([, ms]) => Number(ms));
+  }
+
+  test('polling refreshes idle every 2 s, and only a delivery or a claim refreshes inactive', () => {
+    const server = withGroup();
+    const timesAfter = (ms: number, ...args: readonly (string | number)[]) => {
+      server.time += ms;
+      server.call(...args);
+      return timesOf(server);
+    };
+    expect(timesAfter(0, ...read)).toEqual([0, -1]);
+    expect(timesAfter(1_999, ...read)).toEqual([1_999, -1]);
+    expect(timesAfter(1, ...read)).toEqual([0, -1]);
+    server.call('XADD', 's', 1, 'f', 'v');
+    expect(timesAfter(5, ...read)).toEqual([0, 0]);
+    expect(timesAfter(5, ...read.with(-1, '0'))).toEqual([0, 5]);
+    expect(timesAfter(2_000, 'XCLAIM', 's', 'g', 'c', 9_000, 1)).toEqual([0, 2_005]);
+    expect(timesAfter(2_000, 'XAUTOCLAIM', 's', 'g', 'c', 9_000, 0)).toEqual([0, 4_005]);
+    expect(timesAfter(5, 'XCLAIM', 's', 'g', 'c', 0, 1)).toEqual([0, 0]);
+  });
+
+  test('data version 12 stores only the seen time, which later counts as the active time too', () => {
+    const server = withGroup(limitsOf(12));
+    server.call('XGROUP', 'CREATECONSUMER', 's', 'g', 'c');
+    server.time += 7;
+    expect(timesOf(server)).toEqual([7]);
+    server.limits = maxLimits;
+    expect(timesOf(server)).toEqual([7, 7]);
+  });
+
+  test.each([
+    ['redis-7.0', 7],
+    ['redis-7.4', -1],
+  ] as const)('RESTORE of the format %s gives an inactive time of %i', (dialect, inactive) => {
+    const server = withGroup();
+    server.call(...read);
+    const [encoding, pieces] = encodeValue(server.keyspace, 's', server.keyspace.get('s')!, dialect);
+    const payload = payloadOf(String.fromCharCode(encoding) + [...pieces].join(''));
+    server.time += 7;
+    expect(server.call('RESTORE', 't', 0, payload)).toBe(ok);
+    expect(timesOf(server, 't')).toEqual([7, inactive]);
+  });
+});
+
+test('XREAD + returns the last entry that exists, and waits if there is none', () => {
+  const server = new Server();
+  const read = () => server.call('XREAD', 'COUNT', 5, 'BLOCK', 0, 'STREAMS', 's', '+');
+  for (const id of [1, 2, 3]) server.call('XADD', 's', id, 'f', 'v');
+  for (const id of [3, 2, 1]) {
+    expect(read()).toEqual(fromStream([[`${id}-0`, ['f', 'v']]]));
+    server.call('XDEL', 's', id);
+  }
+  expect(read()).toBe(nullArray);
+  expect(server.keyspace.blocked?.args?.at(-1)).toBe('0-0');
 });

@@ -11,7 +11,7 @@ import { newer } from './newer.js';
 import { newerStreams, newerStrings } from './redis-8.js';
 import { sets } from './sets.js';
 import { newerScores, sortedSets } from './sorted-sets.js';
-import { streams } from './streams.js';
+import { newerConsumers, streams } from './streams.js';
 
 /** By their names for `--family`. */
 export const families: Readonly<Record<string, Generator>> = {
@@ -31,6 +31,7 @@ export const families: Readonly<Record<string, Generator>> = {
   newer,
   'newer-strings': newerStrings,
   'newer-streams': newerStreams,
+  'newer-consumers': newerConsumers,
   'newer-scores': newerScores,
   'newer-fields': fieldLifetimes,
 };

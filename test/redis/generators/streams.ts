@@ -41,7 +41,7 @@ const trimming: Make = (dice) => [
 
 function reading(dice: Dice, usual: string): Words {
   const names = [...new Set(some(dice, () => [key(dice)]))];
-  const positions = names.map(() => (dice.once(3) ? id(dice) : usual));
+  const positions = names.map(() => (dice.once(3) ? id(dice).replace(/^\+$/, '-') : usual));
   return [...count(dice), ...rarely(dice, 'BLOCK', dice.of('1', '1', '-1', '0.5')), 'STREAMS', ...names, ...positions];
 }
 
@@ -88,6 +88,24 @@ function plain(reply: string): string {
   );
   return reply[0] + pairs.sort().join('');
 }
+
+/** Keeps of each inactive time whether it is -1. */
+const withoutInactive = (reply: string): string => reply.replace(/(?<=inactive\r\n:)\d+/g, '0');
+
+/** Redis 7.0 has no active times, and creates no consumer for a read or claim that finds nothing. */
+function asInRedis70(reply: string): string {
+  const all = elementsOf(reply);
+  if (!/^[*%]\d/.test(reply)) return reply;
+  const isIdleConsumer = (one: string) =>
+    /\n(pending|pel-count)\r\n:0\r/.test(one) &&
+    elementsOf(one).some((name) => /^\$\d+\r\n(idle|seen-time)\r/.test(name));
+  const isNewerField = (at: number) => /^\$\d+\r\n(inactive|active-time|consumers)\r\n:/.test(all[at]! + all[at + 1]);
+  const kept = all.filter((one, i) => !isIdleConsumer(one) && !isNewerField(i - (i % 2)));
+  return `${reply[0]}${kept.length / (reply[0] === '%' ? 2 : 1)}\r\n${kept.map(asInRedis70).join('')}`;
+}
+
+const withoutConsumerEvents = (events: string): string =>
+  events.replace(/ __keyspace\S* xgroup-(create|del)consumer __keyevent\S* [^ "]*/g, '');
 
 /** Keeps of each idle time whether it is long. */
 const withoutIdle = (reply: string): string =>
@@ -169,9 +187,35 @@ export const streams: Generator = {
   },
   isWatched: ([name]) => !/^x(readgroup|ack|claim|autoclaim|group|setid)$/i.test(name!),
   comparisons: {
-    xinfo: (expected, got) => plain(expected) === plain(got),
+    xinfo: (expected, got) => plain(asInRedis70(expected)) === plain(asInRedis70(got)),
+    xgroup: (expected, got, [, name]) => name === 'createconsumer' && expected === ':1\r\n' && got === ':0\r\n',
+    '(events)': (expected, got) => withoutConsumerEvents(expected) === withoutConsumerEvents(got),
     xpending: (expected, got) => withoutIdle(expected) === withoutIdle(got),
     xread: sameStreams,
     xreadgroup: sameStreams,
   },
+};
+
+/** What `streams` cannot compare with Redis 7.0: the id `+`, active times, and consumers without pending entries. */
+export const newerConsumers: Generator = {
+  fill: (dice) => keys.map((name) => ['xgroup', 'create', name, 'g', dice.of('0', '$'), 'MKSTREAM']),
+  commands: {
+    xadd: (dice) => [key(dice), '1-*', 'f', 'v'],
+    xdel: (dice) => [key(dice), `1-${dice.below(3)}`],
+    xclaim: (dice) => [...inGroup(dice), consumer(dice), dice.of('0', '1000000'), `1-${dice.below(3)}`],
+    xautoclaim: (dice) => [...inGroup(dice), consumer(dice), dice.of('0', '1000000'), '-'],
+    'xgroup createconsumer': (dice) => [...inGroup(dice), consumer(dice)],
+    'xgroup delconsumer': (dice) => [...inGroup(dice), consumer(dice)],
+    'xinfo consumers': inGroup,
+  },
+  // Reads are not among `commands`, which get wrong arguments too: Redis 8 words some of those errors differently.
+  checks: [
+    (dice) => ['xread', ...count(dice), 'STREAMS', key(dice), '+'],
+    (dice) => [
+      ...['xreadgroup', 'GROUP', 'g', consumer(dice), ...rarely(dice, 'NOACK'), ...rarely(dice, 'BLOCK', '1')],
+      ...['STREAMS', key(dice), dice.of('>', '>', '>', '0', '+')],
+    ],
+  ],
+  isWatched: streams.isWatched!,
+  comparisons: { xinfo: (expected, got) => plain(withoutInactive(expected)) === plain(withoutInactive(got)) },
 };
