@@ -186,7 +186,11 @@ it('exchanges function libraries with Redis: by import, in a file, and as payloa
 
 it('exchanges payloads with Redis, with the times of groups and deleted pending entries', async () => {
   const keys = await keysAt(redis);
-  const groups = async (port: number) => ((await ask(port, lines('XINFO STREAM stream1 FULL')))[0] as Words).at(-1);
+  const groups = async (port: number) => {
+    const [info] = await ask(port, lines('XINFO STREAM stream1 FULL'));
+    // Redis 7.0 has no active time, so the restored one must equal the seen time.
+    return JSON.stringify((info as Words).at(-1)).replace(/(?<="seen-time",(\d+)),"active-time",\1/g, '');
+  };
   await ask(redis, lines('PERSIST list1; XDEL stream1 2-8'));
   const before = [(await contents(redis))[0], await groups(redis)];
   for (const [from, to] of [
