@@ -7,7 +7,7 @@
  * F_TALLY +    0  u32  the command that is being parsed
  *              8  f64  512 commands: 0 for input that names none, a code of the line protocol, or RESP_BASE + an index
  *           4104  f64  256 messages
- * F_LAST          u16  for each slot, the last command of a RESP connection
+ * F_LAST          u16  for each slot, the last command of its connection
  * ```
  */
 import { F_LAST, F_TALLY, OWN } from '../layout';
@@ -55,7 +55,7 @@ export function lastCommand(slot: u32): u32 {
   return load<u16>(OWN + F_LAST + (slot << 1));
 }
 
-/** Counts a command of a RESP connection, which is finished. */
+/** Counts a command of a connection, which is finished. */
 export function tallyRequest(slot: u32, command: u32): void {
   tallyCommand(command);
   setLastCommand(slot, command);

@@ -58,6 +58,8 @@ const commandNames: Names = [
   ...commands.map(({ code, name }) => [code, name.toLowerCase()] as const),
   ...redisCommands.map(({ name }, place) => [RESP_BASE + place, name] as const),
 ];
+/** The names of the commands of both protocols, by their numbers in the kernel. */
+export const commandsByNumber = new Map(commandNames.slice(1));
 const errorNames: Names = [
   ...messageNames.map((name, at) => [at, kindInTable(messages[name])] as const),
   ...respMessageNames.map((name, at) => [FIRST_RESP_MESSAGE + at, kindInTable(respMessages[name])] as const),

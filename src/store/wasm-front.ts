@@ -32,7 +32,7 @@ import {
   type StoreLimits,
   type StoreSink,
 } from './store.js';
-import { FailedCalls, RESP_BASE, readTally, type Tally } from './tally.js';
+import { commandsByNumber, FailedCalls, RESP_BASE, readTally, type Tally } from './tally.js';
 
 const TWO_32 = 4_294_967_296;
 /** Short words are slices of one text, which saves calls into the runtime. A word keeps so many bytes alive. */
@@ -430,7 +430,7 @@ export class WasmFront {
   }
 
   lastCommand(slot: number): string | undefined {
-    return redisCommands[this.exports.lastCommand!(slot) - RESP_BASE]?.name;
+    return commandsByNumber.get(this.exports.lastCommand!(slot));
   }
 
   setMonitoring(on: boolean): boolean {

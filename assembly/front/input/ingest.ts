@@ -16,8 +16,8 @@
  * any other line.
  */
 import {
-  Cause, conn, Connection, connHold, connLate, connNextReady, connNotify, connRetire, connReuse, Flag, heldAppend,
-  heldAt, heldBytes, heldConsume, heldDrop, heldEnd, openTxn,
+  Cause, conn, Connection, connHold, connLate, connNextReady, connNotify, connRetire, connReuse, connSlot, Flag,
+  heldAppend, heldAt, heldBytes, heldConsume, heldDrop, heldEnd, openTxn,
 } from '../conn';
 import { endWait, expireWaits } from '../changes/waits';
 import { entryFull } from '../encode';
@@ -33,7 +33,7 @@ import { Msg } from '../messages';
 import { monitorCommand } from '../monitor';
 import { outputBytes } from '../output';
 import { runCommand } from '../commands';
-import { noteCommand, tallyNoted } from '../tally';
+import { noteCommand, notedCommand, setLastCommand, tallyNoted } from '../tally';
 import { replyWith } from '../place';
 import { txnUsed } from '../txn/txn';
 import { blockedCause, waitOrRefuse } from './admission';
@@ -243,6 +243,7 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
     }
     front.parsed++;
     tallyNoted();
+    setLastCommand(connSlot(c), notedCommand());
     p = (c.flags & Flag.CONTROL) == 0 ? newline + 1 : extendRun(c, newline + 1, end);
   }
   return p;

@@ -6,7 +6,7 @@
  * Invariant: a line joins only if the kernel would accept it. Any other line is parsed again after the run.
  */
 import { argumentsFit, setOptions } from '../commands';
-import { Connection } from '../conn';
+import { Connection, connSlot } from '../conn';
 import { front } from '../front';
 import { isIfeq, isNumber, timeToLive } from '../input/arguments';
 import { word, wordCount } from '../input/words';
@@ -19,7 +19,7 @@ import { mixesRuns, RUN_OF_EXECUTOR, runOf } from '../redis/command';
 import { arityFits, indexOf } from '../redis/names';
 import { withOption } from '../steps';
 import { isMarked } from '../stored-keys';
-import { tallyCommand } from '../tally';
+import { tallyRequest } from '../tally';
 import { Command, findCommand } from '../text';
 import { commandNamed, longWord, sendToHost } from './redis';
 import { parseSequence } from './sequence';
@@ -48,7 +48,7 @@ function joinRedis(c: Connection, run: u32): bool {
   const id = RESP_BASE + indexOf(command);
   if ((front.seq != 0 && command.run != RUN_OF_EXECUTOR) || refusalOf(c, id) != 0) return false;
   sendToHost(c);
-  tallyCommand(id);
+  tallyRequest(connSlot(c), id);
   return true;
 }
 
@@ -58,7 +58,7 @@ function joinOwn(c: Connection, command: Command): bool {
   if (!argumentsFit(command) || !hasRedisForm(code) || !hasPlainKeys(code) || refusalOf(c, code) != 0) return false;
   if ((code == Cmd.GET || code == Cmd.MGET) && !readsLittle(c)) return false;
   sendToHost(c);
-  tallyCommand(code);
+  tallyRequest(connSlot(c), code);
   return true;
 }
 

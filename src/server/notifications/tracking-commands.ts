@@ -25,7 +25,7 @@ const cannotSwitch = (what: string): Failure =>
 function targetOf({ node, client }: Request, word: string): Client | Failure {
   const id = integerIn(word);
   if (id === undefined) return notInteger;
-  const target = [...node.connections.clients()].find((one) => one.id === id);
+  const target = [...node.connections.clients()].find((one) => one.id === id && one.protocol === 'resp');
   if (target?.identity.user !== client.identity.user) return noTarget;
   return target.isStreaming ? new Failure('TRYAGAIN that client is receiving a long reply; nothing was done') : target;
 }

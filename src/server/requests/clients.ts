@@ -64,10 +64,12 @@ export async function hello(request: Request): Promise<Reply> {
 
 // CLIENT
 
+const ageSeconds = (client: Client, node: Node): number => Math.floor((node.replica.now() - client.since) / 1_000);
+
 /** A line of `CLIENT LIST`. What this node has no figure for is 0. */
 function describe(client: Client, node: Node, id = client.id, running?: string): string {
   const { idleSeconds, command = 'NULL' } = node.connections.activityOf(client);
-  const seconds = Math.floor((node.replica.now() - client.since) / 1_000);
+  const seconds = ageSeconds(client, node);
   const mode = node.tracking.modeOf(client);
   const flags =
     [client.isMonitor, typeOf(client) === 'pubsub', client.isBlocked, client.isTracking, mode?.isBroken, mode?.bcast]
@@ -171,6 +173,12 @@ function filterOf(option: string, value: string, { node }: Request): Filter | Fa
   if (name === 'TYPE') {
     const type = value.toLowerCase();
     return types.includes(type) ? (client) => typeOf(client) === type : unknownType(value);
+  }
+  if (name === 'MAXAGE') {
+    const maxAge = integerIn(value);
+    if (maxAge === undefined) return new Failure('ERR maxage is not an integer or out of range');
+    if (maxAge <= 0) return new Failure('ERR maxage should be greater than 0');
+    return (client) => ageSeconds(client, node) >= maxAge;
   }
   if (name === 'ADDR') return (client) => client.remote === value;
   if (name === 'LADDR') return () => node.replica.address === value;

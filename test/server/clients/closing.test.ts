@@ -93,3 +93,44 @@ it.each([
   expect(await admin.ask('INFO clients')).toContain('connected_clients:1');
   expect(await cluster.status(cluster.node(1))).toMatchObject({ connections: 2 });
 });
+
+describe('line protocol clients', () => {
+  async function connected() {
+    const cluster = new SimCluster('line', ['wasm']);
+    const admin = await started(cluster);
+    const client = cluster.client(cluster.node(1));
+    for (const line of ['AUTH app secret', 'CLIENT SETNAME worker', 'SET a 1']) await client.ask(line);
+    const [entry = '', id, addr] =
+      /id=(\d+) addr=(\S+) \S+ fd=0 name=worker .*/.exec((await admin.ask('CLIENT LIST'))!) ?? [];
+    return { cluster, admin, client, entry, id, addr };
+  }
+
+  it('appear in CLIENT LIST with their user and last command', async () => {
+    expect((await connected()).entry).toContain(' cmd=set user=app ');
+  });
+
+  it.each(['ID', 'ADDR', 'USER', 'TYPE'] as const)('are closed by CLIENT KILL %s', async (filter) => {
+    const { cluster, admin, client, id, addr } = await connected();
+    const value = { ID: id, ADDR: addr, USER: 'app', TYPE: 'normal' }[filter];
+    expect(await admin.ask(`CLIENT KILL ${filter} ${value}`)).toBe('(integer) 1');
+    await cluster.until(() => client.closed);
+  });
+
+  it('cannot be the target of invalidation messages', async () => {
+    const { admin, id } = await connected();
+    expect(await admin.ask(`CLIENT TRACKING ON REDIRECT ${id}`)).toContain('does not exist');
+  });
+
+  it('are closed by CLIENT KILL MAXAGE only if they are old enough', async () => {
+    const { cluster, admin, client } = await connected();
+    await cluster.sleep(5_000);
+    const young = cluster.client(cluster.node(1));
+    await young.ask('PING');
+    expect(await admin.ask('CLIENT KILL MAXAGE 0')).toContain('maxage should be greater than 0');
+    expect(await admin.ask('CLIENT KILL MAXAGE x')).toContain('maxage is not an integer or out of range');
+    expect(await admin.ask('CLIENT KILL MAXAGE 6')).toBe('(integer) 0');
+    expect(await admin.ask('CLIENT KILL MAXAGE 5')).toBe('(integer) 1');
+    await cluster.until(() => client.closed);
+    expect(await young.ask('PING')).toBe('PONG');
+  });
+});
