@@ -146,13 +146,28 @@ function swap(keyspace: Keyspace, args: readonly string[]): Reply {
   return ok;
 }
 
+/** Describes a valid FLUSHALL, FLUSHDB or SWAPDB for the audit trail, with the databases that it affects. */
+export function describeFlush(args: readonly string[], database: number): string {
+  const name = args[0]!.toUpperCase();
+  if (name === 'SWAPDB') return `${name} ${Number(args[1])} ${Number(args[2])}`;
+  return name === 'FLUSHDB' ? `${name} ${database}` : name;
+}
+
+function audited(run: typeof flush): typeof flush {
+  return (keyspace, args) => {
+    const reply = run(keyspace, args);
+    if (reply === ok) keyspace.noteFlush(describeFlush(args, keyspace.database));
+    return reply;
+  };
+}
+
 export const databaseCommands: Family = {
   keys,
   scan,
   randomkey: randomKey,
   dbsize,
-  flushdb: flush,
-  flushall: flushAll,
+  flushdb: audited(flush),
+  flushall: audited(flushAll),
   select,
-  swapdb: swap,
+  swapdb: audited(swap),
 };

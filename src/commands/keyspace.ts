@@ -124,6 +124,8 @@ export interface Changes {
   /** Records for the trash: subtrees that were cut off. The heads of their collections are among `effects`. */
   readonly trash: readonly string[];
   readonly messages: readonly Message[];
+  /** The distinct flushes and swaps that it has run, for the audit trail. */
+  readonly flushes?: readonly string[] | undefined;
   /** Encoded (events.ts). A request that deletes what it has created has events, but no effects. */
   readonly events: string;
   /** Of the keys and values that `effects` and `pages` put. Deletions are bounded by the data. */
@@ -219,6 +221,7 @@ export class Keyspace {
   #counted = 0;
   #blocked: Blocked | undefined;
   #events = noEvents;
+  #flushes: readonly string[] | undefined;
 
   constructor(source: Source, { logTime, wallTime, random, cursors, limits, functions, reportBug }: Surroundings) {
     this.#source = source;
@@ -429,6 +432,10 @@ export class Keyspace {
     }
   }
 
+  noteFlush(command: string): void {
+    if (!this.#flushes?.includes(command)) this.#flushes = [...(this.#flushes ?? []), command];
+  }
+
   /** The message leaves when the request has taken effect. */
   publish(message: Message): void {
     this.#top.publish(message);
@@ -465,7 +472,7 @@ export class Keyspace {
     if (this.#readBytes > maxSharedBytes || this.#longKeys > 0) this.#forgetReads();
     this.hits = this.misses = 0;
     this.#longKeys = this.#absentReads = 0;
-    this.#blocked = undefined;
+    this.#blocked = this.#flushes = undefined;
     this.#events = noEvents;
     this.#quarters = Quarters.none;
     this.#addsFieldData = false;
@@ -482,6 +489,7 @@ export class Keyspace {
     const outer = this.#top;
     const inner = new Layer(outer);
     const events = this.#events;
+    const flushes = this.#flushes;
     this.#top = inner;
     try {
       const result = part();
@@ -490,6 +498,7 @@ export class Keyspace {
       return result;
     } catch (error) {
       this.#events = events;
+      this.#flushes = flushes;
       throw error;
     } finally {
       this.#top = outer;
@@ -587,6 +596,7 @@ export class Keyspace {
       pages,
       trash,
       messages,
+      flushes: this.#flushes,
       events,
       bytes,
       growth,

@@ -100,10 +100,12 @@ export class CallQueue {
     const { tracking } = executor.server;
     if (client.isTracking) tracking.willRun(client, calls);
     const { toReply } = executor.internalErrors;
-    const run = { identity: client.identity, encoding, tasks: calls, onWritten: tracking.onWritten(client) };
+    const run = { identity: client.identity, client, encoding, tasks: calls, onWritten: tracking.onWritten(client) };
     const progress = await route(executor, client, run).catch((error) => failed(run, toReply(error)));
     const { replies, messages, costs } = progress;
     if (costs) for (let at = 0; at < replies.length; at++) executor.activity.ran(client, calls[at]!, costs[at]);
+    for (let at = 0; at < replies.length; at++)
+      executor.audit.answered(client, calls[at]!, replies[at]!, progress.index);
     if (messages.length > 0) await executor.dispatcher.publish(messages);
     calls.splice(0, replies.length);
     this.#state = this.#stateAfter(progress);
@@ -133,7 +135,7 @@ export class CallQueue {
   }
 
   #decide(reply: Reply, isEncoded = false): Decided {
-    this.#calls.shift();
+    this.#executor.audit.answered(this.#client, this.#calls.shift()!, reply);
     return { replies: [reply], isEncoded };
   }
 

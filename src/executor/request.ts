@@ -6,7 +6,7 @@ import { Ready, type Reply, Status } from '../commands/replies/reply.js';
 import { keysOf } from '../commands/table/lookup.js';
 import type { Identity } from '../replica/users/users.js';
 import type { Sequenced } from '../store/store.js';
-import type { Submitted } from './client.js';
+import type { Client, Submitted } from './client.js';
 import type { Bulk } from './long/bulk.js';
 import type { Program, Request } from './run-request.js';
 import type { Wait } from './wait.js';
@@ -103,6 +103,9 @@ export interface Commit extends OptimisticCommit {
   readonly line: string;
   /** What the run has published. It stays on the node that was asked. */
   readonly messages?: Iterable<Message>;
+  /** For the audit trail. These stay on that node too. */
+  readonly call?: Call;
+  readonly flushes?: Changes['flushes'];
 }
 
 export type Task = Call | Commit;
@@ -110,6 +113,8 @@ export type Task = Call | Commit;
 /** Consecutive requests of one connection. They take effect in order, and none does before an earlier one. */
 export interface Run {
   readonly identity: Identity;
+  /** Only on the node that was asked. */
+  readonly client?: Client;
   /** Undefined: the node that was asked wants the replies as values. */
   readonly encoding: Encoding | undefined;
   readonly tasks: readonly Task[];
@@ -144,10 +149,15 @@ export interface Progress {
   /** What these tasks have published. The node that was asked sends them. */
   readonly messages: Message[];
   stop: Stop;
-  /** With `asks`: the JSON of each command that the node must answer first. With `blocks`: `blockedAsTexts`. */
+  /**
+   * With `asks`: the JSON of each command that the node must answer first. With `blocks`: `blockedAsTexts`. With
+   * `later`: `position:command` for each flush by a task, which versions before 0.7 neither send nor read.
+   */
   details: readonly string[];
   /** At the positions of the replies. A task that was answered without a run has none. */
   costs?: (Cost | undefined)[];
+  /** On the node that was asked: the log index of the round. */
+  index?: number;
 }
 
 export const noProgress = (stop: Stop = 'later'): Progress => ({ replies: [], messages: [], stop, details: [] });

@@ -103,6 +103,8 @@ export class Round {
   #resultBytes = 0;
   /** What the removal of due fields has added. It has a budget of its own, so that batches do not starve. */
   #expiryBytes = 0;
+  /** The flushes of the current run, as `Progress.details` has them. */
+  readonly #flushes: string[] = [];
   #isClosed = false;
   #hasFreed = false;
   #pieces: readonly Proposal[] = [];
@@ -233,6 +235,11 @@ export class Round {
       progress.stop = stop;
       break;
     }
+    if (this.#flushes.length > 0) {
+      // A task that has stopped for another reason is sent again, and reports that reason then.
+      progress.stop = 'later';
+      progress.details = this.#flushes.splice(0);
+    }
     if (run.wantsRevisions) {
       const first = firstRevision(this.#executor.replica.store, this.#keyspace.logTime);
       const revisions = [first + before, first + this.#revisions - 1].map(String);
@@ -349,6 +356,7 @@ export class Round {
     if (refusal) return refusal;
     let messageBytes = eventBytes(changes.events);
     for (const { channel, text } of changes.messages) messageBytes += framingBytes + channel.length + text.length;
+    if (changes.flushes) messageBytes += framingBytes * changes.flushes.length;
     let bytes = effectBytes(effects) + (encoded?.bytes ?? 0) + encodedBytes(reply) + messageBytes;
     const { limits, thresholds } = this.#executor;
     if (limits.hasLargeVersion && !isCommit && bytes > thresholds.roundBytes && changes !== noChanges) return 'overrun';
@@ -376,6 +384,7 @@ export class Round {
     this.#residentBytes = residentBytes;
     if (noted) this.#sessions.set(noted.effect.number, noted.effect.record);
     for (const message of changes.messages) progress.messages.push(message);
+    if (changes.flushes) for (const one of changes.flushes) this.#flushes.push(`${progress.replies.length}:${one}`);
     this.#resultBytes += messageBytes;
     return this.#reply(progress, reply);
   }

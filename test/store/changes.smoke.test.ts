@@ -1,5 +1,6 @@
 /** CHANGES on one store: what it lists, when it waits, how replies are continued, and what it costs. */
 import { describe, expect, it } from 'vitest';
+import { ROUND_VERSION } from '../../src/protocol/data-versions.js';
 import { EntryType, StoreEvent, versions } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
@@ -11,10 +12,10 @@ interface Page {
   skip?: number;
 }
 
-function started(ringBytes = 4 << 20, n = 1) {
+function started(ringBytes = 4 << 20, n = 1, version: number = versions.newest) {
   const store = new WasmStore({ ...testOptions(n), ringBytes }, 'debug');
   const h = new Harness(store);
-  h.commit(store.configRecord({ version: versions.newest }), EntryType.config);
+  h.commit(store.configRecord({ version }), EntryType.config);
   h.applyAll();
   const [writer, resp, slot] = [h.open(), h.open('resp'), h.open()];
   return {
@@ -33,7 +34,8 @@ const times = <T>(n: number, make: (i: number) => T): T[] => Array.from({ length
 
 describe('CHANGES', () => {
   it('lists each type of change once, in order, for overlapping prefixes, and nothing of other keys', () => {
-    const { h, write, redis, poll, now } = started();
+    // In later versions, a flush needs the executor.
+    const { h, write, redis, poll, now } = started(4 << 20, 1, ROUND_VERSION - 1);
     write('SET a1 x', 'SET b y', 'SET a2 "\\n" PX 50', 'PEXPIRE a2 100', 'SET a1 x', 'DEL a1 a9', 'SESSION');
     h.logTime += 100;
     write('SET c 1');

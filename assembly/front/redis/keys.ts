@@ -9,7 +9,6 @@ import { Cmd } from '../messages';
 import { replyWith, replyWithWord, refuseOldVersion, versionCause } from '../place';
 import { RespMsg } from '../resp/messages';
 import { word, wordCount } from '../input/words';
-import { hostTakesSplices } from './hosted';
 import { shortWord } from './names';
 import { addCurrent, PRESENT, SECONDS, setTransform, TYPE_NAME } from './transforms';
 import { EMPTY_KEY, queuePart, queueStep, sendStep, step, stepIfDeadline, stepTime } from './step';
@@ -59,12 +58,11 @@ export function keysCommand(c: Connection, deletes: bool): u32 {
 /** Whether FLUSHDB is the same as FLUSHALL. One that is queued might run after databases were enabled. */
 export function flushWipes(c: Connection): bool {
   if (mayHaveDatabases()) return false;
-  if ((c.flags & Flag.MULTI) == 0) return true;
-  if (!hostTakesSplices()) markReservedPrefixUsed(c);
-  return !hostTakesSplices();
+  if ((c.flags & Flag.MULTI) != 0) markReservedPrefixUsed(c);
+  return true;
 }
 
-/** FLUSHDB and FLUSHALL, with SYNC or ASYNC: there is no difference between these here. */
+/** FLUSHDB and FLUSHALL in data versions without rounds. SYNC and ASYNC make no difference. */
 export function flushCommand(c: Connection): u32 {
   const mode = wordCount() == 1 ? SYNC : shortWord(word(1));
   if (wordCount() > 2 || (mode != SYNC && mode != ASYNC)) return replyWith(c, RespMsg.SYNTAX_ERROR);

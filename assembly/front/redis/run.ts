@@ -76,6 +76,8 @@ function codeOf(c: Connection, command: RedisCommand, next: usize, end: usize): 
   if (isTracked || isCollectionRead(code)) return readsInKernel(c, code, next, end) ? code : 0;
   if (front.hostTakesWrites != 0 && command.writes) return 0;
   if (code == RespCmd.SELECT) return selected(c) == 0 && isNumber(word(1)) && numberIn(word(1)) == 0 ? code : 0;
+  // The host writes the audit trail.
+  if ((code == RespCmd.FLUSHDB || code == RespCmd.FLUSHALL) && hostTakesSplices()) return 0;
   if (code == RespCmd.FLUSHDB && !keys.flushWipes(c)) return 0;
   return (code == RespCmd.APPEND || code == RespCmd.SETRANGE) && hostTakesSplices() ? 0 : code;
 }

@@ -57,3 +57,7 @@ export function changedRecords(system: System, json: string): ScriptRecord[] {
     return value.equals(valueAt(system, place)) ? [] : { place, value };
   });
 }
+
+/** Whether a config entry sets the state whose newest change has this id. */
+export const hasChange = ({ buffer, byteOffset, length }: Uint8Array, id: number): boolean =>
+  Buffer.from(buffer, byteOffset, length).includes(`"changes":[${id}`);

@@ -5,6 +5,7 @@
  * Invariant: the leader watches the range since before the walk. So its commit needs no check of its own.
  */
 
+import { describeFlush } from '../../commands/database.js';
 import type { Source } from '../../commands/keyspace.js';
 import { flushProblem } from '../../commands/listing/scan.js';
 import { ok } from '../../commands/replies/reply.js';
@@ -51,5 +52,6 @@ export function flush({ request, reserving, logTime, limits }: Attempt, source: 
     events: '',
     eventClasses,
   };
-  return { kind: 'done', reply: ok, messages: [], touched, readScope, chain };
+  const flushes = [describeFlush(['flushdb'], request.database ?? 0)];
+  return { kind: 'done', reply: ok, messages: [], flushes, touched, readScope, chain };
 }

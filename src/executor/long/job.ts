@@ -179,10 +179,10 @@ export class Job {
     return { state: 'committing', done: { ...done, commit: { ...noWrites, ...sums, chain } } };
   }
 
-  async #commit({ reply, messages, commit }: Completion): Promise<Step> {
+  async #commit({ reply, messages, flushes, commit }: Completion): Promise<Step> {
     const { client, call } = this.#trace;
     if (!commit && !call.sequenced) return finished({ reply, messages });
-    const task = { ...(commit ?? noWrites), sequenced: call.sequenced, messages };
+    const task = { ...(commit ?? noWrites), sequenced: call.sequenced, messages, call, flushes };
     const answer = await this.#executor.forwarder.commit(task, reply, client);
     return answer === undefined ? conflict : finished({ reply: answer, messages: answer === reply ? messages : [] });
   }

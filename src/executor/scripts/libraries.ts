@@ -10,6 +10,7 @@ import { Failure } from '../../commands/replies/reply.js';
 import {
   changedRecords,
   type FunctionIndex,
+  hasChange,
   type Library,
   type LibraryState,
   libraryStateIn,
@@ -18,6 +19,7 @@ import {
 } from '../../commands/scripts/library-records.js';
 import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
 import type { Goal } from '../../replica/membership/changes.js';
+import { isConfig, indexOf as logIndexOf } from '../../store/rounds.js';
 import { refusedFor, Undecided } from '../errors.js';
 import type { Executor } from '../executor.js';
 import { awaitVersion } from '../versions.js';
@@ -33,7 +35,7 @@ const undecided = new Undecided(
 );
 
 /** Returns the next libraries, or throws a Failure. */
-type Edit = (libraries: readonly Library[]) => readonly Library[];
+export type Edit = (libraries: readonly Library[]) => readonly Library[];
 
 /** Throws a Failure if two functions have one name. */
 function indexOf(libraries: readonly Library[]): FunctionIndex {
@@ -56,6 +58,8 @@ export class Libraries {
   #queue: Promise<unknown> = Promise.resolve();
   /** When a leader last answered. Changes time out only while none does. */
   #answeredAt = 0;
+  /** This node's change in progress, with the index of its entry once that is applied. */
+  #pending: { readonly id: number; index?: number } | undefined;
 
   constructor(executor: Executor) {
     this.#executor = executor;
@@ -82,23 +86,33 @@ export class Libraries {
     return this.#executor.reading.behindBarrier(() => this.#current.state, false);
   }
 
-  /** Rejects with a Failure. */
-  async change(edit: Edit): Promise<void> {
+  applied(record: Uint8Array): void {
+    if (this.#pending && isConfig(record) && hasChange(record, this.#pending.id))
+      this.#pending.index ??= logIndexOf(record);
+  }
+
+  /** Resolves with the index of the entry, unless nothing has changed or a snapshot had it. Rejects with a Failure. */
+  async change(edit: Edit): Promise<number | undefined> {
     await awaitVersion(this.#executor, REDIS_7_4_VERSION);
     const since = this.#executor.replica.now();
     const done = this.#queue.then(() => this.#commit(edit, since));
-    this.#queue = done.catch(() => {});
+    this.#queue = done
+      .catch(() => {})
+      .then(() => {
+        this.#pending = undefined;
+      });
     return done;
   }
 
-  async #commit(edit: Edit, since: number): Promise<void> {
+  async #commit(edit: Edit, since: number): Promise<number | undefined> {
     const { replica, internalErrors } = this.#executor;
     const id = Math.floor(replica.env.random.float() * 2 ** 52);
+    this.#pending = { id };
     /** The generation on which the last attempt builds. */
     let base: number | undefined;
     while (replica.now() - Math.max(since, this.#answeredAt) < replica.options.requestTimeoutMs) {
       const state = await this.read().catch(internalErrors.ignoreFailure);
-      if (state?.changes.includes(id)) return;
+      if (state?.changes.includes(id)) return this.#pending.index;
       if (!state || state.generation - (base ?? state.generation) > keptChanges) break;
       if (base === undefined) this.#answeredAt = replica.now();
       const libraries = edit(state.libraries);

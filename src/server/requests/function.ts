@@ -10,8 +10,9 @@ import { fields } from '../../commands/table/docs.js';
 import { subcommandSyntaxError } from '../../commands/table/lookup.js';
 import { pause } from '../../executor/pause.js';
 import { shortBudget } from '../../executor/run-request.js';
-import { librariesTooLarge } from '../../executor/scripts/libraries.js';
+import { type Edit, librariesTooLarge } from '../../executor/scripts/libraries.js';
 import type { Node } from '../node.js';
+import { entryIndexes } from './audit.js';
 import { answeringFailures, type Request } from './handler.js';
 import { notBusy } from './script.js';
 
@@ -44,15 +45,21 @@ function joined(old: readonly Library[], added: readonly Library[], replaces: bo
   return [...byName.values()];
 }
 
-async function load({ node, args }: Request): Promise<Reply> {
+async function change(request: Request, edit: Edit): Promise<void> {
+  entryIndexes.set(request, await request.node.executor.libraries.change(edit));
+}
+
+async function load(request: Request): Promise<Reply> {
+  const { node, args } = request;
   const unknown = args.slice(2, -1).find((option) => !/^replace$/i.test(option));
   if (unknown !== undefined) throw new Failure(`ERR Unknown option given: ${unknown}`);
   const added = await compiled(node, args.slice(-1));
-  await node.executor.libraries.change((old) => joined(old, added, args.length > 3));
+  await change(request, (old) => joined(old, added, args.length > 3));
   return added[0]!.name;
 }
 
-async function restore({ node, args }: Request): Promise<Reply> {
+async function restore(request: Request): Promise<Reply> {
+  const { node, args } = request;
   if (args.length > 4) throw subcommandSyntaxError(args);
   const policy = args[3]?.toLowerCase() ?? 'append';
   if (!/^(append|replace|flush)$/.test(policy))
@@ -60,22 +67,24 @@ async function restore({ node, args }: Request): Promise<Reply> {
   const sources = sourcesIn(args[2]!);
   if (!sources) throw librariesTooLarge;
   const added = joined([], await compiled(node, sources), false);
-  await node.executor.libraries.change((old) => joined(policy === 'flush' ? [] : old, added, policy === 'replace', ''));
+  await change(request, (old) => joined(policy === 'flush' ? [] : old, added, policy === 'replace', ''));
   return ok;
 }
 
-async function remove({ node, args }: Request): Promise<Reply> {
-  await node.executor.libraries.change((old) => {
+async function remove(request: Request): Promise<Reply> {
+  const { args } = request;
+  await change(request, (old) => {
     if (!old.some(({ name }) => name === args[2])) throw new Failure('ERR Library not found');
     return old.filter(({ name }) => name !== args[2]);
   });
   return ok;
 }
 
-async function flush({ node, args }: Request): Promise<Reply> {
+async function flush(request: Request): Promise<Reply> {
+  const { args } = request;
   if (args.length > 3) throw subcommandSyntaxError(args);
   if (!/^a?sync$/i.test(args[2] ?? 'sync')) throw new Failure('ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
-  await node.executor.libraries.change(() => []);
+  await change(request, () => []);
   return ok;
 }
 

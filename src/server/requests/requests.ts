@@ -26,6 +26,7 @@ import { armCaching, noteQueued } from '../notifications/tracking-commands.js';
 import { pubsubCommands } from '../pubsub/commands.js';
 import { auth, lineLogin } from './acl.js';
 import { monitor, runningHere } from './activity.js';
+import { audited } from './audit.js';
 import { hello, namedClients } from './clients.js';
 import { role } from './discovery.js';
 import { type Handler, type Request, subcommand } from './handler.js';
@@ -58,7 +59,10 @@ const handlers: Readonly<Record<string, Handler>> = {
   wait,
   waitaof: waitForDisks,
   ...Object.fromEntries(
-    Object.entries(subcommands).map(([name, table]) => [name, (request: Request) => subcommand(table, request)]),
+    Object.entries(subcommands).map(([name, table]) => [
+      name,
+      (request: Request) => audited(request, subcommand(table, request)),
+    ]),
   ),
   command,
   // Every node serves every key, so there is nothing to allow.

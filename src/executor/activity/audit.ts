@@ -1,0 +1,101 @@
+/**
+ * The audit trail. The node that was asked writes it, because only that node knows the client. A script can flush too,
+ * so the leader or thread that runs a request reports its flushes. Here, SWAPDB counts as a flush.
+ *
+ * Invariants: a line has no value and no error message, which could quote one. Its text is printable ASCII.
+ */
+
+import { databaseIn } from '../../commands/arguments.js';
+import { describeFlush } from '../../commands/database.js';
+import { flushProblem } from '../../commands/listing/scan.js';
+import { Failure, Ready, type Reply, Status } from '../../commands/replies/reply.js';
+import { commandNamed } from '../../commands/table/lookup.js';
+import type { Args } from '../calls.js';
+import type { Client } from '../client.js';
+import type { Executor } from '../executor.js';
+import { type Call, type Progress, partsOf, type Run, type Task } from '../request.js';
+import type { Part } from '../run-request.js';
+
+type Outcome = 'ok' | 'failed' | 'unknown';
+
+const maxCommandLength = 256;
+
+const printable = (text: string): string =>
+  text.replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
+
+const isFlush = (part: Part): boolean => !('source' in part) && commandNamed(part[0]!)?.needs === 'flush';
+
+/** The reply may be encoded for either protocol. A null reply is that of an EXEC whose watched key has changed. */
+export function outcomeOf(reply: Reply): Outcome {
+  if (reply instanceof Failure) return reply.code === 'UNKNOWN' ? 'unknown' : 'failed';
+  const text = reply instanceof Ready || reply instanceof Status ? reply.text : reply;
+  if (typeof text !== 'string') return 'ok';
+  if (/^-?UNKNOWN /.test(text)) return 'unknown';
+  return /^(-|ERR |\*-1\r|_\r)/.test(text) ? 'failed' : 'ok';
+}
+
+export class Audit {
+  readonly #executor: Executor;
+  /** The calls whose flushes have been logged at their commit. */
+  readonly #logged = new WeakSet<Task>();
+
+  constructor(executor: Executor) {
+    this.#executor = executor;
+  }
+
+  log(
+    { identity: { user }, remote }: Pick<Client, 'identity' | 'remote'>,
+    text: string,
+    outcome: Outcome,
+    index?: number,
+  ): void {
+    const command = printable(text.slice(0, maxCommandLength));
+    const line = `user ${printable(JSON.stringify(user))} at ${remote} ran ${command}: ${outcome}`;
+    const event = { event: 'audit.command', user, remote, command, outcome, index } as const;
+    this.#executor.replica.options.log('info', index === undefined ? line : `${line}, log index ${index}`, event);
+  }
+
+  /** Logs the flushes of a run whose round this node has applied, even if its client has had a timeout. */
+  committed({ client, identity, tasks }: Run, { stop, details, replies, index }: Progress): void {
+    if (!client || stop !== 'later') return;
+    const log = (call: Task | undefined, command: string): void => {
+      if (call) this.#logged.add(call);
+      this.log({ identity, remote: client.remote }, command, 'ok', index);
+    };
+    const first = tasks[0];
+    if (first && 'checks' in first && replies[0] instanceof Status)
+      for (const command of first.flushes ?? []) log(first.call, command);
+    for (const detail of details) {
+      const [position, command] = detail.split(':');
+      if (command) log(tasks[Number(position)], command);
+    }
+  }
+
+  /** Logs the flush commands that no commit has reported: they have failed, or an older leader has run them. */
+  answered(client: Client, call: Call, reply: Reply, index?: number): void {
+    const { program, sequenced } = call;
+    if (!('parts' in program ? program.parts.some(isFlush) : isFlush(program))) return;
+    // The reply to a retry comes from its session, in a later entry than the flush.
+    for (const [command, outcome] of this.#unreported(call, outcomeOf(reply)))
+      this.log(client, command, outcome, outcome === 'ok' && !sequenced ? index : undefined);
+  }
+
+  #unreported(call: Call, outcome: Outcome): Map<string, Outcome> {
+    const outcomes = new Map<string, Outcome>();
+    let database = call.database ?? 0;
+    for (const args of partsOf(call.program)) {
+      if ('source' in args) continue;
+      const name = args[0]!.toUpperCase();
+      if (name === 'SELECT') database = Number(args[1]);
+      if (!isFlush(args)) continue;
+      if (!this.#isValid(name, args)) outcomes.set(name, outcomes.get(name) ?? 'failed');
+      else if (!this.#logged.has(call)) outcomes.set(describeFlush(args, database), outcome);
+    }
+    return outcomes;
+  }
+
+  #isValid(name: string, args: Args): boolean {
+    if (name !== 'SWAPDB') return !flushProblem(args);
+    return args.slice(1).every((arg) => typeof databaseIn(arg, this.#executor.limits.databases) === 'number');
+  }
+}
