@@ -2,10 +2,11 @@
  * Asks the host whether the user of a connection may execute a command (src/protocol/permissions.ts). Only
  * connections with Flag.GUARDED ask. Unrestricted users skip permission checks.
  */
-import { Connection, connSlot, Flag } from './conn';
-import { Cmd, Msg } from './messages';
+import { Cause, Connection, connSlot, Flag } from './conn';
+import { Msg } from './messages';
 import { replyWith, replyWithWord } from './place';
 import { word, wordCount } from './input/words';
+import { F_SCRATCH, OWN } from '../layout';
 import { Word } from './input/word';
 
 /** The host identifies a RESP command by this number plus its index in the table. */
@@ -16,10 +17,20 @@ export const RESP_BASE: u32 = 256;
 @external("env", "judge")
 declare function judge(slot: u32, command: u32, words: Word, count: u32): u32;
 
+/** Tells the host that the client gets the last refusal. A command may be checked several times before that. */
+// @ts-ignore: decorator
+@external("env", "denied")
+declare function denied(slot: u32, isQueued: bool): void;
+
+/** Takes the place of a command, to check the prefixes of CHANGES. */
+const WATCHED_PREFIXES: u32 = 0;
+const MAX_NAME_BYTES: u32 = 32;
+
 const NOT_LOGGED_IN: u32 = 1;
 const NOT_COMMAND: u32 = 2;
 const NOT_KEY: u32 = 3;
 const NOT_LISTING: u32 = 5;
+const NOT_SUBCOMMAND: u32 = 6;
 
 /**
  * Why the user may not run the current command; 0: allowed. `command` is its code, or for RESP its index plus
@@ -29,18 +40,35 @@ export function refusalOf(c: Connection, command: u32): u32 {
   return (c.flags & Flag.GUARDED) == 0 ? 0 : judge(connSlot(c), command, word(0), wordCount());
 }
 
-/**
- * Whether the user may read all keys that begin with one of the words after the first. Permission to read the prefixes
- * themselves implies that.
- */
+/** Whether the user may watch the prefixes in the words after the first. If not, the caller must refuse the poll. */
 export function mayReadAll(c: Connection, words: Word, count: u32): bool {
-  return (c.flags & Flag.GUARDED) == 0 || judge(connSlot(c), Cmd.MGET, words, count) == 0;
+  if ((c.flags & Flag.GUARDED) == 0 || judge(connSlot(c), WATCHED_PREFIXES, words, count) == 0) return true;
+  denied(connSlot(c), false);
+  return false;
 }
 
 /** Replies why the command is refused. Returns a cause, as the functions of commands.ts do. */
 export function refuseFor(c: Connection, refusal: u32, name: usize, length: u32): u32 {
+  const cause = replyWithRefusal(c, refusal, name, length);
+  if (cause == Cause.NONE) denied(connSlot(c), (c.flags & Flag.MULTI) != 0);
+  return cause;
+}
+
+function replyWithRefusal(c: Connection, refusal: u32, name: usize, length: u32): u32 {
   if (refusal == NOT_COMMAND) return replyWithWord(c, Msg.MAY_NOT_RUN, name, length);
+  if (refusal == NOT_SUBCOMMAND) return replyWithWord(c, Msg.MAY_NOT_RUN, OWN + F_SCRATCH, writeSubcommandName());
   if (refusal == NOT_LOGGED_IN) return replyWith(c, Msg.NOT_LOGGED_IN);
   if (refusal == NOT_LISTING) return replyWith(c, Msg.MAY_NOT_LIST);
   return replyWith(c, refusal == NOT_KEY ? Msg.MAY_NOT_USE_KEY : Msg.MAY_NOT_USE_CHANNEL);
+}
+
+/** Writes `command|subcommand` in lower case to the scratch area, and returns its length. Both are known names. */
+function writeSubcommandName(): u32 {
+  const bar = word(0).length;
+  const length = min(bar + 1 + word(1).length, MAX_NAME_BYTES);
+  for (let i: u32 = 0; i < length; i++) {
+    const byte: u32 = i == bar ? 0x7c : load<u8>(i < bar ? word(0).start + i : word(1).start + i - bar - 1);
+    store<u8>(OWN + F_SCRATCH + i, byte | 0x20);
+  }
+  return length;
 }

@@ -60,7 +60,7 @@ backup:
   schedule: '0 3 * * *'
   # How many files to keep.
   keep: 14
-  # The Secret whose key `token` is the token of an administrator. Default: RELEASE-backup.
+  # The Secret whose key `token` is the token of a user that was added with --backup. Default: RELEASE-backup.
   secret: ''
   storage:
     size: 8Gi

@@ -5,7 +5,7 @@
  * The kernel has a fast path for plain string commands (assembly/front/redis/). Where both have a command, replies and
  * effects are the same: test/redis/commands.smoke.test.ts compares them.
  */
-import { type Permissions, Refusal, refusalOfResp, wordsOf } from '../protocol/permissions.js';
+import { type Denial, denialOfResp, type Permissions, Refusal, wordsOf } from '../protocol/permissions.js';
 import { redisCommands } from '../protocol/redis-commands.js';
 import type { RedisCommand } from '../protocol/redis-row.js';
 import { Quarters } from '../store/reserve.js';
@@ -125,22 +125,17 @@ export function callCommand(keyspace: Keyspace, args: readonly string[], isReadO
 
 const denied = (what: string): Failure => new Failure(`ERR The user executing the script can't ${what}`);
 export const keyRefusal = denied('access at least one of the keys mentioned in the command arguments');
-const refusals = {
-  [Refusal.login]: denied('run this command or subcommand'),
-  [Refusal.command]: denied('run this command or subcommand'),
-  [Refusal.key]: keyRefusal,
-  [Refusal.listing]: keyRefusal,
-  [Refusal.channel]: denied('publish to the channel mentioned in the command'),
-};
+const commandRefusal = denied('run this command or subcommand');
+const channelRefusal = denied('publish to the channel mentioned in the command');
 
-/** Why the client that has sent a script may not carry out a command; undefined: it may. */
-export function refusalInScript(
-  permissions: Permissions | 'all' | 'none',
-  args: readonly string[],
-): Failure | undefined {
+/** The error that a script gets for a denied call. */
+export function refusalInScript({ refusal }: Denial): Failure {
+  return refusal === Refusal.key ? keyRefusal : refusal === Refusal.channel ? channelRefusal : commandRefusal;
+}
+
+/** Why a user may not run a command; undefined: it may, or the command is unknown. */
+export function denialOf(permissions: Permissions | 'all' | 'none', args: readonly string[]): Denial | undefined {
   if (permissions === 'all') return undefined;
   const entry = entryOf(args[0]!);
-  if (!entry) return undefined;
-  const refusal = refusalOfResp(permissions === 'none' ? undefined : permissions, entry.place, wordsOf(args));
-  return refusal === Refusal.none ? undefined : refusals[refusal];
+  return entry && denialOfResp(permissions === 'none' ? undefined : permissions, entry.place, wordsOf(args));
 }

@@ -12,7 +12,7 @@ import type { Keyspace } from './keyspace.js';
 import { commitRemedy } from './limits.js';
 import { type Glob, globOf, type Meter } from './listing/glob.js';
 import { type Population, RandomKeys } from './listing/random-keys.js';
-import { endOf, flushProblem, scanOf, scopeName, scopeOf, visible } from './listing/scan.js';
+import { flushProblem, scanOf, scopeName, scopeOf, visible } from './listing/scan.js';
 import { replyFits, replyTooLong } from './replies/limit.js';
 import { Failure, ok, type Reply } from './replies/reply.js';
 
@@ -26,11 +26,9 @@ const sampleSize = 16;
 /** The keys that the client may read, from `from` on, sorted. With a pattern, only those that have its prefix. */
 function* visibleKeys(keyspace: Keyspace, glob?: Glob, from = '', expected?: number): Generator<string> {
   const scope = scopeOf(keyspace.permissions);
-  addCost(scope.prefixes.length);
-  for (const part of visible(scope, glob?.prefix ?? '')) {
-    const end = endOf(part);
-    if (end === '' || from < end) yield* keyspace.range(from > part ? from : part, end, expected, glob);
-  }
+  addCost(scope.prefixes.length + scope.keys.length);
+  for (const [start, end] of visible(scope, glob?.prefix ?? '', from))
+    yield* keyspace.range(start, end, expected, glob);
 }
 
 function keys(keyspace: Keyspace, [, pattern]: readonly string[]): Reply {

@@ -18,7 +18,7 @@ import type { Difference, Rope } from '../format/rope.js';
 import { addCost } from '../lua/deferred-cost.js';
 import { ScriptEnd } from '../lua/values.js';
 import { clientKey, isMarked, otherDatabases, storedKey, storedRange } from '../protocol/databases.js';
-import type { Permissions } from '../protocol/permissions.js';
+import type { Denial, Permissions } from '../protocol/permissions.js';
 import { ID_BYTES, isString, noPages, PAGE_KEY_BYTES, pageKey, ValueType } from '../store/collections.js';
 import { Quarters } from '../store/reserve.js';
 import { logicalSize, type OnSkip, SKIPPED_KEYS, type Store } from '../store/store.js';
@@ -190,6 +190,8 @@ export class Keyspace {
   verified: Verified | undefined;
   /** The last head that was saved without a side tree. It spares most writes of hashes the search of `hasSide`. */
   headWithoutSide = '';
+  /** The first call that a script of the running request was denied. */
+  denial: Denial | undefined;
   /** Of the running request (`countLookups`). */
   hits = 0;
   misses = 0;
@@ -468,7 +470,7 @@ export class Keyspace {
     this.#permissions = permissions;
     this.#answers = answers;
     this.#database = database;
-    this.#serverCalls = this.#oldPageLengths = this.#expiredIn = this.randomKeys = undefined;
+    this.#serverCalls = this.#oldPageLengths = this.#expiredIn = this.randomKeys = this.denial = undefined;
     if (this.#readBytes > maxSharedBytes || this.#longKeys > 0) this.#forgetReads();
     this.hits = this.misses = 0;
     this.#longKeys = this.#absentReads = 0;

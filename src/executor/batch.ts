@@ -15,6 +15,8 @@
  *     results   a text for each batch of the round. In it, for each run: replies, messages, stop, details
  *               from data version 9 on, the stop may be 64 higher: then a cost follows for each reply
  *               from data version 11 on, a text with events may follow (round-events.ts)
+ *               from data version 13 on, the stop may be another 128 higher: then a list of denials follows the costs
+ *     denial    position of its reply, refusal, command, object
  *     cost      0 for none; or microseconds + 1, hits, misses
  *
  * Numbers, texts and lists are those of wire.ts. A batch holds each source once: later scripts give its position among
@@ -31,6 +33,7 @@ import type { Script } from '../commands/scripts/run.js';
 import { HEADER_BYTES } from '../format/format.js';
 import { largeBuffer } from '../format/large-buffer.js';
 import { DATABASE_COUNT } from '../protocol/databases.js';
+import type { Denial, Refusal } from '../protocol/permissions.js';
 import { Quarters } from '../store/reserve.js';
 import { isNumber } from '../store/session-record.js';
 import { type Batch, MAX_RECORD_BYTES, type Sequenced } from '../store/store.js';
@@ -351,9 +354,11 @@ export class ResultWriter extends Writer {
       writer.value(pack(replies));
       writer.number(messages.length);
       for (const message of messages) writeMessage(writer, message);
-      writer.number(stops.indexOf(stop) + (costs ? hasCosts : 0));
+      const isDenied = costs?.some((cost) => cost?.denial);
+      writer.number(stops.indexOf(stop) + (costs ? hasCosts : 0) + (isDenied ? hasDenials : 0));
       writer.texts(details);
       if (costs) for (let at = 0; at < replies.length; at++) writeCost(writer, costs[at]);
+      if (isDenied) writeDenials(writer, costs!.slice(0, replies.length));
     }
     this.text(writer.content);
   }
@@ -380,6 +385,7 @@ export function readResults(batch: string): readonly Progress[] {
     const stop = reader.number();
     const progress: Progress = { replies, messages, stop: stops[stop % hasCosts]!, details: reader.list(readText) };
     if (stop >= hasCosts) progress.costs = replies.map(() => readCost(reader));
+    if (stop >= hasDenials) readDenials(reader, progress.costs!);
     runs.push(progress);
   }
   return runs;
@@ -388,6 +394,26 @@ export function readResults(batch: string): readonly Progress[] {
 /** Enough for any run on the node's thread. */
 export const costBytes = 10;
 const hasCosts = 64;
+const hasDenials = 128;
+
+export const denialBytes = ({ command, object }: Denial): number => 16 + command.length + object.length;
+
+function writeDenials(writer: Writer, costs: readonly (Cost | undefined)[]): void {
+  const denials = costs.flatMap((cost, at) => (cost?.denial ? [{ at, ...cost.denial }] : []));
+  writer.number(denials.length);
+  for (const { at, refusal, command, object } of denials) {
+    for (const number of [at, refusal]) writer.number(number);
+    for (const text of [command, object]) writer.text(text);
+  }
+}
+
+function readDenials(reader: Reader, costs: (Cost | undefined)[]): void {
+  for (let left = reader.number(); left > 0; left--) {
+    const at = reader.number();
+    const denial = { refusal: reader.number() as Refusal, command: reader.text(), object: reader.text() };
+    costs[at] = { ...costs[at]!, denial };
+  }
+}
 
 function writeCost(writer: Writer, cost: Cost | undefined): void {
   writer.number(cost ? cost.micros + 1 : 0);

@@ -1,7 +1,7 @@
 /** What the node knows of a client: its user, the settings of its connection, and its subscriptions. */
 
 import { categories } from '../protocol/needs.js';
-import { mayHear, type Permissions } from '../protocol/permissions.js';
+import { mayHear, mayRun, type Permissions } from '../protocol/permissions.js';
 import type { Identity } from '../replica/users/users.js';
 import type { Packed } from '../store/packed-words.js';
 import { OneShot, type Protocol, type Sequenced } from '../store/store.js';
@@ -119,9 +119,11 @@ export function endOneShots(client: Client, modes: number): void {
 /** Whether a client may still hear what it has subscribed to, or monitors. */
 export function keepsSubscriptions(client: Client, permissions: Permissions | 'all' | 'none'): boolean {
   if (permissions === 'all') return true;
-  if (client.isMonitor && (permissions === 'none' || (permissions.categories & categories.admin) === 0)) return false;
+  if (permissions === 'none') return !client.isMonitor && typeOf(client) === 'normal';
+  if (client.isMonitor && !mayRun(permissions, 'monitor', categories.admin)) return false;
   const { channel, pattern, shard } = client.subscriptions;
-  if (permissions === 'none' || (permissions.categories & categories.pubsub) === 0) return typeOf(client) === 'normal';
+  for (const [command, names] of Object.entries({ subscribe: channel, psubscribe: pattern, ssubscribe: shard }))
+    if (names.size > 0 && !mayRun(permissions, command, categories.pubsub)) return false;
   const patterns = [...pattern].filter((name) => name !== '*' || !client.hasFilteredWildcard);
   return [...channel, ...shard, ...patterns].every((name) => mayHear(permissions, name));
 }

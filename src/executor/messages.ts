@@ -6,7 +6,7 @@ import type { Args } from './calls.js';
 import type { Client } from './client.js';
 import type { Executor } from './executor.js';
 import { pause } from './pause.js';
-import { isRefused, revoked } from './slice.js';
+import { denialOfProgram, revoked } from './slice.js';
 
 /** Maximum messages that share a round trip to the other members. */
 export const publishedTogether = 256;
@@ -42,7 +42,7 @@ export async function publishFor(
   const replies = new Map<Args, number | Failure>();
   await publishInOrder(executor, commands, async (args) => {
     // The front has checked the permissions, but an earlier command may have blocked for any time since.
-    const isRevoked = isRefused(args, replica.users.permissionsOf(client.identity));
+    const isRevoked = denialOfProgram(args, replica.users.permissionsOf(client.identity));
     replies.set(args, isRevoked ? revoked : ((await server.carryOut(client, args)) as number | Failure));
   });
   return replies;

@@ -4,6 +4,7 @@ import type { Blocked, Changes, Message } from '../commands/keyspace.js';
 import type { Encoding } from '../commands/replies/line-reply.js';
 import { Ready, type Reply, Status } from '../commands/replies/reply.js';
 import { keysOf } from '../commands/table/lookup.js';
+import type { Denial } from '../protocol/permissions.js';
 import type { Identity } from '../replica/users/users.js';
 import type { Sequenced } from '../store/store.js';
 import type { Client, Submitted } from './client.js';
@@ -137,6 +138,8 @@ export interface Cost {
   readonly micros: number;
   readonly hits: number;
   readonly misses: number;
+  /** For the ACL LOG of the node that was asked. */
+  readonly denial?: Denial | undefined;
 }
 
 /** How far a run has got. */

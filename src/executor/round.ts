@@ -22,13 +22,13 @@ import { type Allowed, type Changes, Keyspace, type Surroundings } from '../comm
 import { encodeFor, lineReply } from '../commands/replies/line-reply.js';
 import { packedValues } from '../commands/replies/packed.js';
 import { type Failure, ok, type Reply, sizeOf } from '../commands/replies/reply.js';
-import { COST_VERSION, RESERVE_VERSION } from '../protocol/data-versions.js';
+import { COMMAND_RULES_VERSION, COST_VERSION, RESERVE_VERSION } from '../protocol/data-versions.js';
 import type { Proposal } from '../raft/types.js';
 import { ceilingOf, excessIn, Quarters } from '../store/reserve.js';
 import { type Effect, effectBytes, firstRevision, RoundWriter } from '../store/rounds.js';
 import { repliedTo, sessionSize, withReply } from '../store/session-record.js';
 import { MAX_RECORD_BYTES, type Sequenced } from '../store/store.js';
-import { costBytes, encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
+import { costBytes, denialBytes, encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
 import { effectsOf, RoundPages } from './effects.js';
 import { failure, malformed, tooLarge } from './errors.js';
 import type { Executor } from './executor.js';
@@ -283,7 +283,7 @@ export class Round {
       this.#keyspace.undo();
       return this.#keyspace.hasOptionalWrites ? this.#execute(task, run, permissions, progress, false) : stop;
     }
-    if (outcome.cost && this.#executor.replica.versions.active >= COST_VERSION) noteCost(progress, outcome.cost);
+    if (outcome.cost) this.#noteCost(progress, outcome.cost);
     const line = sequenced && ('checks' in task ? task.line : String(reply).slice(0, -1));
     const refusal = this.#keep(outcome, reply, sequenced && this.#noted(sequenced, line!), progress);
     if (refusal === undefined) return undefined;
@@ -300,6 +300,14 @@ export class Round {
   #keepIfPossible(changes: Changes): void {
     const result = { reply: null, changes };
     if (this.#isReserved(result) || this.#keep(result, null, undefined, noProgress())) this.#keyspace.undo();
+  }
+
+  /** Adds as much of a cost to the results as all members can read. */
+  #noteCost(progress: Progress, cost: Cost): void {
+    const { active } = this.#executor.replica.versions;
+    if (active < COST_VERSION) return;
+    noteCost(progress, cost.denial && active < COMMAND_RULES_VERSION ? { ...cost, denial: undefined } : cost);
+    if (cost.denial) this.#resultBytes += denialBytes(cost.denial);
   }
 
   /** Undefined: a check has failed. */

@@ -5,7 +5,7 @@
  * Invariant: `runRequest` does not throw, and a request that is not `done` has made only optional writes.
  */
 
-import { callCommand, KeyTooLong, keyRefusal, refusalInScript } from '../commands/commands.js';
+import { callCommand, denialOf, KeyTooLong, keyRefusal, refusalInScript } from '../commands/commands.js';
 import type { Allowed, Answers, Blocked, Changes, Keyspace } from '../commands/keyspace.js';
 import { commitRemedy, type Limits } from '../commands/limits.js';
 import { tooManyLong } from '../commands/long-names.js';
@@ -283,7 +283,9 @@ function evaluate(script: Script, keyspace: Keyspace, budget: Budget, code: stri
   let declared: ReadonlySet<string> | undefined;
   const call = (args: readonly string[], isHeard: boolean, isReadOnly: boolean): Reply => {
     budget.checkClock();
-    const refusal = refusalInScript(permissions, args);
+    const denial = denialOf(permissions, args);
+    keyspace.denial ??= denial;
+    const refusal = denial && refusalInScript(denial);
     if (refusal === keyRefusal) {
       declared ??= new Set(script.keys);
       if (keysOf(args).some((key) => declared!.has(key))) throw new DeclaredKeyRefused();

@@ -1,13 +1,15 @@
 /** Calls on the node's own thread, in a round or behind the read barrier: how many run before other events do. */
 
-import { refusalInScript } from '../commands/commands.js';
+import { denialOf } from '../commands/commands.js';
 import type { Allowed, Changes, Keyspace } from '../commands/keyspace.js';
 import type { Encoding } from '../commands/replies/line-reply.js';
 import { Failure, type Reply } from '../commands/replies/reply.js';
+import type { Denial } from '../protocol/permissions.js';
 import { maxWords } from '../store/packed-words.js';
 import { blockedAsTexts, type Call, type Cost, noReplies, partsOf, type Stop } from './request.js';
 import {
   noChanges,
+  type Part,
   type Program,
   type RunClock,
   runRequest,
@@ -67,10 +69,11 @@ export function runCall(
   const { program, watched, answers, database } = call;
   // Only a member with an older program sends so many.
   if (wordsIn(program) > maxWords) return { stop: 'overrun', details: [] };
-  if (isRefused(program, permissions)) {
+  const denial = denialOfProgram(program, permissions);
+  if (denial) {
     slice.count(0);
     keyspace.begin(permissions);
-    return { reply: revoked, changes: noChanges };
+    return { reply: revoked, changes: noChanges, cost: { micros: 0, hits: 0, misses: 0, denial } };
   }
   const budget = shortBudget(slice.clock, slice.allowance);
   const outcome = runRequest({ program, permissions, watched, answers, database, encoding }, keyspace, budget);
@@ -80,7 +83,7 @@ export function runCall(
     return {
       reply: outcome.reply,
       changes: outcome.changes,
-      cost: { micros, hits: keyspace.hits, misses: keyspace.misses },
+      cost: { micros, hits: keyspace.hits, misses: keyspace.misses, denial: keyspace.denial },
     };
   }
   if (outcome.kind === 'conflict') return { reply: noReplies, changes: noChanges };
@@ -95,11 +98,18 @@ function wordsIn(program: Program): number {
 }
 
 /** The front has checked the call, but the permissions may have changed since then. */
-export function isRefused(program: Program, permissions: Allowed): boolean {
-  if (permissions === 'all') return false;
+export function denialOfProgram(program: Program, permissions: Allowed): Denial | undefined {
+  if (permissions === 'all') return undefined;
   for (const part of partsOf(program)) {
-    const args = 'source' in part ? [part.isReadOnly ? 'eval_ro' : 'eval', '', '0'] : part;
-    if (refusalInScript(permissions, args)) return true;
+    const denials = commandsBehind(part).map((args) => denialOf(permissions, args));
+    if (!denials.includes(undefined)) return denials[0];
   }
-  return false;
+  return undefined;
+}
+
+/** The commands of which the client has sent one: `partOf` does not keep every name. */
+function commandsBehind(part: Part): readonly (readonly string[])[] {
+  if (!('source' in part)) return part[0] === 'RESTORE' ? [part, part.with(0, 'restore-asking')] : [part];
+  const names = part.isFunction ? ['fcall'] : ['eval', 'evalsha'];
+  return names.map((name) => [part.isReadOnly ? `${name}_ro` : name, '', '0']);
 }

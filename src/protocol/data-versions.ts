@@ -57,10 +57,10 @@ export const ARENA_VERSION = 12;
 /** The lowest value of `--max-data-version`: the version of release 0.6, to which a rollback is tested. */
 export const MIN_HELD_VERSION = 12;
 
-/** Permissions for single commands, and for exact key and channel names. */
+/** Permissions for single commands, and for exact key and channel names. The results of a round include denials. */
 export const COMMAND_RULES_VERSION = 13;
 /** A stream consumer has separate times for its last attempt and its last success. */
 export const CONSUMER_TIMES_VERSION = 13;
 
 /** The highest version that a cluster activates. It rises once all features of the next version are complete. */
-export const NEWEST_VERSION = 12;
+export const NEWEST_VERSION = 13;

@@ -3,7 +3,7 @@
  * permissions of a user.
  */
 
-/** Categories of commands, a bit each. Each command is in one. */
+/** The basic categories of commands, a bit each. Each command is in one. */
 export const categories = {
   read: 1,
   write: 2,
@@ -12,7 +12,7 @@ export const categories = {
   scripting: 16,
   connection: 32,
   admin: 64,
-  /** Commands that delete all keys. As in Redis, rules that name it mean `admin` too (src/replica/users/rules.ts). */
+  /** Commands that delete all keys. As in Redis, rules that name it mean `admin` too (command-rules.ts). */
   dangerous: 128,
 } as const;
 export type Category = keyof typeof categories;
@@ -53,7 +53,7 @@ export const demands = {
   /** The command lists or counts keys with a prefix, or in a range. */
   list: of('read', read),
   range: of('read', read),
-  /** The command follows changes. The kernel has its prefixes checked as keys, also while it waits. */
+  /** The command follows changes. The kernel has its prefixes checked separately, also while it waits. */
   changes: of('read'),
   /** The command searches keys, and returns those that the user may read. */
   find: of('read'),

@@ -1,15 +1,17 @@
 /**
- * Checks a command against the permissions of a user. Every path goes through `refusal`: commands alone and in
- * transactions, on both protocols (assembly/front/permissions.ts), and those that scripts call.
+ * Checks a command against the permissions of a user. Every path goes through `denialOfLine` or `denialOfResp`:
+ * commands alone and in transactions, on both protocols (assembly/front/permissions.ts), and those that scripts call.
  *
- * The command table says what each command needs (`Need`). A user has permissions by category, and by prefix of keys
- * and channels.
+ * The command table says what each command needs (`Need`). A user has permissions for categories and single commands
+ * (command-rules.ts), and for prefixes and exact names of keys and channels.
  *
- * The function reads words where they are, in the memory of the kernel, and makes no object.
+ * The checks read arguments in place, in the kernel's memory. They create an object only to report a denial, or to look
+ * up a subcommand, which the kernel never runs itself.
  */
+import { counterpartOf, type Overrides } from './command-rules.js';
 import { atomicClauses, type Command, commands } from './commands.js';
-import { Access, demands, type Need } from './needs.js';
-import { redisCommands } from './redis-commands.js';
+import { Access, categories, demands, type Need } from './needs.js';
+import { redisCommands, redisRows } from './redis-commands.js';
 import { allKeys, firstKey, isName, type KeySpec, lastKey, oneKey, secondKey, type WordReader } from './redis-keys.js';
 import { sentinelChannels } from './sentinel.js';
 
@@ -20,12 +22,36 @@ export interface Rule {
 
 export interface Permissions {
   readonly categories: number;
+  /** Undefined: the categories decide about every command. */
+  readonly overrides: Overrides | undefined;
   readonly rules: readonly Rule[];
+  /** Each of these covers only the name that equals its `prefix`. */
+  readonly exactRules: readonly Rule[];
 }
 
 /** Why a command is refused; 0: it is not. */
-export const Refusal = { none: 0, login: 1, command: 2, key: 3, channel: 4, listing: 5 } as const;
+export const Refusal = { none: 0, login: 1, command: 2, key: 3, channel: 4, listing: 5, subcommand: 6 } as const;
 export type Refusal = (typeof Refusal)[keyof typeof Refusal];
+
+export interface Denial {
+  readonly refusal: Refusal;
+  /** The name of the command, as rules spell it. */
+  readonly command: string;
+  /** What the user lacks permission for: the command, or the first bytes of a key, prefix or channel. */
+  readonly object: string;
+}
+
+const maxObjectBytes = 256;
+
+export const commandDenial = (command: string, refusal: Refusal = Refusal.command): Denial => ({
+  refusal,
+  command,
+  object: command,
+});
+
+/** Whether the user may run a command that, without a rule of its own, needs this category. */
+export const mayRun = (permissions: Permissions, command: string, category: number): boolean =>
+  permissions.overrides?.get(command) ?? (permissions.categories & category) !== 0;
 
 /** Words of a command: `table` has an address and a length for each, from `at` on, and `bytes` has their bytes. */
 export interface Words {
@@ -44,32 +70,76 @@ const secondWord: Places = [{ place: secondKey }];
 const lineKeys = ({ max, needs }: Command): Places =>
   max === MANY ? allWords : needs === 'commit' ? secondWord : oneWord;
 
-/**
- * Whether the user may carry out a command of the line protocol, by its code. `permissions`: undefined before a log-in.
- */
-export function refusalOfLine(permissions: Permissions | undefined, code: number, words: Words): Refusal {
+const lineNames = commands.map(({ name }) => counterpartOf(name));
+
+/** Checks a command of the line protocol, by its code. `permissions` is undefined before a login. */
+export function denialOfLine(permissions: Permissions | undefined, code: number, words: Words): Denial | undefined {
   const command = commands[code - 1]!;
-  return refusal(permissions, command.needs, lineKeys(command), words);
+  const { needs } = command;
+  // INCR key amount [PX ms]
+  const name = command.name === 'INCR' && words.count % 2 === 1 ? 'incrby' : lineNames[code - 1]!;
+  const { category } = demands[needs];
+  if (category === 0) return undefined;
+  if (permissions === undefined) return commandDenial(name, Refusal.login);
+  if (needs === 'atomic') return denialOfClauses(permissions, words);
+  if (!mayRun(permissions, name, category)) return commandDenial(name);
+  if (readsValues(needs, words) && !mayRun(permissions, 'get', category | categories.read)) return commandDenial('get');
+  return denialOfArguments(permissions, name, needs, lineKeys(command), words);
 }
 
-/** Whether the user may carry out a command of RESP, by its place in the table. */
-export function refusalOfResp(permissions: Permissions | undefined, place: number, words: Words): Refusal {
-  const command = redisCommands[place]!;
-  return refusal(permissions, command.needs, command.keys, words);
+/** Whether an option makes COMMIT or RANGE reveal values, which their counterparts do not. */
+function readsValues(need: Need, words: Words): boolean {
+  if (need !== 'range') return need === 'commit' && words.count > 1;
+  for (let i = 3; i < words.count; i++)
+    if (isName(inMemory, words, i, 'VALUES') || isName(inMemory, words, i, 'REVISIONS')) return true;
+  return false;
 }
 
-function refusal(permissions: Permissions | undefined, need: Need, keys: Places, words: Words): Refusal {
-  const { category, access } = demands[need];
-  if (category === 0) return Refusal.none;
-  if (permissions === undefined) return Refusal.login;
-  if ((permissions.categories & category) === 0) return Refusal.command;
-  if (access.length === 0) return Refusal.none;
-  if (need === 'flush') return permissions.rules.some(writesAll) ? Refusal.none : Refusal.key;
-  if (need === 'list') return mayList(permissions, words) ? Refusal.none : Refusal.listing;
-  if (need === 'range') return mayRange(permissions, words) ? Refusal.none : Refusal.listing;
-  if (need === 'atomic') return mayUseClauses(permissions, words) ? Refusal.none : Refusal.key;
-  if (need === 'publish' || need === 'subscribe')
-    return mayUseChannels(permissions, need, words) ? Refusal.none : Refusal.channel;
+/**
+ * Checks a Redis command, by its place in the table. The further category that some subcommands need is checked when
+ * they run (src/server/requests/handler.ts).
+ */
+export function denialOfResp(permissions: Permissions | undefined, place: number, words: Words): Denial | undefined {
+  const { name: parent, needs, keys, subcommands } = redisCommands[place]!;
+  const { category } = demands[needs];
+  if (category === 0) return undefined;
+  if (permissions === undefined) return commandDenial(parent, Refusal.login);
+  const hasSubcommand = subcommands.length > 0 && words.count > 1;
+  const name = (hasSubcommand && redisRows.get(`${parent}|${textOf(words, 1).toLowerCase()}`)?.name) || parent;
+  if (mayRun(permissions, name, category)) return denialOfArguments(permissions, name, needs, keys, words);
+  // As released, the reply to a user that has only categories names the command without its subcommand.
+  return commandDenial(name, name !== parent && permissions.overrides ? Refusal.subcommand : Refusal.command);
+}
+
+/** Checks the prefixes of a CHANGES that begins or waits. They are the words after the first. */
+export function denialOfWatch(permissions: Permissions | undefined, words: Words): Denial | undefined {
+  if (permissions === undefined) return commandDenial('changes', Refusal.login);
+  if (!mayRun(permissions, 'changes', categories.read)) return commandDenial('changes');
+  for (let i = 1; i < words.count; i++)
+    if (uncovered(permissions.rules, read, words, i) !== 0) return listingDenial('changes', textOf(words, i));
+  return undefined;
+}
+
+const listingDenial = (command: string, prefix: string): Denial => ({
+  refusal: Refusal.listing,
+  command,
+  object: `${prefix}*`,
+});
+
+function denialOfArguments(
+  permissions: Permissions,
+  command: string,
+  need: Need,
+  keys: Places,
+  words: Words,
+): Denial | undefined {
+  const { access } = demands[need];
+  if (access.length === 0) return undefined;
+  if (need === 'flush')
+    return permissions.rules.some(writesAll) ? undefined : { refusal: Refusal.key, command, object: '*' };
+  if (need === 'list') return denialOfList(permissions, command, words);
+  if (need === 'range') return mayRange(permissions, words) ? undefined : listingDenial(command, textOf(words, 1));
+  if (need === 'publish' || need === 'subscribe') return denialOfChannels(permissions, command, need, words);
   const more = (need === 'set' && dependsOnOld(words)) || (need === 'score' && increments(words)) ? read : 0;
   for (let n = 0; n < keys.length; n++) {
     const { place } = keys[n]!;
@@ -78,17 +148,18 @@ function refusal(permissions: Permissions | undefined, need: Need, keys: Places,
     const last = lastKey(place, inMemory, words, first);
     for (let i = first; i <= last; i += place.step) {
       const isAllowed = need === 'script' ? mayDeclare(permissions, words, i) : covers(permissions, wanted, words, i);
-      if (!isAllowed) return Refusal.key;
+      if (!isAllowed) return { refusal: Refusal.key, command, object: textOf(words, i) };
     }
   }
-  return Refusal.none;
+  return undefined;
 }
 
-function mayUseChannels(permissions: Permissions, need: 'publish' | 'subscribe', words: Words): boolean {
-  if (need === 'publish') return covers(permissions, Access.channel, words, 1);
-  for (let i = 1; i < words.count; i++)
-    if (!covers(permissions, Access.channel, words, i) && !isForSentinel(words, i)) return false;
-  return true;
+function denialOfChannels(permissions: Permissions, command: string, need: Need, words: Words): Denial | undefined {
+  const isPublish = need === 'publish';
+  for (let i = 1; i < (isPublish ? Math.min(2, words.count) : words.count); i++)
+    if (!covers(permissions, Access.channel, words, i) && (isPublish || !isForSentinel(words, i)))
+      return { refusal: Refusal.channel, command, object: textOf(words, i) };
+  return undefined;
 }
 
 const { read } = Access;
@@ -109,6 +180,12 @@ const isForSentinel = (words: Words, i: number): boolean =>
 const startOf = ({ table, at }: Words, i: number): number => table[at + 2 * i]! >>> 0;
 const lengthOf = ({ table, at }: Words, i: number): number => table[at + 2 * i + 1]!;
 
+function textOf(words: Words, i: number): string {
+  const { buffer, byteOffset } = words.bytes;
+  const length = Math.min(lengthOf(words, i), maxObjectBytes);
+  return Buffer.from(buffer, byteOffset + startOf(words, i), length).toString('latin1');
+}
+
 const inMemory: WordReader<Words> = {
   count: (words) => words.count,
   length: lengthOf,
@@ -124,13 +201,21 @@ function hasPrefix(words: Words, i: number, prefix: Uint8Array): boolean {
   return true;
 }
 
-/** Whether rules give all of this access to the name in word `i`. */
-function covers({ rules }: Permissions, access: number, words: Words, i: number): boolean {
+/** The part of this access that no rule gives to all names that begin with word `i`. */
+function uncovered(rules: readonly Rule[], access: number, words: Words, i: number): number {
   let missing = access;
   for (let r = 0; r < rules.length && missing !== 0; r++) {
     const rule = rules[r]!;
     if ((rule.access & missing) !== 0 && hasPrefix(words, i, rule.prefix)) missing &= ~rule.access;
   }
+  return missing;
+}
+
+/** Whether rules give all of this access to the name in word `i`. */
+function covers({ rules, exactRules }: Permissions, access: number, words: Words, i: number): boolean {
+  let missing = uncovered(rules, access, words, i);
+  for (let r = 0; r < exactRules.length && missing !== 0; r++)
+    if (isWord(words, i, exactRules[r]!.prefix)) missing &= ~exactRules[r]!.access;
   return missing === 0;
 }
 
@@ -158,20 +243,27 @@ const mayDeclare = (permissions: Permissions, words: Words, i: number): boolean 
   covers(permissions, read, words, i) || covers(permissions, Access.write, words, i);
 
 const clausesOf = (usages: readonly string[], access: number) =>
-  usages.map((usage) => usage.split(' ')).map(([name, ...rest]) => ({ name: name!, length: 1 + rest.length, access }));
+  usages
+    .map((usage) => usage.split(' '))
+    .map(([name, ...rest]) => ({ name: name!, command: counterpartOf(name!), length: 1 + rest.length, access }));
 const clauses = [...clausesOf(atomicClauses.conditions, read), ...clausesOf(atomicClauses.effects, Access.write)];
 
 /** ATOMIC. The command itself refuses a word that is no clause, and a clause that lacks arguments. */
-function mayUseClauses(permissions: Permissions, words: Words): boolean {
+function denialOfClauses(permissions: Permissions, words: Words): Denial | undefined {
+  if (!permissions.overrides && (permissions.categories & categories.write) === 0) return commandDenial('atomic');
   for (let i = 1; i + 1 < words.count; ) {
     let found = 0;
     while (found < clauses.length && !isName(inMemory, words, i, clauses[found]!.name)) found++;
     const clause = clauses[found];
-    if (clause === undefined) return true;
-    if (!covers(permissions, clause.access, words, i + 1)) return false;
+    if (clause === undefined) return undefined;
+    const { command, access } = clause;
+    if (!mayRun(permissions, command, categories.write | (access === read ? categories.read : 0)))
+      return commandDenial(command);
+    if (!covers(permissions, access, words, i + 1))
+      return { refusal: Refusal.key, command, object: textOf(words, i + 1) };
     i += clause.length;
   }
-  return true;
+  return undefined;
 }
 
 const readsAll = ({ access, prefix }: Rule): boolean => (access & read) !== 0 && prefix.length === 0;
@@ -179,8 +271,9 @@ const readsAll = ({ access, prefix }: Rule): boolean => (access & read) !== 0 &&
 const writesAll = ({ access, prefix }: Rule): boolean => (access & Access.write) !== 0 && prefix.length === 0;
 
 /** KEYS and COUNT. A prefix stands before the options of KEYS, which have two words each. */
-function mayList(permissions: Permissions, words: Words): boolean {
-  return words.count % 2 === 0 ? covers(permissions, read, words, 1) : permissions.rules.some(readsAll);
+function denialOfList({ rules }: Permissions, command: string, words: Words): Denial | undefined {
+  if (words.count % 2 === 1) return rules.some(readsAll) ? undefined : listingDenial(command, '');
+  return uncovered(rules, read, words, 1) === 0 ? undefined : listingDenial(command, textOf(words, 1));
 }
 
 /** RANGE from to. Both ends are in the range of one prefix, of which the second is the end at most. */
@@ -204,7 +297,7 @@ function isEnd(words: Words, i: number, prefix: Uint8Array): boolean {
 /** The category of a need, as a bit; 0: any client may run such commands. */
 export const needCategory = (need: Need): number => demands[need].category;
 
-/** Puts words of text together as `refusal` reads them. Their characters are bytes. */
+/** Puts words of text together as the checks read them. Their characters are bytes. */
 export function wordsOf(words: readonly string[]): Words {
   const table = new Uint32Array(2 * words.length);
   let end = 0;

@@ -436,6 +436,12 @@ const ofNode = [
         '[categoryname]',
         'Returns the categories, or the commands of one',
       ),
+      sub('log', -2, admin, 'admin').docs(
+        '6.0.0',
+        cost.elements,
+        '[operation(count|RESET)]',
+        'Returns or clears the recent denials on this node',
+      ),
       sub('genpass', -2, unscripted).docs('6.0.0', fixed, '[bits]', 'Returns a random password'),
       help('6.0.0'),
     )

@@ -17,7 +17,15 @@ import { pad4 } from '../format/format.js';
 import { type Latin1Buffer, latin1View } from '../format/latin1.js';
 import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
 import { DATABASE_COUNT, type DatabaseMode, databaseModes } from '../protocol/databases.js';
-import { type Permissions, Refusal, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
+import {
+  type Denial,
+  denialOfLine,
+  denialOfResp,
+  denialOfWatch,
+  type Permissions,
+  Refusal,
+  type Words,
+} from '../protocol/permissions.js';
 import { redisCommands } from '../protocol/redis-commands.js';
 import { type MonitorVisitor, readMonitored } from './excerpts.js';
 import { maxWords } from './packed-words.js';
@@ -33,6 +41,9 @@ import {
   type StoreSink,
 } from './store.js';
 import { commandsByNumber, FailedCalls, RESP_BASE, readTally, type Tally } from './tally.js';
+
+/** In a permission check, this stands for the prefixes of CHANGES (assembly/front/permissions.ts). */
+const WATCHED_PREFIXES = 0;
 
 const TWO_32 = 4_294_967_296;
 /** Short words are slices of one text, which saves calls into the runtime. A word keeps so many bytes alive. */
@@ -77,8 +88,10 @@ export class WasmFront {
   private nowMs = 0;
   /** Address of the buffer for MONITOR, or 0. */
   private monitoredAt = 0;
-  /** Slots of which a command was refused since the last `drain`. */
-  private readonly refused = new Set<number>();
+  /** The result of the last permission check. The kernel may check a command several times before it replies. */
+  private denial: Denial | undefined;
+  /** The denials that the kernel has replied since the last `drain`. */
+  private readonly refused: [slot: number, denial: Denial, isQueued: boolean][] = [];
   /** The keys that tracking clients have read since the last `drain`, by slot. */
   private readonly tracked = new Map<number, string[]>();
   private latin1: Latin1Buffer | undefined;
@@ -107,6 +120,7 @@ export class WasmFront {
     const { maxKey, maxValue, maxLine, maxReply, maxTransaction, maxEntry } = limits;
     this.u32.set([maxKey, maxValue, maxLine, maxReply, maxTransaction, maxEntry], this.argsAt / 4);
     this.maxEntry = maxEntry;
+    kernel.denied = (slot, isQueued) => void this.refused.push([slot, this.denial!, isQueued]);
     kernel.judge = (slot, command, words, count) => this.judge(slot, command, words, count);
     kernel.owner = (slot) => this.owners[slot]?.() ?? 0;
     kernel.tracks = (slot, key, length) => this.noteTracked(slot, key, key + length);
@@ -169,12 +183,10 @@ export class WasmFront {
     this.words.at = at >>> 2;
     this.words.count = count;
     const permissions = this.permissions[slot];
-    const refusal =
-      command < RESP_BASE
-        ? refusalOfLine(permissions, command, this.words)
-        : refusalOfResp(permissions, command - RESP_BASE, this.words);
-    if (refusal !== Refusal.none) this.refused.add(slot);
-    return refusal;
+    if (command === WATCHED_PREFIXES) this.denial = denialOfWatch(permissions, this.words);
+    else if (command < RESP_BASE) this.denial = denialOfLine(permissions, command, this.words);
+    else this.denial = denialOfResp(permissions, command - RESP_BASE, this.words);
+    return this.denial?.refusal ?? Refusal.none;
   }
 
   private noteTracked(slot: number, start: number, end: number): void {
@@ -296,8 +308,7 @@ export class WasmFront {
   }
 
   drain(sink: StoreSink): void {
-    for (const slot of this.refused) sink.refused?.(slot);
-    this.refused.clear();
+    if (this.refused.length > 0) for (const refused of this.refused.splice(0)) sink.refused?.(...refused);
     for (let block = this.exports.outputNext!(); block !== 0; block = this.exports.outputNext!()) {
       this.handOut(address(block), sink);
     }

@@ -81,7 +81,7 @@ export function printJson(node: number): void {
 function jsonLine(level: LogLevel, text: string, { event, ...fields }: LogEvent): string | undefined {
   if (jsonNode === undefined) return undefined;
   const time = new Date().toISOString();
-  return JSON.stringify({ time, level, node: jsonNode, event, message: oneLine(text), ...fields });
+  return printable(JSON.stringify({ time, level, node: jsonNode, event, message: oneLine(text), ...fields }));
 }
 
 /** What any command finds before the first start. Addresses that the user chose need no such advice. */

@@ -13,8 +13,8 @@ import { shown } from './tally.js';
 
 /** Only replicas and the nodes of a Redis Cluster send these. */
 const internalCommands = /^(psync|sync|replconf|restore-asking)$/;
-/** ACL LIST shows these for every user, and they grant nothing that a cluster could withhold. */
-const idleRules = /^((skip-)?sanitize-payload|alldbs)$/;
+/** ACL LIST shows this for every user, and it grants nothing that a cluster could withhold. */
+const idleRule = 'alldbs';
 
 /** Lines that do not begin with a blank, because scripts read those as the reasons for skipped keys. */
 export async function compatibilityOf(url: Address): Promise<string> {
@@ -61,9 +61,9 @@ export function aboutServer(info: string): Words {
 function aboutUser(line: string): Words {
   const [, name = '', ...rules] = line.match(/\([^)]*\)|\S+/g) ?? [];
   const refused = rules.filter(
-    (rule) => !rule.startsWith('#') && !idleRules.test(rule) && typeof applyRules(newUser(name), [rule]) === 'string',
+    (rule) => !rule.startsWith('#') && rule !== idleRule && typeof applyRules(newUser(name), [rule]) === 'string',
   );
   if (refused.length === 0) return [];
-  const reason = 'permissions go by key prefix and command category';
+  const reason = 'it accepts only its own commands, key prefixes and exact keys';
   return [`the user ${shown(name)} has rules that Distributed refuses, because ${reason}: ${refused.join(' ')}`];
 }

@@ -4,16 +4,16 @@
  * the command.
  */
 import { expect, it } from 'vitest';
-import { categories } from '../../src/protocol/needs.js';
+import { redisCategories } from '../../src/protocol/command-rules.js';
 import { type RespValue, respValue } from '../../src/protocol/resp-client.js';
 import { Cluster, freePort } from '../support/cluster.js';
 import { request } from './fixtures.js';
 import { RespConnection } from './play.js';
 import { withRedis } from './redis-server.js';
 
-const rules = Object.keys(categories).flatMap((name) => [`+@${name}`, `+@all -@${name}`]);
+const rules = redisCategories.flatMap((name) => [`+@${name}`, `+@all -@${name}`]);
 
-const aboutUsers = 'acl|users acl|list acl|getuser acl|setuser acl|deluser';
+const aboutUsers = 'acl|users acl|list acl|getuser acl|setuser acl|deluser acl|log';
 const harmlessAcl = 'acl|whoami acl|cat acl|genpass';
 /** These need both of their categories. */
 const changesLibraries = 'function|load function|restore function|delete function|flush';

@@ -72,7 +72,7 @@ it('bounds a run in commands and in bytes', () => {
 it.each(['resp', 'line'] as const)('ends a run before a command that the user may not run: %s', (protocol) => {
   const { store, slot, runOf, replies } = connect(protocol);
   const rules = [{ access: Access.read | Access.write, prefix: Buffer.from('a') }];
-  store.allow(slot, { categories: EVERY_CATEGORY, rules });
+  store.allow(slot, { categories: EVERY_CATEGORY, overrides: undefined, exactRules: [], rules });
   expect(runOf('COPY a1 a2', 'DECR a1', 'DECR b')).toEqual(['COPY a1 a2', 'DECR a1']);
   expect(replies()).toMatch(/^(-NOPERM|ERR denied) /);
 });
@@ -113,7 +113,7 @@ it('keeps a transaction out of runs if it watches keys, or has a command that th
   store.release(slot);
   expect(names(nextRun())).toBe('EXEC');
   const rules = [{ access: Access.read | Access.write, prefix: Buffer.from('a') }];
-  store.allow(slot, { categories: EVERY_CATEGORY, rules });
+  store.allow(slot, { categories: EVERY_CATEGORY, overrides: undefined, exactRules: [], rules });
   store.release(slot);
   expect(nextRun()).toEqual(['COPY a1 a2']);
   expect(replies()).toMatch(/^\+OK\r\n-NOPERM .*\r\n-EXECABORT /);

@@ -53,7 +53,7 @@ describe('rules', () => {
     expect(describeUser(again)).toBe(line);
   });
 
-  it.each(['~a', '~a?*', '+set', '+@string', '#abc', '(~a*)', '-'])('%s is refused', (rule) => {
+  it.each(['~', '~*a', '~a?*', '+cas', '+select|0', '+@json', '#abc', '(~a*)', '-'])('%s is refused', (rule) => {
     expect(changed(rule)).toMatch(/^ERR Error in ACL SETUSER modifier '/);
   });
 

@@ -8,6 +8,7 @@ import { base64Format, eventFormat, type Format, jsonFormat, ReplyEncoder } from
 import { ReplyQueue } from '../../src/rest/reply-queue.js';
 import { type RestTestServer, startTestServer } from '../../src/test-server/test-server.js';
 import { until } from '../support/cluster.js';
+import { sampleCommands } from '../support/sample-commands.js';
 import { bearer, call, failure, newSecret, open, result } from './support.js';
 
 let server: RestTestServer;
@@ -274,4 +275,18 @@ it('takes any token only at a loopback name, and only while `default` is open', 
   await call(restUrl, ['ACL', 'SETUSER', 'default', `>${secret}`]);
   expect(await call(restUrl, ['PING'])).toEqual(failure(401, /^WRONGPASS/));
   expect(await call(restUrl, ['PING'], bearer(`default:${secret}`))).toEqual(result('PONG'));
+});
+
+it('denies each command by its own rule, alone, in a pipeline and in a transaction', async () => {
+  const { as } = await userWith('limited', '~*', '&*');
+  let denials = 0;
+  for (const { name, args } of sampleCommands) {
+    expect(await call(url, ['ACL', 'SETUSER', 'limited', '+@all', `-${name}`])).toEqual(result('OK'));
+    for (const path of ['', '/pipeline', '/multi-exec']) {
+      const reply = JSON.stringify((await call(url + path, path ? [args] : args, as)).body);
+      if (reply.includes(`no permissions to run the '${name}'`)) denials++;
+      else expect(reply, name + path).toContain('not allowed here over HTTP');
+    }
+  }
+  expect(denials).toBeGreaterThan(750);
 });

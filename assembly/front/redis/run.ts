@@ -52,7 +52,7 @@ export function runRequest(c: Connection, next: usize, end: usize): u32 {
   clearTransform();
   front.command = command;
   const refusal = refusalOf(c, id);
-  if (refusal != 0) return markAborted(c, refuseFor(c, refusal, command.name, command.nameLength));
+  if (refusal != 0) return denyRequest(c, refusal, command);
   const code = codeOf(c, command, next, end);
   if ((c.flags & Flag.SUBSCRIBER) != 0 && code != RespCmd.QUIT) return hostCommand(c, code == RespCmd.RESET);
   const unmapped = code != 0 && mayNeedMapping(c) ? mapKeys(c, keysOfRequest(code)) : 0;
@@ -89,6 +89,13 @@ export function waitOrRefuseRequest(c: Connection, cause: u32): u32 {
   if (front.command.code == RespCmd.WATCH) failWatch(c);
   if (front.command.code == RespCmd.EXEC) multi.endMulti(c);
   return markAborted(c, Cause.NONE);
+}
+
+/** As in Redis, a denied EXEC discards its transaction. */
+function denyRequest(c: Connection, refusal: u32, command: RedisCommand): u32 {
+  const cause = refuseFor(c, refusal, command.name, command.nameLength);
+  if (cause == Cause.NONE && command.code == RespCmd.EXEC && (c.flags & Flag.MULTI) != 0) multi.endMulti(c);
+  return markAborted(c, cause);
 }
 
 function refuseMapping(c: Connection, error: u32): u32 {

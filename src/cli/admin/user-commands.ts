@@ -11,6 +11,8 @@ On the machine of a node, these commands need no log-in if they may read its dat
 
 Examples:
   distributed user add app --keys app: --read shared:
+  distributed user add worker --keys bull: --commands "+client|list -keys"
+  distributed user add backup --backup
   distributed user add root --admin
   distributed user token app
   distributed user rules default off
@@ -22,6 +24,8 @@ interface AddFlags {
   readonly keys?: readonly string[];
   readonly read?: readonly string[];
   readonly channels?: readonly string[];
+  readonly commands?: readonly string[];
+  readonly backup?: boolean;
   readonly admin?: boolean;
 }
 
@@ -34,6 +38,13 @@ const prefixes = (flags: string, description: string) =>
     const start = prefix.slice(0, prefix.indexOf('*'));
     throw new InvalidArgumentError(`It should be how the names begin, without a star: ${start || "'' for all"}.`);
   });
+
+function commandRules(text: string, before: readonly string[] = []): readonly string[] {
+  const rules = text.match(/[^\s,]+/g) ?? [];
+  if (rules.length > 0 && rules.every((rule) => /^[+-][^-]/.test(rule))) return [...before, ...rules];
+  throw new InvalidArgumentError('Begin each rule with + to allow a command, or with - to deny it: "+info -keys".');
+}
+
 const say = (text: string): void => void process.stdout.write(`${text}\n`);
 
 const expectUser = async (send: Send, command: Command, name: string): Promise<void> => {
@@ -91,6 +102,8 @@ function listAndAdd(user: Command, send: Send): void {
     .addOption(prefixes('--keys <prefix>', 'allow reading and writing keys with this prefix; may be repeated'))
     .addOption(prefixes('--read <prefix>', 'allow reading keys with this prefix; may be repeated'))
     .addOption(prefixes('--channels <prefix>', 'allow channels with this prefix; may be repeated'))
+    .option('--commands <rules>', 'allow or deny commands, such as "+client|list -keys"; may be repeated', commandRules)
+    .option('--backup', 'allow backups and exports, which contain every key and password hash')
     .option('--admin', 'grant all permissions')
     .action(async (name: string, flags: AddFlags, command: Command) => {
       const rules = rulesOf(flags);
@@ -130,7 +143,7 @@ function rulesAndRemove(user: Command, send: Send): void {
   user
     .command('rules')
     .description(
-      'Applies rules of ACL SETUSER, such as on, off, ~app:*, %R~shared:*, +@all and -@admin. Put flags before the name.',
+      'Applies rules of ACL SETUSER, such as on, off, ~app:*, %R~shared:*, +@all and -keys. Put flags before the name.',
     )
     .passThroughOptions()
     .argument('<name>', 'name of the user')
@@ -158,16 +171,17 @@ function rulesAndRemove(user: Command, send: Send): void {
     });
 }
 
-function rulesOf({ keys = [], read = [], channels = [], admin }: AddFlags): string[] {
-  if (admin) return ['allkeys', 'allchannels', '+@all'];
-  if (keys.length + read.length + channels.length === 0)
-    throw new CliError("say what the user may do: --keys, --read, --channels or --admin; --keys '' is all keys", 2);
-  const rules = [
+function rulesOf({ keys = [], read = [], channels = [], commands = [], backup, admin }: AddFlags): string[] {
+  if (admin) return ['allkeys', 'allchannels', '+@all', ...commands];
+  const patterns = [
     ...keys.map((prefix) => `~${prefix}*`),
     ...read.map((prefix) => `%R~${prefix}*`),
     ...channels.map((prefix) => `&${prefix}*`),
   ];
-  return [...rules, '+@all', '-@dangerous'];
+  if (patterns.length + commands.length === 0 && !backup)
+    throw new CliError("say what the user may do: --keys, --read, --channels or --admin; --keys '' is all keys", 2);
+  const categories = patterns.length > 0 ? ['+@all', '-@dangerous'] : ['+@connection'];
+  return [...patterns, ...categories, ...(backup ? ['+backup'] : []), ...commands];
 }
 
 /** On a terminal, which does not show the password, the user types it twice. */

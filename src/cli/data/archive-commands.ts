@@ -8,7 +8,8 @@ import { period } from './moment.js';
 
 const followHelp = `
 It runs until it is stopped, moves to another node when one fails, and continues where it ended.
-The archive holds every value that was written, also deleted ones. Only administrators may follow.
+The archive holds every value that was written, also deleted ones.
+The user needs the permission of: distributed user add NAME --backup
 S3 takes AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL.
 
 Examples:

@@ -20,7 +20,7 @@ import { addOpenFlags, openFlagIn } from './open-flags.js';
 
 const backupHelp = `
 A backup is one moment of the whole state, with all writes that were acknowledged before it began.
-It has the users and their password hashes too. Any node sends one, to administrators only.
+It has the users and their password hashes too. Any node sends one, to users added with --backup or --admin.
 
 Examples:
   distributed backup save monday.backup
@@ -33,7 +33,7 @@ const exportHelp = `
 Each line is one key or a part of a collection. Keys are in no particular order:
   {"key":"session:7","value":"text","expires":"2030-01-31T12:00:00.000Z"}
   {"db":1,"key":"cart:7","type":"hash","value":[["apples","3"]]}
-Bytes that are not UTF-8 are in keyBase64 and valueBase64. Only administrators may export.
+Bytes that are not UTF-8 are in keyBase64 and valueBase64. The user needs the permission for backups.
 
 Examples:
   distributed export > all.jsonl

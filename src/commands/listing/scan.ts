@@ -1,7 +1,8 @@
 /** What KEYS and SCAN have in common, in a script and outside: arguments, and the keys that a user may list. */
 
+import { commandsNamed } from '../../protocol/command-rules.js';
 import { Access, categories } from '../../protocol/needs.js';
-import type { Permissions } from '../../protocol/permissions.js';
+import { mayRun, type Permissions, type Rule } from '../../protocol/permissions.js';
 import type { Allowed } from '../keyspace.js';
 import { Failure } from '../replies/reply.js';
 import { integerIn } from '../table/lookup.js';
@@ -22,42 +23,66 @@ export function endOf(prefix: string): string {
 export interface Scope {
   /** Sorted. None of them begins with another, so their ranges are disjoint and in order. */
   readonly prefixes: readonly string[];
+  /** Single keys that have none of these prefixes, sorted. */
+  readonly keys: readonly string[];
+  /** Whether the client may run any command that reads. */
+  readonly hasReadCommand: boolean;
   /** Equal for equal scopes, on every node. */
   readonly name: string;
 }
 
-function scopeFor(readable: readonly string[]): Scope {
+function scopeFor(readable: readonly string[], exact: readonly string[], hasReadCommand: boolean): Scope {
   const prefixes: string[] = [];
   for (const prefix of readable.toSorted())
     if (prefixes.length === 0 || !prefix.startsWith(prefixes.at(-1)!)) prefixes.push(prefix);
-  return { prefixes, name: prefixes.map((prefix) => `${prefix.length}:${prefix}`).join('') };
+  const keys = [...new Set(exact)].filter((key) => !prefixes.some((prefix) => key.startsWith(prefix))).sort();
+  const names = [
+    ...prefixes.map((prefix) => `${prefix.length}:${prefix}`),
+    ...keys.map((key) => `${key.length}=${key}`),
+  ];
+  return { prefixes, keys, hasReadCommand, name: names.join('') };
 }
 
-const fixedScopes = { all: scopeFor(['']), none: scopeFor([]) };
+const fixedScopes = { all: scopeFor([''], [], true), none: scopeFor([], [], false) };
 const scopes = new WeakMap<Permissions, Scope>();
+
+const readableIn = (rules: readonly Rule[]): readonly string[] =>
+  rules
+    .filter(({ access }) => (access & Access.read) !== 0)
+    .map(({ prefix }) => Buffer.from(prefix).toString('latin1'));
 
 export function scopeOf(permissions: Allowed): Scope {
   if (typeof permissions === 'string') return fixedScopes[permissions];
   if (!scopes.has(permissions)) {
-    const rules = permissions.rules.filter(({ access }) => (access & Access.read) !== 0);
-    scopes.set(permissions, scopeFor(rules.map(({ prefix }) => Buffer.from(prefix).toString('latin1'))));
+    const hasReadCommand = commandsNamed('@read')!.some((name) => mayRun(permissions, name, categories.read));
+    scopes.set(
+      permissions,
+      scopeFor(readableIn(permissions.rules), readableIn(permissions.exactRules), hasReadCommand),
+    );
   }
   return scopes.get(permissions)!;
 }
 
 export function mayRead(permissions: Allowed, key: string): boolean {
   if (typeof permissions === 'string') return permissions === 'all';
-  const { prefixes } = scopeOf(permissions);
-  return (permissions.categories & categories.read) !== 0 && prefixes.some((prefix) => key.startsWith(prefix));
+  const { prefixes, keys, hasReadCommand } = scopeOf(permissions);
+  return hasReadCommand && (prefixes.some((prefix) => key.startsWith(prefix)) || keys.includes(key));
 }
 
 /** What a cursor belongs to. */
 export const scopeName = (permissions: Allowed, database: number): string =>
   (database === 0 ? '' : `${database}/`) + scopeOf(permissions).name;
 
-/** The prefixes of the keys in a scope that begin with `prefix`, sorted and disjoint. */
-export function visible({ prefixes }: Scope, prefix: string): readonly string[] {
-  return prefixes.some((one) => prefix.startsWith(one)) ? [prefix] : prefixes.filter((one) => one.startsWith(prefix));
+/** `end` is exclusive, and empty if the range has no upper bound. */
+export type KeyRange = readonly [start: string, end: string];
+
+/** The ranges of the keys in a scope that begin with `prefix` and are not before `from`, sorted and disjoint. */
+export function visible({ prefixes, keys }: Scope, prefix: string, from = ''): readonly KeyRange[] {
+  const parts = prefixes.some((one) => prefix.startsWith(one)) ? [prefix] : prefixes;
+  return [...parts.map((one): KeyRange => [one, endOf(one)]), ...keys.map((key): KeyRange => [key, `${key}\0`])]
+    .filter(([start, end]) => start.startsWith(prefix) && (end === '' || from < end))
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([start, end]) => [from > start ? from : start, end]);
 }
 
 /** What a SCAN looks for. */

@@ -6,7 +6,7 @@ import { addCost } from '../../lua/deferred-cost.js';
 import type { Machine } from '../../lua/machine.js';
 import { isText, LuaError, type LuaFunction, LuaTable, toNumber, toText, type Value } from '../../lua/values.js';
 import type { Permissions } from '../../protocol/permissions.js';
-import { refusalInScript } from '../commands.js';
+import { denialOf } from '../commands.js';
 import { showDouble } from '../numbers/scores.js';
 import { Failure, type Reply } from '../replies/reply.js';
 import { commandNamed, redisVersion } from '../table/lookup.js';
@@ -133,7 +133,7 @@ export function redisLibrary(machine: Machine, running: () => Caller): LuaTable 
       const words = wordsOf(args, machine);
       if (words instanceof Failure) throw new LuaError(toValue(words));
       if (!commandNamed(words[0]!)) refuse('Invalid command passed to redis.acl_check_cmd()');
-      return [refusalInScript(running().permissions, words) === undefined];
+      return [denialOf(running().permissions, words) === undefined];
     },
   });
 }

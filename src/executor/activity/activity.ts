@@ -6,15 +6,27 @@
  * Caveat: a run on the node's thread that was taken back, because it was too long or met a reservation, does not count.
  */
 
+import type { Denial } from '../../protocol/permissions.js';
 import { spikeMs } from '../../replica/metrics/meters.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Client } from '../client.js';
-import type { Call, Cost } from '../request.js';
+import { type Call, type Cost, partsOf } from '../request.js';
 import { SlowLog } from './slow-log.js';
 import { commandOf, type LongReport, type Trace } from './trace.js';
 
 /** A node may run hundreds of long requests a second. Shorter ones than this are logged only for debugging. */
 const notableMs = 1_000;
+
+export type DenialContext = 'toplevel' | 'multi' | 'lua';
+
+export interface Denials {
+  add(client: Client, denial: Denial, context: DenialContext): void;
+}
+
+function contextOf({ program }: Call): DenialContext {
+  if (partsOf(program).some((part) => 'source' in part)) return 'lua';
+  return 'parts' in program ? 'multi' : 'toplevel';
+}
 
 export class Activity {
   readonly slowLog = new SlowLog();
@@ -23,14 +35,17 @@ export class Activity {
   /** The long requests under way, the oldest first. */
   readonly long = new Set<Trace>();
   readonly #replica: Replica;
+  readonly #denials: Denials;
 
-  constructor(replica: Replica) {
+  constructor(replica: Replica, denials: Denials) {
+    this.#denials = denials;
     this.#replica = replica;
   }
 
   /** A call has its reply. */
   ran(client: Client, call: Call, cost: Cost | undefined): void {
     if (!cost) return;
+    if (cost.denial) this.#denials.add(client, cost.denial, contextOf(call));
     const { meters, env } = this.#replica;
     const { micros } = cost;
     meters.hits += cost.hits;

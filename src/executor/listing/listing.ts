@@ -8,7 +8,7 @@
 
 import type { Allowed } from '../../commands/keyspace.js';
 import { globOf } from '../../commands/listing/glob.js';
-import { endOf, scanOf, scopeName, scopeOf, visible } from '../../commands/listing/scan.js';
+import { type KeyRange, scanOf, scopeName, scopeOf, visible } from '../../commands/listing/scan.js';
 import { Failure, type Reply, shortReplyBytes } from '../../commands/replies/reply.js';
 import { clientKey, databaseOf, storedKey, storedRange } from '../../protocol/databases.js';
 import { typeName } from '../../store/collections.js';
@@ -63,13 +63,13 @@ const enoughBytes = 4 * 1024 ** 2;
 const keysAtOnce = 100;
 
 /**
- * The next keys with a prefix, sorted, after this one; undefined: from the first one on. They are of one state, unless
- * very many deleted keys lie between them: then the node serves others meanwhile.
+ * The first keys of a range, sorted. They are of one state, unless very many deleted keys lie between them:
+ * then the node serves others meanwhile.
  */
-async function nextKeys({ executor, database }: Tools, prefix: string, after: string | undefined, limit: number) {
+async function nextKeys({ executor, database }: Tools, [first, to]: KeyRange, limit: number) {
   const { store } = executor.replica;
   const keys: string[] = [];
-  let from = after === undefined || after < prefix ? prefix : `${after}\0`;
+  let from = first;
   let bytes = 0;
   /** Undefined: the page is not complete yet. */
   const readSome = (): Page | undefined => {
@@ -77,7 +77,7 @@ async function nextKeys({ executor, database }: Tools, prefix: string, after: st
     while (keys.length < limit && bytes < enoughBytes) {
       const wanted = Math.min(keysAtOnce, limit - keys.length);
       let isPaused = false;
-      const [start, end] = isMapped ? storedRange(database, from, endOf(prefix)) : [from, endOf(prefix)];
+      const [start, end] = isMapped ? storedRange(database, from, to) : [from, to];
       const some = store.keys(start, end, wanted, store.logTime, (next) => {
         from = isMapped ? clientKey(next) : next;
         isPaused = true;
@@ -97,14 +97,13 @@ async function nextKeys({ executor, database }: Tools, prefix: string, after: st
   }
 }
 
-/** All keys with a prefix, page by page. */
-async function* allKeys(tools: Tools, prefix: string): AsyncGenerator<readonly string[]> {
-  let after: string | undefined;
-  for (;;) {
-    const page = await nextKeys(tools, prefix, after, pageKeys);
+/** All keys of a range, page by page. */
+async function* allKeys(tools: Tools, [start, end]: KeyRange): AsyncGenerator<readonly string[]> {
+  for (let from = start; ; ) {
+    const page = await nextKeys(tools, [from, end], pageKeys);
     yield page.keys;
     if (page.isLast) return;
-    after = page.keys.at(-1);
+    from = `${page.keys.at(-1)}\0`;
   }
 }
 
@@ -158,14 +157,13 @@ async function randomKey(_: readonly string[], tools: Tools): Promise<Reply> {
 
 // SCAN
 
-/** Up to `count` keys that have one of these prefixes and follow `after`. */
-async function pageOf(tools: Tools, parts: readonly string[], after: string | undefined, count: number): Promise<Page> {
+/** Up to `count` keys from these ranges. */
+async function pageOf(tools: Tools, parts: readonly KeyRange[], count: number): Promise<Page> {
   let keys: readonly string[] = [];
   let bytes = 0;
   for (const part of parts) {
-    if (after !== undefined && part < after && !after.startsWith(part)) continue;
     if (bytes > maxPageBytes) return { keys, isLast: false };
-    const page = await nextKeys(tools, part, after, count - keys.length);
+    const page = await nextKeys(tools, part, count - keys.length);
     keys = keys.concat(page.keys);
     if (!page.isLast) return { keys, isLast: false };
     for (const key of page.keys) bytes += key.length;
@@ -187,7 +185,8 @@ async function scan(args: readonly string[], tools: Tools): Promise<Reply> {
   const { cursor, count, glob, type } = what;
   const scope = scopeName(tools.permissions, tools.database);
   const after = cursor === undefined ? undefined : await tools.executor.cursors.find(scope, cursor);
-  const page = await pageOf(tools, visible(scopeOf(tools.permissions), glob.prefix), after, count);
+  const from = after === undefined ? '' : `${after}\0`;
+  const page = await pageOf(tools, visible(scopeOf(tools.permissions), glob.prefix, from), count);
   const names = await tools.executor.matcher.names(glob, page.keys);
   const found = type === undefined ? names : await ofType(tools, names, type);
   const { cursors, replica } = tools.executor;

@@ -18,6 +18,7 @@ import {
 import {
   ARENA_VERSION,
   CACHE_VERSION,
+  COMMAND_RULES_VERSION,
   DATABASE_VERSION,
   PARAMETERS_VERSION,
   REDIS_7_4_VERSION,
@@ -32,6 +33,7 @@ import { handOver } from '../health/handover.js';
 import { aloneReason } from '../options.js';
 import type { Replica } from '../replica.js';
 import { nextLimitIn } from '../settings.js';
+import { isNewerRule } from '../users/rules.js';
 import { hasParameters } from '../users/secrets.js';
 import { askStatus } from './ask.js';
 import { addGoal, cacheGoal, eventsGoal, type Goal, joinGoal, removeGoal, scriptGoal, userGoal } from './changes.js';
@@ -78,6 +80,8 @@ export function answerRequest(replica: Replica, line: string, answer: (line: str
     reply(lacking(replica, 'events of writes', REDIS_7_4_VERSION));
   else if (request.request === 'limit' && request.bytes > HEAP_LIMIT_BYTES && replica.versions.active < ARENA_VERSION)
     reply(lacking(replica, 'memory limits above 3GiB', ARENA_VERSION));
+  else if (hasNewerRule(request) && replica.versions.active < COMMAND_RULES_VERSION)
+    reply(lacking(replica, 'rules for single commands or exact names', COMMAND_RULES_VERSION));
   else if (request.request === 'databases') void replica.application.databases.enable().then(reply);
   else if (hasNewHash(request) && replica.versions.active < PARAMETERS_VERSION) reply(withoutParameters);
   else if (request.request === 'transfer') void transfer(replica, request.to ?? 0, reply);
@@ -86,6 +90,9 @@ export function answerRequest(replica: Replica, line: string, answer: (line: str
 
 const hasWriteEvents = (request: ClusterRequest): boolean =>
   request.request === 'events' && hasNewerClass(request.classes ?? '');
+
+const hasNewerRule = (request: ClusterRequest): boolean =>
+  request.request === 'user' && request.rules?.some(isNewerRule) === true;
 
 const hasNewHash = (request: ClusterRequest): boolean =>
   request.request === 'user' && request.rules?.some((rule) => rule[0] === '#' && hasParameters(rule.slice(1))) === true;

@@ -7,11 +7,14 @@
  *     {"format":1,"users":[{"name":"app","isOn":true,"isOpen":false,"secrets":["…"],"categories":255,
  *                           "rules":[[3,"app:"],[4,""]]}]}
  *
+ * From COMMAND_RULES_VERSION on, a user may also have `commands` and `exactRules`. Both are absent when empty.
+ *
  * Invariants: a name occurs once. Without a record, and in one that does not name it, `default` may do everything and
  * has no password, as on clusters from before there were users.
  */
+import { overridesOf } from '../../protocol/command-rules.js';
 import { categories, EVERY_CATEGORY } from '../../protocol/needs.js';
-import type { Permissions } from '../../protocol/permissions.js';
+import type { Permissions, Rule } from '../../protocol/permissions.js';
 
 /** The user of connections that have not logged in. */
 export const DEFAULT_USER = 'default';
@@ -29,6 +32,10 @@ export interface User {
   /** Categories of commands, bits. */
   readonly categories: number;
   readonly rules: readonly UserRule[];
+  /** Rules for exact names. */
+  readonly exactRules?: readonly UserRule[] | undefined;
+  /** The command rules in order, from the first that names no basic category (src/protocol/command-rules.ts). */
+  readonly commands?: readonly string[] | undefined;
 }
 
 export type UserList = readonly User[];
@@ -98,16 +105,16 @@ export function withUser(users: UserList, user: User): UserList {
   return [...others, user].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
+const compileRule = ([access, prefix]: UserRule): Rule => ({ access, prefix: Buffer.from(prefix, 'latin1') });
+
 /** What the user may do; `all`: everything, so nothing need be asked. */
 export function permissionsOf(user: User): Permissions | 'all' {
   const onAllKeys = user.rules.reduce((access, [bits, prefix]) => (prefix === '' ? access | bits : access), 0);
-  if (user.categories === EVERY_CATEGORY && onAllKeys === EVERY_ACCESS) return 'all';
-  const rules = user.rules.map(([access, prefix]) => ({ access, prefix: Buffer.from(prefix, 'latin1') }));
+  const overrides = user.commands && overridesOf(user.commands);
+  const deniesCommand = overrides !== undefined && [...overrides.values()].includes(false);
+  if (user.categories === EVERY_CATEGORY && onAllKeys === EVERY_ACCESS && !deniesCommand) return 'all';
+  const [rules, exactRules] = [user.rules.map(compileRule), (user.exactRules ?? []).map(compileRule)];
   // In older records `-@write` has left `dangerous` set. An administrator could give itself `write` anyway.
   const mayFlush = (user.categories & (categories.write | categories.admin)) !== 0;
-  return { categories: user.categories & ~(mayFlush ? 0 : categories.dangerous), rules };
-}
-
-export function isAdministrator({ categories: has }: Pick<User, 'categories'>): boolean {
-  return (has & categories.admin) !== 0;
+  return { categories: user.categories & ~(mayFlush ? 0 : categories.dangerous), overrides, rules, exactRules };
 }

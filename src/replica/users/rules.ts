@@ -1,20 +1,14 @@
 /**
- * The rules of ACL SETUSER, as Redis has them. A rule that the cluster could not enforce is refused: permissions go by
- * prefix (`~app:*`), and by category of commands (`+@read`).
+ * The rules of ACL SETUSER, as Redis has them. A rule that the cluster could not enforce is refused: a pattern is a
+ * prefix (`~app:*`) or an exact name, and there are no selectors.
  *
  * `>password` and `<password` are not among the rules here: the node that is asked replaces them by `#secret` and
  * `!secret` (acl.ts), so no password leaves it.
  */
-import { Access, type Category, categories, EVERY_CATEGORY } from '../../protocol/needs.js';
+import { bitsOfRule, commandsNamed, counterpartOf } from '../../protocol/command-rules.js';
+import { Access, categories, EVERY_CATEGORY } from '../../protocol/needs.js';
 import { newUser, type User, type UserRule } from './record.js';
 import { isSecret } from './secrets.js';
-
-/** Categories of Redis, as bits. To administer is dangerous too. */
-export const categoryBits = (name: string): number | undefined => {
-  if (name === 'all') return EVERY_CATEGORY;
-  if (name === 'dangerous') return categories.dangerous | categories.admin;
-  return Object.hasOwn(categories, name) ? categories[name as Category] : undefined;
-};
 
 const EVERY_KEY = Access.read | Access.write;
 const isChannel = ([access]: UserRule): boolean => access === Access.channel;
@@ -22,28 +16,36 @@ const isChannel = ([access]: UserRule): boolean => access === Access.channel;
 type Change = Partial<Omit<User, 'name'>>;
 
 /** What words without an argument do. */
-const words: Readonly<Record<string, (user: User) => Change>> = {
+const words: Readonly<Record<string, (user: User) => Change | string>> = {
   on: () => ({ isOn: true }),
   off: () => ({ isOn: false }),
   nopass: () => ({ isOpen: true, secrets: [] }),
   resetpass: () => ({ isOpen: false, secrets: [] }),
-  allkeys: (user) => withRule(user, [EVERY_KEY, '']),
-  resetkeys: ({ rules }) => ({ rules: rules.filter(isChannel) }),
-  allchannels: (user) => withRule(user, [Access.channel, '']),
-  resetchannels: ({ rules }) => ({ rules: rules.filter((rule) => !isChannel(rule)) }),
-  allcommands: () => ({ categories: EVERY_CATEGORY }),
-  nocommands: () => ({ categories: 0 }),
-  reset: ({ name }) => newUser(name),
+  allkeys: (user) => patternChange(user, EVERY_KEY, '*'),
+  resetkeys: (user) => keeping(user, isChannel),
+  allchannels: (user) => patternChange(user, Access.channel, '*'),
+  resetchannels: (user) => keeping(user, (rule) => !isChannel(rule)),
+  allcommands: (user) => commandChange(user, '+@all'),
+  nocommands: (user) => commandChange(user, '-@all'),
+  reset: ({ name }) => ({ ...newUser(name), exactRules: undefined, commands: undefined }),
+  // RESTORE always validates its payload.
+  'sanitize-payload': () => ({}),
+  'skip-sanitize-payload': () => ({}),
 };
 
-function withRule({ rules }: User, rule: UserRule): Change {
-  const isThere = rules.some(([access, prefix]) => access === rule[0] && prefix === rule[1]);
-  return isThere ? {} : { rules: [...rules, rule] };
+function including(rules: readonly UserRule[], rule: UserRule): readonly UserRule[] {
+  return rules.some(([access, prefix]) => access === rule[0] && prefix === rule[1]) ? rules : [...rules, rule];
 }
 
-/** The prefix that a pattern stands for; undefined: it is no prefix with a star behind it. */
-function prefixIn(pattern: string): string | undefined {
-  return /^[^*?[\]\\]*\*$/.test(pattern) ? pattern.slice(0, -1) : undefined;
+function keeping(user: User, isKept: (rule: UserRule) => boolean): Change {
+  const exactRules = user.exactRules?.filter(isKept);
+  return { rules: user.rules.filter(isKept), exactRules: exactRules?.length ? exactRules : undefined };
+}
+
+function patternChange(user: User, access: number, pattern: string): Change | string {
+  if (/^[^*?[\]\\]*\*$/.test(pattern)) return { rules: including(user.rules, [access, pattern.slice(0, -1)]) };
+  if (/^[^*?[\]\\ ]+$/.test(pattern)) return { exactRules: including(user.exactRules ?? [], [access, pattern]) };
+  return 'rights here go by prefix, such as app:*';
 }
 
 /** What a rule changes, or why it cannot. */
@@ -53,13 +55,11 @@ function changeOf(user: User, rule: string): Change | string {
   const [, mark, text] = /^([#!+-]|[~&]|%(?:r|w|rw|wr)~)(.*)$/is.exec(rule) ?? [];
   if (mark === undefined) return 'Syntax error';
   if (mark === '#' || mark === '!') return secretChange(user, mark, text!);
-  if (mark === '+' || mark === '-') return commandChange(user, mark, text!.toLowerCase());
-  const prefix = prefixIn(text!);
-  if (prefix === undefined) return 'rights here go by prefix, such as app:*';
-  if (mark === '&') return withRule(user, [Access.channel, prefix]);
+  if (mark === '+' || mark === '-') return commandChange(user, word);
+  if (mark === '&') return patternChange(user, Access.channel, text!);
   const kinds = mark === '~' ? 'rw' : mark.toLowerCase();
   const access = (kinds.includes('r') ? Access.read : 0) | (kinds.includes('w') ? Access.write : 0);
-  return withRule(user, [access, prefix]);
+  return patternChange(user, access, text!);
 }
 
 function secretChange({ secrets }: User, mark: string, secret: string): Change | string {
@@ -72,12 +72,27 @@ function secretChange({ secrets }: User, mark: string, secret: string): Change |
     : 'The password you are trying to remove from the user does not exist';
 }
 
-function commandChange({ categories: has }: User, mark: string, name: string): Change | string {
-  const bits = name.startsWith('@') ? categoryBits(name.slice(1)) : undefined;
-  if (bits === undefined) return 'commands are allowed by category here, see ACL CAT';
-  if (mark === '+') return { categories: has | bits };
-  // The commands of `dangerous` write. As in Redis, a command is removed with any category that it is in.
-  return { categories: has & ~bits & ~(name === '@write' ? categories.dangerous : 0) };
+function commandChange(user: User, rule: string): Change | string {
+  const bits = bitsOfRule(rule);
+  // The last copy of a rule overrides the earlier ones. Dropping them bounds the list.
+  const commands = [...(user.commands ?? []).filter((earlier) => earlier !== rule), rule];
+  if (bits === undefined) return commandsNamed(rule.slice(1)) ? { commands } : unknownCommand(rule);
+  return {
+    categories: rule[0] === '+' ? user.categories | bits : user.categories & ~bits,
+    commands: bits !== EVERY_CATEGORY && user.commands ? commands : undefined,
+  };
+}
+
+function unknownCommand(rule: string): string {
+  const counterpart = counterpartOf(rule.slice(1).toUpperCase());
+  const advice = commandsNamed(counterpart) ? `; use its Redis counterpart, ${rule[0]}${counterpart}` : '';
+  return `Unknown command or category name in ACL${advice}`;
+}
+
+/** Whether a rule needs COMMAND_RULES_VERSION, because an older member would ignore it. */
+export function isNewerRule(rule: string): boolean {
+  const change = changeOf(newUser(''), rule);
+  return typeof change !== 'string' && (change.commands ?? change.exactRules) !== undefined;
 }
 
 /** Applies rules in their order. Returns the error of Redis for the first that is wrong. */
@@ -93,13 +108,15 @@ export function applyRules(user: User, rules: readonly string[]): User | string 
 
 const marks: Readonly<Record<number, string>> = { 1: '%R~', 2: '%W~', 3: '~', 4: '&' };
 
-export const describeRules = ({ rules }: User, ofChannels: boolean): string =>
-  rules
-    .filter((rule) => isChannel(rule) === ofChannels)
-    .map(([access, prefix]) => `${marks[access]}${prefix}*`)
-    .join(' ');
+export function describeRules({ rules, exactRules = [] }: User, ofChannels: boolean): string {
+  const describe = (list: readonly UserRule[], suffix: string) =>
+    list.filter((rule) => isChannel(rule) === ofChannels).map(([access, name]) => `${marks[access]}${name}${suffix}`);
+  return [...describe(rules, '*'), ...describe(exactRules, '')].join(' ');
+}
 
-export function describeCommands({ categories: has }: User): string {
+export const describeCommands = (user: User): string => [describeCategories(user), ...(user.commands ?? [])].join(' ');
+
+function describeCategories({ categories: has }: User): string {
   if (has === EVERY_CATEGORY) return '+@all';
   const names = Object.entries(categories).filter(([, bit]) => (has & bit) !== 0);
   const isTooMuch = (has & categories.dangerous) !== 0 && (has & categories.admin) === 0;

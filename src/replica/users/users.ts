@@ -43,7 +43,8 @@ export interface LoggedUsers {
   readonly value: Uint8Array;
 }
 
-const textOf = ({ categories, rules }: User): string => JSON.stringify([categories, rules]);
+const textOf = ({ categories, rules, exactRules, commands }: User): string =>
+  JSON.stringify([categories, rules, exactRules, commands]);
 
 export class Users {
   readonly #replica: Replica;

@@ -16,7 +16,7 @@ import { firstWords, isSubscriber, type Submitted } from '../../executor/client.
 import { failure } from '../../executor/errors.js';
 import type { Executor } from '../../executor/executor.js';
 import { listings } from '../../executor/listing/listing.js';
-import { Refusal, refusalOfResp, wordsOf } from '../../protocol/permissions.js';
+import { denialOfResp, Refusal, wordsOf } from '../../protocol/permissions.js';
 import { redisCommands } from '../../protocol/redis-commands.js';
 import { isExecutable, type RedisCommand } from '../../protocol/redis-row.js';
 import { maxWords, PackedWords, WordBlocks } from '../../store/packed-words.js';
@@ -127,7 +127,7 @@ export class Intake {
   #end(connection: Connection, isQueued: boolean): Taken {
     const request = connection.largeRequest!;
     connection.largeRequest = undefined;
-    const refusal = request.refusal ?? refusalOf(request, connection);
+    const refusal = request.refusal ?? refusalOf(this.#executor, request, connection, isQueued);
     if (!refusal && !isQueued) return this.#submit(connection, request, maxLine);
     const queue = connection.largeQueue;
     if (!refusal && queue && !queue.refusal) {
@@ -230,7 +230,12 @@ function takesLarge(row: RedisCommand): boolean {
 const longValue = (bytes: number): Failure => new Failure(`ERR value of ${bytes} bytes; the limit is ${maxValue}`);
 
 /** Validates as the kernel does other requests. The executor checks the permissions for the later words. */
-function refusalOf(request: Gathered, { client, permissions }: Connection): Failure | undefined {
+function refusalOf(
+  { server }: Executor,
+  request: Gathered,
+  { client, permissions }: Connection,
+  isQueued: boolean,
+): Failure | undefined {
   const { words, longest, secondBytes } = request;
   const { blocks, count } = words.packed;
   const args = new PackedWords(blocks).take(firstWords, maxKey + 1);
@@ -244,8 +249,11 @@ function refusalOf(request: Gathered, { client, permissions }: Connection): Fail
   if ((row.needs === 'script' || row.needs === 'publish') && secondBytes > maxValue) return longValue(secondBytes);
   if (permissions === 'all') return undefined;
   const user = permissions === 'none' ? undefined : permissions;
-  const refusal = refusalOfResp(user, redisCommands.indexOf(row), wordsOf(args));
-  if (refusal === Refusal.none) return undefined;
+  const denial = denialOfResp(user, redisCommands.indexOf(row), wordsOf(args));
+  if (!denial) return undefined;
+  server.denials.add(client!, denial, isQueued ? 'multi' : 'toplevel');
+  const { refusal, command } = denial;
+  if (refusal === Refusal.subcommand) return new Failure(failure('mayNotRun').text.replace('\x01', command));
   if (refusal === Refusal.command) return new Failure(failure('mayNotRun').text.replace('\x01', row.name));
   return failure(
     refusal === Refusal.login ? 'notLoggedIn' : refusal === Refusal.key ? 'mayNotUseKey' : 'mayNotUseChannel',

@@ -6,11 +6,11 @@
 
 import type { Client } from '../../executor/client.js';
 import { endOneShots, isSubscriber, keepsSubscriptions } from '../../executor/client.js';
+import type { Denial } from '../../protocol/permissions.js';
 import { excerptOfPacked, monitoredSize } from '../../store/excerpts.js';
 import type { Packed } from '../../store/packed-words.js';
 import { LargeInput, type Sequenced, type Store, StoreEvent, type StoreSink } from '../../store/store.js';
 import type { Node } from '../node.js';
-import { hostOf } from '../users/gate.js';
 import type { Connection } from './connection.js';
 import type { Taken } from './intake.js';
 import { StoreEvents } from './store-events.js';
@@ -93,9 +93,9 @@ export class Serving implements StoreSink {
     this.event(StoreEvent.request, slot, this.#runs.push({ client: client!, requests: [], large }) - 1);
   }
 
-  refused(slot: number): void {
+  refused(slot: number, denial: Denial, isQueued: boolean): void {
     const client = this.#node.connections.bySlot[slot]?.client;
-    if (client) this.#node.journal.note('refused', client.identity.user, hostOf(client.remote));
+    if (client) this.#node.denials.add(client, denial, isQueued ? 'multi' : 'toplevel');
   }
 
   tracked(slot: number, keys: readonly string[]): void {

@@ -3,13 +3,14 @@
 import { Failure, Fields, ok, type Reply, Status } from '../../commands/replies/reply.js';
 import { integerIn, subcommandSyntaxError } from '../../commands/table/lookup.js';
 import type { Client } from '../../executor/client.js';
+import { categoryBits, commandsNamed, redisCategories } from '../../protocol/command-rules.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { categories, type Need } from '../../protocol/needs.js';
 import { needCategory } from '../../protocol/permissions.js';
 import { redisCommands } from '../../protocol/redis-commands.js';
 import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
 import { DEFAULT_USER, findUser, isUserName, newUser, type User } from '../../replica/users/record.js';
-import { applyRules, categoryBits, describeCommands, describeRules, describeUser } from '../../replica/users/rules.js';
+import { applyRules, describeCommands, describeRules, describeUser } from '../../replica/users/rules.js';
 import { digestOf, isOf, isSlow, isToken, secretOf } from '../../replica/users/secrets.js';
 import type { Node } from '../node.js';
 import { changeUser, unconfirmed } from '../users/administer.js';
@@ -32,8 +33,10 @@ export async function logIn(node: Node, client: Client, name: string, password: 
   const isRight = await node.logins.check(name, password, host, () => node.connections.isGone(client));
   if (isRight === undefined) return false;
   if (isRight) client.identity = { user: name, isProved: true };
-  if (name === LOCAL_USER || node.replica.users.find(name)) node.journal.note(isRight ? 'in' : 'wrong', name, host);
+  const isKnown = name === LOCAL_USER || node.replica.users.find(name) !== undefined;
+  if (isKnown) node.journal.note(isRight ? 'in' : 'wrong', name, host);
   else node.journal.noteUnknown(host);
+  if (isKnown && !isRight) node.denials.addFailedLogin(client, name);
   return isRight;
 }
 
@@ -133,9 +136,10 @@ function getUser({ node, args }: Request): Reply {
 
 function category({ args }: Request): Reply {
   if (args.length > 3) return subcommandSyntaxError(args);
-  if (args.length === 2) return Object.keys(categories);
-  const bits = categoryBits(args[2]!.toLowerCase());
-  if (bits === undefined) return new Failure(`ERR Unknown category '${args[2]}'`);
+  if (args.length === 2) return [...new Set([...Object.keys(categories), ...redisCategories])];
+  const wanted = args[2]!.toLowerCase();
+  const bits = categoryBits(wanted);
+  if (bits === undefined) return commandsNamed(`@${wanted}`) ?? new Failure(`ERR Unknown category '${args[2]}'`);
   const categoriesOf = (need: Need) => needCategory(need) | (need === 'flush' ? categories.write : 0);
   return redisCommands.filter(({ needs }) => (categoriesOf(needs) & bits) !== 0).map(({ name }) => name);
 }
@@ -154,6 +158,16 @@ function generate({ node, args }: Request): Reply {
     .slice(0, digits);
 }
 
+function log({ node, args }: Request): Reply {
+  if (args.length > 3) return subcommandSyntaxError(args);
+  if (args[2]?.toLowerCase() === 'reset') {
+    node.denials.reset();
+    return ok;
+  }
+  const count = integerIn(args[2] ?? '10');
+  return count === undefined ? new Failure('ERR value is not an integer or out of range') : node.denials.latest(count);
+}
+
 export const aclCommands: Subcommands = {
   whoami: ({ client }) => bytesOf(client.identity.user),
   cat: category,
@@ -163,4 +177,5 @@ export const aclCommands: Subcommands = {
   getuser: getUser,
   setuser: setUser,
   deluser: deleteUsers,
+  log,
 };

@@ -5,6 +5,7 @@ import { redisVersion, subcommandNamed, subcommandOf } from '../../commands/tabl
 import type { Client } from '../../executor/client.js';
 import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
 import { demands, type Need } from '../../protocol/needs.js';
+import { commandDenial, mayRun } from '../../protocol/permissions.js';
 import type { Node } from '../node.js';
 
 /** What a command can use. */
@@ -28,7 +29,8 @@ export function subcommand(table: Subcommands, request: Request): Reply | Promis
   const found = subcommandOf(table, request.args);
   if (found instanceof Failure) return found;
   const { name, needs } = subcommandNamed(request.args)!;
-  if (needs === 'nothing' || hasCategory(request, needs)) return found(request);
+  if (needs === 'nothing' || isAllowed(request, name, needs)) return found(request);
+  request.node.denials.add(request.client, commandDenial(name), request.isInExec ? 'multi' : 'toplevel');
   return new Failure(`NOPERM this user has no permissions to run the '${name}' command`);
 }
 
@@ -40,7 +42,7 @@ export function answeringFailures(table: Readonly<Record<string, (request: Reque
   );
 }
 
-function hasCategory({ node, client }: Request, need: Need): boolean {
+function isAllowed({ node, client }: Request, name: string, need: Need): boolean {
   const permissions = node.replica.users.permissionsOf(client.identity);
-  return permissions === 'all' || (permissions !== 'none' && (permissions.categories & demands[need].category) !== 0);
+  return permissions === 'all' || (permissions !== 'none' && mayRun(permissions, name, demands[need].category));
 }

@@ -4,6 +4,7 @@ import { globOf } from '../../commands/listing/glob.js';
 import { Elements, Failure, type Reply } from '../../commands/replies/reply.js';
 import { docsOf, fields, statusSet } from '../../commands/table/docs.js';
 import { commandNamed, fitsArity } from '../../commands/table/lookup.js';
+import { redisCategoriesOf } from '../../protocol/command-rules.js';
 import { redisCommands, redisRows } from '../../protocol/redis-commands.js';
 import { type KeyPlace, type KeySpec, keysIn } from '../../protocol/redis-keys.js';
 import type { RedisCommand } from '../../protocol/redis-row.js';
@@ -24,18 +25,7 @@ function subcommandsOf({ name, subcommands }: RedisCommand): readonly RedisComma
   return [...Object.keys(table), 'help'].map((sub) => redisRows.get(`${name}|${sub}`)!);
 }
 
-/** All ACL categories of Redis, in the order of its replies. */
-const categoryOrder =
-  `keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin fast
-  slow blocking dangerous connection transaction scripting`.split(/\s+/);
-
-function categoriesOf({ flags, categories, group }: RedisCommand): readonly string[] {
-  const found = new Set([...categories, ...flags]);
-  if (found.has('readonly') && group !== 'scripting') found.add('read');
-  if (found.has('admin')) found.add('dangerous');
-  if (!found.has('fast')) found.add('slow');
-  return categoryOrder.flatMap((category) => (found.has(category) ? [`@${category}`] : []));
-}
+const categoriesOf = (row: RedisCommand): readonly string[] => redisCategoriesOf(row).map((name) => `@${name}`);
 
 const search = (type: string, spec: Readonly<Record<string, Reply>> = {}): Reply =>
   fields({ type, spec: fields(spec) });

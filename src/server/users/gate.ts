@@ -10,8 +10,9 @@
 import type { Encryption, Socket } from '../../env/env.js';
 import { CLIENT_PREFIX, NODE_PREFIX, OWN_PREFIX } from '../../protocol/certificate-names.js';
 import { ClusterFormatError, type ClusterRequest, type Login, parseRequest } from '../../protocol/cluster.js';
+import { BACKUP } from '../../protocol/command-rules.js';
 import { categories } from '../../protocol/needs.js';
-import type { Permissions } from '../../protocol/permissions.js';
+import { mayRun, type Permissions } from '../../protocol/permissions.js';
 import { type Identity, stranger, type Users } from '../../replica/users/users.js';
 import type { Node } from '../node.js';
 import { askLeader } from './administer.js';
@@ -119,11 +120,24 @@ const isQuery = ({ request }: ClusterRequest): boolean => request === 'status' |
 
 function refusalOf(users: Users, identity: Identity, request: ClusterRequest): string | undefined {
   const permissions = users.permissionsOf(identity);
-  const mayAsk = permissions === 'all' || (permissions !== 'none' && (isQuery(request) || mayAdminister(permissions)));
+  const mayAsk =
+    permissions === 'all' || (permissions !== 'none' && (isQuery(request) || mayRequest(permissions, request)));
   if (mayAsk) return undefined;
   return identity.isProved
     ? `user ${identity.user} may not administer the cluster`
     : 'log in first: pass --user, or run this on the machine of a node';
 }
 
-const mayAdminister = (permissions: Permissions): boolean => (permissions.categories & categories.admin) !== 0;
+/** Only the permission for backups opens a request without `@admin`. A denied command closes its equivalent here. */
+function mayRequest(permissions: Permissions, request: ClusterRequest): boolean {
+  if (takesConnection(request)) return mayRun(permissions, BACKUP, categories.admin);
+  return (permissions.categories & categories.admin) !== 0 && permissions.overrides?.get(commandOf(request)) !== false;
+}
+
+/** The command that does the same as a request; empty if there is none. */
+function commandOf(request: ClusterRequest): string {
+  if (request.request === 'user') return request.rules ? 'acl|setuser' : 'acl|deluser';
+  if (request.request === 'script') return request.source === undefined ? 'script|flush' : 'script|load';
+  if (request.request === 'events') return request.classes === undefined ? 'config|get' : 'config|set';
+  return '';
+}

@@ -1,6 +1,6 @@
 /**
  * What the node's log says of users: log-ins, and what is refused. A line names the user and the host of the client,
- * never a password, a key or a value.
+ * and for a denial the command and its key, but never a password or a value.
  *
  * Clients reconnect in bursts, and some try passwords. So the same line comes once a minute at most, with the number of
  * times since the last one.
@@ -17,7 +17,6 @@ const maxLines = 1_000;
 const events = {
   in: ['info', 'has logged in', { event: 'user.logged-in' }],
   wrong: ['warn', 'was refused: wrong password, or the user is turned off', { event: 'user.login-refused' }],
-  refused: ['warn', 'has sent commands for which it has no permission', { event: 'user.denied' }],
 } as const;
 
 export class Journal {
@@ -32,6 +31,15 @@ export class Journal {
     const [level, what, named] = events[event];
     const name = user.slice(0, 64);
     this.#write(level, `user ${JSON.stringify(name)} at ${host} ${what}`, { ...named, user: name, remote: host });
+  }
+
+  /** `object` is the denied key or channel, as bytes. Clients choose it, so it does not make a line a different one. */
+  noteDenial(user: string, host: string, command: string, reason: 'command' | 'key' | 'channel', object: string): void {
+    const name = user.slice(0, 64);
+    const line = `user ${JSON.stringify(name)} at ${host} has sent commands for which it has no permission`;
+    const text = Buffer.from(object, 'latin1').toString();
+    const detail = reason === 'command' ? `: ${command}` : `: ${command} on the ${reason} ${JSON.stringify(text)}`;
+    this.#write('warn', line, { event: 'user.denied', user: name, remote: host, command, [reason]: text }, detail);
   }
 
   /** A log-in names no user of the cluster. The name stays out: with swapped arguments, it is the password. */
@@ -52,7 +60,7 @@ export class Journal {
     this.#write('warn', `a client at ${host} was refused: ${reply}`, { event: 'client.wrong-protocol', remote: host });
   }
 
-  #write(level: LogLevel, line: string, event: LogEvent): void {
+  #write(level: LogLevel, line: string, event: LogEvent, detail = ''): void {
     const { env, options } = this.#replica;
     const now = env.clock.monotonic();
     const last = this.#lines.get(line);
@@ -64,7 +72,7 @@ export class Journal {
     this.#lines.set(line, { at: now, more: 0 });
     if (this.#lines.size > maxLines) this.#lines.delete(this.#lines.keys().next().value!);
     const more = last?.more ?? 0;
-    const text = more > 0 ? `${line} (and ${more} times since the last such line)` : line;
+    const text = more > 0 ? `${line}${detail} (and ${more} times since the last such line)` : line + detail;
     options.log(level, text, { ...event, count: more + 1 });
   }
 }

@@ -1,7 +1,7 @@
 /** Random commands of every family, several in a round, among renames, copies, expiry and requests that are undone. */
 import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
-import { refusalInScript } from '../../../src/commands/commands.js';
+import { denialOf } from '../../../src/commands/commands.js';
 import type { Changes, Keyspace, Source } from '../../../src/commands/keyspace.js';
 import { runRequest } from '../../../src/executor/run-request.js';
 import { Budget } from '../../../src/lua/budget.js';
@@ -35,9 +35,11 @@ function assertNeedsWrite(words: Words, written: string, known: Iterable<string>
   const rules = [[Access.read, ''] as const, ...others.map((name) => [Access.write, name] as const)];
   const permissions = {
     categories: categories.read | categories.write,
+    overrides: undefined,
+    exactRules: [],
     rules: rules.map(([access, prefix]) => ({ access, prefix: Buffer.from(prefix, 'latin1') })),
   };
-  assert(refusalInScript(permissions, words), `${words.slice(0, 8).join(' ')} writes ${written} without permission`);
+  assert(denialOf(permissions, words), `${words.slice(0, 8).join(' ')} writes ${written} without permission`);
 }
 
 /** The changes of a request, unless it is undone. */

@@ -219,13 +219,13 @@ describe('a cluster with users', () => {
     const replies = await talk(
       admin,
       'ACL SETUSER b ~a?b',
-      'ACL SETUSER b +get',
+      'ACL SETUSER b +cas',
       'ACL SETUSER b nonsense',
       'ACL GETUSER b',
     );
     expect(replies).toEqual([
       "ERR Error in ACL SETUSER modifier '~a?b': rights here go by prefix, such as app:*",
-      "ERR Error in ACL SETUSER modifier '+get': commands are allowed by category here, see ACL CAT",
+      "ERR Error in ACL SETUSER modifier '+cas': Unknown command or category name in ACL; use its Redis counterpart, +set",
       "ERR Error in ACL SETUSER modifier 'nonsense': Syntax error",
       '(nil)',
     ]);

@@ -1,0 +1,97 @@
+/**
+ * ACL rules for single commands (`+get`, `-client|kill`), and for the Redis categories that are not among the eight
+ * basic ones of needs.ts (`-@hash`).
+ *
+ * A user's basic categories decide about every command that no such rule names. The rules compile to *overrides*, which
+ * allow or deny a command regardless of those categories.
+ *
+ * Invariant: a user without such rules has no overrides, so it has the permissions that releases up to 0.6 gave it.
+ */
+import { type Category, categories, demands, EVERY_CATEGORY } from './needs.js';
+import { redisCommands } from './redis-commands.js';
+import type { RedisCommand } from './redis-row.js';
+
+/** Whether a command is allowed, by its name in the table of Redis commands. */
+export type Overrides = ReadonlyMap<string, boolean>;
+
+/** The permission to read backups and the log, which rules name like a command. */
+export const BACKUP = 'backup';
+
+/** All ACL categories of Redis, in the order of its replies. */
+export const redisCategories =
+  `keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin fast
+  slow blocking dangerous connection transaction scripting`.split(/\s+/);
+
+/** The categories that Redis gives a command. */
+export function redisCategoriesOf({ flags, categories, group }: RedisCommand): readonly string[] {
+  const found = new Set([...categories, ...flags]);
+  if (found.has('readonly') && group !== 'scripting') found.add('read');
+  if (found.has('admin')) found.add('dangerous');
+  if (!found.has('fast')) found.add('slow');
+  return redisCategories.filter((category) => found.has(category));
+}
+
+/** The bits of a basic category, or undefined for any other name. `dangerous` includes `admin`. */
+export function categoryBits(name: string): number | undefined {
+  if (name === 'all') return EVERY_CATEGORY;
+  if (name === 'dangerous') return categories.dangerous | categories.admin;
+  return Object.hasOwn(categories, name) ? categories[name as Category] : undefined;
+}
+
+/** The bits that a rule such as `+@read` sets or clears, or undefined if it names no basic category. */
+export function bitsOfRule(rule: string): number | undefined {
+  // The commands of `dangerous` write. As in Redis, a command is removed with any category that it is in.
+  if (rule === '-@write') return categories.write | categories.dangerous;
+  return rule[1] === '@' ? categoryBits(rule.slice(2)) : undefined;
+}
+
+/** The basic categories that each command needs. */
+const neededBits = new Map<string, number>([[BACKUP, categories.admin]]);
+/** The commands that each name in a rule stands for. */
+const members = new Map<string, string[]>([[BACKUP, [BACKUP]]]);
+
+for (const parent of redisCommands)
+  for (const row of [parent, ...parent.subcommands]) {
+    neededBits.set(row.name, demands[parent.needs].category | demands[row.needs].category);
+    const groups = redisCategoriesOf(row).map((name) => `@${name}`);
+    for (const name of new Set([row.name, parent.name, ...groups]))
+      if (!members.get(name)?.push(row.name)) members.set(name, [row.name]);
+  }
+
+/** The commands and subcommands that a name such as `client` or `@hash` stands for; undefined: it is unknown. */
+export const commandsNamed = (name: string): readonly string[] | undefined => members.get(name);
+
+/** Applies rules in order. A rule for a basic category removes the earlier overrides that contradict it. */
+export function overridesOf(rules: readonly string[]): Overrides {
+  const overrides = new Map<string, boolean>();
+  for (const rule of rules) {
+    const allows = rule[0] === '+';
+    const bits = bitsOfRule(rule);
+    if (bits === undefined) for (const name of commandsNamed(rule.slice(1)) ?? []) overrides.set(name, allows);
+    else
+      for (const [name, isAllowed] of overrides)
+        if (isAllowed !== allows && (neededBits.get(name)! & bits) !== 0) overrides.delete(name);
+  }
+  return overrides;
+}
+
+/** The commands and ATOMIC clauses of the line protocol whose Redis counterpart has another name. */
+const counterparts: Readonly<Record<string, string>> = {
+  CAS: 'set',
+  COUNT: 'dbsize',
+  RANGE: 'scan',
+  ENTRY: 'get',
+  BEGIN: 'multi',
+  COMMIT: 'exec',
+  ROLLBACK: 'discard',
+  METRICS: 'info',
+  IFVALUE: 'get',
+  IFREV: 'get',
+  IFEXISTS: 'exists',
+  SETPX: 'set',
+  SETKEEP: 'set',
+  STAMP: 'set',
+};
+
+/** The name by which rules allow or deny a command of the line protocol. */
+export const counterpartOf = (name: string): string => counterparts[name] ?? name.toLowerCase();

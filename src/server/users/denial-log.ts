@@ -1,0 +1,105 @@
+/**
+ * The recent denials on this node, which ACL LOG returns.
+ *
+ * Invariant: its memory is bounded whatever clients send, because entries are limited in number, and names in length.
+ */
+
+import { double, Fields, type Reply } from '../../commands/replies/reply.js';
+import type { DenialContext } from '../../executor/activity/activity.js';
+import type { Client } from '../../executor/client.js';
+import { type Denial, Refusal } from '../../protocol/permissions.js';
+import type { Node } from '../node.js';
+import { hostOf } from './gate.js';
+
+/** As in Redis. */
+const maxEntries = 128;
+const mergeWithinMs = 60_000;
+const maxClientNameBytes = 256;
+
+/** Denials that agree in all of this share an entry. Texts are bytes. */
+interface Cause {
+  readonly reason: 'command' | 'key' | 'channel' | 'auth';
+  readonly context: DenialContext;
+  readonly object: string;
+  readonly username: string;
+  readonly command: string;
+}
+
+interface Entry extends Cause {
+  readonly id: number;
+  readonly count: number;
+  readonly clientInfo: string;
+  readonly createdAt: number;
+  readonly updatedAt: number;
+}
+
+const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
+
+export class DenialLog {
+  readonly #node: Node;
+  /** The most recently updated entry is last. */
+  #entries: Entry[] = [];
+  #nextId = 0;
+
+  constructor(node: Node) {
+    this.#node = node;
+  }
+
+  /** Records a denial here and in the node's log. A missing login is no matter of permissions, and gets no entry. */
+  add(client: Client, { refusal, command, object }: Denial, context: DenialContext): void {
+    const { user } = client.identity;
+    const isCommand = refusal === Refusal.command || refusal === Refusal.subcommand || refusal === Refusal.login;
+    const reason = isCommand ? 'command' : refusal === Refusal.channel ? 'channel' : 'key';
+    this.#node.journal.noteDenial(user, hostOf(client.remote), command, reason, object);
+    if (refusal !== Refusal.login) this.#record(client, { reason, context, object, username: bytesOf(user), command });
+  }
+
+  /** `user` must exist, because an unknown name may be a misplaced password. */
+  addFailedLogin(client: Client, user: string): void {
+    const username = bytesOf(user);
+    this.#record(client, { reason: 'auth', context: 'toplevel', object: 'AUTH', username, command: 'auth' });
+  }
+
+  #record({ id, remote, name, database, identity }: Client, cause: Cause): void {
+    const now = this.#node.env.clock.wall();
+    const at = this.#entries.findLastIndex((entry) => isSame(entry, cause) && now - entry.updatedAt < mergeWithinMs);
+    const earlier = at < 0 ? { id: this.#nextId++, count: 0, createdAt: now } : this.#entries.splice(at, 1)[0]!;
+    const clientInfo =
+      `id=${id} addr=${remote} name=${bytesOf(name.slice(0, maxClientNameBytes))} db=${database} ` +
+      `cmd=${cause.command} user=${bytesOf(identity.user)}`;
+    this.#entries.push({ ...earlier, ...cause, count: earlier.count + 1, clientInfo, updatedAt: now });
+    if (this.#entries.length > maxEntries) this.#entries.shift();
+  }
+
+  reset(): void {
+    this.#entries = [];
+  }
+
+  /** The reply to ACL LOG, with the newest entry first. */
+  latest(count: number): Reply {
+    const now = this.#node.env.clock.wall();
+    const entries = this.#entries.toReversed().slice(0, Math.max(count, 0));
+    return entries.map((entry) => describe(entry, now));
+  }
+}
+
+const isSame = (a: Cause, b: Cause): boolean =>
+  a.object === b.object &&
+  a.command === b.command &&
+  a.username === b.username &&
+  a.reason === b.reason &&
+  a.context === b.context;
+
+const describe = (entry: Entry, now: number): Reply =>
+  new Fields([
+    ['count', entry.count],
+    ['reason', entry.reason],
+    ['context', entry.context],
+    ['object', entry.object],
+    ['username', entry.username],
+    ['age-seconds', double(String(Math.max(Math.round(now - entry.updatedAt), 0) / 1_000))],
+    ['client-info', entry.clientInfo],
+    ['entry-id', entry.id],
+    ['timestamp-created', Math.floor(entry.createdAt)],
+    ['timestamp-last-updated', Math.floor(entry.updatedAt)],
+  ]);

@@ -1,0 +1,42 @@
+/** Which rules open the administrative requests of a cluster, through the real commands. */
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { Cluster, removeFolder, runProgram, temporaryFolder } from '../../support/cluster.js';
+
+const directory = temporaryFolder();
+let cluster: Cluster;
+
+const asAdministrator = async (...args: string[]) => {
+  const env = { DISTRIBUTED_DATA_DIR: cluster.node(1).directory };
+  expect(await runProgram(args, { env, input: 'secret\n' })).toMatchObject({ code: 0 });
+};
+const asUser = (...args: string[]) =>
+  runProgram([...args, '--at', cluster.node(1).address, '--user', 'u'], { env: { DISTRIBUTED_PASSWORD: 'secret' } });
+const save = () => asUser('backup', 'save', join(directory, 'backup'));
+const refused = { code: 1, stderr: expect.stringContaining('may not') };
+
+beforeAll(async () => {
+  cluster = await Cluster.start({ size: 1 });
+  await asAdministrator('user', 'rules', 'default', 'off');
+});
+afterAll(async () => {
+  await cluster?.stop();
+  removeFolder(directory);
+});
+
+it('--backup allows backups, but neither keys nor administration', async () => {
+  await asAdministrator('user', 'add', 'u', '--backup');
+  expect(await save()).toMatchObject({ code: 0 });
+  expect(await asUser('cluster', 'memory-limit', '100MiB')).toMatchObject(refused);
+  expect((await asUser('get', 'key')).stderr).toContain('may not');
+});
+
+it.each([
+  '--backup --commands -@admin',
+  '--backup --commands -@dangerous',
+  '--admin --commands -backup',
+  '--commands +@slow,+@fast',
+])('%s allows no backup', async (flags) => {
+  await asAdministrator('user', 'add', 'u', ...flags.split(' '));
+  expect(await save()).toMatchObject(refused);
+});

@@ -1,0 +1,12 @@
+import { redisCommands } from '../../src/protocol/redis-commands.js';
+
+/** Every command and subcommand that needs a login, with as few arguments as it takes. */
+export const sampleCommands = redisCommands
+  .filter(({ needs }) => needs !== 'nothing')
+  .flatMap((parent) => (parent.arity === -1 || !parent.subcommands[0] ? [parent] : []).concat(parent.subcommands))
+  .map((row) => {
+    const names = row.name.split('|');
+    // Blocking commands take this as their timeout.
+    const filler = row.name.startsWith('b') ? '0.001' : '0';
+    return { ...row, args: [...names, ...Array<string>(Math.abs(row.arity) - names.length).fill(filler)] };
+  });
