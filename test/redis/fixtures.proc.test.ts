@@ -6,14 +6,12 @@
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster } from '../support/cluster.js';
-import type { LineClient } from '../support/line-client.js';
 import { type Case, fixtureFiles, isRight, listed, type Protocol, readCases, titleOf } from './fixtures.js';
 import { play, type Server } from './play.js';
 import { settings } from './redis-server.js';
 import { allCommands } from './server.js';
 
 let cluster: Cluster;
-let client: LineClient;
 let server: Server;
 
 beforeAll(async () => {
@@ -25,17 +23,23 @@ beforeAll(async () => {
     args: ['--memory-limit', `${settings.maxmemory / 1024 ** 2}MiB`],
   });
   await allCommands(cluster.nodes[0]!);
-  client = await cluster.nodes[0]!.connect();
+  // The harness has kept a connection for STATUS.
+  const client = await cluster.nodes[0]!.connect();
+  await client.ask('CLIENT KILL TYPE normal SKIPME no');
+  client.close();
   server = { port: cluster.nodes[0]!.port, empty };
 });
 afterAll(async () => {
-  client?.close();
   await cluster?.stop();
 });
 
+/** Leaves no connection open, which the cases would list or kill. */
 async function empty(): Promise<void> {
+  const client = await cluster.nodes[0]!.connect();
   const keys = await client.ask('KEYS');
   if (keys !== '[]') await client.ask(`DEL ${keys.slice(1, -1).replace(/","/g, '" "')}`);
+  await client.ask('QUIT');
+  client.close();
 }
 
 /** The first reply of a case that is not that of Redis. */
