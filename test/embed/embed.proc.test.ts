@@ -406,3 +406,13 @@ describe('a reader of an embedded node', () => {
     await expect(node.reader()).rejects.toThrow(/only the store 'wasm' has readers/);
   });
 });
+
+test('CLIENT KILL spares the client inside the program, which cannot reconnect', async () => {
+  const node = await start();
+  const client = node.client();
+  await client.set('a', '1');
+  const admin = await Client.connect(node.address);
+  onTestFinished(() => admin.close());
+  expect(await admin.line('CLIENT KILL TYPE normal')).toBe('(integer) 0');
+  expect(await client.get('a')).toEqual(Buffer.from('1'));
+});

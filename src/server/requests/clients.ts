@@ -194,7 +194,7 @@ function kill(request: Request): Reply {
   const { client, args, node } = request;
   const options = args.slice(2);
   if (options.length === 1) {
-    const found = [...node.connections.clients()].find(({ remote }) => remote === options[0]);
+    const found = node.connections.killable().find(({ remote }) => remote === options[0]);
     if (!found) return new Failure('ERR No such client');
     node.connections.kill(found);
     return ok;
@@ -213,7 +213,7 @@ function kill(request: Request): Reply {
     filters.push(filter);
   }
   let killed = 0;
-  for (const other of node.connections.clients()) {
+  for (const other of node.connections.killable()) {
     if ((skipsItself && other === client) || !filters.every((filter) => filter(other))) continue;
     node.connections.kill(other);
     killed++;
