@@ -126,6 +126,12 @@ export interface Demo {
 
 export type KeyType = 'string' | 'hash' | 'list' | 'set' | 'zset' | 'stream';
 
+export interface Search {
+  /** A glob for the part of a key after the prefix. */
+  readonly pattern?: Bytes;
+  readonly type?: KeyType;
+}
+
 export interface KeyRow {
   readonly key: Bytes;
   readonly type: KeyType;
@@ -226,6 +232,14 @@ export interface Queue {
   readonly oldestMs: number | null;
 }
 
+export interface FailedJob {
+  readonly id: Bytes;
+  readonly name: Bytes;
+  /** Cut to 500 characters. */
+  readonly reason: Bytes;
+  readonly time: number;
+}
+
 // ── Activity ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 /** What the slow log groups by. `excerpt`: a script of which only the start is known. */
@@ -272,6 +286,37 @@ export interface Activity {
   readonly missing: readonly number[];
 }
 
+// ── Clients ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+export interface ClientRow {
+  readonly node: number;
+  readonly user: Bytes;
+  readonly name: Bytes;
+  readonly address: string;
+  readonly command: Bytes;
+  readonly ageMs: number;
+  readonly idleMs: number;
+}
+
+/** An entry of ACL LOG. `object` is the command, key or channel that was denied. */
+export interface Denial extends Pick<ClientRow, 'node' | 'user' | 'address' | 'command'> {
+  readonly reason: 'command' | 'key' | 'channel' | 'auth';
+  readonly object: Bytes;
+  readonly count: number;
+  readonly time: number;
+}
+
+export interface Clients {
+  /** The first 200 of `total`, sorted by user. */
+  readonly clients: readonly ClientRow[];
+  readonly total: number;
+  /** The newest 50, last first. */
+  readonly denials: readonly Denial[];
+  /** The members that have not answered, and those that have refused ACL LOG. */
+  readonly missing: readonly number[];
+  readonly missingDenials: readonly number[];
+}
+
 // ── The console ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
 /** A table as the CLI finds it in a reply. Its texts have escapes for invisible characters. */
@@ -294,8 +339,11 @@ type Done = Record<string, never>;
 
 /** Each request may have a field `database`, by default 0. For a console it counts when its connection opens. */
 export interface Requests {
-  /** A page of up to 50 keys. `from` is the `next` of the page before. */
-  keys: { request: { prefix: Bytes; from?: Bytes }; reply: { rows: readonly ListedKey[]; next: Bytes | null } };
+  /** A page of up to 50 keys. `from` is the `next` of the page before. A search may return an empty page. */
+  keys: {
+    request: { prefix: Bytes; from?: Bytes } & Search;
+    reply: { rows: readonly ListedKey[]; next: Bytes | null };
+  };
   /** What follows the prefix in keys, up to a slash or colon. `isCut`: there may be more than these. */
   folders: { request: { prefix: Bytes }; reply: { folders: readonly Bytes[]; isCut: boolean } };
   /** To be polled: each call sums more keys. No sum is older than the first call with this `scan`. */
@@ -305,6 +353,12 @@ export interface Requests {
   /** Both are to be polled, and need `@admin`. `running` has the holder of the reservation first. */
   activity: { request: Done; reply: Activity };
   running: { request: Done; reply: { requests: readonly LongRequest[] } };
+  /** To be polled, and needs `@admin`. `filter` is a part of a client's user, name or address. */
+  clients: { request: { filter: Bytes }; reply: Clients };
+  /** The user as which the page's server has logged in. */
+  user: { request: Done; reply: { user: Bytes } };
+  /** The 10 jobs of a queue that have failed last. */
+  failedJobs: { request: { base: Bytes }; reply: { jobs: readonly FailedJob[] } };
   /** Of a script, or of a function's library. Null: the cluster does not have it. */
   source: { request: Pick<Subject, 'kind' | 'name'>; reply: { source: Bytes | null } };
   /** Null: there is no such key. */

@@ -1,6 +1,6 @@
 /** Reads pages of keys, and values. What a request transfers is bounded by its page, not by the data. */
 import { folderOf } from '../client/usage.js';
-import type { Bytes, Element, KeyRow, KeyType, Requests, Value } from './api.js';
+import type { Bytes, Element, KeyRow, KeyType, Requests, Search, Value } from './api.js';
 import { endOf, type KeyPage, type Link, type Words } from './link.js';
 import { isReply, UiError } from './problem.js';
 
@@ -16,13 +16,43 @@ const maxFolders = 20;
 const folderPages = 25;
 const folderPageKeys = 200;
 
+/** One page of a search takes at most this many calls of SCAN, over this many keys each. */
+const searchScans = 20;
+const scanKeys = 5_000;
+
 const sizeCommands = { string: 'STRLEN', hash: 'HLEN', list: 'LLEN', set: 'SCARD', zset: 'ZCARD', stream: 'XLEN' };
 
-export async function readKeys(link: Link, prefix: Bytes, from = prefix): Promise<Requests['keys']['reply']> {
-  const { keys, next } = await link.read<KeyPage>('RANGE', from, endOf(prefix), 'LIMIT', pageKeys);
+export async function readKeys(
+  link: Link,
+  prefix: Bytes,
+  from?: Bytes,
+  search: Search = {},
+): Promise<Requests['keys']['reply']> {
+  const { keys, next } =
+    search.pattern || search.type
+      ? await searchKeys(link, prefix, search, from)
+      : await link.read<KeyPage>('RANGE', from ?? prefix, endOf(prefix), 'LIMIT', pageKeys);
   const rows = await readRows(link, keys);
   const sizes = await Promise.all(rows.map(({ key }) => link.read<number | null>('MEMORY', 'USAGE', key)));
   return { rows: rows.flatMap((row, i) => (sizes[i] ? { ...row, bytes: sizes[i] } : [])), next };
+}
+
+/** `from` is a SCAN cursor, and the number of its matches that earlier pages have shown. */
+async function searchKeys(link: Link, prefix: Bytes, { pattern, type }: Search, from = '0:0') {
+  if (!/^\d+:\d+$/.test(from)) throw new UiError('invalid', 'The cursor is not one of a search.');
+  const glob = prefix.replace(/[*?[\]\\]/g, '\\$&') + (pattern || '*');
+  const options = ['MATCH', glob, 'COUNT', scanKeys, ...(type ? ['TYPE', type] : [])];
+  let [cursor, shown] = [from.split(':')[0]!, Number(from.split(':')[1])];
+  const keys: Bytes[] = [];
+  for (let scans = 0; scans < searchScans; scans++) {
+    const [next, matches] = await link.read<[string, Bytes[]]>('SCAN', cursor, ...options);
+    const end = shown + pageKeys - keys.length;
+    keys.push(...matches.slice(shown, end));
+    if (end < matches.length) return { keys, next: `${cursor}:${end}` };
+    if (next === '0') return { keys, next: null };
+    [cursor, shown] = [next, 0];
+  }
+  return { keys, next: `${cursor}:0` };
 }
 
 /** Skips the rest of a folder that a page ends in, so a large folder costs one page, and hides no later one. */

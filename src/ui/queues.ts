@@ -1,11 +1,13 @@
 /** Counts the jobs of BullMQ's queues. It reads the sizes and the ends of collections, so a backlog costs nothing. */
-import type { Bytes, JobState, Queue, Requests } from './api.js';
+import type { Bytes, FailedJob, JobState, Queue, Requests } from './api.js';
 import type { Link } from './link.js';
 import { isReply } from './problem.js';
 import { markField, maxQueues, QueueSearch } from './queue-search.js';
 
 const defaultPrefix = 'bull:';
 const maxSearches = 16;
+const maxFailedJobs = 10;
+const maxTextLength = 500;
 const maxPriorities = 16;
 /** The score of a prioritized job is its priority times this, plus a counter. */
 const priorityStep = 2 ** 32;
@@ -57,6 +59,20 @@ async function readQueue(link: Link, base: Bytes): Promise<Queue | undefined> {
   const ids = [...firsts, ...(await Promise.all(ends))].filter((id) => id !== null);
   const ages = (await Promise.all(ids.map((id) => ageOf(link, base + id)))).filter((age) => age !== undefined);
   return { base, isPaused: paused !== null, jobs, oldestMs: ages.length === 0 ? null : Math.max(...ages) };
+}
+
+const shortened = (text: Bytes): Bytes =>
+  text.length <= maxTextLength ? text : `${text.slice(0, maxTextLength).replace(/[\ud800-\udbff]$/, '')}…`;
+
+/** The score of a failed job is the time of its failure. */
+export async function readFailedJobs(link: Link, base: Bytes): Promise<FailedJob[]> {
+  const newest = await link.read<[Bytes, string][]>('ZREVRANGE', `${base}failed`, 0, maxFailedJobs - 1, 'WITHSCORES');
+  return Promise.all(
+    newest.map(async ([id, score]) => {
+      const [name, reason] = await link.read<(Bytes | null)[]>('HMGET', base + id, 'name', 'failedReason');
+      return { id, name: shortened(name ?? ''), reason: shortened(reason ?? ''), time: Number(score) };
+    }),
+  );
 }
 
 /** Begins with the least urgent priority, whose jobs starve first. */

@@ -1,7 +1,7 @@
 /** Checks the JSON of a request. Each function returns a field, or throws a UiError that says what it should be. */
 
 import { databaseForm, isDatabase } from '../protocol/databases.js';
-import type { Bytes, Edit } from './api.js';
+import type { Bytes, Edit, Search } from './api.js';
 import { UiError } from './problem.js';
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -39,6 +39,11 @@ export function oneOf<const T>(from: Fields, name: string, choices: readonly T[]
   if (found === undefined) throw wrong(name, `one of ${choices.join(', ')}`);
   return found;
 }
+
+export const search = (from: Fields): Search => ({
+  pattern: optionalBytes(from, 'pattern'),
+  type: from.type === undefined ? undefined : oneOf(from, 'type', ['string', 'hash', 'list', 'set', 'zset', 'stream']),
+});
 
 export function line(from: Fields): string {
   const text = bytes(from, 'line');

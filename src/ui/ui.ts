@@ -1,5 +1,5 @@
 /**
- * The server of the web page (page/), which shows a cluster, its keys, locks, queues and activity.
+ * The server of the web page (page/), which shows a cluster, its keys, locks, queues, clients and activity.
  *
  * Concept: the server is an ordinary client, with the TLS and the log-in of its process, so it can do nothing that its
  * user cannot. One monitor polls the nodes for all tabs. api.ts has the requests and events, http.ts the access checks.
@@ -10,7 +10,8 @@
 import type { ServerResponse } from 'node:http';
 import type { Address } from '../client/address.js';
 import { ActivityReader } from './activity.js';
-import type { NodeAction, ProcessState, Requests, ServerEvent } from './api.js';
+import type { Bytes, NodeAction, ProcessState, Requests, ServerEvent } from './api.js';
+import { ClientReader } from './clients.js';
 import { DemoLoad } from './demo.js';
 import { applyEdit } from './edits.js';
 import { type HttpServer, listen, type Routes } from './http.js';
@@ -19,7 +20,7 @@ import { Locks } from './locks.js';
 import { Monitor } from './monitor.js';
 import { deleteBatch, Surveys } from './prefixes.js';
 import { UiError } from './problem.js';
-import { Queues } from './queues.js';
+import { Queues, readFailedJobs } from './queues.js';
 import * as check from './requests.js';
 import { readSource } from './scripts.js';
 import { type Shell, Tab } from './tab.js';
@@ -70,13 +71,14 @@ class Api implements Routes {
   readonly #queues = new Queues();
   readonly #surveys = new Surveys();
   readonly #activity: ActivityReader;
+  readonly #clients: ClientReader;
   readonly #tabs = new Map<string, Tab>();
   #timer: NodeJS.Timeout | undefined;
 
   readonly #handlers: Handlers = {
     keys: (request) => {
       const [prefix, from] = [check.bytes(request, 'prefix'), check.optionalBytes(request, 'from')];
-      return readKeys(this.#link(request), prefix, from);
+      return readKeys(this.#link(request), prefix, from, check.search(request));
     },
     folders: (request) => readFolders(this.#link(request), check.bytes(request, 'prefix')),
     usage: (request) =>
@@ -85,6 +87,9 @@ class Api implements Routes {
       deleteBatch(this.#link(request), check.bytes(request, 'prefix'), check.optionalBytes(request, 'from')),
     activity: () => this.#activity.read(),
     running: async () => ({ requests: await this.#activity.running() }),
+    clients: (request) => this.#clients.read(check.bytes(request, 'filter')),
+    user: async () => ({ user: await this.#monitor.link().read<Bytes>('ACL', 'WHOAMI') }),
+    failedJobs: async (request) => ({ jobs: await readFailedJobs(this.#link(request), check.bytes(request, 'base')) }),
     source: async (request) => {
       const kind = check.oneOf(request, 'kind', ['script', 'function']);
       return { source: await readSource(this.#monitor.link(), kind, check.bytes(request, 'name')) };
@@ -125,6 +130,7 @@ class Api implements Routes {
     const emit = (event: ServerEvent) => this.#broadcast(event);
     this.#monitor = new Monitor(options.addresses, emit, (id) => options.nodes?.stateOf(id));
     this.#activity = new ActivityReader(this.#monitor);
+    this.#clients = new ClientReader(this.#monitor);
   }
 
   async start(): Promise<void> {
@@ -141,6 +147,7 @@ class Api implements Routes {
     clearInterval(this.#timer);
     this.#demo.close();
     this.#activity.close();
+    this.#clients.close();
     this.#monitor.close();
   }
 

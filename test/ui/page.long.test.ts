@@ -404,7 +404,7 @@ describe('Queues', () => {
     expect(await textOf(page.getByRole('navigation'))).not.toContain('Queues');
     const worker = (await queueWith(node(), 'mail', [{}, {}, {}, aged(3), {}, { delay: hourMs }])).worker();
     await (await worker.getNextJob('t')).moveToCompleted('', 't', false);
-    await (await worker.getNextJob('t')).moveToFailed(new Error('no'), 't', false);
+    await (await worker.getNextJob('t')).moveToFailed(new Error('<img src=x onerror=alert(1)>\nno route'), 't', false);
     await worker.getNextJob('t');
     const priorities = [{ priority: 1 }, aged(5, { priority: 7 }), { priority: 7 }, { priority: 9 }];
     const { queue } = await queueWith(node(), '<img>', priorities, { prefix: '{app}:jobs' });
@@ -423,6 +423,11 @@ describe('Queues', () => {
     }
     await region('Queues').getByRole('link').last().click();
     await shows(region('Key'), /bull:mail:failed.*1 member/s);
+    await go('Queues');
+    await page.getByText('Latest failed jobs of bull:mail').click();
+    await shows(region('Queues'), '<img src=x onerror=alert(1)>\\nno route');
+    await go('job #2');
+    await shows(region('Key'), 'stacktrace');
   });
 
   it('reads as much for a backlog as for a few jobs, in the chosen database', async () => {
@@ -463,6 +468,50 @@ it('shows the holder of a lock and its waiters, and the next holder', async () =
   await shows(region('Locks'), new RegExp(`No waiters\\s+Holder\\s+Token ${second.token}\\s`));
   await second.release();
   await shows(region('Locks'), 'No lock is held');
+});
+
+it('shows each client once with its user, and the recent denials, as text', async () => {
+  const markup = '<img/src=x/onerror=alert(1)>';
+  const add = ['user', 'add', 'shop', '--keys', 'shop:', '--at', at, '--data-dir', folder];
+  const password = 'a long enough password';
+  expect(await runProgram(add, { input: `${password}\n` })).toMatchObject({ code: 0 });
+  const client = await Client.connect({ ...parseAddress(at.split(',')[1]!), user: 'shop', password });
+  onTestFinished(() => client.close());
+  for (const line of [`CLIENT SETNAME ${markup}`, `GET "${markup}\\n"`]) await client.line(line);
+  await page.goto(`${served.url}#clients`);
+  await shows(region('Clients'), markup);
+  await field('Filter').fill('shop');
+  await shows(region('Clients').locator('tbody'), /^shop\s+<img\S+\s+GET\s+127\.0\.0\.1:\d+\s+2\s[^<:]*$/);
+  await shows(region('Recent denials'), /shop\s+key <img\S+>\\n\s+GET\s+127\.0\.0\.1:\d+\s+2\s+1\s/);
+  expect(await page.locator('main img').count()).toBe(0);
+});
+
+it('searches by pattern and type, and shows that it is loading', async () => {
+  const fill = "for i = 10000, 21999 do redis.call('SET', 'f[x]:' .. i, 1) end";
+  await send(`EVAL "${fill}" 0`, 'HSET "f[x]:<b>00" f v', 'SET fx:00 1');
+  const found: string[] = [];
+  for (let from: string | null | undefined; from !== null; ) {
+    const reply = await served.post('keys', { prefix: 'f[x]:', pattern: '*0[01]', type: 'string', from });
+    found.push(...reply.rows.map(({ key }) => key));
+    from = reply.next;
+  }
+  expect(found).toEqual(Array.from({ length: 240 }, (_, i) => `f[x]:${100 + (i >> 1)}0${i % 2}`));
+  await browse('f[x]:');
+  await button('Next').click();
+  let release = () => {};
+  const released = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  await page.route('**/api/keys', (route) => released.then(() => route.continue()));
+  await field('Pattern').fill('*00');
+  await shows(region('Keys'), 'Loading…');
+  release();
+  await shows(region('Keys'), /:10000\s[^:]*:10100\s/);
+  expect(await textOf(region('Keys'))).not.toMatch(/Loading|Delete all/);
+  await page.getByRole('combobox', { name: 'Type' }).selectOption('hash');
+  await shows(region('Keys').locator('tbody'), /^\s*f\[x\]:<b>00\s+hash[^:]*$/);
+  await field('Pattern').fill('none');
+  await shows(region('Keys'), 'No key matches');
 });
 
 it('shows all holders of a semaphore', async () => {
@@ -576,6 +625,7 @@ it("fits a phone's width in every view, and follows the dark theme", async () =>
     ['Keys', 'vvv'],
     ['Cluster', 'State hash'],
     ['Locks', 'No lock'],
+    ['Clients', 'Recent denials'],
     ['Activity', 'Slow log'],
     ['Console', 'Run'],
   ]) {
@@ -611,6 +661,9 @@ describe('a problem is a sentence', () => {
     expect(await page.getByRole('button', { name: /Kill|load/ }).count()).toBe(0);
     await go('Activity');
     await shows(region('Activity'), 'needs @admin');
+    await go('Clients');
+    await shows(region('Clients'), 'needs @admin');
+    await shows(page.getByRole('banner'), 'User guest');
     await expect(guest.post('running', {})).rejects.toMatchObject({ code: 'denied' });
     for (const name of ['usage', 'deletePrefix'] as const)
       await expect(guest.post(name, { prefix: 'p', scan: '' })).rejects.toMatchObject({ code: 'denied' });

@@ -2,7 +2,7 @@
 import type { Activity, LongRequest } from '../api.js';
 import { type Live, useQuery } from './connection.js';
 import { count, elapsed, rounded } from './format.js';
-import { Bar, Card, Empty, Figure, Notice, Text } from './parts.js';
+import { Bar, Card, Empty, Figure, Loading, Notice, Text } from './parts.js';
 import { SlowLog } from './slow-log.js';
 
 const polling = { isActive: true, intervalMs: 1000 };
@@ -32,6 +32,7 @@ export function ActivityView() {
     <>
       <h1 class="hidden">Activity</h1>
       <Notice>{failure?.message}</Notice>
+      <Loading reply={reply} failure={failure} />
       <Notice isWarning>{reply?.missing.map((id) => `The figures of node ${id} are missing.`).join(' ')}</Notice>
       {reply && (
         <div class="activity">

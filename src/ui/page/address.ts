@@ -3,7 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import type { Bytes } from '../api.js';
 import { fromInput, toInput } from './format.js';
 
-export const views = ['Cluster', 'Keys', 'Locks', 'Queues', 'Activity', 'Console'] as const;
+export const views = ['Cluster', 'Keys', 'Locks', 'Queues', 'Clients', 'Activity', 'Console'] as const;
 export type View = (typeof views)[number];
 
 export interface Place {

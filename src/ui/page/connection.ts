@@ -48,7 +48,19 @@ export async function request<Name extends keyof Requests>(
 const sleep = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
 
 /** The requests that only read. */
-type Query = 'keys' | 'folders' | 'value' | 'locks' | 'queues' | 'usage' | 'activity' | 'running' | 'source';
+type Query =
+  | 'keys'
+  | 'folders'
+  | 'value'
+  | 'locks'
+  | 'queues'
+  | 'failedJobs'
+  | 'usage'
+  | 'activity'
+  | 'running'
+  | 'source'
+  | 'clients'
+  | 'user';
 
 interface Answer<Reply> {
   /** The last reply, which stays while a later attempt fails. */

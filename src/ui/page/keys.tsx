@@ -1,11 +1,11 @@
 /** The Keys view: a page of the keys with a prefix, which follows their changes, beside one key. */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { Bytes, Change, ListedKey } from '../api.js';
+import type { Bytes, Change, KeyType, ListedKey, Search } from '../api.js';
 import { useScoped, type ViewProps } from './address.js';
 import { type ChangeListeners, type Changes, failureOf, request, useQuery } from './connection.js';
 import { NewKey } from './editor.js';
 import { fromInput, size, toInput } from './format.js';
-import { Empty, Lifetime, Notice, Pager, PrefixInput, Shortened, Text } from './parts.js';
+import { Empty, Lifetime, Loading, Notice, Pager, PrefixInput, Shortened, Text, verbatim } from './parts.js';
 import { DeletePrefix, Memory, totalOf, useUsage } from './prefix.js';
 import { KeyPane, sizeOf } from './value.js';
 
@@ -19,6 +19,9 @@ const maxRecent = 200;
 /** Unless a value is longer than this, the column of values leaves its space to the keys. */
 const shortPreview = 12;
 const foldersIntervalMs = 2_000;
+/** A search reads many keys, so it does not follow each change. */
+const searchIntervalMs = 10_000;
+const keyTypes: readonly KeyType[] = ['string', 'hash', 'list', 'set', 'zset', 'stream'];
 
 /** Watches a prefix while the view is shown. Returns the newest changes, last first, and why there are none. */
 function useChanges({ tab, listeners, isShown }: Props, prefix: Bytes, onChange: () => void) {
@@ -90,16 +93,62 @@ function usePane({ place: { typed, key }, go }: ViewProps): [Pane, (pane: Pane) 
   return [key !== undefined ? { key } : tool === 'delete' && !isSamePrefix ? undefined : tool, setPane];
 }
 
+function useKeyPage(prefix: Bytes, isActive: boolean) {
+  const [search, setSearch] = useState<Search>({});
+  const [cursors = [], setCursors] = useScoped<readonly Bytes[]>(JSON.stringify([prefix, search]));
+  const isSearch = Boolean(search.pattern || search.type);
+  const intervalMs = isSearch ? searchIntervalMs : undefined;
+  const page = useQuery('keys', { prefix, ...search, from: cursors.at(-1) }, { isActive, intervalMs });
+  const refresh = useRef<() => void>(null);
+  refresh.current = isSearch ? null : page.refresh;
+  return { page, cursors, setCursors, search, setSearch, isSearch, onChange: () => refresh.current?.() };
+}
+
+function SearchFields({ search, onChange }: { readonly search: Search; readonly onChange: (to: Search) => void }) {
+  const setType = (name: string) => onChange({ ...search, type: keyTypes.find((type) => type === name) });
+  return (
+    <div class="toolbar">
+      <label class="prefix">
+        <span>Pattern</span>
+        <input
+          {...verbatim}
+          placeholder="after the prefix, such as *:cart"
+          onInput={(event) => onChange({ ...search, pattern: fromInput(event.currentTarget.value) })}
+        />
+      </label>
+      <select aria-label="Type" autocomplete="off" onChange={(event) => setType(event.currentTarget.value)}>
+        {['all types', ...keyTypes].map((type) => (
+          <option key={type}>{type}</option>
+        ))}
+      </select>
+    </div>
+  );
+}
+
+const noMatches = (next: Bytes | null) =>
+  next === null ? (
+    <Empty title="No key matches">A pattern must match everything after the prefix. Use * for any text.</Empty>
+  ) : (
+    <Empty title="No match so far">Choose Next to search more keys, or type a longer prefix.</Empty>
+  );
+
+const noKeys = (prefix: Bytes, isFirstPage: boolean) => (
+  <Empty title={prefix === '' && isFirstPage ? 'No keys yet' : 'No keys here'}>
+    {prefix.includes('*')
+      ? 'A prefix is no pattern: move the * to the Pattern field.'
+      : 'A key appears as soon as it is written.'}
+  </Empty>
+);
+
 export function KeysView(props: Props) {
   const { typed, key: selected } = props.place;
-  const [cursors = [], setCursors] = useScoped<readonly Bytes[]>(typed);
   const [pane, setPane] = usePane(props);
   const [deletions, setDeletions] = useState(0);
   const opener = useRef<HTMLElement>(null);
   const list = useRef<HTMLElement>(null);
   const prefix = fromInput(typed);
-  const page = useQuery('keys', { prefix, from: cursors.at(-1) }, { isActive: props.isShown });
-  const { recent, problem, isLive } = useChanges(props, prefix, page.refresh);
+  const { page, cursors, setCursors, search, setSearch, isSearch, onChange } = useKeyPage(prefix, props.isShown);
+  const { recent, problem, isLive } = useChanges(props, prefix, onChange);
   const sums = useUsage(prefix, props.isShown, deletions);
   const rows = page.reply?.rows ?? [];
   const choose = (text: string, how?: 'replaceState'): void => props.go({ typed: text, key: selected }, how);
@@ -131,17 +180,14 @@ export function KeysView(props: Props) {
             New key
           </button>
         </div>
+        <SearchFields search={search} onChange={setSearch} />
         <Folders prefix={prefix} isShown={props.isShown} onChoose={choose} />
-        <Totals text={totalOf(sums)} canDelete={prefix !== '' && rows.length > 0} open={open} />
+        <Totals text={totalOf(sums)} canDelete={prefix !== '' && !isSearch && rows.length > 0} open={open} />
         <Notice>{page.failure?.message ?? (problem && `Changes are not shown live. ${problem}`)}</Notice>
         {page.failure?.code === 'denied' && <Empty title="No permission">Type a prefix that your user may list.</Empty>}
-        {page.reply && rows.length === 0 && (
-          <Empty title={prefix === '' && cursors.length === 0 ? 'No keys yet' : 'No keys here'}>
-            {prefix.includes('*')
-              ? 'A prefix is no pattern: leave out the *.'
-              : 'A key appears as soon as it is written.'}
-          </Empty>
-        )}
+        <Loading {...page} />
+        {page.reply?.rows.length === 0 &&
+          (isSearch ? noMatches(page.reply.next) : noKeys(prefix, cursors.length === 0))}
         {rows.length > 0 && <KeyTable {...{ rows, recent, selected, open }} time={page.time} />}
         <Pager cursors={cursors} next={page.reply?.next} onChange={setCursors} />
       </section>

@@ -3,7 +3,7 @@ import type { Lock, LockAttempt } from '../api.js';
 import type { ViewProps } from './address.js';
 import { useQuery } from './connection.js';
 import { count, fromInput } from './format.js';
-import { Empty, Lifetime, Notice, PrefixInput, Text } from './parts.js';
+import { Empty, Lifetime, Loading, Notice, PrefixInput, Text } from './parts.js';
 
 export function LocksView({ isShown, place: { typed }, go }: ViewProps) {
   const options = { isActive: isShown, intervalMs: 1000 };
@@ -22,6 +22,7 @@ export function LocksView({ isShown, place: { typed }, go }: ViewProps) {
       )}
       {reply?.isCut && <p class="muted">There may be more locks than these. Type a prefix to see others.</p>}
       <Notice>{failure?.message}</Notice>
+      <Loading reply={reply} failure={failure} />
       {failure?.code === 'denied' && <Empty title="No permission">Type a prefix that your user may list.</Empty>}
       {reply?.isComplete && reply.locks.length === 0 && (
         <Empty title={reply.searched === null ? 'No lock is held' : 'No lock was found'}>

@@ -1,5 +1,5 @@
 /**
- * The page of `distributed ui`: six views over one event stream and the requests of `../api.ts`.
+ * The page of `distributed ui`: seven views over one event stream and the requests of `../api.ts`.
  *
  * - Keys and values reach the document only as text nodes, with invisible characters as escapes (`parts.tsx`).
  * - The Content-Security-Policy allows only the page's own files: no inline script or style, and no font.
@@ -12,23 +12,37 @@ import './style.css';
 import './views.css';
 import './console.css';
 import './queues.css';
+import './clients.css';
 import { DATABASE_COUNT } from '../../protocol/databases.js';
 import { ActivityView, ReservationNotice } from './activity.js';
 import { hashOf, useAddress, views } from './address.js';
 import { isCached } from './caches.js';
+import { ClientsView } from './clients.js';
 import { ClusterView } from './cluster.js';
-import { database, useLive } from './connection.js';
+import { database, useLive, useQuery } from './connection.js';
 import { ConsoleView } from './console.js';
 import { healthOf } from './health.js';
 import { KeysView } from './keys.js';
 import { LocksView } from './locks.js';
-import { Notice } from './parts.js';
+import { Notice, Text } from './parts.js';
 import { QueuesView, useHasQueues } from './queues.js';
 
 const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')!.href;
 
 /** Replaces the entry in the history, because a page that "back" restores would show the wrong choice. */
 const choose = ({ value }: HTMLSelectElement): void => location.replace(`?db=${value}${location.hash}`);
+
+function User() {
+  const [isDenied, setDenied] = useState(false);
+  const { reply, failure } = useQuery('user', {}, { isActive: !isDenied });
+  if (failure?.code === 'denied' && !isDenied) setDenied(true);
+  if (!reply) return null;
+  return (
+    <span class="user" title={`Logged in as ${reply.user}`}>
+      <span class="muted">User</span> <Text bytes={reply.user} />
+    </span>
+  );
+}
 
 function App() {
   const [live, listeners] = useLive();
@@ -56,6 +70,7 @@ function App() {
             </a>
           ))}
         </nav>
+        <User />
         <select aria-label="Database" autocomplete="off" onChange={({ currentTarget }) => choose(currentTarget)}>
           {Array.from({ length: DATABASE_COUNT }, (_, n) => (
             <option key={n} value={n} selected={n === database}>
@@ -77,6 +92,7 @@ function App() {
         ))}
         {view === 'Activity' ? <ActivityView /> : <ReservationNotice live={live} />}
         {view === 'Cluster' && <ClusterView live={live} />}
+        {view === 'Clients' && <ClientsView />}
         {view === 'Queues' && <QueuesView {...propsOf('Queues')} />}
         <div class="view" hidden={view !== 'Keys'}>
           <KeysView

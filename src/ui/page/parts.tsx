@@ -83,6 +83,15 @@ export function Notice({ children, isWarning }: Parent & { readonly isWarning?: 
   );
 }
 
+/** Shows that a query has neither a reply nor a failure yet. */
+export function Loading({ reply, failure }: { readonly reply?: unknown; readonly failure?: unknown }) {
+  return reply || failure ? null : (
+    <p class="loading muted">
+      <progress aria-label="Loading" /> Loading…
+    </p>
+  );
+}
+
 export function Empty({ title, children }: Parent & { readonly title: string }) {
   return (
     <div class="empty">

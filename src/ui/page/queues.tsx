@@ -4,7 +4,7 @@ import type { JobState, Queue } from '../api.js';
 import { hashOf, type View, type ViewProps } from './address.js';
 import { useQuery } from './connection.js';
 import { count, duration, fromInput, toInput } from './format.js';
-import { Empty, Notice, PrefixInput, Text } from './parts.js';
+import { Disclosure, Empty, Loading, Notice, PrefixInput, Text } from './parts.js';
 
 const columns: readonly (readonly [label: string, ...JobState[]])[] = [
   ['Waiting', 'wait', 'paused'],
@@ -37,6 +37,7 @@ export function QueuesView({ place: { typed }, go }: ViewProps) {
         <PrefixInput value={typed} onInput={(text) => go({ typed: text }, 'replaceState')} />
       </div>
       <Notice>{failure?.message}</Notice>
+      <Loading reply={reply} failure={failure} />
       {failure?.code === 'denied' && <Empty title="No permission">Type a prefix that your user may list.</Empty>}
       {reply?.isComplete && reply.queues.length === 0 && (
         <Empty title="No queue was found">The keys of a BullMQ queue begin with a prefix such as bull:mail:</Empty>
@@ -53,9 +54,46 @@ export function QueuesView({ place: { typed }, go }: ViewProps) {
           <tbody>{reply.queues.map(row)}</tbody>
         </table>
       )}
+      {reply?.queues
+        .filter(({ jobs }) => jobs.failed > 0)
+        .map(({ base }) => (
+          <Disclosure
+            key={base}
+            summary={
+              <>
+                Latest failed jobs of <Text bytes={base.slice(0, -1)} />
+              </>
+            }
+          >
+            <FailedJobs base={base} />
+          </Disclosure>
+        ))}
       {reply?.isComplete === false && <p class="muted">Searching the other keys. A prefix shortens the search.</p>}
       {reply?.isCut && <p class="muted">There may be more queues than these. Type a prefix to see others.</p>}
     </section>
+  );
+}
+
+function FailedJobs({ base }: Pick<Queue, 'base'>) {
+  const { reply, failure } = useQuery('failedJobs', { base }, { isActive: true, intervalMs: 2000 });
+  return (
+    <>
+      <Notice>{failure?.message}</Notice>
+      <Loading reply={reply} failure={failure} />
+      <ol>
+        {reply?.jobs.map(({ id, name, reason, time }) => (
+          <li key={id}>
+            <a href={hashOf('Keys', { typed: toInput(base), key: base + id })}>
+              <Text bytes={`${name} #${id}`} />
+            </a>{' '}
+            <span class="muted small">{duration(Math.max(0, Date.now() - time))} ago</span>
+            <p class="bad">
+              <Text bytes={reason} />
+            </p>
+          </li>
+        ))}
+      </ol>
+    </>
   );
 }
 

@@ -4,7 +4,7 @@ import type { Bytes, Element, KeyType, Value } from '../api.js';
 import { type ChangeListeners, type Changes, useQuery } from './connection.js';
 import { columns, type Draft, Editor } from './editor.js';
 import { counted, size } from './format.js';
-import { Block, Empty, Figure, Lifetime, Notice, Pager, Text } from './parts.js';
+import { Block, Empty, Figure, Lifetime, Loading, Notice, Pager, Text } from './parts.js';
 
 const units = { hash: 'field', list: 'element', set: 'member', zset: 'member' } as const;
 
@@ -58,6 +58,7 @@ export function KeyPane({ name, listeners, isShown, isWatched, onWrite, onClose 
         </button>
       </header>
       <Notice>{failure?.message}</Notice>
+      <Loading reply={reply} failure={failure} />
       {value && (
         <dl>
           <Figure label="Type">{value.type}</Figure>
