@@ -1,4 +1,5 @@
 /** Runs docs/guides/undo.md as it is written, with a real node, S3 server and `age`. */
+
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -7,6 +8,7 @@ import { Client } from '../../src/client/client.js';
 import { Monitor } from '../../src/ui/monitor.js';
 import { installProgram, Process, pathWith, shell } from '../deploy/programs.js';
 import { Cluster, hangMs, removeFolder, temporaryFolder, until } from '../support/cluster.js';
+import { addGuideUser } from '../support/guide-user.js';
 import { read } from '../support/sources.js';
 import { startS3 } from './s3-server.js';
 
@@ -26,14 +28,15 @@ it('the guide brings deleted keys back from an encrypted archive in S3', async (
   onTestFinished(() => client.close());
   installProgram(join(folder, 'bin'));
   const env = { ...s3.env, PATH: pathWith(join(folder, 'bin')), HOME: folder, DISTRIBUTED_AT: address };
-  const place = { cwd: folder, env };
+  const asUser = async (at: number) => ({ cwd: folder, env: { ...env, ...(await addGuideUser('undo', address, at)) } });
+  const [backupPlace, place] = [await asUser(0), await asUser(1)];
   const objects = join(folder, 's3/bucket');
 
   await shell(makeKeys, place);
   await expect(shell(follow.replace('backup.pub', 'backup.key'), place)).rejects.toThrow(/code 2.*no public key/s);
   expect(readdirSync(objects)).toEqual([]);
   await client.set('cart:1', 'apples');
-  const follower = new Process(['bash', '-c', `exec ${follow} --interval 1s`], place);
+  const follower = new Process(['bash', '-c', `exec ${follow} --interval 1s`], backupPlace);
   onTestFinished(() => follower.kill());
   const page = new Monitor(
     [parseAddress(address)],

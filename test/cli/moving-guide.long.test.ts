@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { expect, it, onTestFinished } from 'vitest';
 import { withRedis } from '../redis/redis-server.js';
 import { Cluster, freePort, runProgram } from '../support/cluster.js';
+import { addGuideUser } from '../support/guide-user.js';
 import { read } from '../support/sources.js';
 
 it('the guide for moving from Redis checks first, and then copies every database', async () => {
@@ -10,12 +11,13 @@ it('the guide for moving from Redis checks first, and then copies every database
   const node = await cluster.leader();
   const inDatabase2 = (port: number, ...args: string[]) =>
     String(execFileSync('redis-cli', ['-p', `${port}`, '-n', '2', ...args]));
+  const env = await addGuideUser('moving-from-redis', node.address);
   const found: string[] = [];
   await withRedis(await freePort(), async ({ port }) => {
     inDatabase2(port, 'HSET', 'user', 'name', 'Ada');
     for (const line of read('docs/guides/moving-from-redis.md').match(/(?<=^distributed ).*/gm)!) {
       const args = line.replace(':6379', `:${port}`).replace('127.0.0.1:8080', node.address).split(' ');
-      expect(await runProgram(args)).toMatchObject({ code: 0 });
+      expect(await runProgram(args, { env })).toMatchObject({ code: 0 });
       found.push(inDatabase2(node.port, 'HGET', 'user', 'name'));
     }
   });

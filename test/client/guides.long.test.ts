@@ -1,4 +1,4 @@
-/** The programs of docs/guides/ as a user runs them, against three nodes. */
+/** The programs of docs/guides/ against three nodes, each logged in as the user that its guide adds. */
 import { execFile } from 'node:child_process';
 import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,15 +8,24 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.js';
 import { newestVersion } from '../redis/server.js';
 import { Cluster, freePort, Program, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { addGuideUser } from '../support/guide-user.js';
 import { read, root } from '../support/sources.js';
 
 const entries = JSON.parse(read('package.json')).exports;
+
+const guides = ['sessions', 'job-queue', 'cache', 'locks-and-cron', 'live-configuration', 'tracing', 'health'];
+const logins = new Map<string, Record<string, string>>();
 
 let cluster: Cluster;
 beforeAll(async () => {
   await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
   cluster = await Cluster.start();
   await Promise.all(cluster.nodes.map(newestVersion));
+  const { address } = await cluster.leader(60_000);
+  for (const guide of guides) logins.set(guide, await addGuideUser(guide, address));
+  // A program that does not log in must fail. The tests themselves write only the settings.
+  const rules = ['default', 'resetkeys', '%W~config/*'];
+  expect(await runProgram(['user', 'rules', '--at', address, ...rules])).toMatchObject({ code: 0 });
 });
 afterAll(() => cluster?.stop());
 
@@ -29,7 +38,7 @@ function start(guide: string, edit = (code: string) => code, at = 0): Program {
     .replace(/127\.0\.0\.1:808(\d)/g, (_, at) => cluster.nodes[at]!.address);
   writeFileSync(program, source);
   symlinkSync(join(root, 'test/redis/node_modules'), join(folder, 'node_modules'));
-  const run = new Program([], { program, env: { SESSION_SECRET: 'secret', FORCE_COLOR: '0' } });
+  const run = new Program([], { program, env: { SESSION_SECRET: 'secret', FORCE_COLOR: '0', ...logins.get(guide) } });
   onTestFinished(() => run.signal('SIGKILL'));
   return run;
 }
@@ -68,6 +77,7 @@ it.each(['redis', 'redis-5'])('sessions: with %s, a server that starts before th
   const run = start('sessions', (code) =>
     code
       .replace("'redis'", `'${name}'`)
+      .replace('process.env.DISTRIBUTED_TOKEN', 'undefined')
       .replace(/'127.*?'/, `'127.0.0.1:${port}'`)
       .replace('3000', "0, '127.0.0.1'"),
   );
@@ -77,7 +87,13 @@ it.each(['redis', 'redis-5'])('sessions: with %s, a server that starts before th
   await prints(run, 'listening');
 });
 
-it('job queue: the worker does the job', () => prints(start('job-queue'), 'welcome, ann'));
+it('job queue: the worker does the job, and the queue lists it', async () => {
+  const listing = "while ((await queue.getWorkers()).length === 0); console.log('listed');";
+  const run = start('job-queue', (code) => code + listing);
+  await prints(run, 'welcome, ann');
+  await prints(run, 'listed');
+  expect(run.stderr).not.toContain('NOPERM');
+});
 
 it.each([
   ['db.cache', 0],
@@ -89,6 +105,27 @@ it.each([
     const edit = (code: string) => code.replace("'keyv'", "'keyv-5'").replace(/127\.0\.0\.1:808\d/g, address);
     await prints(start('cache', edit, at), '<h1>home</h1>');
   }
+});
+
+// A cache hides refusals by computing the value, so only a stored key shows that its user has enough permissions.
+it.each([
+  ['db.cache', 0],
+  ['cache-manager', 1],
+  ['ioredis', 2],
+])('cache: %s stores the page', async (name, at) => {
+  const db = connect(cluster.node(1).address, { token: logins.get('cache')!.DISTRIBUTED_TOKEN, timeoutMs: 60_000 });
+  onTestFinished(() => db.close());
+  const repeating = 'for (;;) { $& \n await new Promise((resolve) => setTimeout(resolve, 100)); }';
+  const edit = (code: string) =>
+    code
+      .replace("'keyv'", "'keyv-5'")
+      .replace("'pages/", `$&${name}/`)
+      .replace(/^.*await.*'home'.*/m, repeating);
+  start('cache', edit, at);
+  await until('the stored page', 60_000, async () => {
+    for await (const { value } of db.list(`pages/${name}/`)) if (value.includes('<h1>home</h1>')) return true;
+    return false;
+  });
 });
 
 it('locks and cron: one of three runs writes the report', async () => {
@@ -133,7 +170,7 @@ it('tracing: the SDK exports one trace, whose transaction has outlived the leade
   const kill = "if (runs++ === 0) for (process.kill(pids[port], 'SIGKILL'); ; ) await tx.get('orders');";
   const edit = (code: string) =>
     (prelude + code)
-      .replace(/connect\(.*\)/, `connect('${leader.address}', { timeoutMs: 60_000 })`)
+      .replace(/connect\(.*\)/, `connect('${leader.address}', { token, timeoutMs: 60_000 })`)
       .replace("tx.increment('orders');", `$& ${kill}`);
   const run = start('tracing', edit);
   expect(await run.finish(120_000), run.stderr).toMatchObject({ code: 0 });
@@ -185,7 +222,7 @@ it('health: the probe follows a failover and an outage, and the program exits af
   onTestFinished(() => removeFolder(folder));
   const [file, data] = [join(folder, 'backup'), join(folder, 'data')];
   const succeeds = async (...args: string[]) => (await runProgram(['backup', ...args])).code === 0;
-  await until('a backup', 60_000, () => succeeds('save', file, '--at', leader.address));
+  await until('a backup', 60_000, () => succeeds('save', file, '--data-dir', leader.directory));
   expect(await succeeds('restore', file, '--data-dir', data)).toBe(true);
   for (const node of cluster.nodes) if (node !== next) await node.kill();
   const restored = new Program(['--data-dir', data, '--port', `${leader.port}`]);

@@ -147,7 +147,7 @@ describe('deploy/', () => {
         throw new Error(containers[at]!.log);
       });
 
-    const add = execs[0]!('distributed user add app --keys app:'.split(' '), 'a password\n');
+    const add = execs[0]!(['distributed', 'user', 'add', 'app', '--keys', '', '--channels', ''], 'a password\n');
     expect(await add.exited, add.log).toBe(0);
     const login = { ...networkOf(addressOf(0), join(folder, 'hosts')), DISTRIBUTED_PASSWORD: 'a password' };
     const cli = documented('Docker Compose')[1]!.split('\n')[2]!.replace('8080', String(ports[0]));

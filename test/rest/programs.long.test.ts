@@ -10,6 +10,7 @@ import { startNode } from '../../src/embed/embed.js';
 import { startTestServer } from '../../src/test-server/test-server.js';
 import { authority, authorityBelow, certificateOf, filesOf } from '../support/certificates.js';
 import { freePort, Program, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { addGuideUser } from '../support/guide-user.js';
 import { read, root } from '../support/sources.js';
 import { run } from '../test-server/support.js';
 import { call, failure, open, result } from './support.js';
@@ -24,7 +25,8 @@ async function started() {
 }
 
 it('runs the guide', async () => {
-  const { restUrl, restToken } = await started();
+  const { restUrl, url } = await started();
+  const { DISTRIBUTED_TOKEN: restToken } = await addGuideUser('http', url);
   const env = { PATH: process.env.PATH, UPSTASH_REDIS_REST_URL: restUrl, UPSTASH_REDIS_REST_TOKEN: restToken };
   const [shell, program] = read('docs/guides/http.md').match(/(?<=```(sh|js)\n).*?(?=```)/gs)!;
   expect((await run('sh', ['-ec', shell], { env })).stdout).toBe(shell.match(/(?<=^# ).*/gm)!.join(''));

@@ -2,12 +2,14 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, it, onTestFinished } from 'vitest';
 import { freePort, hangMs, program, temporaryFolder, until, watchOver } from '../../support/cluster.js';
+import { addGuideUser } from '../../support/guide-user.js';
 import { read } from '../../support/sources.js';
 import { Client, startCluster, startRedis } from './servers.js';
 
 it('the guide follows Redis, compares, switches and goes back', async () => {
   const [cluster, redis, newPort] = await Promise.all([startCluster(1), startRedis(), freePort()]);
   const [node, cwd] = [await cluster.leader(), temporaryFolder()];
+  const env = { ...process.env, ...(await addGuideUser('beside-redis', node.address)) };
   const lines = read('docs/guides/beside-redis.md').match(/^(distributed|redis-server) .*/gm)!;
   const startNext = () => {
     const line = lines
@@ -17,7 +19,7 @@ it('the guide follows Redis, compares, switches and goes back', async () => {
         (found) => ({ ':6379': `:${redis.port}`, 6380: `${newPort} --bind 127.0.0.1` })[found] ?? node.address,
       )
       .replace(/^distributed/, `"${process.execPath}" "${program}"`);
-    const child = spawn('sh', ['-c', `exec ${line}`], { cwd });
+    const child = spawn('sh', ['-c', `exec ${line}`], { cwd, env });
     watchOver(child);
     onTestFinished(() => void child.kill('SIGKILL'));
     const run = { output: '', code: once(child, 'close').then(([code]) => code as number) };
