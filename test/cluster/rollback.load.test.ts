@@ -1,0 +1,185 @@
+/** A rolling upgrade from release 0.6 with `--max-data-version`, and the rollback, with real processes under load. */
+import { symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { Failure, type RespValue, respRequest, respValue } from '../../src/protocol/resp-client.js';
+import { RespConnection } from '../redis/play.js';
+import { Cluster, type NodePlace, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { Writer } from '../support/durability.js';
+import { unpack } from '../support/released.js';
+import { Gate } from '../support/roaming-client.js';
+import { Scripter } from '../support/scripter.js';
+import { root } from '../support/sources.js';
+
+const heldVersion = 12;
+const writesPerPhase = 500;
+
+/** Sends the commands as one pipeline. */
+async function ask(node: NodePlace, lines: readonly string[]): Promise<RespValue[]> {
+  const connection = new RespConnection(node.port);
+  connection.send(lines.map((line) => respRequest(line.split(' '))).join(''));
+  const replies: RespValue[] = [];
+  while (replies.length < lines.length) replies.push(respValue(await connection.reply())!.value);
+  connection.close();
+  return replies;
+}
+
+/** Creates a user and keys of each type, whose names begin with `name`. */
+async function createData(node: NodePlace, name: string): Promise<void> {
+  const members = Array.from({ length: 2_000 }, (_, i) => i).join(' ');
+  const lines = [
+    'ACL SETUSER % on nopass ~%:* &%:* +@all -@dangerous',
+    'XGROUP CREATE %:stream g 0 MKSTREAM',
+    'XGROUP CREATECONSUMER %:stream g idle',
+    'XREADGROUP GROUP g first STREAMS %:stream >',
+    'XADD %:stream 1-1 f v',
+    'XADD %:stream 1-2 f v',
+    'XREADGROUP GROUP g first STREAMS %:stream >',
+    'XAUTOCLAIM %:stream g second 0 1-2',
+    'XREADGROUP GROUP g second STREAMS %:stream >',
+    `HSET %:hash ${members}`,
+    'HPEXPIREAT %:hash 9000000000000 FIELDS 1 0',
+    `RPUSH %:list ${members}`,
+    'PUBLISH %:channel m',
+    `SADD %:set ${members}`,
+    'ZUNIONSTORE %:sorted 1 %:set',
+    'PFADD %:count a b c',
+    'CLIENT LIST',
+  ].map((line) => line.replaceAll('%', name));
+  expect((await ask(node, lines)).filter((reply) => reply instanceof Failure)).toEqual([]);
+  // In a round of its own, a collection's TTL is logged as a different effect.
+  expect(await ask(node, [`PEXPIREAT ${name}:list 9000000000000`])).toEqual([1]);
+}
+
+async function verifyData(node: NodePlace, name: string): Promise<void> {
+  const consumer = (id: string, pending: number) => expect.arrayContaining([id, pending]);
+  // Expiry pauses during each failover, which moves the date slightly.
+  const expiry = expect.closeTo(9e12, -6);
+  const expected = {
+    'AUTH % any': 'OK',
+    'GET other': expect.objectContaining({ text: expect.stringMatching(/^NOPERM/) }),
+    // From data version 13 on, the leader logs a script's denial with its result.
+    "EVAL redis.call('incr','%:runs');return(type(redis.pcall('get','other'))) 0": 'table',
+    'XREADGROUP GROUP g second STREAMS %:stream 0': [[`${name}:stream`, [['1-2', ['f', 'v']]]]],
+    'XINFO CONSUMERS %:stream g': [consumer('first', 1), consumer('idle', 0), consumer('second', 1)],
+    'HPEXPIRETIME %:hash FIELDS 2 0 2': [expiry, -1],
+    'PEXPIRETIME %:list': expiry,
+    'LINDEX %:list 1500': '1500',
+    'ZINTERCARD 2 %:set %:sorted': 2_000,
+    'PFCOUNT %:count': 3,
+  };
+  const lines = Object.keys(expected).map((line) => line.replaceAll('%', name));
+  expect(await ask(node, lines), `${name} on node ${node.id}`).toEqual(Object.values(expected));
+}
+
+function startLoad(cluster: Cluster) {
+  const writers = Array.from({ length: 9 }, (_, i) => new Writer(`c${i}`, cluster, cluster.nodes[i % 3]!));
+  const scripters = cluster.nodes.map((node) => new Scripter(`s${node.id}`, node));
+  const gate = new Gate();
+  const work = Promise.all([...writers, ...scripters].map((client) => gate.loop(() => client.step())));
+  work.catch(() => gate.stop());
+  onTestFinished(() => gate.stop());
+  const total = (outcome: 'acknowledged' | 'refused' | 'unknown') =>
+    writers.reduce((sum, one) => sum + one[outcome], 0);
+  return {
+    total,
+    async progress(): Promise<void> {
+      const [before, cycles] = [total('acknowledged'), scripters.map((one) => one.cycles)];
+      const isDone = () =>
+        total('acknowledged') >= before + writesPerPhase && scripters.every((one, i) => one.cycles > cycles[i]!);
+      await until('the clients write', 60_000, () => gate.stopped || isDone());
+      if (gate.stopped) await work;
+    },
+    async stopAndVerify(): Promise<void> {
+      gate.stop();
+      await work;
+      for (const client of [...writers, ...scripters]) client.close();
+      for (const node of cluster.nodes) {
+        for (const writer of writers) expect(await writer.verify(node)).toEqual([]);
+        await Scripter.verify(scripters, node);
+      }
+    },
+  };
+}
+
+/** Restarts a node with another program, and makes it the leader. Node 2 crashes, and the others stop cleanly. */
+async function replace(cluster: Cluster, node: NodePlace, program: string | undefined): Promise<void> {
+  await (node.id === 2 ? node.kill() : node.terminate());
+  node.program = program;
+  await node.start();
+  await until(`node ${node.id} leads`, 60_000, async () => {
+    await runProgram(['cluster', 'transfer', `${node.id}`, '--at', node.address]);
+    return (await cluster.leader()) === node;
+  });
+}
+
+/** Waits until every node has a snapshot that includes all writes so far. */
+async function awaitSnapshots(cluster: Cluster): Promise<void> {
+  const { commit } = await (await cluster.leader()).status();
+  const hasSnapshot = async (node: NodePlace) => {
+    // The load alone would take minutes to fill the log.
+    await ask(node, [`SET filler ${'x'.repeat(500_000)}`]);
+    const client = await node.connect();
+    const metrics = JSON.parse(await client.ask('METRICS').finally(() => client.close())) as Record<string, number>;
+    return metrics.distributed_snapshot_index! >= commit;
+  };
+  for (const node of cluster.nodes) await until(`node ${node.id} has a snapshot`, 120_000, () => hasSnapshot(node));
+}
+
+async function verifyHold(node: NodePlace, old: string, folder: string): Promise<void> {
+  const replies = await ask(node, ['MULTI', 'SET refused 1', 'XREAD STREAMS s +', 'EXEC', 'GET refused']);
+  const refusal = { text: expect.stringContaining('at 12 with --max-data-version') };
+  expect(replies.slice(3)).toMatchObject([refusal, null]);
+  for (const rule of ['-get', '+client|list', '-@hash', '~exact', '&exact'])
+    expect(await ask(node, [`ACL SETUSER app0 ${rule}`]), rule).toMatchObject([refusal]);
+  const at = ['--at', node.address];
+  for (const command of [['status'], ['cluster', 'status']])
+    expect((await runProgram([...command, ...at])).stdout).toContain('at 12 by --max-data-version on nodes 1, 2, 3');
+  for (const [i, program] of [undefined, old].entries()) {
+    const file = join(folder, `${i}.backup`);
+    expect(await runProgram(['backup', 'save', file, ...at], { program })).toMatchObject({ code: 0 });
+    const restore = ['backup', 'restore', file, '--data-dir', join(folder, `restored-${i}`)];
+    expect(await runProgram(restore, { program: old })).toMatchObject({ code: 0 });
+  }
+}
+
+it('a held cluster is upgraded from b9b2f54 and rolled back under load, and nothing is lost', async () => {
+  const folder = temporaryFolder();
+  onTestFinished(() => removeFolder(folder));
+  unpack('b9b2f54', 'program', join(folder, 'old'));
+  symlinkSync(join(root, 'node_modules'), join(folder, 'old/node_modules'));
+  const old = join(folder, 'old/dist/cli/main.js');
+  // As in the Helm chart, the old release gets the variable too, and ignores it.
+  const env = { DISTRIBUTED_MAX_DATA_VERSION: `${heldVersion}` };
+  const cluster = await Cluster.start({ program: old, env, steady: true, args: ['--snapshot-log-bytes', '64KiB'] });
+  onTestFinished(() => cluster.stop());
+  const load = startLoad(cluster);
+  const names: string[] = [];
+  const work = async () => {
+    for (const node of cluster.nodes) {
+      names.push(`app${names.length}`);
+      await createData(node, names.at(-1)!);
+    }
+    await load.progress();
+    for (const node of cluster.nodes) await Promise.all(names.map((name) => verifyData(node, name)));
+    for (const node of cluster.nodes) expect((await node.status()).version.active).toBe(heldVersion);
+  };
+  const replaceAll = async (program: string | undefined) => {
+    for (const node of cluster.nodes) {
+      await replace(cluster, node, program);
+      await work();
+    }
+  };
+
+  await work();
+  await replaceAll(undefined);
+  await awaitSnapshots(cluster);
+  await verifyHold(cluster.node(1), old, folder);
+  await work();
+  await replaceAll(old);
+
+  await load.stopAndVerify();
+  expect(load.total('acknowledged')).toBeGreaterThanOrEqual(8 * writesPerPhase);
+  expect(load.total('refused') + load.total('unknown')).toBeLessThan(load.total('acknowledged') / 10);
+  expect(new Set((await cluster.settled()).map(({ stateHash }) => stateHash)).size).toBe(1);
+});
