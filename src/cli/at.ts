@@ -1,5 +1,5 @@
 /**
- * How every command finds its cluster: by `--at`, `--data-dir`, DISTRIBUTED_PEERS, the data folders here, or the ports
+ * How a command finds its cluster: by `--at`, `--data-dir`, DISTRIBUTED_PEERS, local data directories, or the ports
  * of `up`, in this order.
  *
  * Invariant: a command that has found a cluster in an earlier release finds the same one. There, clients looked for no
@@ -16,8 +16,8 @@ import { addTls } from './tls.js';
 import * as values from './values.js';
 
 const atHelp =
-  'nodes to try, as host:port,… or redis://… (default: those in DISTRIBUTED_PEERS, else those whose data folder is here, or 127.0.0.1:8080, 8081 and 8082)';
-const dataDirHelp = 'data folder of a node on this machine, or of `up`: finds the node, and needs no log-in';
+  'nodes to try, as host:port,… or redis://… (default: those in DISTRIBUTED_PEERS, else those whose data directory is here, or 127.0.0.1:8080, 8081 and 8082)';
+const dataDirHelp = 'data directory of a node on this machine, or of `up`: finds the node, and needs no login';
 
 export interface AtFlags {
   /** The nodes that were named or found. */
@@ -26,7 +26,7 @@ export interface AtFlags {
   readonly db?: number;
 }
 
-/** An `administrator` always logs in by a node's data folder if it can; a `client` only if that is its way in. */
+/** An `administrator` always logs in by a node's data directory if it can; a `client` only if that is its way in. */
 type Role = 'client' | 'administrator';
 
 interface Target {
@@ -38,7 +38,7 @@ export const dbFlag = (help = 'the database, 0 to 15 (default: 0)') =>
   option('--db <n>', help, values.integer(0, DATABASE_COUNT - 1));
 
 /**
- * Adds `--at`, `--data-dir`, and the TLS and log-in flags, whose values `tlsFor` and `loginFor` have. `connects`: false
+ * Adds `--at`, `--data-dir`, and the TLS and login flags, whose values `tlsFor` and `loginFor` have. `connects`: false
  * if this run needs no cluster, so that none is looked for and no password is asked for.
  */
 export function addAt(command: Command, role: Role, connects = () => true): Command {

@@ -156,7 +156,7 @@ How a node answers reads (--read):
           node needs a leader once for that.) GET key STALE reads at once, and shows the revision.
 
 A node prints one line on standard output when clients can connect. Its log goes to standard error.
-SIGTERM and SIGINT stop it cleanly. Its state is in the data folder. Once the node belongs to a
+SIGTERM and SIGINT stop it cleanly. Its state is in the data directory. Once the node belongs to a
 cluster, the folder determines which one, not the flags. With an empty folder and neither --join nor
 --peers, node 1 begins a cluster, and any other node asks 127.0.0.1:8080 to join, for up to 10 s. If
 the folder of a member was lost, start the node as before, and it takes its old place. A node that
@@ -212,7 +212,7 @@ function nodeOptions(command: Command) {
   const cluster = flags.ephemeral ? noCluster(command) : peersOrJoin(command);
   const options = { ...defaultNodeOptions, ...readFlags(command, nodeOptionTable), ...cluster };
   const { id, host, peers, heartbeatMs, electionMs } = options;
-  // With TLS alone the node would serve only users, and adding the first one takes a file in a data folder.
+  // With TLS alone the node would serve only users, and adding the first one takes a file in a data directory.
   if (flags.ephemeral && !isLoopback(host) && !flags.insecure)
     throw new CliError(
       `--host ${host} can be reached from other machines; with --ephemeral, pass --insecure to serve every client`,

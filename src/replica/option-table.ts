@@ -360,8 +360,8 @@ export const nodeOptionTable = {
     flag: '--master-name <name>',
     type: 'masterName',
     default: 'mymaster',
-    help: 'name of the master for clients of Redis Sentinel',
-    docs: 'name of the master for [clients of Redis Sentinel](redis.md#sentinel), the same on all nodes',
+    help: 'name of the master for Redis Sentinel clients',
+    docs: 'name of the master for [Redis Sentinel clients](redis.md#sentinel), the same on all nodes',
   },
 } as const satisfies Record<string, OptionRow>;
 

@@ -7,7 +7,7 @@ import * as values from '../values.js';
 import type { RecoverFlags, RestoreFlags } from './restore.js';
 
 const thenStart = `Then start the node on the folder with its usual flags, and after it the other nodes, with
-empty data folders. They join it. Use this command for one folder only, never for each member.`;
+empty data directories. They join it. Use this command for one member only, never for each.`;
 
 const restoreHelp = `
 ${thenStart}
@@ -18,7 +18,7 @@ Example:
 Exit codes: 0 done; 1 error, and nothing has changed; 2 wrong usage.`;
 
 const recoverHelp = `
-For a cluster that has lost a majority of its data folders. Stop the node first. Writes that only
+For a cluster that has lost a majority of its data directories. Stop the node first. Writes that only
 other members had stored are lost. The old files stay in before-recovery-<n> in the folder.
 
 ${thenStart}
@@ -36,7 +36,7 @@ export function addRestore(backup: Command): void {
   addOpenFlags(backup.command('restore'))
     .description('Makes an empty folder a new cluster of one node, with the data of a backup.')
     .argument('<file>', 'the backup, which may be gzipped, or an archive; - for standard input', values.file)
-    .addOption(dataDir('the data folder of the node: empty, or not there yet'))
+    .addOption(dataDir('the data directory of the node: empty, or not there yet'))
     .addOption(option('--id <n>', 'the --id of that node', id).env('DISTRIBUTED_ID').default(1))
     .addHelpText('after', restoreHelp)
     .action(async (file: string, flags: RestoreFlags) => (await import('./restore.js')).runRestore(file, flags));
@@ -46,9 +46,9 @@ export function addRecover(program: Command): void {
   const { tlsCert, tlsKey, tlsCa, tlsPeerCa, tlsMode } = launchOptionTable;
   const recover = program
     .command('recover')
-    .summary("make a new cluster of a surviving member's data folder")
-    .description('Makes the data folder of a surviving member a new cluster of one node, with its whole log.')
-    .addOption(dataDir('the data folder of the surviving member'))
+    .summary("make a new cluster of a surviving member's data directory")
+    .description('Makes the data directory of a surviving member a new cluster of one node, with its whole log.')
+    .addOption(dataDir('the data directory of the surviving member'))
     .option('--yes', 'do not ask for confirmation')
     .option('--force', 'recover even if a majority or a newer log answers');
   for (const row of [tlsCert, tlsKey, tlsCa, tlsPeerCa, tlsMode]) recover.addOption(flagOf(row));

@@ -6,7 +6,7 @@ import { type AtFlags, addAt } from '../at.js';
 import { askSecrets } from '../login.js';
 
 const userHelp = `
-On the machine of a node, these commands need no log-in if they may read its data folder
+On the machine of a node, these commands need no login if they may read its data directory
 (--data-dir, if it is not in ./data). Elsewhere, pass --user with an administrator.
 
 Examples:

@@ -121,7 +121,7 @@ export function addMigration(program: Command): void {
     .option('--rdb', 'write an RDB file, for Redis 7.0 or later')
     .addOption(
       withChoices(
-        option('--rdb-format <server>', 'write RDB for this server; the newer ones keep lifetimes of fields'),
+        option('--rdb-format <server>', 'write RDB for this server; the newer ones keep hash field TTLs'),
         Object.keys(writtenVersions),
       ),
     )
@@ -133,7 +133,7 @@ export function addMigration(program: Command): void {
     });
   connecting(program.command('import'))
     .summary('copy keys from RDB, JSON Lines, Redis or etcd')
-    .description('Copies keys into a cluster, with their lifetimes.')
+    .description('Copies keys into a cluster, with their TTLs.')
     .argument('<source>', 'a file; - for standard input; or redis[s]://[user@]host[:port][/database]', values.file)
     .option('--etcd', 'the file is the output of: etcdctl get --prefix "" -w json')
     .addOption(dbFlag('the database to write to (default: as in the file, else 0)'))

@@ -220,7 +220,7 @@ export const metricTable: readonly MetricRow[] = [
     ({ capacity }) => finite(capacity.measure()) || undefined,
   ),
   metric('memory_used_bytes', 'Memory that records and tables really take.', (_, { stats }) => stats.usedBytes),
-  metric('disk_free_bytes', 'Free space on the disk of the data folder.', freeBytes),
+  metric('disk_free_bytes', 'Free space on the disk of the data directory.', freeBytes),
   metric('disk_full', '1 if this node refuses writes because its disk, or those of a majority, are full.', (node) =>
     Number(node.raft !== undefined && node.freeSpace.refuses !== undefined),
   ),

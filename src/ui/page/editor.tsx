@@ -76,7 +76,7 @@ function textOf(fields: Fields): Bytes {
 function SecondsField() {
   return (
     <label>
-      <span>Lifetime in seconds</span>
+      <span>TTL in seconds</span>
       <input {...verbatim} name="seconds" inputMode="decimal" placeholder="unlimited" />
     </label>
   );
@@ -85,8 +85,7 @@ function SecondsField() {
 function ttlOf({ seconds = '' }: Fields): number | null {
   if (seconds.trim() === '') return null;
   const ms = Math.round(Number(seconds) * 1000);
-  if (!(ms > 0 && Number.isSafeInteger(ms)))
-    throw new Error('The lifetime must be a number of seconds above 0, or empty.');
+  if (!(ms > 0 && Number.isSafeInteger(ms))) throw new Error('The TTL must be a number of seconds above 0, or empty.');
   return ms;
 }
 

@@ -281,7 +281,7 @@ function KeyTable({ rows, time, recent, selected, open }: TableProps) {
             <th class="type">Type</th>
             <th class={rows.some(({ preview }) => preview.length > shortPreview) ? 'wide previews' : 'wide'}>Value</th>
             <th class="number">Memory</th>
-            {hasLifetimes && <th class="number">Lifetime</th>}
+            {hasLifetimes && <th class="number">TTL</th>}
           </tr>
         </thead>
         <tbody>

@@ -37,7 +37,7 @@ export function LocksView({ isShown, place: { typed }, go }: ViewProps) {
               <LockRow key={lock.name} lock={lock} time={time} />
             ))}
           </ul>
-          <p class="muted small">The lowest tokens hold, and their clients renew the lifetimes.</p>
+          <p class="muted small">The lowest tokens hold, and their clients renew the TTLs.</p>
         </>
       )}
     </section>
@@ -51,7 +51,7 @@ function LockRow({ lock, time }: { readonly lock: Lock; readonly time: number })
       <strong>Token {token}</strong>
       <span class="small muted">
         {ttlMs === null ? (
-          'no lifetime'
+          'no TTL'
         ) : (
           <>
             expires in <Lifetime ttlMs={ttlMs} time={time} />

@@ -63,7 +63,7 @@ export function KeyPane({ name, listeners, isShown, isWatched, onWrite, onClose 
         <dl>
           <Figure label="Type">{value.type}</Figure>
           <Figure label="Size">{sizeOf(value)}</Figure>
-          <Figure label="Lifetime">
+          <Figure label="TTL">
             {value.ttlMs === null ? 'unlimited' : <Lifetime ttlMs={value.ttlMs} time={time} />}
           </Figure>
           {value.type === 'string' && <Figure label="Revision">{value.revision}</Figure>}
@@ -73,9 +73,7 @@ export function KeyPane({ name, listeners, isShown, isWatched, onWrite, onClose 
         <Editor {...{ name, draft, value }} onConflict={refresh} onDone={finish} onCancel={() => setDraft(undefined)} />
       )}
       {value && !draft && <Actions value={value} begin={begin} />}
-      {value === null && !draft && (
-        <Empty title="This key does not exist">It was deleted, or its lifetime ended.</Empty>
-      )}
+      {value === null && !draft && <Empty title="This key does not exist">It was deleted, or its TTL ended.</Empty>}
       {value?.text !== undefined && draft?.kind !== 'text' && (
         <div class="value">
           <Block bytes={value.isCut ? `${value.text}…` : value.text} />
@@ -103,7 +101,7 @@ function Actions({ value: { type, isCut }, begin }: { readonly value: Value; rea
         </button>
       )}
       <button type="button" onClick={() => begin('lifetime')}>
-        Set lifetime
+        Set TTL
       </button>
       <button type="button" class="danger" onClick={() => begin('delete')}>
         Delete
@@ -135,7 +133,7 @@ function Elements({ value: { type, elements = [] }, time, begin }: { value: Valu
         <tr>
           <th>{type === 'stream' ? `${first}, newest first` : first}</th>
           {second && <th>{second}</th>}
-          {hasLifetimes && <th class="lifetime">Lifetime</th>}
+          {hasLifetimes && <th class="lifetime">TTL</th>}
           <th>
             <span class="hidden">Actions</span>
           </th>
