@@ -122,7 +122,7 @@ describe('--dry-run', () => {
     expect(code).toBe(0);
     expect(stdout).toMatch(/^Redis has run commands that Distributed lacks: .*PFDEBUG \(1 call\)/m);
     expect(stdout).toContain('\nRedis evicts keys (allkeys-lru)');
-    expect(stdout).toMatch(/^the user "app" has rules .*: ~\*:cart .*-keys \(~x\* [^()]*\)$/m);
+    expect(stdout).toMatch(/^the user "app" has rules .*: ~\*:cart \(~x\* [^()]*\)$/m);
     expect(stdout).not.toMatch(/"default"|#|^ /m);
     const limited = await run('import', url.replace('//', '//reader:pw@'), '--dry-run');
     expect(limited.stdout).toMatch(/cannot check commands.* needs \+info\ncannot check users: .*\+acl\|list\n/);
