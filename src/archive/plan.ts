@@ -66,7 +66,8 @@ function whyNot(runs: readonly Run[], { until, beforeIndex }: Target): string {
     until !== undefined ? until <= end.dateMs : beforeIndex === undefined || beforeIndex <= end.last + 1;
   const at = until === undefined && beforeIndex === undefined ? runs.length - 1 : runs.findIndex(reaches);
   const place = ({ dateMs, last }: Stored): string => `${dateText(dateMs)}, after entry ${last}`;
-  if (at < 0) return `it ends at ${place(runs.at(-1)!.end)}`;
+  if (at < 0)
+    return `it ends at ${place(runs.at(-1)!.end)}; if backup follow is running, try again after its next --interval`;
   const [before, run] = [runs[at - 1], runs[at]!];
   if (before) return `it has a gap from ${dateText(before.end.dateMs)} on: ${gapBetween(before, run)}`;
   const first = runs.find(({ bases }) => bases.length > 0)?.bases[0];

@@ -1,6 +1,7 @@
 /** SORT and SORT_RO. ALPHA compares bytes, as Redis does in the C locale. */
 
 import { addCost, read } from '../lua/deferred-cost.js';
+import { listingDenial } from '../protocol/permissions.js';
 import { isString, ValueType } from '../store/collections.js';
 import { type Command, type Family, maxKeyBytes, syntaxError } from './arguments.js';
 import { open, replace } from './collections/collection.js';
@@ -22,8 +23,10 @@ function lookupOf(keyspace: Keyspace, option: string, pattern: string): Lookup {
   if (star < 0) return (element) => (pattern === '#' ? element : null);
   const prefix = pattern.slice(0, star);
   // No key specification covers these keys, so the user has to read every key that the pattern can name.
-  if (!scopeOf(keyspace.permissions).prefixes.some((one) => prefix.startsWith(one)))
+  if (!scopeOf(keyspace.permissions).prefixes.some((one) => prefix.startsWith(one))) {
+    keyspace.denial ??= listingDenial('sort', prefix);
     throw new Failure(`ERR ${option} option of SORT denied due to insufficient ACL permissions.`);
+  }
   const arrow = pattern.indexOf('->', star);
   const field = arrow < 0 ? '' : pattern.slice(arrow + 2);
   const suffix = pattern.slice(star + 1, field === '' ? undefined : arrow);

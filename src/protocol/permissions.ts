@@ -120,10 +120,10 @@ export function denialOfWatch(permissions: Permissions | undefined, words: Words
   return undefined;
 }
 
-const listingDenial = (command: string, prefix: string): Denial => ({
+export const listingDenial = (command: string, prefix: string): Denial => ({
   refusal: Refusal.listing,
   command,
-  object: `${prefix}*`,
+  object: `${prefix.slice(0, maxObjectBytes)}*`,
 });
 
 function denialOfArguments(

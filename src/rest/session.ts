@@ -60,12 +60,16 @@ export class Session {
 
   async #prove(name: string, secret: string): Promise<void> {
     const bytes = Buffer.from(secret, 'latin1');
-    if (name === LOCAL_USER || !isToken(bytes)) throw wrongToken();
+    const user = Buffer.from(name, 'latin1').toString();
+    if (name === LOCAL_USER || !isToken(bytes)) {
+      this.#node.denials.addFailedLogin({ remote: this.#socket.remote, identity: stranger }, user);
+      throw wrongToken();
+    }
     this.link.send(respRequest(['AUTH', name, secret]));
     const reply = await this.link.next().catch(() => undefined);
     if (!reply) throw new HttpError(503, 'TRYAGAIN the node ended the log-in; nothing was done');
     if (isError(reply)) throw wrongToken();
-    this.#login = { user: Buffer.from(name, 'latin1').toString(), digest: digestOf(this.#node.env.secrets, bytes) };
+    this.#login = { user, digest: digestOf(this.#node.env.secrets, bytes) };
   }
 
   /** Whether a further request may use this session. */

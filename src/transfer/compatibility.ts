@@ -13,8 +13,8 @@ import { shown } from './tally.js';
 
 /** Only replicas and the nodes of a Redis Cluster send these. */
 const internalCommands = /^(psync|sync|replconf|restore-asking)$/;
-/** ACL LIST shows this for every user, and it grants nothing that a cluster could withhold. */
-const idleRule = 'alldbs';
+/** ACL LIST shows the first for every user, and the others for the importer's own. A cluster needs none. */
+const ignoredRules = /^(alldbs|[+-](psync|replconf))$/;
 
 /** Lines that do not begin with a blank, because scripts read those as the reasons for skipped keys. */
 export async function compatibilityOf(url: Address): Promise<string> {
@@ -61,7 +61,8 @@ export function aboutServer(info: string): Words {
 function aboutUser(line: string): Words {
   const [, name = '', ...rules] = line.match(/\([^)]*\)|\S+/g) ?? [];
   const refused = rules.filter(
-    (rule) => !rule.startsWith('#') && rule !== idleRule && typeof applyRules(newUser(name), [rule]) === 'string',
+    (rule) =>
+      !rule.startsWith('#') && !ignoredRules.test(rule) && typeof applyRules(newUser(name), [rule]) === 'string',
   );
   if (refused.length === 0) return [];
   const reason = 'it accepts only its own commands, key prefixes and exact keys';

@@ -290,3 +290,9 @@ it('denies each command by its own rule, alone, in a pipeline and in a transacti
   }
   expect(denials).toBeGreaterThan(750);
 });
+
+it('records a malformed token in ACL LOG', async () => {
+  await userWith('mistyped');
+  expect(await call(url, ['PING'], bearer('mistyped:wrong'))).toEqual(failure(401, /WRONGPASS/));
+  expect(await call(url, ['ACL', 'LOG', '1'])).toEqual(result([expect.arrayContaining(['auth', 'mistyped'])]));
+});

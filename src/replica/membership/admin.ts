@@ -81,7 +81,7 @@ export function answerRequest(replica: Replica, line: string, answer: (line: str
   else if (request.request === 'limit' && request.bytes > HEAP_LIMIT_BYTES && replica.versions.active < ARENA_VERSION)
     reply(lacking(replica, 'memory limits above 3GiB', ARENA_VERSION));
   else if (hasNewerRule(request) && replica.versions.active < COMMAND_RULES_VERSION)
-    reply(lacking(replica, 'rules for single commands or exact names', COMMAND_RULES_VERSION));
+    reply(lacking(replica, 'rules for single commands, backups or exact names', COMMAND_RULES_VERSION));
   else if (request.request === 'databases') void replica.application.databases.enable().then(reply);
   else if (hasNewHash(request) && replica.versions.active < PARAMETERS_VERSION) reply(withoutParameters);
   else if (request.request === 'transfer') void transfer(replica, request.to ?? 0, reply);

@@ -45,7 +45,7 @@ function keeping(user: User, isKept: (rule: UserRule) => boolean): Change {
 function patternChange(user: User, access: number, pattern: string): Change | string {
   if (/^[^*?[\]\\]*\*$/.test(pattern)) return { rules: including(user.rules, [access, pattern.slice(0, -1)]) };
   if (/^[^*?[\]\\ ]+$/.test(pattern)) return { exactRules: including(user.exactRules ?? [], [access, pattern]) };
-  return 'rights here go by prefix, such as app:*';
+  return 'rights here go by prefix, such as app:*, or by an exact name without spaces or glob characters';
 }
 
 /** What a rule changes, or why it cannot. */

@@ -4,7 +4,6 @@ import { Failure, Fields, ok, type Reply, Status } from '../../commands/replies/
 import { integerIn, subcommandSyntaxError } from '../../commands/table/lookup.js';
 import type { Client } from '../../executor/client.js';
 import { categoryBits, commandsNamed, redisCategories } from '../../protocol/command-rules.js';
-import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { categories, type Need } from '../../protocol/needs.js';
 import { needCategory } from '../../protocol/permissions.js';
 import { redisCommands } from '../../protocol/redis-commands.js';
@@ -32,11 +31,10 @@ export async function logIn(node: Node, client: Client, name: string, password: 
   const host = hostOf(client.remote);
   const isRight = await node.logins.check(name, password, host, () => node.connections.isGone(client));
   if (isRight === undefined) return false;
-  if (isRight) client.identity = { user: name, isProved: true };
-  const isKnown = name === LOCAL_USER || node.replica.users.find(name) !== undefined;
-  if (isKnown) node.journal.note(isRight ? 'in' : 'wrong', name, host);
-  else node.journal.noteUnknown(host);
-  if (isKnown && !isRight) node.denials.addFailedLogin(client, name);
+  if (isRight) {
+    client.identity = { user: name, isProved: true };
+    node.journal.note('in', name, host);
+  } else node.denials.addFailedLogin(client, name);
   return isRight;
 }
 

@@ -7,6 +7,7 @@
 import { double, Fields, type Reply } from '../../commands/replies/reply.js';
 import type { DenialContext } from '../../executor/activity/activity.js';
 import type { Client } from '../../executor/client.js';
+import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { type Denial, Refusal } from '../../protocol/permissions.js';
 import type { Node } from '../node.js';
 import { hostOf } from './gate.js';
@@ -15,6 +16,9 @@ import { hostOf } from './gate.js';
 const maxEntries = 128;
 const mergeWithinMs = 60_000;
 const maxClientNameBytes = 256;
+
+/** A cluster request or an HTTP login may be refused before it has a `Client`. */
+type Sender = Pick<Client, 'remote' | 'identity'> & Partial<Pick<Client, 'id' | 'name' | 'database'>>;
 
 /** Denials that agree in all of this share an entry. Texts are bytes. */
 interface Cause {
@@ -46,7 +50,7 @@ export class DenialLog {
   }
 
   /** Records a denial here and in the node's log. A missing login is no matter of permissions, and gets no entry. */
-  add(client: Client, { refusal, command, object }: Denial, context: DenialContext): void {
+  add(client: Sender, { refusal, command, object }: Denial, context: DenialContext): void {
     const { user } = client.identity;
     const isCommand = refusal === Refusal.command || refusal === Refusal.subcommand || refusal === Refusal.login;
     const reason = isCommand ? 'command' : refusal === Refusal.channel ? 'channel' : 'key';
@@ -54,13 +58,19 @@ export class DenialLog {
     if (refusal !== Refusal.login) this.#record(client, { reason, context, object, username: bytesOf(user), command });
   }
 
-  /** `user` must exist, because an unknown name may be a misplaced password. */
-  addFailedLogin(client: Client, user: string): void {
+  /** The name of an unknown user is recorded nowhere, because it may be a misplaced password. */
+  addFailedLogin(client: Sender, user: string): void {
+    const { journal, replica } = this.#node;
+    if (user !== LOCAL_USER && !replica.users.find(user)) {
+      journal.noteUnknown(hostOf(client.remote));
+      return;
+    }
+    journal.note('wrong', user, hostOf(client.remote));
     const username = bytesOf(user);
     this.#record(client, { reason: 'auth', context: 'toplevel', object: 'AUTH', username, command: 'auth' });
   }
 
-  #record({ id, remote, name, database, identity }: Client, cause: Cause): void {
+  #record({ id = 0, remote, name = '', database = 0, identity }: Sender, cause: Cause): void {
     const now = this.#node.env.clock.wall();
     const at = this.#entries.findLastIndex((entry) => isSame(entry, cause) && now - entry.updatedAt < mergeWithinMs);
     const earlier = at < 0 ? { id: this.#nextId++, count: 0, createdAt: now } : this.#entries.splice(at, 1)[0]!;

@@ -12,7 +12,7 @@ import { CLIENT_PREFIX, NODE_PREFIX, OWN_PREFIX } from '../../protocol/certifica
 import { ClusterFormatError, type ClusterRequest, type Login, parseRequest } from '../../protocol/cluster.js';
 import { BACKUP } from '../../protocol/command-rules.js';
 import { categories } from '../../protocol/needs.js';
-import { mayRun, type Permissions } from '../../protocol/permissions.js';
+import { commandDenial, mayRun, type Permissions } from '../../protocol/permissions.js';
 import { type Identity, stranger, type Users } from '../../replica/users/users.js';
 import type { Node } from '../node.js';
 import { askLeader } from './administer.js';
@@ -56,6 +56,7 @@ async function identify(node: Node, socket: Socket, login: Login | undefined): P
   const isLate = () => node.replica.now() > deadline;
   const isRight = await node.logins.check(login.user, Buffer.from(login.password), hostOf(socket.remote), isLate);
   if (isRight === undefined) return 'too many wrong passwords have come from this address; try again later';
+  if (!isRight) node.denials.addFailedLogin({ remote: socket.remote, identity: stranger }, login.user);
   return isRight ? { user: login.user, isProved: true } : 'user or password are wrong';
 }
 
@@ -83,6 +84,9 @@ export async function answerClient(
   }
   const identity = await identify(node, socket, login);
   const refuse = (refusal: string): void => {
+    const denial = commandDenial(takesConnection(plain) ? BACKUP : commandOf(plain) || '@admin');
+    if (typeof identity !== 'string' && identity.isProved)
+      node.denials.add({ remote: socket.remote, identity }, denial, 'toplevel');
     node.options.log('warn', `refused ${plain.request} from ${socket.remote}: ${refusal}`, {
       event: 'admin.refused',
       request: plain.request,
@@ -123,8 +127,9 @@ function refusalOf(users: Users, identity: Identity, request: ClusterRequest): s
   const mayAsk =
     permissions === 'all' || (permissions !== 'none' && (isQuery(request) || mayRequest(permissions, request)));
   if (mayAsk) return undefined;
+  const remedy = takesConnection(request) ? ' or take backups; give it the rule +backup, or add it with --backup' : '';
   return identity.isProved
-    ? `user ${identity.user} may not administer the cluster`
+    ? `user ${identity.user} may not administer the cluster${remedy}`
     : 'log in first: pass --user, or run this on the machine of a node';
 }
 

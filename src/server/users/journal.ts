@@ -36,9 +36,9 @@ export class Journal {
   /** `object` is the denied key or channel, as bytes. Clients choose it, so it does not make a line a different one. */
   noteDenial(user: string, host: string, command: string, reason: 'command' | 'key' | 'channel', object: string): void {
     const name = user.slice(0, 64);
-    const line = `user ${JSON.stringify(name)} at ${host} has sent commands for which it has no permission`;
+    const line = `user ${JSON.stringify(name)} at ${host} has sent commands for which it has no permission: ${command}`;
     const text = Buffer.from(object, 'latin1').toString();
-    const detail = reason === 'command' ? `: ${command}` : `: ${command} on the ${reason} ${JSON.stringify(text)}`;
+    const detail = reason === 'command' ? '' : ` on the ${reason} ${JSON.stringify(text)}`;
     this.#write('warn', line, { event: 'user.denied', user: name, remote: host, command, [reason]: text }, detail);
   }
 

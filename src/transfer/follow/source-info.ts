@@ -71,7 +71,7 @@ export async function replicationCosts(url: Address): Promise<string> {
   const [backlog, rate] = [Number(info.repl_backlog_size), Number(info[counter]) - Number(before[counter])];
   const lasts = rate > 1_000 ? `lasts about ${Math.floor(backlog / rate).toLocaleString('en')} s` : 'hardly fills';
   const setting = await askSource(url, ['CONFIG', 'GET', 'min-replicas-to-write']);
-  const minReplicas = Array.isArray(setting) ? setting[1] : 'unknown';
+  const minReplicas = Array.isArray(setting) ? setting[1] : 'unknown (reading it needs +config|get)';
   return [
     `the backlog of ${formatBytes(backlog)} ${lasts} at the present load; a longer interruption needs a new copy\n`,
     `Redis would fork once, which can take up to ${formatBytes(Number(info.used_memory))} of further memory\n`,

@@ -40,3 +40,10 @@ it.each([
   await asAdministrator('user', 'add', 'u', ...flags.split(' '));
   expect(await save()).toMatchObject(refused);
 });
+
+it('names the missing rule, also in ACL LOG', async () => {
+  await asAdministrator('user', 'add', 'u', '--keys', 'app:');
+  expect((await save()).stderr).toContain('+backup');
+  const log = await runProgram(['cli', '--data-dir', cluster.node(1).directory], { input: 'ACL LOG 1\n' });
+  expect(JSON.parse(log.stdout)).toMatchObject([{ username: 'u', object: 'backup' }]);
+});

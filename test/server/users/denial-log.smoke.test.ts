@@ -27,6 +27,7 @@ it.each([
   ['HSET a:h f v,MGET a:1 b,MGET a:1 b', '2 toplevel key b'],
   ['KEYS *', '1 toplevel command keys'],
   ['CLIENT LIST', '1 toplevel command client|list'],
+  ['SORT a:1 BY b:*', '1 toplevel key b:*'],
   ['PUBLISH c m', '1 toplevel channel c'],
   ['CHANGES AFTER NOW a: b:', '1 toplevel key b:*'],
   ['HSET a:h f v,MULTI,SET b v,EXEC', '1 multi key b'],
@@ -36,6 +37,11 @@ it.each([
 ])('counts %s on the node that was asked', async (commands, summary) => {
   await users.pipeline('resp', ...commands.split(/,(?=[A-Z])/));
   expect(await summaries()).toEqual([summary]);
+});
+
+it('logs a denied flush that follows another denial', async () => {
+  await users.pipeline('resp', 'GET b', 'FLUSHALL');
+  expect(users.node.lines.at(-1)).toContain('no permission: flushall');
 });
 
 it('records a denied large request', async () => {

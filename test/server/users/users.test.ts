@@ -224,7 +224,7 @@ describe('a cluster with users', () => {
       'ACL GETUSER b',
     );
     expect(replies).toEqual([
-      "ERR Error in ACL SETUSER modifier '~a?b': rights here go by prefix, such as app:*",
+      "ERR Error in ACL SETUSER modifier '~a?b': rights here go by prefix, such as app:*, or by an exact name without spaces or glob characters",
       "ERR Error in ACL SETUSER modifier '+cas': Unknown command or category name in ACL; use its Redis counterpart, +set",
       "ERR Error in ACL SETUSER modifier 'nonsense': Syntax error",
       '(nil)',
