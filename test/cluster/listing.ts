@@ -1,8 +1,9 @@
 /** Listings beside writes on a real node. A test checks the results, and a benchmark reports the times. */
-import { connect } from 'node:net';
+
 import { expect, onTestFinished } from 'vitest';
 import { runLoad } from '../../src/bench/load.js';
 import { Client } from '../../src/client/client.js';
+import { dial } from '../../src/client/tls.js';
 import { Cluster } from '../support/cluster.js';
 
 const PAGE = 1_000;
@@ -18,7 +19,7 @@ class Reader {
   stopAfter = Number.POSITIVE_INFINITY;
 
   constructor(port: number) {
-    const socket = connect(port, '127.0.0.1');
+    const { socket } = dial({ host: '127.0.0.1', port });
     let end = Buffer.alloc(0);
     socket.write(`KEYS LIMIT ${PAGE}\n`);
     socket.on('data', (chunk) => {
