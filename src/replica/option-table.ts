@@ -35,9 +35,9 @@ export interface EmbeddedTls {
   /** File with the node's certificate. */
   readonly cert: string;
   readonly key: string;
-  /** File with the authorities that sign the certificates of nodes and clients. */
+  /** File with the CAs that sign the certificates of nodes and clients. */
   readonly ca: string;
-  /** File with the authorities of nodes, if those in `ca` sign for clients only. */
+  /** File with the CAs of nodes, if those in `ca` sign for clients only. */
   readonly peerCa?: string;
   /** For migrating a running cluster to TLS; `require` by default. */
   readonly mode?: TlsMode;
@@ -201,7 +201,7 @@ export const nodeOptionTable = {
     group: 'cluster',
     type: 'addresses',
     default: undefined,
-    help: 'members of a cluster to join, with an empty folder: host:port,…',
+    help: 'members of a cluster to join, with an empty data directory: host:port,…',
     docs: 'members of a cluster that an empty node asks to join',
   },
   /** The member has a new address, and its old process is gone. `peers` or `join` say where other members are now. */
@@ -443,14 +443,14 @@ export const launchOptionTable = {
     flag: '--tls-ca <file>',
     group: 'security',
     type: 'file',
-    help: 'the authorities that sign the certificates of nodes and clients',
+    help: 'the CAs that sign the certificates of nodes and clients',
     api: 'tls.ca',
   },
   tlsPeerCa: {
     flag: '--tls-peer-ca <file>',
     group: 'security',
     type: 'file',
-    help: 'the authorities of nodes, if those in --tls-ca sign for clients only',
+    help: 'the CAs of nodes, if those in --tls-ca sign for clients only',
     api: 'tls.peerCa',
   },
   tlsMode: {

@@ -51,7 +51,7 @@ describe('two nodes in containers that share one data folder', () => {
     expect(first.run!.stderr).toMatch(
       /^distributed: another process uses \S+ since \(start 2 .* start 1\): this one stops\./m,
     );
-    expect(second.run!.exit).toBeUndefined();
+    expect(second.run!.exit, second.run!.stderr).toBeUndefined();
     expect(await second.terminate()).toEqual({ code: 0, signal: null });
   });
 });

@@ -133,7 +133,7 @@ export const metricTable: readonly MetricRow[] = [
     ({ application }) => application.connections.limiter.maxConnections,
   ),
   perPool('bytes', 'bytes', "Memory that clients' requests and unread replies hold."),
-  perPool('limit_bytes', 'limitBytes', 'Client memory from which requests wait.'),
+  perPool('limit_bytes', 'limitBytes', 'The client memory at which new requests begin to wait.'),
   perPool('waiters', 'waiters', 'Requests that wait for client memory. Those that wait inside the store count as one.'),
   metric('transactions', 'Open transactions.', (_, { stats }) => stats.transactions),
 
@@ -174,14 +174,10 @@ export const metricTable: readonly MetricRow[] = [
     "Keys that reads of this node's clients have not found.",
     ({ meters }, { tally }) => tally && tally.misses + meters.misses,
   ),
-  metric(
-    'expired_keys_total',
-    'Keys that have expired. Every node counts all of them.',
-    (_, { tally }) => tally?.expired,
-  ),
+  metric('expired_keys_total', 'Keys that have expired, in the whole cluster.', (_, { tally }) => tally?.expired),
 
   metric('keys', 'Keys.', (_, { stats }) => stats.keys),
-  metric('expiring_keys', 'Keys with a deadline.', (_, { stats }) => stats.expiringKeys),
+  metric('expiring_keys', 'Keys with a TTL.', (_, { stats }) => stats.expiringKeys),
   metric('memory_logical_bytes', 'The size of the data, as the limit counts it.', (_, { stats }) => stats.logicalBytes),
   metric('memory_limit_bytes', 'The memory limit of the cluster.', (_, { stats }) => stats.limitBytes),
   metric(
@@ -191,7 +187,7 @@ export const metricTable: readonly MetricRow[] = [
   ),
   metric(
     'memory_keys_limit_bytes',
-    'The limit of that part; 0 until the memory limit is raised above 3 GiB.',
+    'The limit for distributed_memory_keys_bytes; 0 until the memory limit is raised above 3 GiB.',
     (_, { stats }) => stats.residentLimitBytes,
   ),
   metric(
@@ -206,17 +202,17 @@ export const metricTable: readonly MetricRow[] = [
   ),
   metric(
     'evicted_keys_total',
-    'Keys that were evicted from caches. Every node counts all.',
+    'Keys that were evicted from caches, in the whole cluster.',
     ({ application }) => application.caches.evictions,
   ),
   perCache('keys', 'keys', 'Keys of a cache, estimated. The label is `DATABASE:PREFIX`, or `*` for all keys.'),
   perCache('bytes', 'bytes', 'The size of a cache as the limit counts it, estimated.'),
-  perCache('hits_total', 'hits', 'Reads of a cache that found their key. Every node counts all.'),
-  perCache('misses_total', 'misses', 'Reads of a cache that found no key. Every node counts all.'),
-  perCache('evictions_total', 'evictions', 'Keys that were evicted from a cache. Every node counts all.'),
+  perCache('hits_total', 'hits', 'Reads of a cache that found their key, in the whole cluster.'),
+  perCache('misses_total', 'misses', 'Reads of a cache that found no key, in the whole cluster.'),
+  perCache('evictions_total', 'evictions', 'Keys that were evicted from a cache, in the whole cluster.'),
   metric(
     'memory_capacity_bytes',
-    'The logical size of data like the present that this node can hold, if that is known.',
+    'How much data this node can hold at the current key and value sizes, if that is known.',
     ({ capacity }) => finite(capacity.measure()) || undefined,
   ),
   metric('memory_used_bytes', 'Memory that records and tables really take.', (_, { stats }) => stats.usedBytes),
@@ -232,7 +228,7 @@ export const metricTable: readonly MetricRow[] = [
 
   metric(
     'last_backup_timestamp_seconds',
-    'When a backup was last saved from this node; 0 if none was since its start. The age is time() less this.',
+    'When a backup was last saved from this node; 0 if none was since its start. Subtract it from time() for the age.',
     ({ backups }) => seconds(backups.lastSavedMs ?? 0),
   ),
   metric(
@@ -242,7 +238,7 @@ export const metricTable: readonly MetricRow[] = [
   ),
   metric(
     'certificate_expiry_timestamp_seconds',
-    'When the certificate of this node, or one above it, expires. Only with TLS.',
+    'When the first certificate in the chain of this node expires. Only with TLS.',
     ({ env }) => seconds(env.network.tls?.expires),
   ),
   metric(
