@@ -101,6 +101,18 @@ function system(): MemorySources {
   };
 }
 
+/** On Linux, `process.memoryUsage` opens a file, which fails without /proc, or if no file descriptor is left. */
+function measured(read: () => number): number | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}
+
+export const residentBytes = (): number | undefined => measured(() => process.memoryUsage.rss());
+export const bufferBytes = (): number | undefined => measured(() => process.memoryUsage().arrayBuffers);
+
 const limitFiles = { cgroup: 'memory.limit_in_bytes', cgroup2: 'memory.max' } as const;
 type Hierarchy = keyof typeof limitFiles;
 

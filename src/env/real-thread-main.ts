@@ -2,7 +2,7 @@
 import { getHeapStatistics } from 'node:v8';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { ThreadContext, ThreadResult, ThreadTask } from './env.js';
-import { collectGarbage } from './memory.js';
+import { collectGarbage, residentBytes } from './memory.js';
 import type { ThreadData } from './real-threads.js';
 
 const { module, name, heapMb, stackMb, memoryBytes, id, largeOwner } = workerData as ThreadData;
@@ -57,7 +57,7 @@ function isHeapFull(): boolean {
   return liveBytes > maxBytes || (liveBytes > idleBytes + minBytes && isProcessFull());
 }
 
-const isProcessFull = (): boolean => process.memoryUsage.rss() > maxResidentBytes;
+const isProcessFull = (): boolean => (residentBytes() ?? 0) > maxResidentBytes;
 
 const kept = {};
 
@@ -80,6 +80,6 @@ parentPort!.on('message', (input: unknown) => {
   runTask(input);
   // The node needs the memory now, for the result. An idle thread would keep it.
   const bytes = usedBytes() - idleBytes;
-  if (bytes > largeBytes || (bytes > minBytes && process.memoryUsage.rss() > maxResidentBytes / 2)) collectGarbage();
+  if (bytes > largeBytes || (bytes > minBytes && (residentBytes() ?? 0) > maxResidentBytes / 2)) collectGarbage();
 });
 parentPort!.postMessage('started');

@@ -1,6 +1,7 @@
 /** The real environment, on which every node runs outside the simulation. */
 import { machine, release, totalmem, type } from 'node:os';
 import type { Env, ProcessUsage } from './env.js';
+import { residentBytes } from './memory.js';
 import { systemNames } from './names.js';
 import { realDisk } from './real-disk.js';
 import { realNetwork } from './real-network.js';
@@ -8,15 +9,6 @@ import { realSecrets } from './real-secrets.js';
 import { realThreads } from './real-threads.js';
 import { realClock, realRandom, realTimers } from './real-time.js';
 import type { RealTls } from './tls/real-tls.js';
-
-/** On Linux this opens a file, which fails if the process has no descriptor left. */
-function residentBytes(): number | undefined {
-  try {
-    return process.memoryUsage.rss();
-  } catch {
-    return undefined;
-  }
-}
 
 function usage(): ProcessUsage {
   const { user, system } = process.cpuUsage();

@@ -1,7 +1,13 @@
 /** Tunes the garbage collector of V8 for a node. */
 import { PerformanceObserver } from 'node:perf_hooks';
 import { cachedDataVersionTag, getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { collectGarbage, collectGarbageInSteps, collectYoungGarbage } from '../../env/memory.js';
+import {
+  bufferBytes,
+  collectGarbage,
+  collectGarbageInSteps,
+  collectYoungGarbage,
+  residentBytes,
+} from '../../env/memory.js';
 
 /** A collection must be expected to free this many bytes of buffers. */
 const worthwhileBytes = 16_777_216;
@@ -58,7 +64,7 @@ export function boundGarbage(budgetBytes: number, memoryBytes = Number.POSITIVE_
   let percent = 0;
   const isTight = (garbage: number): boolean => {
     if (garbage <= Math.max(budgetBytes, live.objects / 2) / 4) return false;
-    const leftBytes = memoryBytes - process.memoryUsage.rss();
+    const leftBytes = memoryBytes - (residentBytes() ?? 0);
     if (leftBytes < Math.min(memoryBytes / 8, tightBytes / 2)) return true;
     const isMuch = garbage > Math.max(budgetBytes, live.objects / 2) / 2;
     return isMuch && leftBytes < Math.max(budgetBytes + garbage, Math.min(memoryBytes / 3, tightBytes));
@@ -104,14 +110,15 @@ export function collectWhenQuiet(): void {
   let last = 0;
   let minBytes = 0;
   const sample = async (): Promise<void> => {
-    const bytes = process.memoryUsage().arrayBuffers;
+    const bytes = bufferBytes();
+    if (bytes === undefined) return;
     const isQuiet = Math.abs(bytes - last) < quietBytes;
     last = bytes;
     minBytes = Math.min(minBytes, bytes);
     if (!isQuiet || bytes - minBytes < worthwhileBytes) return;
     await collectGarbageInSteps();
     // What remains is in use. V8 may free some of it only after this call, which the next sample will show.
-    minBytes = process.memoryUsage().arrayBuffers;
+    minBytes = bufferBytes() ?? bytes;
     last = minBytes;
   };
   setInterval(sample, sampleMs).unref();
