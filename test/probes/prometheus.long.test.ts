@@ -22,7 +22,7 @@ it('each alert passes its test, uses metrics that exist, and is explained', () =
   const alerts = found(rules, /(?<=alert: Distributed)\w+/g);
   const tested = found(read('deploy/monitoring/alerts.test.yml'), /(?<=alertname: Distributed)\w+/g);
   expect([...new Set(tested)]).toEqual(alerts);
-  expect(found(page, /(?<=^\| `)[A-Z]\w+/gm)).toEqual(alerts);
+  expect(found(page, /(?<=^\| `)[A-Z][a-z]\w+/gm)).toEqual(alerts);
   const used = found(rules, /distributed_\w+/g).map((name) => name.replace(/_bucket$/, ''));
   expect(metricTable.map(({ name }) => name)).toEqual(expect.arrayContaining([...new Set(used)]));
 });

@@ -30,12 +30,17 @@ it('combines and trims large collections on a thread, and refuses a reply that w
   const [client, other] = [simulated.client(follower, 'resp'), simulated.client(follower, 'resp')];
   for (const members of batches) expect(await client.ask(`SADD s ${members.join(' ')}`)).toBe('(integer) 500');
 
-  const union = 'ZUNIONSTORE z 2 s s WEIGHTS 1 2';
-  const stored = client.ask(union);
-  await simulated.sleep(30);
-  expect(await simulated.ask(follower, 'STATUS')).toContain('"longRequests":1');
+  // The inputs with weight 0 only add work, so that the command outgrows its round.
+  const union = `ZUNIONSTORE z 12${' s'.repeat(12)} WEIGHTS 1 2${' 0'.repeat(10)}`;
+  let stored: string | undefined;
+  client.send(union, (reply) => {
+    stored = reply;
+  });
+  while (!(await simulated.ask(follower, 'STATUS'))?.includes('"longRequests":1'))
+    expect(stored, 'the union has not run on a thread').toBeUndefined();
   expect(await other.ask('SCRIPT KILL')).toMatch(/NOTBUSY/);
-  expect(await stored).toBe(`(integer) ${size}`);
+  await simulated.until(() => stored !== undefined);
+  expect(stored).toBe(`(integer) ${size}`);
   expect(await client.ask('ZREMRANGEBYRANK z 1 -2')).toBe(`(integer) ${size - 2}`);
   expect((await client.ask('ZRANGE z 0 -1 WITHSCORES'))!.match(/\d+/g)).toEqual(['0', '3', '9999', '3']);
   expect(await client.ask('SINTERCARD 2 s s')).toBe(`(integer) ${size}`);
