@@ -164,6 +164,7 @@ describe('the chart', () => {
     await expect(run(`${render}replicas=2`)).rejects.toThrow('replicas must be at least 3');
     await expect(run(`${render}backup.keep=0`)).rejects.toThrow('backup.keep must be at least 1');
     await expect(run(`${render}archive.location=/srv`)).rejects.toThrow('archive.location must be like s3://');
+    await run('kubectl create serviceaccount s3');
     const optional = [
       'archive.location=s3://b/p,archive.recipients[0]=age1,archive.secret=s3,archive.serviceAccountName=s3',
       'maxDataVersion=12',
