@@ -11,8 +11,6 @@
  *
  * Invariants: short chunks make no connection wait, and no single sender does. A slow one counts for little after
  * `maxLagMs`, so it takes many to hold up the others. None is read for longer than `maxPlaceMs` in one turn.
- * Once all senders hold twice the budget, slow ones count with all their bytes. Otherwise they would outgrow the
- * heap together, before any of them is complete.
  */
 
 import { commandNamed } from '../../commands/table/lookup.js';
@@ -158,17 +156,23 @@ export class Throttle {
     const elapsedMs = Math.min(now - this.#checkedAt, tickMs);
     this.#checkedAt = now;
     const { pool } = this.#lease;
-    const slowWeight = this.#update(now, elapsedMs) < 2 * pool.limitBytes ? 1 / 4 : 1;
     let passing: Connection | undefined;
     for (const [connection, sender] of this.#senders) {
-      const { largeRequest, largeQueue } = connection;
+      const { isEnded, held, awaitsMemory, largeRequest, largeQueue } = connection;
+      const isAwaited = !sender.waits && !sender.isSubmitted && !held && !awaitsMemory;
+      if (isAwaited) sender.lagMs = Math.min(sender.lagMs + elapsedMs, 2 * maxLagMs);
+      if ((largeRequest || sender.hasReply) && !isEnded) sender.bytes = this.#uncommittedBytes(connection);
+      sender.hasReply = false;
+      if (isEnded || sender.bytes < longChunkBytes || isOverdue(connection, sender, now)) {
+        this.#release(connection, sender);
+        continue;
+      }
       if (!pool.hasSpace() && this.#plain.has(connection) && sender.lagMs < maxLagMs) passing ??= connection;
       const waits = !pool.hasSpace() && connection !== passing && !largeRequest && !largeQueue;
       if (waits) sender.admittedAt = now;
       if (waits) this.#replica.store.keepTransactionAlive?.(connection.slot);
       this.#setWaiting(connection, sender, waits);
-      const charge = waits ? sender.bytes : chargeOf(sender, pool.limitBytes / 2, slowWeight);
-      this.#lease.resize(pool.bytes + Math.ceil(charge));
+      this.#lease.resize(pool.bytes + Math.ceil(waits ? sender.bytes : chargeOf(sender, pool.limitBytes / 2)));
     }
     this.#isFull = !pool.hasSpace();
     if (!this.#isFull || this.#timer) return;
@@ -176,25 +180,6 @@ export class Throttle {
       this.#timer = undefined;
       wake();
     });
-  }
-
-  /**
-   * Measures the senders' lag, and releases those that are done or overdue. Returns the bytes of the others, without
-   * their first chunks, which may still wait outside the heap.
-   */
-  #update(now: number, elapsedMs: number): number {
-    let totalBytes = 0;
-    for (const [connection, sender] of this.#senders) {
-      const { isEnded, held, awaitsMemory, largeRequest } = connection;
-      const isAwaited = !sender.waits && !sender.isSubmitted && !held && !awaitsMemory;
-      if (isAwaited) sender.lagMs = Math.min(sender.lagMs + elapsedMs, 2 * maxLagMs);
-      if ((largeRequest || sender.hasReply) && !isEnded) sender.bytes = this.#uncommittedBytes(connection);
-      sender.hasReply = false;
-      if (isEnded || sender.bytes < longChunkBytes || isOverdue(connection, sender, now))
-        this.#release(connection, sender);
-      else totalBytes += Math.max(sender.bytes - fullChunkBytes, 0);
-    }
-    return totalBytes;
   }
 
   #setWaiting(connection: Connection, sender: Sender, waits: boolean): void {
@@ -206,8 +191,8 @@ export class Throttle {
 }
 
 /** Buffers and copies take twice the bytes. Slow senders count too, or enough of them would fill the heap. */
-function chargeOf({ bytes, isSubmitted, lagMs }: Sender, maxBytes: number, slowWeight: number): number {
-  if (!isSubmitted && lagMs >= maxLagMs) return Math.min(bytes, maxBytes) * slowWeight;
+function chargeOf({ bytes, isSubmitted, lagMs }: Sender, maxBytes: number): number {
+  if (!isSubmitted && lagMs >= maxLagMs) return Math.min(bytes, maxBytes) / 4;
   return Math.min(Math.max(2 * bytes, isSubmitted ? 0 : minSenderBytes), maxBytes);
 }
 

@@ -53,20 +53,3 @@ it.each([0, 20_000])('senders of %i bytes every 100 ms soon let another one pass
   }
   expect(now).toBeLessThan(500);
 });
-
-it('completes one of 100 slow requests of 2 MiB before they hold 24 MiB together', () => {
-  let now = 0;
-  const replica = { now: () => now, env: { timers: { after: () => ({}) } } };
-  const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});
-  const senders = Array.from({ length: 100 }, () => ({ connection: fake<Connection>({}), bytes: 0 }));
-  const chunk = Buffer.from(value);
-  for (; senders[0]!.bytes < 2 * 1024 ** 2; now += 20) {
-    for (const sender of senders) {
-      if (now % 100 !== 0 || throttle.holds(sender.connection)) continue;
-      throttle.fed(sender.connection, chunk);
-      sender.bytes += chunk.length;
-    }
-    throttle.admit();
-  }
-  expect(senders.reduce((sum, { bytes }) => sum + bytes, 0) / 1024 ** 2).toBeLessThan(24);
-});
