@@ -30,6 +30,8 @@ function wrongIn(file: string, one: Case, seen: { count: number }): string[] {
   const steps = listed.has(`${file}: ${titleOf(one)}`) ? one.steps.slice(0, -1) : one.steps;
   const keyspace = keyspaceOver();
   keyspace.begin('all', new NoCursors());
+  // As in a round.
+  keyspace.allowsOptionalWrites = true;
   const wrong: string[] = [];
   for (const { text, isRaw, connection, replies } of steps) {
     const words = wordsOf(text);
