@@ -10,7 +10,7 @@
  */
 import { counterpartOf, type Overrides } from './command-rules.js';
 import { atomicClauses, type Command, commands } from './commands.js';
-import { Access, categories, demands, type Need } from './needs.js';
+import { Access, categories, type Demand, demands, type Need } from './needs.js';
 import { redisCommands, redisRows } from './redis-commands.js';
 import { allKeys, firstKey, isName, type KeySpec, lastKey, oneKey, secondKey, type WordReader } from './redis-keys.js';
 import { sentinelChannels } from './sentinel.js';
@@ -71,6 +71,9 @@ const lineKeys = ({ max, needs }: Command): Places =>
   max === MANY ? allWords : needs === 'commit' ? secondWord : oneWord;
 
 const lineNames = commands.map(({ name }) => counterpartOf(name));
+/** By the commands' places, because a lookup by name for each command is slow. */
+const lineDemands = commands.map(({ needs }): Demand => demands[needs]);
+const respDemands = redisCommands.map(({ needs }): Demand => demands[needs]);
 
 /** Checks a command of the line protocol, by its code. `permissions` is undefined before a login. */
 export function denialOfLine(permissions: Permissions | undefined, code: number, words: Words): Denial | undefined {
@@ -78,13 +81,13 @@ export function denialOfLine(permissions: Permissions | undefined, code: number,
   const { needs } = command;
   // INCR key amount [PX ms]
   const name = command.name === 'INCR' && words.count % 2 === 1 ? 'incrby' : lineNames[code - 1]!;
-  const { category } = demands[needs];
+  const { category, access } = lineDemands[code - 1]!;
   if (category === 0) return undefined;
   if (permissions === undefined) return commandDenial(name, Refusal.login);
   if (needs === 'atomic') return denialOfClauses(permissions, words);
   if (!mayRun(permissions, name, category)) return commandDenial(name);
   if (readsValues(needs, words) && !mayRun(permissions, 'get', category | categories.read)) return commandDenial('get');
-  return denialOfArguments(permissions, name, needs, lineKeys(command), words);
+  return denialOfArguments(permissions, name, needs, access, lineKeys(command), words);
 }
 
 /** Whether an option makes COMMIT or RANGE reveal values, which their counterparts do not. */
@@ -101,12 +104,12 @@ function readsValues(need: Need, words: Words): boolean {
  */
 export function denialOfResp(permissions: Permissions | undefined, place: number, words: Words): Denial | undefined {
   const { name: parent, needs, keys, subcommands } = redisCommands[place]!;
-  const { category } = demands[needs];
+  const { category, access } = respDemands[place]!;
   if (category === 0) return undefined;
   if (permissions === undefined) return commandDenial(parent, Refusal.login);
   const hasSubcommand = subcommands.length > 0 && words.count > 1;
   const name = (hasSubcommand && redisRows.get(`${parent}|${textOf(words, 1).toLowerCase()}`)?.name) || parent;
-  if (mayRun(permissions, name, category)) return denialOfArguments(permissions, name, needs, keys, words);
+  if (mayRun(permissions, name, category)) return denialOfArguments(permissions, name, needs, access, keys, words);
   // As released, the reply to a user that has only categories names the command without its subcommand.
   return commandDenial(name, name !== parent && permissions.overrides ? Refusal.subcommand : Refusal.command);
 }
@@ -130,10 +133,10 @@ function denialOfArguments(
   permissions: Permissions,
   command: string,
   need: Need,
+  access: Demand['access'],
   keys: Places,
   words: Words,
 ): Denial | undefined {
-  const { access } = demands[need];
   if (access.length === 0) return undefined;
   if (need === 'flush')
     return permissions.rules.some(writesAll) ? undefined : { refusal: Refusal.key, command, object: '*' };
