@@ -70,6 +70,17 @@ describe('connect', () => {
     await expect(open(node.address, { user, password: 'wrong' }).get('a')).rejects.toMatchObject({ code: 'denied' });
   });
 
+  it('names each of its connections, and connects even if its user may not', async () => {
+    const { address } = await start();
+    const db = open(address, { clientName: 'shop"1', database: 2 });
+    await db.transaction(async (tx) => tx.set('a', (await tx.get('a')) ?? '1'));
+    await db.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '+@all', '-client');
+    expect(await open(address, { clientName: 'denied', token: 'app:secret', database: 2 }).get('a')).toBe('1');
+    const names = String(await db.command('CLIENT', 'LIST')).match(/(?<= name=)\S+/g);
+    expect(names).toEqual(['shop"1', 'shop"1']);
+    expect(() => connect(address, { clientName: 'my shop' })).toThrow(/clientName .* without spaces/);
+  });
+
   it('says that a server is of another product, after one connection', async () => {
     let connections = 0;
     const server = createServer((socket) => {
@@ -151,7 +162,7 @@ describe('a cluster with a member of the release before', () => {
     const upgrade = { code: 'unsupported', definite: true, message: expect.stringContaining('upgrade all members') };
     for (const { address } of [old, upgraded]) {
       await cluster.settled();
-      const db = open(address);
+      const db = open(address, { clientName: 'shop' });
       const key = `${address}/n`;
       const calls = [db.set(key, '1', { ttlMs: 600_000 }), db.increment(key), db.increment(key), db.getMany([key])];
       expect(await Promise.all(calls)).toEqual([true, 2, 3, ['3']]);

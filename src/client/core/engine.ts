@@ -22,7 +22,7 @@ import type { Answer } from './reply.js';
 import { callTracer } from './tracing.js';
 
 export interface EngineOptions
-  extends Pick<MembersOptions, 'platform' | 'addresses' | 'login' | 'database' | 'isAlone'> {
+  extends Pick<MembersOptions, 'platform' | 'addresses' | 'login' | 'database' | 'clientName' | 'isAlone'> {
   readonly timeoutMs?: number | undefined;
   readonly poolSize?: number | undefined;
   readonly extendsDeadlines?: PipelineHost['extendsDeadlines'];

@@ -28,6 +28,8 @@ export interface Greeting {
   readonly login?: Login | undefined;
   /** A node that refuses to select it gives no connection. */
   readonly database?: number | undefined;
+  /** A node that refuses it, for the user's permissions or as an older release, still gives a connection. */
+  readonly clientName?: string | undefined;
   /** Asks for the replies that escape the least. */
   readonly isRaw?: boolean;
 }
@@ -46,12 +48,14 @@ export interface Failure {
 }
 
 /** Greets the node, and calls `done` once, unless the wire is closed first. */
-export function greet(wire: Wire, { login, database, isRaw }: Greeting, done: (result: Found | Failure) => void): void {
+export function greet(wire: Wire, greeting: Greeting, done: (result: Found | Failure) => void): void {
+  const { login, database, clientName, isRaw } = greeting;
   const lines: string[] = [];
   const commands = [
     'MEMBERS',
     'STATUS',
     ...(isRaw ? ['REPLIES RAW'] : []),
+    ...(clientName ? [encodeLine(['CLIENT', 'SETNAME', clientName]).toString().trimEnd()] : []),
     ...(database ? [`SELECT ${database}`] : []),
   ];
   let isLoggedIn = login === undefined;
@@ -68,8 +72,9 @@ export function greet(wire: Wire, { login, database, isRaw }: Greeting, done: (r
         if (line !== 'OK' && !login?.isOptional)
           end(line.startsWith('ERR ') ? refused(wire.address, line) : foreign(wire.address, ''));
       } else if (lines.push(line) === 1 && membersOf(line) === undefined) end(refused(wire.address, line));
-      else if (lines.length === commands.length)
-        end(database && lines.pop() !== 'OK' ? refused(wire.address, explainSelect(line)) : found(wire, lines));
+      else if (lines.length < commands.length) return;
+      else if (database && line !== 'OK') end(refused(wire.address, explainSelect(line)));
+      else end(found(wire, lines.slice(0, isRaw ? 3 : 2)));
     },
     closed: (reason) => end({ address: wire.address, text: `${formatAddress(wire.address)}: ${reason}` }),
   });

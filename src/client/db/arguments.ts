@@ -63,6 +63,11 @@ export function fenceOf(options: { readonly fence?: Fence } | undefined): Fence 
   return fence;
 }
 
+export function checkClientName(name: unknown): void {
+  if (name !== undefined && !(typeof name === 'string' && /^[!-~]{1,256}$/.test(name)))
+    throw wrong('clientName', '1 to 256 printable ASCII characters without spaces', name);
+}
+
 export function checkDatabase(database: unknown): void {
   if (database !== undefined && !isDatabase(database)) throw wrong('database', databaseForm, database);
 }

@@ -3,7 +3,7 @@ import { type Cache, type CacheOptions, openCache } from '../cache/cache.js';
 import { Engine, type EngineOptions } from '../core/engine.js';
 import type { DbEvents, DbState } from '../core/health.js';
 import { loginOf } from '../login.js';
-import { checkDatabase, checkInteger, checkNames, checkString, checkTimeout } from './arguments.js';
+import { checkClientName, checkDatabase, checkInteger, checkNames, checkString, checkTimeout } from './arguments.js';
 import { bytesCodec, jsonCodec, textCodec } from './codecs.js';
 import { type CommandArguments, type CommandReply, command } from './command.js';
 import { Space } from './space.js';
@@ -12,6 +12,8 @@ import { type Transaction, type TransactionOptions, transact } from './transacti
 export interface DbOptions {
   /** The database of all calls, locks and watches, 0 to 15. Default: 0. */
   readonly database?: number | undefined;
+  /** The name of this client's connections in `CLIENT LIST` and the slow log: printable ASCII without spaces. */
+  readonly clientName?: string | undefined;
   /** The user for which the client logs in, and its password. */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
@@ -23,7 +25,7 @@ export interface DbOptions {
   readonly poolSize?: number | undefined;
 }
 
-export const dbOptionNames = ['user', 'password', 'token', 'timeoutMs', 'poolSize', 'database'] as const;
+export const dbOptionNames = ['user', 'password', 'token', 'timeoutMs', 'poolSize', 'database', 'clientName'] as const;
 
 /** Checks the options of the function `name`, and makes an engine that has begun to connect. */
 export function startEngine(
@@ -32,13 +34,14 @@ export function startEngine(
   options: DbOptions,
 ) {
   checkNames(name, options, dbOptionNames);
-  const { timeoutMs, poolSize, database } = options;
+  const { timeoutMs, poolSize, database, clientName } = options;
+  checkClientName(clientName);
   checkDatabase(database);
   checkTimeout(timeoutMs);
   if (poolSize !== undefined) checkInteger('poolSize', poolSize, 1);
   for (const field of ['user', 'password', 'token'] as const)
     if (options[field] !== undefined) checkString(field, options[field]);
-  return new Engine({ ...place, login: loginOf(options, name), timeoutMs, poolSize, database });
+  return new Engine({ ...place, login: loginOf(options, name), timeoutMs, poolSize, database, clientName });
 }
 
 /** Its own values are strings. */
