@@ -19,7 +19,7 @@
  * - A slot is free for reuse only when none of its requests is unanswered, none of its input is staged, and the host is
  *   not sending any of its output.
  */
-import { heapFree, heapAllocate } from './heap';
+import { grownCapacity, heapFree, heapAllocate } from './heap';
 import { FAIL_CONNECTION, front } from './front';
 import { F_CONN, F_WATCHERS, OWN } from '../layout';
 import { check } from '../memory/memory';
@@ -199,7 +199,6 @@ const LARGEST_WINDOW: u32 = 4096;
 /** Lines are read 16 bytes at a time. */
 const SLACK: u32 = 16;
 const LARGEST_HELD: u32 = (64 << 20) - 64;
-const DOUBLED_BYTES: u32 = 256 << 10;
 
 export function conn(slot: u32): Connection {
   return changetype<Connection>(OWN + F_CONN + (slot << CONN_SHIFT));
@@ -300,9 +299,7 @@ function heldSpace(c: Connection, n: u32): bool {
   let buffer = old;
   if (bytes + n > c.heldCapacity || start < bytes) {
     if (n > LARGEST_HELD - bytes) return false;
-    // Large buffers grow by a quarter, because many clients may each have one.
-    const needed = bytes + n;
-    const capacity = min(max(needed + max(min(needed, DOUBLED_BYTES), needed >> 2), 256), LARGEST_HELD);
+    const capacity = min(max(grownCapacity(bytes + n), 256), LARGEST_HELD);
     buffer = heapAllocate(capacity + SLACK);
     if (buffer == 0) return false;
     c.heldCapacity = capacity;

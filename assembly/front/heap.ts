@@ -16,6 +16,12 @@ const LIMIT: u64 = 1 << 30;
 const MIN_LIMIT: u64 = 48 << 20;
 /** The largest buffer of one client. */
 const MAX_BLOCK: u32 = 64 << 20;
+const DOUBLED_BYTES: u32 = 256 << 10;
+
+/** The capacity of a buffer that has to grow. A large one gets only a quarter more: many clients may each have one. */
+export function grownCapacity(neededBytes: u32): u32 {
+  return neededBytes + max(min(neededBytes, DOUBLED_BYTES), neededBytes >> 2);
+}
 
 /**
  * An entry that finds the heap full raises its soft limit (pages.ts). Clients would fill that too, again and again. So

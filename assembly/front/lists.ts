@@ -1,7 +1,7 @@
 /**
  * Makes lists of requests (apply/requests.ts). Invariant: the buffer always has 16 bytes of slack after its end.
  */
-import { heapFree, heapAllocate } from './heap';
+import { grownCapacity, heapFree, heapAllocate } from './heap';
 import { asList, LIST_HEADER } from '../apply/requests';
 
 const FIRST_LIST: u32 = 1024;
@@ -25,7 +25,7 @@ export function listReserve(holder: usize, n: u32): usize {
 function growList(holder: usize, used: u32, n: u32): usize {
   const list: usize = load<u32>(holder);
   if (n > LARGEST_LIST - used - SLACK) return 0;
-  const bytes = min(max(max((used + n + SLACK) * 2, FIRST_LIST), used + n + SLACK), LARGEST_LIST);
+  const bytes = min(max(grownCapacity(used + n + SLACK), FIRST_LIST), LARGEST_LIST);
   const grown: usize = heapAllocate(bytes);
   if (grown == 0) return 0;
   if (list == 0) {
@@ -43,6 +43,11 @@ function growList(holder: usize, used: u32, n: u32): usize {
 export function listAdvance(holder: usize, n: u32): void {
   const list: usize = load<u32>(holder);
   asList(list).end += n;
+}
+
+export function listFree(holder: usize): void {
+  if (load<u32>(holder) != 0) heapFree(load<u32>(holder));
+  store<u32>(holder, 0);
 }
 
 /** Size in bytes of the requests in the list to which `holder` points. */

@@ -27,6 +27,8 @@ const minBytes = 8 * MIB;
 const shareBytes = memoryBytes / 16;
 /** More than the young generation holds, so short tasks do not leave so much. */
 const largeBytes = 64 * MIB;
+const maxWaitMs = 1_000;
+const pollMs = 10;
 
 const usedBytes = (): number => {
   if (bunHeap) return bunHeap.heapSize();
@@ -54,15 +56,29 @@ function isHeapFull(): boolean {
   if (garbage < minBytes || (garbage < maxBytes / 2 && !isProcessFull())) return false;
   collectGarbage();
   liveBytes = usedBytes();
-  return liveBytes > maxBytes || (liveBytes > idleBytes + minBytes && isProcessFull());
+  return liveBytes > maxBytes || (liveBytes > idleBytes + minBytes && staysFull());
 }
 
 const isProcessFull = (): boolean => (residentBytes() ?? 0) > maxResidentBytes;
+
+/** How long the running task may still wait for memory, in total. */
+let waitMs = 0;
+const sleepCell = new Int32Array(new SharedArrayBuffer(4));
+
+/** The process is often full only of the main thread's garbage, so the task waits for that to be collected. */
+function staysFull(): boolean {
+  for (; isProcessFull(); waitMs -= pollMs) {
+    if (waitMs <= 0) return true;
+    Atomics.wait(sleepCell, 0, 0, pollMs);
+  }
+  return false;
+}
 
 const kept = {};
 
 function runTask(input: unknown): void {
   let isFull = false;
+  waitMs = maxWaitMs;
   const mayGoOn = (): boolean => {
     isFull ||= isHeapFull();
     return !isFull;

@@ -47,6 +47,8 @@ function each(client: (ports: Ports) => Promise<unknown>): Start {
 }
 const turns = (make: () => readonly Turn[]): Start => each((ports) => converse(ports.tcp, make()));
 const tcp = (make: () => Turn): Start => turns(() => [make()]);
+const slow = (make: () => Turn): Start =>
+  each((ports) => withClient(ports.tcp, (client) => client.askSlowly(...make())));
 const http = (path: string, make: () => Turn): Start => each((ports) => post(ports.http, path, ...make()));
 
 function shared([input, reply]: Turn): () => Turn {
@@ -188,6 +190,15 @@ const httpCases: Case[] = [
   ],
   ['HTTP scripts: 1 MB argument and reply', 200, http('/', () => [json('EVAL', echoScript, '0', 1e6), result(1e6)])],
   ['HTTP subscribers: 100 messages of 10 kB', 100, httpSubscribers],
+];
+
+/** Requests that arrive side by side, so that none is complete before all of them are large. */
+export const slowCases: readonly Case[] = [
+  ['slow senders: line SET of 4 MB', 60, slow(() => lineSet(4e6, 'cache:line'))],
+  ['slow senders: line transaction of 3 MB', 60, slow(() => pipeline([begin, ...body()]))],
+  ['slow senders: RESP SET of 1 MB', 200, slow(() => set(newKey(), 1e6))],
+  ['slow senders: MULTI with 5 MB of reads', 100, slow(() => exec(...times(5, () => isMember(1e6))))],
+  ['slow senders: MULTI with 5 MB of writes', 40, slow(() => exec(...times(5, () => set(newKey(), 1e6))))],
 ];
 
 export const cases: readonly Case[] = [...lineCases, ...respCases, ...httpCases];

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import type { Writable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 export const MIB = 1024 ** 2;
 export const times = <T>(count: number, make: (i: number) => T): T[] =>
@@ -12,6 +13,7 @@ export const times = <T>(count: number, make: (i: number) => T): T[] =>
 export type Bytes = string | number | Buffer | readonly Bytes[];
 const filler = Buffer.alloc(9 * MIB, 'v');
 const readBuffer = Buffer.alloc(MIB);
+const slowChunkBytes = 50_000;
 
 function buffersOf(bytes: Bytes): Buffer[] {
   if (typeof bytes === 'number') return [filler.subarray(0, bytes)];
@@ -90,6 +92,21 @@ export class TcpClient {
 
   async ask(input: Bytes, reply: Bytes): Promise<void> {
     await Promise.all([this.expect(reply), write(this.#socket, buffersOf(input))]);
+  }
+
+  /** Sends the first 2 MB at about 1 MB/s, which the node regards as slow, and the rest at once. */
+  async askSlowly(input: Bytes, reply: Bytes): Promise<void> {
+    const send = async (): Promise<void> => {
+      let sentBytes = 0;
+      for (const buffer of buffersOf(input))
+        for (let at = 0; at < buffer.length; at += slowChunkBytes) {
+          const chunk = buffer.subarray(at, at + slowChunkBytes);
+          await write(this.#socket, [chunk]);
+          sentBytes += chunk.length;
+          if (sentBytes < 2e6) await sleep(chunk.length / 1_000);
+        }
+    };
+    await Promise.all([this.expect(reply), send()]);
   }
 
   /** Reads nothing until the socket has accepted all input, like a synchronous client with a pipeline. */

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { newestVersion } from '../redis/server.js';
 import { Cluster, freePort, runProgram } from '../support/cluster.js';
 import { root } from '../support/sources.js';
-import { cases, fillStore, type Ports, withClient } from './cases.js';
+import { cases, fillStore, type Ports, slowCases, withClient } from './cases.js';
 import { bulk, json, MIB, packed, post, resp } from './clients.js';
 
 const memoryMiB = 512;
@@ -119,7 +119,7 @@ it('RESP replies: DUMP of 60 MiB, 1 client', { timeout }, ({ task }) =>
   }),
 );
 
-for (const [name, clients, start] of cases)
+for (const [name, clients, start] of [...cases, ...slowCases])
   it(`${name}, ${clients} client${clients === 1 ? '' : 's'}`, { timeout }, ({ task }) =>
     expectServed(task.name, () => failuresOf(name, start(ports, clients))),
   );

@@ -42,3 +42,27 @@ it('a process gives the memory of a burst back once it is quiet, unlike V8 alone
   expect(rest).toEqual({ isCompiled: true, stderr: '' });
   expect((await idle('never', '1000')).left).toBe(24);
 });
+
+/** Leaves 4 MiB of garbage in every tenth check, in a process without free memory. Prints the most MiB that it saw. */
+const intermittent = `
+  import { setTimeout } from 'node:timers/promises';
+  import { getHeapStatistics } from 'node:v8';
+  import { boundGarbage } from './dist/cli/serve/heap.js';
+  const source = Buffer.alloc(4 * 2 ** 20);
+  const external = () => getHeapStatistics().external_memory / 2 ** 20;
+  const before = external();
+  boundGarbage(24 * 2 ** 20, 1);
+  let peak = 0;
+  for (let n = 0; n < 30; n++) {
+    source.latin1Slice();
+    peak = Math.max(peak, external() - before);
+    for (let check = 0; check < 10; check++) await setTimeout(5);
+  }
+  process.stdout.write(String(peak));
+`;
+
+it('a process near its memory limit collects large strings that arise with short pauses', async () => {
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', intermittent]);
+  expect(Number(stdout)).toBeGreaterThan(3);
+  expect(Number(stdout)).toBeLessThan(18);
+});

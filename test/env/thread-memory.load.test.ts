@@ -3,7 +3,10 @@ import { expect, it, onTestFinished } from 'vitest';
 import { realThreads } from '../../dist/env/real-threads.js';
 
 const module = new URL('./thread-task.mjs', import.meta.url).href;
-const { misbehave } = (await import(module)) as { readonly misbehave: (how: string) => string };
+const { misbehave, meetFullProcess } = (await import(module)) as {
+  readonly misbehave: (how: string) => string;
+  readonly meetFullProcess: (measurements: number) => number;
+};
 
 it.each([
   [1_024, { output: 'hoards' }],
@@ -12,4 +15,13 @@ it.each([
   const thread = realThreads(memoryMiB * 1024 ** 2).open({ module, run: misbehave, heapMb: 256, stackMb: 4 });
   onTestFinished(() => thread.stop());
   expect(await new Promise((done) => thread.call('hoards', 60_000, done))).toEqual(result);
+});
+
+it.each([
+  [20, { output: 2e6 }],
+  [1_000, { end: 'memory' }],
+])('a modest task in a process that is full for %i measurements ends as %j', async (measurements, result) => {
+  const thread = realThreads(512 * 1024 ** 2).open({ module, run: meetFullProcess, stackMb: 4 });
+  onTestFinished(() => thread.stop());
+  expect(await new Promise((done) => thread.call(measurements, 60_000, done))).toEqual(result);
 });

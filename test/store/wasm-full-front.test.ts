@@ -1,5 +1,6 @@
 /** Idle clients hold all memory of a front. Other commands get an error, and are not retried without end. */
 import { describe, expect, test } from 'vitest';
+import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { withRounds } from './rounds.js';
@@ -32,9 +33,9 @@ class FullFront extends Harness {
 }
 
 describe.each(['debug', 'release'] as const)('a %s front without memory', (build) => {
-  function start(): FullFront {
+  function start(version?: number): FullFront {
     const h = new FullFront(new WasmStore(testOptions(), build, 608 + 420));
-    withRounds(h);
+    withRounds(h, version);
     return h;
   }
 
@@ -61,6 +62,15 @@ describe.each(['debug', 'release'] as const)('a %s front without memory', (build
     expect(h.once(c, refused)).toBe(tryAgain);
     h.free();
     expect(h.send(c, `${after}EXEC\nEXISTS a\n`)).toMatch(/QUEUED\r\n-EXECABORT .*\r\n:0\r\n$/);
+  });
+
+  test.each(['SET a', 'HSET h f'])('hands queues of %s to the host before they fill the heap', (command) => {
+    const h = start(LARGE_VERSION);
+    const clients = Array.from({ length: 80 }, () => h.open('resp'));
+    for (const c of clients) {
+      h.send(c, 'MULTI\n');
+      for (let n = 0; n < 10; n++) expect(h.send(c, `${command} ${'v'.repeat(60_000)}\n`)).toBe('+QUEUED\r\n');
+    }
   });
 
   test('ends the transaction of a COMMIT that it refuses', () => {

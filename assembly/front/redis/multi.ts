@@ -9,14 +9,13 @@ import { Cause, conn, Connection, connIdle, Flag, heldBytes, openTxn } from '../
 import { commandDone, entryCanHold, entryFits, operationsAt } from '../encode';
 import { front } from '../front';
 import { mustWait } from '../txn/gates';
-import { heapFree } from '../heap';
 import { listBytes } from '../lists';
 import { Msg } from '../messages';
 import { putOperation } from '../operation';
 import { Effect, Op, OpFlag, Outcome } from '../../format';
 import { replyWith, replyDone, deletionsOnly, joinRequest, readCause, refuseOldVersion, writeCause } from '../place';
 import { publishedLength } from '../reads/published';
-import { discardSpilled, hostTakesLarge, mustSpill, spillQueue } from '../resp/large';
+import { discardSpilled, freeQueue, hostTakesLarge, mustSpill, spillQueue } from '../resp/large';
 import { RespMsg } from '../resp/messages';
 import { reserveCarried, stepsInForce } from '../steps';
 import { putWord, word, wordCount } from '../input/words';
@@ -99,18 +98,11 @@ export function discardCommand(c: Connection): u32 {
 
 /** Ends MULTI, and forgets the watched keys. */
 export function endMulti(c: Connection): void {
-  drop(c.queuedHolder);
-  drop(c.queuedTransformsHolder);
-  drop(c.queuedWordsHolder);
+  freeQueue(c);
   c.queuedCount = 0;
   discardSpilled(c);
   c.flags &= ~(Flag.MULTI | Flag.ABORTED | Flag.HOSTED | Flag.SPILLED);
   unwatch(c);
-}
-
-function drop(holder: usize): void {
-  if (load<u32>(holder) != 0) heapFree(load<u32>(holder));
-  store<u32>(holder, 0);
 }
 
 export function unwatchCommand(c: Connection): u32 {

@@ -10,13 +10,14 @@
 import { LARGE_VERSION } from '../../format';
 import { Cause, Connection, connIdle, connSlot, Flag } from '../conn';
 import { front } from '../front';
-import { listBytes } from '../lists';
+import { listBytes, listFree } from '../lists';
 import { emitLarge } from '../output';
 import { versionCause } from '../place';
 import { LARGE_COMMAND, noteCommand } from '../tally';
 import { versionInForce } from '../../apply/apply';
 import { Err } from '../../apply/errors';
-import { asList, LIST_HEADER } from '../../apply/requests';
+import { LIST_HEADER } from '../../apply/requests';
+import { clientBudget, fronts } from '../../memory/fronts';
 import { PartialRequest, skip } from './request';
 
 /** As `LargeInput` in src/store/store.ts. */
@@ -42,9 +43,14 @@ export function hostTakesLarge(): bool {
   return versionInForce() >= LARGE_VERSION;
 }
 
-/** Whether a queue of so many bytes goes to the host. Its lists take up to four times as much of the heap. */
+/**
+ * Whether a queue of so many bytes goes to the host. Its lists take more than twice as much of the heap, so it goes
+ * early while clients exceed their budget.
+ */
 export function mustSpill(c: Connection, bytes: u32): bool {
-  return bytes > ((c.flags & Flag.SPILLED) != 0 ? SPILL_BYTES : front.maxTransaction >> 2) && hostTakesLarge();
+  const isEarly = (c.flags & Flag.SPILLED) != 0 || fronts.clients > clientBudget();
+  const usualBytes = front.maxTransaction >> 2;
+  return bytes > (isEarly ? min(SPILL_BYTES, usualBytes) : usualBytes) && hostTakesLarge();
 }
 
 /** Decides about the request at `p`, which the splitter has begun to skip. With a cause, it is split again later. */
@@ -83,8 +89,15 @@ export function endDiverted(c: Connection): u32 {
 export function spillQueue(c: Connection): void {
   const bytes = listBytes(c.queuedWordsHolder);
   emitLarge(connSlot(c), Large.QUEUE, c.queuedWords + LIST_HEADER, bytes);
-  if (bytes != 0) asList(c.queuedWords).end = LIST_HEADER;
+  // The connection may now wait for the host's memory, and the host needs neither the steps nor their transforms.
+  freeQueue(c);
   c.flags |= Flag.HOSTED | Flag.SPILLED;
+}
+
+export function freeQueue(c: Connection): void {
+  listFree(c.queuedHolder);
+  listFree(c.queuedTransformsHolder);
+  listFree(c.queuedWordsHolder);
 }
 
 /** MULTI ends. The host drops its part of the queue, unless EXEC has taken it. */

@@ -15,7 +15,9 @@ const worthwhileBytes = 16_777_216;
 const quietBytes = 1_048_576;
 const sampleMs = 10_000;
 /** Large strings outside the heap start no collection, so a busy process also checks at this interval. */
-const busySampleMs = 20;
+const busySampleMs = 5;
+/** A process counts as busy for so many checks after a change, because one right after a collection sees none. */
+const busySamples = 20;
 /** The space for young objects, once it has grown as far as V8 lets it on a large machine. */
 const youngBytes = 33_554_432;
 const maxResetMs = 20;
@@ -62,6 +64,7 @@ export function boundGarbage(budgetBytes: number, memoryBytes = Number.POSITIVE_
   let live = usage();
   let last = live;
   let percent = 0;
+  let samplesLeft = 0;
   const isTight = (garbage: number): boolean => {
     if (garbage <= Math.max(budgetBytes, live.objects / 2) / 4) return false;
     const leftBytes = memoryBytes - (residentBytes() ?? 0);
@@ -74,7 +77,8 @@ export function boundGarbage(budgetBytes: number, memoryBytes = Number.POSITIVE_
     const now = usage();
     if (now.objects < last.objects) live = now;
     live = { objects: live.objects, buffers: Math.min(live.buffers, now.buffers) };
-    if (Math.abs(now.buffers - last.buffers) >= quietBytes) timer.refresh();
+    if (Math.abs(now.buffers - last.buffers) >= quietBytes) samplesLeft = busySamples;
+    if (samplesLeft-- > 0) timer.refresh();
     last = now;
     const objects = now.objects - live.objects;
     // Objects take more memory than their bytes, and arise so slowly that half of the budget costs little time.

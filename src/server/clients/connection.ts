@@ -40,6 +40,8 @@ export class Connection {
   /** All bytes from the client, and for it. */
   inputBytes = 0;
   outputBytes = 0;
+  /** Bytes of short chunks since the last reply that the throttle has not counted yet. */
+  uncountedBytes = 0;
   /** Closes a client that does not close after FIN, and a connection beyond the bound that sends nothing. */
   linger: Timer | undefined;
   /** Closes a client that has to log in and does not. */

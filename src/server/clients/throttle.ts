@@ -3,21 +3,23 @@
  * and the system delivers megabytes of each connection in one loop iteration. So hundreds of clients that send large
  * values at once would fill the heap. Their bytes wait in the sockets instead.
  *
- * A connection is a *sender* from a long chunk until its request, its EXEC or its COMMIT is answered. The node reads
- * the oldest senders, as far as their bytes fit a budget. Large input has its own (intake.ts), and does not wait here,
- * or the two could wait for each other. But a queue reaches it with megabytes, so it goes on counting here.
- * Scripts that wait for a thread may hold the budget for minutes, so the node also reads one sender beyond it: the
- * oldest whose input begins with a *plain* command, which is neither MULTI nor in the scripting group.
+ * A connection is a *sender* from a long chunk, or 64 KiB of short ones without a reply, until its request, its EXEC or
+ * its COMMIT is answered. The node reads the oldest senders, as far as their bytes fit a budget. Large input has its
+ * own (intake.ts), and does not wait here, or the two could wait for each other. But a queue reaches it with megabytes,
+ * so it goes on counting here. Scripts that wait for a thread may hold the budget for minutes, so the node always reads
+ * the oldest sender whose input begins with a *plain* command, which is neither MULTI nor in the scripting group.
  *
- * Invariants: short chunks make no connection wait, and no single sender does. A slow one counts for little after
- * `maxLagMs`, so it takes many to hold up the others. None is read for longer than `maxPlaceMs` in one turn.
+ * A slow sender counts for little after `maxLagMs`, so that it does not hold up the others. That ends when the senders
+ * are *crowded*: together they hold more than the budget. They would then outgrow the heap before any is complete.
+ *
+ * Invariants: no single sender makes another one wait. A turn lasts beyond `maxPlaceMs` only while the request grows.
  */
 
 import { commandNamed } from '../../commands/table/lookup.js';
 import type { Timer } from '../../env/env.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Connection } from './connection.js';
-import { Lease, type Pool } from './memory/pool.js';
+import { Lease, type Pool, stallBytesPerMs } from './memory/pool.js';
 
 /** A full record of TLS. */
 const longChunkBytes = 16_384;
@@ -39,6 +41,7 @@ const headBytes = 80;
 
 interface Sender {
   bytes: number;
+  peakBytes: number;
   waits: boolean;
   isSubmitted: boolean;
   hasReply: boolean;
@@ -50,6 +53,8 @@ export class Throttle {
   readonly #replica: Replica;
   /** What all senders count together. */
   readonly #lease: Lease;
+  /** What one sender counts at most. */
+  readonly #maxSenderBytes: number;
   readonly #changed: (connection: Connection) => void;
   /** Oldest first. */
   readonly #senders = new Map<Connection, Sender>();
@@ -65,6 +70,7 @@ export class Throttle {
   constructor(replica: Replica, pool: Pool, changed: (connection: Connection) => void) {
     this.#replica = replica;
     this.#lease = new Lease(pool);
+    this.#maxSenderBytes = pool.limitBytes / 2;
     this.#changed = changed;
   }
 
@@ -87,11 +93,14 @@ export class Throttle {
   /** The store has got a chunk. */
   fed(connection: Connection, chunk: Uint8Array): void {
     if (this.#isFull && !this.#senders.has(connection)) this.#noteCommand(connection, chunk);
-    const bytes = chunk.length;
-    if (bytes < longChunkBytes) return;
+    connection.uncountedBytes += chunk.length;
+    const bytes = connection.uncountedBytes;
+    if (chunk.length < longChunkBytes && bytes < fullChunkBytes) return;
+    connection.uncountedBytes = 0;
     const now = this.#replica.now();
     const sender = this.#senders.get(connection) ?? {
       bytes: 0,
+      peakBytes: 0,
       waits: false,
       isSubmitted: false,
       hasReply: false,
@@ -101,6 +110,7 @@ export class Throttle {
     const hasNoPlace = this.#isFull && sender.bytes === 0;
     this.#senders.set(connection, sender);
     sender.bytes += bytes;
+    if (!connection.largeQueue) extendTurn(sender, now);
     sender.lagMs = Math.max(sender.lagMs - bytes / minBytesPerMs, 0);
     this.#iterationBytes += bytes;
     if (hasNoPlace || this.#iterationBytes >= iterationBytes) this.#setWaiting(connection, sender, true);
@@ -123,12 +133,14 @@ export class Throttle {
 
   /** The store has replied. That counts at `admit`, unless it was a QUEUED whose EXEC is submitted by then. */
   replied(connection: Connection): void {
+    connection.uncountedBytes = 0;
     const sender = this.#senders.size > 0 && this.#senders.get(connection);
     if (sender) sender.hasReply = true;
   }
 
   /** The executor has answered, so only an open transaction still counts. */
   answered(connection: Connection): void {
+    connection.uncountedBytes = 0;
     const sender = this.#senders.size > 0 && this.#senders.get(connection);
     if (!sender) return;
     sender.isSubmitted = false;
@@ -156,23 +168,18 @@ export class Throttle {
     const elapsedMs = Math.min(now - this.#checkedAt, tickMs);
     this.#checkedAt = now;
     const { pool } = this.#lease;
+    const isCrowded = this.#update(now, elapsedMs) > pool.limitBytes;
     let passing: Connection | undefined;
     for (const [connection, sender] of this.#senders) {
-      const { isEnded, held, awaitsMemory, largeRequest, largeQueue } = connection;
-      const isAwaited = !sender.waits && !sender.isSubmitted && !held && !awaitsMemory;
-      if (isAwaited) sender.lagMs = Math.min(sender.lagMs + elapsedMs, 2 * maxLagMs);
-      if ((largeRequest || sender.hasReply) && !isEnded) sender.bytes = this.#uncommittedBytes(connection);
-      sender.hasReply = false;
-      if (isEnded || sender.bytes < longChunkBytes || isOverdue(connection, sender, now)) {
-        this.#release(connection, sender);
-        continue;
-      }
-      if (!pool.hasSpace() && this.#plain.has(connection) && sender.lagMs < maxLagMs) passing ??= connection;
+      const { largeRequest, largeQueue } = connection;
+      const mayPass = sender.lagMs < maxLagMs || (isCrowded && !pool.hasSpace());
+      if (mayPass && this.#plain.has(connection)) passing ??= connection;
       const waits = !pool.hasSpace() && connection !== passing && !largeRequest && !largeQueue;
       if (waits) sender.admittedAt = now;
       if (waits) this.#replica.store.keepTransactionAlive?.(connection.slot);
       this.#setWaiting(connection, sender, waits);
-      this.#lease.resize(pool.bytes + Math.ceil(waits ? sender.bytes : chargeOf(sender, pool.limitBytes / 2)));
+      const charge = waits ? sender.bytes : chargeOf(sender, this.#maxSenderBytes, isCrowded);
+      this.#lease.resize(pool.bytes + Math.ceil(charge));
     }
     this.#isFull = !pool.hasSpace();
     if (!this.#isFull || this.#timer) return;
@@ -180,6 +187,25 @@ export class Throttle {
       this.#timer = undefined;
       wake();
     });
+  }
+
+  /**
+   * Measures the senders' lag, and releases those that are done or overdue. Returns the bytes of the others, without
+   * their first chunks, which may still wait outside the heap.
+   */
+  #update(now: number, elapsedMs: number): number {
+    let totalBytes = 0;
+    for (const [connection, sender] of this.#senders) {
+      const { isEnded, held, awaitsMemory, largeRequest } = connection;
+      const isAwaited = !sender.waits && !sender.isSubmitted && !held && !awaitsMemory;
+      if (isAwaited) sender.lagMs = Math.min(sender.lagMs + elapsedMs, 2 * maxLagMs);
+      if ((largeRequest || sender.hasReply) && !isEnded) sender.bytes = this.#uncommittedBytes(connection);
+      sender.hasReply = false;
+      if (isEnded || sender.bytes < longChunkBytes || isOverdue(connection, sender, now))
+        this.#release(connection, sender);
+      else totalBytes += Math.min(Math.max(sender.bytes - fullChunkBytes, 0), this.#maxSenderBytes);
+    }
+    return totalBytes;
   }
 
   #setWaiting(connection: Connection, sender: Sender, waits: boolean): void {
@@ -191,9 +217,16 @@ export class Throttle {
 }
 
 /** Buffers and copies take twice the bytes. Slow senders count too, or enough of them would fill the heap. */
-function chargeOf({ bytes, isSubmitted, lagMs }: Sender, maxBytes: number): number {
-  if (!isSubmitted && lagMs >= maxLagMs) return Math.min(bytes, maxBytes) / 4;
+function chargeOf({ bytes, isSubmitted, lagMs }: Sender, maxBytes: number, isCrowded: boolean): number {
+  if (!isSubmitted && !isCrowded && lagMs >= maxLagMs) return Math.min(bytes, maxBytes) / 4;
   return Math.min(Math.max(2 * bytes, isSubmitted ? 0 : minSenderBytes), maxBytes);
+}
+
+/** A request would keep its memory after losing its turn. Back-to-back transactions reach no new peak. */
+function extendTurn(sender: Sender, now: number): void {
+  if (sender.bytes <= sender.peakBytes) return;
+  sender.admittedAt = Math.min(sender.admittedAt + (sender.bytes - sender.peakBytes) / stallBytesPerMs, now);
+  sender.peakBytes = sender.bytes;
 }
 
 const isOverdue = ({ clogged, client }: Connection, sender: Sender, now: number): boolean =>

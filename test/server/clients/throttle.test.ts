@@ -10,6 +10,7 @@ const newPool = () =>
     () => {},
     () => {},
   );
+const newConnection = () => fake<Connection>({ uncountedBytes: 0 });
 const value = 'v'.repeat(65_536);
 
 it.each([
@@ -21,7 +22,7 @@ it.each([
   const replica = { now: () => 0, env: { timers: { after: () => ({}) } } };
   const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});
   function sender(...texts: string[]): Connection {
-    const connection = fake<Connection>({ client: { isBlocked: false } });
+    const connection = newConnection();
     for (const text of texts) throttle.fed(connection, Buffer.from(text));
     throttle.admit();
     return connection;
@@ -42,8 +43,8 @@ it.each([0, 20_000])('senders of %i bytes every 100 ms soon let another one pass
   let now = 0;
   const replica = { now: () => now, env: { timers: { after: () => ({}) } } };
   const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});
-  const slow = Array.from({ length: 20 }, () => fake<Connection>({}));
-  const fast = fake<Connection>({});
+  const slow = Array.from({ length: 20 }, () => newConnection());
+  const fast = newConnection();
   for (const one of [...slow, fast]) throttle.fed(one, Buffer.from(value));
   throttle.admit();
   expect(throttle.holds(fast)).toBe(true);
@@ -52,4 +53,55 @@ it.each([0, 20_000])('senders of %i bytes every 100 ms soon let another one pass
     throttle.admit();
   }
   expect(now).toBeLessThan(500);
+});
+
+it.each([
+  ['long chunks at 650 kB/s', 65_536, 100],
+  ['short chunks at 400 kB/s', 8_000, 20],
+  ['long chunks at 80 kB/s, for longer than a turn', 32_000, 400],
+])('100 requests of 2 MiB in %s do not all grow before one is complete', (_, chunkBytes, everyMs) => {
+  let now = 0;
+  const replica = { now: () => now, env: { timers: { after: () => ({}) } } };
+  const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});
+  const senders = Array.from({ length: 100 }, () => ({ connection: newConnection(), bytes: 0 }));
+  const chunk = Buffer.alloc(chunkBytes);
+  for (; senders[0]!.bytes < 2 * 1024 ** 2; now += 20) {
+    for (const sender of senders) {
+      if (now % everyMs !== 0 || throttle.holds(sender.connection)) continue;
+      throttle.fed(sender.connection, chunk);
+      sender.bytes += chunk.length;
+    }
+    throttle.admit();
+  }
+  expect(senders.reduce((sum, { bytes }) => sum + bytes, 0) / 1024 ** 2).toBeLessThan(24);
+});
+
+it('back-to-back transactions lose their turn after 10 s', () => {
+  let now = 0;
+  const replica = { now: () => now, env: { timers: { after: () => ({}) } } };
+  const throttle = new Throttle(fake({ ...replica, store: { uncommittedBytes: () => 2e6 } }), newPool(), () => {});
+  const [busy, later, chunk] = [[newConnection(), newConnection()], newConnection(), Buffer.from(value)];
+  do {
+    for (const one of busy) {
+      throttle.fed(one, chunk);
+      throttle.replied(one);
+    }
+    if (now === 0) throttle.fed(later, chunk);
+    throttle.admit();
+    now += 20;
+  } while (throttle.holds(later) && now < 60_000);
+  expect(Math.round(now / 1_000)).toBe(10);
+});
+
+it('short requests never wait, however many a connection has sent', () => {
+  const replica = { now: () => 0, env: { timers: { after: () => ({}) } } };
+  const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});
+  for (let n = 0; n < 2; n++) throttle.fed(newConnection(), Buffer.alloc(2e6));
+  throttle.admit();
+  for (const reply of ['replied', 'answered'] as const)
+    for (let n = 0, connection = newConnection(); n < 20; n++) {
+      throttle.fed(connection, Buffer.alloc(8_000));
+      expect(throttle.holds(connection)).toBe(false);
+      throttle[reply](connection);
+    }
 });

@@ -17,7 +17,7 @@ import type { Timers } from '../../../env/env.js';
 /** Time is counted in ticks, so that a pause of the node's own process is not blamed on a client. */
 export const tickMs = 100;
 /** A client has stalled when it is `maxStallMs` behind this rate, which is 64 KiB/s. */
-const minBytesPerMs = 65.536;
+export const stallBytesPerMs = 65.536;
 export const maxStallMs = 10_000;
 /** A subscriber gets data without asking, so it may delay others only for this long, in total, until it catches up. */
 export const maxSubscriberDelayMs = 1_000;
@@ -229,7 +229,7 @@ function evict(lease: Lease): void {
 function measureStall(lease: Lease): number {
   const total = lease.holder!.transferredBytes();
   const isAwaited = lease.holder!.isAwaited();
-  const creditMs = (total - (lease.transferredBytes ?? total)) / minBytesPerMs;
+  const creditMs = (total - (lease.transferredBytes ?? total)) / stallBytesPerMs;
   lease.transferredBytes = total;
   lease.stallMs = Math.min(Math.max(lease.stallMs + (isAwaited ? tickMs : 0) - creditMs, 0), maxStallMs);
   return isAwaited ? lease.stallMs : 0;
