@@ -33,6 +33,19 @@ function limitBytes(): u64 {
   return min(LIMIT, max(MIN_LIMIT, heapBytes() / 2));
 }
 
+/** What the data and the clients leave of the heap, including its gaps. */
+export function freeHeapBytes(): i64 {
+  return ((<i64>heap.limit - fronts.statePages) << 16) - <i64>fronts.clients;
+}
+
+/** Whether partly received requests may soon be refused, so that the host should complete a few at a time. */
+export function isClientMemoryLow(): bool {
+  // Pages beyond the soft limit do not count as free, or each burst would raise the limit further.
+  const excessPages = pageBudget.softLimit == 0 ? 0 : heap.limit - min(pageBudget.softLimit, heap.limit);
+  const wantedBytes = heapBytes() / 4 + ((<u64>excessPages) << 16);
+  return freeHeapBytes() < <i64>wantedBytes || fronts.clients > min(limitBytes(), heapBytes()) / 2;
+}
+
 /**
  * Allocates at least `bytes` bytes for a client; 0 when clients have reached their limit, or when the rest of memory is
  * in use or reserved for the entry that is being applied.

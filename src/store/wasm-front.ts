@@ -151,6 +151,10 @@ export class WasmFront {
     this.exports.setDatabase!(slot, database);
   }
 
+  isClientMemoryLow(): boolean {
+    return this.exports.isClientMemoryLow!() !== 0;
+  }
+
   uncommittedBytes(slot: number): number {
     return this.exports.uncommittedBytes!(slot);
   }

@@ -78,7 +78,7 @@ describe('connect', () => {
     expect(await open(address, { clientName: 'denied', token: 'app:secret', database: 2 }).get('a')).toBe('1');
     const names = String(await db.command('CLIENT', 'LIST')).match(/(?<= name=)\S+/g);
     expect(names).toEqual(['shop"1', 'shop"1']);
-    expect(() => connect(address, { clientName: 'my shop' })).toThrow(/clientName .* without spaces/);
+    expect(() => connect(address, { clientName: 'my shop' })).toThrow(/clientName .* without spaces$/);
   });
 
   it('says that a server is of another product, after one connection', async () => {

@@ -33,9 +33,9 @@ class FullFront extends Harness {
 }
 
 describe.each(['debug', 'release'] as const)('a %s front without memory', (build) => {
-  function start(version?: number): FullFront {
+  function start(): FullFront {
     const h = new FullFront(new WasmStore(testOptions(), build, 608 + 420));
-    withRounds(h, version);
+    withRounds(h);
     return h;
   }
 
@@ -64,13 +64,20 @@ describe.each(['debug', 'release'] as const)('a %s front without memory', (build
     expect(h.send(c, `${after}EXEC\nEXISTS a\n`)).toMatch(/QUEUED\r\n-EXECABORT .*\r\n:0\r\n$/);
   });
 
-  test.each(['SET a', 'HSET h f'])('hands queues of %s to the host before they fill the heap', (command) => {
-    const h = start(LARGE_VERSION);
-    const clients = Array.from({ length: 80 }, () => h.open('resp'));
-    for (const c of clients) {
+  test.each(['SET a', 'HSET h f'])('frees a queue of %s when it has passed it to the host', (command) => {
+    const h = withRounds(new Harness(new WasmStore(testOptions(), build, 608 + 900)), LARGE_VERSION);
+    for (const c of Array.from({ length: 16 }, () => h.open('resp'))) {
       h.send(c, 'MULTI\n');
-      for (let n = 0; n < 10; n++) expect(h.send(c, `${command} ${'v'.repeat(60_000)}\n`)).toBe('+QUEUED\r\n');
+      for (let n = 0; n < 72; n++) expect(h.send(c, `${command} ${'v'.repeat(60_000)}\n`)).toBe('+QUEUED\r\n');
     }
+  });
+
+  test('reports whether memory for clients is low', () => {
+    const h = start();
+    h.fill();
+    expect(h.store.isClientMemoryLow!()).toBe(true);
+    h.free();
+    expect(h.store.isClientMemoryLow!()).toBe(false);
   });
 
   test('ends the transaction of a COMMIT that it refuses', () => {

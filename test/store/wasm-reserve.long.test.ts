@@ -145,7 +145,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
   });
 
   test('refuses a read of an entry whose outcome alone is larger than the free memory', () => {
-    const h = new Harness(small(build));
+    const h = new Harness(new WasmStore(testOptions(), build, HEAP_BEGINS + 360));
     const replies = h.send(h.open(), `SET a 1\nENTRY${' a'.repeat(600_000)}\nGET a\n`);
     expect(replies.slice(0, 200)).toBe(`OK\n${requestsFull}"1"\n`);
   });

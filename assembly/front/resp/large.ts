@@ -10,6 +10,7 @@
 import { LARGE_VERSION } from '../../format';
 import { Cause, Connection, connIdle, connSlot, Flag } from '../conn';
 import { front } from '../front';
+import { isClientMemoryLow } from '../heap';
 import { listBytes, listFree } from '../lists';
 import { emitLarge } from '../output';
 import { versionCause } from '../place';
@@ -17,7 +18,6 @@ import { LARGE_COMMAND, noteCommand } from '../tally';
 import { versionInForce } from '../../apply/apply';
 import { Err } from '../../apply/errors';
 import { LIST_HEADER } from '../../apply/requests';
-import { clientBudget, fronts } from '../../memory/fronts';
 import { PartialRequest, skip } from './request';
 
 /** As `LargeInput` in src/store/store.ts. */
@@ -37,6 +37,7 @@ namespace Large {
 export const DIVERTED: u32 = 256;
 /** The rest of a spilled queue goes to the host in pieces of about this size. */
 const SPILL_BYTES: u32 = 256 << 10;
+const EARLY_SPILL_BYTES: u32 = 768 << 10;
 const STAR: u32 = 42;
 
 export function hostTakesLarge(): bool {
@@ -44,13 +45,12 @@ export function hostTakesLarge(): bool {
 }
 
 /**
- * Whether a queue of so many bytes goes to the host. Its lists take more than twice as much of the heap, so it goes
- * early while clients exceed their budget.
+ * Whether a queue of so many bytes goes to the host. Its lists take more than twice as much of the heap. But the host
+ * drops a queue that stalls while others wait, so a queue goes early only if it risks a refusal here.
  */
 export function mustSpill(c: Connection, bytes: u32): bool {
-  const isEarly = (c.flags & Flag.SPILLED) != 0 || fronts.clients > clientBudget();
-  const usualBytes = front.maxTransaction >> 2;
-  return bytes > (isEarly ? min(SPILL_BYTES, usualBytes) : usualBytes) && hostTakesLarge();
+  const isLong = bytes > ((c.flags & Flag.SPILLED) != 0 ? SPILL_BYTES : front.maxTransaction >> 2);
+  return (isLong || (bytes > EARLY_SPILL_BYTES && isClientMemoryLow())) && hostTakesLarge();
 }
 
 /** Decides about the request at `p`, which the splitter has begun to skip. With a cause, it is split again later. */

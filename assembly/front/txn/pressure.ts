@@ -12,11 +12,12 @@
  */
 import { Cause, conn } from '../conn';
 import { front } from '../front';
+import { freeHeapBytes } from '../heap';
 import { gatesHold } from './gates';
 import { Transaction } from './structures';
 import { endOverdraft, releaseSnapshot } from './txn';
 import { clientBudget, fronts } from '../../memory/fronts';
-import { heap, heapBytes, SPARE_PAGES } from '../../memory/pages';
+import { heapBytes, SPARE_PAGES } from '../../memory/pages';
 
 /** A transaction is large from this size on, or with an unfinished line of this size. */
 export const LARGE_BYTES: u32 = 64 << 10;
@@ -44,7 +45,7 @@ export function makeInputSpace(): void {
 
 /** Unless `wantedBytes` are free, releases snapshots since whose BEGIN old versions took 1/16 of the heap. */
 function releaseOldSnapshots(wantedBytes: u64): void {
-  const freeBytes = ((<i64>heap.limit - fronts.statePages) << 16) - <i64>fronts.clients;
+  const freeBytes = freeHeapBytes();
   if (freeBytes > <i64>wantedBytes || fronts.keptBytes < front.nextSearch) return;
   front.nextSearch = fronts.keptBytes + SEARCH_BYTES;
   const isFull = freeBytes <= (<i64>SPARE_PAGES) << 16;

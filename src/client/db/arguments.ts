@@ -64,8 +64,8 @@ export function fenceOf(options: { readonly fence?: Fence } | undefined): Fence 
 }
 
 export function checkClientName(name: unknown): void {
-  if (name !== undefined && !(typeof name === 'string' && /^[!-~]{1,256}$/.test(name)))
-    throw wrong('clientName', '1 to 256 printable ASCII characters without spaces', name);
+  if (name !== undefined && !/^[!-~]{1,256}$/.test(checkString('clientName', name)))
+    throw new TypeError('clientName must be 1 to 256 printable ASCII characters without spaces');
 }
 
 export function checkDatabase(database: unknown): void {

@@ -9,8 +9,9 @@
  * so it goes on counting here. Scripts that wait for a thread may hold the budget for minutes, so the node always reads
  * the oldest sender whose input begins with a *plain* command, which is neither MULTI nor in the scripting group.
  *
- * A slow sender counts for little after `maxLagMs`, so that it does not hold up the others. That ends when the senders
- * are *crowded*: together they hold more than the budget. They would then outgrow the heap before any is complete.
+ * A slow sender *yields* after `maxLagMs`: it counts for little, so that it does not hold up the others. But senders
+ * are *crowded* if they hold more than the budget while the heap is nearly full. Slow ones would then outgrow it before
+ * any is complete, so only those yield that have stopped sending.
  *
  * Invariants: no single sender makes another one wait. A turn lasts beyond `maxPlaceMs` only while the request grows.
  */
@@ -33,6 +34,8 @@ const maxPlaceMs = 10_000;
 /** How far a sender may fall behind this rate while the node would read it. */
 const maxLagMs = 200;
 const minBytesPerMs = 2_000;
+/** A sender has stopped if nothing arrives for so long while the node would read it. */
+const maxIdleMs = 500;
 /** At most so much lag arises in a loop iteration, so that a pause of the node is not blamed on a client. */
 const tickMs = 20;
 /** The name of a command in either protocol, after any SEQ prefix. A wrong guess changes only the order of senders. */
@@ -47,6 +50,9 @@ interface Sender {
   hasReply: boolean;
   admittedAt: number;
   lagMs: number;
+  idleMs: number;
+  /** The connection's total at the last `admit`. */
+  inputBytes: number;
 }
 
 export class Throttle {
@@ -63,6 +69,8 @@ export class Throttle {
   #iterationBytes = 0;
   /** The senders had used up the budget at the last `admit`. */
   #isFull = false;
+  /** Lasts until the senders fit the budget, because those that have waited would all deliver megabytes at once. */
+  #isCrowded = false;
   #checkedAt = 0;
   #timer: Timer | undefined;
 
@@ -106,6 +114,8 @@ export class Throttle {
       hasReply: false,
       admittedAt: now,
       lagMs: 0,
+      idleMs: 0,
+      inputBytes: 0,
     };
     const hasNoPlace = this.#isFull && sender.bytes === 0;
     this.#senders.set(connection, sender);
@@ -163,22 +173,23 @@ export class Throttle {
     this.#isFull = false;
     this.#lease.resize(0);
     if (this.#senders.size === 0) return;
-    const { env, wake } = this.#replica;
+    const { env, store, wake } = this.#replica;
     const now = this.#replica.now();
     const elapsedMs = Math.min(now - this.#checkedAt, tickMs);
     this.#checkedAt = now;
     const { pool } = this.#lease;
-    const isCrowded = this.#update(now, elapsedMs) > pool.limitBytes;
+    const exceedsBudget = this.#update(now, elapsedMs) > pool.limitBytes;
+    this.#isCrowded = exceedsBudget && (this.#isCrowded || (store.isClientMemoryLow?.() ?? false));
     let passing: Connection | undefined;
     for (const [connection, sender] of this.#senders) {
       const { largeRequest, largeQueue } = connection;
-      const mayPass = sender.lagMs < maxLagMs || (isCrowded && !pool.hasSpace());
+      const mayPass = !yields(sender, this.#isCrowded && !pool.hasSpace());
       if (mayPass && this.#plain.has(connection)) passing ??= connection;
       const waits = !pool.hasSpace() && connection !== passing && !largeRequest && !largeQueue;
       if (waits) sender.admittedAt = now;
-      if (waits) this.#replica.store.keepTransactionAlive?.(connection.slot);
+      if (waits) store.keepTransactionAlive?.(connection.slot);
       this.#setWaiting(connection, sender, waits);
-      const charge = waits ? sender.bytes : chargeOf(sender, this.#maxSenderBytes, isCrowded);
+      const charge = waits ? sender.bytes : chargeOf(sender, this.#maxSenderBytes, this.#isCrowded);
       this.#lease.resize(pool.bytes + Math.ceil(charge));
     }
     this.#isFull = !pool.hasSpace();
@@ -196,9 +207,12 @@ export class Throttle {
   #update(now: number, elapsedMs: number): number {
     let totalBytes = 0;
     for (const [connection, sender] of this.#senders) {
-      const { isEnded, held, awaitsMemory, largeRequest } = connection;
+      const { isEnded, held, awaitsMemory, largeRequest, inputBytes } = connection;
       const isAwaited = !sender.waits && !sender.isSubmitted && !held && !awaitsMemory;
       if (isAwaited) sender.lagMs = Math.min(sender.lagMs + elapsedMs, 2 * maxLagMs);
+      if (inputBytes !== sender.inputBytes) sender.idleMs = 0;
+      else if (isAwaited) sender.idleMs += elapsedMs;
+      sender.inputBytes = inputBytes;
       if ((largeRequest || sender.hasReply) && !isEnded) sender.bytes = this.#uncommittedBytes(connection);
       sender.hasReply = false;
       if (isEnded || sender.bytes < longChunkBytes || isOverdue(connection, sender, now))
@@ -216,10 +230,15 @@ export class Throttle {
   }
 }
 
-/** Buffers and copies take twice the bytes. Slow senders count too, or enough of them would fill the heap. */
-function chargeOf({ bytes, isSubmitted, lagMs }: Sender, maxBytes: number, isCrowded: boolean): number {
-  if (!isSubmitted && !isCrowded && lagMs >= maxLagMs) return Math.min(bytes, maxBytes) / 4;
-  return Math.min(Math.max(2 * bytes, isSubmitted ? 0 : minSenderBytes), maxBytes);
+const yields = ({ idleMs, lagMs }: Sender, isCrowded: boolean): boolean =>
+  isCrowded ? idleMs >= maxIdleMs : lagMs >= maxLagMs;
+
+/** Buffers and copies take twice the bytes. Senders that yield count too, or enough of them would fill the heap. */
+function chargeOf(sender: Sender, maxBytes: number, isCrowded: boolean): number {
+  const { bytes, isSubmitted, idleMs } = sender;
+  if (isSubmitted || !yields(sender, isCrowded))
+    return Math.min(Math.max(2 * bytes, isSubmitted ? 0 : minSenderBytes), maxBytes);
+  return idleMs >= maxIdleMs && !isCrowded ? 0 : Math.min(bytes, maxBytes) / 4;
 }
 
 /** A request would keep its memory after losing its turn. Back-to-back transactions reach no new peak. */

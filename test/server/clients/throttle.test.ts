@@ -10,7 +10,7 @@ const newPool = () =>
     () => {},
     () => {},
   );
-const newConnection = () => fake<Connection>({ uncountedBytes: 0 });
+const newConnection = () => fake<Connection>({ inputBytes: 0, uncountedBytes: 0 });
 const value = 'v'.repeat(65_536);
 
 it.each([
@@ -55,25 +55,47 @@ it.each([0, 20_000])('senders of %i bytes every 100 ms soon let another one pass
   expect(now).toBeLessThan(500);
 });
 
+/** Slow senders on a simulated clock. */
+function slowSenders(count: number, isMemoryLow: boolean) {
+  let now = 0;
+  const replica = { now: () => now, env: { timers: { after: () => ({}) } } };
+  const store = { isClientMemoryLow: () => isMemoryLow };
+  const throttle = new Throttle(fake({ ...replica, store }), newPool(), () => {});
+  const connections = Array.from({ length: count }, newConnection);
+  /** Each sends one chunk unless it is held. Then `ms` pass. */
+  function send(bytes: number, ms: number): void {
+    const chunk = Buffer.alloc(bytes);
+    for (const connection of connections.filter((one) => !throttle.holds(one))) {
+      connection.inputBytes += bytes;
+      throttle.fed(connection, chunk);
+    }
+    for (const end = now + ms; now < end; now += 20) throttle.admit();
+  }
+  return { throttle, connections, send };
+}
+
 it.each([
   ['long chunks at 650 kB/s', 65_536, 100],
   ['short chunks at 400 kB/s', 8_000, 20],
   ['long chunks at 80 kB/s, for longer than a turn', 32_000, 400],
-])('100 requests of 2 MiB in %s do not all grow before one is complete', (_, chunkBytes, everyMs) => {
-  let now = 0;
-  const replica = { now: () => now, env: { timers: { after: () => ({}) } } };
-  const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});
-  const senders = Array.from({ length: 100 }, () => ({ connection: newConnection(), bytes: 0 }));
-  const chunk = Buffer.alloc(chunkBytes);
-  for (; senders[0]!.bytes < 2 * 1024 ** 2; now += 20) {
-    for (const sender of senders) {
-      if (now % everyMs !== 0 || throttle.holds(sender.connection)) continue;
-      throttle.fed(sender.connection, chunk);
-      sender.bytes += chunk.length;
-    }
-    throttle.admit();
-  }
-  expect(senders.reduce((sum, { bytes }) => sum + bytes, 0) / 1024 ** 2).toBeLessThan(24);
+])('in a nearly full heap, 100 requests of 2 MiB in %s take turns', (_, chunkBytes, everyMs) => {
+  const { connections, send } = slowSenders(100, true);
+  while (connections[0]!.inputBytes < 2 * 1024 ** 2) send(chunkBytes, everyMs);
+  expect(connections.reduce((sum, { inputBytes }) => sum + inputBytes, 0) / 1024 ** 2).toBeLessThan(24);
+});
+
+it.each([
+  ['slow senders, while the heap has space', 4, false, 8_000],
+  ['many senders that have stopped, while the heap has space', 12, false, 0],
+  ['senders that have stopped, even in a nearly full heap', 4, true, 0],
+])('a script does not wait for %s', (_, count, isMemoryLow, chunkBytes) => {
+  const { throttle, send } = slowSenders(count, isMemoryLow);
+  send(2e6, 20);
+  for (let n = 0; n < 20; n++) send(chunkBytes, 100);
+  const script = newConnection();
+  throttle.fed(script, Buffer.from(`EVAL ${value}`));
+  throttle.admit();
+  expect(throttle.holds(script)).toBe(false);
 });
 
 it('back-to-back transactions lose their turn after 10 s', () => {
