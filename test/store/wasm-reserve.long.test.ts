@@ -145,9 +145,12 @@ describe.each(builds)('a %s store with little memory', (build) => {
   });
 
   test('refuses a read of an entry whose outcome alone is larger than the free memory', () => {
-    const h = new Harness(new WasmStore(testOptions(), build, HEAP_BEGINS + 360));
-    const replies = h.send(h.open(), `SET a 1\nENTRY${' a'.repeat(600_000)}\nGET a\n`);
+    const h = new Harness(small(build));
+    const read = `ENTRY${' a'.repeat(400_000)}\n`;
+    const replies = h.send(h.open(), `SET a 1\n${read}GET a\n`);
     expect(replies.slice(0, 200)).toBe(`OK\n${requestsFull}"1"\n`);
+    // Outside an entry it has no outcome. So the request itself fits.
+    expect(h.send(h.open(), read).slice(0, 12)).toBe('{"revision":');
   });
 
   test('moves what a transaction sees, and it goes on', () => {
