@@ -4,6 +4,7 @@
  */
 import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { listObjects } from '../../src/archive/catalog.js';
 import { openStorage } from '../../src/archive/storage.js';
@@ -18,6 +19,13 @@ const transfer = `redis.call('DECRBY', KEYS[1], 7) redis.call('INCRBY', KEYS[2],
 const longScript = `for i = 1, ${wideKeys} do redis.call('SET', 'wide:' .. i, ARGV[1]) end
   for i = 1, 300000 do end return redis.call('SET', ARGV[1], 1)`.replace('\n', '');
 
+/**
+ * Without an open feed, the nodes keep only a quarter of `--snapshot-log-bytes`. So the load pauses when so many writes
+ * are not archived, however long `backup follow` takes to return. `progress` adds as many again at most.
+ */
+const backlog = { transfer: 50, script: 2 };
+type Kind = keyof typeof backlog;
+
 /** A write sets the key `id`. */
 interface Write {
   readonly id: string;
@@ -31,9 +39,13 @@ class Load {
   readonly writes: Write[] = [];
   readonly #cluster: Cluster;
   readonly #workers: Promise<void>[];
+  readonly #archivedMs: () => Promise<number>;
+  /** The number of writes before the last call of `progress`. */
+  #progressFrom = 0;
   #isOver = false;
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: Cluster, archivedMs: () => Promise<number>) {
+    this.#archivedMs = archivedMs;
     this.#cluster = cluster;
     const account = () => `account:${below(accounts)}`;
     const transfers = () => this.#work('transfer', 10, () => [transfer, '2', account(), account()]);
@@ -42,9 +54,19 @@ class Load {
 
   /** Waits until more writes of both kinds are acknowledged. */
   async progress(): Promise<void> {
-    const from = this.writes.length;
-    const count = (kind: string) => this.writes.slice(from).filter((w) => w.acknowledgedMs && w.id.startsWith(kind));
-    await until('writes succeed', hangMs, () => count('transfer').length >= 50 && count('script').length >= 2);
+    this.#progressFrom = this.writes.length;
+    await until('writes succeed', hangMs, () => !this.#lacksProgress('transfer') && !this.#lacksProgress('script'));
+  }
+
+  #lacksProgress(kind: Kind): boolean {
+    const recent = this.writes.slice(this.#progressFrom);
+    return recent.filter(({ id, acknowledgedMs }) => acknowledgedMs && id.startsWith(kind)).length < backlog[kind];
+  }
+
+  async #unarchived(kind: Kind): Promise<number> {
+    const archivedMs = await this.#archivedMs();
+    return this.writes.filter((one) => one.id.startsWith(kind) && (one.acknowledgedMs ?? one.sentMs) >= archivedMs)
+      .length;
   }
 
   async stop(): Promise<void> {
@@ -52,9 +74,10 @@ class Load {
     await Promise.all(this.#workers);
   }
 
-  async #work(kind: string, pauseMs: number, words: () => string[]): Promise<void> {
+  async #work(kind: Kind, pauseMs: number, words: () => string[]): Promise<void> {
     let client: Client | undefined;
-    while (!this.#isOver) {
+    for (; !this.#isOver; await sleep(pauseMs)) {
+      if (!this.#lacksProgress(kind) && (await this.#unarchived(kind)) >= backlog[kind]) continue;
       try {
         client ??= await Client.connect(this.#cluster.node(1 + below(3)).address, 2_000, 20_000);
         const write: Write = { id: `${kind}:${this.writes.length}`, sentMs: Date.now() };
@@ -65,7 +88,6 @@ class Load {
         client?.close();
         client = undefined;
       }
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
     client?.close();
   }
@@ -82,7 +104,7 @@ function check(values: Record<string, string>, writes: readonly Write[], momentM
 }
 
 it('restores 20 random moments', async () => {
-  const cluster = await Cluster.start({ args: ['--snapshot-log-bytes', '1MiB'] });
+  const cluster = await Cluster.start({ args: ['--snapshot-log-bytes', '2MiB'] });
   onTestFinished(() => cluster.stop());
   await cluster.leader();
   const path = (name: string): string => join(cluster.folder, name);
@@ -101,7 +123,10 @@ it('restores 20 random moments', async () => {
       (await listObjects(archive.storage)).some((object) => object.kind === kind && object.dateMs > sinceMs),
     );
 
-  const load = new Load(cluster);
+  const load = new Load(cluster, async () => {
+    const segments = (await listObjects(archive.storage)).filter(({ kind }) => kind === 'segment');
+    return Math.max(0, ...segments.map(({ dateMs }) => dateMs));
+  });
   onTestFinished(() => load.stop());
   await load.progress();
   let follower = follow();
@@ -129,7 +154,7 @@ it('restores 20 random moments', async () => {
   await stored('segment');
   await load.stop();
 
-  // All of this is less log than the nodes keep, so no moment may lie in a gap.
+  // The archive never lacked more log than the nodes keep, so no moment may lie in a gap.
   for (let i = 0; i < 20; i++) {
     const momentMs = fromMs + below(toMs - fromMs);
     check(await valuesAt(archive, { until: momentMs }), load.writes, momentMs);
