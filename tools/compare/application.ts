@@ -13,6 +13,8 @@ import { SeededRandom } from '../../src/sim/random.js';
 import { cpuMicros } from './cpu.js';
 import { Fleet, type ServiceName, serviceNames } from './fleet.js';
 import { packageOf } from './programs.js';
+import { spreadOf } from './results.js';
+import { spreadText } from './text.js';
 
 /** How many of 20 operations are of each kind. */
 const shares = { session: 6, login: 2, counter: 3, profile: 2, edit: 2, limiter: 2, queue: 2, publish: 1 };
@@ -118,11 +120,11 @@ async function measure({ server, client }: Row, { targets, pids }: Service, flag
 }
 
 function cellsOf({ server, client, rounds }: Row): string[] {
-  const figures = columns.map((_, at) => median(rounds.map((round) => round[at]!)));
-  return [
-    `${serviceNames[server]}, ${client}`,
-    ...figures.map((figure) => (Number.isFinite(figure) ? short(figure) : '')),
-  ];
+  const cells = columns.map((_, at) => {
+    const values = rounds.map((round) => round[at]!);
+    return Number.isFinite(median(values)) ? short(median(values)) + spreadText(spreadOf(values)) : '';
+  });
+  return [`${serviceNames[server]}, ${client}`, ...cells];
 }
 
 async function compare(flags: Flags): Promise<void> {
