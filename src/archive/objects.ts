@@ -5,7 +5,7 @@
  *
  * Invariant: a reader fails unless an object's content is what its name says, so a name can be trusted after a read.
  */
-import { readHeader } from '../log/record.js';
+import { type Header, readHeader } from '../log/record.js';
 import type { Entry } from '../raft/types.js';
 import type { Mark } from '../replica/backup/feed.js';
 import {
@@ -107,8 +107,7 @@ function* joined(frames: Iterable<Uint8Array>): Generator<Uint8Array> {
 export const jsonIn = <T>(body: Uint8Array): T => JSON.parse(Buffer.from(body).toString()) as T;
 
 export interface SegmentVisitor {
-  /** `wallMs`: the leader's clock when it appended the entry. */
-  entry(entry: Entry, wallMs: number): void;
+  entry(entry: Entry, header: Header): void;
   mark(mark: Mark): void;
 }
 
@@ -127,9 +126,10 @@ export async function readSegment(archive: Archive, segment: Stored, visitor: Se
         checkName(name, segment, header);
         last = segment.after;
       } else if (kind === FrameKind.entry) {
-        const { index, term, wall } = readHeader(body);
+        const header = readHeader(body);
+        const { index, term } = header;
         if (index !== ++last) throw decoder.damaged(`it lacks entry ${last}`);
-        visitor.entry({ index, term, bytes: body }, wall);
+        visitor.entry({ index, term, bytes: body }, header);
       } else if (kind === FrameKind.mark) visitor.mark(jsonIn(body));
       else if (kind !== FrameKind.end) throw decoder.damaged(`it has a part of the unknown kind ${kind}`);
     }

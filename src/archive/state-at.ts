@@ -3,13 +3,14 @@
  *
  * ## Invariants
  *
- * - The replay stops before the first entry whose leader's wall clock is later than the moment. Log time would not do,
+ * - The replay stops before the first entry that its leader stamped later than the moment. Log time would not do,
  *   since it stands still in outages; and clocks can go back, so earlier dates after that entry do not count.
  * - A chain is applied whole or not at all.
  * - The state hash is compared at every mark.
  */
 import { memoryOfProcess } from '../env/memory.js';
 import { realEnv } from '../env/real.js';
+import { type Header, stampedMs } from '../log/record.js';
 import type { Entry } from '../raft/types.js';
 import type { Mark } from '../replica/backup/feed.js';
 import type { Backup } from '../replica/backup/file.js';
@@ -95,23 +96,23 @@ class Replay {
 
   read(archive: Archive, segment: Stored): Promise<void> {
     return readSegment(archive, segment, {
-      entry: (entry, wallMs) => this.#entry(entry, wallMs),
+      entry: (entry, header) => this.#entry(entry, header),
       mark: (mark) => this.#check(mark, nameIn(archive, segment)),
     });
   }
 
-  #entry(entry: Entry, wallMs: number): void {
+  #entry(entry: Entry, header: Header): void {
     // Segments may overlap each other, and the base.
     if (this.isOver || entry.index <= this.staged) return;
     if (entry.index > this.#chainEnd) {
       const { until = Infinity, beforeIndex = Infinity } = this.#target;
       this.#chainEnd = entry.index + piecesAfter(entry.bytes);
-      this.isOver = wallMs > until || this.#chainEnd >= beforeIndex;
+      this.isOver = stampedMs(header) > until || this.#chainEnd >= beforeIndex;
       if (this.isOver) return;
     }
     stageEntry(this.#store, entry);
     this.staged = entry.index;
-    this.dateMs = wallMs;
+    this.dateMs = header.wall;
   }
 
   #check({ index, stateHash }: Mark, name: string): void {

@@ -7,13 +7,13 @@
  *  8  u64  index
  * 16  u64  term
  * 24  u64  log time, ms: stamped by the leader, never lower than that of the entry before
- * 32  u64  the leader's wall clock, ms since the Unix epoch: only for deadlines that are given as a date
+ * 32  u64  the leader's wall clock, ms since the Unix epoch, for deadlines that are dates. It may be slightly ahead
  * 40  u32  payload length, bytes
  * 44  u32  CRC32C of the payload
  * 48  u8   type: 0 no-op, 1 data, 2 config, 3 round
  * 49  u8   format of the record: 1
  * 50  u16  flags: 0
- * 52  u32  reserved: 0
+ * 52  u32  wall lead: by how many ms that wall clock is ahead; 0 below data version 13. Applying ignores it
  * 56  u64  reserved: 0
  * 64  payload
  * ```
@@ -44,7 +44,8 @@ export const RecordOffset = {
   type: 48,
   format: 49,
   flags: 50,
-  reserved: 52,
+  wallLead: 52,
+  reserved: 56,
 } as const;
 
 /** The header fields that the leader sets. Times are in milliseconds; all but `type` are safe integers. */
@@ -53,11 +54,13 @@ interface RecordFields {
   readonly term: number;
   readonly logTime: number;
   readonly wall: number;
+  /** Default: 0. */
+  readonly wallLead?: number;
   /** 0 no-op, 1 data, 2 config. */
   readonly type: number;
 }
 
-interface Header extends RecordFields {
+export interface Header extends Required<RecordFields> {
   /** Bytes of the payload that follows the header. */
   readonly payloadLength: number;
   readonly payloadCrc: number;
@@ -85,6 +88,7 @@ export function writeRecordHeader(record: Uint8Array, fields: RecordFields, payl
   record[RecordOffset.type] = fields.type;
   record[RecordOffset.format] = RECORD_FORMAT;
   record.fill(0, RecordOffset.flags, RECORD_HEADER_BYTES);
+  putU32(record, RecordOffset.wallLead, fields.wallLead ?? 0);
   putU32(record, RecordOffset.headerCrc, crc32c(record, 0, RecordOffset.index, RECORD_HEADER_BYTES));
   putU32(record, RecordOffset.magic, RECORD_MAGIC);
 }
@@ -97,11 +101,15 @@ export function readHeader(record: Uint8Array, offset = 0): Header {
     term: getU64(record, offset + RecordOffset.term),
     logTime: getU64(record, offset + RecordOffset.logTime),
     wall: getU64(record, offset + RecordOffset.wall),
+    wallLead: getU32(record, offset + RecordOffset.wallLead),
     type: record[offset + RecordOffset.type]!,
     payloadLength: getU32(record, offset + RecordOffset.payloadLength),
     payloadCrc: getU32(record, offset + RecordOffset.payloadCrc),
   };
 }
+
+/** When the leader stamped an entry, in ms since the Unix epoch: after its writes arrived, and before their replies. */
+export const stampedMs = ({ wall, wallLead }: Header): number => wall - wallLead;
 
 /** Whether a sealed record holds entry `index` of `term`. */
 export function isRecordOf(record: Uint8Array, index: number, term: number): boolean {

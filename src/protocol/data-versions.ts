@@ -61,6 +61,8 @@ export const MIN_HELD_VERSION = 12;
 export const COMMAND_RULES_VERSION = 13;
 /** A stream consumer has separate times for its last attempt and its last success. */
 export const CONSUMER_TIMES_VERSION = 13;
+/** The header of a record says how far its wall clock is ahead, so an archive restores a date exactly. */
+export const WALL_LEAD_VERSION = 13;
 
 /** The highest version that a cluster activates. It rises once all features of the next version are complete. */
 export const NEWEST_VERSION = 13;

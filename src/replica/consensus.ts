@@ -10,7 +10,7 @@
 
 import { HEADER_BYTES } from '../format/format.js';
 import { writeRecordHeader } from '../log/record.js';
-import { ARENA_VERSION, DATABASE_VERSION, USERS_VERSION } from '../protocol/data-versions.js';
+import { ARENA_VERSION, DATABASE_VERSION, USERS_VERSION, WALL_LEAD_VERSION } from '../protocol/data-versions.js';
 import { Raft } from '../raft/raft.js';
 import type { Membership, MembershipRefusal, NodeId, Proposal, Ready, TransferRefusal } from '../raft/types.js';
 import type { Config } from '../store/config.js';
@@ -38,6 +38,13 @@ export const emptyEntry = (): Proposal => ({ record: new Uint8Array(HEADER_BYTES
 /** A message without its address and term, which `Consensus.tell` adds. */
 type Content<M> = M extends PeerMessage ? Omit<M, 'from' | 'to' | 'term'> : never;
 
+/** The times in the header of an entry, in ms (src/log/record.ts). */
+interface Stamp {
+  readonly logTime: number;
+  readonly wall: number;
+  readonly wallLead: number;
+}
+
 export class Consensus {
   readonly logTime: LogTime;
   readonly #replica: Replica;
@@ -45,7 +52,7 @@ export class Consensus {
   /** Raft has begun, or received an input, since it last had nothing to do. */
   #hasInput = false;
   /** The times with which the round that is being proposed was computed. */
-  #computedAt: { readonly logTime: number; readonly wall: number } | undefined;
+  #computedAt: Stamp | undefined;
 
   constructor(replica: Replica) {
     this.#replica = replica;
@@ -128,8 +135,10 @@ export class Consensus {
     this.#computedAt = undefined;
   }
 
-  #stamp(term: number): { readonly logTime: number; readonly wall: number } {
-    return { logTime: this.logTime.stamp(term), wall: this.logTime.wall() };
+  #stamp(term: number): Stamp {
+    const logTime = this.logTime.stamp(term);
+    const wallLead = this.#replica.versions.active >= WALL_LEAD_VERSION ? this.logTime.wallLead() : 0;
+    return { logTime, wall: this.logTime.wall(), wallLead };
   }
 
   /** Appends an empty entry, which lets log time pass. Returns its index; undefined if this node does not lead. */
@@ -167,8 +176,8 @@ export class Consensus {
     const filled = this.#computedAt ? EntryType.round : EntryType.data;
     const other = record.length > HEADER_BYTES ? filled : EntryType.noop;
     const type = isFirst || membership !== undefined ? EntryType.config : other;
-    const { logTime, wall } = this.#computedAt ?? this.#stamp(term);
-    writeRecordHeader(record, { index, term, logTime, wall, type }, payloadCrc, store.crc32c);
+    const { logTime, wall, wallLead } = this.#computedAt ?? this.#stamp(term);
+    writeRecordHeader(record, { index, term, logTime, wall, wallLead, type }, payloadCrc, store.crc32c);
     return record;
   }
 

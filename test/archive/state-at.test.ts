@@ -4,7 +4,7 @@ import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { keyOf, listObjects, obsolete, type Stored } from '../../src/archive/catalog.js';
 import { type Archive, type Marked, putBase, putSegment } from '../../src/archive/objects.js';
 import type { Body, Storage } from '../../src/archive/storage.js';
-import { RecordOffset } from '../../src/log/record.js';
+import { RecordOffset, readHeader, stampedMs } from '../../src/log/record.js';
 import { FrameEncoder, FrameKind } from '../../src/replica/backup/file.js';
 import { decodeBackup } from '../../src/replica/backup/transfer.js';
 import { BackupClient } from '../../src/sim/backup-client.js';
@@ -76,13 +76,12 @@ beforeEach(() => {
 
 const dateOf = (segment: number): number => own.segments[segment]!.dateMs;
 const at = async (until?: number): Promise<string | undefined> => (await valuesAt(archive, { until })).n;
-const wallOf = (entry: Uint8Array): number => Number(Buffer.from(entry).readBigUInt64LE(RecordOffset.wall));
 const writeIn = (segment: number): Uint8Array => own.parts[segment]!.flatMap(({ entries }) => entries).at(-1)!;
 
 describe('an archive', () => {
   it('restores each moment, to the millisecond and to the entry', async () => {
     for (const n of [1, 2, 3, 4, 5]) {
-      const wallMs = wallOf(writeIn(n));
+      const wallMs = stampedMs(readHeader(writeIn(n)));
       expect([await at(wallMs - 1), await at(wallMs)]).toEqual([`${n - 1}`, `${n}`]);
       expect(await valuesAt(archive, { beforeIndex: own.segments[n]!.last })).toEqual({ n: `${n - 1}` });
     }

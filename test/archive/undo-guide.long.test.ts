@@ -52,7 +52,7 @@ it('the guide brings deleted keys back from an encrypted archive in S3', async (
 
   await client.set('cart:2', 'pears');
   await client.set('cart:3', 'plums');
-  const before = new Date(Date.now() + 1);
+  const before = new Date();
   await until('the clock moves', hangMs, () => Date.now() > before.getTime() + 1);
   await client.del('cart:1', 'cart:2', 'cart:3');
   await client.set('cart:3', 'newer');

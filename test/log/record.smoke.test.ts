@@ -14,7 +14,7 @@ import { joinedCrc } from '../../src/log/segments/joined-crc.js';
 import { plainCrc32c } from './crc32c.js';
 import { drawing } from './drawing.js';
 
-const fields = { index: 7, term: 2 ** 40 + 3, logTime: 1234, wall: 1_700_000_000_123, type: 1 };
+const fields = { index: 7, term: 2 ** 40 + 3, logTime: 1234, wall: 1_700_000_000_123, wallLead: 2, type: 1 };
 
 function sealed(payload: Uint8Array, of = fields): Uint8Array {
   const record = new Uint8Array(RECORD_HEADER_BYTES + payload.length);
@@ -53,6 +53,7 @@ describe('the header of a record', () => {
     expect(at('type')).toBe(RecordOffset.type);
     expect(at('format')).toBe(RecordOffset.format);
     expect(at('flags')).toBe(RecordOffset.flags);
+    expect(at('wall lead')).toBe(RecordOffset.wallLead);
     expect(at('reserved')).toBe(RecordOffset.reserved);
     expect(rows.at(-1)).toEqual({ offset: RECORD_HEADER_BYTES, bytes: 0, text: 'payload' });
     for (const [i, row] of rows.slice(0, -1).entries()) expect(row.offset + row.bytes).toBe(rows[i + 1]!.offset);
@@ -71,12 +72,15 @@ describe('the header of a record', () => {
     expect(view.getBigUint64(32, true)).toBe(1_700_000_000_123n);
     expect(view.getUint32(40, true)).toBe(3);
     expect(view.getUint32(44, true)).toBe(plainCrc32c(payload));
-    expect([record[48], record[49], ...record.subarray(50, 64)]).toEqual([1, RECORD_FORMAT, ...new Array(14).fill(0)]);
+    expect([...record.subarray(48, 52)]).toEqual([1, RECORD_FORMAT, 0, 0]);
+    expect(view.getUint32(52, true)).toBe(2);
+    expect(view.getBigUint64(56, true)).toBe(0n);
   });
 
   it('is read back as it was sealed, for any fields and payload, at any offset', () => {
     const number = fc.maxSafeNat();
-    const any = fc.record({ index: number, term: number, logTime: number, wall: number, type: fc.nat(255) });
+    const times = { logTime: number, wall: number, wallLead: fc.nat() };
+    const any = fc.record({ index: number, term: number, ...times, type: fc.nat(255) });
     fc.assert(
       fc.property(any, fc.uint8Array({ maxLength: 300 }), fc.nat(70), (some, payload, offset) => {
         const bytes = new Uint8Array(offset + 64 + payload.length + 9);

@@ -146,12 +146,15 @@ class Transfer extends Sending {
     }
   }
 
-  #header(state: SnapshotState, dataVersion: number, { wallMs, logTimeMs }: Barrier): Uint8Array {
-    const { env, log } = this.replica;
+  #header(state: SnapshotState, dataVersion: number, { wallMs, logTimeMs, askedMs }: Barrier): Uint8Array {
+    const { env, log, consensus } = this.replica;
+    const nowMs = env.clock.wall();
     // Log time stands still between entries, so the state of an idle cluster has the date of its last entry.
-    const dateMs = Math.floor(Math.min(wallMs + state.logTimeMs - logTimeMs, env.clock.wall()));
+    const dateMs = Math.floor(Math.min(wallMs + state.logTimeMs - logTimeMs, nowMs));
+    // The state has every write that was acknowledged before either date, and none that was sent after the later one.
+    const savedMs = Math.max(askedMs, Math.min(consensus.logTime.stampedAt(state.applied) ?? dateMs, nowMs));
     const cluster = toHex(log.founding!.clusterId);
-    return this.encoder.header({ dataVersion, dateMs, savedMs: Math.max(dateMs, wallMs), cluster, state });
+    return this.encoder.header({ dataVersion, dateMs, savedMs, cluster, state });
   }
 
   *#fromDisk(barrier: Barrier): Steps {

@@ -11,7 +11,7 @@
  */
 import type { Clock } from '../../env/env.js';
 import type { Log } from '../../log/log.js';
-import { readHeader } from '../../log/record.js';
+import { type Header, readHeader, stampedMs } from '../../log/record.js';
 
 /** The wall clock of entries may be ahead by this many ms before they take it again. */
 const wallJitterMs = 10;
@@ -33,6 +33,8 @@ export class LogTime {
   #stampedBefore = 0;
   /** Wall clock minus log time in the last entry, ms. */
   #gap = 0;
+  /** The real wall clock at the last stamp. */
+  #realWall = 0;
   /**
    * As of the last contact with a leader: the last entry of the log, the first contact at which it was that, and the
    * last contact.
@@ -77,6 +79,7 @@ export class LogTime {
     const now = this.now(term);
     this.#stampedBefore = this.#stamped;
     this.#stamped = now;
+    this.#realWall = wall;
     const aheadMs = this.#stamped + this.#gap - wall;
     // The two clocks tick at different moments, so the next reading may show a gap that is 1 ms larger.
     if (aheadMs < 0 || aheadMs > wallJitterMs) this.#gap = wall - this.#stamped + 1;
@@ -97,18 +100,27 @@ export class LogTime {
     return this.#stamped + this.#gap;
   }
 
+  /** By how many ms `wall` is ahead of the real wall clock at the last stamp: 0 to `wallJitterMs`. */
+  wallLead(): number {
+    return this.wall() - this.#realWall;
+  }
+
   /**
    * The leader's wall clock at an applied entry, ms, by which a deadline is shown as the date that set it. This node's
    * own, if the entry is in a snapshot.
    */
   wallAt(index: number): number {
-    const log = this.#log;
     if (index !== this.#known.index) {
-      const isInLog = index >= log.firstIndex() && index <= log.lastIndex();
       this.#known.index = index;
-      this.#known.wall = isInLog ? readHeader(log.entries(index, index, 1)[0]!.bytes, 0).wall : 0;
+      this.#known.wall = this.#headerAt(index)?.wall ?? 0;
     }
     return this.#known.wall || this.#clock.wall();
+  }
+
+  /** The date at which its leader stamped an entry, ms; undefined if the entry is only in a snapshot. */
+  stampedAt(index: number): number | undefined {
+    const header = this.#headerAt(index);
+    return header && stampedMs(header);
   }
 
   /** Milliseconds since the last entry of the log. */
@@ -147,8 +159,12 @@ export class LogTime {
 
   /** Log time and wall clock of the last entry. If that is the last one of a snapshot, its wall clock is not known. */
   #lastOfLog(): { readonly logTime: number; readonly wall: number } {
-    const index = this.#log.lastIndex();
-    if (index < this.#log.firstIndex()) return { logTime: this.#log.snapshot?.logTime ?? 0, wall: 0 };
-    return readHeader(this.#log.entries(index, index, 1)[0]!.bytes, 0);
+    return this.#headerAt(this.#log.lastIndex()) ?? { logTime: this.#log.snapshot?.logTime ?? 0, wall: 0 };
+  }
+
+  #headerAt(index: number): Header | undefined {
+    const log = this.#log;
+    if (index < log.firstIndex() || index > log.lastIndex()) return undefined;
+    return readHeader(log.entries(index, index, 1)[0]!.bytes);
   }
 }

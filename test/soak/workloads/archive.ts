@@ -25,7 +25,7 @@ export const start: Workload = async (task) => {
   task.every(1_000, async (n) => {
     await db.set(key, String(n));
     // The next write comes much later than this.
-    moments.push({ value: String(n), dateMs: Date.now() + 1 });
+    moments.push({ value: String(n), dateMs: Date.now() });
   });
   const check = async (): Promise<void> => {
     await reaches(Date.now());
