@@ -36,7 +36,7 @@ export interface ArchivedState extends Backup {
 export async function stateAt(archive: Archive, target: Target): Promise<ArchivedState> {
   const { run, base } = await planFor(archive.storage, target);
   const { store, dateMs } = await load(archive, base);
-  const replay = new Replay(store, dateMs, target);
+  const replay = new Replay(store, { dateMs, savedMs: base.dateMs }, target);
   for (const segment of run.segments) {
     // Most segments of an idle cluster add nothing, but the last one is the proof that nothing is missing.
     if (segment.last > replay.staged || segment === run.end) await replay.read(archive, segment);
@@ -46,7 +46,7 @@ export async function stateAt(archive: Archive, target: Target): Promise<Archive
   if (!replay.isOver && run.end.kind === 'base' && run.end !== base)
     for await (const _ of (await getBase(archive, run.end)).chunks);
   applyStaged(store);
-  const savedMs = target.until ?? (target.beforeIndex === undefined ? run.end.dateMs : replay.dateMs);
+  const savedMs = target.until ?? (target.beforeIndex === undefined ? run.end.dateMs : replay.savedMs);
   const { cluster, end } = run;
   const dataVersion = versionIn(store);
   const header = { dataVersion, dateMs: replay.dateMs, savedMs, cluster, state: store.snapshotBegin() };
@@ -81,17 +81,20 @@ class Replay {
   /** The last entry that the store has received, and the wall clock at its log time. */
   staged: number;
   dateMs: number;
+  /** When that entry was stamped, or the date of the base. */
+  savedMs: number;
   /** The next entry is too late. */
   isOver = false;
   readonly #store: Store;
   readonly #target: Target;
   #chainEnd = 0;
 
-  constructor(store: Store, dateMs: number, target: Target) {
+  constructor(store: Store, base: { readonly dateMs: number; readonly savedMs: number }, target: Target) {
     this.#store = store;
     this.#target = target;
     this.staged = store.applied;
-    this.dateMs = dateMs;
+    this.dateMs = base.dateMs;
+    this.savedMs = base.savedMs;
   }
 
   read(archive: Archive, segment: Stored): Promise<void> {
@@ -113,6 +116,7 @@ class Replay {
     stageEntry(this.#store, entry);
     this.staged = entry.index;
     this.dateMs = header.wall;
+    this.savedMs = stampedMs(header);
   }
 
   #check({ index, stateHash }: Mark, name: string): void {

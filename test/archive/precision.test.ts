@@ -1,8 +1,9 @@
 /** `--until` restores every write that was acknowledged by a date, and none that was sent after it. */
 import { expect, it, onTestFinished } from 'vitest';
 import { type Marked, putBase, putSegment } from '../../src/archive/objects.js';
+import { stateAt } from '../../src/archive/state-at.js';
 import { openStorage } from '../../src/archive/storage.js';
-import { RECORD_HEADER_BYTES, RecordOffset } from '../../src/log/record.js';
+import { RECORD_HEADER_BYTES, RecordOffset, readHeader } from '../../src/log/record.js';
 import { MIN_HELD_VERSION } from '../../src/protocol/data-versions.js';
 import type { NodeOptions } from '../../src/replica/options.js';
 import { BackupClient } from '../../src/sim/backup-client.js';
@@ -55,13 +56,23 @@ async function record(options: Partial<NodeOptions> = {}) {
   const { archive, countAt } = await emptyArchive();
   await putBase(archive, await saver.backup());
   await putSegment(archive, feed.answer!.cluster!, feed.answer!.after!, parts);
-  return { writes, countAt, entries: parts.flatMap(({ entries }) => entries) };
+  return { archive, writes, countAt, entries: parts.flatMap(({ entries }) => entries) };
 }
 
 it('dates each write between its request and its reply', async () => {
   const { writes, countAt } = await record();
   for (const [before, { sentMs, acknowledgedMs }] of writes.entries())
     expect([await countAt(sentMs - 1), await countAt(acknowledgedMs)]).toEqual([before, before + 1]);
+});
+
+it('gives the state before an entry the date of its last write', async () => {
+  const { archive, writes, entries } = await record();
+  const written = entries.filter((entry) => entry.length > RECORD_HEADER_BYTES).slice(-writes.length);
+  for (const [at, { sentMs, acknowledgedMs }] of writes.entries()) {
+    const { header } = await stateAt(archive, { beforeIndex: readHeader(written[at]!).index + 1 });
+    expect(header.savedMs).toBeGreaterThanOrEqual(sentMs);
+    expect(header.savedMs).toBeLessThanOrEqual(acknowledgedMs);
+  }
 });
 
 it('keeps the record header of release 0.6 under a hold, and then dates a write up to 10 ms late', async () => {
