@@ -152,7 +152,7 @@ class Transfer extends Sending {
     // Log time stands still between entries, so the state of an idle cluster has the date of its last entry.
     const dateMs = Math.floor(Math.min(wallMs + state.logTimeMs - logTimeMs, nowMs));
     // The state has every write that was acknowledged before either date, and none that was sent after the later one.
-    // If the log no longer has the state's last entry, `dateMs` estimates when it was stamped.
+    // If the state's last entry cannot be read, `dateMs` estimates when it was stamped.
     const savedMs = Math.max(askedMs, Math.min(consensus.logTime.stampedAt(state.applied) ?? dateMs, nowMs));
     const cluster = toHex(log.founding!.clusterId);
     return this.encoder.header({ dataVersion, dateMs, savedMs, cluster, state });

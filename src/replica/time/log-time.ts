@@ -10,6 +10,7 @@
  * too early.
  */
 import type { Clock } from '../../env/env.js';
+import { isCorrupt } from '../../log/files.js';
 import type { Log } from '../../log/log.js';
 import { type Header, readHeader, stampedMs } from '../../log/record.js';
 
@@ -117,10 +118,15 @@ export class LogTime {
     return this.#known.wall || this.#clock.wall();
   }
 
-  /** The date at which its leader stamped an entry, ms; undefined if the entry is only in a snapshot. */
+  /** The date at which its leader stamped an entry, ms; undefined if the entry is only in a snapshot, or damaged. */
   stampedAt(index: number): number | undefined {
-    const header = this.#headerAt(index);
-    return header && stampedMs(header);
+    try {
+      const header = this.#headerAt(index);
+      return header && stampedMs(header);
+    } catch (error) {
+      if (isCorrupt(error)) return undefined;
+      throw error;
+    }
   }
 
   /** Milliseconds since the last entry of the log. */

@@ -1,5 +1,6 @@
 /** A node sends its state for a backup: from any member, on a full disk, to slow readers, to administrators only. */
 import { describe, expect, it, vi } from 'vitest';
+import { corrupt } from '../../../src/log/files.js';
 import type { Login } from '../../../src/protocol/cluster.js';
 import { maxTransfers } from '../../../src/replica/backup/backups.js';
 import { FrameEncoder, FrameKind } from '../../../src/replica/backup/file.js';
@@ -62,6 +63,19 @@ describe('a backup', () => {
       const { header } = await (await save(cluster, node)).state();
       expect(Math.abs(header.savedMs! - header.dateMs - 20_000)).toBeLessThan(1_000);
     }
+  });
+
+  it('does not depend on the log, whose last entry may be damaged', async () => {
+    const cluster = await start('damaged entry');
+    await set(cluster, 'last', '1');
+    await cluster.sleep(2_000);
+    const node = await cluster.leader();
+    const read = vi.spyOn((node.running as NodeRuntime).node.replica.log, 'entries').mockImplementation(() => {
+      throw corrupt('segment', 0, 'its checksum is wrong');
+    });
+    const { header } = await (await save(cluster, node)).state();
+    expect(read).toHaveBeenCalled();
+    expect(header.state.keys).toBe(2);
   });
 
   it.each([
