@@ -1,7 +1,7 @@
 /** The version of the program, called its release to tell it from the data version. */
 
 /** As in package.json, which a bundled node cannot read. */
-export const RELEASE = '0.7.0';
+export const RELEASE = '0.8.0';
 
 /** Releases up to 0.5 do not report their name. These are the highest data versions of the earlier ones. */
 const unnamed = [
