@@ -7,21 +7,30 @@
  * once`, had the answer `counted`. Later ones also have a user that `reads` one prefix, and the digest of a stored
  * script that returns the value of its key; and collections, with the SHA-1 of what `redis-cli` prints for `replies`.
  * `functions` has the same form, and `fields` has the replies of HEXPIRETIME at the Unix time `made`.
+ * `ruled` names users with rules for single commands. `archive.tar.br` is a continuous backup, which has all of this
+ * data at the date `archivedAt`.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../src/client/client.js';
 import { type RespValue, respValue } from '../../src/protocol/resp-client.js';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
-import { freePort, NodePlace, removeFolder, type Status, temporaryFolder } from '../support/cluster.js';
+import { freePort, NodePlace, removeFolder, runProgram, type Status, temporaryFolder } from '../support/cluster.js';
 import { released, unpack } from '../support/released.js';
 
 interface Expected {
   readonly version: number;
   readonly user?: { readonly name: string; readonly password: string; readonly reads: string };
+  readonly ruled?: {
+    readonly names: readonly string[];
+    readonly password: string;
+    readonly allowed: readonly string[];
+    readonly denied: readonly string[];
+  };
+  readonly archivedAt?: string;
   readonly script?: string;
   readonly replies?: Readonly<Record<string, string>>;
   readonly functions?: Readonly<Record<string, string>>;
@@ -35,6 +44,9 @@ interface Expected {
 }
 
 const sha1 = (value: Uint8Array | null): string => createHash('sha1').update(value!).digest('hex');
+
+const expectedOf = (commit: string): Expected =>
+  JSON.parse(readFileSync(join(released, commit, 'expected.json'), 'utf8')) as Expected;
 
 /**
  * Starts a node on the folder, and asks for its state as it was written. A node soon raises the version of the log,
@@ -76,6 +88,26 @@ async function expectUserAndScript({ port }: NodePlace, { user, script }: Expect
   expect(replies).toEqual(['$1\r\n1\r\n', '+OK\r\n', '$1\r\n1\r\n', expect.stringMatching(/^-NOPERM /)]);
 }
 
+async function expectCommandRules({ port }: NodePlace, { ruled }: Expected): Promise<void> {
+  if (!ruled) return;
+  const redis = new RespConnection(port);
+  for (const name of ruled.names) {
+    redis.send(request('AUTH', name, ruled.password));
+    expect(await redis.reply()).toBe('+OK\r\n');
+    for (const command of [...ruled.allowed, ...ruled.denied]) {
+      redis.send(request(...command.split(' ')));
+      expect(await redis.reply(), command).toMatch(ruled.denied.includes(command) ? /^-NOPERM / : /^[^-]/);
+    }
+  }
+  redis.close();
+}
+
+async function expectValues(client: Client, expected: Expected): Promise<void> {
+  const keys = Object.keys(expected.values);
+  const values = await client.mget(...keys.map((key) => Buffer.from(key, 'base64')));
+  expect(Object.fromEntries(keys.map((key, i) => [key, sha1(values[i]!)]))).toEqual(expected.values);
+}
+
 /** It has to wait for the data version to rise. */
 async function expectWritingScript({ port }: NodePlace): Promise<void> {
   const redis = new RespConnection(port);
@@ -112,18 +144,16 @@ async function expectCollections({ port }: NodePlace, expected: Expected): Promi
 it.each(
   readdirSync(released).flatMap((commit) => ['wasm', 'js'].map((store) => [commit, store] as const)),
 )('a node opens the data folder that %s wrote, finds everything in it, and writes on (store: %s)', async (commit, store) => {
-  const expected = JSON.parse(readFileSync(join(released, commit, 'expected.json'), 'utf8')) as Expected;
+  const expected = expectedOf(commit);
   const { node, status } = await open(commit, store, expected.version);
   try {
     expect(status).toMatchObject({ keys: expected.keys, stateHash: expected.stateHash });
     if (store === 'wasm') await expectWritingScript(node);
     const client = await Client.connect(node.address);
-    const keys = Object.keys(expected.values);
-    const values = await client.mget(...keys.map((key) => Buffer.from(key, 'base64')));
-    expect(Object.fromEntries(keys.map((key, i) => [key, sha1(values[i]!)]))).toEqual(expected.values);
-
+    await expectValues(client, expected);
     if (store === 'wasm') await expectCollections(node, expected);
     if (store === 'wasm') await expectUserAndScript(node, expected);
+    if (store === 'wasm') await expectCommandRules(node, expected);
     expect(await client.session(expected.session)).toBe(expected.session);
     const count = BigInt(expected.counted);
     const answer = (integer: bigint) => ({ kind: 'integer', integer });
@@ -139,4 +169,24 @@ it.each(
     await node.kill();
     removeFolder(node.directory);
   }
+});
+
+it.each(
+  readdirSync(released).filter((commit) => expectedOf(commit).archivedAt),
+)('restores the archive that %s wrote', async (commit) => {
+  const [expected, folder] = [expectedOf(commit), temporaryFolder()];
+  const node = new NodePlace({ id: 1, port: await freePort(), directory: join(folder, 'node') });
+  onTestFinished(() => node.kill().then(() => removeFolder(folder)));
+  unpack(commit, 'archive', join(folder, 'archive'));
+  const moment = [join(folder, 'archive'), '--until', expected.archivedAt!];
+  const verified = await runProgram(['backup', 'verify', ...moment, '--json']);
+  expect(JSON.parse(verified.stdout)).toMatchObject({ keys: expected.keys, dataVersion: expected.version });
+  expect(await runProgram(['backup', 'restore', ...moment, '--data-dir', node.directory])).toMatchObject({ code: 0 });
+  await node.start();
+  const client = await Client.connect(node.address);
+  await expectValues(client, expected);
+  client.close();
+  await expectCollections(node, expected);
+  await expectUserAndScript(node, expected);
+  await expectCommandRules(node, expected);
 });

@@ -7,9 +7,9 @@ import { brotliDecompressSync } from 'node:zlib';
 
 export const released = fileURLToPath(new URL('../released/', import.meta.url));
 
-/** Unpacks `folder`, a data folder that the program wrote, or `program`, the program itself, to a new directory. */
-export function unpack(commit: string, archive: 'folder' | 'program', directory: string): void {
+/** Unpacks the `program`, or a data directory (`folder`) or an `archive` that it wrote, to a new directory. */
+export function unpack(commit: string, part: 'folder' | 'program' | 'archive', directory: string): void {
   mkdirSync(directory);
-  const bytes = brotliDecompressSync(readFileSync(join(released, commit, `${archive}.tar.br`)));
+  const bytes = brotliDecompressSync(readFileSync(join(released, commit, `${part}.tar.br`)));
   execFileSync('tar', ['-x', '-C', directory], { input: bytes });
 }
