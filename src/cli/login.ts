@@ -174,10 +174,12 @@ function localTls(host: string, port: number): TlsOptions | undefined {
 }
 
 function localLogin({ host, port }: Address): Login | undefined {
+  // Taken first, so that a node can tell a proof that was made with the file of its predecessor.
+  const time = String(Date.now());
   const file = fileOf(host, port);
   if (!file) return undefined;
   const key = Buffer.from(file.secret, 'hex');
   const sign = (text: string) => createHmac('sha256', key).update(text).digest();
-  const password = adminProof(sign, String(Date.now()), randomBytes(16).toString('hex'));
+  const password = adminProof(sign, time, randomBytes(16).toString('hex'));
   return { user: LOCAL_USER, password, isOptional: true };
 }

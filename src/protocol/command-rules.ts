@@ -61,7 +61,14 @@ for (const parent of redisCommands)
 /** The commands and subcommands that a name such as `client` or `@hash` stands for; undefined: it is unknown. */
 export const commandsNamed = (name: string): readonly string[] | undefined => members.get(name);
 
-/** Applies rules in order. A rule for a basic category removes the earlier overrides that contradict it. */
+/** Whether Redis has a command in a category such as `@read`. It has no BACKUP, so the command's need decides. */
+const isInCategory = (name: string, category: string): boolean =>
+  category === '@all' || name === BACKUP || commandsNamed(category)!.includes(name);
+
+/**
+ * Applies rules in order. A rule for a basic category removes the contradicting overrides of the commands that need it.
+ * A denial stays unless Redis has its command in that category too: `+@connection` does not undo `-acl|setuser`.
+ */
 export function overridesOf(rules: readonly string[]): Overrides {
   const overrides = new Map<string, boolean>();
   for (const rule of rules) {
@@ -69,8 +76,10 @@ export function overridesOf(rules: readonly string[]): Overrides {
     const bits = bitsOfRule(rule);
     if (bits === undefined) for (const name of commandsNamed(rule.slice(1)) ?? []) overrides.set(name, allows);
     else
-      for (const [name, isAllowed] of overrides)
-        if (isAllowed !== allows && (neededBits.get(name)! & bits) !== 0) overrides.delete(name);
+      for (const [name, isAllowed] of overrides) {
+        const isAffected = (neededBits.get(name)! & bits) !== 0 && (isAllowed || isInCategory(name, rule.slice(1)));
+        if (isAffected && isAllowed !== allows) overrides.delete(name);
+      }
   }
   return overrides;
 }

@@ -13,6 +13,7 @@ import { atomicClauses, type Command, commands } from './commands.js';
 import { Access, categories, type Demand, demands, type Need } from './needs.js';
 import { redisCommands, redisRows } from './redis-commands.js';
 import { allKeys, firstKey, isName, type KeySpec, lastKey, oneKey, secondKey, type WordReader } from './redis-keys.js';
+import { fitsArity, type RedisCommand } from './redis-row.js';
 import { sentinelChannels } from './sentinel.js';
 
 export interface Rule {
@@ -52,6 +53,10 @@ export const commandDenial = (command: string, refusal: Refusal = Refusal.comman
 /** Whether the user may run a command that, without a rule of its own, needs this category. */
 export const mayRun = (permissions: Permissions, command: string, category: number): boolean =>
   permissions.overrides?.get(command) ?? (permissions.categories & category) !== 0;
+
+/** Whether the user has the category that a subcommand needs in addition to that of its command. */
+export const mayRunSubcommand = (permissions: Permissions, { name, needs }: RedisCommand): boolean =>
+  needs === 'nothing' || mayRun(permissions, name, demands[needs].category);
 
 /** Words of a command: `table` has an address and a length for each, from `at` on, and `bytes` has their bytes. */
 export interface Words {
@@ -98,18 +103,21 @@ function readsValues(need: Need, words: Words): boolean {
   return false;
 }
 
-/**
- * Checks a Redis command, by its place in the table. The further category that some subcommands need is checked when
- * they run (src/server/requests/handler.ts).
- */
+/** Checks a Redis command, by its place in the table. */
 export function denialOfResp(permissions: Permissions | undefined, place: number, words: Words): Denial | undefined {
   const { name: parent, needs, keys, subcommands } = redisCommands[place]!;
   const { category, access } = respDemands[place]!;
   if (category === 0) return undefined;
   if (permissions === undefined) return commandDenial(parent, Refusal.login);
   const hasSubcommand = subcommands.length > 0 && words.count > 1;
-  const name = (hasSubcommand && redisRows.get(`${parent}|${textOf(words, 1).toLowerCase()}`)?.name) || parent;
-  if (mayRun(permissions, name, category)) return denialOfArguments(permissions, name, needs, access, keys, words);
+  const subcommand = hasSubcommand ? redisRows.get(`${parent}|${textOf(words, 1).toLowerCase()}`) : undefined;
+  const name = subcommand?.name ?? parent;
+  if (mayRun(permissions, name, category)) {
+    // As in Redis, a wrong number of arguments is reported first.
+    if (subcommand && !mayRunSubcommand(permissions, subcommand) && fitsArity(subcommand, { length: words.count }))
+      return commandDenial(name, Refusal.subcommand);
+    return denialOfArguments(permissions, name, needs, access, keys, words);
+  }
   // As released, the reply to a user that has only categories names the command without its subcommand.
   return commandDenial(name, name !== parent && permissions.overrides ? Refusal.subcommand : Refusal.command);
 }

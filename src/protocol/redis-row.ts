@@ -143,3 +143,6 @@ export function isExecutable({ runs, flags }: RedisCommand): boolean {
   if (runs !== 'kernel') return runs === 'executor';
   return (flags.includes('write') || flags.includes('readonly')) && !flags.includes('noscript');
 }
+
+export const fitsArity = ({ arity }: RedisCommand, { length }: { readonly length: number }): boolean =>
+  arity >= 0 ? length === arity : length >= -arity;

@@ -3,9 +3,14 @@
  * has only that category and one has all others. Redis tells by ACL DRYRUN what they may run. A node is sent
  * the command.
  */
+import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { redisCategories } from '../../src/protocol/command-rules.js';
+import { denialOf } from '../../src/commands/commands.js';
+import { bitsOfRule, commandsNamed, redisCategories } from '../../src/protocol/command-rules.js';
+import { redisRows } from '../../src/protocol/redis-commands.js';
 import { type RespValue, respValue } from '../../src/protocol/resp-client.js';
+import { newUser, permissionsOf, type User } from '../../src/replica/users/record.js';
+import { applyRules } from '../../src/replica/users/rules.js';
 import { Cluster, freePort } from '../support/cluster.js';
 import { request } from './fixtures.js';
 import { RespConnection } from './play.js';
@@ -99,3 +104,49 @@ it('a user may run the commands that Redis allows it, but for the differences in
   }
   expect(differences).toEqual(documented);
 });
+
+it('accepts the denial of every command and subcommand of Redis', async () => {
+  await withRedis(await freePort(), async ({ port }) => {
+    const names = respValue(await ask(port, ['COMMAND', 'LIST']))!.value as readonly string[];
+    expect(names).toContain('config|rewrite');
+    expect(names.filter((name) => typeof applyRules(newUser('u'), [`-${name}`]) === 'string')).toEqual([]);
+  });
+});
+
+it('undoes no denial of a command that Redis keeps, in random lists of rules', async () => {
+  const groups = ['acl', 'client', 'function', 'cluster', 'memory', 'config', 'script', 'command'];
+  const names = [...groups, ...Object.values(documented).flatMap((list) => list.split(' '))];
+  const categories = redisCategories.map((name) => `@${name}`);
+  const basic = categories.filter((name) => bitsOfRule(`+${name}`) !== undefined);
+  const name = fc.oneof(...[names, categories, basic, basic].map((list) => fc.constantFrom(...list)));
+  const rule = fc.tuple(fc.constantFrom('+', '-'), name).map((parts) => parts.join(''));
+  const lists = fc.sample(fc.array(rule, { minLength: 2, maxLength: 6 }), { seed: 1, numRuns: 1_000 });
+  const undone: string[] = [];
+  let checked = 0;
+  await withRedis(await freePort(), async ({ port }) => {
+    const commands = [...(await commandsOf(port))].filter(([name]) => redisRows.has(name));
+    for (const list of lists) {
+      const rules = ['reset', 'on', '~*', '&*', '+@all', ...list];
+      // Basic categories have their documented differences, so only other rules count as denials.
+      const denials = list.filter((rule) => rule[0] === '-' && bitsOfRule(rule) === undefined);
+      const denied = commands.filter(([name]) => denials.some((rule) => commandsNamed(rule.slice(1))!.includes(name)));
+      const isAllowedByName = (name: string) =>
+        list.some((rule) => rule[0] === '+' && commandsNamed(rule.slice(1))!.includes(name));
+      const dryRuns = denied.map(([, words]) => ['ACL', 'DRYRUN', 'u', ...words]);
+      const [created, ...ofRedis] = await askAll(port, [['ACL', 'SETUSER', 'u', ...rules], ...dryRuns]);
+      expect(created).toBe('+OK\r\n');
+      const permissions = permissionsOf(applyRules(newUser('u'), rules) as User);
+      for (const [i, [name, words]] of denied.entries()) {
+        if (ofRedis[i] === '+OK\r\n' || (isAllowedByName(name) && hasDocumentedDifference(name, list))) continue;
+        checked++;
+        if (!denialOf(permissions, words)) undone.push(`${list.join(' ')}: ${name}`);
+      }
+    }
+  });
+  expect(undone).toEqual([]);
+  expect(checked).toBeGreaterThan(5_000);
+});
+
+/** Whether the rules remove a basic category that contains the command only in Redis. */
+const hasDocumentedDifference = (name: string, rules: readonly string[]): boolean =>
+  rules.some((rule) => (documented as Record<string, string>)[`+@all ${rule} also allows`]?.split(' ').includes(name));

@@ -2,7 +2,7 @@
 
 import { redisCommands, redisRows } from '../../protocol/redis-commands.js';
 import { keysIn } from '../../protocol/redis-keys.js';
-import type { RedisCommand } from '../../protocol/redis-row.js';
+import { fitsArity, type RedisCommand } from '../../protocol/redis-row.js';
 import { Failure } from '../replies/reply.js';
 
 /** Under both usual spellings, which saves most calls a change of case. */
@@ -11,8 +11,7 @@ const byName = new Map(redisCommands.flatMap((row) => [row.name, row.name.toUppe
 export const commandNamed = (name: string): RedisCommand | undefined =>
   byName.get(name) ?? byName.get(name.toLowerCase());
 
-export const fitsArity = ({ arity }: RedisCommand, { length }: { readonly length: number }): boolean =>
-  arity >= 0 ? length === arity : length >= -arity;
+export { fitsArity };
 
 /** The keys that a known command names. */
 export const keysOf = (args: readonly string[]): readonly string[] => keysIn(commandNamed(args[0]!)!.keys, args);

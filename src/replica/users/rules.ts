@@ -7,6 +7,7 @@
  */
 import { bitsOfRule, commandsNamed, counterpartOf } from '../../protocol/command-rules.js';
 import { Access, categories, EVERY_CATEGORY } from '../../protocol/needs.js';
+import { isUnsupportedCommand } from '../../protocol/unsupported-commands.js';
 import { newUser, type User, type UserRule } from './record.js';
 import { isSecret } from './secrets.js';
 
@@ -76,17 +77,22 @@ function commandChange(user: User, rule: string): Change | string {
   const bits = bitsOfRule(rule);
   // The last copy of a rule overrides the earlier ones. Dropping them bounds the list.
   const commands = [...(user.commands ?? []).filter((earlier) => earlier !== rule), rule];
-  if (bits === undefined) return commandsNamed(rule.slice(1)) ? { commands } : unknownCommand(rule);
+  if (bits === undefined) return commandProblem(rule) ?? { commands };
   return {
     categories: rule[0] === '+' ? user.categories | bits : user.categories & ~bits,
     commands: bits !== EVERY_CATEGORY && user.commands ? commands : undefined,
   };
 }
 
-function unknownCommand(rule: string): string {
-  const counterpart = counterpartOf(rule.slice(1).toUpperCase());
-  const advice = commandsNamed(counterpart) ? `; use its Redis counterpart, ${rule[0]}${counterpart}` : '';
-  return `Unknown command or category name in ACL${advice}`;
+/** The denial of an unsupported command is stored like any other, so it holds once a release adds the command. */
+function commandProblem(rule: string): string | undefined {
+  const name = rule.slice(1);
+  if (commandsNamed(name)) return undefined;
+  const unknown = 'Unknown command or category name in ACL';
+  if (isUnsupportedCommand(name))
+    return rule[0] === '-' ? undefined : `${unknown}; this command is not supported, so it can only be denied`;
+  const counterpart = counterpartOf(name.toUpperCase());
+  return commandsNamed(counterpart) ? `${unknown}; use its Redis counterpart, ${rule[0]}${counterpart}` : unknown;
 }
 
 /** Whether a rule needs COMMAND_RULES_VERSION, because an older member would ignore it. */

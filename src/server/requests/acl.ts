@@ -34,7 +34,7 @@ export async function logIn(node: Node, client: Client, name: string, password: 
   if (isRight) {
     client.identity = { user: name, isProved: true };
     node.journal.note('in', name, host);
-  } else node.denials.addFailedLogin(client, name);
+  } else node.denials.addFailedLogin(client, name, Buffer.from(password).toString('latin1'));
   return isRight;
 }
 

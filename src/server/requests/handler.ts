@@ -4,8 +4,8 @@ import { Failure, type Reply } from '../../commands/replies/reply.js';
 import { redisVersion, subcommandNamed, subcommandOf } from '../../commands/table/lookup.js';
 import type { Client } from '../../executor/client.js';
 import { REDIS_7_4_VERSION } from '../../protocol/data-versions.js';
-import { demands, type Need } from '../../protocol/needs.js';
-import { commandDenial, mayRun } from '../../protocol/permissions.js';
+import { commandDenial, mayRunSubcommand } from '../../protocol/permissions.js';
+import type { RedisCommand } from '../../protocol/redis-row.js';
 import type { Node } from '../node.js';
 
 /** What a command can use. */
@@ -28,8 +28,9 @@ export type Subcommands = Readonly<Record<string, Handler>>;
 export function subcommand(table: Subcommands, request: Request): Reply | Promise<Reply> {
   const found = subcommandOf(table, request.args);
   if (found instanceof Failure) return found;
-  const { name, needs } = subcommandNamed(request.args)!;
-  if (needs === 'nothing' || isAllowed(request, name, needs)) return found(request);
+  const row = subcommandNamed(request.args)!;
+  if (isStillAllowed(request, row)) return found(request);
+  const { name } = row;
   request.node.denials.add(request.client, commandDenial(name), request.isInExec ? 'multi' : 'toplevel');
   return new Failure(`NOPERM this user has no permissions to run the '${name}' command`);
 }
@@ -42,7 +43,9 @@ export function answeringFailures(table: Readonly<Record<string, (request: Reque
   );
 }
 
-function isAllowed({ node, client }: Request, name: string, need: Need): boolean {
+/** The front has checked the command, but an earlier command of its transaction may have changed the permissions. */
+function isStillAllowed({ node, client }: Request, row: RedisCommand): boolean {
+  if (row.needs === 'nothing') return true;
   const permissions = node.replica.users.permissionsOf(client.identity);
-  return permissions === 'all' || (permissions !== 'none' && mayRun(permissions, name, demands[need].category));
+  return permissions === 'all' || (permissions !== 'none' && mayRunSubcommand(permissions, row));
 }

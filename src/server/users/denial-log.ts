@@ -59,8 +59,9 @@ export class DenialLog {
   }
 
   /** The name of an unknown user is recorded nowhere, because it may be a misplaced password. */
-  addFailedLogin(client: Sender, user: string): void {
-    const { journal, replica } = this.#node;
+  addFailedLogin(client: Sender, user: string, password = ''): void {
+    const { journal, replica, localAdmin } = this.#node;
+    if (user === LOCAL_USER && localAdmin.predatesSecret(password)) return;
     if (user !== LOCAL_USER && !replica.users.find(user)) {
       journal.noteUnknown(hostOf(client.remote));
       return;

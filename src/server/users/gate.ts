@@ -56,7 +56,7 @@ async function identify(node: Node, socket: Socket, login: Login | undefined): P
   const isLate = () => node.replica.now() > deadline;
   const isRight = await node.logins.check(login.user, Buffer.from(login.password), hostOf(socket.remote), isLate);
   if (isRight === undefined) return 'too many wrong passwords have come from this address; try again later';
-  if (!isRight) node.denials.addFailedLogin({ remote: socket.remote, identity: stranger }, login.user);
+  if (!isRight) node.denials.addFailedLogin({ remote: socket.remote, identity: stranger }, login.user, login.password);
   return isRight ? { user: login.user, isProved: true } : 'user or password are wrong';
 }
 

@@ -22,6 +22,8 @@ export class LocalAdmin {
   readonly #used = new Map<string, number>();
   /** The certificate that the file names. */
   #written: string | null | undefined;
+  /** When this start first wrote the file, by the wall clock. */
+  #firstWrittenAt: number | undefined;
 
   constructor(node: Node) {
     this.#node = node;
@@ -36,6 +38,7 @@ export class LocalAdmin {
     const bytes = Buffer.from(`${JSON.stringify(file)}\n`);
     const failure = diskFailure(() => writeWhole(env.disk, options.dataDir, ADMIN_FILE, bytes));
     this.#written = failure ? undefined : fingerprint;
+    if (!failure) this.#firstWrittenAt ??= env.clock.wall();
   }
 
   /** Every second: the certificate may have been rotated. Commands on this machine know the node by it. */
@@ -47,6 +50,15 @@ export class LocalAdmin {
   end(): void {
     const { env, options } = this.#node;
     diskFailure(() => env.disk.unlink(`${options.dataDir}/${ADMIN_FILE}`));
+  }
+
+  /**
+   * Whether a proof was made before the file had the secret of this start. A killed node leaves its file behind, and
+   * its successor accepts connections before it replaces the file, so the client is not at fault.
+   */
+  predatesSecret(proof: string): boolean {
+    const time = /^(\d+)\./.exec(proof)?.[1];
+    return time !== undefined && Number(time) <= (this.#firstWrittenAt ?? Number.POSITIVE_INFINITY);
   }
 
   /** `address`: the host of the client. */

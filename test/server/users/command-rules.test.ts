@@ -101,12 +101,16 @@ it.each([
   ['+@all -get -set +@read', 'GET k', 'SET k v'],
   ['+@hash -@write', 'HGET h f', 'HSET h f v,GET k'],
   ['+@keyspace -@dangerous', 'KEYS *,DEL k', 'FLUSHALL,SWAPDB 0 1'],
+  ['+@all -acl +@connection', 'PING', 'ACL SETUSER other,ACL WHOAMI'],
+  ['+@all -acl +@admin', 'ACL USERS', 'ACL WHOAMI'],
+  ['+@all -watch -time +@read +@connection', 'GET k', 'WATCH k,TIME'],
+  ['+@all -debug -shutdown -migrate -config|rewrite -json.set', 'CONFIG GET save', ''],
   ['+@all -@blocking', 'LPOP l', 'BLPOP l 1'],
   ['+get nocommands +set sanitize-payload', 'SET k v', 'GET k'],
 ])('applies %s in order', async (rules, allowed, denied) => {
   await users.setRules(`~* &* ${rules}`);
   for (const reply of await users.pipeline('resp', ...allowed.split(','))) expect(reply).not.toMatch(denial);
-  for (const reply of await users.pipeline('resp', ...denied.split(','))) expect(reply).toMatch(denial);
+  for (const reply of await users.pipeline('resp', ...denied.split(',').filter(Boolean))) expect(reply).toMatch(denial);
 });
 
 it('lets a user run a stored script, but not send its own', async () => {
@@ -119,6 +123,37 @@ it('lets a user run a stored script, but not send its own', async () => {
 it('discards a transaction whose EXEC is denied', async () => {
   await users.setRules('~* +@all -exec');
   expect((await users.pipeline('resp', 'MULTI', 'SET queued 1', 'EXEC', 'GET queued')).at(-1)).toBe('(nil)');
+});
+
+const administering = ['ACL SETUSER other', 'ACL LOG', 'CLIENT LIST', 'CLIENT KILL ID 99'];
+
+it.each([
+  ...administering.map((command) => ['+@all -@admin', command]),
+  ['+@all -@admin -keys', 'ACL USERS'],
+  ['+@all -@write +set', 'FUNCTION FLUSH'],
+])('with %s, discards a transaction that contains %s', async (rules, command) => {
+  await users.setRules(`~* ${rules}`);
+  const name = command.split(' ', 2).join('|').toLowerCase();
+  expect(await users.pipeline('resp', 'MULTI', 'SET queued 1', command, 'EXEC', 'GET queued')).toEqual([
+    'OK',
+    'QUEUED',
+    expect.stringContaining(`no permissions to run the '${name}' command`),
+    expect.stringContaining('EXECABORT'),
+    '(nil)',
+  ]);
+  const check = `EVAL return(redis.acl_check_cmd(unpack(ARGV))) 0 ${command}`;
+  expect(await users.pipeline('resp', check)).toEqual(['(nil)']);
+});
+
+it('checks a queued subcommand again if the transaction changes the user', async () => {
+  await users.setRules('~* +@all -@admin');
+  const client = users.cluster.client(users.node, 'resp');
+  for (const command of ['MULTI', 'AUTH u any', 'ACL USERS']) await client.ask(command);
+  expect(await client.ask('EXEC')).toMatch(/NOPERM/);
+});
+
+it.each(['-debgu', '-config|rewrit', '-debug|sleep', '-jsn.set', '+debug'])('refuses the rule %s', async (rule) => {
+  expect(await users.admin.ask(`ACL SETUSER u ${rule}`)).toContain('Unknown command or category name');
 });
 
 it.each(['SUBSCRIBE c', 'PSUBSCRIBE c*', 'SSUBSCRIBE c', 'MONITOR'])('ends %s when it is denied', async (command) => {

@@ -1,5 +1,6 @@
 /** ACL LOG, and the line that a denial leaves in the node's log. */
 import { beforeAll, beforeEach, expect, it } from 'vitest';
+import { localLogin } from '../../support/local-admin.js';
 import { clusterWithUsers } from './support.js';
 
 let users: Awaited<ReturnType<typeof clusterWithUsers>>;
@@ -62,4 +63,18 @@ it('keeps the newest entries and the beginning of each key, and does not flood t
   expect(await entries('999')).toHaveLength(128);
   expect(await entries('1')).toMatchObject([{ object: '299'.padEnd(256, 'k') }]);
   expect(users.node.lines.length - lines).toBeLessThan(3);
+});
+
+it("omits a local administrator's proof that was made with the file of a killed node", async () => {
+  const { cluster, node } = await clusterWithUsers();
+  cluster.kill(node);
+  const outdated = localLogin(node);
+  await cluster.sleep(10);
+  cluster.restart(node);
+  await cluster.until(() => node.running !== undefined);
+  expect(await cluster.localClient(node).ask(outdated)).toMatch(/^ERR denied/);
+  expect(await cluster.ask(node, 'ACL LOG')).toBe('[]');
+  await cluster.sleep(10);
+  expect(await cluster.localClient(node).ask(`${localLogin(node)}0`)).toMatch(/^ERR denied/);
+  expect(JSON.parse((await cluster.ask(node, 'ACL LOG'))!)).toMatchObject([{ reason: 'auth', username: '@local' }]);
 });
