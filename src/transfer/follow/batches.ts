@@ -18,6 +18,8 @@ export interface Batch extends Place {
   /** They begin in database 0, and lead to the place. */
   readonly commands: readonly Words[];
   readonly changesLibraries: boolean;
+  /** It ends with a request for an acknowledgement, which Redis sends for WAIT and for SHUTDOWN. */
+  readonly awaitsAck: boolean;
 }
 
 /** They change no data. Subscribers of Redis have had the messages. */
@@ -50,7 +52,7 @@ export async function* batchesIn(pieces: AsyncIterable<Buffer>, from: Place, unt
       }
       const isFull = commands.length >= batchCommands || offset - start >= batchBytes || offset >= until;
       if (isInMulti || !(isFull || args === decoded.at(-1))) continue;
-      yield { commands, offset, database, changesLibraries };
+      yield { commands, offset, database, changesLibraries, awaitsAck: name === 'REPLCONF' };
       if (offset >= until) return;
       [commands, start, selected, changesLibraries] = [[], offset, 0, false];
     }

@@ -33,7 +33,7 @@ export async function applyStream(url: Address, copy: Copy, replication: Replica
     const { commands, offset, database } = batch;
     if (batch.changesLibraries) await copy.replaceLibraries(await librariesOf(url));
     await copy.commit(await copy.rewriter.commands(commands), { id: replication.id, offset, database });
-    replication.acknowledge(offset);
+    replication.committed(batch);
   }
 }
 

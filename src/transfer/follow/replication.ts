@@ -6,8 +6,13 @@
  *     PSYNC id offset+1   +CONTINUE id, and the commands after that offset
  *
  * A snapshot follows `$length`, or lies between `$EOF:mark` and the mark. Newlines before it keep the link alive.
+ *
+ * Invariant: the importer acknowledges one byte less than it has committed. FAILOVER promotes the first replica whose
+ * acknowledged offset equals the primary's, and Redis would then refuse writes as a replica of port 0. WAIT is not
+ * affected, because it appends a request of its own to the stream. Only a Redis that shuts down gets the exact offset.
  */
 import type { Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Address } from '../../client/address.js';
 import { whyClosed } from '../../env/reasons.js';
 import { Failure, respRequest } from '../../protocol/resp-client.js';
@@ -15,8 +20,9 @@ import { formatBytes } from '../../protocol/shortage.js';
 import { CliError } from '../../terminal/report.js';
 import type { Read } from '../download.js';
 import { Redis } from '../redis.js';
+import type { Batch } from './batches.js';
 import { copyAgain, pauseAfter, Stop, Unrecoverable } from './errors.js';
-import { canResume, infoOf } from './source-info.js';
+import { canResume, infoOf, isShuttingDown } from './source-info.js';
 import { Spool } from './spool.js';
 
 export const lostBacklog = `Redis no longer has the writes that the copy lacks; raise its repl-backlog-size, and ${copyAgain}`;
@@ -61,6 +67,10 @@ class Link {
     return bytes.subarray(0, max);
   }
 
+  acknowledge(offset: number): void {
+    this.socket.write(respRequest(['REPLCONF', 'ACK', `${Math.max(0, offset)}`]));
+  }
+
   async line(): Promise<string> {
     let line = '';
     while (!line.endsWith('\r\n')) line = (line + (await this.bytes(1)).toString('latin1')).trimStart();
@@ -90,6 +100,8 @@ export class Replication {
   #link: Link | undefined;
   #received: number;
   #committed = 0;
+  /** Redis has asked for an acknowledgement at the committed offset, and may be shutting down. */
+  #isAwaited = false;
   /** When the bytes after these offsets arrived, for the lag. */
   #arrivals: { readonly offset: number; readonly timeMs: number }[] = [];
 
@@ -125,16 +137,36 @@ export class Replication {
     return this.#link ? `${seconds.toFixed(1)} s and ${formatBytes(bytes)} behind` : 'not connected';
   }
 
-  /** Only for offsets that the cluster has committed, because WAIT in Redis counts this replica. */
-  acknowledge(offset = this.#committed): void {
-    this.#committed = offset;
+  /** Redis hears only of offsets that the cluster has committed, because WAIT counts this replica. */
+  committed({ offset, awaitsAck }: Batch): void {
+    [this.#committed, this.#isAwaited] = [offset, awaitsAck];
     const next = this.#arrivals.findLastIndex((arrival) => arrival.offset <= offset);
     this.#arrivals.splice(0, offset === this.#received ? Infinity : next);
-    this.#link?.socket.write(respRequest(['REPLCONF', 'ACK', `${offset}`]));
+    this.#link?.acknowledge(offset - 1);
+  }
+
+  async #keepAlive(): Promise<never> {
+    for (;;) {
+      await sleep(1_000, undefined, { ref: false });
+      this.#link?.acknowledge(this.#committed - 1);
+      if (this.#link && this.#isAwaited && this.#committed === this.#received) await this.#allowShutdown(this.#link);
+    }
+  }
+
+  /** SHUTDOWN waits up to 10 s until all replicas have acknowledged the exact offset. */
+  async #allowShutdown(link: Link): Promise<void> {
+    this.#isAwaited = false;
+    if (!(await isShuttingDown(this.#url))) return;
+    do {
+      link.acknowledge(this.#committed);
+      await sleep(100);
+    } while (await isShuttingDown(this.#url));
+    // The shutdown may have failed. Redis forgets an acknowledgement only with its connection.
+    link.socket.destroy();
   }
 
   async #receive(first?: Link): Promise<void> {
-    setInterval(() => this.acknowledge(), 1_000).unref();
+    void this.#keepAlive();
     try {
       for (let link = first; ; link = undefined) await this.#drain(link).catch(pauseAfter);
     } catch (error) {
@@ -146,7 +178,7 @@ export class Replication {
     const link = open ?? (await this.#reconnect());
     this.#link = link;
     try {
-      for (this.acknowledge(); ; ) {
+      for (link.acknowledge(this.#committed - 1); ; ) {
         const bytes = await link.bytes();
         const timeMs = performance.now();
         if (timeMs > (this.#arrivals.at(-1)?.timeMs ?? 0) + 50) this.#arrivals.push({ offset: this.#received, timeMs });

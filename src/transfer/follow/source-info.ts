@@ -30,6 +30,10 @@ export async function infoOf(url: Address): Promise<Info> {
   throw new Stop(`Redis has keys in database ${beyond}, and a cluster has 0 to 15; move them to another database`);
 }
 
+/** False if Redis does not answer. */
+export const isShuttingDown = async (url: Address): Promise<boolean> =>
+  /^shutdown_in_milliseconds:/m.test(`${await askSource(url, ['INFO', 'SERVER']).catch(() => '')}`);
+
 /** The number of keys by database. */
 export function sizesIn(info: Info): Map<number, number> {
   const databases = Object.keys(info).filter((name) => /^db\d+$/.test(name));
