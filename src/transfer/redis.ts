@@ -68,6 +68,9 @@ export function gathering(send: (commands: readonly Words[]) => Promise<RespValu
   };
 }
 
+/** The server does not answer, or has closed the connection. */
+export class Unreachable extends CliError {}
+
 export class Redis {
   readonly #name: string;
   readonly #socket: Socket;
@@ -87,11 +90,13 @@ export class Redis {
     const { socket, opens } = url.tls ? dial(url) : { socket: connect(url.port, url.host), opens: 'connect' };
     const redis = new Redis(`Redis at ${formatAddress(url)}`, socket.setNoDelay());
     await opened(socket, opens).catch((error: Error) => {
-      throw redis.#failed(`${whyClosed(error)}${lacksAuthority(error) ? '; pass --redis-ca' : ''}`);
+      if (lacksAuthority(error)) throw redis.#failed(`${whyClosed(error)}; pass --redis-ca`);
+      throw redis.#failed(whyClosed(error), Unreachable);
     });
     const ask = (commands: readonly Words[]) =>
       redis.ask(commands).catch((error: Error) => {
-        throw url.tls ? error : new CliError(`${error.message}; if it speaks TLS, use rediss://`);
+        if (!url.tls) error.message += '; if it speaks TLS, use rediss://';
+        throw error;
       });
     let answer: RespValue | undefined;
     for (const login of loginsOf(url)) {
@@ -127,7 +132,7 @@ export class Redis {
     const replies: RespValue[] = [];
     while (replies.length < commands.length) {
       const bytes = await this.#read().catch((error: Error) => error);
-      if (bytes === undefined || bytes instanceof Error) throw this.#failed(whyClosed(bytes));
+      if (bytes === undefined || bytes instanceof Error) throw this.#failed(whyClosed(bytes), Unreachable);
       const decoded = this.#decoder.push(bytes.toString('latin1'));
       if (!decoded) throw this.#failed('it does not answer as Redis does');
       replies.push(...decoded);
@@ -164,8 +169,8 @@ export class Redis {
     this.#socket.destroy();
   }
 
-  #failed(reason: string): CliError {
-    return new CliError(`cannot read ${this.#name}: ${reason}`);
+  #failed(reason: string, kind = CliError): CliError {
+    return new kind(`cannot read ${this.#name}: ${reason}`);
   }
 }
 

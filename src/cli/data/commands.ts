@@ -56,6 +56,7 @@ Examples:
   distributed import all.jsonl --dry-run --strict
   REDISCLI_AUTH=password distributed import redis://127.0.0.1:6379/0
   distributed import redis://127.0.0.1:6379 --follow
+  distributed import --finish --without-source
   etcdctl get --prefix "" -w json > etcd.json && distributed import --etcd etcd.json
 
 Exit codes: 0 done, also if keys were skipped, unless --strict; 1 error, reported in one line;
@@ -80,6 +81,7 @@ interface ExportFlags extends AtFlags, OpenOptions {
 interface ImportFlags extends AtFlags, ImportOptions, FinishOptions {
   readonly follow?: boolean;
   readonly finish?: boolean;
+  readonly withoutSource?: boolean;
   readonly etcd?: boolean;
   readonly redisCa?: string;
   readonly redisCert?: string;
@@ -131,10 +133,11 @@ export function addMigration(program: Command): void {
       const { exportKeys } = await import('../../transfer/export.js');
       await exportKeys(() => exportSource(exporting), prefix, flags.db, dialect);
     });
-  connecting(program.command('import'))
+  // The first hook, so that wrong usage is reported before those of `addAt` look for a cluster.
+  connecting(program.command('import').hook('preAction', checkImportUsage))
     .summary('copy keys from RDB, JSON Lines, Redis or etcd')
     .description('Copies keys into a cluster, with their TTLs.')
-    .argument('<source>', 'a file; - for standard input; or redis[s]://[user@]host[:port][/database]', values.file)
+    .argument('[source]', 'a file; - for standard input; or redis[s]://[user@]host[:port][/database]', values.file)
     .option('--etcd', 'the file is the output of: etcdctl get --prefix "" -w json')
     .addOption(dbFlag('the database to write to (default: as in the file, else 0)'))
     .option('--all-databases', 'copy each database of Redis to the same number')
@@ -148,21 +151,35 @@ export function addMigration(program: Command): void {
     .option('--replace', 'with --follow: delete all keys of an unfinished import, and copy again')
     .option('--repair', 'with --finish: copy keys that differ again, and delete those that Redis lacks')
     .addOption(option('--skip-compare', 'with --finish: check only the key counts, not the values').conflicts('repair'))
+    .addOption(
+      option('--without-source', 'with --finish: Redis is gone, so keep the copy as it is; needs no source').conflicts([
+        'repair',
+        'skipCompare',
+      ]),
+    )
     .option('--drop-deleted-pending', 'with --follow or --finish: accept the loss of pending ids of deleted entries')
     .addOption(option('--redis-ca <file>', "for rediss://: the authority of Redis's certificate", values.file))
     .addOption(option('--redis-cert <file>', 'a certificate for Redis, if it asks for one', values.file))
     .addOption(option('--redis-key <file>', 'the key of that certificate', values.file))
     .addHelpText('after', importHelp)
     .action(async (source: string, flags: ImportFlags) => {
-      if ((flags.repair || flags.skipCompare) && !flags.finish)
-        throw new CliError('--repair and --skip-compare need --finish', 2);
+      if (flags.withoutSource)
+        return (await import('../../transfer/follow/finish.js')).finish(flags.at, undefined, flags);
       if (flags.follow || flags.finish) return followRedis(source, flags);
-      if (flags.scan || flags.replace || flags.dropDeletedPending)
-        throw new CliError('--scan, --replace and --drop-deleted-pending need --follow', 2);
       const { importKeys } = await import('../../transfer/import.js');
       const isLive = schemeOf(source) !== undefined;
       await importKeys(flags.at, (findings) => openSource(source, flags, findings), { ...flags, isLive });
     });
+}
+
+function checkImportUsage(command: Command): void {
+  const flags = command.opts<ImportFlags>();
+  if (flags.withoutSource && !flags.finish) throw new CliError('--without-source needs --finish', 2);
+  if (command.args.length === 0 && !flags.withoutSource) throw new CliError("missing required argument 'source'", 2);
+  if ((flags.repair || flags.skipCompare) && !flags.finish)
+    throw new CliError('--repair and --skip-compare need --finish', 2);
+  if ((flags.scan || flags.replace || flags.dropDeletedPending) && !flags.follow && !flags.finish)
+    throw new CliError('--scan, --replace and --drop-deleted-pending need --follow', 2);
 }
 
 async function exportSource(command: Command): Promise<ExportSource> {

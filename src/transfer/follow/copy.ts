@@ -8,35 +8,12 @@ import { bytesIn } from '../collections.js';
 import { POSITION_KEY, SHIFT_MS, shiftedAfter } from '../position.js';
 import type { Words } from '../source.js';
 import { shown } from '../tally.js';
-import { batchBytes, batchCommands, type Place } from './batches.js';
+import { batchBytes, batchCommands } from './batches.js';
 import { ClusterLink } from './cluster-link.js';
-import { copyAgain, Stop } from './errors.js';
-import { type Notes, Rewriter } from './rewrite.js';
+import { Stop } from './errors.js';
+import { failureOf, type Position, parsePosition } from './position-record.js';
+import { Rewriter } from './rewrite.js';
 import { commitScript, takeOverScript, unshiftScript } from './scripts.js';
-
-export interface Position extends Place {
-  readonly phase: 'copying' | 'following' | 'finishing' | 'failed';
-  /** The replication id of the source. */
-  readonly id: string;
-  /** The address of a source that is followed by scan. It has no id that would tell it from another server. */
-  readonly scanned?: string;
-  /** The names of the function libraries that the import has loaded. */
-  readonly libraries: readonly string[];
-  readonly notes?: Notes;
-  /** Why the import has failed: in words, or as the command that the cluster has refused. */
-  readonly failure?: string;
-  readonly refusal?: readonly [command: string, key: string, error: string];
-}
-
-export function failureOf({ failure, refusal }: Pick<Position, 'failure' | 'refusal'>): string {
-  if (!refusal) return failure!;
-  const [command, key, error] = refusal;
-  const reason = /unknown redis command/i.test(error) ? 'Distributed does not have this command' : printable(error);
-  return `cannot copy ${printable(command)} ${shown(key)}: ${reason}; remove the cause, and ${copyAgain}`;
-}
-
-const parsed = (value: string): Position | undefined =>
-  value.includes(' {"') ? (JSON.parse(value.slice(value.indexOf(' '))) as Position) : undefined;
 
 function checked(reply: RespValue | undefined): RespValue {
   if (!(reply instanceof Failure)) return reply ?? null;
@@ -45,10 +22,10 @@ function checked(reply: RespValue | undefined): RespValue {
 }
 
 /** A script that exceeds a limit writes nothing, and does not tell which of its commands has done that. */
-function tooLarge(commands: readonly Words[], { text }: Failure): Stop {
+function tooLarge(commands: readonly Words[], { text }: Failure, position: Position): Stop {
   const weight = (args: Words): number => ((args[1]?.length ?? 0) > MAX_KEY_BYTES ? Infinity : bytesIn(args));
   const [command, key = ''] = commands.reduce((a, b) => (weight(b) > weight(a) ? b : a));
-  return new Stop(failureOf({ refusal: [command!, key, text] }));
+  return new Stop(failureOf({ ...position, refusal: [command!, key, text] }));
 }
 
 const fenced = (): Stop => new Stop('another import, or --finish, has taken over; this one ends');
@@ -83,7 +60,13 @@ export class Copy {
 
   /** Leaves the position to its owner. */
   async peek(): Promise<Position | undefined> {
-    return parsed(String(await this.#call(['GET', POSITION_KEY])));
+    return parsePosition(String(await this.#call(['GET', POSITION_KEY])));
+  }
+
+  async unfinished(): Promise<Position> {
+    const position = await this.peek();
+    if (!position) throw new Stop('the cluster has no unfinished import; --follow begins one');
+    return position;
   }
 
   /** Fences the earlier owner, and goes on from its last commit. */
@@ -91,7 +74,7 @@ export class Copy {
     const value = String(await this.#call(['EVAL', takeOverScript, '1', POSITION_KEY, this.#owner, phase]));
     if (!value.startsWith(this.#owner)) throw new Stop('the import has just changed its phase; run this again');
     this.#value = value;
-    this.#position = parsed(value)!;
+    this.#position = parsePosition(value)!;
     this.rewriter.notes = { ...this.#position.notes };
   }
 
@@ -99,12 +82,13 @@ export class Copy {
   begin(commands: readonly Words[], start: Partial<Position>): Promise<void> {
     this.#position = { phase: 'copying', id: '', offset: 0, database: 0, libraries: this.#position.libraries };
     this.rewriter.notes = {};
-    return this.commit(commands, start);
+    return this.commit(commands, { isComplete: false, ...start });
   }
 
   /** Applies the commands, which begin in database 0, and the changes of the position: together, and once. */
   async commit(commands: readonly Words[], changes: Partial<Position> = {}): Promise<void> {
-    const position = { ...this.#position, ...changes, notes: this.rewriter.notes };
+    const date = commands.length > 0 && { copiedMs: Date.now() };
+    const position = { ...this.#position, ...date, ...changes, notes: this.rewriter.notes };
     const stamp = `${this.#owner}:${++this.#commits} `;
     const value = stamp + Buffer.from(JSON.stringify(position)).toString('latin1');
     const args = ['EVAL', commitScript, '1', POSITION_KEY, this.#value, value];
@@ -113,9 +97,10 @@ export class Copy {
       for (const arg of command) args.push(arg);
     }
     const [reply] = await this.#link.ask([args]);
-    if (reply instanceof Failure && reply.code === 'ERR' && commands.length > 0) throw tooLarge(commands, reply);
+    if (reply instanceof Failure && reply.code === 'ERR' && commands.length > 0)
+      throw tooLarge(commands, reply, this.#position);
     const found = String(checked(reply));
-    if (found !== value) throw found.startsWith(stamp) ? new Stop(failureOf(parsed(found)!)) : fenced();
+    if (found !== value) throw found.startsWith(stamp) ? new Stop(failureOf(parsePosition(found)!)) : fenced();
     [this.#value, this.#position] = [value, position];
   }
 

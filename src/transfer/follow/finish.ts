@@ -9,13 +9,15 @@ import { type Address, formatAddress } from '../../client/address.js';
 import { tell } from '../../terminal/report.js';
 import { describeDifference, differences } from '../compare.js';
 import { counted, print } from '../streams.js';
-import { Copy, type Position } from './copy.js';
-import { copyAgain, Stop } from './errors.js';
-import { checkResumable, type FollowOptions, recordingFailure, showing } from './follow.js';
+import { Copy } from './copy.js';
+import { keepCopy, Stop } from './errors.js';
+import { checkResumable, type FollowOptions, handlingFailure, showing } from './follow.js';
+import type { Position } from './position-record.js';
 import { applyStream, takeOverStream } from './psync.js';
 import { Replication } from './replication.js';
 import { repair } from './scan.js';
 import { type Info, infoOf, librariesOf, sizesIn, writesBetween } from './source-info.js';
+import { describeCopy, takeOverWithoutSource } from './without-source.js';
 
 export interface FinishOptions extends FollowOptions {
   /** Copies the keys that differ again, and deletes those that Redis lacks. */
@@ -24,20 +26,22 @@ export interface FinishOptions extends FollowOptions {
 }
 
 const quietMs = 2_000;
-const remedies = `--finish --repair makes the cluster equal to Redis, and deletes extra keys. Or ${copyAgain}`;
+const remedies = `${keepCopy}; --finish --repair makes it equal to Redis, and deletes extra keys`;
 
-export async function finish(addresses: readonly Address[], url: Address, options: FinishOptions): Promise<void> {
+/** Without `url`, the copy stays as it is. */
+export async function finish(addresses: readonly Address[], url: Address | undefined, options: FinishOptions) {
   const copy = new Copy(addresses, options.dropDeletedPending === true);
-  const position = await copy.peek();
-  if (!position) throw new Stop('the cluster has no unfinished import; --follow begins one');
+  const position = await copy.unfinished();
   if (position.phase === 'finishing') await copy.takeOver(position);
-  else await recordingFailure(copy, () => catchUp(url, copy, position, options));
+  else if (url) await handlingFailure(copy, position, () => catchUp(url, copy, position, options));
+  else await takeOverWithoutSource(copy, position);
   tell('the copy is complete, and programs may start; keys expire late until this command ends');
   await restoreDates(copy);
   const count = (await copy.sizes()).reduce((sum, size) => sum + size);
   await copy.end();
   const { cutLifetimes, droppedPending } = copy.position.notes ?? {};
   await print(`finished: the cluster has ${counted(count, 'key')}\n`);
+  if (!url) await print(describeCopy(copy.position));
   if (options.skipCompare) await print('the values were not compared with Redis (--skip-compare)\n');
   if (cutLifetimes) await print(`cut ${counted(cutLifetimes, 'TTL')} to 40 years\n`);
   if (droppedPending) await print(`dropped ${counted(droppedPending, 'pending id')} of deleted stream entries\n`);

@@ -14,9 +14,11 @@
  */
 import { type Address, formatAddress } from '../../client/address.js';
 import { CliError, tell } from '../../terminal/report.js';
+import { Unreachable } from '../redis.js';
 import { counted, print, withProgress } from '../streams.js';
-import { Copy, failureOf, type Position } from './copy.js';
-import { copyAgain, Stop, Unrecoverable } from './errors.js';
+import { Copy } from './copy.js';
+import { ifRedisIsGone, keepOrCopyAgain, Stop, Unrecoverable } from './errors.js';
+import { failureOf, isCopyComplete, type Position, waysToContinue } from './position-record.js';
 import { applyStream, copySnapshot, takeOverStream } from './psync.js';
 import { Replication } from './replication.js';
 import { checkEvents, Scanner } from './scan.js';
@@ -42,7 +44,8 @@ export async function follow(addresses: readonly Address[], url: Address, option
   if (earlier?.phase === 'finishing') throw new Stop('the import is being finished; if that has stopped, run --finish');
   const resumed = options.replace ? undefined : earlier;
   if (resumed) checkResumable(resumed, url);
-  if (resumed && options.scan && !resumed.scanned) throw new Stop(`the import began without --scan; ${copyAgain}`);
+  if (resumed && options.scan && !resumed.scanned)
+    throw new Stop(`the import began without --scan; leave that flag out. ${keepOrCopyAgain}`);
   if (!earlier) await checkEmpty(copy);
   await copy.refuseCaches();
   const begin = async (start: Partial<Position>): Promise<void> => {
@@ -50,10 +53,10 @@ export async function follow(addresses: readonly Address[], url: Address, option
     else await checkEmpty(copy);
     await copy.begin(earlier ? [['FLUSHALL']] : [], start);
   };
-  const version = (await infoOf(url)).redis_version ?? '';
-  const libraries = await librariesOf(url);
-  tell(ownership);
-  await recordingFailure(copy, async () => {
+  await handlingFailure(copy, earlier, async () => {
+    const version = (await infoOf(url)).redis_version ?? '';
+    const libraries = await librariesOf(url);
+    tell(ownership);
     if (options.scan || resumed?.scanned) {
       await checkEvents(url);
       await (resumed ? copy.takeOver(resumed) : begin({ phase: 'following', scanned: formatAddress(url) }));
@@ -81,16 +84,21 @@ export async function rehearse(addresses: readonly Address[], url: Address, { sc
 export function checkResumable(position: Position, url: Address): void {
   const { phase, scanned = formatAddress(url) } = position;
   if (phase === 'failed') throw new Stop(`the import has failed: ${failureOf(position)}`);
-  if (phase === 'copying') throw new Stop(`the snapshot is not copied yet; if that import has stopped, ${copyAgain}`);
-  if (scanned !== formatAddress(url)) throw new Stop(`the import follows ${scanned}; name that, or ${copyAgain}`);
+  const ways = waysToContinue(position);
+  if (phase === 'copying') throw new Stop(`the snapshot is not copied yet. If that import has stopped: ${ways}`);
+  if (scanned !== formatAddress(url)) throw new Stop(`the import follows ${scanned}; name that address. ${ways}`);
 }
 
-export async function recordingFailure(copy: Copy, work: () => Promise<void>): Promise<void> {
+/** Records a failure that is final, and adds the ways to continue. `earlier`: the position before this run. */
+export async function handlingFailure(copy: Copy, earlier: Position | undefined, work: () => Promise<void>) {
   try {
     await work();
   } catch (error) {
-    if (error instanceof Unrecoverable) await copy.commit([], { phase: 'failed', failure: error.message });
-    throw error;
+    if (error instanceof Unreachable && earlier && isCopyComplete(earlier) !== false)
+      throw new Stop(`${error.message}; ${ifRedisIsGone}`);
+    if (!(error instanceof Unrecoverable)) throw error;
+    await copy.commit([], { phase: 'failed', failure: error.message });
+    throw new Stop(failureOf(copy.position));
   }
 }
 
@@ -106,7 +114,7 @@ async function copyAll(url: Address, copy: Copy, begin: (start: Partial<Position
   let keys = 0;
   const copying = copySnapshot(copy, snapshot, () => keys++).catch((error: Error) => {
     const lacksRemedy = error instanceof CliError && !/--replace|taken over/.test(error.message);
-    throw lacksRemedy ? new Unrecoverable(`${error.message}; then ${copyAgain}`) : error;
+    throw lacksRemedy ? new Unrecoverable(error.message) : error;
   });
   await showing(() => `copying: ${counted(keys, 'key')}`, copying);
   tell(`copied ${counted(keys, 'key')}, now following`);

@@ -1,10 +1,13 @@
 /** Following by PSYNC: the snapshot, and then the stream of commands. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Address } from '../../client/address.js';
+import { tell } from '../../terminal/report.js';
 import { rdbKeys } from '../rdb.js';
+import { Unreachable } from '../redis.js';
 import { batchesIn } from './batches.js';
-import type { Copy, Position } from './copy.js';
-import { Stop } from './errors.js';
+import type { Copy } from './copy.js';
+import { keepOrCopyAgain, Stop } from './errors.js';
+import type { Position } from './position-record.js';
 import { lostBacklog, type Replication } from './replication.js';
 import { canResume, infoOf, librariesOf } from './source-info.js';
 import type { Spool } from './spool.js';
@@ -24,17 +27,27 @@ export async function copySnapshot(copy: Copy, snapshot: Spool, onKey: () => voi
       }
   }
   await copy.write(commands());
-  await copy.commit([], { phase: 'following', database });
+  await copy.commit([], { phase: 'following', database, isComplete: true });
 }
 
 /** Ends at the offset `until`. */
 export async function applyStream(url: Address, copy: Copy, replication: Replication, until?: number): Promise<void> {
   for await (const batch of batchesIn(replication.stream.pieces(), copy.position, until)) {
     const { commands, offset, database } = batch;
-    if (batch.changesLibraries) await copy.replaceLibraries(await librariesOf(url));
-    await copy.commit(await copy.rewriter.commands(commands), { id: replication.id, offset, database });
+    if (batch.changesLibraries) await copyLibraries(url, copy);
+    const { id, received } = replication;
+    await copy.commit(await copy.rewriter.commands(commands), { id, offset, database, received });
     replication.committed(batch);
   }
+}
+
+/** If Redis is gone, the writes in the spool must still be committed. A later run copies the libraries again. */
+async function copyLibraries(url: Address, copy: Copy): Promise<void> {
+  const libraries = await librariesOf(url).catch((error: Error) => {
+    if (!(error instanceof Unreachable)) throw error;
+    tell(`cannot copy a change of the function libraries: ${error.message}`);
+  });
+  if (libraries) await copy.replaceLibraries(libraries);
 }
 
 /** A running importer may have writes in its spool that the backlog has lost, so this lets it catch up first. */
@@ -42,7 +55,8 @@ export async function takeOverStream(url: Address, copy: Copy, seen: Position): 
   for (let position = seen; !canResume(await infoOf(url), position.id, position.offset); ) {
     await sleep(2_000);
     const next = await copy.peek();
-    if (next?.phase !== 'following' || next.offset === position.offset) throw new Stop(lostBacklog);
+    if (next?.phase !== 'following' || next.offset === position.offset)
+      throw new Stop(`${lostBacklog}. ${keepOrCopyAgain}`);
     position = next;
   }
   await copy.takeOver(seen);

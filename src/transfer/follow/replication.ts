@@ -21,11 +21,11 @@ import { CliError } from '../../terminal/report.js';
 import type { Read } from '../download.js';
 import { Redis } from '../redis.js';
 import type { Batch } from './batches.js';
-import { copyAgain, pauseAfter, Stop, Unrecoverable } from './errors.js';
+import { ifRedisIsGone, keepOrCopyAgain, pauseAfter, Stop, Unrecoverable } from './errors.js';
 import { canResume, infoOf, isShuttingDown } from './source-info.js';
 import { Spool } from './spool.js';
 
-export const lostBacklog = `Redis no longer has the writes that the copy lacks; raise its repl-backlog-size, and ${copyAgain}`;
+export const lostBacklog = 'Redis no longer has the writes that the copy lacks; raise its repl-backlog-size';
 
 const noPsync = (text: string): Stop =>
   new Stop(`Redis refuses to replicate: ${text}; allow its user +psync +replconf, or follow it with --scan`);
@@ -119,7 +119,7 @@ export class Replication {
       snapshot.end();
       void replication.#receive(link);
     };
-    const failed = ({ message }: Error): void => snapshot.end(new Unrecoverable(`${message}; ${copyAgain}`));
+    const failed = ({ message }: Error): void => snapshot.end(new Unrecoverable(message));
     link.receiveSnapshot(snapshot).then(received, failed);
     return replication;
   }
@@ -129,6 +129,10 @@ export class Replication {
     replication.#committed = offset;
     void replication.#receive();
     return replication;
+  }
+
+  get received(): number {
+    return this.#received;
   }
 
   get lag(): string {
@@ -168,7 +172,8 @@ export class Replication {
   async #receive(first?: Link): Promise<void> {
     void this.#keepAlive();
     try {
-      for (let link = first; ; link = undefined) await this.#drain(link).catch(pauseAfter);
+      for (let link = first; ; link = undefined)
+        await this.#drain(link).catch((error) => pauseAfter(error, ifRedisIsGone));
     } catch (error) {
       this.stream.end(error as Error);
     }
@@ -192,7 +197,8 @@ export class Replication {
   }
 
   async #reconnect(): Promise<Link> {
-    if (!canResume(await infoOf(this.#url), this.id, this.#received)) throw new Stop(lostBacklog);
+    if (!canResume(await infoOf(this.#url), this.id, this.#received))
+      throw new Stop(`${lostBacklog}. ${keepOrCopyAgain}`);
     const [link, [answer, id = this.id]] = await Link.psync(this.#url, this.id, this.#received + 1);
     if (answer !== 'CONTINUE') {
       link.socket.destroy();

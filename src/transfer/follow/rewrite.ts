@@ -6,7 +6,7 @@ import { rdbKeys } from '../rdb.js';
 import { type Item, type Part, reasons, type Skip, type Words } from '../source.js';
 import { StreamIds } from '../stream-ids.js';
 import { shown } from '../tally.js';
-import { copyAgain, Stop, Unrecoverable } from './errors.js';
+import { Stop, Unrecoverable } from './errors.js';
 
 /** What `--finish` must know. The position keeps it. */
 export interface Notes {
@@ -44,7 +44,9 @@ export class Rewriter {
     if ('skipped' in item) {
       const absent: readonly string[] = [reasons.gone, reasons.empty, ...(mayChange ? [reasons.replaced] : [])];
       if (absent.includes(item.skipped)) return [['DEL', key]];
-      throw new Unrecoverable(`cannot copy ${shown(key)}, a key ${item.skipped}; delete it in Redis, and ${copyAgain}`);
+      throw new Unrecoverable(
+        `cannot copy ${shown(key)}, a key ${item.skipped}; move it to another server, or delete it`,
+      );
     }
     const date = item.expiresMs === undefined || ('rows' in item && !item.isLast) ? '' : this.#shift(item.expiresMs);
     if ('value' in item) return [date ? ['SET', key, item.value, 'PXAT', date] : ['SET', key, item.value]];

@@ -14,8 +14,9 @@ import { fetchKeys, keyPages, Redis } from '../redis.js';
 import { ReplyDecoder } from '../replies.js';
 import type { Words } from '../source.js';
 import { counted } from '../streams.js';
-import type { Copy, Position } from './copy.js';
-import { copyAgain, pauseAfter, Stop } from './errors.js';
+import type { Copy } from './copy.js';
+import { ifRedisIsGone, pauseAfter, Stop } from './errors.js';
+import { isCopyComplete, type Position, waysToContinue } from './position-record.js';
 import { askSource, infoOf, librariesOf, sizesIn } from './source-info.js';
 
 const pageKeys = 1_000;
@@ -82,7 +83,7 @@ async function select(redis: Redis, database: number): Promise<void> {
 async function usedDatabases(url: Address, copy: Copy): Promise<number[]> {
   const databases = [...sizesIn(await infoOf(url)).keys()];
   if (databases.length > 0 || !(await copy.sizes()).some(Boolean)) return databases;
-  throw new Stop(`Redis has no keys, and the copy has some; if it should be empty too, ${copyAgain}`);
+  throw new Stop(`Redis has no keys, and the copy has some. ${waysToContinue(copy.position)}`);
 }
 
 export class Scanner {
@@ -112,7 +113,7 @@ export class Scanner {
         const [subscriber, reader] = open as [Redis, Redis];
         await this.#follow(reader, await this.#subscribe(subscriber));
       } catch (error) {
-        await pauseAfter(error);
+        await pauseAfter(error, isCopyComplete(this.#copy.position) === false ? undefined : ifRedisIsGone);
       } finally {
         for (const redis of open) redis.close();
       }
@@ -164,6 +165,7 @@ export class Scanner {
       // Not after each page, because a large key that keeps changing would be copied each time.
       if (this.#changed.bytes > maxSetBytes / 4) await copySet(this.#changed);
     }
+    await this.#copy.commit([], { isComplete: true });
     const seconds = Math.ceil((performance.now() - startMs) / 1_000);
     tell(`copied ${counted(this.#scanned, 'key')}, now following; --finish will compare them for about ${seconds} s`);
     this.#scanned = undefined;

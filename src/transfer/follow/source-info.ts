@@ -6,7 +6,7 @@ import { redisRows } from '../../protocol/redis-commands.js';
 import { Failure, type RespValue } from '../../protocol/resp-client.js';
 import { formatBytes } from '../../protocol/shortage.js';
 import { CliError } from '../../terminal/report.js';
-import { Redis } from '../redis.js';
+import { Redis, Unreachable } from '../redis.js';
 import type { Words } from '../source.js';
 import { Stop } from './errors.js';
 
@@ -24,7 +24,7 @@ export async function infoOf(url: Address): Promise<Info> {
   if (reply instanceof Failure) throw new CliError(`following needs INFO (+info), which Redis refuses: ${reply.text}`);
   const info: Info = Object.fromEntries([...`${reply}`.matchAll(/^([^:\s]+):(.*)/gm)].map((found) => found.slice(1)));
   if (info.cluster_enabled === '1') throw new Stop('cannot follow a Redis Cluster; import each of its masters once');
-  if (info.master_link_status === 'down') throw new CliError('Redis is a replica, and has no link to its primary');
+  if (info.master_link_status === 'down') throw new Unreachable('Redis is a replica, and has no link to its primary');
   const beyond = [...sizesIn(info).keys()].find((database) => !isDatabase(database));
   if (beyond === undefined) return info;
   throw new Stop(`Redis has keys in database ${beyond}, and a cluster has 0 to 15; move them to another database`);

@@ -3,15 +3,7 @@ import { POSITION_KEY, SHIFT_MS } from '../../../src/transfer/position.js';
 import { authority, certificateOf, filesOf } from '../../support/certificates.js';
 import { freePort, hangMs, runProgram, until } from '../../support/cluster.js';
 import { differences } from './contents.js';
-import { Migration, startCluster, startRedis, withEvents } from './servers.js';
-
-async function start(...redisArgs: string[]) {
-  const [cluster, redis] = await Promise.all([startCluster(1), startRedis(...redisArgs)]);
-  const migration = new Migration(cluster, redis);
-  return { cluster, redis, migration, target: await migration.target() };
-}
-
-const refusal = (text: string | RegExp) => ({ code: 1, stderr: expect.stringMatching(text) });
+import { Migration, refusal, start, startRedis, withEvents } from './servers.js';
 
 it('follows with TLS and a password, and status warns until the import is finished', async () => {
   const [port, files] = [

@@ -2,8 +2,9 @@
  * A real Redis, a cluster and the importer between them. FOLLOW_REDIS names another server program than
  * `redis-server`, such as that of Redis 8 or Valkey.
  */
-import { spawn } from 'node:child_process';
-import { onTestFinished } from 'vitest';
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { expect, onTestFinished } from 'vitest';
 import { Failure, type RespValue, respRequest, respValue } from '../../../src/protocol/resp-client.js';
 import { POSITION_KEY } from '../../../src/transfer/position.js';
 import { RespConnection } from '../../redis/play.js';
@@ -58,8 +59,18 @@ export class Client {
   }
 }
 
-export async function startRedis(...args: string[]): Promise<Client> {
-  const port = await freePort();
+export const startRedis = async (...args: string[]): Promise<Client> => startRedisAt(await freePort(), ...args);
+
+/** Ends Redis as a crash would. */
+export async function killRedis(redis: Client): Promise<void> {
+  const server = servers.get(redis.port)!;
+  server.kill('SIGKILL');
+  await once(server, 'exit');
+}
+
+const servers = new Map<number, ChildProcess>();
+
+export async function startRedisAt(port: number, ...args: string[]): Promise<Client> {
   const settings = `--port ${port} --bind 127.0.0.1 --repl-diskless-sync-delay 0 --repl-backlog-size 256mb`;
   const server = spawn(process.env.FOLLOW_REDIS ?? 'redis-server', [...settings.split(' '), '--save', '', ...args], {
     cwd: temporaryFolder(),
@@ -67,6 +78,7 @@ export async function startRedis(...args: string[]): Promise<Client> {
     env: { ...process.env, LC_ALL: 'C' },
   });
   watchOver(server);
+  servers.set(port, server);
   onTestFinished(() => void server.kill('SIGKILL'));
   let log = '';
   server.stdout.on('data', (bytes) => {
@@ -83,6 +95,14 @@ export async function startCluster(size: number, ...args: string[]): Promise<Clu
 }
 
 export const withEvents = ['--notify-keyspace-events', 'EA'];
+
+export async function start(...redisArgs: string[]) {
+  const [cluster, redis] = await Promise.all([startCluster(1), startRedis(...redisArgs)]);
+  const migration = new Migration(cluster, redis);
+  return { cluster, redis, migration, target: await migration.target() };
+}
+
+export const refusal = (text: string | RegExp) => ({ code: 1, stderr: expect.stringMatching(text) });
 
 export class Migration {
   readonly #cluster: Cluster;

@@ -111,7 +111,9 @@ describe('rewriting', () => {
   });
 
   it('stops at a key of a module', () => {
-    expect(() => new Rewriter(false).item({ key: 'cart', skipped: 'of type JSON' })).toThrow(/"cart".*delete it/);
+    expect(() => new Rewriter(false).item({ key: 'cart', skipped: 'of type JSON' })).toThrow(
+      /"cart".*move it.*delete it/,
+    );
   });
 });
 

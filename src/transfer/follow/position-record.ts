@@ -1,0 +1,52 @@
+/** The value of the position key: how far an import has come, and from which source. */
+import { printable } from '../../terminal/report.js';
+import { shown } from '../tally.js';
+import type { Place } from './batches.js';
+import { keepOrCopyAgain, saveOrCopyAgain } from './errors.js';
+import type { Notes } from './rewrite.js';
+
+/** A position that 0.7 has begun may lack `isComplete`, `copiedMs` and `received`. */
+export interface Position extends Place {
+  readonly phase: 'copying' | 'following' | 'finishing' | 'failed';
+  /** The replication id of the source. */
+  readonly id: string;
+  /** The address of a source that is followed by scan. */
+  readonly scanned?: string;
+  /** Whether the snapshot, or the first scan, has been copied to its end. */
+  readonly isComplete?: boolean;
+  /** When the last write was copied. */
+  readonly copiedMs?: number;
+  /** The offset that the importer had received at this commit. The bytes after `offset` were in its spool. */
+  readonly received?: number;
+  /** The names of the function libraries that the import has loaded. */
+  readonly libraries: readonly string[];
+  readonly notes?: Notes;
+  /** Why the import has failed: in words, or as the command that the cluster has refused. */
+  readonly failure?: string;
+  readonly refusal?: Refusal;
+}
+
+type Refusal = readonly [command: string, key: string, error: string];
+
+export const parsePosition = (value: string): Position | undefined =>
+  value.includes(' {"') ? (JSON.parse(value.slice(value.indexOf(' '))) as Position) : undefined;
+
+/** Undefined: the position does not tell. */
+export function isCopyComplete({ isComplete, phase, scanned }: Position): boolean | undefined {
+  return isComplete ?? (scanned || phase === 'failed' ? undefined : phase !== 'copying');
+}
+
+/** What a user can do with an import that cannot be resumed. */
+export const waysToContinue = (position: Position): string =>
+  isCopyComplete(position) === false ? saveOrCopyAgain : keepOrCopyAgain;
+
+export function describeRefusal([command, key, error]: Refusal): string {
+  const reason = /unknown redis command/i.test(error) ? 'Distributed does not have this command' : printable(error);
+  return `cannot copy ${printable(command)} ${shown(key)}: ${reason}; remove the cause`;
+}
+
+/** 0.7 stored its advice with the cause. */
+export const causeOfFailure = ({ failure = '', refusal }: Position): string =>
+  refusal ? describeRefusal(refusal) : failure.replace(/[;,]( and| then)? copy again with --follow --replace$/, '');
+
+export const failureOf = (position: Position): string => `${causeOfFailure(position)}. ${waysToContinue(position)}`;

@@ -1,0 +1,63 @@
+/** The part of `import --finish --without-source` that replaces the catch-up. It never contacts Redis. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { formatBytes } from '../../protocol/shortage.js';
+import { tell } from '../../terminal/report.js';
+import type { Copy } from './copy.js';
+import { Stop, saveOrCopyAgain } from './errors.js';
+import { showing } from './follow.js';
+import { causeOfFailure, isCopyComplete, type Position } from './position-record.js';
+
+const pollMs = 500;
+/** An importer that commits nothing for this many polls is idle or gone. It gets longer if it has spooled writes. */
+const [idlePolls, stalledPolls] = [4, 30];
+
+const spooledBytes = ({ offset, received = offset }: Position): number => Math.max(0, received - offset);
+
+export async function takeOverWithoutSource(copy: Copy, seen: Position): Promise<void> {
+  const position = await awaitImporter(copy, seen);
+  if (isCopyComplete(position) === false)
+    throw new Stop(`the first copy is incomplete, so the cluster lacks keys of Redis. ${saveOrCopyAgain}`);
+  await copy.takeOver(position);
+  for (const warning of warningsAbout(copy.position)) tell(warning);
+  await copy.commit([], { phase: 'finishing' });
+}
+
+/** The spool of a running importer may have the only copy of Redis' last writes, or of the rest of its snapshot. */
+async function awaitImporter(copy: Copy, seen: Position): Promise<Position> {
+  let position = seen;
+  const work = async (): Promise<void> => {
+    for (let [polls, arrivals] = [0, 0]; polls++ < (spooledBytes(position) > 0 ? stalledPolls : idlePolls); ) {
+      await sleep(pollMs);
+      const before = position;
+      position = await copy.unfinished();
+      if ((position.copiedMs ?? position.offset) === (before.copiedMs ?? before.offset)) continue;
+      polls = 0;
+      // The first changes may be writes that arrived before this command began.
+      if (position.received !== before.received && ++arrivals > 2)
+        throw new Stop(
+          'the importer still receives writes from Redis; stop the writers, and run --finish with the URL',
+        );
+    }
+  };
+  const progress = (): string => `waiting for the importer: ${formatBytes(spooledBytes(position))} to commit`;
+  // A scan has no spool.
+  if (!seen.scanned && seen.phase !== 'failed') await showing(progress, work());
+  return position;
+}
+
+function warningsAbout(position: Position): string[] {
+  const lost = spooledBytes(position);
+  return [
+    isCopyComplete(position) ? '' : 'cannot verify that the first copy is complete: an older version began the import',
+    position.phase === 'failed' ? `the copy lacks the writes since the import failed: ${causeOfFailure(position)}` : '',
+    lost > 0 ? `the importer had received ${formatBytes(lost)} of further writes, and has not committed them` : '',
+    position.scanned ? 'a copy by scan may lack changes that had no keyspace event' : '',
+  ].filter((warning) => warning !== '');
+}
+
+/** Tells up to which moment the cluster has the writes of Redis. */
+export function describeCopy({ copiedMs, scanned, offset }: Position): string {
+  const date = copiedMs === undefined ? 'at a date that was not recorded' : `at ${new Date(copiedMs).toISOString()}`;
+  const place = scanned ? '' : `, and the copy ends at replication offset ${offset}`;
+  return `the last write was copied ${date}${place}\nthe values were not compared with Redis (--without-source)\n`;
+}

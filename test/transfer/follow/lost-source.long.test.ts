@@ -1,0 +1,87 @@
+/** Redis is gone, or has restarted without its data, so the cluster has the only copy. */
+import { expect, it } from 'vitest';
+import { POSITION_KEY } from '../../../src/transfer/position.js';
+import { hangMs, runProgram, until } from '../../support/cluster.js';
+import { type Client, killRedis, refusal, start, withEvents } from './servers.js';
+
+const modes = [
+  ['PSYNC', []],
+  ['scan', ['--scan']],
+] as const;
+
+const sessions = (count: number, prefix = 'session') =>
+  Array.from({ length: count }, (_, i) => ['SET', `${prefix}:${i}`, 'Ada', 'EX', 600]);
+
+/** Changes the JSON of the position. A field that is set to undefined is removed. */
+async function editPosition(target: Client, changes: object): Promise<void> {
+  const value = await target.call<string>('GET', POSITION_KEY);
+  const position = { ...JSON.parse(value.slice(value.indexOf(' '))), ...changes };
+  await target.call('SET', POSITION_KEY, `stamp ${JSON.stringify(position)}`);
+}
+
+it.each(modes)('finishes a copy by %s after Redis is gone', async (mode, flags) => {
+  const { cluster, redis, migration, target } = await start(...withEvents);
+  await redis.all(sessions(1));
+  const [beganMs, importer] = [Date.now(), await migration.follow(...flags)];
+  await killRedis(redis);
+  await until('the importer names the flag', hangMs, () => importer.stderr.includes('--finish --without-source'));
+  for (const args of [['--finish'], ['--follow'], ['--follow', '--replace']])
+    expect(await migration.run(...args)).toMatchObject(refusal('ECONNREFUSED.*--finish --without-source'));
+  const at = ['--at', cluster.nodes[0]!.address];
+  for (const args of [[], ['--without-source'], ['--finish'], ['--finish', '--without-source', '--repair']])
+    expect(await runProgram(['import', ...args, ...at])).toMatchObject({ code: 2 });
+  const { code, stdout } = await runProgram(['import', '--finish', '--without-source', ...at]);
+  expect([code, /replication offset \d+/.test(stdout)]).toEqual([0, mode === 'PSYNC']);
+  expect(Date.parse(/copied at (\S+Z)/.exec(stdout)![1]!)).toBeGreaterThanOrEqual(beganMs);
+  expect(await target.call('TTL', 'session:0')).toSatisfy((seconds: number) => seconds > 0 && seconds <= 600);
+  expect(await migration.position()).toBeNull();
+});
+
+it('lets the importer commit its spool first, even past a change of the function libraries', async () => {
+  const { redis, migration, target } = await start();
+  await migration.follow();
+  const pid = Number(await target.info('process_id'));
+  process.kill(pid, 'SIGSTOP');
+  await redis.call('INCR', 'count');
+  for (let i = 0; i < 20; i++) await redis.all(Array.from({ length: 5_000 }, () => ['INCR', 'count']));
+  await redis.all([
+    ['FUNCTION', 'FLUSH'],
+    ['INCR', 'count'],
+  ]);
+  await until(
+    'Redis has sent all',
+    hangMs,
+    async () =>
+      Number(await redis.info('total_net_repl_output_bytes')) >= Number(await redis.info('master_repl_offset')),
+  );
+  await redis.call('SHUTDOWN', 'NOW').catch(() => {});
+  const finishing = migration.finish('--without-source');
+  process.kill(pid, 'SIGCONT');
+  await finishing;
+  expect(await target.call('GET', 'count')).toBe('100002');
+});
+
+it('refuses --without-source while writes still arrive', async () => {
+  const { redis, migration } = await start();
+  const importer = await migration.follow();
+  const writer = setInterval(() => void redis.call('INCR', 'visits'), 20);
+  const result = await migration.run('--finish', '--without-source').finally(() => clearInterval(writer));
+  expect(result).toMatchObject(refusal('still receives writes'));
+  await migration.caughtUp(importer);
+});
+
+it('refuses a first copy that is incomplete, and warns if the position does not tell', async () => {
+  const { redis, migration, target } = await start();
+  await redis.all([...sessions(1), ['SET', 'k'.repeat(70_000), 1]]);
+  const incomplete = refusal('export saves.*--replace deletes');
+  expect(await migration.run('--follow')).toMatchObject(incomplete);
+  expect(await migration.run('--finish', '--without-source')).toMatchObject(incomplete);
+  const failure = 'it broke; then copy again with --follow --replace';
+  await editPosition(target, { isComplete: undefined, copiedMs: undefined, phase: 'failed', failure });
+  expect(await migration.run('--finish')).toMatchObject(refusal('it broke. --finish --without-source keeps'));
+  expect(await migration.run('--finish', '--without-source')).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('a date that was not recorded'),
+    stderr: expect.stringMatching(/cannot verify that the first copy is complete.*import failed: it broke\n/s),
+  });
+});
