@@ -1,12 +1,12 @@
 /** Takes the bases for `backup follow` when they are due, and deletes what they replace. */
 import type { Address } from '../client/address.js';
-import { dateText } from '../env/date-text.js';
 import type { NodeLog } from '../replica/options.js';
 import { download } from '../transfer/download.js';
 import { counted } from '../transfer/streams.js';
-import { listObjects, obsolete, type Stored } from './catalog.js';
-import type { Position } from './log-feed.js';
+import type { Run } from './catalog.js';
+import type { Stored } from './names.js';
 import { type Archive, putBase } from './objects.js';
+import type { Retention } from './retention.js';
 
 const dayMs = 86_400_000;
 /** Less than this replays in a moment, however small the base is. */
@@ -21,7 +21,7 @@ export interface BaseOptions {
   /** The time between two segments. */
   readonly intervalMs: number;
   /** Undefined: nothing is deleted. */
-  readonly keepMs?: number | undefined;
+  readonly retention?: Retention | undefined;
   readonly log: NodeLog;
 }
 
@@ -29,34 +29,35 @@ export interface BaseOptions {
 export class Bases {
   newest: Stored | undefined;
   readonly #options: BaseOptions;
-  readonly #start: Position;
+  readonly #cluster: string;
   /** Of the segments since the newest base. */
   #segmentBytes = 0;
+  /** A base was stored since the last pruning. */
+  #needsPruning = false;
   #taking: Promise<void> | undefined;
   #notBefore = 0;
   #lookedAt = performance.now();
   #isStopped = false;
   #cancel: (() => void) | undefined;
 
-  /** `objects`: those that the cluster has in the archive already. */
-  constructor(options: BaseOptions, start: Position, objects: readonly Stored[] = []) {
+  /** `runs`: the run of the archive that is continued, and those after it, which have only bases. */
+  constructor(options: BaseOptions, cluster: string, runs: readonly Run[] = []) {
     this.#options = options;
-    this.#start = start;
-    this.newest = objects.findLast((object) => object.kind === 'base' && this.#isOfRun(object));
-    for (const object of objects) if (object.last > (this.newest?.last ?? 0)) this.count(object);
+    this.#cluster = cluster;
+    const run = runs.findLast(({ bases }) => bases.length > 0);
+    this.newest = run?.bases.at(-1);
+    this.#segmentBytes = run?.replayBytes ?? 0;
   }
 
   count(segment: Stored): void {
     this.#segmentBytes += segment.bytes;
   }
 
-  /** Begins a base if one is due at this date of the cluster, or if the newest one has vanished. */
+  /** Begins the work that is due at this date of the cluster, unless some is under way. */
   check(dateMs: number): void {
     if (this.#taking || performance.now() < this.#notBefore) return;
-    const isDue = this.#isDue(dateMs);
-    if (!isDue && performance.now() - this.#lookedAt < lookIntervals * this.#options.intervalMs) return;
-    this.#taking = (isDue ? this.#take() : this.#lookFor(this.newest!))
-      .catch((error: Error) => {
+    this.#taking = this.#begin(dateMs)
+      ?.catch((error: Error) => {
         this.#notBefore = performance.now() + retryMs;
         if (!this.#isStopped) this.#options.log('warn', error.message, { event: 'archive.base-failed' });
       })
@@ -73,14 +74,20 @@ export class Bases {
     await this.#taking;
   }
 
-  #isOfRun({ cluster, last }: Stored): boolean {
-    return cluster === this.#start.cluster && last >= this.#start.after;
+  #begin(dateMs: number): Promise<void> | undefined {
+    const { retention, intervalMs } = this.#options;
+    const { newest } = this;
+    if (newest && this.#needsPruning && retention?.mayPrune) {
+      this.#needsPruning = false;
+      return retention.prune(newest, () => this.#isStopped);
+    }
+    if (!newest || this.#isDue(newest, dateMs)) return this.#take();
+    return performance.now() - this.#lookedAt < lookIntervals * intervalMs ? undefined : this.#lookFor(newest);
   }
 
-  #isDue(dateMs: number): boolean {
-    const { newest } = this;
-    if (!newest || this.#segmentBytes > Math.max(newest.bytes, minSegmentBytes)) return true;
-    return dateMs - newest.dateMs >= Math.min(dayMs, this.#options.keepMs ?? dayMs);
+  #isDue(newest: Stored, dateMs: number): boolean {
+    if (this.#segmentBytes > Math.max(newest.bytes, minSegmentBytes)) return true;
+    return dateMs - newest.dateMs >= Math.min(dayMs, this.#options.retention?.keepMs ?? dayMs);
   }
 
   /** If somebody empties the archive or replaces its disk, the new segments restore nothing without a new base. */
@@ -93,13 +100,13 @@ export class Bases {
   }
 
   async #take(): Promise<void> {
-    const { archive, addresses, keepMs, log } = this.#options;
+    const { archive, addresses, log } = this.#options;
     const replacedBytes = this.#segmentBytes;
     const backup = await download(addresses);
     this.#cancel = backup.close;
     try {
       if (this.#isStopped) return;
-      if (backup.header.cluster !== this.#start.cluster)
+      if (backup.header.cluster !== this.#cluster)
         throw new Error(`no base: the node that sent it belongs to another cluster, ${backup.header.cluster}`);
       this.newest = await putBase(archive, backup);
       await backup.confirm();
@@ -107,20 +114,8 @@ export class Bases {
       backup.close();
     }
     this.#segmentBytes -= replacedBytes;
-    const { key, dateMs } = this.newest;
+    this.#needsPruning = true;
+    const { key } = this.newest;
     log('info', `stored a base of ${counted(backup.header.state.keys, 'key')}: ${key}`, { event: 'archive.base' });
-    // One clock that runs ahead must not shorten the window.
-    if (keepMs !== undefined) await this.#prune(Math.min(dateMs, Date.now()) - keepMs);
-  }
-
-  async #prune(sinceMs: number): Promise<void> {
-    const { archive, log } = this.#options;
-    const objects = obsolete(await listObjects(archive.storage, this.#start.cluster), sinceMs);
-    for (const { key } of objects) {
-      if (this.#isStopped) return;
-      await archive.storage.delete(key);
-    }
-    const text = `deleted ${counted(objects.length, 'object')} that no moment since ${dateText(sinceMs)} needs`;
-    if (objects.length > 0) log('info', text, { event: 'archive.pruned' });
   }
 }

@@ -16,8 +16,6 @@ const ageMagic = Buffer.from('age-encryption.org/');
 const gzipMagic = Buffer.from([0x1f, 0x8b]);
 const chunkSize = 256 * 1024;
 
-export const suffixOf = ({ recipients }: Keys): '.gz' | '.gz.age' => (recipients?.length ? '.gz.age' : '.gz');
-
 /** An error of `body` is passed on as it is. */
 export async function* seal(body: Body, { recipients }: Keys): AsyncGenerator<Uint8Array> {
   const compressed = through(body, createGzip({ level: 1, chunkSize }));

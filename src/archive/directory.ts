@@ -1,7 +1,7 @@
 /** A storage in a directory. An object is written under a temporary name, synced, and renamed. */
 import { randomBytes } from 'node:crypto';
-import { createReadStream } from 'node:fs';
-import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
+import { createReadStream, type Dirent } from 'node:fs';
+import { mkdir, open, opendir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { CliError } from '../terminal/report.js';
 import { whyNoFile } from '../transfer/streams.js';
@@ -11,6 +11,7 @@ const temporaryName = (): string => `.distributed-${randomBytes(8).toString('hex
 const isTemporary = (name: string): boolean => /^\.distributed-[\da-f]{16}\.partial$/.test(name);
 /** A temporary file that nothing has written to for this long belongs to a process that was killed. */
 const abandonedMs = 3_600_000;
+const batchEntries = 256;
 
 export class DirectoryStorage implements Storage {
   readonly name: string;
@@ -31,9 +32,9 @@ export class DirectoryStorage implements Storage {
     }
   }
 
-  async *get(key: string): AsyncGenerator<Uint8Array> {
+  async *get(key: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     try {
-      yield* createReadStream(join(this.#root, key));
+      yield* createReadStream(join(this.#root, key), { signal });
     } catch (error) {
       throw this.#failure('read', key, error);
     }
@@ -67,18 +68,16 @@ export class DirectoryStorage implements Storage {
   }
 
   async *#walk(above: string, prefix: string): AsyncGenerator<{ key: string; bytes: number }> {
-    const entries = (await readdir(join(this.#root, above), { withFileTypes: true }).catch(ifAbsent)) ?? [];
-    const keys = entries
-      // Only root may read lost+found, which an archive on a volume of its own has.
-      .filter(({ name }) => !isTemporary(name) && name !== 'lost+found')
-      .map((entry) => above + entry.name + (entry.isDirectory() ? '/' : ''));
-    for (const key of keys.sort()) {
-      if (key.endsWith('/')) {
-        if (key.startsWith(prefix) || prefix.startsWith(key)) yield* this.#walk(key, prefix);
-      } else if (key.startsWith(prefix)) {
-        const found = await stat(join(this.#root, key)).catch(ifAbsent);
-        if (found?.isFile()) yield { key, bytes: found.size };
-      }
+    for await (const entries of entriesOf(join(this.#root, above))) {
+      const keys = entries
+        // Only root may read lost+found, which an archive on a volume of its own has.
+        .filter(({ name }) => !isTemporary(name) && name !== 'lost+found')
+        .map((entry) => above + entry.name + (entry.isDirectory() ? '/' : ''));
+      const files = keys.filter((key) => !key.endsWith('/') && key.startsWith(prefix));
+      const stats = await Promise.all(files.map((key) => stat(join(this.#root, key)).catch(ifAbsent)));
+      for (const [at, found] of stats.entries()) if (found?.isFile()) yield { key: files[at]!, bytes: found.size };
+      for (const key of keys)
+        if (key.endsWith('/') && (key.startsWith(prefix) || prefix.startsWith(key))) yield* this.#walk(key, prefix);
     }
   }
 
@@ -90,15 +89,24 @@ export class DirectoryStorage implements Storage {
     if (this.#swept.has(directory)) return;
     this.#swept.add(directory);
     setTimeout(() => this.#swept.delete(directory), abandonedMs).unref();
-    for (const name of (await readdir(directory)).filter(isTemporary)) {
-      const found = await stat(join(directory, name)).catch(ifAbsent);
-      if (found && Date.now() - found.mtimeMs > abandonedMs) await rm(join(directory, name), { force: true });
-    }
+    for await (const entries of entriesOf(directory))
+      for (const { name } of entries.filter((entry) => isTemporary(entry.name))) {
+        const found = await stat(join(directory, name)).catch(ifAbsent);
+        if (found && Date.now() - found.mtimeMs > abandonedMs) await rm(join(directory, name), { force: true });
+      }
   }
 
   #failure(verb: string, key: string, error: unknown): CliError {
     return new CliError(`cannot ${verb} ${this.name}/${key}: ${whyNoFile(error as Error)}`);
   }
+}
+
+/** Reads a directory in batches, because it may hold millions of files. */
+async function* entriesOf(path: string): AsyncGenerator<Dirent[]> {
+  const batch: Dirent[] = [];
+  for await (const entry of (await opendir(path, { bufferSize: batchEntries }).catch(ifAbsent)) ?? [])
+    if (batch.push(entry) === batchEntries) yield batch.splice(0);
+  yield batch;
 }
 
 function ifAbsent(error: NodeJS.ErrnoException): undefined {

@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress } from '../client/address.js';
 import { CliError } from '../terminal/report.js';
 import { type BaseOptions, Bases } from './bases.js';
-import { historiesOf, listObjects } from './catalog.js';
+import { listHistories } from './catalog.js';
 import { type LogFeed, openFeed, type Position, resumeFeed } from './log-feed.js';
 import { type Marked, putSegment } from './objects.js';
 
@@ -97,17 +97,16 @@ export class Follower {
       const text = `no node has entry ${this.#position.after + 1} any more, so the archive has a gap until the next base`;
       log('warn', text, { event: 'archive.gap' });
       this.#position = { cluster, after };
-      this.#bases = new Bases(this.#options, this.#position);
+      this.#bases = new Bases(this.#options, cluster);
       return feed;
     }
     feed.close();
-    const objects = await listObjects(archive.storage, cluster);
+    const runs = (await listHistories(archive.storage, cluster))[0]?.runs ?? [];
     // A base may be ahead of the segments, which still have to reach it.
-    const run = historiesOf(objects)
-      .get(cluster)
-      ?.findLast(({ segments }) => segments.length > 0);
+    const run = runs.findLast(({ segmentCount }) => segmentCount > 0);
     this.#position = { cluster, after: run?.end.last ?? after };
-    this.#bases = new Bases(this.#options, { cluster, after: run?.after ?? after }, objects);
+    const continued = runs.filter((one) => one.after >= (run?.after ?? after));
+    this.#bases = new Bases(this.#options, cluster, continued);
     return this.#open();
   }
 

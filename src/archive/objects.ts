@@ -18,8 +18,9 @@ import {
 } from '../replica/backup/file.js';
 import { decodeBackup } from '../replica/backup/transfer.js';
 import { CliError } from '../terminal/report.js';
-import { type Described, keyOf, type Stored } from './catalog.js';
 import { type Keys, seal, unseal } from './codec.js';
+import { type Described, keyOf, type Stored } from './names.js';
+import type { Fetched } from './read-ahead.js';
 import type { Body, Storage } from './storage.js';
 
 export const ARCHIVE_FORMAT = 1;
@@ -40,7 +41,7 @@ export interface Marked {
 export const nameIn = ({ storage }: Archive, { key }: Stored): string => `${storage.name}/${key}`;
 
 async function put({ storage, keys }: Archive, described: Described, body: Body): Promise<Stored> {
-  const key = keyOf(described, keys);
+  const key = keyOf(described, Boolean(keys.recipients?.length));
   let bytes = 0;
   async function* counting(): AsyncGenerator<Uint8Array> {
     for await (const piece of seal(body, keys)) {
@@ -51,9 +52,6 @@ async function put({ storage, keys }: Archive, described: Described, body: Body)
   await storage.put(key, counting());
   return { ...described, key, bytes };
 }
-
-const get = (archive: Archive, object: Stored) =>
-  unseal(archive.storage.get(object.key), nameIn(archive, object), archive.keys);
 
 function checkName(name: string, named: Described, found: Omit<Described, 'kind'>): void {
   if (found.cluster !== named.cluster) throw new CliError(`${name} belongs to another cluster, ${found.cluster}`);
@@ -69,8 +67,9 @@ export const putBase = (archive: Archive, backup: Backup): Promise<Stored> =>
   put(archive, describeBase(backup.header), encodeBackup(backup));
 
 export async function getBase(archive: Archive, base: Stored): Promise<Backup> {
-  const backup = await decodeBackup(get(archive, base), nameIn(archive, base));
-  checkName(nameIn(archive, base), base, describeBase(backup.header));
+  const name = nameIn(archive, base);
+  const backup = await decodeBackup(unseal(archive.storage.get(base.key), name, archive.keys), name);
+  checkName(name, base, describeBase(backup.header));
   return backup;
 }
 
@@ -112,12 +111,13 @@ export interface SegmentVisitor {
 }
 
 /** Reads a whole segment. */
-export async function readSegment(archive: Archive, segment: Stored, visitor: SegmentVisitor): Promise<void> {
+export async function readSegment(archive: Archive, fetched: Fetched, visitor: SegmentVisitor): Promise<void> {
+  const segment = fetched.object;
   const name = nameIn(archive, segment);
   const decoder = new FrameDecoder(name);
   /** Undefined before the header. */
   let last: number | undefined;
-  for await (const piece of get(archive, segment)) {
+  for await (const piece of unseal(fetched.body, name, archive.keys)) {
     for (const { kind, body } of decoder.push(piece)) {
       if (last === undefined) {
         if (kind !== FrameKind.segment) throw new CliError(`${name} is not a segment of an archive`);

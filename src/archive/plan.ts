@@ -6,7 +6,8 @@
  */
 import { dateText } from '../env/date-text.js';
 import { CliError } from '../terminal/report.js';
-import { covers, gapBetween, historiesOf, listObjects, type Run, type Stored } from './catalog.js';
+import { gapBetween, type History, listHistories, type Run } from './catalog.js';
+import type { Stored } from './names.js';
 import type { Storage } from './storage.js';
 
 /** With neither `until` nor `beforeIndex`: the newest moment. */
@@ -23,21 +24,21 @@ export interface Plan {
   readonly base: Stored;
 }
 
-/** The runs of each cluster whose id begins with `cluster`. Throws CliError if there are none. */
-export async function historiesIn(storage: Storage, cluster = ''): Promise<Run[][]> {
-  const all = historiesOf(await listObjects(storage));
-  if (all.size === 0) throw new CliError(`${storage.name} holds no archive; distributed backup follow writes one`);
-  const histories = [...all.values()].filter(([run]) => run!.cluster.startsWith(cluster));
+/** The histories whose cluster id begins with `cluster`. Throws CliError if there are none. */
+export async function historiesIn(storage: Storage, cluster = ''): Promise<History[]> {
+  const all = await listHistories(storage);
+  if (all.length === 0) throw new CliError(`${storage.name} holds no archive; distributed backup follow writes one`);
+  const histories = all.filter((history) => history.cluster.startsWith(cluster));
   if (histories.length === 0)
-    throw new CliError(`${storage.name} has no cluster ${cluster}, only ${[...all.keys()].join(', ')}`);
-  return histories.sort((a, b) => a.at(-1)!.end.dateMs - b.at(-1)!.end.dateMs);
+    throw new CliError(`${storage.name} has no cluster ${cluster}, only ${all.map((one) => one.cluster).join(', ')}`);
+  return histories;
 }
 
 export async function planFor(storage: Storage, target: Target): Promise<Plan> {
   const histories = await historiesIn(storage, target.cluster);
   const { until, beforeIndex } = target;
   const isNewest = until === undefined && beforeIndex === undefined;
-  const runs = isNewest ? histories.at(-1)!.slice(-1) : histories.flat();
+  const runs = isNewest ? histories.at(-1)!.runs.slice(-1) : histories.flatMap((history) => history.runs);
   const plans = runs.flatMap((run) => {
     const base = baseIn(run, target);
     return base ? [{ run, base }] : [];
@@ -49,14 +50,14 @@ export async function planFor(storage: Storage, target: Target): Promise<Plan> {
     throw new CliError(`${storage.name} has ${wanted} of several clusters; pass --cluster ${clusters.join(' or ')}`);
   if (plans.length > 0) return plans.at(-1)!;
   const reasons = (isNewest ? histories.slice(-1) : histories).map(
-    (history) => `${histories.length > 1 ? `in cluster ${history[0]!.cluster}, ` : ''}${whyNot(history, target)}`,
+    (history) => `${histories.length > 1 ? `in cluster ${history.cluster}, ` : ''}${whyNot(history.runs, target)}`,
   );
   const advice = 'distributed backup list shows what --until can restore';
   throw new CliError(`${storage.name} cannot restore ${wanted}: ${reasons.join('; ')}; ${advice}`);
 }
 
 function baseIn(run: Run, { until, beforeIndex }: Target): Stored | undefined {
-  if (until !== undefined) return covers(run, until) ? run.bases.findLast(({ dateMs }) => dateMs <= until) : undefined;
+  if (until !== undefined) return run.covers(until) ? run.bases.findLast(({ dateMs }) => dateMs <= until) : undefined;
   if (beforeIndex === undefined) return run.bases.at(-1);
   return beforeIndex <= run.end.last + 1 ? run.bases.findLast(({ last }) => last < beforeIndex) : undefined;
 }
@@ -71,5 +72,5 @@ function whyNot(runs: readonly Run[], { until, beforeIndex }: Target): string {
   const [before, run] = [runs[at - 1], runs[at]!];
   if (before) return `it has a gap from ${dateText(before.end.dateMs)} on: ${gapBetween(before, run)}`;
   const first = runs.find(({ bases }) => bases.length > 0)?.bases[0];
-  return first ? `it begins at ${place(first)}` : `it has no base for the segments from ${run.segments[0]!.key} on`;
+  return first ? `it begins at ${place(first)}` : `it has no base for the segments from ${run.start.key} on`;
 }

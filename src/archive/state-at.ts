@@ -21,9 +21,11 @@ import { piecesAfter } from '../store/rounds.js';
 import { LARGEST_CHUNK } from '../store/snapshot.js';
 import type { Store } from '../store/store.js';
 import { CliError } from '../terminal/report.js';
-import type { Stored } from './catalog.js';
+import type { Run } from './catalog.js';
+import type { Stored } from './names.js';
 import { type Archive, getBase, nameIn, readSegment } from './objects.js';
 import { planFor, type Target } from './plan.js';
+import { type Fetched, readAhead } from './read-ahead.js';
 
 export interface ArchivedState extends Backup {
   /** Holds the state, and writes the chunks when they are read. */
@@ -37,9 +39,8 @@ export async function stateAt(archive: Archive, target: Target): Promise<Archive
   const { run, base } = await planFor(archive.storage, target);
   const { store, dateMs } = await load(archive, base);
   const replay = new Replay(store, { dateMs, savedMs: base.dateMs }, target);
-  for (const segment of run.segments) {
-    // Most segments of an idle cluster add nothing, but the last one is the proof that nothing is missing.
-    if (segment.last > replay.staged || segment === run.end) await replay.read(archive, segment);
+  for (const segment of readAhead(archive.storage, segmentsAfter(base, run))) {
+    await replay.read(archive, segment);
     if (replay.isOver) break;
   }
   // Without a later entry, a base may be that proof.
@@ -52,6 +53,15 @@ export async function stateAt(archive: Archive, target: Target): Promise<Archive
   const header = { dataVersion, dateMs: replay.dateMs, savedMs, cluster, state: store.snapshotBegin() };
   store.snapshotEnd();
   return { header, chunks: chunksOf(store), store, endMs: end.dateMs };
+}
+
+/** Most segments of an idle cluster add nothing, but the last one is the proof that nothing is missing. */
+function* segmentsAfter(base: Stored, run: Run): Generator<Stored> {
+  let reached = base.last;
+  for (const segment of run.segments()) {
+    if (segment.last > reached || (segment.dateMs === run.end.dateMs && segment.key === run.end.key)) yield segment;
+    reached = Math.max(reached, segment.last);
+  }
 }
 
 async function load(archive: Archive, base: Stored): Promise<{ store: Store; dateMs: number }> {
@@ -97,10 +107,10 @@ class Replay {
     this.savedMs = base.savedMs;
   }
 
-  read(archive: Archive, segment: Stored): Promise<void> {
+  read(archive: Archive, segment: Fetched): Promise<void> {
     return readSegment(archive, segment, {
       entry: (entry, header) => this.#entry(entry, header),
-      mark: (mark) => this.#check(mark, nameIn(archive, segment)),
+      mark: (mark) => this.#check(mark, nameIn(archive, segment.object)),
     });
   }
 

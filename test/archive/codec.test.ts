@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { gunzipSync } from 'node:zlib';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { describe, expect, it } from 'vitest';
-import { seal, suffixOf, unseal } from '../../src/archive/codec.js';
+import { seal, unseal } from '../../src/archive/codec.js';
 import { CliError } from '../../src/terminal/report.js';
 import { bytesOf } from './storage-contract.js';
 
@@ -10,7 +10,10 @@ const [identity, other] = [await generateIdentity(), await generateIdentity()];
 const withAge = { recipients: [await identityToRecipient(identity)], identities: [other, identity] };
 const plain = randomBytes(150_000);
 
-describe.each([{}, withAge].map((keys) => [suffixOf(keys), keys] as const))('an object %s', (_, keys) => {
+describe.each([
+  ['.gz', {}],
+  ['.gz.age', withAge],
+])('an object %s', (_, keys) => {
   const read = (...pieces: Uint8Array[]) => bytesOf(unseal(pieces, 'the/object', keys));
 
   it.each([0, plain.length])('of %i bytes comes back, however it is split', async (size) => {

@@ -6,10 +6,10 @@ import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { listObjects } from '../../src/archive/catalog.js';
 import { openStorage } from '../../src/archive/storage.js';
 import { Client } from '../../src/client/client.js';
 import { Cluster, hangMs, Program, until } from '../support/cluster.js';
+import { listObjects } from './list-objects.js';
 import { valuesAt } from './states.js';
 
 const accounts = 10;

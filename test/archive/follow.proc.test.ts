@@ -1,11 +1,12 @@
 /** `backup follow` and `backup list` on real processes. */
-import { readdirSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { listObjects } from '../../src/archive/catalog.js';
+import { keyOf } from '../../src/archive/names.js';
 import { openStorage } from '../../src/archive/storage.js';
 import { Client } from '../../src/client/client.js';
 import { Cluster, hangMs, Program, runProgram, until } from '../support/cluster.js';
+import { listObjects } from './list-objects.js';
 import { valuesAt } from './states.js';
 
 let cluster: Cluster;
@@ -33,7 +34,7 @@ async function stored(folder: string): Promise<void> {
     // An idle cluster gets fewer segments.
     await client.set('tick', 'v');
     const objects = await listObjects(storage);
-    const base = objects.find(({ kind }) => kind === 'base');
+    const base = objects.find(({ kind, last }) => kind === 'base' && last > 0);
     return objects.some(({ kind, dateMs }) => kind === 'segment' && base && dateMs > Math.max(nowMs, base.dateMs));
   });
 }
@@ -71,16 +72,25 @@ it('continues after a kill without a gap, and undoes a deletion', async () => {
   expect(late).toMatchObject({ code: 1, stderr: expect.stringMatching(/^.*it ends at .*\n$/) });
 });
 
-it('deletes what --keep does not need, and no other file', async () => {
+it('deletes what --keep does not need, and no other file or history', async () => {
   const folder = join(cluster.folder, 'kept');
+  // Its indexes and dates lie before everything that the followed cluster keeps.
+  const lost = '0'.repeat(32);
+  const lostKeys = (['base', 'segment', 'base'] as const).map((kind, dateMs) =>
+    keyOf({ kind, cluster: lost, after: 0, last: 0, dateMs }, false),
+  );
+  mkdirSync(join(folder, lost), { recursive: true });
+  for (const key of lostKeys) writeFileSync(join(folder, key), '');
   const follower = follow(folder, '--keep', '1s');
   await stored(folder);
   const storage = await openStorage(folder);
-  const base = (await listObjects(storage)).find(({ kind }) => kind === 'base')!;
+  const base = (await listObjects(storage)).find((object) => object.kind === 'base' && object.cluster !== lost)!;
   writeFileSync(join(folder, base.cluster, 'notes.txt'), '');
   await until('the base is deleted', hangMs, async () => !(await listObjects(storage)).some((o) => o.key === base.key));
   follower.signal('SIGTERM');
   expect((await follower.finish()).code, follower.stderr).toBe(0);
+  expect(follower.stderr).toMatch(/warn {2}keeping the last 1 second; older backups .* will be deleted/);
+  expect(readdirSync(join(folder, lost))).toHaveLength(lostKeys.length);
   expect(readdirSync(join(folder, base.cluster))).toContain('notes.txt');
   expect(await valuesAt({ storage, keys: {} })).toMatchObject({ tick: 'v' });
 });

@@ -1,7 +1,7 @@
 /** `backup follow` begins anew when the log has moved on without it, and when the cluster is restored. */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { historiesOf, listObjects } from '../../src/archive/catalog.js';
+import { listHistories } from '../../src/archive/catalog.js';
 import { openStorage } from '../../src/archive/storage.js';
 import { Client } from '../../src/client/client.js';
 import { Cluster, hangMs, NodePlace, Program, runProgram, until } from '../support/cluster.js';
@@ -14,7 +14,7 @@ it('shows a gap and refuses its dates, and keeps the history of a restored clust
   const storage = await openStorage(folder);
   const restorable = (count: number) =>
     until(`${count} runs have a base and segments`, hangMs, async () => {
-      const runs = [...historiesOf(await listObjects(storage)).values()].flat();
+      const runs = (await listHistories(storage)).flatMap((history) => history.runs);
       return runs.filter(({ bases, end }) => bases.length > 0 && end.kind === 'segment').length === count;
     });
   const follower = new Program(['backup', 'follow', folder, '--at', node.address, '--interval', '1s']);

@@ -1,43 +1,17 @@
 /** An archive restores the moment that is asked for, or names what is wrong with it; and retention keeps it so. */
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { keyOf, listObjects, obsolete, type Stored } from '../../src/archive/catalog.js';
+import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { Stored } from '../../src/archive/names.js';
 import { type Archive, type Marked, putBase, putSegment } from '../../src/archive/objects.js';
-import type { Body, Storage } from '../../src/archive/storage.js';
+import { Retention } from '../../src/archive/retention.js';
 import { RecordOffset, readHeader, stampedMs } from '../../src/log/record.js';
 import { FrameEncoder, FrameKind } from '../../src/replica/backup/file.js';
 import { decodeBackup } from '../../src/replica/backup/transfer.js';
 import { BackupClient } from '../../src/sim/backup-client.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { FeedClient } from '../../src/sim/feed-client.js';
+import { MemoryStorage } from './memory-storage.js';
 import { valuesAt } from './states.js';
-
-class MemoryStorage implements Storage {
-  readonly name = 'archive';
-  readonly objects: Map<string, Buffer>;
-
-  constructor(...others: readonly MemoryStorage[]) {
-    this.objects = new Map(others.flatMap(({ objects }) => [...objects]));
-  }
-
-  async *list(prefix: string) {
-    for (const [key, { length }] of this.objects) if (key.startsWith(prefix)) yield { key, bytes: length };
-  }
-
-  async *get(key: string) {
-    yield this.objects.get(key)!;
-  }
-
-  async put(key: string, body: Body): Promise<void> {
-    const pieces: Uint8Array[] = [];
-    for await (const piece of body) pieces.push(piece);
-    this.objects.set(key, Buffer.concat(pieces));
-  }
-
-  async delete(key: string): Promise<void> {
-    this.objects.delete(key);
-  }
-}
 
 /** Segment n sets the key `n` to n. Bases follow the segments 0 and 3. The last segment is idle. */
 async function record(seed: string) {
@@ -179,11 +153,13 @@ describe('a well-formed segment', () => {
 });
 
 describe('retention', () => {
-  const strangers = (): string[] => [`${own.id}/notes.txt`, `${keyOf(own.bases[0]!, {})}.copy`];
+  const strangers = (): string[] => [`${own.id}/notes.txt`, `${own.bases[0]!.key}.copy`];
 
   async function prune(sinceMs: number): Promise<void> {
-    for (const { key } of obsolete(await listObjects(archive.storage, own.id), sinceMs))
-      await archive.storage.delete(key);
+    const clock = vi.spyOn(Date, 'now').mockReturnValue(sinceMs + 1_000);
+    onTestFinished(() => clock.mockRestore());
+    const newest = { ...own.bases[1]!, dateMs: Number.POSITIVE_INFINITY };
+    await new Retention(archive.storage, 1_000, () => {}).prune(newest, () => false);
   }
 
   it('keeps every moment of its window', async () => {
@@ -198,7 +174,7 @@ describe('retention', () => {
   it('leaves other files, and other clusters', async () => {
     archive = { storage: new MemoryStorage(own.storage, other.storage), keys: {} };
     for (const key of strangers()) await archive.storage.put(key, []);
-    await prune(Number.POSITIVE_INFINITY);
+    await prune(dateOf(6) + 86_400_000);
     const kept = [...strangers(), ...other.storage.objects.keys()];
     expect([...archive.storage.objects.keys()]).toEqual(expect.arrayContaining(kept));
     expect(archive.storage.objects.has(own.bases[0]!.key)).toBe(false);

@@ -13,14 +13,15 @@ export const bytesOf = async (body: Body): Promise<Buffer> => Buffer.concat(awai
 
 /** `open` returns an empty storage. `largeBytes`: a size that takes the storage's path for large objects. */
 export function storageContract(open: () => Promise<Storage>, largeBytes: number): void {
-  it('lists by prefix, in the order of the keys, with sizes', async () => {
+  it('lists by prefix, with sizes', async () => {
     const storage = await open();
     expect(await all(storage.list(''))).toEqual([]);
     const keys = ['a-1', 'a/b/1', 'a/c', 'ab', 'b/2030-01-31T14.04Z x&y+<é>%20.gz'];
     for (const key of keys.toReversed()) await storage.put(key, [Buffer.from(key)]);
-    expect(await all(storage.list(''))).toEqual(keys.map((key) => ({ key, bytes: Buffer.byteLength(key) })));
+    const listed = async (prefix: string) => (await all(storage.list(prefix))).sort((a, b) => (a.key < b.key ? -1 : 1));
+    expect(await listed('')).toEqual(keys.map((key) => ({ key, bytes: Buffer.byteLength(key) })));
     for (const prefix of ['a', 'a/', 'a/b', 'b/2030', 'c/'])
-      expect((await all(storage.list(prefix))).map(({ key }) => key)).toEqual(keys.filter((k) => k.startsWith(prefix)));
+      expect((await listed(prefix)).map(({ key }) => key)).toEqual(keys.filter((k) => k.startsWith(prefix)));
     for (const key of keys) expect(`${await bytesOf(storage.get(key))}`).toBe(key);
   });
 

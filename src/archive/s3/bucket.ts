@@ -92,9 +92,12 @@ export class Bucket {
   }
 
   /** Continues where a connection has broken, which is safe because objects never change. */
-  async *download(key: string): AsyncGenerator<Uint8Array> {
+  async *download(key: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     for (let [read, failures] = [0, 0]; ; ) {
+      signal?.throwIfAborted();
       const control = new AbortController();
+      const cancel = (): void => control.abort();
+      signal?.addEventListener('abort', cancel);
       // A slow consumer is not the server's silence, so only the waits are timed.
       const timed = <T>(wait: Promise<T>): Promise<T> => {
         const timer = setTimeout(() => control.abort(new DOMException('', 'TimeoutError')), silenceMs);
@@ -112,7 +115,8 @@ export class Bucket {
       } catch (error) {
         await this.#pause(error as Error, ++failures);
       } finally {
-        control.abort();
+        signal?.removeEventListener('abort', cancel);
+        cancel();
       }
     }
   }

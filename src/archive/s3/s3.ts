@@ -30,7 +30,6 @@ class S3Storage implements Storage {
   }
 
   async *list(prefix: string): AsyncGenerator<{ key: string; bytes: number }> {
-    const found: { key: string; bytes: number }[] = [];
     const failed = (why: string): never => {
       throw new CliError(`cannot list ${this.name}: ${why}`);
     };
@@ -39,20 +38,21 @@ class S3Storage implements Storage {
       const query = { 'list-type': '2', prefix: this.#root + prefix, ...(token && { 'continuation-token': token }) };
       const { xml } = await this.#bucket.ask({ method: 'GET', key: '', query }).catch(({ message }) => failed(message));
       if (!xml.includes('</ListBucketResult>')) failed('the server does not answer as S3 does; check AWS_ENDPOINT_URL');
-      for (const [item] of xml.matchAll(/<Contents>.*?<\/Contents>/gs))
-        found.push({ key: textIn(item, 'Key')!.slice(this.#root.length), bytes: Number(textIn(item, 'Size')) });
+      for (const [item] of xml.matchAll(/<Contents>.*?<\/Contents>/gs)) {
+        const key = textIn(item, 'Key')!.slice(this.#root.length);
+        // Consoles make empty objects that stand for folders.
+        if (key !== '' && !key.endsWith('/')) yield { key, bytes: Number(textIn(item, 'Size')) };
+      }
       token =
         textIn(xml, 'IsTruncated') === 'true'
           ? textIn(xml, 'NextContinuationToken') || failed('the server sends only a part of the list')
           : undefined;
     } while (token);
-    // Consoles make empty objects that stand for folders. Not every server sorts.
-    yield* found.filter(({ key }) => !/(^|\/)$/.test(key)).sort((a, b) => (a.key < b.key ? -1 : 1));
   }
 
-  async *get(key: string): AsyncGenerator<Uint8Array> {
+  async *get(key: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     try {
-      yield* this.#bucket.download(this.#root + key);
+      yield* this.#bucket.download(this.#root + key, signal);
     } catch (error) {
       throw this.#failure('read', key, error);
     }

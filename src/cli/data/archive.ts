@@ -3,6 +3,7 @@ import { gapBetween, type Run } from '../../archive/catalog.js';
 import { encrypterFor } from '../../archive/encryption.js';
 import { Follower } from '../../archive/follower.js';
 import { historiesIn } from '../../archive/plan.js';
+import { Retention } from '../../archive/retention.js';
 import { openStorage } from '../../archive/storage.js';
 import { dateText } from '../../env/date-text.js';
 import { formatBytes } from '../../protocol/shortage.js';
@@ -28,12 +29,13 @@ export async function runFollow(location: string, flags: FollowFlags): Promise<v
   onOrphaned(stop);
   const { signal } = controller;
   const log = logToStderr('info');
-  await new Follower({ archive, addresses, keepMs, intervalMs, signal, log }).run().finally(stopListening);
+  const retention = keepMs === undefined ? undefined : new Retention(archive.storage, keepMs, log);
+  await new Follower({ archive, addresses, retention, intervalMs, signal, log }).run().finally(stopListening);
 }
 
 /** `from` is null if the run has no base, and so restores nothing. `gap`: what is missing before it. */
 function factsOf(run: Run, before: Run | undefined) {
-  const { bases, segments, end } = run;
+  const { bases, segmentCount, bytes, end } = run;
   const [first] = bases;
   return {
     from: first ? dateText(first.dateMs) : null,
@@ -41,8 +43,8 @@ function factsOf(run: Run, before: Run | undefined) {
     firstIndex: first?.last ?? null,
     lastIndex: end.last,
     bases: bases.length,
-    segments: segments.length,
-    bytes: [...bases, ...segments].reduce((sum, { bytes }) => sum + bytes, 0),
+    segments: segmentCount,
+    bytes,
     gap: before ? gapBetween(before, run) : null,
   };
 }
@@ -54,8 +56,8 @@ function linesOf({ from, to, firstIndex, lastIndex, bases, segments, bytes, gap 
 }
 
 export async function runList(location: string, isJson: boolean): Promise<void> {
-  const clusters = (await historiesIn(await openStorage(location))).map((runs) => ({
-    cluster: runs[0]!.cluster,
+  const clusters = (await historiesIn(await openStorage(location))).map(({ cluster, runs }) => ({
+    cluster,
     ranges: runs.map((run, at) => factsOf(run, runs[at - 1])),
   }));
   const lines = clusters.flatMap(({ cluster, ranges }) => [`cluster ${cluster}`, ...ranges.flatMap(linesOf)]);

@@ -14,7 +14,8 @@ function periodIn(text: string): number | undefined {
 /** A period such as 12h or 7d, in ms. */
 export function period(text: string): number {
   const ms = periodIn(text);
-  if (!ms) throw new InvalidArgumentError('It should be a time with its unit, such as 12h or 7d.');
+  if (!ms)
+    throw new InvalidArgumentError('It should be a time with its unit, such as 12h or 7d; write 3 months as 90d.');
   return ms;
 }
 

@@ -1,8 +1,8 @@
 /** One `backup follow` runs through all faults. Its archive must restore a counter as it was at given moments. */
 import { join } from 'node:path';
-import { listObjects } from '../../../src/archive/catalog.js';
 import { openStorage } from '../../../src/archive/storage.js';
 import { connect } from '../../../src/client/client.js';
+import { listObjects } from '../../archive/list-objects.js';
 import { Program, runProgram } from '../../support/cluster.js';
 import { patienceMs, type Workload } from '../task.js';
 

@@ -1,0 +1,78 @@
+/**
+ * `--keep`: deletes the objects that no moment in the retention period needs.
+ *
+ * Invariant: it deletes only objects of the cluster that is being followed. The history of another cluster may be the
+ * only copy of lost data.
+ */
+import { dateText } from '../env/date-text.js';
+import type { NodeLog } from '../replica/options.js';
+import { counted } from '../transfer/streams.js';
+import { inLogOrder, objectsIn, type Stored } from './names.js';
+import type { Storage } from './storage.js';
+
+const hourMs = 3_600_000;
+const units = [
+  ['day', 24 * hourMs],
+  ['hour', hourMs],
+  ['minute', 60_000],
+] as const;
+
+function periodText(ms: number): string {
+  const [unit, unitMs] = units.find(([, size]) => ms % size === 0) ?? ['second', 1_000];
+  return counted(ms / unitMs, unit);
+}
+
+export class Retention {
+  readonly keepMs: number;
+  readonly #storage: Storage;
+  readonly #log: NodeLog;
+  #notBefore = 0;
+
+  /** Logs the period. A short one may be a mistake, so the operator gets that long to stop the program. */
+  constructor(storage: Storage, keepMs: number, log: NodeLog) {
+    this.keepMs = keepMs;
+    this.#storage = storage;
+    this.#log = log;
+    const period = periodText(keepMs);
+    const text = `keeping the last ${period}; older backups of this cluster will be deleted`;
+    if (keepMs >= hourMs) log('info', text, { event: 'archive.retention' });
+    else {
+      this.#notBefore = performance.now() + keepMs;
+      const advice = `To keep them, stop this command within ${period}. In --keep, m means minutes; 3 months are 90d`;
+      log('warn', `${text}. ${advice}`, { event: 'archive.retention' });
+    }
+  }
+
+  /** A busy cluster takes a base every few seconds, and pruning lists the whole history. */
+  get mayPrune(): boolean {
+    return performance.now() >= this.#notBefore;
+  }
+
+  async prune({ cluster, dateMs }: Stored, isStopped: () => boolean): Promise<void> {
+    this.#notBefore = performance.now() + Math.min(hourMs, this.keepMs);
+    // One clock that runs ahead must not shorten the window.
+    const sinceMs = Math.min(dateMs, Date.now()) - this.keepMs;
+    let count = 0;
+    for await (const { key } of obsolete(this.#storage, cluster, sinceMs)) {
+      if (isStopped()) return;
+      await this.#storage.delete(key);
+      count++;
+    }
+    const text = `deleted ${counted(count, 'object')} that no moment since ${dateText(sinceMs)} needs`;
+    if (count > 0) this.#log('info', text, { event: 'archive.pruned' });
+  }
+}
+
+/**
+ * The objects of one cluster that no moment from `sinceMs` on needs: those before the newest base up to that date.
+ * Bases come first, so that an interrupted deletion leaves no base whose segments are missing.
+ */
+async function* obsolete(storage: Storage, cluster: string, sinceMs: number): AsyncGenerator<Stored> {
+  const bases: Stored[] = [];
+  for await (const base of objectsIn(storage, `${cluster}/base-`)) bases.push(base);
+  const kept = bases.sort(inLogOrder).findLast(({ dateMs }) => dateMs <= sinceMs);
+  if (!kept) return;
+  const isOlder = ({ last, dateMs }: Stored): boolean => last <= kept.last && dateMs < kept.dateMs;
+  yield* bases.filter(isOlder);
+  for await (const segment of objectsIn(storage, `${cluster}/segment-`)) if (isOlder(segment)) yield segment;
+}
