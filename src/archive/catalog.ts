@@ -9,11 +9,16 @@ import { inLogOrder, objectsIn, type Stored } from './names.js';
 import { SegmentTable } from './segment-table.js';
 import type { Storage } from './storage.js';
 
+const reachesBeyond = ({ last, dateMs }: Stored, end: Stored | undefined): boolean =>
+  !end || last > end.last || (last === end.last && dateMs > end.dateMs);
+
 export class Run {
   readonly cluster: string;
   readonly after: number;
   /** The object that reaches furthest. */
   end: Stored;
+  /** The segment that reaches furthest. */
+  lastSegment: Stored | undefined;
   /** In the order of the log. */
   readonly bases: Stored[] = [];
   segmentCount = 0;
@@ -31,11 +36,11 @@ export class Run {
 
   /** Objects must come in the order of the log. */
   add(object: Stored): void {
-    const { end } = this;
     if (object.kind === 'base') this.bases.push(object);
     else this.segmentCount++;
     this.bytes += object.bytes;
-    if (object.last > end.last || (object.last === end.last && object.dateMs > end.dateMs)) this.end = object;
+    if (reachesBeyond(object, this.end)) this.end = object;
+    if (object.kind === 'segment' && reachesBeyond(object, this.lastSegment)) this.lastSegment = object;
   }
 
   /** In the order of the log. */

@@ -1,7 +1,7 @@
 /** Compresses and encrypts objects, in the formats of `gzip` and `age`, so that these two programs can read them. */
 import { pipeline, Readable, type Transform } from 'node:stream';
 import { createGunzip, createGzip } from 'node:zlib';
-import { CliError } from '../terminal/report.js';
+import { Damaged } from './damaged.js';
 import { decrypted, encrypted } from './encryption.js';
 import type { Body } from './types.js';
 
@@ -34,7 +34,7 @@ export async function* unseal(body: Body, name: string, { identities }: Keys): A
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (!code?.startsWith('Z_')) throw error;
-    throw new CliError(`${name} is ${code === 'Z_BUF_ERROR' ? 'truncated' : 'damaged'} (gzip: ${message})`);
+    throw new Damaged(`${name} is ${code === 'Z_BUF_ERROR' ? 'truncated' : 'damaged'} (gzip: ${message})`);
   }
 }
 

@@ -5,6 +5,7 @@ import { mkdir, open, opendir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { CliError } from '../terminal/report.js';
 import { whyNoFile } from '../transfer/streams.js';
+import { Damaged } from './damaged.js';
 import type { Body, Storage } from './types.js';
 
 const temporaryName = (): string => `.distributed-${randomBytes(8).toString('hex')}.partial`;
@@ -36,7 +37,8 @@ export class DirectoryStorage implements Storage {
     try {
       yield* createReadStream(join(this.#root, key), { signal });
     } catch (error) {
-      throw this.#failure('read', key, error);
+      const failure = this.#failure('read', key, error);
+      throw (error as NodeJS.ErrnoException).code === 'EIO' ? new Damaged(failure.message) : failure;
     }
   }
 

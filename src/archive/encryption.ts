@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { CliError } from '../terminal/report.js';
 import { whyNoFile } from '../transfer/streams.js';
+import { Damaged } from './damaged.js';
 import { type Encrypter, loadOptional } from './optional.js';
 
 async function loadAge() {
@@ -72,8 +73,8 @@ export async function* decrypted(
     if (error instanceof CliError) throw error;
     const { message } = error as Error;
     if (/no identity matched/.test(message))
-      throw new CliError(`${name} is encrypted to another key than those of --identity, or is damaged`);
-    throw new CliError(`${name} is damaged or truncated (age: ${message})`);
+      throw new Damaged(`${name} is encrypted to another key than those of --identity, or is damaged`);
+    throw new Damaged(`${name} is damaged or truncated (age: ${message})`);
   } finally {
     await body[Symbol.asyncIterator]().return?.();
   }

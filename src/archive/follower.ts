@@ -8,24 +8,29 @@
  *   begins, whose feed is open before its base is asked for, so the base lies inside the run.
  * - An error before the first stored segment ends the program: it most likely comes from a wrong flag. After that, the
  *   program tries again for ever.
+ * - A stop stores every write that was acknowledged before it, or warns that it could not.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress } from '../client/address.js';
 import { CliError } from '../terminal/report.js';
 import { type BaseOptions, Bases } from './bases.js';
 import { listHistories } from './catalog.js';
-import { type LogFeed, openFeed, type Position, resumeFeed } from './log-feed.js';
+import { firstPart, type LogFeed, openFeed, type Position, resumeFeed } from './log-feed.js';
+import { objectsIn } from './names.js';
 import { type Marked, putSegment } from './objects.js';
+import type { Storage } from './storage.js';
 
 /** An idle cluster gets a segment after so many intervals. It proves that nothing was written. */
 const idleIntervals = 6;
 const maxSegmentBytes = 16 * 1024 ** 2;
 const pauseMs = 1_000;
+/** Supervisors kill a process 10 s after they have asked it to stop, or later. */
+const lastReadMs = 5_000;
 /** An error that repeats is logged this often. */
 const repeatMs = 60_000;
 
 export interface FollowOptions extends BaseOptions {
-  /** Ends the work, after storing what has arrived. */
+  /** Ends the work, after storing the writes up to that moment. */
   readonly signal: AbortSignal;
 }
 
@@ -54,8 +59,9 @@ export class Follower {
     try {
       while (!signal.aborted) {
         await this.#read().catch((error: unknown) => (signal.aborted ? undefined : this.#survive(error)));
-        await this.#store();
+        if (!signal.aborted) await this.#store();
       }
+      await this.#finish();
     } finally {
       await this.#bases?.stop();
     }
@@ -76,6 +82,7 @@ export class Follower {
       for await (const part of feed.parts) {
         this.#add(part);
         if (this.#isDue) await this.#store();
+        if (signal.aborted) return;
         this.#bases!.check(part.mark.dateMs);
         this.#report(feed);
       }
@@ -83,6 +90,30 @@ export class Follower {
       signal.removeEventListener('abort', feed.close);
       feed.close();
     }
+  }
+
+  /**
+   * A feed is up to a second behind, or more if it has not been read. The first mark of a new feed follows every write
+   * that is acknowledged by now, whatever the clocks say.
+   */
+  async #finish(): Promise<void> {
+    if (!this.#position) return;
+    const { log } = this.#options;
+    const from = { cluster: this.#position.cluster, after: this.#parts.at(-1)?.mark.index ?? this.#position.after };
+    const timeout = sleep(lastReadMs, new CliError(`no node has sent them within ${lastReadMs / 1_000} s`), {
+      ref: false,
+    });
+    const last = await Promise.race([firstPart(this.#addresses, from).catch((error: Error) => error), timeout]);
+    if (last instanceof Error)
+      log('warn', `stopping without the writes after entry ${from.after}, if there are any: ${last.message}`, {
+        event: 'archive.incomplete',
+      });
+    else this.#add(last);
+    await this.#store();
+    if (!this.#bases!.newest)
+      log('warn', 'stopping before a base is stored, so the newest segments restore nothing until the next start', {
+        event: 'archive.incomplete',
+      });
   }
 
   async #open(): Promise<LogFeed> {
@@ -102,12 +133,23 @@ export class Follower {
     }
     feed.close();
     const runs = (await listHistories(archive.storage, cluster))[0]?.runs ?? [];
+    await this.#warnOfOtherCluster(cluster, runs.length === 0);
     // A base may be ahead of the segments, which still have to reach it.
     const run = runs.findLast(({ segmentCount }) => segmentCount > 0);
     this.#position = { cluster, after: run?.end.last ?? after };
     const continued = runs.filter((one) => one.after >= (run?.after ?? after));
     this.#bases = new Bases(this.#options, cluster, continued);
     return this.#open();
+  }
+
+  /** A new cluster id may mean that all disks were lost, and that an orchestrator has started an empty cluster. */
+  async #warnOfOtherCluster(cluster: string, isNewToArchive: boolean): Promise<void> {
+    const { archive, log } = this.#options;
+    const earlier = this.#position?.cluster ?? (isNewToArchive ? await anyCluster(archive.storage) : undefined);
+    if (earlier === undefined || earlier === cluster) return;
+    const text = `the cluster id has changed to ${cluster}; the earlier history, of cluster ${earlier}, is kept`;
+    const advice = 'if its data was lost, pass that id to backup restore --cluster; backup list shows all histories';
+    log('warn', `${text}; ${advice}`, { event: 'archive.cluster-changed' });
   }
 
   #add({ entries, mark }: Marked): void {
@@ -161,4 +203,14 @@ export class Follower {
     }
     await sleep(pauseMs, undefined, { signal }).catch(() => {});
   }
+}
+
+/** The cluster of the first object in a listing. It serves only a warning, so a failure must not stop the backup. */
+async function anyCluster(storage: Storage): Promise<string | undefined> {
+  try {
+    for await (const { cluster } of objectsIn(storage)) return cluster;
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+  }
+  return undefined;
 }

@@ -43,6 +43,13 @@ export function resumeFeed(addresses: readonly Address[], from: Position): Promi
   });
 }
 
+/** The entries from a position up to the present. */
+export async function firstPart(addresses: readonly Address[], from: Position): Promise<Marked> {
+  const feed = await openFeed(addresses, from);
+  const first = await feed.parts[Symbol.asyncIterator]().next().finally(feed.close);
+  return first.value;
+}
+
 async function* partsOf({ name, bytes }: Accepted): AsyncGenerator<Marked> {
   const decoder = new FrameDecoder('the feed');
   let entries: Uint8Array[] = [];

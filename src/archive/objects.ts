@@ -19,6 +19,7 @@ import {
 import { decodeBackup } from '../replica/backup/transfer.js';
 import { CliError } from '../terminal/report.js';
 import { type Keys, seal, unseal } from './codec.js';
+import { Damaged } from './damaged.js';
 import { type Described, keyOf, type Stored } from './names.js';
 import type { Fetched } from './read-ahead.js';
 import type { Body, Storage } from './storage.js';
@@ -54,9 +55,9 @@ async function put({ storage, keys }: Archive, described: Described, body: Body)
 }
 
 function checkName(name: string, named: Described, found: Omit<Described, 'kind'>): void {
-  if (found.cluster !== named.cluster) throw new CliError(`${name} belongs to another cluster, ${found.cluster}`);
+  if (found.cluster !== named.cluster) throw new Damaged(`${name} belongs to another cluster, ${found.cluster}`);
   if (found.after !== named.after || found.last !== named.last || found.dateMs !== named.dateMs)
-    throw new CliError(`${name} is not the object that its name says; it was renamed or overwritten`);
+    throw new Damaged(`${name} is not the object that its name says; it was renamed or overwritten`);
 }
 
 function describeBase({ cluster, state, savedMs, dateMs }: BackupHeader): Described {
@@ -66,11 +67,17 @@ function describeBase({ cluster, state, savedMs, dateMs }: BackupHeader): Descri
 export const putBase = (archive: Archive, backup: Backup): Promise<Stored> =>
   put(archive, describeBase(backup.header), encodeBackup(backup));
 
-export async function getBase(archive: Archive, base: Stored): Promise<Backup> {
+export async function getBase(archive: Archive, base: Stored, signal?: AbortSignal): Promise<Backup> {
   const name = nameIn(archive, base);
-  const backup = await decodeBackup(unseal(archive.storage.get(base.key), name, archive.keys), name);
+  const backup = await decodeBackup(unseal(archive.storage.get(base.key, signal), name, archive.keys), name);
   checkName(name, base, describeBase(backup.header));
   return backup;
+}
+
+/** Reads only the beginning of a base. */
+export async function getBaseHeader(archive: Archive, base: Stored): Promise<BackupHeader> {
+  const control = new AbortController();
+  return (await getBase(archive, base, control.signal).finally(() => control.abort())).header;
 }
 
 /** `parts` has at least one mark, and begins with the entry after `after`. */

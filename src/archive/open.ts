@@ -1,6 +1,5 @@
 /** Opens what `backup verify`, `backup restore` and `export --from` read. */
 import { existsSync, statSync } from 'node:fs';
-import { dateText } from '../env/date-text.js';
 import { dateOf, type OpenedBackup } from '../replica/backup/file.js';
 import { decodeBackup } from '../replica/backup/transfer.js';
 import { CliError, tell } from '../terminal/report.js';
@@ -16,27 +15,29 @@ export interface OpenOptions extends Target {
   readonly identity?: string | undefined;
 }
 
+export interface Opened extends OpenedBackup {
+  /** The damaged bases of an archive, in whose place an older one was used. */
+  readonly damaged?: readonly string[];
+}
+
 /**
  * `location`: an archive, a backup, which may be gzipped and encrypted, or `-`. Damage may show only at the end of the
  * chunks.
  */
-export async function openBackup(location: string, options: OpenOptions): Promise<OpenedBackup> {
+export async function openBackup(location: string, options: OpenOptions): Promise<Opened> {
   const keys = { identities: readIdentities(options.identity) };
-  if (location !== '-' && isArchive(location)) return await openMoment(location, keys, options);
+  if (location !== '-' && isArchive(location)) return await openArchive(location, keys, options);
   const isThere = location === '-' || existsSync(location);
   if (isThere && (options.until ?? options.beforeIndex ?? options.cluster) !== undefined)
     throw new CliError(`${nameOf(location)} is one backup; --until, --before-index and --cluster need an archive`, 2);
   return await openFile(location, keys);
 }
 
-async function openMoment(location: string, keys: Keys, target: Target): Promise<OpenedBackup> {
+async function openArchive(location: string, keys: Keys, target: Target): Promise<Opened> {
   const storage = await openStorage(location);
-  const { stateAt } = await import('./state-at.js');
-  const { endMs, ...backup } = await stateAt({ storage, keys }, target);
-  const { header } = backup;
-  const chosen = `${dateOf(header)}, after entry ${header.state.applied} of cluster ${header.cluster}`;
-  tell(`chose ${chosen}; the archive goes on to ${dateText(endMs)}`);
-  return { ...backup, name: `${storage.name} at ${dateOf(header)}` };
+  const { openMoment } = await import('./moment.js');
+  const state = await openMoment({ storage, keys }, target, tell);
+  return { ...state, name: `${storage.name} at ${dateOf(state.header)}` };
 }
 
 async function openFile(path: string, keys: Keys): Promise<OpenedBackup> {

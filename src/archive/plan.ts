@@ -6,7 +6,7 @@
  */
 import { dateText } from '../env/date-text.js';
 import { CliError } from '../terminal/report.js';
-import { gapBetween, type History, listHistories, type Run } from './catalog.js';
+import { gapBetween, type History, type Run } from './catalog.js';
 import type { Stored } from './names.js';
 import type { Storage } from './storage.js';
 
@@ -21,12 +21,15 @@ export interface Target {
 
 export interface Plan {
   readonly run: Run;
-  readonly base: Stored;
+  /** Each of these leads to the moment. The newest comes first, and there is at least one. */
+  readonly bases: readonly Stored[];
+  readonly target: Target;
+  /** The last moment of an earlier run, for the error if all bases are damaged. */
+  readonly earlierMs?: number | undefined;
 }
 
 /** The histories whose cluster id begins with `cluster`. Throws CliError if there are none. */
-export async function historiesIn(storage: Storage, cluster = ''): Promise<History[]> {
-  const all = await listHistories(storage);
+export function selectHistories(storage: Storage, all: readonly History[], cluster = ''): History[] {
   if (all.length === 0) throw new CliError(`${storage.name} holds no archive; distributed backup follow writes one`);
   const histories = all.filter((history) => history.cluster.startsWith(cluster));
   if (histories.length === 0)
@@ -34,21 +37,22 @@ export async function historiesIn(storage: Storage, cluster = ''): Promise<Histo
   return histories;
 }
 
-export async function planFor(storage: Storage, target: Target): Promise<Plan> {
-  const histories = await historiesIn(storage, target.cluster);
+export function planFor(storage: Storage, histories: readonly History[], target: Target): Plan {
   const { until, beforeIndex } = target;
   const isNewest = until === undefined && beforeIndex === undefined;
   const runs = isNewest ? histories.at(-1)!.runs.slice(-1) : histories.flatMap((history) => history.runs);
-  const plans = runs.flatMap((run) => {
-    const base = baseIn(run, target);
-    return base ? [{ run, base }] : [];
-  });
+  const plans = runs.map((run) => ({ run, bases: basesIn(run, target).reverse() })).filter(({ bases }) => bases[0]);
   const clusters = [...new Set(plans.map(({ run }) => run.cluster))];
   const wanted =
     until !== undefined ? dateText(until) : isNewest ? 'its newest moment' : `the state before entry ${beforeIndex}`;
   if (clusters.length > 1)
     throw new CliError(`${storage.name} has ${wanted} of several clusters; pass --cluster ${clusters.join(' or ')}`);
-  if (plans.length > 0) return plans.at(-1)!;
+  const plan = plans.at(-1);
+  if (plan) {
+    const isEarlier = (run: Run) => run.cluster === plan.run.cluster && run.after < plan.run.after;
+    const earlier = histories.flatMap((history) => history.runs).findLast((run) => isEarlier(run) && run.bases[0]);
+    return { ...plan, target, earlierMs: earlier?.end.dateMs };
+  }
   const reasons = (isNewest ? histories.slice(-1) : histories).map(
     (history) => `${histories.length > 1 ? `in cluster ${history.cluster}, ` : ''}${whyNot(history.runs, target)}`,
   );
@@ -56,10 +60,9 @@ export async function planFor(storage: Storage, target: Target): Promise<Plan> {
   throw new CliError(`${storage.name} cannot restore ${wanted}: ${reasons.join('; ')}; ${advice}`);
 }
 
-function baseIn(run: Run, { until, beforeIndex }: Target): Stored | undefined {
-  if (until !== undefined) return run.covers(until) ? run.bases.findLast(({ dateMs }) => dateMs <= until) : undefined;
-  if (beforeIndex === undefined) return run.bases.at(-1);
-  return beforeIndex <= run.end.last + 1 ? run.bases.findLast(({ last }) => last < beforeIndex) : undefined;
+function basesIn(run: Run, { until, beforeIndex = run.end.last + 1 }: Target): Stored[] {
+  if (until !== undefined) return run.covers(until) ? run.bases.filter(({ dateMs }) => dateMs <= until) : [];
+  return beforeIndex <= run.end.last + 1 ? run.bases.filter(({ last }) => last < beforeIndex) : [];
 }
 
 function whyNot(runs: readonly Run[], { until, beforeIndex }: Target): string {

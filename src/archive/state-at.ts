@@ -8,6 +8,7 @@
  * - A chain is applied whole or not at all.
  * - The state hash is compared at every mark.
  */
+import { dateText } from '../env/date-text.js';
 import { memoryOfProcess } from '../env/memory.js';
 import { realEnv } from '../env/real.js';
 import { type Header, stampedMs } from '../log/record.js';
@@ -15,6 +16,7 @@ import type { Entry } from '../raft/types.js';
 import type { Mark } from '../replica/backup/feed.js';
 import type { Backup } from '../replica/backup/file.js';
 import { versionIn } from '../replica/membership/versions.js';
+import { NodeError } from '../replica/options.js';
 import { applyStaged, stageEntry } from '../replica/restore/replay.js';
 import { emptyStore, tooLarge } from '../replica/restore/successor.js';
 import { piecesAfter } from '../store/rounds.js';
@@ -22,9 +24,10 @@ import { LARGEST_CHUNK } from '../store/snapshot.js';
 import type { Store } from '../store/store.js';
 import { CliError } from '../terminal/report.js';
 import type { Run } from './catalog.js';
+import { Damaged } from './damaged.js';
 import type { Stored } from './names.js';
 import { type Archive, getBase, nameIn, readSegment } from './objects.js';
-import { planFor, type Target } from './plan.js';
+import type { Plan, Target } from './plan.js';
 import { type Fetched, readAhead } from './read-ahead.js';
 
 export interface ArchivedState extends Backup {
@@ -32,52 +35,80 @@ export interface ArchivedState extends Backup {
   readonly store: Store;
   /** The last moment that the state's run covers. */
   readonly endMs: number;
+  /** The bases that were passed over. */
+  readonly damaged: readonly string[];
 }
 
-/** Needs the memory of a node. Rejects with CliError or NodeError. */
-export async function stateAt(archive: Archive, target: Target): Promise<ArchivedState> {
-  const { run, base } = await planFor(archive.storage, target);
-  const { store, dateMs } = await load(archive, base);
+type Warn = (text: string) => void;
+
+/** Needs the memory of a node. `warn` receives the error of each damaged base. Rejects with CliError or NodeError. */
+export async function stateAt(archive: Archive, plan: Plan, warn: Warn): Promise<ArchivedState> {
+  const { run, target } = plan;
+  const store = emptyStore(realEnv(), { memoryBytes: memoryOfProcess() });
+  const { base, dateMs, damaged } = await loadNewestIntact(archive, plan, store, warn);
+  const proof = proofOfEnd(run, base, target);
   const replay = new Replay(store, { dateMs, savedMs: base.dateMs }, target);
-  for (const segment of readAhead(archive.storage, segmentsAfter(base, run))) {
+  for (const segment of readAhead(archive.storage, segmentsAfter(base, run, proof))) {
     await replay.read(archive, segment);
     if (replay.isOver) break;
   }
-  // Without a later entry, a base may be that proof.
-  if (!replay.isOver && run.end.kind === 'base' && run.end !== base)
-    for await (const _ of (await getBase(archive, run.end)).chunks);
+  if (!replay.isOver && proof.kind === 'base' && proof !== base)
+    for await (const _ of (await getBase(archive, proof)).chunks);
   applyStaged(store);
-  const savedMs = target.until ?? (target.beforeIndex === undefined ? run.end.dateMs : replay.savedMs);
+  const savedMs = target.until ?? (target.beforeIndex === undefined ? proof.dateMs : replay.savedMs);
   const { cluster, end } = run;
   const dataVersion = versionIn(store);
   const header = { dataVersion, dateMs: replay.dateMs, savedMs, cluster, state: store.snapshotBegin() };
   store.snapshotEnd();
-  return { header, chunks: chunksOf(store), store, endMs: end.dateMs };
+  return { header, chunks: chunksOf(store), store, endMs: end.dateMs, damaged };
 }
 
-/** Most segments of an idle cluster add nothing, but the last one is the proof that nothing is missing. */
-function* segmentsAfter(base: Stored, run: Run): Generator<Stored> {
+/** The object that proves that no entry is missing, if no later entry comes. A base is avoided: it may be damaged. */
+function proofOfEnd({ end, lastSegment }: Run, base: Stored, { until = 0 }: Target): Stored {
+  const other = lastSegment ?? base;
+  return end === base || until > other.dateMs ? end : other;
+}
+
+/** Most segments of an idle cluster add nothing. */
+function* segmentsAfter(base: Stored, run: Run, proof: Stored): Generator<Stored> {
   let reached = base.last;
   for (const segment of run.segments()) {
-    if (segment.last > reached || (segment.dateMs === run.end.dateMs && segment.key === run.end.key)) yield segment;
+    if (segment.last > reached || (segment.dateMs === proof.dateMs && segment.key === proof.key)) yield segment;
     reached = Math.max(reached, segment.last);
   }
 }
 
-async function load(archive: Archive, base: Stored): Promise<{ store: Store; dateMs: number }> {
+async function loadNewestIntact(archive: Archive, { bases, earlierMs }: Plan, store: Store, warn: Warn) {
+  const errors: string[] = [];
+  for (const base of bases) {
+    try {
+      const dateMs = await load(archive, base, store);
+      for (const error of errors) warn(`warning: using the older base ${base.key}, because ${error}`);
+      return { base, dateMs, damaged: bases.slice(0, errors.length).map((one) => nameIn(archive, one)) };
+    } catch (error) {
+      if (!(error instanceof Damaged || error instanceof NodeError)) throw error;
+      errors.push(error.message);
+    }
+  }
+  const older = bases.length > 1 ? '; the older bases for this moment cannot be read either' : '';
+  const earlier = earlierMs === undefined ? '' : `; an earlier state is at --until ${dateText(earlierMs)}`;
+  throw new CliError(`${errors[0]}${older}${earlier}`);
+}
+
+/** Returns the date of the base's state. After a Damaged or a NodeError, the store can load another base. */
+async function load(archive: Archive, base: Stored, store: Store): Promise<number> {
   const name = nameIn(archive, base);
   const { header, chunks } = await getBase(archive, base);
   const { state, dateMs } = header;
   const memoryBytes = memoryOfProcess();
-  const refusal = tooLarge(name, state.logicalBytes, memoryBytes, 'read');
+  const refusal = new CliError(tooLarge(name, state.logicalBytes, memoryBytes, 'read').message);
   if (state.logicalBytes > (memoryBytes ?? state.logicalBytes)) throw refusal;
-  const store = emptyStore(realEnv(), { memoryBytes });
   store.loadBegin(state);
   for await (const chunk of chunks) if (!store.loadChunk(chunk)) break;
   const outcome = store.loadEnd(state);
   if (outcome === 'no-memory') throw refusal;
   if (outcome !== 'ok') throw new CliError(`${name} is damaged: its records do not match its header (${outcome})`);
-  return { store, dateMs };
+  return dateMs;
 }
 
 function* chunksOf(store: Store): Generator<Uint8Array> {

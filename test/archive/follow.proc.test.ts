@@ -90,6 +90,7 @@ it('deletes what --keep does not need, and no other file or history', async () =
   follower.signal('SIGTERM');
   expect((await follower.finish()).code, follower.stderr).toBe(0);
   expect(follower.stderr).toMatch(/warn {2}keeping the last 1 second; older backups .* will be deleted/);
+  expect(follower.stderr).toContain(`the earlier history, of cluster ${lost}, is kept`);
   expect(readdirSync(join(folder, lost))).toHaveLength(lostKeys.length);
   expect(readdirSync(join(folder, base.cluster))).toContain('notes.txt');
   expect(await valuesAt({ storage, keys: {} })).toMatchObject({ tick: 'v' });
@@ -105,6 +106,17 @@ it('takes a new base if the archive is moved away under it', async () => {
   expect((await follower.finish()).code, follower.stderr).toBe(0);
   expect(follower.stderr).toMatch(/base-\S+ is gone/);
   expect(await valuesAt({ storage: await openStorage(folder), keys: {} })).toMatchObject({ tick: 'v' });
+});
+
+it('stores the writes of the last second when it is stopped', async () => {
+  const folder = join(cluster.folder, 'stopped');
+  const follower = follow(folder);
+  await stored(folder);
+  await client.set('last', 'write');
+  follower.signal('SIGTERM');
+  expect((await follower.finish()).code, follower.stderr).toBe(0);
+  expect(follower.stderr).not.toContain(' warn ');
+  expect(await valuesAt({ storage: await openStorage(folder), keys: {} })).toMatchObject({ last: 'write' });
 });
 
 it('does not take - for the name of a directory', async () => {

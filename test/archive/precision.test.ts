@@ -1,7 +1,7 @@
 /** `--until` restores every write that was acknowledged by a date, and none that was sent after it. */
 import { expect, it, onTestFinished } from 'vitest';
+import { openMoment } from '../../src/archive/moment.js';
 import { type Marked, putBase, putSegment } from '../../src/archive/objects.js';
-import { stateAt } from '../../src/archive/state-at.js';
 import { openStorage } from '../../src/archive/storage.js';
 import { RECORD_HEADER_BYTES, RecordOffset, readHeader } from '../../src/log/record.js';
 import { MIN_HELD_VERSION } from '../../src/protocol/data-versions.js';
@@ -69,7 +69,7 @@ it('gives the state before an entry the date of its last write', async () => {
   const { archive, writes, entries } = await record();
   const written = entries.filter((entry) => entry.length > RECORD_HEADER_BYTES).slice(-writes.length);
   for (const [at, { sentMs, acknowledgedMs }] of writes.entries()) {
-    const { header } = await stateAt(archive, { beforeIndex: readHeader(written[at]!).index + 1 });
+    const { header } = await openMoment(archive, { beforeIndex: readHeader(written[at]!).index + 1 }, () => {});
     expect(header.savedMs).toBeGreaterThanOrEqual(sentMs);
     expect(header.savedMs).toBeLessThanOrEqual(acknowledgedMs);
   }

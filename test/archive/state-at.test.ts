@@ -10,6 +10,7 @@ import { decodeBackup } from '../../src/replica/backup/transfer.js';
 import { BackupClient } from '../../src/sim/backup-client.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { FeedClient } from '../../src/sim/feed-client.js';
+import { CliError } from '../../src/terminal/report.js';
 import { MemoryStorage } from './memory-storage.js';
 import { valuesAt } from './states.js';
 
@@ -114,22 +115,68 @@ describe('a missing segment', () => {
   });
 });
 
+const flipped = (bytes: Buffer): Buffer => Buffer.from(bytes.map((byte, i) => byte ^ Number(i === 40)));
+type Damage = (bytes: Buffer) => Buffer;
+const damagesWith = (foreign: () => Stored, sibling: () => Stored): Record<string, Damage> => ({
+  empty: () => Buffer.of(),
+  truncated: (bytes) => bytes.subarray(0, -1),
+  'truncated inside': (bytes) => gzipSync(gunzipSync(bytes).subarray(0, -16)),
+  altered: flipped,
+  'altered inside': (bytes) => gzipSync(flipped(gunzipSync(bytes))),
+  'from another cluster': () => other.storage.objects.get(foreign().key)!,
+  renamed: () => own.storage.objects.get(sibling().key)!,
+  'a text': () => Buffer.from('Access denied'),
+});
+
+describe('a damaged newest base', () => {
+  const damages = damagesWith(
+    () => other.bases[1]!,
+    () => own.bases[0]!,
+  );
+  const damage = ({ key }: Stored, how = 'truncated') =>
+    archive.storage.objects.set(key, damages[how]!(own.storage.objects.get(key)!));
+
+  it.each(Object.keys(damages))('that is %s is named, and replaced by an older base and its segments', async (how) => {
+    damage(own.bases[1]!, how);
+    for (const target of [{}, { until: dateOf(5) }, { beforeIndex: own.segments[5]!.last + 1 }]) {
+      const told: string[] = [];
+      expect(await valuesAt(archive, target, told)).toEqual({ n: '5' });
+      expect(told[0]).toContain(`older base ${own.bases[0]!.key}, because archive/${own.bases[1]!.key}`);
+    }
+  });
+
+  it('that ends the archive does not vouch for its own date', async () => {
+    for (const { key } of own.segments.slice(4)) await archive.storage.delete(key);
+    damage(own.bases[1]!);
+    expect([await at(), await at(dateOf(3))]).toEqual(['3', '3']);
+    await expect(at(own.bases[1]!.dateMs)).rejects.toThrow(own.bases[1]!.key);
+  });
+
+  it('is an error if the older base is damaged too', async () => {
+    for (const base of own.bases) damage(base);
+    await expect(at()).rejects.toThrow(`${own.bases[1]!.key} is truncated`);
+  });
+
+  it('is an error after a gap, which names the moment before the gap', async () => {
+    await archive.storage.delete(own.segments[2]!.key);
+    damage(own.bases[1]!);
+    await expect(at()).rejects.toThrow(`an earlier state is at --until ${new Date(dateOf(1)).toISOString()}`);
+  });
+
+  it('is not assumed if the storage fails', async () => {
+    const get = vi.spyOn(archive.storage, 'get').mockImplementation(() => {
+      throw new CliError('no answer');
+    });
+    await expect(at()).rejects.toThrow(/^no answer$/);
+    expect(get).toHaveBeenCalledOnce();
+  });
+});
+
 describe.each([
-  ['base', () => own.bases[1]!, () => other.bases[1]!, () => own.bases[0]!],
   ['segment', () => own.segments[4]!, () => other.segments[4]!, () => own.segments[5]!],
   ['idle segment at the end', () => own.segments[6]!, () => other.segments[6]!, () => own.segments[5]!],
 ])('a bad %s gets an error that names it', (_, object, foreign, sibling) => {
-  const flipped = (bytes: Buffer): Buffer => Buffer.from(bytes.map((byte, i) => byte ^ Number(i === 40)));
-  const damages: Record<string, (bytes: Buffer) => Buffer> = {
-    empty: () => Buffer.of(),
-    truncated: (bytes) => bytes.subarray(0, -1),
-    'truncated inside': (bytes) => gzipSync(gunzipSync(bytes).subarray(0, -16)),
-    altered: flipped,
-    'altered inside': (bytes) => gzipSync(flipped(gunzipSync(bytes))),
-    'from another cluster': () => other.storage.objects.get(foreign().key)!,
-    renamed: () => own.storage.objects.get(sibling().key)!,
-    'a text': () => Buffer.from('Access denied'),
-  };
+  const damages = damagesWith(foreign, sibling);
 
   it.each(Object.keys(damages))('if it is %s', async (name) => {
     const { key } = object();

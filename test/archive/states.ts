@@ -1,11 +1,17 @@
 /** Reads the strings of a state in an archive. */
+import { openMoment } from '../../src/archive/moment.js';
 import type { Archive } from '../../src/archive/objects.js';
 import type { Target } from '../../src/archive/plan.js';
-import { stateAt } from '../../src/archive/state-at.js';
 import { checked, isLiveKey, recordsIn } from '../../src/replica/backup/records.js';
 
-export async function valuesAt(archive: Archive, target: Target = {}): Promise<Record<string, string>> {
-  const { header, chunks } = checked(await stateAt(archive, target), 'the state');
+/** `told` receives the lines for the user. */
+export async function valuesAt(
+  archive: Archive,
+  target: Target = {},
+  told: string[] = [],
+): Promise<Record<string, string>> {
+  const state = await openMoment(archive, target, (text) => told.push(text));
+  const { header, chunks } = checked(state, 'the state');
   const values: Record<string, string> = {};
   for await (const chunk of chunks) {
     const text = Buffer.from(chunk).toString('latin1');

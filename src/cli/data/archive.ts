@@ -1,8 +1,8 @@
 /** Runs `distributed backup follow` and `distributed backup list`. */
-import { gapBetween, type Run } from '../../archive/catalog.js';
+import { gapBetween, listHistories, type Run } from '../../archive/catalog.js';
 import { encrypterFor } from '../../archive/encryption.js';
 import { Follower } from '../../archive/follower.js';
-import { historiesIn } from '../../archive/plan.js';
+import { selectHistories } from '../../archive/plan.js';
 import { Retention } from '../../archive/retention.js';
 import { openStorage } from '../../archive/storage.js';
 import { dateText } from '../../env/date-text.js';
@@ -56,7 +56,8 @@ function linesOf({ from, to, firstIndex, lastIndex, bases, segments, bytes, gap 
 }
 
 export async function runList(location: string, isJson: boolean): Promise<void> {
-  const clusters = (await historiesIn(await openStorage(location))).map(({ cluster, runs }) => ({
+  const storage = await openStorage(location);
+  const clusters = selectHistories(storage, await listHistories(storage)).map(({ cluster, runs }) => ({
     cluster,
     ranges: runs.map((run, at) => factsOf(run, runs[at - 1])),
   }));

@@ -94,7 +94,7 @@ export interface VerifyFlags extends OpenOptions {
 }
 
 export async function verifyBackup(path: string, flags: VerifyFlags): Promise<void> {
-  const { header, chunks, name } = await openBackup(path, flags);
+  const { header, chunks, name, damaged = [] } = await openBackup(path, flags);
   for await (const _ of chunks);
   const { cluster, dataVersion, state } = header;
   const facts = { date: dateOf(header), revision: state.revision, keys: state.keys, dataVersion, cluster };
@@ -105,6 +105,8 @@ export async function verifyBackup(path: string, flags: VerifyFlags): Promise<vo
     `keys          ${state.keys}`,
     `data version  ${dataVersion}`,
     `cluster       ${cluster}`,
+    ...damaged.map((object) => `damaged base  ${object}`),
   ];
-  await print(`${flags.json ? JSON.stringify(facts) : lines.join('\n')}\n`);
+  const json = { ...facts, ...(damaged.length > 0 && { damaged }) };
+  await print(`${flags.json ? JSON.stringify(json) : lines.join('\n')}\n`);
 }

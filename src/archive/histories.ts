@@ -1,0 +1,89 @@
+/**
+ * Guards the choice among the histories of several clusters.
+ *
+ * After the loss of all disks, an orchestrator starts an empty cluster, and `backup follow` archives it. That history
+ * ends last, but the operator wants the one before it. So the latest history is taken without `--cluster` only if no
+ * earlier one is far larger, except for those that it was restored or recovered from.
+ */
+import { dateText } from '../env/date-text.js';
+import { formatBytes } from '../protocol/shortage.js';
+import { succeeds } from '../replica/membership/lineage.js';
+import { NodeError } from '../replica/options.js';
+import type { SnapshotState } from '../store/snapshot.js';
+import { CliError } from '../terminal/report.js';
+import { counted } from '../transfer/streams.js';
+import type { History } from './catalog.js';
+import { type Archive, getBaseHeader } from './objects.js';
+import { stateAt } from './state-at.js';
+
+/** The segments after a base of this size are no larger than it, so its header is a fair estimate. */
+const largeBaseBytes = 64 * 1024 ** 2;
+
+export function describeHistory({ cluster, end, runs }: History): string {
+  const bytes = runs.reduce((sum, run) => sum + run.bytes, 0);
+  return `cluster ${cluster}, up to ${dateText(end.dateMs)} (${formatBytes(bytes)})`;
+}
+
+/** Throws if `chosen` looks like the replacement of a lost cluster. `histories` are in the order of their ends. */
+export async function checkChoice(archive: Archive, chosen: History, histories: readonly History[]): Promise<void> {
+  const ancestors = ancestorsOf(chosen, histories);
+  const unrelated = histories.slice(0, histories.indexOf(chosen)).filter((history) => !ancestors.has(history));
+  const own = unrelated.length > 0 && (await sizeOf(archive, chosen));
+  if (!own) return;
+  for (const earlier of unrelated.toReversed()) {
+    const other = await sizeOf(archive, earlier);
+    if (!other || !isFarSmaller(own, other)) continue;
+    const choices = [
+      `--cluster ${earlier.cluster} for the earlier cluster (${sizeText(other)}, up to ${dateText(earlier.end.dateMs)})`,
+      `--cluster ${chosen.cluster} for the later one (${sizeText(own)}, up to ${dateText(chosen.end.dateMs)})`,
+    ];
+    const fact = `${archive.storage.name} has a cluster that is far smaller than an earlier one`;
+    throw new CliError(
+      `${fact} and was not restored from it, as after a loss of all disks; pass ${choices.join(', or ')}`,
+    );
+  }
+}
+
+/** Includes the history itself. */
+function ancestorsOf(history: History, histories: readonly History[]): Set<History> {
+  // The loop also visits what it adds.
+  const found = new Set([history]);
+  for (const { cluster } of found)
+    for (const other of histories) if (succeeds(cluster, other.cluster)) found.add(other);
+  return found;
+}
+
+interface Size {
+  /** Of the objects that restore the last moment. */
+  readonly storedBytes: number;
+  /** Undefined: the objects are damaged, or encrypted to another key. */
+  readonly state: SnapshotState | undefined;
+}
+
+/** The size at the last restorable moment; undefined if there is none. */
+async function sizeOf(archive: Archive, { runs }: History): Promise<Size | undefined> {
+  const run = runs.findLast(({ bases }) => bases.length > 0);
+  if (!run) return undefined;
+  const base = run.bases.at(-1)!;
+  const storedBytes = base.bytes + run.replayBytes;
+  try {
+    const { state } = await getBaseHeader(archive, base);
+    if (state.logicalBytes >= largeBaseBytes) return { storedBytes, state };
+    // A young cluster has an empty base, and all its data in segments.
+    const { header } = await stateAt(archive, { run, bases: run.bases.toReversed(), target: {} }, () => {});
+    return { storedBytes, state: header.state };
+  } catch (error) {
+    if (!(error instanceof CliError || error instanceof NodeError)) throw error;
+    return { storedBytes, state: undefined };
+  }
+}
+
+function isFarSmaller(own: Size, other: Size): boolean {
+  if (!own.state || !other.state) return 2 * own.storedBytes < other.storedBytes;
+  return 2 * own.state.keys < other.state.keys || 2 * own.state.logicalBytes < other.state.logicalBytes;
+}
+
+const sizeText = ({ state, storedBytes }: Size): string =>
+  state
+    ? `${counted(state.keys, 'key')} in ${formatBytes(state.logicalBytes)}`
+    : `${formatBytes(storedBytes)} of objects that could not be read`;

@@ -1,0 +1,40 @@
+/** Opens one moment of an archive for `backup verify`, `backup restore` and `export --from`. */
+import { dateText } from '../env/date-text.js';
+import { dateOf } from '../replica/backup/file.js';
+import { type History, listHistories } from './catalog.js';
+import { checkChoice, describeHistory } from './histories.js';
+import type { Archive } from './objects.js';
+import { type Plan, planFor, selectHistories, type Target } from './plan.js';
+import { type ArchivedState, stateAt } from './state-at.js';
+
+/** `tell` receives what was chosen, and what was passed over. Rejects with CliError or NodeError. */
+export async function openMoment(
+  archive: Archive,
+  target: Target,
+  tell: (text: string) => void,
+): Promise<ArchivedState> {
+  const { storage } = archive;
+  const all = await listHistories(storage);
+  const histories = selectHistories(storage, all, target.cluster);
+  const nameOthers = (chosen?: History): void => {
+    for (const other of all.length > 1 ? all : [])
+      if (other !== chosen)
+        tell(`the archive ${chosen ? 'also ' : ''}holds ${describeHistory(other)}; --cluster selects it`);
+  };
+  let plan: Plan;
+  try {
+    plan = planFor(storage, histories, target);
+  } catch (error) {
+    // If the latest history restores nothing, the others are what the operator needs to see.
+    nameOthers();
+    throw error;
+  }
+  const chosen = histories.find(({ cluster }) => cluster === plan.run.cluster)!;
+  nameOthers(chosen);
+  await checkChoice(archive, chosen, histories);
+  const state = await stateAt(archive, plan, tell);
+  const { header, endMs } = state;
+  const moment = `${dateOf(header)}, after entry ${header.state.applied} of cluster ${header.cluster}`;
+  tell(`chose ${moment}; the archive goes on to ${dateText(endMs)}`);
+  return state;
+}
