@@ -1,8 +1,8 @@
 /** Compresses and encrypts objects, in the formats of `gzip` and `age`, so that these two programs can read them. */
 import { pipeline, Readable, type Transform } from 'node:stream';
 import { createGunzip, createGzip } from 'node:zlib';
-import { Damaged } from './damaged.js';
 import { decrypted, encrypted } from './encryption.js';
+import { Damaged } from './errors.js';
 import type { Body } from './types.js';
 
 export interface Keys {

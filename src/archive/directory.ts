@@ -5,7 +5,7 @@ import { mkdir, open, opendir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { CliError } from '../terminal/report.js';
 import { whyNoFile } from '../transfer/streams.js';
-import { Damaged } from './damaged.js';
+import { Damaged } from './errors.js';
 import type { Body, Storage } from './types.js';
 
 const temporaryName = (): string => `.distributed-${randomBytes(8).toString('hex')}.partial`;

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { CliError } from '../terminal/report.js';
 import { whyNoFile } from '../transfer/streams.js';
-import { Damaged } from './damaged.js';
+import { Damaged } from './errors.js';
 import { type Encrypter, loadOptional } from './optional.js';
 
 async function loadAge() {

@@ -7,7 +7,7 @@
  * - Each segment begins where the last stored one ends, unless no node has these entries any more. Then a new run
  *   begins, whose feed is open before its base is asked for, so the base lies inside the run.
  * - An error before the first stored segment ends the program: it most likely comes from a wrong flag. After that, the
- *   program tries again for ever.
+ *   program tries again for ever, unless only a restart can help.
  * - A stop stores every write that was acknowledged before it, or warns that it could not.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -15,6 +15,7 @@ import { type Address, formatAddress } from '../client/address.js';
 import { CliError } from '../terminal/report.js';
 import { type BaseOptions, Bases } from './bases.js';
 import { listHistories } from './catalog.js';
+import { Permanent } from './errors.js';
 import { firstPart, type LogFeed, openFeed, type Position, resumeFeed } from './log-feed.js';
 import { objectsIn } from './names.js';
 import { type Marked, putSegment } from './objects.js';
@@ -195,7 +196,7 @@ export class Follower {
   }
 
   async #survive(error: unknown): Promise<void> {
-    if (!(error instanceof CliError) || this.#storedAt === undefined) throw error;
+    if (!(error instanceof CliError) || error instanceof Permanent || this.#storedAt === undefined) throw error;
     const { log, signal } = this.#options;
     if (error.message !== this.#warning.text || performance.now() - this.#warning.at > repeatMs) {
       this.#warning = { text: error.message, at: performance.now() };

@@ -19,7 +19,7 @@ import {
 import { decodeBackup } from '../replica/backup/transfer.js';
 import { CliError } from '../terminal/report.js';
 import { type Keys, seal, unseal } from './codec.js';
-import { Damaged } from './damaged.js';
+import { Damaged } from './errors.js';
 import { type Described, keyOf, type Stored } from './names.js';
 import type { Fetched } from './read-ahead.js';
 import type { Body, Storage } from './storage.js';

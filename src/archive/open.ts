@@ -34,7 +34,7 @@ export async function openBackup(location: string, options: OpenOptions): Promis
 }
 
 async function openArchive(location: string, keys: Keys, target: Target): Promise<Opened> {
-  const storage = await openStorage(location);
+  const storage = await openStorage(location, { warn: tell });
   const { openMoment } = await import('./moment.js');
   const state = await openMoment({ storage, keys }, target, tell);
   return { ...state, name: `${storage.name} at ${dateOf(state.header)}` };

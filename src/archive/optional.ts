@@ -21,7 +21,9 @@ export interface Credentials {
 
 interface OptionalPackages {
   'age-encryption': { Encrypter: new () => Encrypter; Decrypter: new () => Decrypter };
-  '@aws-sdk/credential-provider-node': { defaultProvider(): () => Promise<Credentials> };
+  '@aws-sdk/credential-provider-node': {
+    defaultProvider(options: { ignoreCache: boolean }): () => Promise<Credentials>;
+  };
 }
 
 export function loadOptional<Name extends keyof OptionalPackages>(name: Name): Promise<OptionalPackages[Name]> {

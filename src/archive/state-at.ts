@@ -24,7 +24,7 @@ import { LARGEST_CHUNK } from '../store/snapshot.js';
 import type { Store } from '../store/store.js';
 import { CliError } from '../terminal/report.js';
 import type { Run } from './catalog.js';
-import { Damaged } from './damaged.js';
+import { Damaged } from './errors.js';
 import type { Stored } from './names.js';
 import { type Archive, getBase, nameIn, readSegment } from './objects.js';
 import type { Plan, Target } from './plan.js';

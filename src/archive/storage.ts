@@ -8,7 +8,7 @@
 import { statSync } from 'node:fs';
 import { CliError } from '../terminal/report.js';
 import { DirectoryStorage } from './directory.js';
-import type { Storage } from './types.js';
+import type { Storage, StorageOptions } from './types.js';
 
 export type { Body, Storage } from './types.js';
 
@@ -24,8 +24,8 @@ export function isArchive(location: string): boolean {
 }
 
 /** Creates nothing: a directory is made by the first `put`, and lists as empty until then. */
-export async function openStorage(location: string): Promise<Storage> {
-  if (/^s3:\/\//i.test(location)) return (await import('./s3/s3.js')).openS3(location, process.env);
+export async function openStorage(location: string, options: StorageOptions = {}): Promise<Storage> {
+  if (/^s3:\/\//i.test(location)) return (await import('./s3/s3.js')).openS3(location, process.env, options);
   if (isUrl(location)) throw new CliError('an archive is a directory or s3://BUCKET/PREFIX, and no other URL', 2);
   if (location === '-') throw new CliError('an archive is a directory or s3://BUCKET/PREFIX, and cannot be a pipe', 2);
   return new DirectoryStorage(location);

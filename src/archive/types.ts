@@ -2,6 +2,13 @@
 
 export type Body = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
+export interface StorageOptions {
+  /** Receives a line when the storage keeps repeating a request. */
+  readonly warn?: (text: string) => void;
+  /** Once it is aborted, requests are repeated only briefly. */
+  readonly stopping?: AbortSignal;
+}
+
 /** Keys are relative to the location, with `/` between their parts. */
 export interface Storage {
   /** The location, for messages. It has no `/` at its end, and holds no secret. */

@@ -2,11 +2,16 @@
 import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { Permanent } from '../../src/archive/errors.js';
+import { Follower } from '../../src/archive/follower.js';
 import { keyOf } from '../../src/archive/names.js';
 import { openStorage } from '../../src/archive/storage.js';
+import { parseAddress } from '../../src/client/address.js';
 import { Client } from '../../src/client/client.js';
+import { CliError } from '../../src/terminal/report.js';
 import { Cluster, hangMs, Program, runProgram, until } from '../support/cluster.js';
 import { listObjects } from './list-objects.js';
+import { MemoryStorage } from './memory-storage.js';
 import { valuesAt } from './states.js';
 
 let cluster: Cluster;
@@ -117,6 +122,20 @@ it('stores the writes of the last second when it is stopped', async () => {
   expect((await follower.finish()).code, follower.stderr).toBe(0);
   expect(follower.stderr).not.toContain(' warn ');
   expect(await valuesAt({ storage: await openStorage(folder), keys: {} })).toMatchObject({ last: 'write' });
+});
+
+it('ends with an error of the storage that only a restart can cure, and outlasts any other', async () => {
+  const failures = [undefined, new CliError('passing'), new Permanent('lasting')];
+  const storage = new MemoryStorage();
+  const put = storage.put.bind(storage);
+  storage.put = async (key, body) => {
+    const failure = key.includes('/segment-') && (failures.length > 1 ? failures.shift() : failures[0]);
+    if (failure) throw failure;
+    await put(key, body);
+  };
+  const options = { addresses: [parseAddress(at[1]!)], intervalMs: 1, signal: new AbortController().signal };
+  const follower = new Follower({ ...options, archive: { storage, keys: {} }, log: () => {} });
+  await expect(follower.run()).rejects.toThrow('lasting');
 });
 
 it('does not take - for the name of a directory', async () => {

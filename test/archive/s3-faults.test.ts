@@ -1,33 +1,9 @@
 /** The storage on S3, against a server that fails as the test says. */
-import { once } from 'node:events';
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { expect, it, onTestFinished } from 'vitest';
-import { bucketUrl } from '../../src/archive/s3/bucket.js';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { openS3, PART_BYTES } from '../../src/archive/s3/s3.js';
+import { bucketUrl } from '../../src/archive/s3/settings.js';
+import { type Answer, error, reply, serving } from './s3-mock.js';
 import { all, bytesOf } from './storage-contract.js';
-
-type Answer = (response: ServerResponse, request: IncomingMessage) => void;
-
-const reply =
-  (status: number, body = '', headers = {}): Answer =>
-  (response) =>
-    void response.writeHead(status, headers).end(body);
-const error = (code: string): string => `<Error><Code>${code}</Code><Message>It &quot;fails&#34;.</Message></Error>`;
-
-/** Each request gets the next answer. */
-async function serving(...answers: Answer[]) {
-  const requests: string[] = [];
-  const server = createServer((request, response) => {
-    requests.push(`${request.method} ${request.url}`);
-    request.resume().on('end', () => (answers.shift() ?? reply(400))(response, request));
-  }).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  onTestFinished(() => void server.close().closeAllConnections());
-  const AWS_ENDPOINT_URL = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const env = { AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID: 'dummy', AWS_SECRET_ACCESS_KEY: 'dummy' };
-  return { storage: await openS3('s3://b/p', env), requests, env };
-}
 
 it('repeats a request after a transient failure, and no other', async () => {
   const hangUp: Answer = (response) => void response.destroy();
@@ -71,4 +47,40 @@ it('forms the address of a bucket', () => {
   expect(bucketUrl('b', { AWS_REGION: 'eu-west-1' })).toBe('https://b.s3.eu-west-1.amazonaws.com/');
   expect(bucketUrl('a.b', {})).toBe('https://s3.us-east-1.amazonaws.com/a.b/');
   expect(() => bucketUrl('b', { AWS_ENDPOINT_URL: 'localhost:9000' })).toThrow('must be like https://HOST');
+});
+
+it('yields each page of a listing before it asks for the next', async () => {
+  const page = (key: string, more: string) =>
+    reply(200, `<ListBucketResult><Contents><Key>p/${key}</Key><Size>1</Size></Contents>${more}</ListBucketResult>`);
+  const more = '<IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>';
+  const { storage, requests } = await serving(page('b', more), page('a', ''));
+  const seen: string[] = [];
+  for await (const { key } of storage.list('')) seen.push(`${key} after ${requests.length}`);
+  expect(seen).toEqual(['b after 1', 'a after 2']);
+});
+
+it.each([
+  'AWS_ACCESS_KEY_ID',
+  'AWS_SECRET_ACCESS_KEY',
+  'AWS_SESSION_TOKEN',
+  'AWS_REGION',
+  'AWS_DEFAULT_REGION',
+  'AWS_ENDPOINT_URL',
+] as const)('trims %s, and shows no value that it refuses', async (name) => {
+  const signed: string[] = [];
+  const note: Answer = (response, { headers }) => {
+    signed.push(`${headers.authorization} ${headers['x-amz-security-token']}`);
+    response.end();
+  };
+  const { env } = await serving(note, note);
+  vi.useFakeTimers({ toFake: ['Date'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const value = name === 'AWS_ENDPOINT_URL' ? env[name] : 'hidden';
+  for (const given of [value, `\ufeff${value} \r\n`])
+    await (await openS3('s3://b', { ...env, [name]: given })).delete('k');
+  expect(signed[1]).toBe(signed[0]);
+  if (name !== 'AWS_SECRET_ACCESS_KEY')
+    await expect(openS3('s3://b', { ...env, [name]: `${value}\nhidden` })).rejects.toThrow(
+      new RegExp(`^${name} (?!.*hidden)`, 's'),
+    );
 });

@@ -1,24 +1,75 @@
 /** Finds the keys for S3: in the environment, or else as the AWS SDK does, which is an optional peer dependency. */
 import { CliError } from '../../terminal/report.js';
 import { type Credentials, loadOptional } from '../optional.js';
+import { headerValue } from './settings.js';
 
 export type { Credentials };
 
+export interface CredentialSource {
+  /** Call it for each request, because the keys of a role expire. */
+  current(): Promise<Credentials>;
+  /**
+   * Looks for the keys again after the server has rejected these, and says whether there are other ones now. Undefined:
+   * the keys cannot change while this process runs.
+   */
+  renew?(rejected: Credentials): Promise<boolean>;
+}
+
 const setKeys = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY';
 
-/** Call the result for each request, because the keys of a role expire. */
-export async function credentialSource(env: NodeJS.ProcessEnv): Promise<() => Promise<Credentials>> {
-  const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = env;
-  if (accessKeyId && secretAccessKey)
-    return async () => ({ accessKeyId, secretAccessKey, sessionToken: env.AWS_SESSION_TOKEN || undefined });
+export async function credentialSource(env: NodeJS.ProcessEnv): Promise<CredentialSource> {
+  const accessKeyId = headerValue('AWS_ACCESS_KEY_ID', env.AWS_ACCESS_KEY_ID);
+  // The secret goes into no header, and a compatible server may allow any character in it.
+  const secretAccessKey = env.AWS_SECRET_ACCESS_KEY?.trim();
+  if (accessKeyId && secretAccessKey) {
+    const sessionToken = headerValue('AWS_SESSION_TOKEN', env.AWS_SESSION_TOKEN);
+    return { current: async () => ({ accessKeyId, secretAccessKey, sessionToken }) };
+  }
   if (accessKeyId || secretAccessKey) throw new CliError(`S3 has only one of its two keys; ${setKeys}`, 2);
   const { defaultProvider } = await loadOptional('@aws-sdk/credential-provider-node').catch(() => {
     const install = 'npm install @aws-sdk/credential-provider-node';
     throw new CliError(`S3 needs keys: ${setKeys}. For a role or a profile, run beside this package: ${install}`, 2);
   });
-  const provider = defaultProvider();
-  return () =>
-    provider().catch(({ message }: Error) => {
-      throw new Error(`found no keys for S3 (${message}); ${setKeys}, or AWS_PROFILE`);
+  return new SdkSource(() => defaultProvider({ ignoreCache: true }));
+}
+
+type Provider = () => Promise<Credentials>;
+
+/** A provider of the SDK keeps keys without an expiry date for ever, such as those of a file. A new one reads again. */
+class SdkSource implements CredentialSource {
+  readonly #makeProvider: () => Provider;
+  #provider: Provider;
+  #renewing: Promise<void> | undefined;
+
+  constructor(makeProvider: () => Provider) {
+    this.#makeProvider = makeProvider;
+    this.#provider = makeProvider();
+  }
+
+  async current(): Promise<Credentials> {
+    const found = await this.#provider().catch(({ message }: Error) => {
+      throw new Error(`found no keys for S3 (${message}); ${setKeys}, or AWS_PROFILE to a profile in a UTF-8 file`);
     });
+    return {
+      accessKeyId: headerValue('the access key id of the AWS profile or role', found.accessKeyId) ?? '',
+      secretAccessKey: found.secretAccessKey.trim(),
+      sessionToken: headerValue('the session token of the AWS profile or role', found.sessionToken),
+    };
+  }
+
+  async renew(rejected: Credentials): Promise<boolean> {
+    const hasChanged = async () => JSON.stringify(await this.current()) !== JSON.stringify(rejected);
+    if (await hasChanged()) return true;
+    this.#renewing ??= this.#replaceProvider().finally(() => {
+      this.#renewing = undefined;
+    });
+    await this.#renewing;
+    return await hasChanged();
+  }
+
+  /** A file may be half written. Then the old keys stay, and the next rejection looks again. */
+  async #replaceProvider(): Promise<void> {
+    const provider = this.#makeProvider();
+    if (await provider().catch(() => undefined)) this.#provider = provider;
+  }
 }

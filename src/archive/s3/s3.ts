@@ -1,19 +1,22 @@
 /** A storage in a bucket of S3, or of a compatible server. The usual variables of AWS configure it. */
 import { CliError } from '../../terminal/report.js';
-import type { Body, Storage } from '../types.js';
-import { Bucket, bucketUrl, regionIn, S3Error, textIn } from './bucket.js';
+import { Permanent } from '../errors.js';
+import type { Body, Storage, StorageOptions } from '../types.js';
+import { Bucket } from './bucket.js';
 import { credentialSource } from './credentials.js';
+import { S3Error, textIn } from './replies.js';
+import { bucketUrl, regionIn } from './settings.js';
 
 /** An upload has at most 10,000 parts, so an object has at most 78 GiB, which is more than a node holds. */
 export const PART_BYTES = 8 * 1024 ** 2;
 
-export async function openS3(location: string, env: NodeJS.ProcessEnv): Promise<Storage> {
+export async function openS3(location: string, env: NodeJS.ProcessEnv, options: StorageOptions = {}): Promise<Storage> {
   const [, bucket, path = ''] = /^s3:\/\/([a-z\d][\w.-]*)(?:\/(.*))?$/i.exec(location) ?? [];
   const parts = path.split('/').filter((part) => part !== '');
   // The location is not shown, since it may hold a key.
   if (bucket === undefined || parts.some((part) => /^\.\.?$/.test(part)))
     throw new CliError('name a bucket as s3://BUCKET/PREFIX; its keys and its server come from AWS_… variables', 2);
-  const requests = new Bucket(bucketUrl(bucket, env), regionIn(env), await credentialSource(env));
+  const requests = new Bucket(bucketUrl(bucket, env), regionIn(env), await credentialSource(env), options);
   return new S3Storage(['s3:/', bucket, ...parts].join('/'), requests, parts.map((part) => `${part}/`).join(''));
 }
 
@@ -30,14 +33,15 @@ class S3Storage implements Storage {
   }
 
   async *list(prefix: string): AsyncGenerator<{ key: string; bytes: number }> {
-    const failed = (why: string): never => {
-      throw new CliError(`cannot list ${this.name}: ${why}`);
+    const failed = (error: unknown): never => {
+      throw this.#failure('list', '', error);
     };
     let token: string | undefined;
     do {
       const query = { 'list-type': '2', prefix: this.#root + prefix, ...(token && { 'continuation-token': token }) };
-      const { xml } = await this.#bucket.ask({ method: 'GET', key: '', query }).catch(({ message }) => failed(message));
-      if (!xml.includes('</ListBucketResult>')) failed('the server does not answer as S3 does; check AWS_ENDPOINT_URL');
+      const { xml } = await this.#bucket.ask({ method: 'GET', key: '', query }).catch(failed);
+      if (!xml.includes('</ListBucketResult>'))
+        failed(new Error('the server does not answer as S3 does; check AWS_ENDPOINT_URL'));
       for (const [item] of xml.matchAll(/<Contents>.*?<\/Contents>/gs)) {
         const key = textIn(item, 'Key')!.slice(this.#root.length);
         // Consoles make empty objects that stand for folders.
@@ -45,7 +49,7 @@ class S3Storage implements Storage {
       }
       token =
         textIn(xml, 'IsTruncated') === 'true'
-          ? textIn(xml, 'NextContinuationToken') || failed('the server sends only a part of the list')
+          ? textIn(xml, 'NextContinuationToken') || failed(new Error('the server sends only a part of the list'))
           : undefined;
     } while (token);
   }
@@ -91,7 +95,8 @@ class S3Storage implements Storage {
   }
 
   #failure(verb: string, key: string, error: unknown): CliError {
-    return new CliError(`cannot ${verb} ${this.name}/${key}: ${(error as Error).message}`);
+    const text = `cannot ${verb} ${this.name}${key && `/${key}`}: ${(error as Error).message}`;
+    return error instanceof Permanent ? new Permanent(text) : new CliError(text);
   }
 }
 

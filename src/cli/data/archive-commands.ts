@@ -18,7 +18,8 @@ Examples:
   distributed export cart: --from /srv/archive --until 10m | distributed import - --if-absent
   distributed backup restore /srv/archive --until 2030-01-31T14:04Z --data-dir data/node-1
 
-Exit codes: 0 stopped by a signal; 1 it could not begin, or store the last segment; 2 wrong usage.`;
+Exit codes: 0 stopped by a signal; 1 it could not begin, or store the last segment, or S3 keeps
+rejecting the keys of the environment; 2 wrong usage.`;
 
 const location = 'the archive: a directory, or s3://BUCKET/PREFIX';
 const append = (text: string, before: readonly string[] = []): readonly string[] => [...before, text];

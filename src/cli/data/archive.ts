@@ -7,7 +7,7 @@ import { Retention } from '../../archive/retention.js';
 import { openStorage } from '../../archive/storage.js';
 import { dateText } from '../../env/date-text.js';
 import { formatBytes } from '../../protocol/shortage.js';
-import { logToStderr } from '../../terminal/report.js';
+import { logToStderr, tell } from '../../terminal/report.js';
 import { onOrphaned, onSignals } from '../../terminal/signals.js';
 import { counted, print } from '../../transfer/streams.js';
 import type { AtFlags } from '../at.js';
@@ -22,13 +22,14 @@ export async function runFollow(location: string, flags: FollowFlags): Promise<v
   const { at: addresses, keep: keepMs, interval: intervalMs, recipient: recipients } = flags;
   // A wrong key or a missing package shows before a node works for it.
   if (recipients) await encrypterFor(recipients);
-  const archive = { storage: await openStorage(location), keys: { recipients } };
   const controller = new AbortController();
   const stop = (): void => controller.abort();
   const stopListening = onSignals(stop, () => process.exit(1));
   onOrphaned(stop);
   const { signal } = controller;
   const log = logToStderr('info');
+  const warn = (text: string): void => log('warn', text, { event: 'archive.failed' });
+  const archive = { storage: await openStorage(location, { warn, stopping: signal }), keys: { recipients } };
   const retention = keepMs === undefined ? undefined : new Retention(archive.storage, keepMs, log);
   await new Follower({ archive, addresses, retention, intervalMs, signal, log }).run().finally(stopListening);
 }
@@ -56,7 +57,7 @@ function linesOf({ from, to, firstIndex, lastIndex, bases, segments, bytes, gap 
 }
 
 export async function runList(location: string, isJson: boolean): Promise<void> {
-  const storage = await openStorage(location);
+  const storage = await openStorage(location, { warn: tell });
   const clusters = selectHistories(storage, await listHistories(storage)).map(({ cluster, runs }) => ({
     cluster,
     ranges: runs.map((run, at) => factsOf(run, runs[at - 1])),

@@ -1,4 +1,8 @@
+/** The errors of an archive that its callers treat differently from the rest. */
 import { CliError } from '../terminal/report.js';
 
 /** A fault of one object. Unlike with an unreachable storage or a missing key, another object may serve instead. */
 export class Damaged extends CliError {}
+
+/** A fault of the storage that no retry in this process can cure. */
+export class Permanent extends CliError {}

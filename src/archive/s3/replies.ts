@@ -1,0 +1,34 @@
+/** Reads the XML of S3's replies and errors. */
+
+/** An error that the server has sent. */
+export class S3Error extends Error {
+  readonly code: string;
+  readonly isTransient: boolean;
+  /** The server does not know the keys, or no longer accepts them. */
+  readonly rejectsKeys: boolean;
+  /** Other keys may help, also because these lack a permission. */
+  readonly isDenial: boolean;
+
+  constructor({ status, headers }: Response, xml: string, region: string) {
+    const code = textIn(xml, 'Code') ?? `HTTP ${status}`;
+    const right = headers.get('x-amz-bucket-region') ?? textIn(xml, 'Region') ?? region;
+    const message = textIn(xml, 'Message')?.replace(/\.$/, '').slice(0, 300) ?? 'the server gives no reason';
+    super(`${message} (${code})${right === region ? '' : `; set AWS_REGION=${right}`}`);
+    this.code = code;
+    const isTransientStatus = (status >= 500 && status !== 501) || status === 408 || status === 429;
+    this.isTransient = isTransientStatus || /^(InternalError|SlowDown|RequestTimeout|OperationAborted)$/.test(code);
+    this.rejectsKeys =
+      /^(ExpiredToken|TokenRefreshRequired|InvalidToken|InvalidAccessKeyId|SignatureDoesNotMatch)$/.test(code);
+    this.isDenial = this.rejectsKeys || status === 401 || status === 403;
+  }
+}
+
+const entities: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };
+
+/** The text of the first element of that name. The replies of S3 have no CDATA, and no attributes on such elements. */
+export function textIn(xml: string, name: string): string | undefined {
+  const text = new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1];
+  return text?.replace(/&(?:#(x[\da-f]+|\d+)|(\w+));/gi, (whole, number?: string, entity = '') =>
+    number ? String.fromCodePoint(Number(`0${number}`)) : (entities[entity] ?? whole),
+  );
+}
