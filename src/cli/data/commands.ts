@@ -11,6 +11,7 @@ import type { FinishOptions } from '../../transfer/follow/finish.js';
 import type { ImportOptions } from '../../transfer/import.js';
 import type { Findings, Source } from '../../transfer/source.js';
 import { type AtFlags, addAt, dbFlag } from '../at.js';
+import { isConfirmed } from '../confirm.js';
 import { option, withChoices } from '../flag.js';
 import * as values from '../values.js';
 import { addArchive } from './archive-commands.js';
@@ -157,12 +158,14 @@ export function addMigration(program: Command): void {
         'skipCompare',
       ]),
     )
+    .option('--yes', 'delete without asking, even to match a restarted Redis with far fewer keys')
     .option('--drop-deleted-pending', 'with --follow or --finish: accept the loss of pending ids of deleted entries')
     .addOption(option('--redis-ca <file>', "for rediss://: the authority of Redis's certificate", values.file))
     .addOption(option('--redis-cert <file>', 'a certificate for Redis, if it asks for one', values.file))
     .addOption(option('--redis-key <file>', 'the key of that certificate', values.file))
     .addHelpText('after', importHelp)
-    .action(async (source: string, flags: ImportFlags) => {
+    .action(async (source: string, given: ImportFlags) => {
+      const flags = { ...given, ask: process.stdin.isTTY && process.stderr.isTTY ? isConfirmed : undefined };
       if (flags.withoutSource)
         return (await import('../../transfer/follow/finish.js')).finish(flags.at, undefined, flags);
       if (flags.follow || flags.finish) return followRedis(source, flags);

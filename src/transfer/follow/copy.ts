@@ -155,6 +155,10 @@ export class Copy {
     return sizes.with(0, sizes[0]! - Number(await this.#call(['EXISTS', POSITION_KEY])));
   }
 
+  async keyCount(): Promise<number> {
+    return (await this.sizes()).reduce((sum, size) => sum + size);
+  }
+
   /** All keys but the position key, in pages. */
   async *keys(): AsyncGenerator<readonly [database: number, keys: Words]> {
     for (const [database, size] of (await this.sizes()).entries())

@@ -11,10 +11,8 @@ export class Stop extends CliError {}
 export class Unrecoverable extends Stop {}
 
 export const keepCopy = '--finish --without-source keeps the copy as it is';
+export const saveCopy = 'distributed export saves the keys that have arrived';
 export const copyAgain = '--follow --replace deletes all keys of the cluster, and copies again';
-/** Advice that deletes keys says so, and comes after a way that keeps them. */
-export const keepOrCopyAgain = `${keepCopy}; ${copyAgain}`;
-export const saveOrCopyAgain = `distributed export saves the keys that have arrived; ${copyAgain}`;
 export const ifRedisIsGone = `if Redis is gone for good, ${keepCopy}`;
 
 const [pauseMs, repeatMs] = [200, 10_000];

@@ -8,14 +8,17 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress } from '../../client/address.js';
 import { tell } from '../../terminal/report.js';
 import { describeDifference, differences } from '../compare.js';
+import { confirmDeletion } from '../consent.js';
+import { Unreachable } from '../redis.js';
 import { counted, print } from '../streams.js';
 import { Copy } from './copy.js';
 import { keepCopy, Stop } from './errors.js';
 import { checkResumable, type FollowOptions, handlingFailure, showing } from './follow.js';
+import { distrustForScan, untrusted } from './identity.js';
 import type { Position } from './position-record.js';
-import { applyStream, takeOverStream } from './psync.js';
+import { applyStream, awaitResumable } from './psync.js';
 import { Replication } from './replication.js';
-import { repair } from './scan.js';
+import { countExtraKeys, repair } from './scan.js';
 import { type Info, infoOf, librariesOf, sizesIn, writesBetween } from './source-info.js';
 import { describeCopy, takeOverWithoutSource } from './without-source.js';
 
@@ -26,7 +29,6 @@ export interface FinishOptions extends FollowOptions {
 }
 
 const quietMs = 2_000;
-const remedies = `${keepCopy}; --finish --repair makes it equal to Redis, and deletes extra keys`;
 
 /** Without `url`, the copy stays as it is. */
 export async function finish(addresses: readonly Address[], url: Address | undefined, options: FinishOptions) {
@@ -37,7 +39,7 @@ export async function finish(addresses: readonly Address[], url: Address | undef
   else await takeOverWithoutSource(copy, position);
   tell('the copy is complete, and programs may start; keys expire late until this command ends');
   await restoreDates(copy);
-  const count = (await copy.sizes()).reduce((sum, size) => sum + size);
+  const count = await copy.keyCount();
   await copy.end();
   const { cutLifetimes, droppedPending } = copy.position.notes ?? {};
   await print(`finished: the cluster has ${counted(count, 'key')}\n`);
@@ -54,24 +56,44 @@ async function catchUp(url: Address, copy: Copy, position: Position, options: Fi
   await copy.refuseCaches();
   // This comes before the takeover, so that a refusal leaves the importer running.
   const quiet = await awaitQuiet(url);
+  if (!position.scanned) await awaitResumable(url, copy, position);
+  const repairs = Boolean(position.scanned || options.repair);
+  if (repairs) await checkRepair(url, quiet, copy, position, options);
+  await copy.takeOver(position);
+  const drained = position.scanned ? undefined : await drain(url, copy);
   let keys = 0;
   const progress = (): string => `comparing: ${counted(keys, 'key')} of both sides`;
   const add = (count: number): void => {
     keys += count;
   };
-  if (position.scanned) await showing(progress, repair(url, copy, position, add));
-  else if (options.repair) {
-    await drain(url, copy, position);
+  if (repairs) {
     // A key that is copied again is ahead of the offset, so the stream must never be resumed.
-    await copy.commit([], { scanned: formatAddress(url) });
-    await showing(progress, repair(url, copy, position, add));
+    await copy.commit([], { scanned: formatAddress(url), runId: quiet.run_id, refusedRunId: undefined });
+    const deleted = await showing(progress, repair(url, copy, add));
+    if (deleted > 0) await print(`deleted ${counted(deleted, 'key')} that Redis lacks\n`);
   } else {
-    await checkSizes(copy, await drain(url, copy, position));
+    await checkSizes(url, copy, drained!);
     if (!options.skipCompare) await showing(progress, checkValues(url, copy, add));
   }
-  await copy.replaceLibraries(await librariesOf(url));
+  await copy.replaceLibraries(await librariesOf(url, quiet.run_id));
   checkQuiet(quiet, await infoOf(url), '. The importer has ended, so start --follow again meanwhile');
   await copy.commit([], { phase: 'finishing' });
+}
+
+async function checkRepair(url: Address, info: Info, copy: Copy, position: Position, options: FinishOptions) {
+  const total = await copy.keyCount();
+  const reason = !options.yes && distrustForScan(info, position, total);
+  if (reason) throw untrusted(reason, position);
+  // Counting prolongs the downtime, so a script gets the count afterwards.
+  if (options.ask)
+    await confirmDeletion(options.repair ? '--repair' : '--finish', await countExtraKeys(url, copy), total, options);
+}
+
+/** Programs may have switched without --finish, and then the keys that Redis lacks are their new ones. */
+async function differing(url: Address, copy: Copy, difference: string): Promise<Stop> {
+  const deletes = `deletes ${counted(await countExtraKeys(url, copy), 'key')} that Redis lacks`;
+  const repairs = `--finish --repair ${deletes}, and overwrites those that differ`;
+  return new Stop(`${difference}. If programs already write to the cluster, ${keepCopy}; ${repairs}`);
 }
 
 /** A replica shows that it is up to date only when its primary sends something, such as a PING every 10 s. */
@@ -88,48 +110,45 @@ async function awaitQuiet(url: Address): Promise<Info> {
 }
 
 function checkQuiet(before: Info, after: Info, more = ''): void {
+  if (after.run_id !== before.run_id) throw new Unreachable('Redis has restarted during --finish');
   const writes = writesBetween(before, after).join(', ').toUpperCase();
   if (writes) throw new Stop(`Redis still takes writes (${writes}); stop all writers, including queue workers${more}`);
 }
 
 /** Resolves with the INFO of the offset that the copy has reached. */
-async function drain(url: Address, copy: Copy, position: Position): Promise<Info> {
-  await takeOverStream(url, copy, position);
+async function drain(url: Address, copy: Copy): Promise<Info> {
   const info = await infoOf(url);
-  const [{ id, offset }, until] = [copy.position, Number(info.master_repl_offset)];
-  if (offset < until) {
-    const replication = Replication.resume(url, id, offset);
+  const until = Number(info.master_repl_offset);
+  if (copy.position.offset < until) {
+    const replication = Replication.resume(url, copy.position);
     await showing(() => `following: ${replication.lag}`, applyStream(url, copy, replication, until));
   }
   return info;
 }
 
 /** The counts at one offset reveal keys that were evicted here, or that another client has written. */
-async function checkSizes(copy: Copy, info: Info): Promise<void> {
+async function checkSizes(url: Address, copy: Copy, info: Info): Promise<void> {
   const expected = sizesIn(info);
   for (const [database, size] of (await copy.sizes()).entries()) {
     const wanted = expected.get(database) ?? 0;
     if (size === wanted) continue;
-    const remedy = `distributed compare names them. ${remedies}`;
-    throw new Stop(
-      `database ${database} has ${counted(size, 'key')} here and ${wanted.toLocaleString('en')} in Redis; ${remedy}`,
-    );
+    const counts = `${counted(size, 'key')} here and ${wanted.toLocaleString('en')} in Redis`;
+    throw await differing(url, copy, `database ${database} has ${counts}; distributed compare names them`);
   }
 }
 
 /** Finds writes of other clients, and changes that Redis does not replicate. Stops at the first difference. */
 async function checkValues(url: Address, copy: Copy, onKeys: (count: number) => void): Promise<void> {
-  const { id, offset, notes } = copy.position;
-  const deletedPending = Boolean(notes?.droppedPending);
+  const deletedPending = Boolean(copy.position.notes?.droppedPending);
   const allows = { deliveryCounts: true, idleConsumers: true, laterShiftedDates: true, deletedPending };
   // Keys and fields go on expiring in Redis, and only the stream deletes them here.
-  const replication = Replication.resume(url, id, offset);
+  const replication = Replication.resume(url, copy.position);
   const following = applyStream(url, copy, replication);
   const found = differences(url, copy.members, { allows, onProgress: (_, count) => onKeys(count) });
   const comparing = found.next().finally(() => replication.stream.end());
   const [first] = await Promise.all([comparing, following]);
   await found.return(undefined);
-  if (!first.done) throw new Stop(`the copy differs from Redis: ${describeDifference(first.value)}; ${remedies}`);
+  if (!first.done) throw await differing(url, copy, `the copy differs from Redis: ${describeDifference(first.value)}`);
 }
 
 /** Programs may rename a key to where the scan has been, so it repeats until it finds no shifted date. */

@@ -14,18 +14,20 @@
  */
 import { type Address, formatAddress } from '../../client/address.js';
 import { CliError, tell } from '../../terminal/report.js';
+import { type Consent, confirmDeletion } from '../consent.js';
 import { Unreachable } from '../redis.js';
 import { counted, print, withProgress } from '../streams.js';
 import { Copy } from './copy.js';
-import { ifRedisIsGone, keepOrCopyAgain, Stop, Unrecoverable } from './errors.js';
+import { copyAgain, ifRedisIsGone, keepCopy, Stop, Unrecoverable } from './errors.js';
+import { distrust, untrusted } from './identity.js';
 import { failureOf, isCopyComplete, type Position, waysToContinue } from './position-record.js';
-import { applyStream, copySnapshot, takeOverStream } from './psync.js';
-import { Replication } from './replication.js';
+import { applyStream, awaitResumable, copySnapshot } from './psync.js';
+import { LostStream, Replication } from './replication.js';
 import { checkEvents, Scanner } from './scan.js';
-import { infoOf, librariesOf, replicationCosts } from './source-info.js';
+import { type Info, infoOf, librariesOf, replicationCosts } from './source-info.js';
 import { Spool } from './spool.js';
 
-export interface FollowOptions {
+export interface FollowOptions extends Consent {
   readonly scan?: boolean;
   /** Deletes the keys of an unfinished import, and begins again. */
   readonly replace?: boolean;
@@ -41,34 +43,51 @@ const ownership =
 export async function follow(addresses: readonly Address[], url: Address, options: FollowOptions): Promise<void> {
   const copy = new Copy(addresses, options.dropDeletedPending === true);
   const earlier = await copy.peek();
+  await handlingFailure(copy, earlier, async () => {
+    const { info, resumed, isScan } = await checkStart(url, copy, earlier, options);
+    if (earlier && !resumed) await confirmReplace(copy, options);
+    const libraries = await librariesOf(url, info.run_id);
+    const begin = async (start: Partial<Position>): Promise<void> => {
+      if (earlier) await copy.takeOver(earlier);
+      else await checkEmpty(copy);
+      await copy.begin(earlier ? [['FLUSHALL']] : [], { ...start, runId: info.run_id });
+    };
+    tell(ownership);
+    if (isScan) {
+      await (resumed ? copy.takeOver(resumed) : begin({ phase: 'following', scanned: formatAddress(url) }));
+      const scanner = new Scanner(url, copy, options.yes ? info : undefined);
+      return showing(() => scanner.progress, scanner.run());
+    }
+    const replication = await (resumed ? resume(url, copy, resumed) : copyAll(url, info, copy, begin));
+    await copy.replaceLibraries(libraries);
+    await showing(() => `following: ${replication.lag}`, applyStream(url, copy, replication));
+  });
+}
+
+/** The checks before a run changes anything. */
+async function checkStart(url: Address, copy: Copy, earlier: Position | undefined, options: FollowOptions) {
   if (earlier?.phase === 'finishing') throw new Stop('the import is being finished; if that has stopped, run --finish');
   const resumed = options.replace ? undefined : earlier;
   if (resumed) checkResumable(resumed, url);
   if (resumed && options.scan && !resumed.scanned)
-    throw new Stop(`the import began without --scan; leave that flag out. ${keepOrCopyAgain}`);
+    throw new Stop(`the import began without --scan; leave that flag out. ${waysToContinue(resumed)}`);
   if (!earlier) await checkEmpty(copy);
   await copy.refuseCaches();
-  const begin = async (start: Partial<Position>): Promise<void> => {
-    if (earlier) await copy.takeOver(earlier);
-    else await checkEmpty(copy);
-    await copy.begin(earlier ? [['FLUSHALL']] : [], start);
-  };
-  await handlingFailure(copy, earlier, async () => {
-    const version = (await infoOf(url)).redis_version ?? '';
-    const libraries = await librariesOf(url);
-    tell(ownership);
-    if (options.scan || resumed?.scanned) {
-      await checkEvents(url);
-      await (resumed ? copy.takeOver(resumed) : begin({ phase: 'following', scanned: formatAddress(url) }));
-      const scanner = new Scanner(url, copy);
-      return showing(() => scanner.progress, scanner.run());
-    }
-    // Older versions replicate scripts and relative times, which would have other effects here.
-    if (Number.parseInt(version, 10) < 7) throw new Stop(`Redis ${version} is older than 7.0; follow it with --scan`);
-    const replication = await (resumed ? resume(url, copy, resumed) : copyAll(url, copy, begin));
-    await copy.replaceLibraries(libraries);
-    await showing(() => `following: ${replication.lag}`, applyStream(url, copy, replication));
-  });
+  const info = await infoOf(url);
+  const reason = earlier && !resumed && !options.yes && distrust(info, earlier, await copy.keyCount());
+  if (reason) throw untrusted(reason, earlier);
+  const [isScan, version] = [Boolean(options.scan || resumed?.scanned), info.redis_version ?? ''];
+  if (isScan) await checkEvents(url);
+  // Older versions replicate scripts and relative times, which would have other effects here.
+  else if (Number.parseInt(version, 10) < 7)
+    throw new Stop(`Redis ${version} is older than 7.0; follow it with --scan`);
+  else if (resumed) await awaitResumable(url, copy, resumed);
+  return { info, resumed, isScan };
+}
+
+async function confirmReplace(copy: Copy, consent: Consent): Promise<void> {
+  const count = await copy.keyCount();
+  await confirmDeletion('--replace', count, count, consent);
 }
 
 /** The part of a dry run that concerns following. */
@@ -96,6 +115,7 @@ export async function handlingFailure(copy: Copy, earlier: Position | undefined,
   } catch (error) {
     if (error instanceof Unreachable && earlier && isCopyComplete(earlier) !== false)
       throw new Stop(`${error.message}; ${ifRedisIsGone}`);
+    if (error instanceof LostStream) throw new Stop(`${error.message}. ${keepCopy}; ${copyAgain}`);
     if (!(error instanceof Unrecoverable)) throw error;
     await copy.commit([], { phase: 'failed', failure: error.message });
     throw new Stop(failureOf(copy.position));
@@ -103,13 +123,13 @@ export async function handlingFailure(copy: Copy, earlier: Position | undefined,
 }
 
 async function checkEmpty(copy: Copy): Promise<void> {
-  const count = (await copy.sizes()).reduce((sum, size) => sum + size);
+  const count = await copy.keyCount();
   if (count > 0) throw new Stop(`--follow needs an empty cluster, and this one has ${counted(count, 'key')}`);
 }
 
-async function copyAll(url: Address, copy: Copy, begin: (start: Partial<Position>) => Promise<void>) {
+async function copyAll(url: Address, info: Info, copy: Copy, begin: (start: Partial<Position>) => Promise<void>) {
   const snapshot = new Spool();
-  const replication = await Replication.begin(url, snapshot);
+  const replication = await Replication.begin(url, info.run_id, snapshot);
   await begin({ id: replication.id, offset: replication.start });
   let keys = 0;
   const copying = copySnapshot(copy, snapshot, () => keys++).catch((error: Error) => {
@@ -122,14 +142,13 @@ async function copyAll(url: Address, copy: Copy, begin: (start: Partial<Position
 }
 
 async function resume(url: Address, copy: Copy, position: Position): Promise<Replication> {
-  await takeOverStream(url, copy, position);
-  const { id, offset } = copy.position;
-  tell(`now following from offset ${offset}`);
-  return Replication.resume(url, id, offset);
+  await copy.takeOver(position);
+  tell(`now following from offset ${copy.position.offset}`);
+  return Replication.resume(url, copy.position);
 }
 
 /** Shows progress on a terminal, and otherwise logs it every minute. */
-export async function showing(progress: () => string, work: Promise<void>): Promise<void> {
+export async function showing<T>(progress: () => string, work: Promise<T>): Promise<T> {
   const timer = process.stderr.isTTY ? undefined : setInterval(() => tell(progress()), logMs);
-  await withProgress(progress, () => work).finally(() => clearInterval(timer));
+  return withProgress(progress, () => work).finally(() => clearInterval(timer));
 }

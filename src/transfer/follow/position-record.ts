@@ -2,14 +2,18 @@
 import { printable } from '../../terminal/report.js';
 import { shown } from '../tally.js';
 import type { Place } from './batches.js';
-import { keepOrCopyAgain, saveOrCopyAgain } from './errors.js';
+import { copyAgain, keepCopy, saveCopy } from './errors.js';
 import type { Notes } from './rewrite.js';
 
-/** A position that 0.7 has begun may lack `isComplete`, `copiedMs` and `received`. */
+/** A position that 0.7 has begun may lack `runId`, `isComplete`, `copiedMs` and `received`. */
 export interface Position extends Place {
   readonly phase: 'copying' | 'following' | 'finishing' | 'failed';
   /** The replication id of the source. */
   readonly id: string;
+  /** The `run_id` of the source: its identity (identity.ts). */
+  readonly runId?: string | undefined;
+  /** A server that a scan has refused. It stays refused while its application fills it with new keys. */
+  readonly refusedRunId?: string | undefined;
   /** The address of a source that is followed by scan. */
   readonly scanned?: string;
   /** Whether the snapshot, or the first scan, has been copied to its end. */
@@ -36,9 +40,10 @@ export function isCopyComplete({ isComplete, phase, scanned }: Position): boolea
   return isComplete ?? (scanned || phase === 'failed' ? undefined : phase !== 'copying');
 }
 
-/** What a user can do with an import that cannot be resumed. */
-export const waysToContinue = (position: Position): string =>
-  isCopyComplete(position) === false ? saveOrCopyAgain : keepOrCopyAgain;
+export const wayToKeep = (position: Position): string => (isCopyComplete(position) === false ? saveCopy : keepCopy);
+
+/** For an import that cannot be resumed. Advice that deletes keys says so, and comes after a way that keeps them. */
+export const waysToContinue = (position: Position): string => `${wayToKeep(position)}; ${copyAgain}`;
 
 export function describeRefusal([command, key, error]: Refusal): string {
   const reason = /unknown redis command/i.test(error) ? 'Distributed does not have this command' : printable(error);

@@ -6,9 +6,9 @@ import { rdbKeys } from '../rdb.js';
 import { Unreachable } from '../redis.js';
 import { batchesIn } from './batches.js';
 import type { Copy } from './copy.js';
-import { keepOrCopyAgain, Stop } from './errors.js';
+import { whyNoResume } from './identity.js';
 import type { Position } from './position-record.js';
-import { lostBacklog, type Replication } from './replication.js';
+import { LostStream, type Replication } from './replication.js';
 import { canResume, infoOf, librariesOf } from './source-info.js';
 import type { Spool } from './spool.js';
 
@@ -34,16 +34,16 @@ export async function copySnapshot(copy: Copy, snapshot: Spool, onKey: () => voi
 export async function applyStream(url: Address, copy: Copy, replication: Replication, until?: number): Promise<void> {
   for await (const batch of batchesIn(replication.stream.pieces(), copy.position, until)) {
     const { commands, offset, database } = batch;
-    if (batch.changesLibraries) await copyLibraries(url, copy);
-    const { id, received } = replication;
-    await copy.commit(await copy.rewriter.commands(commands), { id, offset, database, received });
+    if (batch.changesLibraries) await copyLibraries(url, copy, replication.runId);
+    const { id, runId, received } = replication;
+    await copy.commit(await copy.rewriter.commands(commands), { id, runId, offset, database, received });
     replication.committed(batch);
   }
 }
 
 /** If Redis is gone, the writes in the spool must still be committed. A later run copies the libraries again. */
-async function copyLibraries(url: Address, copy: Copy): Promise<void> {
-  const libraries = await librariesOf(url).catch((error: Error) => {
+async function copyLibraries(url: Address, copy: Copy, runId: string | undefined): Promise<void> {
+  const libraries = await librariesOf(url, runId).catch((error: Error) => {
     if (!(error instanceof Unreachable)) throw error;
     tell(`cannot copy a change of the function libraries: ${error.message}`);
   });
@@ -51,13 +51,14 @@ async function copyLibraries(url: Address, copy: Copy): Promise<void> {
 }
 
 /** A running importer may have writes in its spool that the backlog has lost, so this lets it catch up first. */
-export async function takeOverStream(url: Address, copy: Copy, seen: Position): Promise<void> {
-  for (let position = seen; !canResume(await infoOf(url), position.id, position.offset); ) {
+export async function awaitResumable(url: Address, copy: Copy, seen: Position): Promise<void> {
+  for (let position = seen; ; ) {
+    const info = await infoOf(url);
+    if (canResume(info, position.id, position.offset)) return;
     await sleep(2_000);
     const next = await copy.peek();
     if (next?.phase !== 'following' || next.offset === position.offset)
-      throw new Stop(`${lostBacklog}. ${keepOrCopyAgain}`);
+      throw new LostStream(whyNoResume(info, position));
     position = next;
   }
-  await copy.takeOver(seen);
 }

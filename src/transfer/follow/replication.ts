@@ -19,13 +19,16 @@ import { Failure, respRequest } from '../../protocol/resp-client.js';
 import { formatBytes } from '../../protocol/shortage.js';
 import { CliError } from '../../terminal/report.js';
 import type { Read } from '../download.js';
-import { Redis } from '../redis.js';
+import type { Redis } from '../redis.js';
 import type { Batch } from './batches.js';
-import { ifRedisIsGone, keepOrCopyAgain, pauseAfter, Stop, Unrecoverable } from './errors.js';
-import { canResume, infoOf, isShuttingDown } from './source-info.js';
+import { ifRedisIsGone, pauseAfter, Stop, Unrecoverable } from './errors.js';
+import { whyNoResume } from './identity.js';
+import type { Position } from './position-record.js';
+import { canResume, infoOf, isShuttingDown, openSource } from './source-info.js';
 import { Spool } from './spool.js';
 
-export const lostBacklog = 'Redis no longer has the writes that the copy lacks; raise its repl-backlog-size';
+/** Redis cannot continue the stream. The message has the cause alone. */
+export class LostStream extends Stop {}
 
 const noPsync = (text: string): Stop =>
   new Stop(`Redis refuses to replicate: ${text}; allow its user +psync +replconf, or follow it with --scan`);
@@ -40,8 +43,8 @@ class Link {
   }
 
   /** Resolves with the link and the words of the answer. */
-  static async psync(url: Address, id: string, offset: number): Promise<readonly [Link, string[]]> {
-    const redis = await Redis.open(url);
+  static async psync(url: Address, id: string, offset: number, runId?: string): Promise<readonly [Link, string[]]> {
+    const redis = await openSource(url, runId);
     const link = new Link(redis);
     try {
       // Valkey sends hash field TTLs only to a replica that names a version with them. Redis refuses that option.
@@ -91,10 +94,14 @@ class Link {
   }
 }
 
+type Start = Pick<Position, 'id' | 'runId' | 'offset'>;
+
 export class Replication {
   readonly stream = new Spool();
   /** It changes when a replica of the source is promoted. The new one also stands for all earlier offsets. */
   id: string;
+  /** Of the server that sends the stream. */
+  runId: string | undefined;
   readonly start: number;
   readonly #url: Address;
   #link: Link | undefined;
@@ -105,16 +112,17 @@ export class Replication {
   /** When the bytes after these offsets arrived, for the lag. */
   #arrivals: { readonly offset: number; readonly timeMs: number }[] = [];
 
-  private constructor(url: Address, id: string, offset: number) {
+  private constructor(url: Address, { id, runId, offset }: Start) {
     this.#url = url;
+    this.runId = runId;
     this.id = id;
     this.start = this.#received = offset;
   }
 
   /** Makes Redis fork, and fills `snapshot`. */
-  static async begin(url: Address, snapshot: Spool): Promise<Replication> {
-    const [link, [, id, offset]] = await Link.psync(url, '?', -1);
-    const replication = new Replication(url, id!, Number(offset));
+  static async begin(url: Address, runId: string | undefined, snapshot: Spool): Promise<Replication> {
+    const [link, [, id, offset]] = await Link.psync(url, '?', -1, runId);
+    const replication = new Replication(url, { id: id!, runId, offset: Number(offset) });
     const received = (): void => {
       snapshot.end();
       void replication.#receive(link);
@@ -124,9 +132,9 @@ export class Replication {
     return replication;
   }
 
-  static resume(url: Address, id: string, offset: number): Replication {
-    const replication = new Replication(url, id, offset);
-    replication.#committed = offset;
+  static resume(url: Address, start: Start): Replication {
+    const replication = new Replication(url, start);
+    replication.#committed = start.offset;
     void replication.#receive();
     return replication;
   }
@@ -197,14 +205,14 @@ export class Replication {
   }
 
   async #reconnect(): Promise<Link> {
-    if (!canResume(await infoOf(this.#url), this.id, this.#received))
-      throw new Stop(`${lostBacklog}. ${keepOrCopyAgain}`);
-    const [link, [answer, id = this.id]] = await Link.psync(this.#url, this.id, this.#received + 1);
+    const info = await infoOf(this.#url);
+    if (!canResume(info, this.id, this.#received)) throw new LostStream(whyNoResume(info, this));
+    const [link, [answer, id = this.id]] = await Link.psync(this.#url, this.id, this.#received + 1, info.run_id);
     if (answer !== 'CONTINUE') {
       link.socket.destroy();
-      throw new Unrecoverable(lostBacklog);
+      throw new Unrecoverable(whyNoResume(info, this));
     }
-    this.id = id;
+    [this.id, this.runId] = [id, info.run_id];
     return link;
   }
 }

@@ -16,8 +16,9 @@ import type { Words } from '../source.js';
 import { counted } from '../streams.js';
 import type { Copy } from './copy.js';
 import { ifRedisIsGone, pauseAfter, Stop } from './errors.js';
-import { isCopyComplete, type Position, waysToContinue } from './position-record.js';
-import { askSource, infoOf, librariesOf, sizesIn } from './source-info.js';
+import { distrustForScan, untrusted } from './identity.js';
+import { isCopyComplete } from './position-record.js';
+import { askSource, type Info, infoOf, librariesOf, openSource, sizesIn } from './source-info.js';
 
 const pageKeys = 1_000;
 const maxSetBytes = 32 * 1024 ** 2;
@@ -79,13 +80,6 @@ async function select(redis: Redis, database: number): Promise<void> {
   redis.expect((await redis.ask([['SELECT', `${database}`]]))[0]);
 }
 
-/** The databases in which Redis has keys. If it has restarted without its data, the copy is all that is left. */
-async function usedDatabases(url: Address, copy: Copy): Promise<number[]> {
-  const databases = [...sizesIn(await infoOf(url)).keys()];
-  if (databases.length > 0 || !(await copy.sizes()).some(Boolean)) return databases;
-  throw new Stop(`Redis has no keys, and the copy has some. ${waysToContinue(copy.position)}`);
-}
-
 export class Scanner {
   readonly #url: Address;
   readonly #copy: Copy;
@@ -94,7 +88,11 @@ export class Scanner {
   /** Of the scan that is under way. */
   #scanned: number | undefined = 0;
 
-  constructor(url: Address, copy: Copy) {
+  /** The server that the user has accepted with --yes. It counts for the first scan only. */
+  #accepted: Info | undefined;
+
+  constructor(url: Address, copy: Copy, accepted?: Info) {
+    this.#accepted = accepted;
     this.#url = url;
     this.#copy = copy;
   }
@@ -111,13 +109,30 @@ export class Scanner {
       try {
         while (open.length < 2) open.push(await Redis.open(this.#url));
         const [subscriber, reader] = open as [Redis, Redis];
-        await this.#follow(reader, await this.#subscribe(subscriber));
+        const checkSubscription = await this.#subscribe(subscriber);
+        // If a later server answers this, the open connections are dead, and the attempt copies nothing.
+        await this.#follow(reader, await this.#identify(), checkSubscription);
       } catch (error) {
         await pauseAfter(error, isCopyComplete(this.#copy.position) === false ? undefined : ifRedisIsGone);
       } finally {
         for (const redis of open) redis.close();
       }
     }
+  }
+
+  /** Stops unless the server may be trusted, before anything is copied from it. */
+  async #identify(): Promise<Info> {
+    const [info, copy] = [await infoOf(this.#url), this.#copy];
+    const isAccepted = this.#accepted !== undefined && this.#accepted.run_id === info.run_id;
+    const reason = isAccepted ? undefined : distrustForScan(info, copy.position, await copy.keyCount());
+    if (reason === undefined) {
+      await copy.commit([], { runId: info.run_id, refusedRunId: undefined });
+      this.#accepted = undefined;
+      return info;
+    }
+    // A supervisor may restart this importer until the new server has enough keys to pass for the old one.
+    if (info.run_id !== copy.position.runId) await copy.commit([], { refusedRunId: info.run_id });
+    throw untrusted(reason, copy.position);
   }
 
   /** Resolves with a function that throws once events were missed. */
@@ -150,15 +165,15 @@ export class Scanner {
     };
   }
 
-  async #follow(redis: Redis, checkSubscription: () => void): Promise<never> {
+  async #follow(redis: Redis, info: Info, checkSubscription: () => void): Promise<never> {
     const copySet = async (set: KeySet): Promise<void> => {
       checkSubscription();
       for (const [database, keys] of set.pages()) await recopy(redis, this.#copy, database, keys, this.#streams);
     };
     const startMs = performance.now();
     this.#scanned = 0;
-    await this.#copy.replaceLibraries(await librariesOf(this.#url));
-    for await (const [database, keys] of allKeys(this.#url, redis, this.#copy)) {
+    await this.#copy.replaceLibraries(await librariesOf(this.#url, info.run_id));
+    for await (const [database, keys] of allKeys(info, redis, this.#copy)) {
       await recopy(redis, this.#copy, database, keys, this.#streams);
       this.#scanned += keys.length;
       checkSubscription();
@@ -184,14 +199,19 @@ export class Scanner {
 
 /** The keys of Redis, and then those that only the copy has. */
 async function* allKeys(
-  url: Address,
+  info: Info,
   redis: Redis,
   copy: Copy,
 ): AsyncGenerator<readonly [database: number, keys: Words]> {
-  for (const database of await usedDatabases(url, copy)) {
+  for (const database of sizesIn(info).keys()) {
     const ask = async (args: Words) => redis.expect((await redis.ask([['SELECT', `${database}`], args]))[1]);
     for await (const keys of keyPages(ask)) yield [database, keys];
   }
+  yield* extraKeys(redis, copy);
+}
+
+/** The keys that only the copy has. */
+async function* extraKeys(redis: Redis, copy: Copy): AsyncGenerator<readonly [database: number, keys: Words]> {
   for await (const [database, keys] of copy.keys()) {
     await select(redis, database);
     const found = await redis.ask(keys.map((key) => ['EXISTS', key]));
@@ -199,17 +219,34 @@ async function* allKeys(
   }
 }
 
-/** Compares all keys, and copies those that differ. The writers must have stopped. */
-export async function repair(url: Address, copy: Copy, position: Position, onKeys: (count: number) => void) {
-  await usedDatabases(url, copy);
-  await copy.takeOver(position);
+/** How many keys a repair would delete. */
+export async function countExtraKeys(url: Address, copy: Copy): Promise<number> {
+  const redis = await Redis.open(url);
+  let count = 0;
+  try {
+    for await (const [, keys] of extraKeys(redis, copy)) count += keys.length;
+    return count;
+  } finally {
+    redis.close();
+  }
+}
+
+/**
+ * Compares all keys, and copies those that differ from the server of the position. The writers must have stopped.
+ * Resolves with the number of keys that Redis lacked.
+ */
+export async function repair(url: Address, copy: Copy, onKeys: (count: number) => void): Promise<number> {
   const differing = new KeySet();
   const flush = async (): Promise<void> => {
-    const redis = await Redis.open(url);
+    const redis = await openSource(url, copy.position.runId);
     for (const [database, keys] of differing.pages()) await recopy(redis, copy, database, keys);
     redis.close();
   };
-  for await (const { database, key } of differences(url, copy.members, { onProgress: (_, count) => onKeys(count) }))
-    while (!differing.add(database, key)) await flush();
+  let deleted = 0;
+  for await (const one of differences(url, copy.members, { onProgress: (_, count) => onKeys(count) })) {
+    while (!differing.add(one.database, one.key)) await flush();
+    if (one.kind === 'extra') deleted++;
+  }
   await flush();
+  return deleted;
 }

@@ -10,8 +10,16 @@ import { Redis, Unreachable } from '../redis.js';
 import type { Words } from '../source.js';
 import { Stop } from './errors.js';
 
-export async function askSource(url: Address, command: Words): Promise<RespValue> {
+/** Connects, and with `runId` makes sure that the server which answers on this connection has that identity. */
+export async function openSource(url: Address, runId?: string): Promise<Redis> {
   const redis = await Redis.open(url);
+  if (runId === undefined || `${await redis.ask([['INFO', 'SERVER']])}`.includes(`run_id:${runId}`)) return redis;
+  redis.close();
+  throw new Unreachable('Redis has just restarted, or another server has taken its address');
+}
+
+export async function askSource(url: Address, command: Words, runId?: string): Promise<RespValue> {
+  const redis = await openSource(url, runId);
   const [reply] = await redis.ask([command]).finally(() => redis.close());
   return reply!;
 }
@@ -40,6 +48,11 @@ export function sizesIn(info: Info): Map<number, number> {
   return new Map(databases.map((name) => [Number(name.slice(2)), Number(/keys=(\d+)/.exec(info[name]!)?.[1])]));
 }
 
+export const keyCountIn = (info: Info): number => [...sizesIn(info).values()].reduce((sum, size) => sum + size, 0);
+
+export const knowsHistory = (info: Info, id: string): boolean =>
+  id === info.master_replid || id === info.master_replid2;
+
 /** Whether PSYNC would continue from here. If it did not, Redis would fork for a snapshot. */
 export function canResume(info: Info, id: string, offset: number): boolean {
   const isKnown = id === info.master_replid || (id === info.master_replid2 && offset < Number(info.second_repl_offset));
@@ -58,8 +71,8 @@ export function writesBetween(before: Info, after: Info): string[] {
 }
 
 /** The sources of the function libraries, by name. */
-export async function librariesOf(url: Address): Promise<Map<string, string>> {
-  const reply = await askSource(url, ['FUNCTION', 'LIST', 'WITHCODE']);
+export async function librariesOf(url: Address, runId?: string): Promise<Map<string, string>> {
+  const reply = await askSource(url, ['FUNCTION', 'LIST', 'WITHCODE'], runId);
   if (Array.isArray(reply)) return new Map((reply as Words[]).map((library) => [library[1]!, library.at(-1)!]));
   if (reply instanceof Failure && /^ERR unknown command/i.test(reply.text)) return new Map();
   const text = reply instanceof Failure ? reply.text : reply;

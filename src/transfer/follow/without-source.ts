@@ -3,9 +3,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { formatBytes } from '../../protocol/shortage.js';
 import { tell } from '../../terminal/report.js';
 import type { Copy } from './copy.js';
-import { Stop, saveOrCopyAgain } from './errors.js';
+import { Stop } from './errors.js';
 import { showing } from './follow.js';
-import { causeOfFailure, isCopyComplete, type Position } from './position-record.js';
+import { causeOfFailure, isCopyComplete, type Position, waysToContinue } from './position-record.js';
 
 const pollMs = 500;
 /** An importer that commits nothing for this many polls is idle or gone. It gets longer if it has spooled writes. */
@@ -16,7 +16,7 @@ const spooledBytes = ({ offset, received = offset }: Position): number => Math.m
 export async function takeOverWithoutSource(copy: Copy, seen: Position): Promise<void> {
   const position = await awaitImporter(copy, seen);
   if (isCopyComplete(position) === false)
-    throw new Stop(`the first copy is incomplete, so the cluster lacks keys of Redis. ${saveOrCopyAgain}`);
+    throw new Stop(`the first copy is incomplete, so the cluster lacks keys of Redis. ${waysToContinue(position)}`);
   await copy.takeOver(position);
   for (const warning of warningsAbout(copy.position)) tell(warning);
   await copy.commit([], { phase: 'finishing' });

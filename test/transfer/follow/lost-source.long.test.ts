@@ -1,8 +1,8 @@
 /** Redis is gone, or has restarted without its data, so the cluster has the only copy. */
 import { expect, it } from 'vitest';
 import { POSITION_KEY } from '../../../src/transfer/position.js';
-import { hangMs, runProgram, until } from '../../support/cluster.js';
-import { type Client, killRedis, refusal, start, withEvents } from './servers.js';
+import { hangMs, type Program, runProgram, until } from '../../support/cluster.js';
+import { type Args, type Client, killRedis, refusal, start, startRedisAt, withEvents } from './servers.js';
 
 const modes = [
   ['PSYNC', []],
@@ -84,4 +84,81 @@ it('refuses a first copy that is incomplete, and warns if the position does not 
     stdout: expect.stringContaining('a date that was not recorded'),
     stderr: expect.stringMatching(/cannot verify that the first copy is complete.*import failed: it broke\n/s),
   });
+});
+
+/** Replaces Redis by a new server with these keys. The importer never sees that server while it is being filled. */
+async function restart(redis: Client, importer: Program, commands: readonly Args[]): Promise<Client> {
+  importer.signal('SIGSTOP');
+  await killRedis(redis);
+  const restarted = await startRedisAt(redis.port, ...withEvents);
+  await restarted.all(commands);
+  importer.signal('SIGCONT');
+  return restarted;
+}
+
+const ending = async (importer: Program) => ({ ...(await importer.finish()), stderr: importer.stderr });
+
+it('names a restart as the cause, and --replace needs --yes if Redis has far fewer keys', async () => {
+  const { redis, migration, target } = await start();
+  await redis.all(sessions(100));
+  const importer = await migration.follow();
+  await restart(redis, importer, sessions(1, 'new'));
+  const restarted = refusal(/has restarted .* has 1 key\. --finish --without-source keeps.*--replace deletes/);
+  expect(await ending(importer)).toMatchObject(restarted);
+  for (const args of [['--follow'], ['--finish'], ['--finish', '--repair']])
+    expect(await migration.run(...args)).toMatchObject(restarted);
+  for (const args of [[], ['--scan']])
+    expect(await migration.run('--follow', '--replace', ...args)).toMatchObject(
+      refusal(/it has 1 key, and the copy has 100\. --finish --without-source keeps.*--yes .*deletes/),
+    );
+  expect(await target.call('DBSIZE')).toBe(101);
+  await migration.follow('--replace', '--yes');
+  expect(await migration.finish()).toContain('has 1 key');
+});
+
+it('a scan keeps the copy when Redis restarts empty, even after the application has refilled it', async () => {
+  const { redis, migration, target } = await start(...withEvents);
+  await redis.all([
+    ...sessions(100),
+    ['FUNCTION', 'LOAD', "#!lua name=a\nredis.register_function('a', function() end)"],
+  ]);
+  // The flag accepts only the server that answers at the start.
+  const importer = await migration.follow('--scan', '--yes');
+  const restarted = await restart(redis, importer, sessions(1, 'new'));
+  const untrusted = refusal(/has restarted.*the copy has 100\. --finish --without-source keeps.*--yes/);
+  expect(await ending(importer)).toMatchObject(untrusted);
+  await restarted.all(sessions(90, 'new'));
+  for (const flag of ['--follow', '--finish']) expect(await migration.run(flag)).toMatchObject(untrusted);
+  expect([await target.call('DBSIZE'), (await target.call<unknown[]>('FUNCTION', 'LIST')).length]).toEqual([101, 1]);
+  expect(await migration.finish('--yes')).toMatch(/^deleted 100 keys that Redis lacks\n.* has 90 keys/);
+});
+
+it('a scan follows a new server with a similar number of keys, as after a failover', async () => {
+  const { redis, migration } = await start(...withEvents);
+  await redis.all(sessions(100));
+  const importer = await migration.follow('--scan');
+  await restart(redis, importer, sessions(90));
+  await until('a second scan', hangMs, () => importer.stderr.split('now following').length > 2 || !!importer.exit);
+  expect(await migration.finish()).toContain('has 90 keys');
+});
+
+it('tells an expired backlog from a restart', async () => {
+  const { redis, migration } = await start('--repl-backlog-ttl', '1');
+  (await migration.follow()).signal('SIGKILL');
+  await until('the backlog expires', hangMs, async () => (await redis.info('repl_backlog_active')) === '0');
+  expect(await migration.run('--follow')).toMatchObject(refusal('backlog has expired; raise its repl-backlog-ttl'));
+});
+
+it('counts the keys of programs that have switched without --finish, and asks on a terminal', async () => {
+  const { redis, migration, target } = await start();
+  await redis.all(sessions(2));
+  await migration.follow();
+  await target.all(sessions(5, 'new'));
+  expect(await migration.run('--finish')).toMatchObject(refusal('--without-source keeps.*--repair deletes 5 keys'));
+  const declined = (text: string) => ({ code: 1, output: expect.stringMatching(`${text}[^]*no key was deleted`) });
+  expect(await migration.onTerminal('n', '--finish', '--repair')).toEqual(declined('will delete 5 of 7 keys'));
+  expect(await migration.onTerminal('', '--follow', '--replace')).toEqual(declined('will delete 7 of 7 keys'));
+  expect(await target.call('DBSIZE')).toBe(8);
+  expect(await migration.onTerminal('y', '--finish', '--repair')).toMatchObject({ code: 0 });
+  expect(await target.call('DBSIZE')).toBe(2);
 });

@@ -18,6 +18,7 @@ import {
   until,
   watchOver,
 } from '../../support/cluster.js';
+import { runOnTerminal } from '../terminal.js';
 
 export type Args = readonly (string | number)[];
 
@@ -117,6 +118,11 @@ export class Migration {
 
   run(...flags: string[]) {
     return runProgram([...this.#args, ...flags]);
+  }
+
+  /** Runs the import on a terminal, and types the answer. */
+  onTerminal(answer: string, ...flags: string[]) {
+    return runOnTerminal([...this.#args, ...flags], answer);
   }
 
   start(...flags: string[]): Program {

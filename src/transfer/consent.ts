@@ -1,0 +1,21 @@
+/**
+ * The rule for every import that deletes: a source has an identity and a scope. An import deletes only inside the scope
+ * (extra-keys.ts), and asks before it trusts a new identity (follow/identity.ts). On a terminal it also says how many
+ * keys it will delete. Scripts get no question, because they could not answer it.
+ */
+import { CliError, tell } from '../terminal/report.js';
+import { counted } from './streams.js';
+
+export interface Consent {
+  /** Skips the question, and trusts the server that answers now. */
+  readonly yes?: boolean;
+  /** Set on a terminal. */
+  readonly ask?: ((question: string) => Promise<boolean>) | undefined;
+}
+
+/** Throws if the user declines. `total`: the keys within the scope. */
+export async function confirmDeletion(flag: string, count: number, total: number, { yes, ask }: Consent) {
+  if (!ask || count === 0) return;
+  tell(`${flag} will delete ${count.toLocaleString('en')} of ${counted(total, 'key')}`);
+  if (!yes && count > total / 2 && !(await ask('Delete them?'))) throw new CliError('no key was deleted');
+}
