@@ -54,7 +54,7 @@ const functions: Family = {
   ...blockingCommands(callCommand),
 };
 
-const isForScripts = ({ flags }: RedisCommand): boolean => !flags.includes('noscript');
+const isForScripts = ({ flags, forScripts }: RedisCommand): boolean => forScripts || !flags.includes('noscript');
 
 /** Under both usual spellings, which saves most calls a change of case. */
 const byName = new Map(

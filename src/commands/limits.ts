@@ -21,6 +21,8 @@ export interface Limits {
   readonly databases: DatabaseMode;
   /** The classes of writes whose events are on, a letter each. */
   readonly eventClasses: string;
+  /** What WAIT returns in a script. */
+  readonly replicas: number;
   /** Of a string, an element, an argument or a message. */
   readonly valueBytes: number;
   /** A longer string or element is stored as a sequence of pages, each of at most this size. */
@@ -48,6 +50,7 @@ export function limitsOf(version: number, limitBytes = 0, memoryBytes = Number.P
     hasConsumerTimes: version >= CONSUMER_TIMES_VERSION,
     databases: 'off',
     eventClasses: '',
+    replicas: 0,
     valueBytes: hasLargeVersion ? shareOf(dataBytes, 1 / 8, 1, 64) : MIB,
     inlineBytes: MIB,
     trimEntries: hasLargeVersion ? 2_000 : Number.POSITIVE_INFINITY,

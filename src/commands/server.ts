@@ -5,6 +5,7 @@ import type { Message } from './keyspace.js';
 import { valueTooLarge } from './limits.js';
 import { Failure, Status } from './replies/reply.js';
 import { wrongNumber } from './table/lookup.js';
+import { wait, waitForDisks } from './wait.js';
 
 /** In every cluster, a script may publish so much. */
 const minMessageBytes = 16 * 1024 ** 2;
@@ -29,6 +30,9 @@ export const serverCommands: Family = {
   ping: (_, [, text, more]) => (more === undefined ? (text ?? new Status('PONG')) : wrongNumber('ping')),
   echo: (_, [, text]) => text!,
   time: ({ wallTime }) => [String(Math.floor(wallTime / 1_000)), String((wallTime % 1_000) * 1_000)],
+  // These are no server calls, because the node that was asked may run a release that cannot answer them.
+  wait: ({ limits }, args) => wait(args, limits.replicas),
+  waitaof: ({ limits }, args) => waitForDisks(args, limits.replicas),
   info: ask,
   command: ask,
   cluster: ask,

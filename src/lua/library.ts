@@ -173,6 +173,22 @@ function metaFunctions(machine: Machine): Functions {
   };
 }
 
+/** About the speed of the interpreter on a server's core. */
+const stepsPerSecond = 50_000_000;
+
+/**
+ * As in Redis, `os` has only `clock`. It derives CPU time from the steps, because a script may run several times, and
+ * should access the same keys each time.
+ */
+function osLibrary(machine: Machine): LuaTable {
+  return LuaTable.from({
+    clock: () => {
+      machine.step();
+      return [machine.steps / stepsPerSecond];
+    },
+  });
+}
+
 export function addLibrary(machine: Machine, name: string, library: LuaTable): void {
   library.isReadOnly = true;
   machine.globals.set(name, library);
@@ -184,6 +200,7 @@ export function addLibraries(machine: Machine, random: Pick<Random, 'float'>): v
   addLibrary(machine, 'string', stringLibrary(machine));
   addLibrary(machine, 'table', LuaTable.from(tableFunctions(machine)));
   addLibrary(machine, 'math', mathLibrary(machine, random));
+  addLibrary(machine, 'os', osLibrary(machine));
   addLibrary(machine, 'bit', LuaTable.from(bitFunctions));
   addLibrary(machine, 'cjson', jsonLibrary(machine));
   addLibrary(machine, 'cmsgpack', LuaTable.from(messagePackFunctions(machine)));

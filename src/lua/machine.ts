@@ -143,6 +143,11 @@ export class Machine {
     this.step(0);
   }
 
+  /** The steps that the budget has spent so far. */
+  get steps(): number {
+    return this.#budget.steps;
+  }
+
   /** Charges steps and the deferred cost. Ends a script that exceeds its instruction budget. */
   step(steps = 1): void {
     this.#budget.spend(steps + takeDeferredCost());

@@ -558,17 +558,25 @@ const ofNode = [
       help('2.8.13'),
     )
     .docs('2.8.13', varies, '', 'Reports latency spikes of this node'),
+  server('module', -2, admin, 'admin')
+    .subcommands(
+      sub('list', 2, admin)
+        .tips('nondeterministic_output_order')
+        .docs('4.0.0', fixed, '', 'Returns an empty list: nodes load no modules'),
+      help('5.0.0'),
+    )
+    .docs('4.0.0', varies, '', 'Lists the loaded modules'),
   server('monitor', 1, admin, 'admin').docs('1.0.0', fixed, '', 'Streams the commands that this node receives'),
   server('time', 1, 'loading stale fast', 'connection')
     .with({ showsTime: true })
     .tips('nondeterministic_output')
     .docs('2.6.0', fixed, '', 'Returns the time of day'),
   generic('wait', 3, 'noscript', 'connection')
-    .with({ categories: ['connection'] })
+    .with({ categories: ['connection'], forScripts: true })
     .tips('request_policy:all_shards response_policy:agg_min')
     .docs('3.0.0', fixed, 'numreplicas timeout', 'Returns at once: a majority has each acknowledged write'),
   generic('waitaof', 4, 'noscript', 'connection')
-    .with({ categories: ['connection'] })
+    .with({ categories: ['connection'], forScripts: true })
     .tips('request_policy:all_shards response_policy:agg_min')
     .docs('7.2.0', fixed, 'numlocal numreplicas timeout', 'Returns at once: acknowledged writes are on disks'),
   cluster('cluster', -2, 'stale', 'connection')

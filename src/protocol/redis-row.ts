@@ -29,6 +29,8 @@ export interface RedisCommand {
   readonly categories: readonly string[];
   /** A client of RESP2 may send the command while it has subscriptions. */
   readonly forSubscribers: boolean;
+  /** Scripts may call it despite the flag `noscript`, as from Redis 7.2 on. There it does not wait. */
+  readonly forScripts: boolean;
   /** The data version from which every leader can run the command; 0: any. */
   readonly dataVersion: number;
   /** Tells the arguments that need `dataVersion`; undefined: all do. */
@@ -104,6 +106,7 @@ const defaults = {
   keys: [],
   tips: [],
   forSubscribers: false,
+  forScripts: false,
   dataVersion: 0,
   isNewerForm: undefined,
   showsTime: false,

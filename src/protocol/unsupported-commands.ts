@@ -4,7 +4,7 @@
  */
 
 const commands = `bgrewriteaof bgsave clusterscan commandlog debug delifeq digest failover hotkeys increx lastsave lolwut
-  migrate module pfdebug pfselftest psync replconf replicaof save shutdown slaveof sync trimslots xcfgset xidmprecord xnack
+  migrate pfdebug pfselftest psync replconf replicaof save shutdown slaveof sync trimslots xcfgset xidmprecord xnack
   arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring
   arscan arseek arset vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim`;
 
@@ -20,7 +20,7 @@ const subcommands = {
   hotkeys: 'get help reset start stop',
   latency: 'doctor graph histogram history',
   memory: 'doctor malloc-stats purge',
-  module: 'help list load loadex unload',
+  module: 'load loadex unload',
   script: 'debug',
   sentinel: `ckquorum config debug failover flushconfig info-cache is-master-down-by-addr monitor myid pending-scripts
     remove reset set simulate-failure`,

@@ -64,7 +64,7 @@ it.each([
 
 it('every command on keys has a function', () => {
   const onKeys = redisCommands.filter(({ group }) => group === 'string' || group === 'generic');
-  expect(onKeys.map(({ name }) => name).filter((name) => !hasFunction(name))).toEqual(['changes', 'wait', 'waitaof']);
+  expect(onKeys.map(({ name }) => name).filter((name) => !hasFunction(name))).toEqual(['changes']);
 });
 
 const [longKey, longest] = ['k'.repeat(65_537), 'v'.repeat(1024 ** 2)];

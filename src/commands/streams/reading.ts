@@ -24,13 +24,12 @@ interface Options {
   end: number;
 }
 
-function optionsOf(args: readonly string[], hasGroup: boolean, isInScript: boolean): Options {
+function optionsOf(args: readonly string[], hasGroup: boolean): Options {
   const options: Options = { count: Infinity, consumer: '', needsAck: true, end: 0 };
   for (let i = 1; options.end === 0; i++) {
     const option = args[i]?.toUpperCase();
     const left = args.length - i - 1;
     if (option === 'BLOCK' && left > 0) {
-      if (isInScript) throw new Failure(`ERR ${args[0]} command is not allowed with BLOCK option from scripts`);
       options.timeoutMs = integer(args[++i]!, badTimeout);
       if (options.timeoutMs < 0) throw new Failure('ERR timeout is negative');
     } else if (option === 'COUNT' && left > 0) options.count = Math.max(0, integer(args[++i]!)) || Infinity;
@@ -151,7 +150,7 @@ function readStream(keyspace: Keyspace, key: string, id: Id, options: Options, s
 
 function read(hasGroup: boolean): Command {
   return (keyspace, args) => {
-    const options = optionsOf(args, hasGroup, keyspace.isInScript);
+    const options = optionsOf(args, hasGroup);
     const { end, count, timeoutMs } = options;
     const firstId = (end + 1 + args.length) / 2;
     const keys = args.slice(end + 1, firstId);
@@ -180,7 +179,7 @@ function read(hasGroup: boolean): Command {
 
 /** Of a call that has blocked: its group, and its words up to STREAMS with each option once. */
 export function waitingRead(args: readonly string[]): { group: string | undefined; head: readonly string[] } {
-  const { count, group, consumer, needsAck } = optionsOf(args, args[0]!.toLowerCase() === 'xreadgroup', false);
+  const { count, group, consumer, needsAck } = optionsOf(args, args[0]!.toLowerCase() === 'xreadgroup');
   const grouping = group === undefined ? [] : ['GROUP', group, consumer, ...(needsAck ? [] : ['NOACK'])];
   const counting = ['COUNT', String(Math.min(count, Number.MAX_SAFE_INTEGER))];
   return { group, head: [args[0]!, ...grouping, ...counting, 'BLOCK', '0', 'STREAMS'] };

@@ -85,10 +85,12 @@ export const listRows = [
     .keys(oneKey, 'RW delete')
     .docs('1.0.0', cost.elements, 'key start stop<integer>', 'Keeps only a range of elements'),
   list('blpop', -3, 'write noscript blocking', 'update')
+    .with({ forScripts: true })
     .keys(keyRange(1, -2), 'RW access delete')
     .history(['6.0.0', 'Takes fractions of a second'])
     .docs('2.0.0', cost.keys, 'key... timeout<double>', 'As LPOP, but waits for an element'),
   list('brpop', -3, 'write noscript blocking', 'update')
+    .with({ forScripts: true })
     .keys(keyRange(1, -2), 'RW access delete')
     .history(['6.0.0', 'Takes fractions of a second'])
     .docs('2.0.0', cost.keys, 'key... timeout<double>', 'As RPOP, but waits for an element'),
@@ -101,7 +103,7 @@ export const listRows = [
       'As LMPOP, but waits for an element',
     ),
   list('blmove', 6, 'write denyoom noscript blocking', 'move')
-    .with({ reserve: 'consumers' })
+    .with({ forScripts: true, reserve: 'consumers' })
     .keys(oneKey, 'RW access delete')
     .keys(secondKey, 'RW insert')
     .docs(
@@ -111,7 +113,7 @@ export const listRows = [
       'As LMOVE, but waits for an element',
     ),
   list('brpoplpush', 4, 'write denyoom noscript blocking', 'move')
-    .with({ reserve: 'consumers' })
+    .with({ forScripts: true, reserve: 'consumers' })
     .keys(oneKey, 'RW access delete')
     .keys(secondKey, 'RW insert')
     .history(['6.0.0', 'Takes fractions of a second'])

@@ -137,10 +137,12 @@ export const sortedSetRows = [
       'Pops from the first sorted set that has members',
     ),
   sorted('bzpopmin', -3, 'write noscript blocking fast', 'update')
+    .with({ forScripts: true })
     .keys(keyRange(1, -2), 'RW access delete')
     .history(['6.0.0', 'Takes fractions of a second'])
     .docs('5.0.0', cost.keys, 'key... timeout<double>', 'As ZPOPMIN, but waits for a member'),
   sorted('bzpopmax', -3, 'write noscript blocking fast', 'update')
+    .with({ forScripts: true })
     .keys(keyRange(1, -2), 'RW access delete')
     .history(['6.0.0', 'Takes fractions of a second'])
     .docs('5.0.0', cost.keys, 'key... timeout<double>', 'As ZPOPMAX, but waits for a member'),

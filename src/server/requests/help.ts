@@ -135,6 +135,7 @@ export const subcommands: Readonly<Record<string, Subcommands>> = {
   config: configCommands,
   slowlog: slowLogCommands,
   latency: latencyCommands,
+  module: { list: () => [] },
   cluster: clusterCommands,
   sentinel: sentinelCommands,
   script: scriptSubcommands,

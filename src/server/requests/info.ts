@@ -211,8 +211,25 @@ async function setEvents(node: Request['node'], classes: string): Promise<Failur
   return undefined;
 }
 
-/** Changes all settings or none. */
-async function configSet({ node, args }: Request): Promise<Reply> {
+/** Redis' units of memory, in which `k` is 1,000 and `kb` is 1,024. */
+const memoryUnits = { b: 1, k: 1e3, kb: 1024, m: 1e6, mb: 1024 ** 2, g: 1e9, gb: 1024 ** 3 };
+
+/** Whether a value for CONFIG SET equals one that CONFIG GET shows. */
+function isSameValue(given: string, current: string): boolean {
+  const [, digits, unit] = /^(\d{1,15})(b|[kmg]b?)$/.exec(given.toLowerCase()) ?? [];
+  if (digits === undefined) return given.toLowerCase() === current;
+  return String(Number(digits) * memoryUnits[unit as keyof typeof memoryUnits]) === current;
+}
+
+const whyUnchangeable = (setting: string): string =>
+  setting === 'maxmemory-policy'
+    ? 'declare the keys that may be evicted with distributed cache add'
+    : `only ${changeable.map(({ name }) => name).join(', ')} and ${eventsSetting} can be set`;
+
+/** Changes all settings or none. A setting that cannot be changed accepts its current value. */
+async function configSet(request: Request): Promise<Reply> {
+  const { node, args } = request;
+  const current = new Map(Object.entries(settings(request)));
   if (args.length % 2 !== 0) return new Failure('ERR syntax error');
   const changes = new Map<(typeof changeable)[number]['property'], number>();
   let classes: string | undefined;
@@ -220,8 +237,6 @@ async function configSet({ node, args }: Request): Promise<Reply> {
     const given = args[at]!.slice(0, 128);
     const refusal = (why: string) =>
       new Failure(`ERR CONFIG SET failed (possibly related to argument '${given}') - ${why}`);
-    if (given.toLowerCase() === 'maxmemory-policy')
-      return refusal('declare the keys that may be evicted with distributed cache add');
     if (given.toLowerCase() === eventsSetting) {
       const lacking = unknownClassIn(args[at + 1]!);
       if (lacking) return refusal(`the class '${lacking}' is not supported, only those in 'Ag$lshzxetdKE'`);
@@ -229,8 +244,11 @@ async function configSet({ node, args }: Request): Promise<Reply> {
       continue;
     }
     const setting = changeable.find(({ name }) => name === given.toLowerCase());
-    if (!setting)
-      return refusal(`only ${changeable.map(({ name }) => name).join(', ')} and ${eventsSetting} can be set`);
+    if (!setting) {
+      const now = current.get(given.toLowerCase());
+      if (now !== undefined && isSameValue(args[at + 1]!, now)) continue;
+      return refusal(whyUnchangeable(given.toLowerCase()));
+    }
     const { property, min, max } = setting;
     const value = integerIn(args[at + 1]!);
     if (changes.has(property)) return refusal('duplicate parameter');

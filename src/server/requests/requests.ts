@@ -10,13 +10,8 @@
 import { encodeFor } from '../../commands/replies/line-reply.js';
 import { Failure, ok, type Reply, Several, Status } from '../../commands/replies/reply.js';
 import { helpOf } from '../../commands/table/docs.js';
-import {
-  commandNamed,
-  integerIn,
-  subcommandNamed,
-  subcommandProblem,
-  wrongNumber,
-} from '../../commands/table/lookup.js';
+import { commandNamed, subcommandNamed, subcommandProblem, wrongNumber } from '../../commands/table/lookup.js';
+import { acknowledgingReplicas, wait, waitForDisks } from '../../commands/wait.js';
 import type { Client } from '../../executor/client.js';
 import { isSubscriber } from '../../executor/client.js';
 import { inSlices, itemsInRow } from '../../executor/pause.js';
@@ -56,8 +51,8 @@ const handlers: Readonly<Record<string, Handler>> = {
     const now = node.env.clock.wall();
     return [String(Math.floor(now / 1_000)), String((now % 1_000) * 1_000)];
   },
-  wait,
-  waitaof: waitForDisks,
+  wait: ({ node, args }) => wait(args, replicasOf(node)),
+  waitaof: ({ node, args }) => waitForDisks(args, replicasOf(node)),
   ...Object.fromEntries(
     Object.entries(subcommands).map(([name, table]) => [
       name,
@@ -148,21 +143,5 @@ function readOnly(client: Client, is: boolean): Reply {
   return ok;
 }
 
-/** Every acknowledged write is on a majority, so there is nothing to wait for. */
-function wait({ node, args }: Request): Reply {
-  const [, replicas, timeout] = args.map(integerIn);
-  if (replicas === undefined) return new Failure('ERR value is not an integer or out of range');
-  if (timeout === undefined) return new Failure('ERR timeout is not an integer or out of range');
-  if (timeout < 0) return new Failure('ERR timeout is negative');
-  return Math.floor((node.replica.raft?.membership.membership.voters.length ?? 1) / 2);
-}
-
-/** WAITAOF. That majority has the write on disk, and one of its members counts as the local one. */
-function waitForDisks(request: Request): Reply {
-  const [, local, replicas = -1] = request.args.map(integerIn);
-  if (local === undefined) return new Failure('ERR value is not an integer or out of range');
-  if (local !== 0 && local !== 1) return new Failure('ERR value is out of range, value must between 0 and 1');
-  if (replicas < 0) return new Failure('ERR value is out of range, must be positive');
-  const others = wait({ ...request, args: request.args.slice(1) });
-  return others instanceof Failure ? others : [1, others];
-}
+const replicasOf = ({ replica }: Node): number =>
+  acknowledgingReplicas(replica.raft?.membership.membership.voters.length ?? 1);

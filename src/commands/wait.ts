@@ -1,0 +1,24 @@
+/** WAIT and WAITAOF. Every acknowledged write is on the disks of a majority, so there is nothing to wait for. */
+import { Failure, type Reply } from './replies/reply.js';
+import { integerIn } from './table/lookup.js';
+
+/** A majority of the voters, without the one that counts as the primary. */
+export const acknowledgingReplicas = (voters: number): number => Math.floor(voters / 2);
+
+export function wait(args: readonly string[], replicas: number): Reply {
+  const [, wanted, timeout] = args.map(integerIn);
+  if (wanted === undefined) return new Failure('ERR value is not an integer or out of range');
+  if (timeout === undefined) return new Failure('ERR timeout is not an integer or out of range');
+  if (timeout < 0) return new Failure('ERR timeout is negative');
+  return replicas;
+}
+
+/** WAITAOF. One disk of the majority counts as the local one. */
+export function waitForDisks(args: readonly string[], replicas: number): Reply {
+  const [, local, wanted = -1] = args.map(integerIn);
+  if (local === undefined) return new Failure('ERR value is not an integer or out of range');
+  if (local !== 0 && local !== 1) return new Failure('ERR value is out of range, value must between 0 and 1');
+  if (wanted < 0) return new Failure('ERR value is out of range, must be positive');
+  const others = wait(args.slice(1), replicas);
+  return others instanceof Failure ? others : [1, others];
+}
