@@ -21,7 +21,7 @@ import { leavesOwed, SPARE_PAGES } from '../memory/pages';
 import { serveHolders } from '../table/holders';
 
 @unmanaged
-class UndecidedState {
+export class UndecidedState {
   first: requests.RequestList;
   last: requests.RequestList;
   applying: requests.RequestList; // list whose requests are being answered, 0: none

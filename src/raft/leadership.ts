@@ -60,7 +60,7 @@ export class Leadership {
     this.#term = term;
     this.#memberships = memberships;
     this.#log = log;
-    this.reads = new ReadRounds(config.lease);
+    this.reads = new ReadRounds(config.lease, config.firstRound);
     this.reconfigure(log.lastIndex + 1);
   }
 

@@ -44,14 +44,15 @@ export class ReadRounds {
   /** Requests that the round in flight confirms. */
   #thisRound: ReadAnswer[] = [];
   readonly #confirmed = new Set<NodeId>();
-  #round = 0;
+  #round: number;
   #inFlight = false;
   #lease: Lease | undefined;
   /** When the round in flight was sent, and the last round that a majority confirmed, on the lease's clock. */
   #sentAt = Number.NEGATIVE_INFINITY;
   #leaseStart = Number.NEGATIVE_INFINITY;
 
-  constructor(lease: Lease | undefined) {
+  constructor(lease: Lease | undefined, firstRound = 0) {
+    this.#round = firstRound;
     this.#lease = lease;
   }
 

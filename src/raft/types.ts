@@ -303,6 +303,8 @@ export interface RaftConfig {
   readonly votesLost?: boolean;
   /** Undefined: a majority confirms every read. */
   readonly lease?: Lease | undefined;
+  /** A leader numbers its read rounds after this one; by default 0. */
+  readonly firstRound?: number | undefined;
   /** Returns a number in [0, 1). */
   readonly random: () => number;
   /** Maximum bytes of entries in one append (which has at least one entry), and in flight to one follower. */

@@ -97,6 +97,7 @@ export class Consensus {
       heartbeatTicks: ticksPerHeartbeat,
       electionTicks,
       lease: options.read === 'lease' ? lease : undefined,
+      firstRound: options.firstRead,
       random: () => env.random.float(),
       maxAppendBytes: options.appendBytes ?? maxAppendBytes,
       maxInflightBytes,

@@ -40,6 +40,8 @@ export interface NodeOptions extends OptionValues<typeof nodeOptionTable> {
   readonly appendBytes?: number;
   /** Smaller in tests, so that small requests go the ways of large ones. */
   readonly thresholds?: Partial<Thresholds>;
+  /** Read rounds and the ids of reads count from here; in tests, from just below a limit. */
+  readonly firstRead?: number;
   /** Creates another store than the program's own: in tests of upgrades, that of a future version. */
   readonly makeStore?: (options: StoreOptions) => Store;
   /** Lets a checker watch the node. */

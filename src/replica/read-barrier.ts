@@ -55,7 +55,7 @@ interface Batch {
 export class ReadBarrier {
   readonly #store: Store;
   readonly #replica: Replica;
-  #lastId = 0;
+  #lastId: number;
   #inFlight: Batch | undefined;
   readonly #gathered: Reader[] = [];
   /** Until then the log time counts as recent, although the leader does not send its own. */
@@ -66,6 +66,7 @@ export class ReadBarrier {
   constructor(replica: Replica) {
     this.#store = replica.store;
     this.#replica = replica;
+    this.#lastId = replica.options.firstRead ?? 0;
   }
 
   get idle(): boolean {

@@ -245,6 +245,8 @@ export class SimHost {
   /** The number of the process: 1 for the first, one more after each death. An event belongs to one life. */
   life = 1;
   state: 'running' | 'paused' | 'killed' | 'off' = 'running';
+  /** What the monotonic clock shows when the world begins. Set it before a program runs on the host. */
+  uptimeMs = 0;
   /** The events that became due while the host was paused, in order. */
   #backlog: SimEvent[] = [];
   #rate = 1;
@@ -255,7 +257,7 @@ export class SimHost {
   #base = 0;
   #since = 0;
   readonly clock: Clock = {
-    monotonic: () => this.#hostTime(),
+    monotonic: () => this.#hostTime() + this.uptimeMs,
     cpu: () => this.#hostTime(),
     wall: () => Math.floor(EPOCH_MS + this.#hostTime() + this.#wallOffset),
   };

@@ -69,7 +69,7 @@ export class WasmFront {
   /** Address of the front's region: by it the state half knows the front. */
   readonly region: number;
   readonly failedCalls = new FailedCalls();
-  private readonly kernel: Kernel;
+  protected readonly kernel: Kernel;
   private readonly exports: KernelExports;
   /** Views that reach beyond the front's region. */
   private readonly u8: Uint8Array;

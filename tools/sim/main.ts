@@ -7,7 +7,7 @@
 import { parseArgs } from 'node:util';
 import { Violation } from './check/violation.js';
 import { faultKinds } from './faults/faults.js';
-import { type Plan, planOf } from './plan.js';
+import { ages, type Plan, planOf } from './plan.js';
 import { type RunReport, runPlan } from './run.js';
 import { shrink } from './shrink.js';
 
@@ -21,6 +21,7 @@ const usage = `npm run sim -- [flags]
   --trace         print the events of each run
   --only 3,5      use only the faults with these numbers; none: no faults
   --store S       js or wasm for all nodes; any: js on some nodes in two runs of three (default: one of ten)
+  --age N         31 or 32: counters and clocks begin just below 2^N; 0: at zero (default: one run of five is aged)
   --ms N          duration of the faults, in simulated milliseconds
   --no-shrink     report a failure without a search for the faults that it needs
   --json          print the totals as one line of JSON
@@ -108,6 +109,7 @@ function parse(args: readonly string[]) {
       seconds: { type: 'string' },
       only: { type: 'string' },
       store: { type: 'string' },
+      age: { type: 'string' },
       ms: { type: 'string' },
       trace: { type: 'boolean', default: false },
       'no-shrink': { type: 'boolean', default: false },
@@ -117,8 +119,11 @@ function parse(args: readonly string[]) {
   const { store } = values;
   if (store !== undefined && store !== 'js' && store !== 'wasm' && store !== 'any')
     throw new Error(`--store is js, wasm or any, not ${store}`);
+  const age = ([0, ...ages] as const).find((one) => String(one) === values.age);
+  if (age === undefined && values.age !== undefined) throw new Error(`--age is 0, 31 or 32, not ${values.age}`);
   return {
     ...values,
+    age,
     seeds: seedsOf(values),
     only: values.only === undefined ? undefined : values.only === 'none' ? [] : values.only.split(',').map(Number),
     store,
@@ -133,9 +138,10 @@ function storyLine(timeMs: number, subject: string, what: string): string {
 
 type SimArguments = ReturnType<typeof parse>;
 
-function replay(plan: Plan, { store, ms }: SimArguments): string {
+function replay(plan: Plan, { store, ms, age }: SimArguments): string {
   const only = plan.faults.map((fault) => fault.number).join(',');
-  const more = `${store ? ` --store ${store}` : ''}${ms === undefined ? '' : ` --ms ${ms}`}`;
+  const flags = Object.entries({ store, ms, age }).filter(([, value]) => value !== undefined);
+  const more = flags.map(([name, value]) => ` --${name} ${value}`).join('');
   return `npm run sim -- --seed ${plan.seed} --only ${only || 'none'} --trace${more}`;
 }
 
@@ -182,8 +188,8 @@ export async function main(args: readonly string[], print: (line: string) => voi
   const totals = new Totals();
   const kinds = faultKinds.map(({ name }) => name);
   for (const seed of given.seeds) {
-    const { ms, only, store } = given;
-    const plan = planOf(seed, { kinds, ...(ms ? { ms } : {}), ...(only ? { only } : {}), ...(store ? { store } : {}) });
+    const { ms, only, store, age } = given;
+    const plan = planOf(seed, { kinds, age, ...(ms ? { ms } : {}), ...(only && { only }), ...(store && { store }) });
     const started = performance.now();
     try {
       const tell = (...line: [number, string, string]): void => print(storyLine(...line));

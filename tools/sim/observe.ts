@@ -3,6 +3,7 @@ import { getU32 } from '../../src/log/bytes.js';
 import type { Entry, Membership } from '../../src/raft/types.js';
 import type { NodeObserver } from '../../src/replica/observer.js';
 import type { SimNode } from '../../src/sim/cluster.js';
+import type { Aging } from './age.js';
 import type { Census } from './census.js';
 import type { EntryMark, RaftChecker } from './check/raft.js';
 import type { Stage } from './stage.js';
@@ -10,12 +11,16 @@ import type { Stage } from './stage.js';
 /** The offset of a record's checksum. It covers the header, which includes the checksum of the payload. */
 const CRC_AT = 4;
 
-function mark({ index, term, bytes }: Entry): EntryMark {
-  return { index, term, id: getU32(bytes, CRC_AT) };
-}
-
-export function observerFor(node: SimNode, checker: RaftChecker, stage: Stage, census: Census): NodeObserver {
+export function observerFor(
+  node: SimNode,
+  checker: RaftChecker,
+  stage: Stage,
+  census: Census,
+  aging?: Aging,
+): NodeObserver {
   const id = stage.knownAs(node);
+  const at = (index: number): number => checker.position(index);
+  const mark = ({ index, term, bytes }: Entry): EntryMark => ({ index: at(index), term, id: getU32(bytes, CRC_AT) });
   const watched = (look: () => void): void => {
     try {
       look();
@@ -35,12 +40,13 @@ export function observerFor(node: SimNode, checker: RaftChecker, stage: Stage, c
       watched(() => {
         stage.leaders.delete(node);
         stage.joint.delete(node);
-        checker.began(id, entries.map(mark), raft.term, raft.vote, first - 1, raft.abstaining);
+        checker.began(id, entries.map(mark), raft.term, raft.vote, at(first - 1), raft.abstaining);
         abstains = raft.abstaining;
       });
     },
     ready: (raft, ready) =>
       watched(() => {
+        aging?.ready(ready);
         const leads = raft.role === 'leader';
         const { membership, committed } = raft.membership;
         const joint = membership.outgoing.length > 0;
@@ -62,33 +68,34 @@ export function observerFor(node: SimNode, checker: RaftChecker, stage: Stage, c
         if (ready.hardState?.vote === node.id) checker.granted(id, raft.term, id, before);
         for (const message of ready.messages) {
           const { type, term, to } = message;
-          if (type === 'vote' && !message.pre) checker.asked(id, term, message.lastIndex, message.lastTerm);
+          if (type === 'vote' && !message.pre) checker.asked(id, term, at(message.lastIndex), message.lastTerm);
           if (type === 'voted' && message.granted && !message.pre)
             checker.granted(id, term, stage.folderOf(to), before);
           // The receiver may have lost its folder since it led this term, so the leader is looked up by the term.
           if (type === 'appended' && message.ok)
-            checker.vouched(id, checker.leaderOf(term) ?? stage.folderOf(to), term, message.index, raft.commit);
+            checker.vouched(id, checker.leaderOf(term) ?? stage.folderOf(to), term, at(message.index), at(raft.commit));
         }
         if (membership !== decided) {
           decided = membership;
           deciders = joint ? [membership.voters, membership.outgoing] : [membership.voters];
         }
-        checker.state(id, { term: raft.term, leads, commit: raft.commit, deciders });
+        checker.state(id, { term: raft.term, leads, commit: at(raft.commit), deciders });
       }),
     received: (message) =>
       watched(() => {
         if (message.type !== 'append') return;
         const { term, prevIndex, prevTerm, entries } = message;
-        checker.received(id, term, prevIndex, prevTerm, prevIndex + entries.length);
+        checker.received(id, term, at(prevIndex), prevTerm, at(prevIndex + entries.length));
       }),
     reserved: (verb) => census.reserved(verb),
     saved: ({ term, vote }) => checker.saved(id, term, vote),
-    persisted: (index, term) => watched(() => checker.persisted(id, index, term)),
-    installed: (index, term) => watched(() => checker.installed(id, index, term)),
+    persisted: (index, term) => watched(() => checker.persisted(id, at(index), term)),
+    installed: (index, term) => watched(() => checker.installed(id, at(index), term)),
     applied: (store) =>
       watched(() => {
         const { applied, stateHash } = store.stats();
         checker.applied(id, applied, stateHash);
+        aging?.applied(store);
       }),
   };
 }

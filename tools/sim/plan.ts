@@ -12,6 +12,10 @@ import type { Thresholds } from '../../src/replica/options.js';
 import { type Conditions, calm } from '../../src/sim/network.js';
 import { SeededRandom } from '../../src/sim/random.js';
 
+/** The powers of two that aged runs cross. */
+export const ages = [31, 32] as const;
+export type Age = (typeof ages)[number];
+
 export interface PlannedFault {
   /** Its position in the whole schedule, which identifies it for `--only`. */
   readonly number: number;
@@ -28,6 +32,8 @@ export interface Plan {
   readonly stores: readonly ('js' | 'wasm')[];
   /** Whether all nodes found the cluster together, or node 1 does and the others join it. */
   readonly founding: 'together' | 'one by one';
+  /** The power of two below which counters and clocks begin (age.ts); 0: they begin at zero. */
+  readonly age: Age | 0;
   /** Whether nodes and clients speak TLS, and the clients are a user whose permissions are checked. */
   readonly isSecure: boolean;
   /** Whether clients also use lists and sorted sets, whose pages make every snapshot larger. */
@@ -78,6 +84,8 @@ interface PlanOptions {
   readonly only?: readonly number[];
   /** The store of all nodes; `any`: as drawn, with the twin in two runs of three. Default: see `twinShares`. */
   readonly store?: 'js' | 'wasm' | 'any';
+  /** Default: one run in five is aged. */
+  readonly age?: Plan['age'] | undefined;
 }
 
 /**
@@ -105,7 +113,8 @@ export function planOf(seed: number | string, options: PlanOptions): Plan {
   const keepsTwin = options.store !== undefined || new SeededRandom(`${seed}/twin`).chance(twinShare);
   const stores = keepsTwin ? drawnStores : drawnStores.map(() => 'wasm' as const);
   const snapshotLogBytes = new SeededRandom(`${seed}/snapshots`).integer(0, 3);
-  const founding = new SeededRandom(`${seed}/founding`).chance(0.3) ? 'one by one' : 'together';
+  const age = options.age ?? new SeededRandom(`${seed}/age`).pick([0, 0, 0, 0, 0, 0, 0, 0, 31, 32] as const);
+  const founding = age !== 0 || new SeededRandom(`${seed}/founding`).chance(0.3) ? 'one by one' : 'together';
   const hasSmallDisks = new SeededRandom(`${seed}/disks`).chance(0.3);
   const isSecure = new SeededRandom(`${seed}/secure`).chance(0.25);
   const hasQueues = new SeededRandom(`${seed}/queues`).chance(0.6);
@@ -118,6 +127,7 @@ export function planOf(seed: number | string, options: PlanOptions): Plan {
     seed,
     stores,
     founding,
+    age,
     isSecure,
     hasQueues,
     isNearlyFull,

@@ -15,6 +15,7 @@ import type { SimTls } from '../../src/sim/tls.js';
 import type { Store, StoreOptions } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
+import { Aging } from './age.js';
 import { Census } from './census.js';
 import { RaftChecker } from './check/raft.js';
 import { Violation } from './check/violation.js';
@@ -120,6 +121,7 @@ class SeedRun {
   readonly #fields: Fields;
   readonly #events: Events;
   readonly #census: Census;
+  readonly #aging: Aging | undefined;
   readonly #tell: (subject: string, what: string) => void;
   readonly #onFault: (fault: PlannedFault) => void;
   readonly #heals = new Set<() => void>();
@@ -148,9 +150,11 @@ class SeedRun {
       },
     });
     this.#raft = new RaftChecker(plan.stores.length, (node) => node % folderNumbers);
+    if (plan.age !== 0) this.#aging = new Aging(plan, plan.age, this.#cluster);
+    if (this.#aging) this.#raft.beginAt(this.#aging.start.index, this.#aging.start.term);
     this.#stage.onLost = (node) => this.#raft.forget(node.id);
     this.#cluster.observe = (node) =>
-      this.#stage.observerOf(node) ?? observerFor(node, this.#raft, this.#stage, this.#census);
+      this.#stage.observerOf(node) ?? observerFor(node, this.#raft, this.#stage, this.#census, this.#aging);
     this.#works = {
       stage: this.#stage,
       random: new SeededRandom(`${plan.seed}/work`),
@@ -229,6 +233,7 @@ class SeedRun {
 
   async #begin(): Promise<void> {
     const cluster = this.#cluster;
+    if (this.#aging) await this.#await(this.#aging.seed());
     this.#makeSmall();
     // Foreign nodes get their own options.
     cluster.optionsOf = (node) => (cluster.nodes.includes(node) ? this.#optionsOf(node) : {});
@@ -242,7 +247,18 @@ class SeedRun {
     if (this.#plan.isSecure && !this.#plan.stores.includes('js')) await this.#addUser();
   }
 
-  #optionsOf({ id, store }: SimNode): Partial<NodeOptions> {
+  /** Runs the world until the work has ended. */
+  async #await(work: Promise<void>): Promise<void> {
+    let isOver = false;
+    const ended = work.finally(() => {
+      isOver = true;
+    });
+    await Promise.all([ended, this.#cluster.until(() => isOver)]);
+  }
+
+  #optionsOf(node: SimNode): Partial<NodeOptions> {
+    const { id, store } = node;
+    const make = (options: StoreOptions) => this.#makeStore(store, { ...options, arenas: arenasOf(this.#plan, id) });
     const { founding } = this.#plan;
     const others = this.#cluster.peers.filter((peer) => peer.id !== id).map(({ address }) => address);
     return {
@@ -251,7 +267,8 @@ class SeedRun {
       ...(this.#plan.hasCache && { memoryLimitBytes: cacheLimitBytes }),
       // The scripts of the workloads need threads at a tenth of the usual steps.
       ...(!this.#plan.hasMediumScripts && { thresholds: { ...this.#plan.options.thresholds, scriptSteps: 250_000 } }),
-      makeStore: (options) => this.#makeStore(store, { ...options, arenas: arenasOf(this.#plan, id) }),
+      ...this.#aging?.options,
+      makeStore: (options) => this.#aging?.makeStore(node, options, make) ?? make(options),
     };
   }
 
@@ -298,6 +315,7 @@ class SeedRun {
       world.mostEvents = world.events + stormEvents;
       await world.go(Math.min(sliceMs, until - world.now));
       if (this.#failure) throw this.#failure;
+      this.#aging?.tick();
     }
   }
 
@@ -530,6 +548,7 @@ class SeedRun {
         ...this.#fields.counts,
         ...this.#events.counts,
         ...this.#census.counts,
+        ...this.#aging?.counts,
         'fresh reads': this.#freshness.reads,
       },
     };

@@ -20,11 +20,13 @@ import {
 import type { Store } from '../../store/store.js';
 import { logicalSize } from '../../store/store.js';
 
+/** `kind`: by default that of system records. */
+export type AddedRecord = readonly [key: string, value: Uint8Array, kind?: number];
+
 interface Changes extends Pick<SnapshotState, 'revision' | 'logTimeMs' | 'limitBytes'> {
   /** Whether to leave out a system record. Keys have one byte per character. */
   drops(key: string): boolean;
-  /** New system records, as key and value. */
-  readonly adds: readonly (readonly [string, Uint8Array])[];
+  readonly adds: readonly AddedRecord[];
 }
 
 interface Rewritten {
@@ -39,7 +41,7 @@ export function rewrite(store: Store, changes: Changes): Rewritten {
   const { revision, logTimeMs, limitBytes } = changes;
   const old = store.snapshotBegin();
   store.snapshotEnd();
-  const added = changes.adds.map(([key, value]) => systemEntry(key, value, revision));
+  const added = changes.adds.map((record) => entryOf(record, revision));
   let [hash, logicalBytes, keys, size] = [BigInt(`0x${old.stateHash}`), old.logicalBytes, 0, 0];
   const count = (entry: Uint8Array, sign: 1 | -1): void => {
     hash += BigInt(sign) * hashOf(entry);
@@ -96,9 +98,9 @@ function liveKeys(chunk: Uint8Array, logTimeMs: number): number {
   return keys;
 }
 
-function systemEntry(key: string, value: Uint8Array, revision: number): Uint8Array {
+function entryOf([key, value, kind = Kind.system]: AddedRecord, revision: number): Uint8Array {
   const entry = new Uint8Array(entryBytes(key.length + value.length));
-  putU32(entry, SnapshotEntry.keyLength, keyWord(key.length, Kind.system));
+  putU32(entry, SnapshotEntry.keyLength, keyWord(key.length, kind));
   putU32(entry, SnapshotEntry.valueLength, value.length);
   putU64(entry, SnapshotEntry.revision, 'revision', revision);
   entry.set(Buffer.from(key, 'latin1'), SnapshotEntry.data);
@@ -106,12 +108,12 @@ function systemEntry(key: string, value: Uint8Array, revision: number): Uint8Arr
   return entry;
 }
 
-/** The state hash of a system record. */
+/** The state hash of a record. */
 function hashOf(entry: Uint8Array): bigint {
   const hasher = new StateHasher();
   const words = new Int32Array(Uint8Array.from(entry).buffer);
   const [revision, deadline] = [getU64(entry, SnapshotEntry.revision), getU64(entry, SnapshotEntry.deadline)];
   const valueLength = getU32(entry, SnapshotEntry.valueLength);
-  hasher.hash(words, SnapshotEntry.data / 4, keyLengthAt(entry, 0), valueLength, Kind.system, revision, deadline);
+  hasher.hash(words, SnapshotEntry.data / 4, keyLengthAt(entry, 0), valueLength, kindAt(entry, 0), revision, deadline);
   return (BigInt(hasher.hi >>> 0) << 32n) + BigInt(hasher.lo >>> 0);
 }

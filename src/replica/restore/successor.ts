@@ -29,7 +29,7 @@ import { versionIn } from '../membership/versions.js';
 import { NodeError, type NodeLog } from '../options.js';
 import { LoadProgress } from '../snapshots/progress.js';
 import { encodeSnapshotMeta, NONCE_BYTES } from '../snapshots/snapshot-meta.js';
-import { rewrite } from './rewrite.js';
+import { type AddedRecord, rewrite } from './rewrite.js';
 
 /** 2025-01-01, from which revisions count. */
 const EPOCH_MS = 1_735_689_600_000;
@@ -59,6 +59,20 @@ export interface Source {
   readonly id: number;
   /** The memory limit of the new cluster; by default that of the state. */
   readonly limitBytes?: number;
+  /** Only for the simulation of an old cluster. */
+  readonly start?: Start;
+}
+
+/** The values from which the counters of the new cluster go on. */
+interface Start {
+  readonly index: number;
+  readonly term: number;
+  readonly revision: number;
+  /** Of the new folder's origin, for start 0. */
+  readonly sequence: number;
+  readonly records: readonly AddedRecord[];
+  /** The data version that `records` set. */
+  readonly version: number;
 }
 
 export interface Successor {
@@ -140,7 +154,7 @@ async function build(env: Env, options: SuccessorOptions, source: Source) {
     const cluster = successorId(source.cluster, random);
     const founder = { id, address: pendingAddress, identity: log.folder.identity };
     log.found({ clusterId: Buffer.from(cluster, 'hex'), members: [founder] });
-    log.saveVote({ term: FIRST_TERM, vote: 0, starts: 0 });
+    log.saveVote({ term: source.start?.term ?? FIRST_TERM, vote: 0, starts: 0 });
     const { revision, keys } = await writeSnapshot(env, log, source, new LoadProgress(env.clock, options.log));
     writeWhole(disk, directory, 'restored', Buffer.from(['new', kind, store.stats().stateHash].join('\n')));
     return { id, cluster, revision, keys };
@@ -150,14 +164,14 @@ async function build(env: Env, options: SuccessorOptions, source: Source) {
 }
 
 async function writeSnapshot({ clock, random }: Env, log: Log, source: Source, progress: LoadProgress) {
-  const { store, dateMs, limitBytes } = source;
+  const { store, dateMs, limitBytes, start } = source;
   const { identity } = log.folder;
   const members = foundingMembers(log.founding!.members);
   const old = store.stats();
   const nowMs = clock.wall();
   const limit = limitBytes ?? old.limitBytes;
-  const { state, size, chunks } = rewrite(store, {
-    revision: firstRevision(nowMs, old.revision, dateMs),
+  const { size, chunks, ...rewritten } = rewrite(store, {
+    revision: start?.revision ?? firstRevision(nowMs, old.revision, dateMs),
     logTimeMs: store.logTime + (nowMs - dateMs),
     limitBytes: limit,
     drops: (key) => key === MEMBERS_KEY || key === LIMIT_KEY || key.startsWith(originKey(new Uint8Array(0))),
@@ -165,12 +179,16 @@ async function writeSnapshot({ clock, random }: Env, log: Log, source: Source, p
       [MEMBERS_KEY, formatMembers(members)],
       [LIMIT_KEY, new Uint8Array(BigUint64Array.of(BigInt(limit)).buffer)],
       // Start 0, which is before the node's first.
-      [originKey(identity), new Uint8Array(16)],
+      [originKey(identity), new Uint8Array(BigUint64Array.of(0n, BigInt(start?.sequence ?? 0)).buffer)],
+      ...(start?.records ?? []),
     ],
   });
-  const meta = encodeSnapshotMeta({ state, members, version: versionIn(store) }, identity, random.bytes(NONCE_BYTES));
+  const state = { ...rewritten.state, applied: start?.index ?? rewritten.state.applied };
+  const term = start?.term ?? FIRST_TERM;
+  const version = start?.version ?? versionIn(store);
+  const meta = encodeSnapshotMeta({ state, members, version }, identity, random.bytes(NONCE_BYTES));
   const { applied: index, logTimeMs: logTime, stateHash, keys: count } = state;
-  const receiver = await log.receiveSnapshot({ index, term: FIRST_TERM, logTime, stateHash, meta, size, count });
+  const receiver = await log.receiveSnapshot({ index, term, logTime, stateHash, meta, size, count });
   let written = 0;
   for (const chunk of chunks) {
     await finished((done) => receiver.write(chunk, done));

@@ -3,6 +3,7 @@
  * same way. SIM_SEEDS sets the number of seeds (720, which are ten simulated hours), SIM_FIRST the first one.
  */
 import { describe, expect, it } from 'vitest';
+import { crossings } from '../../../tools/sim/age.js';
 import { faultKinds } from '../../../tools/sim/faults/faults.js';
 import { simulateSeeds } from '../../support/simulate.js';
 
@@ -37,6 +38,7 @@ describe('a cluster under faults', () => {
     const total = (of: 'faults' | 'counts', name: string) => both.reduce((sum, part) => sum + (part[of][name] ?? 0), 0);
     for (const name of [...faultKinds.map((kind) => kind.name), ...consequences])
       expect(total('faults', name), name).toBeGreaterThan(0);
+    for (const name of crossings) expect(total('counts', name), name).toBeGreaterThan(0);
     const rare = [
       'events of writes',
       'fields seen expired',

@@ -105,6 +105,7 @@ export class RaftChecker {
   readonly #committed: Committed[] = [];
   /** For each applied index: the hash of the state. */
   readonly #hashes = new Map<number, string>();
+  #base = 0;
   /** The number of checks of each kind, for reports. */
   readonly counts = { elections: 0, committed: 0, appended: 0, recoveries: 0, installed: 0, hashes: 0 };
 
@@ -115,6 +116,21 @@ export class RaftChecker {
   constructor(voters: number, memberOf: (node: number) => number = (node) => node) {
     this.#voters = Array.from({ length: voters }, (_, at) => at + 1);
     this.#memberOf = memberOf;
+  }
+
+  /**
+   * The cluster begins with a snapshot of this entry. The checker counts it as entry 1, so callers must pass every
+   * index through `position`.
+   */
+  beginAt(index: number, term: number): void {
+    this.#base = index - 1;
+    this.#committed.push({ index: 1, term, id: 'the first snapshot', by: term });
+  }
+
+  /** The checker's number for an index of the log. 0 stands for an empty log in both. */
+  position(index: number): number {
+    if (index === 0 || index > this.#base) return Math.max(index - this.#base, 0);
+    throw new Violation('Log Matching', `entry ${index} lies before the cluster's first snapshot, ${this.#base + 1}`);
   }
 
   /** The first group of `deciders` in which these nodes are no majority; undefined if they are a majority of each. */

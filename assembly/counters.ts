@@ -1,0 +1,28 @@
+/**
+ * The addresses of the counters that only a long uptime takes beyond 2^31. The simulation starts them near their limits
+ * (tools/sim/age.ts). A node does not use this.
+ */
+import { UndecidedState } from './apply/undecided';
+import { conn, Connection } from './front/conn';
+import { READERS_STATE, RING_STATE, UNDECIDED_STATE, VERSION_STATE } from './layout';
+import { Readers } from './table/readers';
+import { Ring } from './table/ring';
+import { Published } from './table/version';
+
+/** `counter`: a position in `kernelCounters` (src/store/wasm-store.ts). A u64 has its low half at this address. */
+export function counterAddress(counter: u32, slot: u32): usize {
+  switch (counter) {
+    case 0:
+      return changetype<usize>(conn(slot)) + offsetof<Connection>('answered');
+    case 1:
+      return RING_STATE + offsetof<Ring>('opened');
+    case 2:
+      return READERS_STATE + offsetof<Readers>('epoch');
+    case 3:
+      return VERSION_STATE + offsetof<Published>('lock');
+    case 4:
+      return UNDECIDED_STATE + offsetof<UndecidedState>('sequence');
+    default:
+      return UNDECIDED_STATE + offsetof<UndecidedState>('decided');
+  }
+}
