@@ -10,6 +10,8 @@ export interface Found {
   readonly wire: Wire;
   /** The members of its cluster, including the node itself. */
   readonly members: readonly Address[];
+  /** The index of the last entry that it has applied. Its list of members is at least that new. */
+  readonly applied: number;
   /** The id of its cluster. Null: it has none yet. Undefined: a node of an earlier release, which does not tell. */
   readonly cluster: string | null | undefined;
   /** Whether the node answers reads from its own state, which may be old (`--read stale`). */
@@ -88,6 +90,7 @@ function found(wire: Wire, [members = '', status = '', replies]: readonly string
   return {
     wire,
     members: membersOf(members)!,
+    applied: Number(/"applied":(\d+)/.exec(status)?.[1] ?? 0),
     cluster: cluster ? (cluster[1] ?? null) : undefined,
     stale: status.includes('"read":"stale"'),
     leaderless: status.includes('"leader":null'),

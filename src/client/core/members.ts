@@ -3,6 +3,9 @@
  *
  * The given addresses stay for good, because those that a node lists are wrong behind a port mapping. For the same
  * reason, whatever answers at a listed address proves nothing until a node of the cluster has answered there.
+ *
+ * A member is *former* once a newer list lacks it. Its address is forgotten, or tried last if it was given, because a
+ * machine that is gone costs each search a delay.
  */
 import { type Address, formatAddress } from '../address.js';
 import { causedBy, DistributedError } from './errors.js';
@@ -19,8 +22,14 @@ export interface MembersOptions extends SearchOptions {
 
 export class Members {
   readonly options: MembersOptions;
-  /** In the order in which they are tried. */
-  addresses: readonly Address[];
+  /** The addresses that take turns at being tried first. */
+  #current: readonly Address[];
+  /** The given addresses of former members. */
+  #former: readonly Address[] = [];
+  /** The addresses that nodes have listed, until they become former. */
+  readonly #listed = new Set<string>();
+  /** The highest applied index of a node whose list was taken. */
+  #listedAt = 0;
   /** The given addresses, and those at which a node of the cluster has answered. */
   readonly #trusted: Set<string>;
   #cluster: string | undefined;
@@ -30,8 +39,13 @@ export class Members {
 
   constructor(options: MembersOptions) {
     this.options = options;
-    this.addresses = options.addresses;
+    this.#current = options.addresses;
     this.#trusted = new Set(options.addresses.map(formatAddress));
+  }
+
+  /** In the order in which they are tried. */
+  get addresses(): readonly Address[] {
+    return [...this.#current, ...this.#former];
   }
 
   /** `failures` as text. Before the first search has ended, it names the addresses. */
@@ -54,10 +68,10 @@ export class Members {
     return this.addresses.filter((other) => formatAddress(other) !== formatAddress(address));
   }
 
-  /** Rotates the addresses so that this one is last. */
+  /** Rotates the current addresses so that this one is last. */
   tryLast(address: Address): void {
-    const next = this.addresses.findIndex((other) => formatAddress(other) === formatAddress(address)) + 1;
-    this.addresses = [...this.addresses.slice(next), ...this.addresses.slice(0, next)];
+    const next = this.#current.findIndex((other) => formatAddress(other) === formatAddress(address)) + 1;
+    this.#current = [...this.#current.slice(next), ...this.#current.slice(0, next)];
   }
 
   /** The error for a search without a result, if searching again does not help. */
@@ -65,7 +79,8 @@ export class Members {
     const lasting = failures.filter(({ address, code }) => code && this.#trusted.has(formatAddress(address)));
     // One member with a wrong certificate, or whose port another program has taken, must not fail calls that another
     // member will serve when it is back.
-    const isConclusive = !this.wasReached || lasting.length === failures.length;
+    const ofMembers = failures.filter(({ address }) => !this.#former.some(isAt(formatAddress(address))));
+    const isConclusive = !this.wasReached || lasting.length >= ofMembers.length;
     const failure =
       lasting.find(({ code }) => code === 'cluster-changed') ??
       lasting.find(({ code }) => isConclusive || code === 'denied');
@@ -81,12 +96,36 @@ export class Members {
     return { address, text, code: 'cluster-changed' };
   }
 
-  #learn({ wire, members, cluster }: Found): void {
+  #learn({ wire, members, cluster, applied }: Found): void {
     this.wasReached = true;
     this.#cluster ??= cluster ?? undefined;
     this.#trusted.add(formatAddress(wire.address));
     if (this.options.isAlone) return;
-    const known = new Set(this.addresses.map(formatAddress));
-    this.addresses = [...this.addresses, ...members.filter((member) => !known.has(formatAddress(member)))];
+    const isOurs = (cluster ?? undefined) === this.#cluster;
+    // A node that is behind lists former members, and lacks new ones.
+    if (isOurs && applied < this.#listedAt) return;
+    for (const member of members) this.#add(member);
+    if (!isOurs) return;
+    this.#listedAt = applied;
+    const names = new Set(members.map(formatAddress));
+    for (const name of this.#listed) if (!names.has(name)) this.#retire(name);
+  }
+
+  #add(member: Address): void {
+    const name = formatAddress(member);
+    this.#listed.add(name);
+    if (this.#current.some(isAt(name))) return;
+    this.#current = [...this.#current, this.#former.find(isAt(name)) ?? member];
+    this.#former = this.#former.filter((address) => !isAt(name)(address));
+  }
+
+  /** Whatever answers at the address of a former member may belong to another cluster by now, so it loses its trust. */
+  #retire(name: string): void {
+    this.#listed.delete(name);
+    this.#trusted.delete(name);
+    this.#current = this.#current.filter((address) => !isAt(name)(address));
+    this.#former = [...this.#former, ...this.options.addresses.filter(isAt(name))];
   }
 }
+
+const isAt = (name: string) => (address: Address) => formatAddress(address) === name;
