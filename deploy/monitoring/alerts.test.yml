@@ -265,6 +265,16 @@ tests:
             exp_annotations: { summary: 'A certificate of n1 expires within 14 days.' }
   - interval: 1m
     input_series:
+      - { series: 'distributed_expiring_client_certificates{job="distributed", instance="n1"}', values: '1x10' }
+      - { series: 'distributed_expiring_client_certificates{job="distributed-healthy", instance="n1"}', values: '0x10' }
+    alert_rule_test:
+      - alertname: DistributedClientCertificateExpiring
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed }
+            exp_annotations: { summary: 'The certificate of a client of distributed expires soon.' }
+  - interval: 1m
+    input_series:
       - { series: 'distributed_state_hash_mismatches_total{job="distributed", instance="n1"}', values: '0 0 1x10' }
       - { series: 'distributed_state_hash_mismatches_total{job="distributed-healthy", instance="n1"}', values: '0x10' }
     alert_rule_test:

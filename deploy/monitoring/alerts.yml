@@ -154,6 +154,13 @@ groups:
           severity: warning
         annotations:
           summary: 'A certificate of {{ $labels.instance }} expires within 14 days.'
+      - alert: DistributedClientCertificateExpiring
+        expr: max by (job) (distributed_expiring_client_certificates) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The certificate of a client of {{ $labels.job }} expires soon.'
       - alert: DistributedStateMismatch
         expr: max by (job) (increase(distributed_state_hash_mismatches_total[1h])) > 0
         labels:

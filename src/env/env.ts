@@ -49,6 +49,9 @@ export interface Certificate {
   readonly uris: readonly string[];
   /** Whether an authority has signed it that may sign those of nodes. */
   readonly isOfNodes: boolean;
+  /** When it begins and ceases to be valid, in milliseconds since the Unix epoch. */
+  readonly begins: number;
+  readonly expires: number;
   /** Whether the certificate was issued for this host name or IP address. */
   isFor(host: string): boolean;
 }
@@ -152,6 +155,8 @@ export interface Tls {
   readonly expiringAuthority?: string | undefined;
   /** Checks this node's certificate as a peer would, now and whenever its files change, and logs what is wrong. */
   checkOwn?(judge: PeerJudge): void;
+  /** Is called with each connection that `accept` has encrypted. The node sets it. */
+  onAccept?: ((socket: Socket) => void) | undefined;
   /**
    * Goes on with TLS on an accepted connection, from which `first` was read. Calls `ready` with the encrypted
    * connection, or `failed` with the reason why there is none. From now on the caller may only

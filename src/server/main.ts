@@ -223,6 +223,7 @@ export class NodeRuntime implements ReplicaHost {
     this.cachesIndex = cachesIndex;
     this.node = new Node(this, this.listens, (error) => this.#fail(error));
     this.replica = this.node.replica;
+    if (tls) tls.onAccept = (socket) => this.replica.clientCertificates.check(socket);
     this.node.localAdmin.begin();
     if (options.moved) this.arrival = new Arrival(this, () => this.#beginMoved());
     else this.choice.begin();

@@ -15,9 +15,11 @@ export interface SimCertificate {
   readonly uris: readonly string[];
   readonly hosts: readonly string[];
   readonly fault?: string;
+  /** In milliseconds since the Unix epoch. It is accepted even afterwards. Default: the year 2100. */
+  readonly expires?: number;
 }
 
-export interface SimTls extends Omit<Tls, 'accept' | 'fingerprint'> {
+export interface SimTls extends Omit<Tls, 'accept' | 'onAccept' | 'fingerprint'> {
   /** Undefined: this end shows none. */
   readonly certificate: SimCertificate | undefined;
 }
@@ -31,8 +33,9 @@ function helloOf(certificate: SimCertificate | undefined): Uint8Array {
 
 function encryptionOf(shown: SimCertificate | null): Encryption {
   if (!shown || shown.fault) return { certificate: undefined, fault: shown?.fault };
-  const { holder, uris, hosts } = shown;
-  return { certificate: { holder, uris, isOfNodes: true, isFor: (host) => hosts.includes(host) }, fault: undefined };
+  const { holder, uris, hosts, expires = Date.UTC(2100, 0) } = shown;
+  const isFor = (host: string): boolean => hosts.includes(host);
+  return { certificate: { holder, uris, begins: 0, expires, isOfNodes: true, isFor }, fault: undefined };
 }
 
 /** Reads the other end's hello, and then calls `done`. */
@@ -60,6 +63,7 @@ export function withTls(network: Network, { certificate, ...policy }: SimTls): N
     const receive = greeting(socket, () => {
       socket.on(undefined);
       socket.write(helloOf(certificate));
+      tls.onAccept?.(socket);
       ready(socket);
     });
     const gone = (): void => failed('the client closed the connection');
@@ -72,5 +76,6 @@ export function withTls(network: Network, { certificate, ...policy }: SimTls): N
     socket.greet(helloOf(certificate), greeting(socket, connected));
     return socket;
   };
-  return { ...network, dial, tls: { ...policy, fingerprint: '', accept } };
+  const tls: Tls = { ...policy, fingerprint: '', accept };
+  return { ...network, dial, tls };
 }

@@ -73,6 +73,7 @@ describe('the certificate of a client', () => {
     const names = ['distributed://node/2', 'db.example.com', '10.0.0.2'];
     const { certificate, fault } = await seenOf(await certificateOf(authority, { name: 'node 2', names }));
     expect([certificate!.holder, certificate!.uris, fault]).toEqual(['node 2', ['distributed://node/2'], undefined]);
+    expect([certificate!.begins <= Date.now(), certificate!.expires > Date.now()]).toEqual([true, true]);
     const hosts = ['db.example.com', '10.0.0.2', 'example.com', '10.0.0.3', 'node 2'];
     expect(hosts.filter((host) => certificate!.isFor(host))).toEqual(['db.example.com', '10.0.0.2']);
   });

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Network } from '../../src/env/env.js';
 import { CertificateExpiry } from '../../src/replica/health/certificate-expiry.js';
+import { ClientCertificates } from '../../src/replica/health/client-certificates.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import type { SimCertificate, SimTls } from '../../src/sim/tls.js';
 import { admit } from '../support/local-admin.js';
@@ -250,4 +251,39 @@ it("a certificate's user resumes its session at a node that did not know the use
   expect(await early.ask(`SESSION ${session}`)).toBe('OK');
   cluster.clientTls = { ...client, certificate: undefined };
   expect(await cluster.ask(node, `SESSION ${session}`)).toMatch(/^ERR session /);
+});
+
+describe('the certificate of a client', () => {
+  const dayMs = 86_400_000;
+
+  it('causes one warning and shows in a metric when it expires soon', async () => {
+    const cluster = three('client expires');
+    const node = cluster.node(1);
+    cluster.startAll();
+    await admit(cluster, node, 'app');
+    expect(node.running!.metrics().distributed_expiring_client_certificates).toBe(0);
+    cluster.clientTls = { ...client, certificate: { ...ofClient, expires: Date.UTC(2025, 0, 20) } };
+    for (const key of ['a', 'b']) expect(await cluster.ask(node, `SET ${key} 1`)).toBe('OK');
+    expect(node.lines.filter((line) => line.includes('expires on'))).toEqual([
+      expect.stringMatching(/warn the certificate "app" of the client at clients:\d+ expires on 2025-01-20/),
+    ]);
+    expect(node.running!.metrics().distributed_expiring_client_certificates).toBe(1);
+  });
+
+  it.each([
+    [365, 28],
+    [8, 2],
+  ])('of %i days, on a connection that stays open, causes daily warnings in the last %i', (days, warnings) => {
+    let now = 0;
+    const lines: string[] = [];
+    const clock = { monotonic: () => now, wall: () => now, cpu: () => 0 };
+    const certificates = new ClientCertificates(clock, (_, text) => lines.push(text));
+    const certificate = { ...ofClient, begins: 0, expires: days * dayMs, isOfNodes: true, isFor: () => false };
+    const socket = { remote: 'app:1', encryption: { certificate, fault: undefined } };
+    for (; now < days * dayMs; now += dayMs / 24) certificates.tick([{ socket }]);
+    expect([lines.length, certificates.expiring]).toEqual([warnings, 1]);
+    now += 2 * dayMs;
+    certificates.tick([]);
+    expect(certificates.expiring).toBe(0);
+  });
 });

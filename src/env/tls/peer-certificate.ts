@@ -29,6 +29,8 @@ export function encryptionOf(socket: TLSSocket, ofNodes: readonly X509Certificat
   const certificate: Certificate = {
     holder: holderOf(found),
     uris: urisIn(found.subjectAltName ?? ''),
+    begins: Date.parse(found.validFrom),
+    expires: Date.parse(found.validTo),
     isOfNodes: ofNodes === undefined || comesFrom(ofNodes, found, issuersOf(shown as DetailedPeerCertificate), socket),
     isFor: (host) => (isIP(host) ? found.checkIP(host) : found.checkHost(host, { subject: 'never' })) !== undefined,
   };

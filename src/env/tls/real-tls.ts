@@ -24,6 +24,7 @@ interface Handshake {
 export type TlsPolicy = Pick<Tls, 'dials' | 'isRequired' | 'asksClients'>;
 
 export class RealTls implements Tls {
+  onAccept: Tls['onAccept'];
   readonly dials: boolean;
   readonly isRequired: boolean;
   readonly asksClients: boolean;
@@ -104,7 +105,9 @@ export class RealTls implements Tls {
     }
     handshake.isOver = true;
     socket.allowHalfOpen = true;
-    handshake.ready(new RealSocket(socket, handshake.remote, this.#encryptionOf(socket)));
+    const encrypted = new RealSocket(socket, handshake.remote, this.#encryptionOf(socket));
+    this.onAccept?.(encrypted);
+    handshake.ready(encrypted);
   }
 
   #encryptionOf(socket: TLSSocket): Encryption {

@@ -3,8 +3,8 @@ import { dateText } from '../../env/date-text.js';
 import type { Env } from '../../env/env.js';
 import type { NodeLog } from '../options.js';
 
-const dayMs = 86_400_000;
-const earlyMs = 28 * dayMs;
+export const dayMs = 86_400_000;
+export const earlyMs = 28 * dayMs;
 
 export class CertificateExpiry {
   readonly #env: Pick<Env, 'clock' | 'network'>;

@@ -242,6 +242,11 @@ export const metricTable: readonly MetricRow[] = [
     ({ env }) => seconds(env.network.tls?.expires),
   ),
   metric(
+    'expiring_client_certificates',
+    'Certificates that expire soon, and that clients have used during the last day.',
+    ({ clientCertificates }) => clientCertificates.expiring,
+  ),
+  metric(
     'state_hash_mismatches_total',
     "Comparisons in which a member's state differed from that of this node.",
     ({ meters }) => meters.hashMismatches,

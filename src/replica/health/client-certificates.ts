@@ -1,0 +1,65 @@
+/**
+ * Warns before the certificate of a client expires. Only a new connection checks it, so without a warning a client
+ * that stays connected would fail at its next reconnect, typically during a failover.
+ */
+import { dateText } from '../../env/date-text.js';
+import type { Clock, Socket } from '../../env/env.js';
+import { NODE_PREFIX } from '../../protocol/certificate-names.js';
+import type { NodeLog } from '../options.js';
+import { dayMs, earlyMs } from './certificate-expiry.js';
+
+const scanEveryMs = 3_600_000;
+/** Further certificates get no warning until earlier ones are forgotten. */
+const maxCertificates = 1_000;
+
+type Peer = Pick<Socket, 'remote' | 'encryption'>;
+
+export class ClientCertificates {
+  readonly #clock: Clock;
+  readonly #log: NodeLog;
+  /** The expiring certificates that were in use during the last day. Times are of the monotonic clock. */
+  readonly #expiring = new Map<string, { readonly warnedMs: number; readonly seenMs: number }>();
+  #scannedMs: number;
+
+  constructor(clock: Clock, log: NodeLog) {
+    this.#clock = clock;
+    this.#log = log;
+    this.#scannedMs = clock.monotonic();
+  }
+
+  get expiring(): number {
+    return this.#expiring.size;
+  }
+
+  /** Warns once a day for each certificate. Nodes warn about their own. */
+  check({ remote, encryption }: Peer): void {
+    if (!encryption?.certificate) return;
+    const { holder, uris, begins, expires } = encryption.certificate;
+    const leftMs = expires - this.#clock.wall();
+    // Short-lived certificates are usually renewed when a third of their time is left.
+    if (leftMs > Math.min(earlyMs, (expires - begins) / 4) || uris.some((uri) => uri.startsWith(NODE_PREFIX))) return;
+    const [name, seenMs] = [`${expires} ${holder}`, this.#clock.monotonic()];
+    const known = this.#expiring.get(name);
+    if (!known && this.#expiring.size >= maxCertificates) return;
+    const isWarned = known !== undefined && seenMs - known.warnedMs < dayMs;
+    this.#expiring.set(name, { warnedMs: isWarned ? known.warnedMs : seenMs, seenMs });
+    if (isWarned) return;
+    const when = `${leftMs > 0 ? 'expires' : 'expired'} on ${dateText(expires)}`;
+    const remedy = 'give the client a new one, or it cannot connect afterwards';
+    this.#log('warn', `the certificate ${JSON.stringify(holder)} of the client at ${remote} ${when}; ${remedy}`, {
+      event: 'certificate.client-expiring',
+      holder,
+      remote,
+      expires: dateText(expires),
+    });
+  }
+
+  /** To be called every second. Checks the open connections once an hour. */
+  tick(connections: Iterable<{ readonly socket: Peer }>): void {
+    const now = this.#clock.monotonic();
+    if (now - this.#scannedMs < scanEveryMs) return;
+    this.#scannedMs = now;
+    for (const [name, { seenMs }] of this.#expiring) if (now - seenMs > dayMs) this.#expiring.delete(name);
+    for (const { socket } of connections) this.check(socket);
+  }
+}
