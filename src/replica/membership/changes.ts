@@ -31,12 +31,14 @@ import { applyRules } from '../users/rules.js';
 import {
   atAddress,
   findMember,
+  fitted,
   formatMembers,
   isVoter,
   Kind,
   leftJoint,
   type Member,
   type Members,
+  maxRecordBytes,
   membershipOf,
   promoted,
   withAddresses,
@@ -49,9 +51,6 @@ import { versionIn } from './versions.js';
 
 /** The leader gives up a goal after this time. A step of it that is under way still completes. */
 const patienceMs = 12_000;
-
-/** Maximum bytes of the members' record, which must also fit into the metadata of a snapshot. */
-const maxRecordBytes = 60_000;
 
 /** What a goal says about the present members. `again`: the obstacle may pass, so the caller may retry. */
 type Verdict =
@@ -164,7 +163,7 @@ export class Changes {
 
   /** Returns false if the record would be too large. If Raft refuses the entry now, the next `tick` tries again. */
   #propose(members: Members, log: string | undefined, settings?: Settings): boolean {
-    const next = this.#withOwnAddress(members);
+    const next = fitted(this.#withOwnAddress(members), this.#replica.roster.removals);
     const record = formatMembers(next);
     if (record.length > maxRecordBytes) return false;
     const index = this.#replica.consensus.proposeMembers(membershipOf(next), { members: record, ...settings });

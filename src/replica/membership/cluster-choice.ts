@@ -226,7 +226,7 @@ export class ClusterChoice {
   stray(address: string, cluster: string): void {
     const { env, options, log, store, roster, replica } = this.#host;
     const { id, dataDir, peers } = options;
-    // Invited and removed nodes stay in the record, so a single entry means that there never was another member.
+    // Invited and removed nodes stay in the record until it is full, so a single entry means there never was another.
     const isAlone = roster.members.length === 1;
     // Only a store that has applied the whole log shows whether anything was written. After a start it has not.
     const isReady = !isAlone || (replica.raft?.role === 'leader' && store.applied === log.lastIndex());

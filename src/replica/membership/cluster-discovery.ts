@@ -36,7 +36,7 @@ import type { ReplicaHost } from '../host.js';
 import { hostFlags, NodeError } from '../options.js';
 import { askStatus } from './ask.js';
 import { succeeds } from './lineage.js';
-import { findMember } from './members.js';
+import { findMember, listsAllFormer } from './members.js';
 import { decided, type RetriedNote, writeStray } from './notes.js';
 
 /** How long to wait for an answer. */
@@ -260,14 +260,14 @@ export class ClusterDiscovery {
   /**
    * Whether the other nodes list voters that only this node can have admitted, which means that its folder is an old
    * copy. An uncommitted record may never take effect. But each new voter was a learner first, by a committed entry,
-   * and a record keeps removed members too: so a voter that is missing from this node's record is proof even then.
+   * so a voter that is missing from this node's record is proof even then, unless that may have dropped former members.
    */
   #isOldCopy({ asOf, committed, members }: ClusterStatus): boolean {
     const { log, roster, options, env } = this.#host;
     if (log.damaged || !roster.isSoleVoter || asOf <= roster.asOf) return false;
     const left = decided(env.disk, options.dataDir);
     const voters = this.#otherVoters(members).filter(({ identity }) => !left.includes(identity));
-    return voters.some(({ id }) => committed || !findMember(roster.members, id));
+    return voters.some(({ id }) => committed || (listsAllFormer(roster.members) && !findMember(roster.members, id)));
   }
 
   #otherVoters(members: ClusterStatus['members']): ClusterStatus['members'] {

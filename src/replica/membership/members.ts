@@ -28,6 +28,8 @@
  *
  * While a membership is joint, every voter from before the change has kind 2, 3 or 10; otherwise no member has.
  *
+ * Removed members stay listed until the record is full, and then the oldest make space (`fitted`).
+ *
  * Invariants: an id occurs once. No two members have the same address, except removed ones. If a member lost its
  * folder, a committed entry removes it before its new folder joins, so two folders never count under one id.
  */
@@ -59,6 +61,8 @@ export const MembersOffset = { format: 0, count: 2, members: 4 } as const;
 export const MemberOffset = { id: 0, kind: 2, reserved: 3, addressLength: 4, identity: 6, address: 22 } as const;
 const MEMBERS_FORMAT = 1;
 const IDENTITY_BYTES = 16;
+/** The record must also fit into the metadata of a snapshot. */
+export const maxRecordBytes = 60_000;
 const noIdentity = new Uint8Array(IDENTITY_BYTES);
 
 /** The address of a restored node until its first change of the members records the real one. No name server has it. */
@@ -231,6 +235,29 @@ export function leftJoint(members: Members): Members {
     }
   });
 }
+
+/**
+ * Drops as few removed members as the record needs to fit, and the oldest first. The record has no dates. `recent` has
+ * the ids whose removal this node has seen, in that order; the others are older, and of those the lowest id goes first.
+ */
+export function fitted(members: Members, recent: readonly number[]): Members {
+  let excess = formatMembers(members).length - maxRecordBytes;
+  if (excess <= 0) return members;
+  const removed = members.filter(({ kind }) => kind === Kind.removed);
+  const dropped = new Set<Member>();
+  for (const member of removed.sort((a, b) => recent.indexOf(a.id) - recent.indexOf(b.id))) {
+    if (excess <= 0) break;
+    dropped.add(member);
+    excess -= MemberOffset.address + Buffer.byteLength(member.address);
+  }
+  return members.filter((member) => !dropped.has(member));
+}
+
+/**
+ * Whether a record lists every node that has ever been a member. `fitted` leaves a full record, which has more than 60
+ * members even if each address has 300 characters of three bytes, and nothing else lowers their number.
+ */
+export const listsAllFormer = (members: Members): boolean => members.length <= 60;
 
 function sorted(members: readonly Member[]): Members {
   return [...members].sort((a, b) => a.id - b.id);

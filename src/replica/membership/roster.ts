@@ -51,6 +51,8 @@ export function isRequest({ type }: PeerMessage): boolean {
   return type === 'append' || type === 'heartbeat' || type === 'vote' || isSnapshot;
 }
 
+/** A node remembers the order of this many removals, which is more than a record holds. */
+const maxRemovals = 2_500;
 /** How long a removed member stays linked, so that it can learn of its removal. */
 const leaveMs = 3_000;
 
@@ -126,6 +128,8 @@ export class Roster {
   /** Index of the entry that set the newest record which no leader can take back. */
   #settledIndex: number;
   hasLearners = false;
+  /** The ids of the members that have left since this node started, the latest last. */
+  removals: readonly NodeId[] = [];
   /** The snapshot that was installed last. The store may not have loaded it yet. */
   #snapshot: Setting | undefined;
   /** The record in force, or an earlier one in the log, lists this node. */
@@ -256,7 +260,10 @@ export class Roster {
     this.index = index;
     this.hasLearners = members.some(({ kind }) => kind === Kind.learner);
     this.#wasMember ||= this.#lists(members);
-    for (const member of gone) this.#keepLinkedForAWhile(member);
+    for (const member of gone) {
+      this.removals = [...this.removals.filter((id) => id !== member.id), member.id].slice(-maxRemovals);
+      this.#keepLinkedForAWhile(member);
+    }
     this.#host.links.review();
     for (const [id, hello] of this.#strangers) if (!this.#mayKnowMore(hello)) this.#strangers.delete(id);
     for (const [id, { members }] of this.#moved) if (members <= this.asOf) this.#moved.delete(id);
