@@ -398,6 +398,35 @@ describe('a write that fails in an outage', () => {
     }),
   );
 
+  it.each<[string, (cache: App['cache']) => Promise<unknown>]>([
+    ['set', (cache) => cache.set('k', 'older')],
+    ['clear', (cache) => cache.clear()],
+  ])('stays pending when an older %s succeeds after it', (_, olderWrite) =>
+    withTwo(async (cluster, a) => {
+      await a.cache.set('k', 'old');
+      const { write } = Engine.prototype;
+      let release: (() => void) | undefined;
+      // The reply to the older write is late, and all later writes fail.
+      const writes = vi.spyOn(Engine.prototype, 'write').mockRejectedValue(new DistributedError('timeout', 'late'));
+      onTestFinished(() => writes.mockRestore());
+      writes.mockImplementationOnce(async function (this: Engine, ...args) {
+        const reply = await write.apply(this, args);
+        await new Promise<void>((resolve) => {
+          release = resolve;
+        });
+        return reply;
+      });
+      const older = olderWrite(a.cache);
+      await cluster.until(() => release !== undefined);
+      await expect(a.cache.delete('k')).rejects.toMatchObject({ code: 'timeout' });
+      release!();
+      await older;
+      expect([pendingOf(a), await a.cache.get('k')]).toEqual([[1, 0], undefined]);
+      writes.mockRestore();
+      await cluster.until(() => a.cache.stats.pendingDeletes === 0);
+      expect(await keysOf(cluster)).toEqual([]);
+    })());
+
   it.each([
     ['denied', 0],
     ['disk-full', 1],
