@@ -1,7 +1,9 @@
 /** Compresses and encrypts objects, in the formats of `gzip` and `age`, so that these two programs can read them. */
 import { pipeline, Readable, type Transform } from 'node:stream';
 import { createGunzip, createGzip } from 'node:zlib';
-import { decrypted, encrypted } from './encryption.js';
+import { utf16Of } from '../format/secret-text.js';
+import { isArmored, withoutArmor } from './armor.js';
+import { checkStanzas, decrypted, encrypted } from './encryption.js';
 import { Damaged } from './errors.js';
 import type { Body } from './types.js';
 
@@ -12,8 +14,24 @@ export interface Keys {
   readonly identities?: readonly string[] | undefined;
 }
 
-const ageMagic = Buffer.from('age-encryption.org/');
-const gzipMagic = Buffer.from([0x1f, 0x8b]);
+/** Enough for the header of age with an RSA key. */
+const startBytes = 1_024;
+const ageMagic = 'age-encryption.org/';
+const gzipMagic = '\x1f\x8b';
+/** How the output of other tools begins, and the command that undoes each. */
+const otherForms: readonly (readonly [string, string, string])[] = [
+  ['\x28\xb5\x2f\xfd', 'compressed with zstd', 'zstd -dc'],
+  ['\xfd7zXZ', 'compressed with xz', 'xz -dc'],
+  ['BZh', 'compressed with bzip2', 'bzip2 -dc'],
+  ['\x04\x22\x4d\x18', 'compressed with lz4', 'lz4 -dc'],
+  ['PK\x03\x04', 'a zip file', 'unzip -p'],
+  ['Salted__', 'encrypted with OpenSSL', 'openssl enc -d'],
+  ['U2FsdGVkX1', 'encrypted with OpenSSL', 'openssl enc -d -a'],
+  // The first packet of OpenPGP holds a session key, with a tag in the old or the new format.
+  ...['-----BEGIN PGP MESSAGE', '\x84', '\x85', '\x8c', '\xc1', '\xc3'].map(
+    (magic) => [magic, 'encrypted with OpenPGP', 'gpg -d'] as const,
+  ),
+];
 const chunkSize = 256 * 1024;
 
 /** An error of `body` is passed on as it is. */
@@ -23,14 +41,19 @@ export async function* seal(body: Body, { recipients }: Keys): AsyncGenerator<Ui
 }
 
 /**
- * Undoes `seal`, or either half of it; other bytes pass as they are. Read it to its end, where the checksum of gzip
- * is. `name`: the object, for errors.
+ * Undoes `seal`, or either half of it, also in ASCII armor. Other bytes pass as they are, unless another tool has
+ * evidently written them. Read it to its end, where the checksum of gzip is. `name`: the object, for errors.
  */
 export async function* unseal(body: Body, name: string, { identities }: Keys): AsyncGenerator<Uint8Array> {
-  const [isEncrypted, stored] = await beginsWith(body, ageMagic);
-  const [isCompressed, plain] = await beginsWith(isEncrypted ? decrypted(stored, name, identities) : stored, gzipMagic);
+  let content = await peek(body);
+  if (isArmored(content.start)) content = await peek(withoutArmor(content.whole, name));
+  if (beginsWith(content, ageMagic)) {
+    checkStanzas(content.start, name);
+    content = await peek(decrypted(content.whole, name, identities));
+  }
+  checkForm(content, name);
   try {
-    yield* isCompressed ? through(plain, createGunzip({ chunkSize })) : plain;
+    yield* beginsWith(content, gzipMagic) ? through(content.whole, createGunzip({ chunkSize })) : content.whole;
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (!code?.startsWith('Z_')) throw error;
@@ -43,13 +66,27 @@ async function* through(body: Body, transform: Transform): AsyncGenerator<Uint8A
   yield* pipeline(Readable.from(body, { objectMode: false }), transform, () => {});
 }
 
-/** Also returns the whole body, since it had to read the beginning. */
-async function beginsWith(body: Body, magic: Buffer): Promise<[boolean, AsyncIterable<Uint8Array>]> {
+function checkForm(content: Peeked, name: string): void {
+  const [, form, command] = otherForms.find(([magic]) => beginsWith(content, magic)) ?? [];
+  if (form) throw new Damaged(`${name} is ${form}; unpack it with ${command}, and pipe that to -`);
+  if (content.start[0]! >= 0xfe && utf16Of(content.start))
+    throw new Damaged(`${name} is UTF-16 text; > in Windows PowerShell destroys binary output, so name a file instead`);
+}
+
+interface Peeked {
+  readonly start: Buffer;
+  /** Includes the start. */
+  readonly whole: AsyncIterable<Uint8Array>;
+}
+
+const beginsWith = ({ start }: Peeked, magic: string): boolean => start.toString('latin1', 0, magic.length) === magic;
+
+async function peek(body: Body): Promise<Peeked> {
   const rest = (async function* () {
     yield* body;
   })();
   let start = Buffer.alloc(0);
-  while (start.length < magic.length) {
+  while (start.length < startBytes) {
     const next = await rest.next();
     if (next.done) break;
     start = Buffer.concat([start, next.value]);
@@ -62,5 +99,5 @@ async function beginsWith(body: Body, magic: Buffer): Promise<[boolean, AsyncIte
       await rest.return();
     }
   }
-  return [magic.equals(start.subarray(0, magic.length)), whole()];
+  return { start: start.subarray(0, startBytes), whole: whole() };
 }

@@ -1,7 +1,6 @@
 /** Encrypts with the package age-encryption. It is large, so it is an optional peer dependency that loads on demand. */
-import { readFileSync } from 'node:fs';
 import { CliError } from '../terminal/report.js';
-import { whyNoFile } from '../transfer/streams.js';
+import { badRecipient } from './age-keys.js';
 import { Damaged } from './errors.js';
 import { type Encrypter, loadOptional } from './optional.js';
 
@@ -18,29 +17,13 @@ async function loadAge() {
   }
 }
 
-/** The secret keys in a file that `age-keygen` wrote. No error shows any of its content. */
-export function readIdentities(path: string | undefined): string[] {
-  if (path === undefined) return [];
-  // The path is not shown either, since it may be the key itself.
-  const unusable = (why: string) => new CliError(`cannot read the file of --identity: ${why}`);
-  let text: string;
-  try {
-    text = readFileSync(path, 'utf8');
-  } catch (error) {
-    throw unusable(whyNoFile(error as Error).replace(path, '…'));
-  }
-  const identities = text.match(/^AGE-SECRET-KEY-\S+/gm);
-  if (!identities) throw unusable('no line begins with AGE-SECRET-KEY-; name a file that age-keygen wrote');
-  return identities;
-}
-
 /** Throws unless it can encrypt to these recipients. No error shows one, since it may be a secret key by mistake. */
 export async function encrypterFor(recipients: readonly string[]): Promise<Encrypter> {
   const encrypter = new (await loadAge()).Encrypter();
   try {
     for (const recipient of recipients) encrypter.addRecipient(recipient);
   } catch {
-    throw new CliError('a recipient is no public key of age; age-keygen -y FILE prints one, which begins with age1', 2);
+    throw badRecipient('is no public key of age');
   }
   return encrypter;
 }
@@ -51,6 +34,15 @@ export async function* encrypted(
 ): AsyncGenerator<Uint8Array> {
   const encrypter = await encrypterFor(recipients);
   yield* await encrypter.encrypt(webStream(body));
+}
+
+/** Refuses a file that no key of `age-keygen` opens. `start` holds the beginning of its header. */
+export function checkStanzas(start: Buffer, name: string): void {
+  const [header = '', rest] = start.toString('latin1').split('\n--- ');
+  const types = [...header.matchAll(/^-> (\S+)/gm)].map(([, type]) => type!);
+  if (rest === undefined || types.some((type) => /x25519$/i.test(type))) return;
+  const secret = types.includes('scrypt') ? 'a passphrase' : types.some((type) => /^ssh-/.test(type)) && 'an SSH key';
+  if (secret) throw new CliError(`${name} is encrypted with ${secret}; decrypt it with age -d, and pipe that to -`);
 }
 
 export async function* decrypted(

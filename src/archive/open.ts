@@ -4,8 +4,8 @@ import { dateOf, type OpenedBackup } from '../replica/backup/file.js';
 import { decodeBackup } from '../replica/backup/transfer.js';
 import { CliError, tell } from '../terminal/report.js';
 import { bytesOf, nameOf } from '../transfer/streams.js';
+import { readIdentities } from './age-keys.js';
 import { type Keys, unseal } from './codec.js';
-import { readIdentities } from './encryption.js';
 import type { Target } from './plan.js';
 import { isArchive, openStorage } from './storage.js';
 

@@ -15,8 +15,9 @@ import { type Address, defaultAddress, isLoopback, isWildcard, parseAddress } fr
 import { type Login, useLogin } from '../client/login.js';
 import { knowTls, type TlsOptions, useTls, usualTls } from '../client/tls.js';
 import { databasesOf } from '../client/url.js';
+import { decodeText, isMisdecoded, passwordIn, tokenIn } from '../format/secret-text.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
-import { CliError } from '../terminal/report.js';
+import { CliError, tell } from '../terminal/report.js';
 import { flag } from './flag.js';
 import { usualDataDir } from './serve/folders.js';
 import type * as values from './values.js';
@@ -47,9 +48,9 @@ function applyUrls(command: Command): Address | undefined {
 async function logInAs(
   user: string | undefined,
   isLocal: boolean,
-  given = process.env.DISTRIBUTED_PASSWORD,
+  given = passwordIn(process.env.DISTRIBUTED_PASSWORD),
 ): Promise<void> {
-  const token = process.env.DISTRIBUTED_TOKEN;
+  const token = tokenIn(process.env.DISTRIBUTED_TOKEN);
   if (user !== undefined) {
     // A pipe holds the commands.
     if (given === undefined && !process.stdin.isTTY)
@@ -67,16 +68,32 @@ function ofToken(token: string): Login {
   return { user: token.slice(0, colon), password: token.slice(colon + 1) };
 }
 
-/** Asks on the terminal, which does not show the answer. Without a terminal, reads a line of the input. */
+const noPassword = () => new CliError('there is no password: type one, or send it as a line of standard input', 2);
+
+/** The first line of standard input, which is no terminal. It does not wait for the end of a pipe. */
+export async function readSecret(): Promise<string> {
+  let bytes = Buffer.alloc(0);
+  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
+    bytes = Buffer.concat([bytes, chunk]);
+    if (/[\n\0]/.test(decodeText(bytes, true))) break;
+  }
+  if (bytes.length === 0) throw noPassword();
+  const line = decodeText(bytes).split('\n')[0]!;
+  if (isMisdecoded(line)) throw new CliError('the password is not text in UTF-8 or UTF-16; save the file as UTF-8', 2);
+  if (bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf)
+    tell('the input begins with a byte-order mark, which is no part of the password; leave it out when you log in');
+  return line;
+}
+
+/** Asks on the terminal, which does not show the answer. */
 const askSecret = async (question: string): Promise<string> => (await askSecrets([question]))[0]!;
 
-/** Asks one question after the other. A user may type ahead. */
+/** Asks one question after the other on the terminal. A user may type ahead. */
 export function askSecrets(questions: readonly string[]): Promise<readonly string[]> {
-  const isTerminal = process.stdin.isTTY === true;
   const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
-  const lines = createInterface({ input: process.stdin, output: silent, terminal: isTerminal });
+  const lines = createInterface({ input: process.stdin, output: silent, terminal: true });
   // By now the terminal shows nothing that is typed.
-  const say = (text: string) => isTerminal && process.stderr.write(text);
+  const say = (text: string) => process.stderr.write(text);
   const answers: string[] = [];
   say(questions[0]!);
   return new Promise((resolve, reject) => {
@@ -92,7 +109,7 @@ export function askSecrets(questions: readonly string[]): Promise<readonly strin
     });
     lines.once('close', () => {
       say('\n');
-      reject(new CliError('there is no password: type one, or send it as a line of standard input', 2));
+      reject(noPassword());
     });
   });
 }

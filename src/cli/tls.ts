@@ -42,7 +42,7 @@ function useTlsOf({ tlsCa, tlsCert, tlsKey }: TlsFlags): void {
 }
 
 /** Runs `read`, and reports an invalid credential file as a CliError. */
-function withFiles<T>(read: () => T): T {
+export function withFiles<T>(read: () => T): T {
   try {
     return read();
   } catch (error) {

@@ -7,6 +7,7 @@ import {
   createSecureContext,
   type SecureContext,
 } from 'node:tls';
+import { otherFormOf, pemText } from '../format/secret-text.js';
 
 /** Texts or bytes of PEM files. */
 export interface TlsOptions {
@@ -105,13 +106,19 @@ export function contextOf(tls: TlsOptions): SecureContext {
   return context;
 }
 
-export function pemTexts({ ca, cert, key }: TlsOptions): { ca?: string; cert?: string; key?: string } {
-  // Where files without a last newline were put together, OpenSSL would overlook the second certificate.
-  const pem = (content: string | Uint8Array): string =>
-    Buffer.from(content).toString('latin1').replaceAll('----------', '-----\n-----');
-  return {
-    ...(ca === undefined ? {} : { ca: pem(ca) }),
-    ...(cert === undefined ? {} : { cert: pem(cert) }),
-    ...(key === undefined ? {} : { key: pem(key) }),
-  };
+/** One file may hold several blocks, such as a certificate, its request and its key. */
+const usableBlock = /^-----BEGIN [A-Z\d ]*(CERTIFICATE|(?<!ENCRYPTED |OPENSSH )PRIVATE KEY)-----[ \t]*\n(?!Proc-Type)/m;
+
+/** Throws if one of them has a known form that is not PEM. Node.js would ignore such a CA without a word. */
+export function pemTexts(tls: TlsOptions): { ca?: string; cert?: string; key?: string } {
+  const texts: { ca?: string; cert?: string; key?: string } = {};
+  for (const part of ['ca', 'cert', 'key'] as const) {
+    const content = tls[part];
+    if (content === undefined) continue;
+    const text = pemText(typeof content === 'string' ? content : Buffer.from(content));
+    const form = !usableBlock.test(text) && otherFormOf(content);
+    if (form) throw new TypeError(`the TLS ${part} is no usable PEM: ${form}`);
+    texts[part] = text;
+  }
+  return texts;
 }

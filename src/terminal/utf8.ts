@@ -1,5 +1,6 @@
 /** Input that a shell on Windows has redirected may be UTF-16. */
 import { TextDecoder } from 'node:util';
+import { utf16Of } from '../format/secret-text.js';
 
 /** Converts UTF-16 to UTF-8, and leaves any other text unchanged. The first two bytes show the encoding. */
 export class Utf8 {
@@ -17,10 +18,8 @@ export class Utf8 {
   end(): Buffer {
     const start = this.#first ?? Buffer.alloc(0);
     this.#first = undefined;
-    const [one, two] = start;
-    if ((one === 0xff && two === 0xfe) || two === 0) this.#decoder = new TextDecoder('utf-16le');
-    else if ((one === 0xfe && two === 0xff) || (one === 0 && two !== undefined))
-      this.#decoder = new TextDecoder('utf-16be');
+    const encoding = utf16Of(start);
+    this.#decoder = encoding && new TextDecoder(encoding);
     return this.#decode(start);
   }
 

@@ -1,10 +1,10 @@
 /** The programs `age` and `gunzip` alone read what the archive writes, and the other way round. */
 import { execFileSync } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
+import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
+import { readIdentities } from '../../src/archive/age-keys.js';
 import { seal, unseal } from '../../src/archive/codec.js';
-import { readIdentities } from '../../src/archive/encryption.js';
 import { removeFolder, temporaryFolder } from '../support/cluster.js';
 import { bytesOf } from './storage-contract.js';
 
@@ -24,4 +24,13 @@ it('reads what gzip and age have written', async () => {
   const sealed = run(`gzip | age -r ${recipients[0]}`, plain);
   const identities = readIdentities(join(folder, 'first'));
   expect((await bytesOf(unseal([sealed], 'it', { identities }))).equals(plain)).toBe(true);
+});
+
+it('reads what age --armor has written, and names an SSH key', async () => {
+  const identities = readIdentities(join(folder, 'first'));
+  const read = (script: string) => bytesOf(unseal([run(script, plain)], 'it', { identities }));
+  expect((await read(`gzip | age -a -r ${recipients[0]}`)).equals(plain)).toBe(true);
+  const key = Buffer.from(generateKeyPairSync('ed25519').publicKey.export({ format: 'jwk' }).x!, 'base64url');
+  const blob = Buffer.concat([Buffer.from('\0\0\0\x0bssh-ed25519\0\0\0\x20'), key]).toString('base64');
+  await expect(read(`age -r 'ssh-ed25519 ${blob}'`)).rejects.toThrow('it is encrypted with an SSH key');
 });

@@ -156,7 +156,7 @@ export interface SpawnOptions {
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
   /** Text for standard input, which is empty by default. */
-  readonly input?: string;
+  readonly input?: string | Uint8Array;
   /** Opens a channel for messages to a module that `nodeArgs` import. */
   readonly ipc?: boolean;
   /** A command in front of the program, which replaces itself by the program. */

@@ -1,10 +1,13 @@
 /** The command `distributed cert`: keeps a cluster's authority in a folder, and certificates beside it. */
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
+import { readOwn } from '../../env/tls/credentials.js';
 import { clientUri, nodeUri } from '../../protocol/certificate-names.js';
 import { CliError } from '../../terminal/report.js';
 import { option } from '../flag.js';
+import { withFiles } from '../tls.js';
 import * as values from '../values.js';
 import type { Issued } from './certificates.js';
 
@@ -82,8 +85,13 @@ async function makeCertificate(folder: string, days: number, request: CertReques
 
 function open(folder: string): Issued {
   const [cert, key] = [join(folder, 'ca.pem'), join(folder, 'ca.key')];
-  if (existsSync(cert) && existsSync(key)) return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
-  throw new CliError(`${folder} has no authority yet; make one with: distributed cert ca --dir ${folder}`);
+  if (!existsSync(cert) || !existsSync(key))
+    throw new CliError(`${folder} has no authority yet; make one with: distributed cert ca --dir ${folder}`);
+  const own = withFiles(() => readOwn({ cert, key }));
+  const privateKey = createPrivateKey(own.key);
+  if (privateKey.asymmetricKeyDetails?.namedCurve !== 'prime256v1')
+    throw new CliError(`${key} is no P-256 key; issue certificates with the tool that made it`);
+  return { cert: `${new X509Certificate(own.cert)}`, key: `${privateKey.export({ type: 'pkcs8', format: 'pem' })}` };
 }
 
 /** Never replaces a file: a certificate may be in use, and nothing brings back the key of an authority. */

@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
 import { CliError, table } from '../../terminal/report.js';
 import { type AtFlags, addAt } from '../at.js';
-import { askSecrets } from '../login.js';
+import { askSecrets, readSecret } from '../login.js';
 
 const userHelp = `
 On the machine of a node, these commands need no login if they may read its data directory
@@ -187,9 +187,9 @@ function rulesOf({ keys = [], read = [], channels = [], commands = [], backup, a
 /** On a terminal, which does not show the password, the user types it twice. */
 async function newPassword(name: string): Promise<string> {
   const question = `new password of ${name}: `;
-  const [password, again = password] = await askSecrets(
-    process.stdin.isTTY ? [question, 'the same again: '] : [question],
-  );
+  const [password, again = password] = process.stdin.isTTY
+    ? await askSecrets([question, 'the same again: '])
+    : [await readSecret()];
   if (password === '') throw new CliError('the password is empty', 2);
   if (password !== again) throw new CliError('these were two different passwords; nothing has changed', 2);
   return `>${password}`;

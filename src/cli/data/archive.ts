@@ -1,4 +1,5 @@
 /** Runs `distributed backup follow` and `distributed backup list`. */
+import { recipientsIn } from '../../archive/age-keys.js';
 import { gapBetween, listHistories, type Run } from '../../archive/catalog.js';
 import { encrypterFor } from '../../archive/encryption.js';
 import { Follower } from '../../archive/follower.js';
@@ -19,7 +20,8 @@ export interface FollowFlags extends AtFlags {
 }
 
 export async function runFollow(location: string, flags: FollowFlags): Promise<void> {
-  const { at: addresses, keep: keepMs, interval: intervalMs, recipient: recipients } = flags;
+  const { at: addresses, keep: keepMs, interval: intervalMs } = flags;
+  const recipients = flags.recipient && recipientsIn(flags.recipient);
   // A wrong key or a missing package shows before a node works for it.
   if (recipients) await encrypterFor(recipients);
   const controller = new AbortController();

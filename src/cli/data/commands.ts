@@ -3,7 +3,7 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import type { Command } from 'commander';
 import type { OpenOptions } from '../../archive/open.js';
 import { withoutLogin } from '../../client/address.js';
-import type { TlsOptions } from '../../client/tls.js';
+import { contextOf, type TlsOptions } from '../../client/tls.js';
 import { type Dialect, writtenVersions } from '../../commands/rdb/format.js';
 import { CliError, exitOnErrorWith, tell } from '../../terminal/report.js';
 import type { ExportSource } from '../../transfer/export.js';
@@ -294,8 +294,14 @@ async function redisTls({ redisCa, redisCert, redisKey }: ImportFlags): Promise<
       throw new CliError(`cannot read ${path}: ${whyNoFile(error as Error)}`);
     }
   };
-  return {
+  const tls = {
     ...(redisCa && { ca: read(redisCa) }),
     ...(redisCert && redisKey && { cert: read(redisCert), key: read(redisKey) }),
   };
+  try {
+    if (redisCa ?? redisCert) contextOf(tls);
+  } catch (error) {
+    throw new CliError(`cannot use the files of --redis-ca, --redis-cert and --redis-key: ${(error as Error).message}`);
+  }
+  return tls;
 }

@@ -1,5 +1,6 @@
 /** `connect`: a client over sockets. Its TLS options and its user are its own, and no setting of the process counts. */
 import { readFileSync } from 'node:fs';
+import { passwordIn, tokenIn } from '../../format/secret-text.js';
 import { type Address, AddressError, defaultAddress, toAddress } from '../address.js';
 import { Connection } from '../connection.js';
 import { realPlatform } from '../core/real-platform.js';
@@ -91,7 +92,10 @@ function optionsOfEnvironment(): ConnectOptions {
   const { DISTRIBUTED_USER: user, DISTRIBUTED_PASSWORD: password, DISTRIBUTED_TOKEN: token } = process.env;
   const [ca, cert, key] = ['CA', 'CERT', 'KEY'].map((name) => fileOf(`DISTRIBUTED_TLS_${name}`));
   const tls = { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) };
-  return { tls: (ca ?? cert ?? key) && tls, ...(user ? { user, password } : { token: token || undefined }) };
+  return {
+    tls: (ca ?? cert ?? key) && tls,
+    ...(user ? { user, password: passwordIn(password) } : { token: tokenIn(token) }),
+  };
 }
 
 function fileOf(variable: string): Buffer | undefined {

@@ -8,6 +8,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
+import { otherFormOf, pemText } from '../../format/secret-text.js';
 import { dateText } from '../date-text.js';
 import type { PeerJudge } from '../env.js';
 import { holderOf, isIssuedBy, secureOptions, seenByPeers } from './peer-certificate.js';
@@ -146,8 +147,8 @@ function stampOfOne(path: string): string {
   }
 }
 
-/** As for OpenSSL, a certificate begins at the start of a line, or after a byte order mark. The rest is comment. */
-const beginnings = /(?<=^|^\xef\xbb\xbf)-----BEGIN CERTIFICATE-----/gm;
+/** As for OpenSSL, a certificate begins at the start of a line. The rest is comment. */
+const beginnings = /^-----BEGIN CERTIFICATE-----/gm;
 const certificates = new RegExp(`${beginnings.source}[\\s\\S]+?-----END CERTIFICATE-----`, 'gm');
 
 function read(paths: CredentialFiles): Loaded {
@@ -189,14 +190,15 @@ function chainOf(own: X509Certificate, trusted: X509Certificate[], sent: X509Cer
 
 /** Reads a certificate and its key. Throws a CredentialError if they are not right. */
 export function readOwn(paths: Pick<CredentialFiles, 'cert' | 'key'>): Pick<Loaded, 'cert' | 'key'> {
-  const [cert, key] = [readOne(paths.cert), readOne(paths.key)];
+  const [certFile, keyFile] = [readPem(paths.cert), readPem(paths.key)];
+  const [cert, key] = [certFile.text, keyFile.text];
   // A context alone proves too little: it takes an empty text for none, and keeps a key of another type beside the
   // certificate. Every handshake would fail then.
-  const certificate = checkPart(paths.cert, 'a certificate', () => {
+  const certificate = checkPart(certFile, 'a certificate', () => {
     createSecureContext({ cert });
     return new X509Certificate(cert);
   });
-  const privateKey = checkPart(paths.key, 'a private key without a passphrase', () => {
+  const privateKey = checkPart(keyFile, 'a private key without a passphrase', () => {
     createSecureContext({ key });
     return createPrivateKey(key);
   });
@@ -207,8 +209,9 @@ export function readOwn(paths: Pick<CredentialFiles, 'cert' | 'key'>): Pick<Load
 
 /** Reads the certificates of authorities. Throws a CredentialError if there are none, or one is damaged. */
 export function readAuthorities(path: string): string {
-  const ca = readOne(path);
-  checkPart(path, 'certificates of authorities', () => {
+  const file = readPem(path);
+  const ca = file.text;
+  checkPart(file, 'certificates of authorities', () => {
     // A context stops at a damaged certificate without a word, as in a file that is half written.
     if (certificatesIn(ca).length !== ca.match(beginnings)?.length) throw new Error('none, or one is cut off');
     createSecureContext({ ca });
@@ -222,21 +225,28 @@ function checkName(path: string): void {
     throw new CredentialError('TLS needs the names of the files with certificates and key, not their contents');
 }
 
-/** Where files without a last newline were put together, OpenSSL would overlook the second certificate. */
-function readOne(path: string): string {
+interface PemFile {
+  readonly path: string;
+  readonly bytes: Uint8Array;
+  readonly text: string;
+}
+
+function readPem(path: string): PemFile {
   checkName(path);
   try {
-    return readFileSync(path, 'latin1').replaceAll('----------', '-----\n-----');
+    const bytes = readFileSync(path);
+    return { path, bytes, text: pemText(bytes) };
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     throw new CredentialError(`cannot read ${path}: ${code === 'ENOENT' ? 'there is no such file' : code}`);
   }
 }
 
-function checkPart<T>(path: string, what: string, use: () => T): T {
+function checkPart<T>({ path, bytes }: PemFile, what: string, use: () => T): T {
   try {
     return use();
   } catch {
-    throw new CredentialError(`${path} does not hold ${what} in PEM format`);
+    const form = otherFormOf(bytes);
+    throw new CredentialError(`${path} does not hold ${what} in PEM format${form ? `: ${form}` : ''}`);
   }
 }

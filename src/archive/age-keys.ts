@@ -1,0 +1,49 @@
+/** Reads the keys of age, as its tools and people save them. No error shows a key, or a path, which may be a key. */
+import { readFileSync } from 'node:fs';
+import { decodeText } from '../format/secret-text.js';
+import { CliError } from '../terminal/report.js';
+import { whyNoFile } from '../transfer/streams.js';
+
+const unsupportedIdentities: readonly (readonly [RegExp, string])[] = [
+  [/^(age-encryption\.org\/|\s*-----BEGIN AGE ENCRYPTED)/, 'it is encrypted; pass --identity <(age -d FILE)'],
+  [/AGE-PLUGIN-/, 'it is the key of a plugin, which only the program age can use; decrypt with age -d first'],
+  [
+    /-----BEGIN [A-Z ]*PRIVATE KEY/,
+    'it is an SSH or PEM key, which only the program age can use; decrypt with age -d first',
+  ],
+  [/\bage1[a-z\d]{50}/, 'it has only a public key; name the file with the line AGE-SECRET-KEY-…'],
+  [/^\s*(QUdFLVNFQ1JFVC1LRVkt|IyBjcmVhdGVk)/, 'it is in base64, as in a Kubernetes Secret; decode it with base64 -d'],
+];
+
+/** The secret keys in a file. They may be indented or quoted, or the value of a variable. */
+export function readIdentities(path: string | undefined): string[] {
+  if (path === undefined) return [];
+  const unusable = (why: string) => new CliError(`cannot read the file of --identity: ${why}`);
+  if (/AGE-SECRET-KEY-(PQ-)?1/.test(path)) throw unusable('this is the key itself; name the file that holds it');
+  let text: string;
+  try {
+    text = decodeText(readFileSync(path));
+  } catch (error) {
+    throw unusable(whyNoFile(error as Error).replace(path, '…'));
+  }
+  const identities = text.replace(/^\s*#.*/gm, '').match(/\bAGE-SECRET-KEY-(PQ-)?1[A-Z\d]+/gi);
+  if (identities) return identities.map((identity) => identity.toUpperCase());
+  const form = unsupportedIdentities.find(([pattern]) => pattern.test(text))?.[1];
+  throw unusable(form ?? 'no line begins with AGE-SECRET-KEY-; name a file that age-keygen wrote');
+}
+
+/** The keys in the values of `--recipient`. Each may be a whole recipients file, or what `age-keygen` prints. */
+export function recipientsIn(values: readonly string[]): string[] {
+  return values.flatMap((value) => {
+    const lines = decodeText(Buffer.from(value)).split('\n');
+    const keys = lines.map((line) => line.trim().replace(/^Public key: /i, '')).filter((line) => /^[^#]/.test(line));
+    // An empty value must not turn the encryption off.
+    if (keys.length === 0) throw badRecipient('is empty');
+    if (keys.some((key) => key.startsWith('ssh-'))) throw badRecipient('is an SSH key, which is not supported');
+    if (keys.some((key) => /^age1(?!pq1|tag1|tagpq1)[a-z]+1/.test(key))) throw badRecipient('needs a plugin of age');
+    return keys;
+  });
+}
+
+export const badRecipient = (fault: string): CliError =>
+  new CliError(`a recipient ${fault}; age-keygen -y FILE prints a public key, which begins with age1`, 2);

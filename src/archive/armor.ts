@@ -1,0 +1,32 @@
+/** Reads the ASCII armor of `age --armor`: base64 between two lines, in any encoding that a shell has given it. */
+import { decodeText } from '../format/secret-text.js';
+import { Utf8 } from '../terminal/utf8.js';
+import { Damaged } from './errors.js';
+
+const beginLine = '-----BEGIN AGE ENCRYPTED FILE-----';
+const endLine = '-----END AGE ENCRYPTED FILE-----';
+
+export const isArmored = (start: Uint8Array): boolean => decodeText(start).trimStart().startsWith(beginLine);
+
+/** Streams the encrypted bytes. It leaves the search for damage to age, which authenticates them. */
+export async function* withoutArmor(body: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<Uint8Array> {
+  const utf8 = new Utf8();
+  let text = '';
+  let hasBegun = false;
+  for await (const piece of body) {
+    text += utf8.push(Buffer.from(piece)).toString('latin1');
+    if (!hasBegun) {
+      if (!text.includes(beginLine)) continue;
+      text = text.slice(text.indexOf(beginLine) + beginLine.length);
+      hasBegun = true;
+    }
+    const end = text.includes('-') ? text.indexOf('-') : text.length;
+    const digits = text.slice(0, end).replace(/\s/g, '');
+    const whole = digits.length - (digits.length % 4);
+    if (whole > 0) yield Buffer.from(digits.slice(0, whole), 'base64');
+    text = digits.slice(whole) + text.slice(end);
+    if (text.startsWith(endLine)) return;
+    if (text.length > 2 * endLine.length) break;
+  }
+  throw new Damaged(`${name} is damaged or truncated: its ASCII armor does not end properly`);
+}

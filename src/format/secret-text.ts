@@ -1,0 +1,67 @@
+/**
+ * The one decoder of files with passwords, tokens and keys.
+ *
+ * Notepad and PowerShell save text with a byte-order mark, or as UTF-16. A secret has no redundancy that would show a
+ * wrong decoding, so bytes that are no known text are refused, and never replaced. No message shows any content.
+ */
+
+/** The byte order, if the first two bytes show UTF-16: by its mark, or by the zero half of an ASCII character. */
+export function utf16Of([one, two]: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
+  if ((one === 0xff && two === 0xfe) || two === 0) return 'utf-16le';
+  return (one === 0xfe && two === 0xff) || (one === 0 && two !== undefined) ? 'utf-16be' : undefined;
+}
+
+/**
+ * Removes byte-order marks, also where files were joined, and ends each line with `\n`. Undecodable bytes become
+ * U+FFFD, which is harmless in a comment. With `isPartial`, a character that is cut off at the end is left out.
+ */
+export function decodeText(bytes: Uint8Array, isPartial = false): string {
+  return normalized(new TextDecoder(utf16Of(bytes) ?? 'utf-8').decode(bytes, { stream: isPartial }));
+}
+
+const normalized = (text: string): string => text.replace(/\r\n?/g, '\n').replace(/^\ufeff+/gm, '');
+
+/** Whether `decodeText` got bytes in another encoding, such as Windows-1252 or UTF-32. */
+export const isMisdecoded = (text: string): boolean => text.includes('\ufffd') || text.includes('\0');
+
+/**
+ * A password in a variable, which `$(cat FILE)` or a Kubernetes Secret has filled with the file's line end. A leading
+ * byte-order mark stays, because earlier releases made it part of the password.
+ */
+export const passwordIn = (value: string | undefined): string | undefined => value?.replace(/[\r\n]+$/, '');
+
+/** A token in a variable. It begins with a user's name, so a byte-order mark is no part of it. */
+export const tokenIn = (value: string | undefined): string | undefined =>
+  passwordIn(value)?.replace(/^\ufeff/, '') || undefined;
+
+/** The text for OpenSSL, which overlooks an indented block, and one that follows another without a line break. */
+export function pemText(content: string | Uint8Array): string {
+  const text = typeof content === 'string' ? normalized(content) : decodeText(content);
+  const separated = text.replace(/-----\ufeff?-----/g, '-----\n-----');
+  // Beside a block at the start of a line, an indented one is a comment, and must not become trusted.
+  return /^-----BEGIN /m.test(separated) ? separated : separated.replace(/^[ \t]+/gm, '');
+}
+
+const textForms: readonly (readonly [RegExp, string])[] = [
+  [/^-----BEGIN ENCRYPTED PRIVATE KEY|^Proc-Type: 4,ENCRYPTED/m, 'it has a passphrase; remove it with openssl pkey'],
+  [/^-----BEGIN OPENSSH |^PuTTY-User-Key-File|^(ssh|ecdsa-sha2)-\S+ AAAA/m, 'it is an SSH key'],
+  [/^-----BEGIN PKCS7/m, 'it is PKCS #7; convert it with openssl pkcs7 -print_certs'],
+  [/^-----BEGIN (NEW )?CERTIFICATE REQUEST/m, 'it is a certificate request, which a CA has to sign'],
+  [/^-----BEGIN (RSA )?PUBLIC KEY/m, 'it is a public key'],
+  [/^-----BEGIN TRUSTED CERTIFICATE/m, 'it has trust settings; remove them with openssl x509'],
+  [/-----BEGIN [A-Z ]+-----(\\[rn]| +[\w+/]{16})/, 'its line breaks were replaced by \\n or by spaces'],
+  [/^\s*LS0tLS1CRUdJT/, 'it is PEM in base64, as in a Kubernetes Secret; decode it with base64 -d'],
+];
+
+/** For the error about a file that is no usable PEM: the form that it has instead, and how to convert it. */
+export function otherFormOf(content: string | Uint8Array): string | undefined {
+  if (typeof content !== 'string' && content[0] === 0x30 && content[1] !== 0 && !pemText(content).includes('-----')) {
+    // After the length of the outer sequence, PKCS #12 has its version, 3.
+    const at = content[1]! > 0x80 ? content[1]! - 0x7e : 2;
+    return content[at] === 2 && content[at + 2] === 3
+      ? 'it is PKCS #12 (.p12 or .pfx); convert it with openssl pkcs12 -nodes'
+      : 'it is DER; convert it with openssl x509 -inform der, or a key with openssl pkey -inform der';
+  }
+  const text = pemText(content);
+  return textForms.find(([form]) => form.test(text))?.[1];
+}

@@ -1,0 +1,60 @@
+/** Passwords, tokens and the files of a CA work as people save them. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { connect } from '../../src/client/client.js';
+import { Cluster, runProgram } from '../support/cluster.js';
+import { savedForms } from '../support/saved-forms.js';
+
+let cluster: Cluster;
+let address: string;
+let directory: string;
+beforeAll(async () => {
+  cluster = await Cluster.start({ size: 1 });
+  ({ address, directory } = await cluster.leader());
+});
+afterAll(() => cluster.stop());
+
+const password = 'pässwörd 密';
+const add = (user: string, input: Buffer) =>
+  runProgram(['user', 'add', user, '--keys', '', '--data-dir', directory], { input });
+
+async function expectLogin(options: Parameters<typeof connect>[1]): Promise<void> {
+  const db = connect(address, options);
+  onTestFinished(() => db.close());
+  await db.set('key', 'value');
+  expect(await db.get('key')).toBe('value');
+}
+
+it.each(Object.entries(savedForms))('sets the password in a file that is %s', async (name, save) => {
+  const user = name.replaceAll(' ', '-');
+  expect(await add(user, save(`${password}\n`))).toMatchObject({ code: 0 });
+  await expectLogin({ user, password });
+});
+
+it('refuses a password in another encoding', async () => {
+  for (const input of [Buffer.from('pässword\n', 'latin1'), Buffer.from('fffe0000700000000a000000', 'hex')])
+    expect(await add('other', input)).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('save the file as UTF-8'),
+    });
+});
+
+it.each<Record<string, string>>([
+  { DISTRIBUTED_USER: 'app', DISTRIBUTED_PASSWORD: 'secret\r\n' },
+  { DISTRIBUTED_TOKEN: '\ufeffapp:secret\n' },
+])('logs in with the variables %j, which hold a whole file', async (env) => {
+  await add('app', Buffer.from('secret'));
+  expect(await runProgram(['set', 'key', 'value', '--at', address], { env })).toMatchObject({ code: 0 });
+  onTestFinished(() => void vi.unstubAllEnvs());
+  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
+  await expectLogin({});
+});
+
+it('issues a certificate with a CA whose files are UTF-16', async () => {
+  const dir = join(cluster.folder, 'certs');
+  await runProgram(['cert', 'ca', '--dir', dir]);
+  for (const path of [join(dir, 'ca.pem'), join(dir, 'ca.key')])
+    writeFileSync(path, savedForms['UTF-16LE with a byte-order mark']!(readFileSync(path, 'utf8')));
+  expect(await runProgram(['cert', 'client', 'app', '--dir', dir])).toMatchObject({ code: 0 });
+});

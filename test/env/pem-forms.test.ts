@@ -1,0 +1,47 @@
+/** Nodes and clients read certificates and keys as people save them, or name the form that they cannot read. */
+import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, expect, it } from 'vitest';
+import { contextOf, pemTexts } from '../../src/client/tls.js';
+import { readAuthorities, readOwn } from '../../src/env/tls/credentials.js';
+import { removeFolder, temporaryFolder } from '../support/cluster.js';
+import { savedForms } from '../support/saved-forms.js';
+
+const folder = temporaryFolder();
+afterAll(() => removeFolder(folder));
+const openssl = (args: string): Buffer => execFileSync('openssl', args.split(' '), { cwd: folder, stdio: 'pipe' });
+openssl('req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=a -keyout key -out cert');
+const [cert, key] = ['cert', 'key'].map((name) => readFileSync(join(folder, name), 'utf8')) as [string, string];
+
+function saved(name: string, content: string | Buffer): string {
+  writeFileSync(join(folder, name), content);
+  return join(folder, name);
+}
+
+const indented = (text: string): Buffer => Buffer.from(text.replace(/^(?=.)/gm, '    '));
+
+it.each(Object.entries({ ...savedForms, indented }))('reads PEM files that are %s', (_, save) => {
+  const own = readOwn({ cert: saved('c', save(cert)), key: saved('k', save(key)) });
+  const ofClient = pemTexts({ ca: save(cert), key: save(key) });
+  const texts = [own.cert, own.key, readAuthorities(join(folder, 'c')), ofClient.ca!, ofClient.key!];
+  expect(texts.map((text) => text.trim())).toEqual([cert, key, cert, cert, key].map((text) => text.trim()));
+});
+
+it.each([
+  ['cert', 'DER', openssl('x509 -in cert -outform der')],
+  ['key', 'DER', openssl('pkey -in key -outform der')],
+  ['cert', 'PKCS #12', openssl('pkcs12 -export -in cert -inkey key -passout pass:x')],
+  ['cert', 'PKCS #7', openssl('crl2pkcs7 -nocrl -certfile cert')],
+  ['cert', 'certificate request', openssl('req -new -key key -subj /CN=a')],
+  ['key', 'passphrase', openssl('pkey -in key -aes128 -passout pass:words')],
+  ['key', 'passphrase', openssl('ec -in key -aes128 -passout pass:words')],
+  ['key', 'public key', openssl('pkey -in key -pubout')],
+  ['key', 'base64', Buffer.from(Buffer.from(key).toString('base64'))],
+  ['key', 'line breaks', Buffer.from(key.replaceAll('\n', '\\n'))],
+  ['cert', 'line breaks', Buffer.from(cert.replaceAll('\n', ' '))],
+])('names the form of a %s: %s', (part, form, content) => {
+  const paths = { cert: join(folder, 'cert'), key: join(folder, 'key'), [part]: saved('other', content) };
+  expect(() => readOwn(paths)).toThrow(new RegExp(`other does not hold .* in PEM format: it.*${form}`));
+  expect(() => contextOf({ [part === 'cert' ? 'ca' : 'key']: content })).toThrow(form);
+});
