@@ -70,9 +70,9 @@ backup:
 archive:
   # As s3://BUCKET/PREFIX. Default: no continuous backup.
   location: ''
-  # How far back it must reach. Empty: nothing is deleted.
+  # How far back it must reach, such as 12h or 90d; m means minutes. Empty: nothing is deleted.
   keep: 7d
-  # Public keys of age, to which it is encrypted.
+  # The public key of age to which it is encrypted, or a list of them.
   recipients: []
   # The Secret with the variables for S3, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION.
   secret: ''

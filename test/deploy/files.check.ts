@@ -110,6 +110,19 @@ describe('deploy/', () => {
     expect({ code: await verify.exited, log: verify.log }).toEqual({ code: 0, log: '' });
   });
 
+  it.each([
+    ['archive.recipients', 'age1key', '"--recipient=age1key"'],
+    ['extraArgs', '--read=lease', '"--read=lease"'],
+    ['caches', 'pages/', '"--cache=pages/"'],
+    ['imagePullSecrets', 'pull', '{"name":"pull"}'],
+  ])('has a chart that takes one value of %s for a list of one', async (name, value, rendered) => {
+    const command = `'${find('helm')}' template db deploy/helm --set image=x,archive.location=s3://b/p`;
+    const render = (given: string) =>
+      shell(`${command} --set '${name}=${given}'`, { cwd: root, env: { PATH: pathWith(), HOME: folder } });
+    expect(await render(value)).toContain(`- ${rendered}\n`);
+    expect(await render(value)).toBe(await render(`{${value}}`));
+  });
+
   it('has a Dockerfile whose steps run in an empty folder, and leave no compiler and no root user', async () => {
     image = await build(read('deploy/Dockerfile'));
     expect(image.user).toBe('1000:1000');

@@ -19,6 +19,11 @@ app.kubernetes.io/component: {{ last . }}
 {{ .Values.tls.secret | default (printf "%s-tls" .Release.Name) }}
 {{- end }}
 
+{{/* Takes a list, or the single value that `--set name=VALUE` makes. Returns a list as JSON, for `fromJsonArray`. */}}
+{{- define "distributed.list" -}}
+{{ kindIs "slice" . | ternary . (compact (list .)) | toJson }}
+{{- end }}
+
 {{/* Takes a `storage` of the values. */}}
 {{- define "distributed.claim" -}}
 accessModes: [ReadWriteOnce]
@@ -44,7 +49,13 @@ securityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile:
     type: RuntimeDefault
-{{- range $name := list "imagePullSecrets" "nodeSelector" "tolerations" }}
+{{- with include "distributed.list" .Values.imagePullSecrets | fromJsonArray }}
+imagePullSecrets:
+  {{- range . }}
+  - {{ kindIs "map" . | ternary . (dict "name" (toString .)) | toJson }}
+  {{- end }}
+{{- end }}
+{{- range $name := list "nodeSelector" "tolerations" }}
 {{- with get $.Values $name }}
 {{ $name }}: {{- toYaml . | nindent 2 }}
 {{- end }}

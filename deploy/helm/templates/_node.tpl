@@ -40,7 +40,7 @@ containers:
       {{- with .Values.caches }}
       - {{ printf "--cache=%s" (join "," .) | quote }}
       {{- end }}
-      {{- range .Values.extraArgs }}
+      {{- range include "distributed.list" .Values.extraArgs | fromJsonArray }}
       - {{ quote . }}
       {{- end }}
     env:

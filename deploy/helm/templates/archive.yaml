@@ -33,7 +33,7 @@ spec:
             {{- with $archive.keep }}
             - {{ printf "--keep=%v" . | quote }}
             {{- end }}
-            {{- range $archive.recipients }}
+            {{- range include "distributed.list" $archive.recipients | fromJsonArray }}
             - {{ printf "--recipient=%s" . | quote }}
             {{- end }}
           {{- with $archive.secret }}
