@@ -17,7 +17,7 @@ import { typeNames } from '../store/collections.js';
 import { defaultLimits } from '../store/store.js';
 import { CliError, printable } from '../terminal/report.js';
 import { type Ask, type FieldLifetimes, partsOf } from './collections.js';
-import { isExpiring, type Part, type Row } from './source.js';
+import { isExpiring, type Part, type Row, scopeFields } from './source.js';
 
 export interface ExportedKey {
   readonly database: number;
@@ -35,6 +35,15 @@ export interface ExportFormat {
   output(text: string, isLast: boolean): Buffer | string;
 }
 
+export interface Wanted {
+  readonly prefix: Buffer;
+  /** Undefined: all. */
+  readonly database?: number | undefined;
+}
+
+const auxiliary = (name: string, value: string): string =>
+  value === '' ? '' : String.fromCharCode(Opcode.auxiliary) + rdbString(name) + rdbString(value);
+
 export class RdbFormat implements ExportFormat {
   readonly start: string;
   readonly #dialect: Dialect;
@@ -42,9 +51,12 @@ export class RdbFormat implements ExportFormat {
   readonly #crc = new Crc64();
   #database: number | undefined;
 
-  constructor(dialect: Dialect) {
+  constructor(dialect: Dialect, { prefix, database }: Wanted) {
     this.#dialect = dialect;
-    this.start = `${dialect === 'valkey-9' ? 'VALKEY0' : 'REDIS00'}${writtenVersions[dialect]}`;
+    this.start =
+      `${dialect === 'valkey-9' ? 'VALKEY0' : 'REDIS00'}${writtenVersions[dialect]}` +
+      auxiliary(scopeFields.prefix, prefix.toString('latin1')) +
+      auxiliary(scopeFields.database, `${database ?? ''}`);
   }
 
   string(about: ExportedKey, value: Buffer): string {

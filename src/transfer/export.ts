@@ -26,9 +26,10 @@ import { settingsIn } from '../replica/settings.js';
 import { Kind, ValueType } from '../store/collections.js';
 import { isOfNode, SETTINGS_KEY } from '../store/config.js';
 import { CliError, tell } from '../terminal/report.js';
-import { type ExportedKey, type ExportFormat, jsonFormat, RdbFormat } from './export-formats.js';
+import { type ExportedKey, type ExportFormat, jsonFormat, RdbFormat, type Wanted } from './export-formats.js';
 import { Spool } from './spool.js';
 import { counted, interruptible, print, withProgress } from './streams.js';
+import { warningOfImport } from './unfinished.js';
 
 /** The last date that JavaScript can write. */
 const maxDateMs = 8.64e15;
@@ -47,9 +48,10 @@ export async function exportKeys(
   rdb?: Dialect,
 ): Promise<void> {
   if (rdb && process.stdout.isTTY) throw new CliError('an RDB file is binary; add > dump.rdb to the command', 2);
-  const backup = await open();
-  const format = rdb ? new RdbFormat(rdb) : jsonFormat;
-  const exporter = new Exporter(backup, format, { prefix: Buffer.from(prefix), database });
+  const backup = warningOfImport(await open());
+  const wanted = { prefix: Buffer.from(prefix), database };
+  const format = rdb ? new RdbFormat(rdb, wanted) : jsonFormat;
+  const exporter = new Exporter(backup, format, wanted);
   const work = async (): Promise<void> => {
     let text = format.start;
     for await (const piece of exporter.texts()) {
@@ -72,12 +74,6 @@ export async function exportKeys(
   if (rdb !== 'redis-7.0' || exporter.expiringFields === 0) return;
   const fields = counted(exporter.expiringFields, 'hash field');
   tell(`dropped the lifetime of ${fields}; to keep lifetimes, pass --rdb-format redis-7.4 or valkey-9`);
-}
-
-interface Wanted {
-  readonly prefix: Buffer;
-  /** Undefined: all. */
-  readonly database?: number | undefined;
 }
 
 export class Exporter {

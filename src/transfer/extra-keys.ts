@@ -9,7 +9,7 @@ import { CliError } from '../terminal/report.js';
 import { ClusterReader } from './cluster-reader.js';
 import { isPositionKey } from './position.js';
 import { keyPages } from './redis.js';
-import { reasons, type Words } from './source.js';
+import { type Origin, reasons, type Words } from './source.js';
 import { Spool } from './spool.js';
 
 const bucketCount = 256;
@@ -47,14 +47,12 @@ class Names {
 const absences: readonly (string | undefined)[] = [reasons.expired, reasons.gone, reasons.empty];
 
 export class ExtraKeys {
+  /** The keys of the cluster within the scope of the source. */
+  total = 0;
   readonly #ofSource = new Names();
-  readonly #databases: Set<number>;
+  readonly #ofCluster = new Names();
+  readonly #databases = new Set<number>();
   #isEmpty = true;
-
-  /** Otherwise only the databases in which the source has keys are searched. */
-  constructor(allDatabases = false) {
-    this.#databases = new Set(allDatabases ? Array(DATABASE_COUNT).keys() : []);
-  }
 
   /** Takes each key of the source. One that cannot be copied is spared too, unless the source no longer has it. */
   spare(database: number, key: string, skipped: string | undefined): void {
@@ -65,13 +63,33 @@ export class ExtraKeys {
     this.#isEmpty = false;
   }
 
-  /** After the whole source. Yields each key once. */
-  async *find(addresses: readonly Address[]): AsyncGenerator<readonly [database: number, keys: Words]> {
+  /**
+   * After the whole source, lists the keys of the cluster within its scope: those with its prefix, in the databases in
+   * which it has keys. `allDatabases` adds the others, unless the source is an export of one.
+   */
+  async search(addresses: readonly Address[], { prefix = '', database: only }: Origin, allDatabases = false) {
     if (this.#isEmpty)
       throw new CliError('the source has no keys, so --delete-extra deletes nothing; to delete all keys, use FLUSHDB');
-    const ofCluster = await this.#list(new ClusterReader(addresses));
+    if (allDatabases && only === undefined) for (const one of Array(DATABASE_COUNT).keys()) this.#databases.add(one);
+    const cluster = new ClusterReader(addresses);
+    try {
+      for (const database of this.#databases) {
+        if (!(await cluster.select(database))) continue;
+        for await (const keys of keyPages(async (words) => cluster.expect(await cluster.askOne(words))))
+          for (const key of keys.filter((one) => one.startsWith(prefix) && !isPositionKey(database, one))) {
+            this.#ofCluster.add(database, key);
+            this.total++;
+          }
+      }
+    } finally {
+      cluster.close();
+    }
+  }
+
+  /** After the search. Yields each key once. */
+  *pages(): Generator<readonly [database: number, keys: Words]> {
     for (let bucket = 0; bucket < bucketCount; bucket++) {
-      const extra = new Set(ofCluster.inBucket(bucket));
+      const extra = new Set(this.#ofCluster.inBucket(bucket));
       for (const name of this.#ofSource.inBucket(bucket)) extra.delete(name);
       for (const database of this.#databases) {
         const keys = [...extra].filter((name) => name.charCodeAt(0) === database).map((name) => name.slice(1));
@@ -80,17 +98,9 @@ export class ExtraKeys {
     }
   }
 
-  async #list(cluster: ClusterReader): Promise<Names> {
-    const names = new Names();
-    try {
-      for (const database of this.#databases) {
-        if (!(await cluster.select(database))) continue;
-        for await (const keys of keyPages(async (words) => cluster.expect(await cluster.askOne(words))))
-          for (const key of keys) if (!isPositionKey(database, key)) names.add(database, key);
-      }
-      return names;
-    } finally {
-      cluster.close();
-    }
+  count(): number {
+    let count = 0;
+    for (const [, keys] of this.pages()) count += keys.length;
+    return count;
   }
 }

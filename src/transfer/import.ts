@@ -30,15 +30,18 @@ import { REDIS_7_4_VERSION } from '../protocol/data-versions.js';
 import { defaultLimits } from '../store/store.js';
 import { CliError, printable, reasonOf, refusal, tell } from '../terminal/report.js';
 import { bytesIn, commandsOf, split } from './collections.js';
+import { type Consent, confirmDeletion } from './consent.js';
 import { asTtl, type Expiry, expiryAtLeader } from './expiry.js';
 import { ExtraKeys } from './extra-keys.js';
 import { valueLimitOf, writeLarge } from './large-writes.js';
 import { loadLibraries } from './libraries.js';
 import { type MemoryStatus, storedBytes, whyNoFit } from './memory-estimate.js';
+import { intoItself } from './redis.js';
 import {
   type Findings,
   type Item,
   isExpiring,
+  type Origin,
   type Part,
   reasons,
   type Skip,
@@ -47,6 +50,7 @@ import {
 } from './source.js';
 import { counted, interruptible, print, withProgress } from './streams.js';
 import { shown, Tally } from './tally.js';
+import { warnOfFollowing } from './unfinished.js';
 
 /** A node takes this many unanswered commands of one connection. */
 const batchKeys = 4_096;
@@ -146,12 +150,14 @@ function refusePartial(reason: string): never {
   throw new CliError(`--delete-extra needs all keys of the source, but ${reason}; leave the flag out`);
 }
 
-export interface ImportOptions {
+export interface ImportOptions extends Consent {
   /** The database of all keys; undefined: as the source says. */
   readonly db?: number;
   readonly allDatabases?: boolean;
   /** The source is a running Redis, which may have deleted keys since an earlier import. */
   readonly isLive?: boolean;
+  /** This is the dry run of an import that follows. */
+  readonly follow?: boolean;
   /** Reads and counts, but writes nothing. */
   readonly dryRun?: boolean;
   /** A copy that is not exact is an error, after all else was copied. */
@@ -172,13 +178,17 @@ export async function importKeys(
   const notes: string[] = [];
   const work = async (): Promise<void> => {
     const libraries = new Set<string>();
+    const origin: Origin = {};
     const source = await open({
       reportProblem: tally.reportProblem,
+      origin,
       libraries,
       ...(options.dryRun && { notes }),
       ...(options.deleteExtra && { refusePartial }),
     });
     const target = await importer.target();
+    await refuseItself(target, origin, options);
+    if (!options.follow) await warnOfFollowing(target.members.addresses);
     const status = options.dryRun ? await target.status() : {};
     if (options.isLive && !options.deleteExtra && !options.ifAbsent) await warnOfExistingKeys(target, options);
     await withProgress(
@@ -186,10 +196,7 @@ export async function importKeys(
       () => importer.copy(source),
     );
     await loadLibraries(target.members.addresses, libraries, options.dryRun, options.ifAbsent);
-    await withProgress(
-      () => `looking for keys that the source lacks: ${tally.deleted.count.toLocaleString('en')}`,
-      () => importer.deleteExtra(),
-    );
+    await importer.deleteExtra(origin);
     const onlyAdds = tally.overwritten + tally.kept + tally.deleted.count === 0 && tally.knowsOverwritten;
     const excess = whyNoFit(tally.storedBytes, status, !onlyAdds);
     if (excess) tally.reportProblem('the keys do not fit', excess);
@@ -200,6 +207,12 @@ export async function importKeys(
   });
   await print(tally.report + notes.join(''));
   if (options.strict && tally.shortfall) throw new CliError(`${tally.shortfall}, which --strict makes an error`);
+}
+
+/** A collection would be deleted while it is still being read. One database may be copied into another. */
+async function refuseItself(target: Target, { cluster, database }: Origin, { db = 0 }: ImportOptions): Promise<void> {
+  if (cluster !== undefined && (database ?? db) === db && cluster === `${(await target.status()).cluster}`)
+    throw new CliError(intoItself);
 }
 
 /** This is no error, even with `--strict`: the masters of a Redis Cluster are imported into one database. */
@@ -235,7 +248,7 @@ class Importer {
     this.tally = new Tally(options.dryRun === true);
     this.#addresses = addresses;
     this.#options = options;
-    this.#extraKeys = options.deleteExtra ? new ExtraKeys(options.allDatabases) : undefined;
+    this.#extraKeys = options.deleteExtra ? new ExtraKeys() : undefined;
   }
 
   /** What an import that has stopped early leaves in the cluster, as the end of a message; empty: nothing. */
@@ -279,10 +292,18 @@ class Importer {
     }
   }
 
-  async deleteExtra(): Promise<void> {
-    if (!this.#extraKeys || !this.#isComplete) return;
-    for await (const [database, keys] of this.#extraKeys.find((await this.target()).members.addresses))
-      for (const rows of split(keys.map((key) => [key]))) await (await this.target(database)).delete(rows.flat());
+  async deleteExtra(origin: Origin): Promise<void> {
+    const [extra, options] = [this.#extraKeys, this.#options];
+    if (!extra || !this.#isComplete) return;
+    const { addresses } = (await this.target()).members;
+    const progress = (): string =>
+      `looking for keys that the source lacks: ${this.tally.deleted.count.toLocaleString('en')}`;
+    await withProgress(progress, () => extra.search(addresses, origin, options.allDatabases));
+    if (options.ask && !options.dryRun) await confirmDeletion('--delete-extra', extra.count(), extra.total, options);
+    await withProgress(progress, async () => {
+      for (const [database, keys] of extra.pages())
+        for (const rows of split(keys.map((key) => [key]))) await (await this.target(database)).delete(rows.flat());
+    });
   }
 
   /** Lets the batch that is under way end, and deletes the collection that it leaves incomplete. */
@@ -336,6 +357,12 @@ class Importer {
   }
 }
 
+interface Status extends MemoryStatus {
+  readonly cluster?: Buffer | null;
+  readonly keys?: number;
+  readonly version?: { readonly active: number };
+}
+
 /** Writes batches to one database. */
 class Target {
   readonly #tally: Tally;
@@ -376,7 +403,7 @@ class Target {
   }
 
   /** Empty if the user may not ask. */
-  async status(): Promise<MemoryStatus & { readonly keys?: number; readonly version?: { readonly active: number } }> {
+  async status(): Promise<Status> {
     try {
       return (await this.#send(() => 'STATUS')) as MemoryStatus;
     } catch (error) {

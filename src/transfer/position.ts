@@ -20,5 +20,20 @@ export const MAX_LIFETIME_MS = 40 * yearMs;
 export const shifted = (dateMs: number, nowMs = Date.now()): number =>
   Math.min(dateMs, nowMs + MAX_LIFETIME_MS) + SHIFT_MS;
 
-/** Every later date is a shifted one. It lies halfway between the two ranges, because a date may have passed. */
-export const shiftedAfter = (nowMs = Date.now()): number => nowMs + (MAX_LIFETIME_MS + SHIFT_MS) / 2;
+/** An earlier date is not a shifted one. The real date may have passed years ago, if the import was abandoned. */
+export const shiftedAfter = (nowMs = Date.now()): number => nowMs + SHIFT_MS - 5 * yearMs;
+
+/** The earliest and the latest shifted date that an import has written; empty if it has written none. */
+export type DateSpan = readonly [] | readonly [earliestMs: number, latestMs: number];
+
+/** Dates in the cluster drift, because time without a leader does not count towards a TTL. */
+const driftMs = yearMs / 2;
+
+/**
+ * The dates that `--finish` takes for shifted ones. Programs may already write by then, and some set a TTL of decades
+ * to mean "never", so the range is as narrow as possible. A position of 0.7 has no span.
+ */
+export function shiftedRange(span: DateSpan | undefined, nowMs = Date.now()): readonly [after: number, before: number] {
+  if (!span) return [shiftedAfter(nowMs), nowMs + MAX_LIFETIME_MS + SHIFT_MS + driftMs];
+  return span.length === 0 ? [0, 0] : [span[0] - driftMs, span[1] + driftMs];
+}

@@ -24,6 +24,7 @@ import {
   type Section,
   type Skip,
   type Source,
+  scopeFields,
 } from './source.js';
 import { BadGzip } from './streams.js';
 import { shown } from './tally.js';
@@ -157,6 +158,9 @@ class RdbFile {
 
   #auxiliary(name: string, value: string): void {
     this.#options.onAuxiliary?.(name, value);
+    const { origin } = this.#options;
+    if (origin && name === scopeFields.prefix) origin.prefix = value;
+    if (origin && name === scopeFields.database) origin.database = Number(value);
     if (name === 'slot-info') this.#options.refusePartial?.(reasonOfShard);
     if (name !== 'aof-base' || value === '0') return;
     this.#options.refusePartial?.('the file is only the base of an appendonlydir');

@@ -10,6 +10,7 @@ import { type Address, formatAddress, withoutLogin } from '../client/address.js'
 import { loginFor } from '../client/login.js';
 import { dial, type TlsOptions } from '../client/tls.js';
 import { readUrl } from '../client/url.js';
+import { encodeLine } from '../client/words.js';
 import { maxLimits } from '../commands/limits.js';
 import { lacksAuthority, whyClosed } from '../env/reasons.js';
 import { DATABASE_COUNT, isDatabase } from '../protocol/databases.js';
@@ -32,6 +33,7 @@ import {
 const pageKeys = 2_000;
 const groupBytes = 1024 ** 2;
 const groupCollections = 64;
+const statusMs = 5_000;
 const { valueBytes } = maxLimits;
 
 /** `tls` applies to `rediss://`. Throws CliError. */
@@ -50,6 +52,37 @@ function loginsOf({ user, password }: Address): Words[] {
   if (password !== undefined) return [user === undefined ? [password] : [user, password]];
   return user === undefined ? [] : [[user], [user, '']];
 }
+
+/** Without options of its own, `dial` would use the TLS of the cluster. */
+const dialSource = (url: Address) => (url.tls ? dial(url) : { socket: connect(url.port, url.host), opens: 'connect' });
+
+/**
+ * The id of the cluster, if the source is a node of Distributed. Only the line protocol's STATUS has it. A server with
+ * a `run_id` is Redis, and need not be asked.
+ */
+export async function clusterIdOf(url: Address): Promise<string | undefined> {
+  const { socket, opens } = dialSource(url);
+  const read = readerOf(socket, statusMs);
+  const lines = [...loginsOf(url).map((login) => ['AUTH', ...login]), ['STATUS']];
+  let text = '';
+  try {
+    await opened(socket, opens);
+    socket.write(Buffer.concat(lines.map((line) => encodeLine(line))));
+    for (let bytes = await read(); bytes; bytes = await read()) {
+      text += bytes.toString('latin1');
+      if (text.split('\n').length > lines.length) break;
+    }
+  } catch {
+    // A server that does not speak the line protocol is no node.
+  }
+  socket.destroy();
+  return clusterIdIn(text);
+}
+
+export const clusterIdIn = (status: string): string | undefined => /"cluster":"(\w+)"/.exec(status)?.[1];
+
+export const intoItself =
+  'the source is this cluster itself, whose keys the import would damage; check the URL and --at';
 
 /** By the first word of an error. */
 const remedies: readonly (readonly [RegExp, string])[] = [
@@ -86,8 +119,7 @@ export class Redis {
   }
 
   static async open(url: Address): Promise<Redis> {
-    // Without options of its own, `dial` would use the TLS of the cluster.
-    const { socket, opens } = url.tls ? dial(url) : { socket: connect(url.port, url.host), opens: 'connect' };
+    const { socket, opens } = dialSource(url);
     const redis = new Redis(`Redis at ${formatAddress(url)}`, socket.setNoDelay());
     await opened(socket, opens).catch((error: Error) => {
       if (lacksAuthority(error)) throw redis.#failed(`${whyClosed(error)}; pass --redis-ca`);
@@ -202,7 +234,7 @@ export async function redisKeys(
   text: string,
   tls: TlsOptions,
   allDatabases = false,
-  { libraries, refusePartial }: Partial<Findings> = {},
+  { libraries, refusePartial, origin = {} }: Partial<Findings> = {},
 ): Promise<Source> {
   const url = parseUrl(text, tls);
   if (allDatabases && url.database !== undefined)
@@ -212,6 +244,8 @@ export async function redisKeys(
   const [reply, listed] = await redis.ask([['INFO'], ['FUNCTION', 'LIST', 'WITHCODE']]);
   if (Array.isArray(listed)) for (const library of listed as Words[]) libraries?.add(library.at(-1)!);
   const info = String(reply);
+  if (!/^run_id:/m.test(info)) origin.cluster = await clusterIdOf(url);
+  if (!allDatabases) origin.database = url.database ?? 0;
   const isCluster = isShard(info);
   if (reply instanceof Failure) refusePartial?.('without INFO (+info), Redis may be one node of a Redis Cluster');
   if (isCluster) refusePartial?.('this is one node of a Redis Cluster');

@@ -46,9 +46,23 @@ export type Source = AsyncIterable<readonly (Item | Part | Skip)[]>;
 /** Hears of a problem of the import as a whole, which `--strict` makes an error. */
 export type ReportProblem = (problem: string, details: string) => void;
 
+/** What a source knows of its identity and its scope (consent.ts). It is complete once all keys have been read. */
+export interface Origin {
+  /** Set when the source is opened, if it is a running cluster. */
+  cluster?: string | undefined;
+  /** The source covers only this one of its databases. */
+  database?: number | undefined;
+  /** The source covers only the keys that begin with this. */
+  prefix?: string;
+}
+
+/** The auxiliary fields in which an RDB export states its scope. Redis ignores fields that it does not know. */
+export const scopeFields = { prefix: 'distributed-prefix', database: 'distributed-database' } as const;
+
 /** Where a source puts what it finds beside keys. */
 export interface Findings {
   readonly reportProblem: ReportProblem;
+  readonly origin: Origin;
   /** The sources of function libraries. */
   readonly libraries: Set<string>;
   /** Set in a dry run. A server adds lines about what else a move would meet. */

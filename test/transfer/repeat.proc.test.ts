@@ -1,13 +1,15 @@
 /** `import` with --delete-extra, --if-absent and --dry-run, from a real Redis and from files. */
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { aboutServer } from '../../src/transfer/compatibility.js';
 import { ExtraKeys } from '../../src/transfer/extra-keys.js';
+import { POSITION_KEY } from '../../src/transfer/position.js';
 import { freePort, hangMs, program, until, watchOver } from '../support/cluster.js';
-import { numbers, startRedis, useServers } from './servers.js';
+import { numbers, send, startRedis, useServers } from './servers.js';
+import { runOnTerminal } from './terminal.js';
 
 const { folder, node, url, redis, own, run } = await useServers();
 const keysIn = (database: number) => own(`SELECT ${database}`, 'KEYS *');
@@ -51,9 +53,52 @@ describe('--delete-extra', () => {
     const extra = new ExtraKeys();
     for (let i = 0; i < 700_000; i++) extra.spare(0, `${i}`, undefined);
     extra.spare(0, 'skipped', 'of type graph');
-    const found = [];
-    for await (const one of extra.find([{ host: '127.0.0.1', port: node.port }])) found.push(one);
-    expect(found).toEqual([[0, ['extra']]]);
+    await extra.search([{ host: '127.0.0.1', port: node.port }], {});
+    expect([...extra.pages()]).toEqual([[0, ['extra']]]);
+  });
+
+  it('deletes only within the prefix and the database of an export, which Redis still loads', async () => {
+    const exported = (...args: string[]) =>
+      writeFileSync(
+        dump,
+        execFileSync(process.execPath, [program, 'export', ...args, '--rdb', '--at', node.address], { stdio: 'pipe' }),
+      );
+    await own('MSET cart:1 1 user:1 1', 'SELECT 1', 'SET other 1');
+    exported('cart:');
+    await own('SET cart:2 1');
+    expect((await run('import', dump, '--delete-extra', '--all-databases')).stdout).toContain('deleted 1 key ');
+    expect([await keysIn(0), await keysIn(1)]).toEqual([['cart:1', 'user:1'], ['other']]);
+    exported('o', '--db', '1');
+    await own('SET old 1', 'SELECT 1', 'SET old 1');
+    await run('import', dump, '--delete-extra', '--all-databases');
+    expect([await keysIn(0), await keysIn(1)]).toEqual([['cart:1', 'old', 'user:1'], ['other']]);
+    const port = await freePort();
+    onTestFinished(await startRedis(port, folder));
+    expect(await send(port, ['SELECT 1', 'KEYS *'])).toEqual(['other']);
+  });
+
+  it('needs --db for a URL that names another database than 0', async () => {
+    await redis('SELECT 1', 'SET a 1');
+    await own('SET mine 1');
+    expect(await run('import', `${url}/1`, '--delete-extra')).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('--db 1'),
+    });
+    expect(await run('import', `${url}/1`, '--delete-extra', '--db', '1')).toMatchObject({ code: 0 });
+    expect([await keysIn(0), await keysIn(1)]).toEqual([['mine'], ['a']]);
+  });
+
+  it('asks on a terminal before it deletes more than half of the keys', async () => {
+    const answering = (answer: string, ...flags: string[]) =>
+      runOnTerminal(['import', url, '--delete-extra', ...flags, '--at', node.address], answer);
+    await redis('SET a 1');
+    await own('MSET b 1 c 1');
+    expect(await answering('n')).toEqual({ code: 1, output: expect.stringContaining('will delete 2 of 3 keys') });
+    expect(await own('DBSIZE')).toBe(3);
+    expect(await answering('n', '--yes')).toMatchObject({ code: 0 });
+    await own('SET b 1');
+    expect(await answering('n')).toEqual({ code: 0, output: expect.stringContaining('will delete 1 of 2 keys') });
+    expect(await keysIn(0)).toEqual(['a']);
   });
 
   it('refuses a source that may be incomplete', async () => {
@@ -79,6 +124,29 @@ describe('--delete-extra', () => {
       });
     expect(await keysIn(0)).toEqual(['mine']);
   });
+});
+
+it('refuses to import a cluster into itself, except from one database into another', async () => {
+  const self = `redis://localhost:${node.port}`;
+  const refused = { code: 1, stderr: expect.stringContaining('this cluster itself') };
+  expect(await run('import', self, '--follow', '--scan')).toMatchObject(refused);
+  await own(`RPUSH list ${numbers(20_000)}`);
+  for (const flags of [[], ['--all-databases'], ['--dry-run']])
+    expect(await run('import', self, ...flags)).toMatchObject(refused);
+  expect(await run('import', self, '--db', '1')).toMatchObject({ code: 0 });
+  expect([await own('LLEN list'), await own('SELECT 1', 'LLEN list')]).toEqual([20_000, 20_000]);
+});
+
+it('export and import warn of an unfinished import, and keep their exit code', async () => {
+  const commands = [
+    ['export', 'cart:'],
+    ['import', url, '--db', '1'],
+  ];
+  await own(`SET note ${POSITION_KEY}`, 'SELECT 2', `SET ${POSITION_KEY} 1`);
+  for (const args of commands) expect((await run(...args)).stderr).not.toContain('unfinished');
+  await own(`SET ${POSITION_KEY} 1`);
+  for (const args of commands)
+    expect(await run(...args)).toMatchObject({ code: 0, stderr: expect.stringContaining('is unfinished') });
 });
 
 describe('--if-absent', () => {

@@ -256,6 +256,11 @@ async function openSource(source: string, flags: ImportFlags, findings: Findings
   if (flags.etcd) throw new CliError('--etcd reads a file; make it with: etcdctl get --prefix "" -w json', 2);
   if (scheme !== 'redis' && scheme !== 'rediss') throw noSource(source);
   const [{ parseUrl, redisKeys }, tls] = [await import('../../transfer/redis.js'), await redisTls(flags)];
+  const { database } = parseUrl(source, tls);
+  if (flags.deleteExtra && database && flags.db === undefined && !flags.allDatabases) {
+    const remedy = `pass --db ${database}, or --db 0 if that is the target`;
+    throw new CliError(`--delete-extra would delete keys of database 0 to match database ${database}; ${remedy}`, 2);
+  }
   const keys = await redisKeys(source, tls, flags.allDatabases, findings);
   findings.notes?.push(await (await import('../../transfer/compatibility.js')).compatibilityOf(parseUrl(source, tls)));
   return keys;

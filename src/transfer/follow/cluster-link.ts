@@ -40,16 +40,16 @@ export class ClusterLink {
     }
   }
 
-  /** Only the line protocol's STATUS lists them. */
-  async hasCaches(): Promise<boolean> {
-    const isListed = async (address: Address): Promise<boolean> => {
+  /** The reply to the line protocol's STATUS, which alone has the caches and the cluster id. */
+  async status(): Promise<string> {
+    const statusAt = async (address: Address): Promise<string> => {
       const connection = await Connection.open(address, statusMs);
       const [status] = await connection.exchange(Buffer.from('STATUS\n'), statusMs).finally(() => connection.close());
-      return status!.includes('"caches":[');
+      return status!;
     };
     for (;;)
       try {
-        return await isListed(await this.#find());
+        return await statusAt(await this.#find());
       } catch (error) {
         await pauseAfter(error instanceof ConnectionError ? new CliError(error.message) : error);
       }

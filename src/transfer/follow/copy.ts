@@ -5,7 +5,8 @@ import { DATABASE_COUNT, MAX_KEY_BYTES } from '../../protocol/databases.js';
 import { Failure, type RespValue } from '../../protocol/resp-client.js';
 import { printable } from '../../terminal/report.js';
 import { bytesIn } from '../collections.js';
-import { POSITION_KEY, SHIFT_MS, shiftedAfter } from '../position.js';
+import { POSITION_KEY, SHIFT_MS, shiftedRange } from '../position.js';
+import { clusterIdIn, clusterIdOf, intoItself } from '../redis.js';
 import type { Words } from '../source.js';
 import { shown } from '../tally.js';
 import { batchBytes, batchCommands } from './batches.js';
@@ -54,8 +55,13 @@ export class Copy {
 
   /** A key that is evicted here, and then written again by the stream, would be wrong without any sign. */
   async refuseCaches(): Promise<void> {
-    if (await this.#link.hasCaches())
+    if ((await this.#link.status()).includes('"caches":['))
       throw new Stop('the cluster may evict keys of the copy; run distributed cache remove, and add caches afterwards');
+  }
+
+  async refuseItself(url: Address): Promise<void> {
+    const source = await clusterIdOf(url);
+    if (source !== undefined && source === clusterIdIn(await this.#link.status())) throw new Stop(intoItself);
   }
 
   /** Leaves the position to its owner. */
@@ -81,7 +87,7 @@ export class Copy {
   /** Writes the first position, without anything of an earlier one. */
   begin(commands: readonly Words[], start: Partial<Position>): Promise<void> {
     this.#position = { phase: 'copying', id: '', offset: 0, database: 0, libraries: this.#position.libraries };
-    this.rewriter.notes = {};
+    this.rewriter.notes = { dates: [] };
     return this.commit(commands, { isComplete: false, ...start });
   }
 
@@ -136,8 +142,8 @@ export class Copy {
 
   /** Gives these keys their real dates. Returns how many dates were shifted. */
   async unshift(database: number, keys: Words): Promise<number> {
-    const fields = this.#position.notes?.hasFieldDates ? 1 : 0;
-    const settings = [database, SHIFT_MS, Math.floor(shiftedAfter()), fields].map(String);
+    const { hasFieldDates, dates } = this.#position.notes ?? {};
+    const settings = [database, SHIFT_MS, ...shiftedRange(dates), hasFieldDates ? 1 : 0].map(String);
     const count = await this.#call(['EVAL', unshiftScript, '1', POSITION_KEY, this.#value, ...settings, ...keys]);
     if (typeof count !== 'number') throw fenced();
     return count;

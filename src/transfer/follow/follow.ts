@@ -74,6 +74,7 @@ async function checkStart(url: Address, copy: Copy, earlier: Position | undefine
   if (!earlier) await checkEmpty(copy);
   await copy.refuseCaches();
   const info = await infoOf(url);
+  if (info.run_id === undefined) await copy.refuseItself(url);
   const reason = earlier && !resumed && !options.yes && distrust(info, earlier, await copy.keyCount());
   if (reason) throw untrusted(reason, earlier);
   const [isScan, version] = [Boolean(options.scan || resumed?.scanned), info.redis_version ?? ''];

@@ -1,7 +1,7 @@
 /** Turns the keys and commands of the source into commands for the cluster, with shifted dates (position.ts). */
 import { Encoding, Opcode } from '../../commands/rdb/format.js';
 import { commandsOf } from '../collections.js';
-import { MAX_LIFETIME_MS, shifted } from '../position.js';
+import { type DateSpan, MAX_LIFETIME_MS, shifted } from '../position.js';
 import { rdbKeys } from '../rdb.js';
 import { type Item, type Part, reasons, type Skip, type Words } from '../source.js';
 import { StreamIds } from '../stream-ids.js';
@@ -10,6 +10,8 @@ import { Stop, Unrecoverable } from './errors.js';
 
 /** What `--finish` must know. The position keeps it. */
 export interface Notes {
+  /** Absent if 0.7 has begun the import, and has written dates without noting them. */
+  dates?: DateSpan;
   hasFieldDates?: boolean;
   cutLifetimes?: number;
   droppedPending?: number;
@@ -141,7 +143,10 @@ export class Rewriter {
   #shift(dateMs: number): string {
     const nowMs = Date.now();
     if (dateMs > nowMs + MAX_LIFETIME_MS) this.notes.cutLifetimes = (this.notes.cutLifetimes ?? 0) + 1;
-    return `${shifted(Math.max(dateMs, nowMs - 86_400_000), nowMs)}`;
+    const date = shifted(Math.max(dateMs, nowMs - 86_400_000), nowMs);
+    const { dates: span } = this.notes;
+    if (span) this.notes.dates = [Math.min(span[0] ?? date, date), Math.max(span[1] ?? date, date)];
+    return `${date}`;
   }
 
   #shiftField(dateMs: number): string {

@@ -162,3 +162,18 @@ it('counts the keys of programs that have switched without --finish, and asks on
   expect(await migration.onTerminal('y', '--finish', '--repair')).toMatchObject({ code: 0 });
   expect(await target.call('DBSIZE')).toBe(2);
 });
+
+it.each([
+  ['this version', [2 ** 31 - 1, 100 * 31_536_000, 9_999_999_999]],
+  ['0.7', [2 ** 31 - 1, 2 ** 32 - 1, 9_999_999_999]],
+])('leaves the long TTLs of programs alone, in an import that %s has begun', async (version, ttls) => {
+  const { redis, migration, target } = await start();
+  await redis.all(sessions(1));
+  await migration.follow();
+  await killRedis(redis);
+  if (version === '0.7') await editPosition(target, { notes: {} });
+  await target.all(ttls.map((ttl) => ['SET', ttl, 1, 'EX', ttl]));
+  await migration.finish('--without-source');
+  for (const ttl of ttls) expect(await target.call('TTL', ttl)).toBeGreaterThan(ttl - 3_600);
+  expect(await target.call('TTL', 'session:0')).toSatisfy((seconds: number) => seconds > 0 && seconds <= 600);
+});
