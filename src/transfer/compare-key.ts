@@ -29,6 +29,8 @@ export interface Allowances {
   readonly idleConsumers?: boolean;
   /** Time without a leader does not count towards a TTL. Only the import writes shifted dates. */
   readonly laterShiftedDates?: boolean;
+  /** The cluster computes the scores of STOREDIST itself, and its trigonometry rounds differently. */
+  readonly roundedDistances?: boolean;
   /** The pending ids of deleted entries, whose loss the user has accepted. */
   readonly deletedPending?: boolean;
 }
@@ -44,6 +46,8 @@ export interface Pair {
 }
 
 const chunkBytes = 256 * 1024;
+/** A millimetre, if the unit is km. It is absolute, because geohashes and timestamps that differ by 1 are different. */
+const maxRounding = 1e-6;
 const never = Number.POSITIVE_INFINITY;
 /** Imports cut the longest lifetimes, so all above this count as equal. */
 const longestMs = 0.95 * MAX_LIFETIME_MS;
@@ -141,11 +145,12 @@ async function lookUpMembers({ copy }: Pair, key: string, rows: readonly Row[]):
   return at < 0 ? undefined : lacks('member', rows[at]![0]!);
 }
 
-async function lookUpScores({ copy }: Pair, key: string, rows: readonly Row[]): Promise<Mismatch | undefined> {
+async function lookUpScores({ copy, allows }: Pair, key: string, rows: readonly Row[]): Promise<Mismatch | undefined> {
   for (const [i, found] of (await call<(string | null)[]>(copy, 'ZMSCORE', key, ...namesOf(rows))).entries()) {
     const [member, score] = rows[i] as [string, string];
     if (found === null) return lacks('member', member);
-    if (scoreOf(score) !== scoreOf(found))
+    const [one, other] = [scoreOf(score), scoreOf(found)];
+    if (one !== other && !(allows?.roundedDistances && Math.abs(one - other) <= maxRounding))
       return differs(`the score of ${shown(member)}: ${score} in Redis, ${found} here`, score, found);
   }
   return undefined;

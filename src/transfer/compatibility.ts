@@ -37,6 +37,14 @@ function unchecked(what: string, permission: string, reply: RespValue | undefine
   return `cannot check ${what}: ${isDenied ? `the user of Redis needs ${permission}` : 'Redis does not tell'}`;
 }
 
+/** A stock server loads these by itself. If a program uses one, its commands are listed, and its keys are skipped. */
+function isBuiltIn(module: string, info: string): boolean {
+  if (/^valkey_version:/m.test(info)) return module === 'lua';
+  return (
+    Number(/^redis_version:(\d+)/m.exec(info)?.[1]) >= 8 && /^(vectorset|bf|search|timeseries|ReJSON)$/.test(module)
+  );
+}
+
 export function aboutServer(info: string): Words {
   const used = [...info.matchAll(/^cmdstat_([^:]+):calls=([1-9]\d*)/gm)]
     .map(([, name, calls]) => ({ name: name!.toLowerCase(), calls: Number(calls) }))
@@ -45,7 +53,9 @@ export function aboutServer(info: string): Words {
     .filter(({ name }) => !redisRows.has(name))
     .sort((a, b) => b.calls - a.calls)
     .map(({ name, calls }) => `${name.toUpperCase().replace('|', ' ')} (${counted(calls, 'call')})`);
-  const modules = [...info.matchAll(/^module:name=([^,]+)/gm)].map(([, name]) => name);
+  const modules = [...info.matchAll(/^module:name=([^,]+)/gm)]
+    .map(([, name]) => name!)
+    .filter((name) => !isBuiltIn(name, info));
   const policy = /^maxmemory:[1-9]/m.test(info) ? /^maxmemory_policy:(?!noeviction)(\S+)/m.exec(info)?.[1] : undefined;
   const remedy = asCalled('declare them with distributed cache add PREFIX, or a full cluster refuses writes');
   return [

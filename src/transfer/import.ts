@@ -172,7 +172,7 @@ export async function importKeys(
   addresses: readonly Address[],
   open: (findings: Findings) => Promise<Source>,
   options: ImportOptions,
-): Promise<void> {
+): Promise<Tally> {
   const importer = new Importer(addresses, options);
   const { tally } = importer;
   const notes: string[] = [];
@@ -207,6 +207,7 @@ export async function importKeys(
   });
   await print(tally.report + notes.join(''));
   if (options.strict && tally.shortfall) throw new CliError(`${tally.shortfall}, which --strict makes an error`);
+  return tally;
 }
 
 /** A collection would be deleted while it is still being read. One database may be copied into another. */

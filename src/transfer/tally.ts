@@ -82,12 +82,24 @@ export class Tally {
     return [...this.#skipped.values()].reduce((sum, { count }) => sum + count, 0);
   }
 
+  #skippedAs(...some: readonly string[]): number {
+    return some.reduce((sum, reason) => sum + (this.#skipped.get(reason)?.count ?? 0), 0);
+  }
+
+  /** The keys at which an import that follows would stop. It copies a key again if that was replaced meanwhile. */
+  get uncopyable(): number {
+    return this.#skippedCount - this.#skippedAs(reasons.expired, reasons.gone, reasons.empty, reasons.replaced);
+  }
+
+  get droppedPending(): number {
+    return this.#droppedPending.count;
+  }
+
   /** Why the copy is not exact; undefined: it is. */
   get shortfall(): string | undefined {
     const inexact = this.#changed.count + this.#expiringHashes.count + this.#droppedPending.count;
     // A key that the source no longer has is not missing from the copy.
-    const countOf = (reason: string): number => this.#skipped.get(reason)?.count ?? 0;
-    const missing = this.#skippedCount - countOf(reasons.expired) - countOf(reasons.gone);
+    const missing = this.#skippedCount - this.#skippedAs(reasons.expired, reasons.gone);
     if (missing > 0) return `${counted(missing, 'key')} cannot be copied`;
     return inexact > 0 ? 'some collections cannot be copied exactly' : [...this.#problems.keys()][0];
   }

@@ -196,6 +196,14 @@ describe('--dry-run', () => {
     expect(limited.stdout).toMatch(/cannot check commands.* needs \+info\ncannot check users: .*\+acl\|list\n/);
   });
 
+  it.each([
+    ['redis_version:8.8.0', ['vectorset', 'ReJSON']],
+    ['valkey_version:9.1.0', ['lua']],
+  ])('leaves out the built-in modules of %s', (version, modules) => {
+    const info = [version, ...[...modules, 'own'].map((name) => `module:name=${name},ver=1`)].join('\r\n');
+    expect(aboutServer(info).at(-1)).toMatch(/lacks: own$/);
+  });
+
   it('names modules, and leaves out replication and refused calls', () => {
     const stats = ['get:calls=5', 'config|get:calls=1', 'psync:calls=1', 'debug:calls=0'].map(
       (one) => `cmdstat_${one},`,

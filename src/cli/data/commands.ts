@@ -232,9 +232,10 @@ async function followRedis(source: string, flags: ImportFlags): Promise<void> {
   const { follow, rehearse } = await import('../../transfer/follow/follow.js');
   if (!flags.dryRun) return follow(flags.at, url, flags);
   const all = { ...flags, allDatabases: true };
-  await rehearse(flags.at, url, flags);
   const { importKeys } = await import('../../transfer/import.js');
-  await importKeys(flags.at, (findings) => openSource(source, all, findings), all);
+  await rehearse(flags.at, url, flags, () =>
+    importKeys(flags.at, (findings) => openSource(source, all, findings), all),
+  );
 }
 
 function checkTlsFlags(source: string, { redisCa, redisCert, redisKey }: ImportFlags): void {

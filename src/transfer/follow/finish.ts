@@ -11,12 +11,13 @@ import { describeDifference, differences } from '../compare.js';
 import { confirmDeletion } from '../consent.js';
 import { Unreachable } from '../redis.js';
 import { counted, print } from '../streams.js';
+import { shown } from '../tally.js';
 import { Copy } from './copy.js';
 import { keepCopy, Stop } from './errors.js';
 import { checkResumable, type FollowOptions, handlingFailure, showing } from './follow.js';
 import { distrustForScan, untrusted } from './identity.js';
 import type { Position } from './position-record.js';
-import { applyStream, awaitResumable } from './psync.js';
+import { applyStream, awaitResumable, keysWritten } from './psync.js';
 import { Replication } from './replication.js';
 import { countExtraKeys, repair } from './scan.js';
 import { type Info, infoOf, librariesOf, sizesIn, writesBetween } from './source-info.js';
@@ -55,7 +56,7 @@ async function catchUp(url: Address, copy: Copy, position: Position, options: Fi
     throw new Stop('only the comparison makes a copy by scan exact; leave out --skip-compare');
   await copy.refuseCaches();
   // This comes before the takeover, so that a refusal leaves the importer running.
-  const quiet = await awaitQuiet(url);
+  const quiet = await awaitQuiet(url, position);
   if (!position.scanned) await awaitResumable(url, copy, position);
   const repairs = Boolean(position.scanned || options.repair);
   if (repairs) await checkRepair(url, quiet, copy, position, options);
@@ -76,7 +77,8 @@ async function catchUp(url: Address, copy: Copy, position: Position, options: Fi
     if (!options.skipCompare) await showing(progress, checkValues(url, copy, add));
   }
   await copy.replaceLibraries(await librariesOf(url, quiet.run_id));
-  checkQuiet(quiet, await infoOf(url), '. The importer has ended, so start --follow again meanwhile');
+  const ended = '. The importer has ended, so start --follow again meanwhile';
+  await checkQuiet(url, position, [quiet, await infoOf(url)], ended);
   await copy.commit([], { phase: 'finishing' });
 }
 
@@ -97,22 +99,26 @@ async function differing(url: Address, copy: Copy, difference: string): Promise<
 }
 
 /** A replica shows that it is up to date only when its primary sends something, such as a PING every 10 s. */
-async function awaitQuiet(url: Address): Promise<Info> {
+async function awaitQuiet(url: Address, position: Position): Promise<Info> {
   const first = await infoOf(url);
   if (!Object.keys(first).some((field) => field.startsWith('cmdstat_')))
     tell('cannot verify that the writers have stopped, because INFO has no commandstats');
   for (;;) {
     await sleep(quietMs);
     const info = await infoOf(url);
-    checkQuiet(first, info);
+    await checkQuiet(url, position, [first, info]);
     if (info.role !== 'slave' || info.master_repl_offset !== first.master_repl_offset) return first;
   }
 }
 
-function checkQuiet(before: Info, after: Info, more = ''): void {
+async function checkQuiet(url: Address, { scanned }: Position, [before, after]: readonly [Info, Info], more = '') {
   if (after.run_id !== before.run_id) throw new Unreachable('Redis has restarted during --finish');
   const writes = writesBetween(before, after).join(', ').toUpperCase();
-  if (writes) throw new Stop(`Redis still takes writes (${writes}); stop all writers, including queue workers${more}`);
+  if (!writes) return;
+  const keys = scanned ? [] : await keysWritten(url, before, after);
+  const place = keys.length > 0 ? ` to ${keys.map(shown).join(', ')}` : '';
+  const remedy = 'stop all writers, including queue workers and health checks';
+  throw new Stop(`Redis still takes writes (${writes})${place}; ${remedy}${more}`);
 }
 
 /** Resolves with the INFO of the offset that the copy has reached. */
@@ -140,7 +146,13 @@ async function checkSizes(url: Address, copy: Copy, info: Info): Promise<void> {
 /** Finds writes of other clients, and changes that Redis does not replicate. Stops at the first difference. */
 async function checkValues(url: Address, copy: Copy, onKeys: (count: number) => void): Promise<void> {
   const deletedPending = Boolean(copy.position.notes?.droppedPending);
-  const allows = { deliveryCounts: true, idleConsumers: true, laterShiftedDates: true, deletedPending };
+  const allows = {
+    deliveryCounts: true,
+    idleConsumers: true,
+    laterShiftedDates: true,
+    roundedDistances: true,
+    deletedPending,
+  };
   // Keys and fields go on expiring in Redis, and only the stream deletes them here.
   const replication = Replication.resume(url, copy.position);
   const following = applyStream(url, copy, replication);

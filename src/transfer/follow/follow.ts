@@ -17,13 +17,15 @@ import { CliError, tell } from '../../terminal/report.js';
 import { type Consent, confirmDeletion } from '../consent.js';
 import { Unreachable } from '../redis.js';
 import { counted, print, withProgress } from '../streams.js';
+import type { Tally } from '../tally.js';
 import { Copy } from './copy.js';
 import { copyAgain, ifRedisIsGone, keepCopy, Stop, Unrecoverable } from './errors.js';
-import { distrust, untrusted } from './identity.js';
+import { distrust, distrustForScan, untrusted } from './identity.js';
 import { failureOf, isCopyComplete, type Position, waysToContinue } from './position-record.js';
 import { applyStream, awaitResumable, copySnapshot } from './psync.js';
-import { LostStream, Replication } from './replication.js';
-import { checkEvents, Scanner } from './scan.js';
+import { LostStream, probePsync, Replication } from './replication.js';
+import { pendingRemedy } from './rewrite.js';
+import { checkEvents, probeEvents, Scanner } from './scan.js';
 import { type Info, infoOf, librariesOf, replicationCosts } from './source-info.js';
 import { Spool } from './spool.js';
 
@@ -91,13 +93,28 @@ async function confirmReplace(copy: Copy, consent: Consent): Promise<void> {
   await confirmDeletion('--replace', count, count, consent);
 }
 
-/** The part of a dry run that concerns following. */
-export async function rehearse(addresses: readonly Address[], url: Address, { scan }: FollowOptions): Promise<void> {
+/** A dry run makes the checks of the real run, and tries the commands that follow them. `count` reads all keys. */
+export async function rehearse(
+  addresses: readonly Address[],
+  url: Address,
+  options: FollowOptions,
+  count: () => Promise<Tally>,
+): Promise<void> {
   const copy = new Copy(addresses, false);
-  if (!(await copy.peek())) await checkEmpty(copy);
-  await copy.refuseCaches();
-  await librariesOf(url);
-  await (scan ? checkEvents(url) : print(await replicationCosts(url)));
+  const earlier = await copy.peek();
+  await handlingFailure(copy, earlier, async () => {
+    const { info, resumed, isScan } = await checkStart(url, copy, earlier, options);
+    const reason = resumed && isScan && !options.yes && distrustForScan(info, resumed, await copy.keyCount());
+    if (reason) throw untrusted(reason, resumed);
+    await librariesOf(url);
+    await (isScan ? probeEvents(url) : probePsync(url));
+    if (!isScan) await print(await replicationCosts(url));
+    const { uncopyable, droppedPending } = await count();
+    if (uncopyable > 0) throw new Stop(`the import would stop, because ${counted(uncopyable, 'key')} cannot be copied`);
+    // A stream that is resumed has its pending ids already.
+    if (droppedPending > 0 && !options.dropDeletedPending && (isScan || !resumed))
+      throw new Stop(`the import would stop at the pending ids of deleted entries; ${pendingRemedy}`);
+  });
 }
 
 /** Throws unless the import can go on from this position, with this source. */

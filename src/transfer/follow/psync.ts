@@ -1,15 +1,15 @@
 /** Following by PSYNC: the snapshot, and then the stream of commands. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Address } from '../../client/address.js';
-import { tell } from '../../terminal/report.js';
+import { CliError, tell } from '../../terminal/report.js';
 import { rdbKeys } from '../rdb.js';
 import { Unreachable } from '../redis.js';
-import { batchesIn } from './batches.js';
+import { batchBytes, batchesIn } from './batches.js';
 import type { Copy } from './copy.js';
 import { whyNoResume } from './identity.js';
 import type { Position } from './position-record.js';
-import { LostStream, type Replication } from './replication.js';
-import { canResume, infoOf, librariesOf } from './source-info.js';
+import { backlogAfter, LostStream, type Replication } from './replication.js';
+import { canResume, type Info, infoOf, librariesOf, writesBetween } from './source-info.js';
 import type { Spool } from './spool.js';
 
 export async function copySnapshot(copy: Copy, snapshot: Spool, onKey: () => void): Promise<void> {
@@ -61,4 +61,27 @@ export async function awaitResumable(url: Address, copy: Copy, seen: Position): 
       throw new LostStream(whyNoResume(info, position));
     position = next;
   }
+}
+
+const maxNamedKeys = 3;
+/** The commands whose first argument is no key. */
+const keyPlaces: Readonly<Record<string, number>> = { BITOP: 2, MSETEX: 2, XGROUP: 2 };
+
+/** The first few keys that were written between two moments. Empty if the backlog does not tell. */
+export async function keysWritten(url: Address, before: Info, after: Info): Promise<string[]> {
+  const [id, offset] = [before.master_replid ?? '', Number(before.master_repl_offset)];
+  if (!canResume(after, id, offset)) return [];
+  const deletes = writesBetween(before, after).some((name) => /del|unlink/.test(name));
+  const keys = new Set<string>();
+  const until = Math.min(Number(after.master_repl_offset), offset + batchBytes);
+  try {
+    // Expiry is replicated as a deletion, and is no writer.
+    for await (const { commands } of batchesIn(backlogAfter(url, id, offset), { offset, database: 0 }, until))
+      for (const [name = '', ...args] of commands)
+        if (!/^(SELECT|SWAPDB|FLUSH.*)$/.test(name) && (!/^(DEL|UNLINK)$/.test(name) || deletes))
+          keys.add(args[(keyPlaces[name] ?? 1) - 1]!);
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+  }
+  return [...keys].slice(0, maxNamedKeys);
 }

@@ -43,7 +43,12 @@ class Link {
   }
 
   /** Resolves with the link and the words of the answer. */
-  static async psync(url: Address, id: string, offset: number, runId?: string): Promise<readonly [Link, string[]]> {
+  static async psync(
+    url: Address,
+    id: string,
+    offset: number | string,
+    runId?: string,
+  ): Promise<readonly [Link, string[]]> {
     const redis = await openSource(url, runId);
     const link = new Link(redis);
     try {
@@ -91,6 +96,26 @@ class Link {
       tail = (tail + bytes.subarray(-40).toString('latin1')).slice(-40);
       await spool.write(bytes);
     }
+  }
+}
+
+/** Throws as PSYNC would if Redis refuses it. From 7.0 on, an offset that is no number ends PSYNC before any fork. */
+export async function probePsync(url: Address): Promise<void> {
+  await Link.psync(url, '?', 'dry-run').then(
+    ([link]) => link.socket.destroy(),
+    (error: Error) => {
+      if (!/not an integer/.test(error.message)) throw error;
+    },
+  );
+}
+
+/** Reads the backlog after an offset. It acknowledges nothing, so neither WAIT nor FAILOVER counts it. */
+export async function* backlogAfter(url: Address, id: string, offset: number): AsyncGenerator<Buffer> {
+  const [link, [answer]] = await Link.psync(url, id, offset + 1);
+  try {
+    while (answer === 'CONTINUE') yield await link.bytes();
+  } finally {
+    link.socket.destroy();
   }
 }
 

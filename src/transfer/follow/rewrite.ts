@@ -28,6 +28,8 @@ const dates = new Map<string, (time: number) => number>([
 /** The encodings of hashes whose fields have dates; 25 is the packed one. */
 const expiringHashes: readonly number[] = [Encoding.valkeyExpiringHash, Encoding.expiringHash, 25];
 
+export const pendingRemedy = 'acknowledge such ids in Redis, or accept their loss with --drop-deleted-pending';
+
 export class Rewriter {
   notes: Notes = {};
   readonly #dropsPending: boolean;
@@ -62,7 +64,8 @@ export class Rewriter {
     const rewritten: Words[] = [];
     for (const args of commands)
       if (args[0]!.startsWith('RESTORE')) for (const one of await this.#restore(args)) rewritten.push(one);
-      else rewritten.push(this.#command(args));
+      else if (args[0] === 'XADD' || args[0] === 'XTRIM') rewritten.push(...plainStreamWrite(args));
+      else if (!idempotencyCommands.has(args[0]!)) rewritten.push(this.#command(args));
     return rewritten;
   }
 
@@ -80,10 +83,8 @@ export class Rewriter {
         return args.with(2, this.#shiftField(Number(args[2])));
       case 'HSETEX':
         return this.#hsetex(args);
-      case 'XADD':
-      case 'XTRIM':
-        return withPlainTrim(args);
       default:
+        checkOptions(args);
         return args;
     }
   }
@@ -135,8 +136,9 @@ export class Rewriter {
     if (lost.length === 0) return;
     this.notes.droppedPending = (this.notes.droppedPending ?? 0) + lost.length;
     if (this.#dropsPending) return;
-    const remedy = 'acknowledge such ids in Redis, or accept their loss with --drop-deleted-pending';
-    throw new Stop(`cannot copy ${shown(key)}: the id ${lost[0]![2]} is pending, but its entry was deleted; ${remedy}`);
+    throw new Stop(
+      `cannot copy ${shown(key)}: the id ${lost[0]![2]} is pending, but its entry was deleted; ${pendingRemedy}`,
+    );
   }
 
   /** A date long ago would not look shifted, and yesterday has the same effect. */
@@ -155,16 +157,48 @@ export class Rewriter {
   }
 }
 
-/** Redis makes a trim exact, and leaves its LIMIT, which then has no meaning and is refused. KEEPREF is the default. */
-function withPlainTrim(args: Words): Words {
+/** They only maintain what Redis needs to recognize a repeated XADD, and it has dropped such entries already. */
+const idempotencyCommands = new Set(['XCFGSET', 'XIDMPRECORD']);
+
+/** A copy by scan reads the results of commands, so it needs none of their options. */
+const cannotFollow = ([command, key = '']: Words, option: string): Unrecoverable =>
+  new Unrecoverable(
+    `cannot copy ${command} ${shown(key)}: Distributed does not have its option ${option}; ` +
+      'stop using that, or add --scan to the next copy',
+  );
+
+/**
+ * XADD and XTRIM without the options that have no effect here. Redis makes a trim exact, and leaves its LIMIT, which
+ * then has no meaning and is refused. KEEPREF is the default, and its alternatives matter only to a trim.
+ */
+function plainStreamWrite(args: Words): Words[] {
   const kept = args.slice(0, 2);
-  let at = 2;
+  let [at, trims, isIdempotent] = [2, false, false];
+  let policy: string | undefined;
   for (; at < args.length; at++) {
     const option = args[at]!.toUpperCase();
     if (option === 'LIMIT') at++;
-    else if (option === 'MAXLEN' || option === 'MINID') kept.push(option, args[args[++at] === '=' ? ++at : at]!);
-    else if (option === 'NOMKSTREAM') kept.push(option);
+    else if (option === 'IDMP' || option === 'IDMPAUTO') [at, isIdempotent] = [at + (option === 'IDMP' ? 2 : 1), true];
+    else if (option === 'MAXLEN' || option === 'MINID') {
+      kept.push(option, args[/^[=~]$/.test(args[++at]!) ? ++at : at]!);
+      trims = true;
+    } else if (option === 'NOMKSTREAM') kept.push(option);
+    else if (option === 'ACKED' || option === 'DELREF') policy = option;
     else if (option !== 'KEEPREF') break;
   }
-  return kept.concat(args.slice(at));
+  // Redis also replicates a duplicate, which has neither added nor trimmed. It alone has no real id.
+  if (isIdempotent && args[at] === '*') return [];
+  if (policy && trims) throw cannotFollow(args, policy);
+  // An option of a later Redis would otherwise be reported as an invalid id.
+  if (/^[a-z]/i.test(args[at] ?? '')) throw cannotFollow(args, shown(args[at]!));
+  return [kept.concat(args.slice(at))];
+}
+
+/** Throws for an option of Redis 8 or Valkey 9 that the cluster would refuse as a mere syntax error. */
+function checkOptions(args: Words): void {
+  const options = (from: number): string => ` ${args.slice(from).join(' ').toUpperCase()} `;
+  if (/^Z(UNION|INTER)STORE$/.test(args[0]!) && options(3 + Number(args[2])).includes(' AGGREGATE COUNT '))
+    throw cannotFollow(args, 'AGGREGATE COUNT');
+  if (args[0] === 'GEOSEARCHSTORE' && /(?<! FROMMEMBER) BYPOLYGON /.test(options(3)))
+    throw cannotFollow(args, 'BYPOLYGON');
 }

@@ -63,6 +63,17 @@ export async function checkEvents(url: Address): Promise<void> {
     throw new Stop(`--scan needs keyspace events of all types; ${remedy}`);
 }
 
+const subscription = ['PSUBSCRIBE', '__key*__:*'];
+const noEvents = ({ text }: Failure): Stop => new Stop(`--scan needs +psubscribe +ping &__key*__:*, but ${text}`);
+
+/** Throws as the subscriber would if Redis refuses one of its commands. */
+export async function probeEvents(url: Address): Promise<void> {
+  for (const command of [subscription, ['PING']]) {
+    const reply = await askSource(url, command);
+    if (reply instanceof Failure) throw noEvents(reply);
+  }
+}
+
 /** Copies keys as they are now. A key that Redis lacks is deleted. */
 async function recopy(redis: Redis, copy: Copy, database: number, keys: Words, streams?: KeySet): Promise<void> {
   await select(redis, database);
@@ -145,14 +156,14 @@ export class Scanner {
       const bytes = await read().catch((error: Error) => error);
       if (!Buffer.isBuffer(bytes)) throw new CliError(`lost the keyspace events of Redis: ${whyClosed(bytes)}`);
       for (const reply of decoder.push(bytes.toString('latin1')) ?? []) {
-        if (reply instanceof Failure) throw new Stop(`--scan needs +psubscribe +ping &__key*__:*, but ${reply.text}`);
+        if (reply instanceof Failure) throw noEvents(reply);
         const [kind, , channel = '', message = ''] = reply as Words;
         const found = kind === 'pmessage' && /^__key(space|event)@(\d+)__:/.exec(channel);
         if (found && !changed.add(Number(found[2]), found[1] === 'event' ? message : channel.slice(found[0].length)))
           throw new CliError('keys change faster than they can be copied');
       }
     };
-    socket.write(respRequest(['PSUBSCRIBE', '__key*__:*']));
+    socket.write(respRequest(subscription));
     await hear();
     const pings = setInterval(() => socket.write(respRequest(['PING'])), 10_000);
     let lost: Error | undefined;

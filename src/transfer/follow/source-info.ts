@@ -66,7 +66,7 @@ export function writesBetween(before: Info, after: Info): string[] {
     .filter((field) => field.startsWith('cmdstat_') && before[field]?.split(',')[0] !== after[field]!.split(',')[0])
     .filter((field) => !after[field]!.startsWith('calls=0,'))
     .map((field) => field.slice('cmdstat_'.length))
-    .filter((name) => redisRows.get(name)?.flags.includes('write') ?? /^(delifeq|increx)$/.test(name))
+    .filter((name) => redisRows.get(name)?.flags.includes('write') ?? /^(delifeq|increx|xnack)$/.test(name))
     .filter((name) => after.role !== 'slave' || !/^(del|unlink|hdel)$/.test(name));
 }
 

@@ -84,9 +84,28 @@ describe('rewriting', () => {
     ['XADD k nomkstream maxlen = 2 limit 10 1-0 limit 1', 'XADD k NOMKSTREAM MAXLEN 2 1-0 limit 1'],
     ['XADD k keepref minid 5 6-0 f v', 'XADD k MINID 5 6-0 f v'],
     ['XTRIM k maxlen = 0 limit 100', 'XTRIM k MAXLEN 0'],
-    ['XTRIM k maxlen 0 delref', 'XTRIM k MAXLEN 0 delref'],
+    ['XADD k idmp maxlen 7 1-0 f v', 'XADD k 1-0 f v'],
+    ['XADD k IDMPAUTO p MAXLEN = 2 1-0 f v', 'XADD k MAXLEN 2 1-0 f v'],
+    ['XADD k acked 1-0 delref v', 'XADD k 1-0 delref v'],
+    ['ZUNIONSTORE k 2 aggregate count', 'ZUNIONSTORE k 2 aggregate count'],
   ])('%j gives %j', async (line, expected) => {
     expect(await rewritten(line)).toEqual([expected]);
+  });
+
+  it.each([
+    'XADD k IDMP p i * f v',
+    'XADD k IDMPAUTO p MAXLEN ~ 0 * f v',
+    'XCFGSET k IDMP-DURATION 9',
+  ])('drops %j, which has changed no entry', async (line) => expect(await rewritten(line)).toEqual([]));
+
+  it.each([
+    ['XTRIM k maxlen 0 delref', 'DELREF'],
+    ['XADD k ACKED MINID 1 2-0 f v', 'ACKED'],
+    ['XADD k LATER 2-0 f v', '"LATER"'],
+    ['ZINTERSTORE k 1 z aggregate count', 'AGGREGATE COUNT'],
+    ['GEOSEARCHSTORE k g bypolygon 3 10 30 20 30 15 45', 'BYPOLYGON'],
+  ])('stops at %j, and names the option', async (line, option) => {
+    await expect(rewritten(line)).rejects.toThrow(`"k": Distributed does not have its option ${option};`);
   });
 
   it('shifts the dates within the payload of a hash, even if they have passed', async () => {
