@@ -137,9 +137,10 @@ it('refuses to import a cluster into itself, except from one database into anoth
   expect([await own('LLEN list'), await own('SELECT 1', 'LLEN list')]).toEqual([20_000, 20_000]);
 });
 
-it('export and import warn of an unfinished import, and keep their exit code', async () => {
+it('export, backup save and import warn of an unfinished import, and keep their exit code', async () => {
   const commands = [
     ['export', 'cart:'],
+    ['backup', 'save', join(folder, 'backup')],
     ['import', url, '--db', '1'],
   ];
   await own(`SET note ${POSITION_KEY}`, 'SELECT 2', `SET ${POSITION_KEY} 1`);

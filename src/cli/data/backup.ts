@@ -11,12 +11,13 @@ import { CliError, tell } from '../../terminal/report.js';
 import { onSignals } from '../../terminal/signals.js';
 import { download } from '../../transfer/download.js';
 import { counted, interruptible, print, whyNoFile, withProgress } from '../../transfer/streams.js';
+import { warningOfImport } from '../../transfer/unfinished.js';
 
 export async function saveBackup(addresses: readonly Address[], path: string): Promise<void> {
   if (path === '-' && process.stdout.isTTY)
     throw new CliError('a backup is not text; name a file, or redirect standard output', 2);
   const target = path === '-' ? undefined : prepareTarget(path);
-  const { header, chunks, confirm } = await download(addresses);
+  const { header, chunks, confirm } = warningOfImport(await download(addresses));
   let bytes = 0;
   async function* counting(): AsyncGenerator<Uint8Array> {
     for await (const chunk of chunks) {
