@@ -23,7 +23,7 @@ import { SPACE_STATE } from '../layout';
 import { compacting, compactOnly, DONE, makeFreeRun, MORE, NO_MEMORY, usedPages, WAIT } from '../memory/compact';
 import { fronts } from '../memory/fronts';
 import { check, FAIL_COMPACT } from '../memory/memory';
-import { heap, pageBudget, raiseLimit, reserve, SPARE_PAGES, totalPages } from '../memory/pages';
+import { firstHeapPage, heap, pageBudget, raiseLimit, reserve, SPARE_PAGES, totalPages } from '../memory/pages';
 import { nodePages } from '../order/tree';
 import { askPending, awaitGrants, requestRelease } from '../table/holders';
 import { markPending } from '../table/pending';
@@ -46,6 +46,8 @@ const state = changetype<SpaceState>(SPACE_STATE);
 
 /** The longest run that compaction makes for a worst case, in pages: the spare memory of the largest heap. */
 const MAX_RUN: u32 = 4_096;
+/** The gaps that a heap of any size may have before it is compacted: 24 MiB. */
+const GAP_PAGES: u32 = 384;
 /**
  * Pages for the deletions that replace removed records while readers can still see those: 1 MiB of keys plus the
  * longest one, blocks of every class, and runs.
@@ -130,13 +132,16 @@ export function reserveAtOnce(need: u32): bool {
 
 /**
  * The pages up to which the heap grows for an entry before compaction is tried. Memory never shrinks, and values that
- * change their size leave gaps. So those must not take the last quarter of the soft limit, which clients may need.
+ * change their size leave gaps. Gaps may take half as much as the data and `GAP_PAGES`, but not the last quarter of the
+ * soft limit, which clients may need. They may always take an eighth, or compaction would copy too much for each entry.
  */
 function compactLimit(need: u32): u32 {
+  if (state.mustGrow != 0 || need > MAX_RUN) return heap.limit;
   const soft = pageBudget.softLimit;
-  if (soft == 0 || state.mustGrow != 0 || need > MAX_RUN) return heap.limit;
   const used = usedPages();
-  return min(heap.limit, max(max(totalPages(), soft - (soft >> 2)), used + (used >> 3) + need));
+  let pages = used + ((used - firstHeapPage() - pageBudget.regions) >> 1) + GAP_PAGES + need;
+  if (soft != 0) pages = min(pages, soft - (soft >> 2));
+  return min(heap.limit, max(max(totalPages(), pages), used + (used >> 3) + need));
 }
 
 /** As `reserveAtOnce`, within `compactLimit`. */

@@ -54,3 +54,31 @@ test('gaps are compacted before the heap takes its last quarter, and data may ta
   send(800, (i) => `SET more${i} ${value.slice(0, 64_000)}\n`);
   expect(h.store.stats().reservedBytes).toBeGreaterThan(100 * MIB);
 });
+
+test.each([undefined, 2_048 * MIB])('drifting value sizes keep the heap near its data, soft limit %s', (heapBytes) => {
+  const h = new Harness(new WasmStore({ ...testOptions(), ...(heapBytes && { heapBytes }) }));
+  const client = h.open();
+  const emptyBytes = h.store.stats().reservedBytes;
+  let peakBytes = 0;
+  for (let size = 1_000; size < 16_000; size = Math.ceil(1.25 * size)) {
+    const keys = Array.from({ length: Math.floor((24 * MIB) / size) }, (_, i) => `${size}:${i}`);
+    const send = (line: (key: string, i: number) => string): void => {
+      for (let from = 0; from < keys.length; from += 50)
+        expect(
+          h.send(
+            client,
+            keys
+              .slice(from, from + 50)
+              .map(line)
+              .join(''),
+          ),
+        ).not.toContain('ERR');
+    };
+    send((key) => `SET ${key} ${value.slice(0, size)}\n`);
+    peakBytes = Math.max(peakBytes, h.store.stats().logicalBytes);
+    // A few keys of each size survive, and would keep their pages.
+    send((key, i) => (i % 12 === 0 ? 'PING\n' : `DEL ${key}\n`));
+  }
+  const heapMiB = (h.store.stats().reservedBytes - emptyBytes) / MIB;
+  expect(heapMiB).toBeLessThan((2 * peakBytes) / MIB + 64);
+});

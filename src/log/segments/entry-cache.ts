@@ -2,6 +2,9 @@
 import { assert } from '../../assert/assert.js';
 import type { Entry } from '../../raft/types.js';
 
+/** What an entry takes beside its bytes: its objects, its buffer and its place in the map. */
+const entryOverheadBytes = 600;
+
 export class EntryCache {
   readonly #entries = new Map<number, Entry>();
   /** Index of the oldest entry in the cache; one past the last entry of the log if the cache is empty. */
@@ -24,7 +27,7 @@ export class EntryCache {
     while (this.#remove(later)) later++;
     this.first = Math.min(this.first, index);
     this.#entries.set(index, entry);
-    this.#bytes += bytes.length;
+    this.#bytes += bytes.length + entryOverheadBytes;
     assert(this.#entries.size === index - this.first + 1, 'log: the cache has a gap, or a replaced entry');
   }
 
@@ -41,7 +44,8 @@ export class EntryCache {
 
   /** Returns false if the cache does not have the entry. */
   #remove(index: number): boolean {
-    this.#bytes -= this.#entries.get(index)?.bytes.length ?? 0;
+    const entry = this.#entries.get(index);
+    if (entry) this.#bytes -= entry.bytes.length + entryOverheadBytes;
     return this.#entries.delete(index);
   }
 }
