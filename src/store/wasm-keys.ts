@@ -25,6 +25,8 @@ const MAX_EXAMINED = 1_024;
 const MIN_EXAMINED = 16;
 /** A sample consists of runs of so many neighbours, which share one search. */
 const SAMPLED_RUN = 8;
+/** More than the rounding errors of a position, and less than the width of any key. */
+const NUDGE = 1e-12;
 
 export class WasmKeys {
   private readonly kernel: Kernel;
@@ -102,13 +104,22 @@ export class WasmKeys {
     // Evenly spaced runs, from a random offset. Below this step, the width of the ranges is only a rounding error.
     if (step < 4 * Number.EPSILON) return sample;
     let offset = random() * step;
+    /** Returns how many keys of the run lie before the end of the range. */
+    const addRun = (from: string, to: string, position: number, length: number): number => {
+      let beforeEnd = 0;
+      const found = kernel.exports.sampleKeys!(position, length, timeMs);
+      for (let at = argsAt; at < argsAt + 16 * found; at += 16, beforeEnd++) {
+        const key = this.text(u32[at / 4]!, u32[at / 4 + 1]!);
+        if (to !== '' && key >= to) break;
+        if (key >= from) sample.push({ key, revision: f64[at / 8 + 1]! });
+      }
+      return beforeEnd;
+    };
     for (const { from, to, start, end } of spans) {
       for (; offset < end - start; offset += step) {
-        const found = kernel.exports.sampleKeys!(start + offset, SAMPLED_RUN, timeMs);
-        for (let at = argsAt; at < argsAt + 16 * found; at += 16) {
-          const key = this.text(u32[at / 4]!, u32[at / 4 + 1]!);
-          if (key >= from && (to === '' || key < to)) sample.push({ key, revision: f64[at / 8 + 1]! });
-        }
+        // A run wraps around, or the first keys of a range would be drawn less often than the others.
+        const rest = SAMPLED_RUN - addRun(from, to, start + offset, SAMPLED_RUN);
+        if (rest > 0) addRun(from, to, start + NUDGE, rest);
       }
       offset -= end - start;
     }

@@ -38,10 +38,8 @@ import { HEAD_BYTES, pad4 } from '../../format/format.js';
 import { isLockKey } from '../../protocol/lock-keys.js';
 import type { Proposal } from '../../raft/types.js';
 import { growthOf } from '../../store/entry-operations.js';
-import { residentSize } from '../../store/resident.js';
-import { logicalSize } from '../../store/store.js';
 import type { Executor } from '../executor.js';
-import { EvictableScan, hasPages, trashBytesIn, trashBytesOf } from './evictable.js';
+import { EvictableScan, trashBytesIn } from './evictable.js';
 import { Lowering } from './lowering.js';
 import { victims } from './victims.js';
 
@@ -205,24 +203,23 @@ export class Evictor {
   }
 
   #choose(round: RoundState, wantedBytes: number, logTime: number, maxBytes: number) {
-    const source = victims(this.#executor, logTime, this.#claim !== undefined);
+    const demand = { bytes: wantedBytes, maxKeys: maxRoundKeys, isUrgent: this.#claim !== undefined };
+    const candidates = victims(this.#executor, logTime, demand);
     const keys: string[] = [];
     let [freedBytes, freedResidentBytes, effectBytes] = [0, 0, 0];
     while (round.evictedBytes < wantedBytes && keys.length < maxRoundKeys) {
-      const { done, value: key } = source.next();
-      effectBytes += done ? 0 : HEAD_BYTES + pad4(key.length);
-      if (done || effectBytes > maxBytes) {
-        round.isExhausted = done || keys.length === 0;
+      const victim = candidates[keys.length];
+      effectBytes += victim ? HEAD_BYTES + pad4(victim.key.length) : 0;
+      if (!victim || effectBytes > maxBytes) {
+        round.isExhausted = !victim || keys.length === 0;
         break;
       }
-      const found = this.#executor.replica.store.read(key, logTime);
-      assert(found !== undefined, 'evictor: a victim does not exist');
+      const { key, bytes, residentBytes } = victim;
       assert(this.#isEvictable(key), 'evictor: a victim is outside the caches, or the key of a lock');
-      const bytes = hasPages(found) ? trashBytesOf(found.value) : logicalSize(key.length, found.value.length);
-      if (hasPages(found)) round.trashBytes += bytes;
+      if (residentBytes === undefined) round.trashBytes += bytes;
       else {
         freedBytes += bytes;
-        freedResidentBytes += residentSize(key.length, found.value.length);
+        freedResidentBytes += residentBytes;
       }
       round.evictedBytes += bytes;
       keys.push(key);

@@ -5,37 +5,69 @@
  * Invariant: a victim is in a declared range, and is no key of a lock.
  */
 
+import { assert } from '../../assert/assert.js';
 import { isLockKey } from '../../protocol/lock-keys.js';
-import type { SampledKey } from '../../store/store.js';
+import { residentSize } from '../../store/resident.js';
+import { type Found, logicalSize, type SampledKey } from '../../store/store.js';
 import type { Executor } from '../executor.js';
-import { evictableKeys } from './evictable.js';
+import { evictableKeys, hasPages, trashBytesOf } from './evictable.js';
 
 const sampleSize = 256;
 /** One in so many keys of a sample is evicted. */
 const selectivity = 5;
 
+export interface Victim {
+  readonly key: string;
+  readonly idleness: number;
+  /** Its logical size. */
+  readonly bytes: number;
+  /** Undefined: it has pages, so it frees its bytes by way of the trash. */
+  readonly residentBytes: number | undefined;
+}
+
+export interface Demand {
+  readonly bytes: number;
+  readonly maxKeys: number;
+  /**
+   * A write waits. Only then are reserved keys evicted, and only when a sample has no other, because their long request
+   * has to run again.
+   */
+  readonly isUrgent: boolean;
+}
+
 /**
- * The victims in order, each once, from a state that must not change. `isUrgent`: a write waits. Only then are reserved
- * keys evicted, and only when a sample has no other, because their long request has to run again.
+ * Distinct victims, idlest first, that meet the demand unless the caches run out. All samples are drawn before any
+ * victim is used, because a later one may find a large idle value that makes the earlier candidates unnecessary.
  */
-export function* victims(executor: Executor, logTime: number, isUrgent: boolean): Generator<string> {
+export function victims(executor: Executor, logTime: number, demand: Demand): Victim[] {
   const { replica, hits, reservations } = executor;
   const now = replica.store.stats().revision;
   const reserved = reservations.keys;
-  const evicted = new Set<string>();
-  for (;;) {
-    const sample = sampleOf(executor, logTime, evicted);
+  const chosen = new Map<string, Victim>();
+  let bytes = 0;
+  const isEnough = (): boolean => bytes >= demand.bytes || chosen.size >= demand.maxKeys;
+  while (!isEnough()) {
+    const sample = sampleOf(executor, logTime, chosen);
     const free = reserved ? sample.filter(({ key }) => !reserved.hasKey(key)) : sample;
-    const candidates = free.length === 0 && isUrgent ? sample : free;
-    if (candidates.length === 0) return;
+    const candidates = free.length === 0 && demand.isUrgent ? sample : free;
+    if (candidates.length === 0) break;
     const idleness = candidates.map(({ key, revision }) => hits.usage.idleness(key, revision, now));
     for (const at of highest(idleness, Math.ceil(candidates.length / selectivity))) {
       const { key } = candidates[at]!;
-      if (evicted.has(key)) continue;
-      evicted.add(key);
-      yield key;
+      if (isEnough() || chosen.has(key)) continue;
+      const victim = victimOf(key, idleness[at]!, replica.store.read(key, logTime));
+      chosen.set(key, victim);
+      bytes += victim.bytes;
     }
   }
+  return [...chosen.values()].sort((a, b) => b.idleness - a.idleness);
+}
+
+function victimOf(key: string, idleness: number, found: Found | undefined): Victim {
+  assert(found !== undefined, 'evictor: a victim does not exist');
+  const { length } = found.value;
+  if (hasPages(found)) return { key, idleness, bytes: trashBytesOf(found.value), residentBytes: undefined };
+  return { key, idleness, bytes: logicalSize(key.length, length), residentBytes: residentSize(key.length, length) };
 }
 
 /** The positions of the `count` highest numbers, from the highest. */
@@ -52,13 +84,13 @@ function highest(numbers: readonly number[], count: number): number[] {
 }
 
 /** Empty only if no evictable key is left. */
-function sampleOf({ replica, caches }: Executor, logTime: number, evicted: ReadonlySet<string>): SampledKey[] {
+function sampleOf({ replica, caches }: Executor, logTime: number, chosen: ReadonlyMap<string, Victim>): SampledKey[] {
   const { store, env } = replica;
   const drawn = store.sampleKeys(caches.ranges, sampleSize, logTime, () => env.random.float());
-  const sample = drawn.filter(({ key }) => !isLockKey(key) && !evicted.has(key));
+  const sample = drawn.filter(({ key }) => !isLockKey(key) && !chosen.has(key));
   if (sample.length > 0) return sample;
   for (const key of evictableKeys(store, caches.ranges)) {
-    const revision = evicted.has(key) ? 0 : store.revisionOf(key, logTime);
+    const revision = chosen.has(key) ? 0 : store.revisionOf(key, logTime);
     if (revision !== 0 && sample.push({ key, revision }) === sampleSize) break;
   }
   return sample;

@@ -381,3 +381,19 @@ it('a change of the caches keeps the settings that this program does not know', 
   const verdict = cacheGoal(fake({ system: () => Buffer.from('{"caches":["b"],"later":1}') }), 'a', true)([]);
   expect(verdict.kind === 'step' && String(verdict.settings?.settings)).toBe('{"caches":["a","b"],"later":1}');
 });
+
+it.each([
+  [200, 'big'],
+  [200, 'large'],
+  [600, 'hot0000300:'],
+])('a large write evicts an unread large value, and none of %i hot keys, beside keys named %s', (hotKeys, name) =>
+  withCache(32, async ({ client, count }) => {
+    expect(await send(client, 15, (n) => `SET kept${n} ${'v'.repeat(MIB)}`, 1)).toEqual([]);
+    expect(await send(client, hotKeys, (n) => `SET c/hot${numbered(n)} ${value}${value}`)).toEqual([]);
+    for (let n = 0; n < 12; n++) {
+      await send(client, hotKeys, (n) => `GET c/hot${numbered(n)}`);
+      expect(await client.ask(`SET c/${name}${n} ${'v'.repeat(3 * MIB)}`)).toBe('OK');
+    }
+    const large = await count(`c/${name}`);
+    expect([large < 6, (await count('c/')) - large]).toEqual([true, hotKeys]);
+  }));
