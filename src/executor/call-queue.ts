@@ -41,6 +41,12 @@ type State =
 
 const sending: State = { name: 'sending' };
 
+/** A FIN would be unseen behind the input that the node has no memory for, and a dead client must take no element. */
+const mayHaveLeft = new Failure(
+  'TRYAGAIN too many requests are pipelined behind this blocking command, so it took nothing; ' +
+    'give blocking commands a connection of their own',
+);
+
 /** The replies to the calls that one step has decided, which may be none. */
 export interface Decided {
   readonly replies: readonly Reply[];
@@ -173,7 +179,7 @@ export class CallQueue {
 
   async #stream({ program }: Call): Promise<Decided | undefined> {
     const client = this.#client;
-    client.isStreaming = true;
+    client.isStreaming = client.hasOnlyRead = true;
     try {
       return (await this.#executor.streamedReads.run(client, program as Args)) ? this.#decide('', true) : undefined;
     } catch (error) {
@@ -196,6 +202,7 @@ export class CallQueue {
     try {
       for (;;) {
         last = await dispatcher.idleDuring(waiters.sleep(waiter));
+        if (last === undefined && executor.server.connections.hasStoppedReading(client)) last = mayHaveLeft;
         if (last !== undefined) break;
         const retry = new CallQueue(executor, client, [{ program: waiter.args, database, sequenced, sent }], client);
         const { replies, isEncoded } = await retry.complete();

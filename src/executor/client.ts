@@ -41,6 +41,8 @@ export interface Client {
   isRedirectTarget: boolean;
   /** Its reply leaves in pieces (long/streamed-read.ts), between which no push may come. */
   isStreaming: boolean;
+  /** Its last calls of the executor could not write, so it loses nothing with their replies. */
+  hasOnlyRead: boolean;
   /** Set by CLIENT REPLY. */
   replies: 'on' | 'off' | 'skip';
   /** The `OneShot` modes that its current command sets for the next one. */
@@ -101,6 +103,7 @@ export function newClient(id: number, remote: string, since: number, protocol: P
     hasSentCaching: false,
     isRedirectTarget: false,
     isStreaming: false,
+    hasOnlyRead: false,
     replies: 'on',
     newOneShots: 0,
     subcommand: '',

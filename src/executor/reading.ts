@@ -10,7 +10,7 @@ import { encodeFor } from '../commands/replies/line-reply.js';
 import { sizeOf } from '../commands/replies/reply.js';
 import { showsTime } from './calls.js';
 import { refusedFor } from './errors.js';
-import type { Executor } from './executor.js';
+import type { Executor, ReplyPool } from './executor.js';
 import { type Call, noProgress, noteCost, type Progress, type Run } from './request.js';
 import { runCall, Slice } from './slice.js';
 
@@ -75,19 +75,21 @@ export class Reading {
 
   /** Runs the first calls of a run, up to one that writes. A long reply is made again when there is memory for it. */
   async run(run: Run, permissions: Allowed): Promise<Progress> {
-    const { connections } = this.#executor.server;
-    const read: Read<Progress | undefined> = (now, slice) => this.#runCalls(run, permissions, now, slice);
-    let progress = await this.behindBarrier(read, (run.tasks as readonly Call[]).some(showsTime));
-    while (!progress) {
-      await connections.spaceForLong();
-      progress = await this.again((now, slice) => (connections.hasSpaceForLong ? read(now, slice) : undefined));
+    const read: Read<Progress | ReplyPool> = (now, slice) => this.#runCalls(run, permissions, now, slice);
+    let outcome = await this.behindBarrier(read, (run.tasks as readonly Call[]).some(showsTime));
+    while (!('replies' in outcome)) {
+      const pool = outcome;
+      for (const since = pool.blockedMs; outcome === pool; ) {
+        await pool.space(since);
+        outcome = await this.again((now, slice) => (pool.hasSpace() ? read(now, slice) : pool));
+      }
     }
-    return progress;
+    return outcome;
   }
 
-  /** Undefined: the first reply has to wait for the budget of long output. */
-  #runCalls({ encoding, tasks }: Run, permissions: Allowed, now: Surroundings, slice: Slice): Progress | undefined {
-    const { hasSpaceForLong } = this.#executor.server.connections;
+  /** Returns a pool if the first reply has to wait for it. */
+  #runCalls({ encoding, tasks }: Run, permissions: Allowed, now: Surroundings, slice: Slice): Progress | ReplyPool {
+    const { memory } = this.#executor.server.connections;
     const keyspace = new Keyspace(this.#executor.hits.source, now);
     keyspace.allowsOptionalWrites = !this.#executor.replica.freeSpace.refuses;
     const progress = noProgress();
@@ -103,7 +105,8 @@ export class Reading {
       // Long replies wait in memory until the end of the slice.
       slice.count(bytes >> 2);
       totalBytes += bytes;
-      if (totalBytes >= budgetedBytes && !hasSpaceForLong) return progress.replies.length > 0 ? progress : undefined;
+      const pool = totalBytes >= budgetedBytes && memory.poolOfReply(totalBytes);
+      if (pool && !pool.hasSpace()) return progress.replies.length > 0 ? progress : pool;
       noteCost(progress, ran.cost);
       progress.replies.push(reply);
       for (const message of ran.changes.messages) progress.messages.push(message);

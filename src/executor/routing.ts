@@ -20,6 +20,7 @@ interface RunOfCalls extends Run {
 /** Runs the first calls of a run. May reject with a Failure. */
 export function route(executor: Executor, client: Client, run: RunOfCalls): Promise<Progress> {
   const first = run.tasks[0]!;
+  client.hasOnlyRead = !first.bulk && run.tasks.every(onlyReads);
   if (first.bulk) return beginBulk(executor, first);
   return readOrSubmit(executor, run, !client.isBlocked && willWait(executor, first));
 }

@@ -45,6 +45,8 @@ export interface Request {
   readonly answers?: Answers | undefined;
   /** The client's encoding. A request whose reply is too long for it is undone, so that a pop loses nothing. */
   readonly encoding?: Encoding | undefined;
+  /** A reply above `shortReplyBytes` makes it overrun even on a thread, before that reply takes its memory. */
+  readonly stopsAtLongReply?: boolean;
 }
 
 export type Outcome =
@@ -169,7 +171,7 @@ export function runRequest(request: Request, keyspace: Keyspace, budget: Budget)
   const { program, permissions, watched, answers, encoding } = request;
   keyspace.begin(permissions, answers, request.database);
   forgetCost();
-  limitReply(keyspace.limits, budget.thread !== undefined);
+  limitReply(keyspace.limits, budget.thread !== undefined && !request.stopsAtLongReply);
   let outcome: Outcome;
   try {
     if (watched && !keyspace.hasRevisions(watched.checks)) return { kind: 'conflict' };

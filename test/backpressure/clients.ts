@@ -73,13 +73,16 @@ class Expectation {
 export class TcpClient {
   readonly #socket: Socket;
   #expectation: Expectation | undefined;
+  #isCrawling = false;
+  receivedBytes = 0;
 
-  constructor(port: number) {
+  constructor(port: number, buffer = readBuffer) {
     const callback = (length: number): boolean => {
-      this.#expectation?.receive(readBuffer.subarray(0, length));
-      return true;
+      this.#expectation?.receive(buffer.subarray(0, length));
+      this.receivedBytes += length;
+      return !this.#isCrawling;
     };
-    this.#socket = connect({ port, host: '127.0.0.1', noDelay: true, onread: { buffer: readBuffer, callback } })
+    this.#socket = connect({ port, host: '127.0.0.1', noDelay: true, onread: { buffer, callback } })
       .on('error', (error) => this.#expectation?.fail(error))
       .on('close', () => this.#expectation?.fail(new Error('the node closed the connection')));
   }
@@ -114,6 +117,18 @@ export class TcpClient {
     if (this.#socket.connecting) await once(this.#socket, 'connect');
     this.#socket.pause();
     await Promise.all([this.expect(reply), write(this.#socket, buffersOf(input)).then(() => this.#socket.resume())]);
+  }
+
+  /** Sends a request, and then sends or reads 300 kB/s of its rest or of its reply, until it is closed. */
+  crawl(input: Bytes, rest?: Buffer): void {
+    this.#isCrawling = true;
+    void write(this.#socket, buffersOf(input));
+    const timer = setInterval(() => (rest ? this.#socket.write(rest.subarray(0, 30_000)) : this.#socket.resume()), 100);
+    this.#socket.on('close', () => clearInterval(timer));
+  }
+
+  get isClosed(): boolean {
+    return this.#socket.destroyed;
   }
 
   close(): void {

@@ -10,6 +10,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { newestVersion } from '../redis/server.js';
 import { Cluster, freePort, runProgram } from '../support/cluster.js';
 import { root } from '../support/sources.js';
+import { besideSlowClient, slowClients } from './bystanders.js';
 import { cases, fillStore, type Ports, slowCases, withClient } from './cases.js';
 import { bulk, json, MIB, packed, post, resp } from './clients.js';
 
@@ -122,6 +123,11 @@ it('RESP replies: DUMP of 60 MiB, 1 client', { timeout }, ({ task }) =>
 for (const [name, clients, start] of [...cases, ...slowCases])
   it(`${name}, ${clients} client${clients === 1 ? '' : 's'}`, { timeout }, ({ task }) =>
     expectServed(task.name, () => failuresOf(name, start(ports, clients))),
+  );
+
+for (const [name, start] of slowClients)
+  it(`bystanders beside ${name}`, { timeout }, ({ task }) =>
+    expectServed(task.name, () => failuresOf(name, [besideSlowClient(ports, start)])),
   );
 
 it('all cases at once, each with a fifth of its clients', { timeout }, ({ task }) =>

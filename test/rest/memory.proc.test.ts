@@ -56,3 +56,17 @@ it('reads bodies of unknown length that together exceed the pool, and releases t
   expect(await Promise.all(Array.from({ length: 5 }, upload))).toEqual(Array(5).fill({ result: 'OK' }));
   await until('empty pools', 60_000, () => Object.values(pools).every(({ bytes }) => bytes === 0));
 });
+
+it.each([
+  ['http_bodies', 500_000],
+  ['large_http_bodies', maxCommandBytes],
+] as const)('releases the lease in %s when a client disconnects during its upload', async (pool, bytes) => {
+  const { restPort, pools } = await smallNode();
+  const upload = connect(restPort, '127.0.0.1').on('error', () => {});
+  upload.write(
+    `PUT /set/k HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer t\r\nContent-Length: ${bytes}\r\n\r\nu`,
+  );
+  await until('the lease', 60_000, () => pools[pool].bytes > 0);
+  upload.resetAndDestroy();
+  await until('its release', 10_000, () => pools[pool].bytes === 0);
+});

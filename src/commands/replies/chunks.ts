@@ -8,6 +8,8 @@ export const chunkBytes = 1024 ** 2;
 
 /** From this size on, a reply of the executor counts for the budget of long output, and may have to wait for it. */
 export const budgetedBytes = 128 * 1024;
+/** Replies up to this size, which is 2 MiB of values and their framing, never wait for the readers of longer ones. */
+export const mediumBytes = 2.5 * 1024 ** 2;
 
 export const asLongReply = (text: string): LongReply => new LongReply([Buffer.from(text, 'latin1')]);
 

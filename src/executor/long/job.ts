@@ -16,11 +16,12 @@
 
 import { assert } from '../../assert/assert.js';
 import type { Surroundings } from '../../commands/keyspace.js';
-import { Failure } from '../../commands/replies/reply.js';
+import { mediumBytes } from '../../commands/replies/chunks.js';
+import { Failure, sizeOf } from '../../commands/replies/reply.js';
 import { LARGE_VERSION } from '../../protocol/data-versions.js';
 import type { Trace } from '../activity/trace.js';
 import type { Executor } from '../executor.js';
-import { type LongRequest, noReplies, noWrites, type Rechecked, type Result } from '../request.js';
+import { type LongRequest, noReplies, noWrites, partsOf, type Rechecked, type Result } from '../request.js';
 import { awaitVersion } from '../versions.js';
 import type { Attempt, Completion, ReadScope } from './attempt.js';
 import { anyButLocks, type Footprint } from './footprint.js';
@@ -36,11 +37,11 @@ type Step =
   | { readonly state: 'reserving'; readonly done?: Completion }
   | { readonly state: 'checking' | 'committing'; readonly done: Completion }
   | { readonly state: 'uploading'; readonly done: Completion; readonly checked: Rechecked }
-  | { readonly state: 'finished'; readonly result: Result };
+  | { readonly state: 'finished'; readonly result: Result | undefined };
 
 const running: Step = { state: 'running' };
 const conflict: Step = { state: 'conflict' };
-const finished = (result: Result): Step => ({ state: 'finished', result });
+const finished = (result: Result | undefined): Step => ({ state: 'finished', result });
 
 const conflictsBeforeAllKeys = 5;
 /** Only lost leaders, lost snapshots and nodes whose front holds nothing back cause so many. */
@@ -57,6 +58,7 @@ export class Job {
   readonly #executor: Executor;
   readonly #trace: Trace;
   readonly #worker: Worker;
+  readonly #mayReplyLong: boolean;
   /** The same for each attempt, so that each makes the same server calls. */
   readonly #seed: number;
   /** With the answers that its attempts have asked for. */
@@ -68,16 +70,19 @@ export class Job {
   #holder: Holder | undefined;
   #conflicts = 0;
 
-  constructor(executor: Executor, request: LongRequest, trace: Trace, worker: Worker) {
+  constructor(executor: Executor, request: LongRequest, trace: Trace, worker: Worker, mayReplyLong: boolean) {
+    // A script may read much more than it returns, so only its finished reply can be judged.
+    const stopsAtLongReply = !mayReplyLong && !partsOf(request.program).some((part) => 'source' in part);
     this.#executor = executor;
-    this.#request = request;
+    this.#request = { ...request, stopsAtLongReply };
+    this.#mayReplyLong = mayReplyLong;
     this.#trace = trace;
     this.#worker = worker;
     this.#seed = executor.replica.env.random.float();
   }
 
-  /** Rejects with a Failure if the request is refused. */
-  async complete(): Promise<Result> {
+  /** Rejects with a Failure if the request is refused. Undefined: it has done nothing, because its reply is long. */
+  async complete(): Promise<Result | undefined> {
     try {
       for (let step = running; ; ) {
         if (step.state === 'finished') return step.result;
@@ -103,6 +108,8 @@ export class Job {
     // As for a transaction: an ACL change completes once every node enforces it.
     if (replica.users.permissionsOf(client.identity) !== this.#request.permissions) throw revoked;
     if (ran.kind === 'lost') return conflict;
+    const isLong = ran.kind === 'overrun' || (ran.kind === 'done' && sizeOf(ran.reply) > mediumBytes);
+    if (isLong && !this.#mayReplyLong) return finished(undefined);
     if (ran.kind === 'overrun') throw outOfMemory;
     // What an attempt has seen ahead of the log time is true only from then on.
     if (ran.kind === 'blocks' || ran.kind === 'conflict') await this.#holder?.reachTime();

@@ -1,7 +1,7 @@
 /**
  * A GET or MGET with a long reply needs no thread: the node writes it from the store's memory, and copies only what the
  * socket does not take at once. A reply of up to 8 MiB is written in one turn. A longer one is written from a pinned
- * revision as the socket drains. Each turn waits for the memory of long replies (src/server/clients/output.ts).
+ * revision as the socket drains. Each turn waits for memory, by the size of a turn (src/server/clients/output.ts).
  *
  * Invariants: the values are those of one state behind the read barrier. Nothing else is written to the connection
  * meanwhile, so one that gets pushed messages takes a thread. Between two turns, a read keeps no value in memory.
@@ -12,7 +12,6 @@
 import { assert } from '../../assert/assert.js';
 import { lengthOf, partKey } from '../../commands/collections/large-strings.js';
 import { type Item, Keyspace, type Stored, type Surroundings } from '../../commands/keyspace.js';
-import { asLongReply } from '../../commands/replies/chunks.js';
 import { limitReply, replyFits, replyTooLong } from '../../commands/replies/limit.js';
 import { encode, Failure, shortReplyBytes } from '../../commands/replies/reply.js';
 import { ScriptEnd } from '../../lua/values.js';
@@ -21,7 +20,7 @@ import { isString, ValueType } from '../../store/collections.js';
 import type { Pin } from '../../store/pinned.js';
 import type { WasmStore } from '../../store/wasm-store.js';
 import type { Client } from '../client.js';
-import type { Executor } from '../executor.js';
+import type { Executor, ReplyPool } from '../executor.js';
 import type { Call } from '../request.js';
 import { Admission } from './admission.js';
 import { sleep } from './reservations.js';
@@ -77,19 +76,27 @@ class Stream {
     return this.#written === this.#keys.length;
   }
 
+  get pool(): ReplyPool {
+    return this.#executor.server.connections.memory.poolOfReply(this.#turnBytes);
+  }
+
+  get #turnBytes(): number {
+    return this.#bytes <= shortReplyBytes ? this.#bytes : maxTurnBytes;
+  }
+
   /** False: the state of the reply is gone. Throws a Failure only before the first byte. */
   turn(now: Surroundings): boolean {
     const isMeasured = (): boolean => this.#revisions.length === this.#keys.length;
     if (!this.#pin?.isHeld()) {
       // Only the kernel hands requests to the executor.
       this.#pin = (this.#executor.replica.store as WasmStore).pin(now.logTime);
-      if (!isMeasured()) this.#revisions.length = this.#bytes = 0;
+      if (!this.hasBegun) this.#revisions.length = this.#bytes = this.cost.hits = this.cost.misses = 0;
     }
     // A keyspace keeps what it has read, so it must not outlast the turn.
     const keyspace = new Keyspace({ ...this.#pin, keys: () => [], count: () => 0 }, now);
     keyspace.begin('all', undefined, this.#client.database);
     if (!isMeasured()) this.#measure(keyspace);
-    return !isMeasured() || this.#write(keyspace);
+    return !isMeasured() || !this.pool.hasSpace() || this.#write(keyspace);
   }
 
   #measure(keyspace: Keyspace): void {
@@ -103,11 +110,10 @@ class Stream {
     }
     limitReply(keyspace.limits, true);
     if (!replyFits(this.#bytes, true)) throw replyTooLong();
-    if (this.#isMany && this.#revisions.length === this.#keys.length) this.#send(`*${this.#keys.length}\r\n`);
   }
 
   #write(keyspace: Keyspace): boolean {
-    let [text, bytes, takesMore] = ['', 0, true];
+    let [text, bytes, takesMore] = [this.#isMany && !this.hasBegun ? `*${this.#keys.length}\r\n` : '', 0, true];
     while (!this.isDone && (this.#bytes <= shortReplyBytes || bytes < (takesMore ? maxTurnBytes : minTurnBytes))) {
       const revision = this.#revisions[this.#written];
       const item = revision === 0 ? undefined : keyspace.get(this.#keys[this.#written]!);
@@ -147,8 +153,7 @@ class Stream {
   }
 
   #send(bytes: string | Uint8Array): boolean {
-    const isLong = typeof bytes === 'string' && bytes.length >= minTurnBytes;
-    return this.#executor.server.connections.writeAhead(this.#client, isLong ? asLongReply(bytes) : bytes);
+    return this.#executor.server.connections.writeAhead(this.#client, bytes, this.#turnBytes);
   }
 
   #stringAt(keyspace: Keyspace, key: string): Item | undefined {
@@ -208,20 +213,26 @@ export class StreamedReads {
     const { connections } = server;
     const turn = (now: Surroundings): boolean => {
       const began = replica.now();
-      const goesOn = !connections.isGone(client) && (!connections.hasSpaceForLong || stream.turn(now));
+      const goesOn = !connections.isGone(client) && stream.turn(now);
       stream.cost.micros += Math.round(1_000 * (replica.now() - began));
       return goesOn;
     };
     let lagMs = 0;
+    let wait: { readonly pool: ReplyPool; readonly since: number } | undefined;
     do {
       for (let ms = 1, idleMs = 0; !connections.writeAhead(client, ''); ms = Math.min(2 * ms, maxCloggedMs)) {
         if (idleMs >= replica.options.transactionIdleMs) return;
         if (lagMs >= maxLagMs) leave();
         await sleep(replica, ms);
+        wait = undefined;
         idleMs += ms;
         lagMs += ms;
       }
-      await connections.spaceForLong();
+      const { pool } = stream;
+      if (wait?.pool !== pool) wait = { pool, since: pool.blockedMs };
+      // A reader that waits for slow clients must not keep shorter replies from beginning.
+      if (!pool.hasSpace() && !stream.hasBegun) leave();
+      await pool.space(wait.since);
     } while ((await reading.again(turn)) && !stream.isDone);
   }
 }

@@ -90,7 +90,10 @@ export function clientPoolBytes(options: Sized) {
     // Each is copied several times on its way into the log.
     large_requests: Math.floor(Math.max(longBytes / 4, longBytes / 2 - 4 * MIB)),
     messages: 4 * MIB,
+    long_messages: longBytes,
     long_replies: longBytes,
+    // One client holds up to 5 MiB of these, and must not fill the pool.
+    medium_replies: shareOf(options, 1 / 64, 8, 64),
     replies: shareOf(options, 1 / 20, 24, 128),
   };
 }

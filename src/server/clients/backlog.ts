@@ -43,6 +43,12 @@ export class Backlog {
     return !this.hasFin && this.bytes >= limitBytes - bytes - this.#replies.bytes;
   }
 
+  /** The same for a blocked client. It may wait for ever, so beyond its first MiB it leaves half of the budget free. */
+  get isFullForBlocked(): boolean {
+    const { limitBytes, bytes } = this.#lease.pool;
+    return !this.hasFin && (this.bytes < 1024 ** 2 ? bytes >= limitBytes : bytes >= limitBytes / 2);
+  }
+
   /** Copies a chunk to the end. */
   push(chunk: Uint8Array): void {
     for (let at = 0; at < chunk.length; ) {

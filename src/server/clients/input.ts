@@ -22,9 +22,6 @@ import { Throttle } from './throttle.js';
 /** The store gets this many bytes of a connection with a held slot, plus the rest of the last chunk. */
 const aheadBytes = 16_384;
 
-/** A client may be blocked for ever, so it gets only this much of the backlogs' budget. */
-const maxBlockedBytes = 1024 ** 2;
-
 const hasEnough = ({ held, ahead }: Connection): boolean => held && ahead >= aheadBytes;
 
 export class Input {
@@ -119,8 +116,7 @@ export class Input {
     if (isEnded) return;
     const wantsInput = this.#wantsInput(connection);
     const mayRead = !this.isStopped && !this.isHolding;
-    const watchesFin = client?.isBlocked && (backlog?.bytes ?? 0) < maxBlockedBytes;
-    const readsAhead = (clogged || watchesFin) && mayRead && !backlog?.isFull;
+    const readsAhead = mayRead && ((clogged && !backlog?.isFull) || (client?.isBlocked && !backlog?.isFullForBlocked));
     if (readsAhead || (wantsInput && !backlog)) socket.resume();
     else socket.pause();
     if (!wantsInput || !backlog) return;

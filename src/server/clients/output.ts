@@ -6,21 +6,23 @@
  *     half of the pool `replies`      the commands of every connection that has unread output
  *     all of that pool                the store's deferred reads: long replies, listings and polls for changes
  *     1.5 times that pool             writes and transactions that may return stored data
- *     the pool `long_replies`         the executor's long reads, threads, and publishers of long messages
+ *     the pool `medium_replies`       the executor's reads from 128 KiB up, and threads
+ *     the pool `long_replies`         reads and threads whose reply has proved longer than `mediumBytes`
+ *     the pool `long_messages`        publishers of long messages
  *
- * Invariant: a reply is always accepted. The entries, batches and threads in flight bound the excess. Nothing bounds
- * the messages in flight, so subscribers have limits of their own.
+ * Invariants: a reply is always accepted. The entries, batches and threads in flight bound the excess. Nothing bounds
+ * the messages in flight, so subscribers have limits of their own. One client's replies can fill only `long_replies`.
  */
 
-import { asLongReply, budgetedBytes } from '../../commands/replies/chunks.js';
-import type { LongReply } from '../../commands/replies/reply.js';
+import { budgetedBytes } from '../../commands/replies/chunks.js';
+import { type LongReply, shortReplyBytes, sizeOf } from '../../commands/replies/reply.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Node } from '../node.js';
 import type { Connection } from './connection.js';
 import type { ClientMemory } from './memory/client-memory.js';
-import type { Pool } from './memory/pool.js';
+import type { Lease, Pool } from './memory/pool.js';
 import { MessageQueue } from './message-queue.js';
-import { type LongKind, PacedSocket } from './paced-socket.js';
+import { PacedSocket } from './paced-socket.js';
 import { Unread } from './unread.js';
 
 const cloggedBytes = 1024 ** 2;
@@ -39,6 +41,9 @@ export class Output {
   readonly #toPump = new Set<Connection>();
   #holdsReads = false;
   #holdsWrites = false;
+  /** The pool's `blockedMs` when the store last held back no read, and no write. Its commands wait as one. */
+  #readsSince = 0;
+  #writesSince = 0;
 
   constructor(node: Node, memory: ClientMemory) {
     this.#node = node;
@@ -57,22 +62,31 @@ export class Output {
   }
 
   /** Writes part of a long reply from borrowed memory, which is copied only if the socket does not take it at once. */
-  copyLong(connection: Connection, bytes: Uint8Array): void {
+  copyLong(connection: Connection, bytes: Uint8Array, turnBytes: number): void {
     if (!connection.unread?.bytes || connection.client!.replies !== 'on') this.copy(connection, bytes, 0, bytes.length);
-    else this.#writeLong(connection, [Buffer.from(bytes)], 'reply');
+    else this.#writeLong(connection, [Buffer.from(bytes)], connection.unread.leaseOfReply(turnBytes));
   }
 
-  /** While `long_replies` is full, the reply of a write counts in `replies`, which then holds further writes back. */
-  reply(connection: Connection, bytes: string | LongReply): void {
-    if (connection.client!.replies !== 'on') return;
-    const isLong = typeof bytes === 'string' && bytes.length >= budgetedBytes && this.#node.connections.hasSpaceForLong;
-    this.#write(connection, isLong ? asLongReply(bytes) : bytes, 'reply');
+  /**
+   * The reply of a round has not waited for its pool. If that is full, it counts in `replies`, which then holds further
+   * writes back.
+   */
+  reply(connection: Connection, reply: string | LongReply, turnBytes?: number): void {
+    if (connection.client!.replies !== 'on' || connection.isEnded) return;
+    const isText = typeof reply === 'string';
+    if (isText && reply.length < budgetedBytes) return void this.#writeShort(connection, reply);
+    const bytes = isText ? reply.length : sizeOf(reply);
+    const unread = this.#unreadOf(connection);
+    const own = unread.leaseOfReply(turnBytes ?? bytes);
+    const lease = own.pool.hasSpace() || turnBytes || bytes > shortReplyBytes ? own : unread.overflow;
+    this.#writeLong(connection, isText ? [Buffer.from(reply, 'latin1')] : reply.chunks, lease);
   }
 
   /** Writes something that the client has not asked for. */
   push(connection: Connection, bytes: string | LongReply): void {
     if (connection.isEnded) return;
-    this.#write(connection, bytes, 'message');
+    if (typeof bytes === 'string') this.#writeShort(connection, bytes);
+    else this.#writeLong(connection, bytes.chunks, this.#unreadOf(connection).messages);
     const { queued } = connection.socket;
     if (queued > maxPushedBytes) {
       this.#node.connections.limiter.cutOffSubscriber();
@@ -85,21 +99,22 @@ export class Output {
     }
   }
 
-  #write(connection: Connection, bytes: string | LongReply, kind: LongKind): void {
+  #writeShort(connection: Connection, text: string): void {
     this.messages.flush(connection);
     if (connection.isEnded) return;
-    if (typeof bytes !== 'string') return void this.#writeLong(connection, bytes.chunks, kind);
-    if (bytes !== '') connection.socket.writeLatin1(bytes);
-    this.#wrote(connection, bytes.length);
+    if (text !== '') connection.socket.writeLatin1(text);
+    this.#wrote(connection, text.length);
   }
 
   /** The socket gets each piece when it has taken the last, so subscribers can share the chunks of a message. */
-  #writeLong(connection: Connection, chunks: readonly Uint8Array[], kind: LongKind): void {
-    connection.paced ??= new PacedSocket(connection.socket, this.#unreadOf(connection).long);
+  #writeLong(connection: Connection, chunks: readonly Uint8Array[], lease: Lease): void {
+    this.messages.flush(connection);
+    if (connection.isEnded) return;
+    connection.paced ??= new PacedSocket(connection.socket);
     connection.socket = connection.paced;
     let bytes = 0;
     for (const chunk of chunks) {
-      connection.paced.add(chunk, kind);
+      connection.paced.add(chunk, lease);
       bytes += chunk.length;
     }
     this.#pumpSoon(connection);
@@ -166,10 +181,12 @@ export class Output {
 
   /** Whether the store may answer deferred reads. If not, the node wakes when it may. */
   admitsReads(): boolean {
+    const hasReads = this.#replica.store.aside > 0;
+    if (!hasReads) this.#readsSince = this.#pool.blockedMs;
     if (this.#pool.hasSpace()) return true;
-    if (this.#holdsReads || this.#replica.store.aside === 0) return false;
+    if (this.#holdsReads || !hasReads) return false;
     this.#holdsReads = true;
-    void this.#pool.space().then(() => {
+    void this.#pool.space(this.#readsSince).then(() => {
       this.#holdsReads = false;
       this.#replica.wake();
     });
@@ -178,9 +195,10 @@ export class Output {
 
   /** Tells the store whether commands that may return stored data have to wait. To be called after each drain. */
   gateWrites(): void {
+    if (this.#pool.bytes < this.#pool.limitBytes / 2) this.#writesSince = this.#pool.blockedMs;
     if (this.#holdsWrites || this.#pool.hasSpace('write')) return;
     this.#holdWrites(true);
-    void this.#pool.space('write').then(() => this.#replica.guard(() => this.#holdWrites(false)));
+    void this.#pool.space(this.#writesSince, 'write').then(() => this.#replica.guard(() => this.#holdWrites(false)));
   }
 
   #holdWrites(on: boolean): void {

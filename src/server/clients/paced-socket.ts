@@ -7,28 +7,23 @@ const pieceBytes = 128 * 1024;
 /** After so many bytes to one client, the node serves the others. */
 const bytesInRow = 4 * 1024 ** 2;
 
-export type LongKind = 'reply' | 'message';
-
 interface Pending {
   readonly bytes: Uint8Array;
-  readonly kind: LongKind | 'short';
+  /** Undefined for short output, which counts as queued. */
+  readonly lease: Lease | undefined;
 }
 
 export class PacedSocket implements Socket {
-  /** Of the output that waits here, by its kind. */
-  readonly pendingBytes = { short: 0, reply: 0, message: 0 };
   readonly #socket: Socket;
-  /** Holds the long chunks. */
-  readonly #lease: Lease;
+  #shortBytes = 0;
   /** By their number, from `#first` on. `#at` bytes of the first one are written. */
   readonly #pending = new Map<number, Pending>();
   #first = 0;
   #at = 0;
   #isEnded = false;
 
-  constructor(socket: Socket, lease: Lease) {
+  constructor(socket: Socket) {
     this.#socket = socket;
-    this.#lease = lease;
   }
 
   get remote(): string {
@@ -41,7 +36,7 @@ export class PacedSocket implements Socket {
 
   /** Without the long chunks that wait here. */
   get queued(): number {
-    return this.#socket.queued + this.pendingBytes.short;
+    return this.#socket.queued + this.#shortBytes;
   }
 
   get inFlight(): number | undefined {
@@ -62,24 +57,24 @@ export class PacedSocket implements Socket {
     return this.#socket.queued > 0;
   }
 
-  add(bytes: Uint8Array, kind: Pending['kind']): void {
-    this.#pending.set(this.#first + this.#pending.size, { bytes, kind });
-    this.pendingBytes[kind] += bytes.length;
-    if (kind !== 'short') this.#lease.pool.share(this.#lease, bytes, 1);
+  add(bytes: Uint8Array, lease?: Lease): void {
+    this.#pending.set(this.#first + this.#pending.size, { bytes, lease });
+    if (lease) lease.pool.share(lease, bytes, 1);
+    else this.#shortBytes += bytes.length;
   }
 
   write(bytes: Uint8Array): void {
-    if (this.isBusy) this.add(bytes, 'short');
+    if (this.isBusy) this.add(bytes);
     else this.#socket.write(bytes);
   }
 
   writeCopy(bytes: Uint8Array, start: number, end: number): void {
-    if (this.isBusy) this.add(Buffer.from(bytes.subarray(start, end)), 'short');
+    if (this.isBusy) this.add(Buffer.from(bytes.subarray(start, end)));
     else this.#socket.writeCopy(bytes, start, end);
   }
 
   writeLatin1(text: string): void {
-    if (this.isBusy) this.add(Buffer.from(text, 'latin1'), 'short');
+    if (this.isBusy) this.add(Buffer.from(text, 'latin1'));
     else this.#socket.writeLatin1(text);
   }
 
@@ -99,11 +94,11 @@ export class PacedSocket implements Socket {
   }
 
   #shift(): void {
-    const { bytes, kind } = this.#pending.get(this.#first)!;
+    const { bytes, lease } = this.#pending.get(this.#first)!;
     this.#pending.delete(this.#first++);
     this.#at = 0;
-    this.pendingBytes[kind] -= bytes.length;
-    if (kind !== 'short') this.#lease.pool.share(this.#lease, bytes, -1);
+    if (lease) lease.pool.share(lease, bytes, -1);
+    else this.#shortBytes -= bytes.length;
   }
 
   clear(): void {

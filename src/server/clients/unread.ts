@@ -1,5 +1,6 @@
 /** The output that one client has not read: its leases, and the client's progress. */
 
+import { mediumBytes } from '../../commands/replies/chunks.js';
 import type { Socket } from '../../env/env.js';
 import { type Client, typeOf } from '../../executor/client.js';
 import type { ClientMemory } from './memory/client-memory.js';
@@ -20,8 +21,12 @@ interface Traffic {
 
 export class Unread implements Holder {
   readonly short: Lease;
-  readonly long: Lease;
+  readonly messages: Lease;
+  /** Replies that are sent in pieces, and whose own pool was full. */
+  readonly overflow: Lease;
   readonly evict: () => void;
+  readonly #medium: Lease;
+  readonly #long: Lease;
   readonly #connection: Traffic;
   /** The bytes in the socket at the last count, and an estimate of the writes that they came in. */
   #queued = 0;
@@ -33,12 +38,23 @@ export class Unread implements Holder {
   constructor(connection: Traffic, { pools }: ClientMemory, evict: () => void) {
     this.#connection = connection;
     this.short = new Lease(pools.replies, this);
-    this.long = new Lease(pools.long_replies, this);
+    this.#medium = new Lease(pools.medium_replies, this);
+    this.#long = new Lease(pools.long_replies, this);
+    this.messages = new Lease(pools.long_messages, this);
+    this.overflow = new Lease(pools.replies, this);
     this.evict = evict;
   }
 
   get bytes(): number {
-    return this.#queued + this.long.bytes;
+    return this.#queued + this.#replyBytes + this.messages.bytes;
+  }
+
+  get #replyBytes(): number {
+    return this.#medium.bytes + this.#long.bytes + this.overflow.bytes;
+  }
+
+  leaseOfReply(bytes: number): Lease {
+    return bytes > mediumBytes ? this.#long : this.#medium;
   }
 
   count(): void {
@@ -65,7 +81,11 @@ export class Unread implements Holder {
   }
 
   isSubscriber(): boolean {
-    const { client, paced } = this.#connection;
-    return (client!.isMonitor || typeOf(client!) === 'pubsub') && !paced?.pendingBytes.reply;
+    const { client } = this.#connection;
+    return (client!.isMonitor || typeOf(client!) === 'pubsub') && this.#replyBytes === 0;
+  }
+
+  hasOnlyRead(): boolean {
+    return this.#connection.client!.hasOnlyRead && this.#replyBytes > 0;
   }
 }

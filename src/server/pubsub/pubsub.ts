@@ -237,7 +237,8 @@ export class PubSub {
   /** The publisher of a long message goes on only when the subscribers of this node have read enough. */
   #paced<T extends Count>({ text }: Message, count: T): T | Promise<number> {
     if (text.length <= chunkBytes) return count;
-    return Promise.resolve<number>(count).then((n) => this.#node.connections.spaceForLong().then(() => n));
+    const pool = this.#node.connections.memory.pools.long_messages;
+    return Promise.resolve<number>(count).then((n) => pool.space().then(() => n));
   }
 
   // PUBSUB

@@ -52,6 +52,10 @@ async function fill(cluster: Queues, command: string, count: number): Promise<vo
   for (let i = 0; i < count; i++) await cluster.run(`${command} ${element}`);
 }
 
+async function sentMiB(cluster: Queues): Promise<number> {
+  return Number(/total_net_output_bytes:(\d+)/.exec(await connect(cluster).ask('INFO stats'))![1]) / MIB;
+}
+
 afterEach(() => void vi.restoreAllMocks());
 
 it('chunks have the bytes of `encode` for every kind of reply', () => {
@@ -122,14 +126,13 @@ describe('a long reply', () => {
 
   it('waits for clients that read, and not for one that never does', async () => {
     const cluster = await Queues.start('budget', small);
-    const thread = vi.spyOn(scriptTask as { run: typeof scriptTask.run }, 'run');
     const clients = Array.from({ length: 5 }, () => connect(cluster));
     for (const client of clients) {
       client.socket.pause();
       client.send(repeated(12));
     }
     await cluster.sleep(2_000);
-    expect(thread).toHaveBeenCalledTimes(2);
+    expect(Math.floor((await sentMiB(cluster)) / 12)).toBe(2);
     expect(await cluster.run('SADD s a', 2)).toBe('(integer) 1');
     const [deaf, ...others] = clients;
     for (const client of others) client.socket.resume();
@@ -148,18 +151,15 @@ describe('a long reply', () => {
 it.each([
   ['a streamed read', 'MGET k k k k k k k k k', 24],
   ['a read', 'GET k', 24],
-  ['a script in a round', "EVAL return\tredis.call('get','k') 0", 16],
+  ['a script that only reads', "EVAL_RO return\tredis.call('get','k') 0", 16],
 ])('%s waits while unread replies fill the budget', async (_, line, count) => {
   const cluster = await Queues.start('crowd', small);
   await cluster.run(`SETRANGE k ${MIB} x`);
   const clients = Array.from({ length: count + 1 }, () => connect(cluster));
   for (const { socket } of clients) socket.pause();
-  clients[0]!.send(repeated(15));
-  await cluster.sleep(1_000);
-  for (const client of clients.slice(1)) client.send(line);
+  for (const client of clients) client.send(line);
   await cluster.sleep(2_000);
-  const made = /total_net_output_bytes:(\d+)/.exec(await connect(cluster).ask('INFO stats'))![1];
-  expect(Number(made) / MIB).toBeLessThan(24);
+  expect(await sentMiB(cluster)).toBeLessThan(16);
   for (const { socket } of clients.slice(0, -1)) socket.destroy();
   clients.at(-1)!.socket.resume();
   const value = bulk(`${'\0'.repeat(MIB)}x`);

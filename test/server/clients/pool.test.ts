@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { Lease, maxStallMs, Pool, tickMs } from '../../../src/server/clients/memory/pool.js';
+import { Lease, maxBlockedMs, maxStallMs, Pool, tickMs } from '../../../src/server/clients/memory/pool.js';
 
 function newPool(limitBytes: number) {
   const deferred: (() => void)[] = [];
@@ -46,17 +46,19 @@ it('lets no later reservation overtake one that waits', () => {
 });
 
 it.each([
-  { what: 'a stalled holder', rate: 0, isAwaited: true, othersWait: true, evictedAtMs: maxStallMs },
+  { what: 'a stalled sender', use: 'sending', rate: 0, isAwaited: true, othersWait: true, evictedAtMs: maxStallMs },
+  { what: 'a stalled reader', rate: 0, isAwaited: true, othersWait: true, evictedAtMs: maxBlockedMs + tickMs },
   { what: 'a slow holder', rate: 66, isAwaited: true, othersWait: true },
   { what: 'a holder that waits for the node', rate: 0, isAwaited: false, othersWait: true },
   { what: 'a holder that delays no client', rate: 0, isAwaited: true, othersWait: false },
-])('evicts $what at $evictedAtMs ms', ({ rate, isAwaited, othersWait, evictedAtMs }) => {
+])('evicts $what at $evictedAtMs ms', ({ use = 'reading', rate, isAwaited, othersWait, evictedAtMs }) => {
   const { pool } = newPool(100);
   let now = 0;
   const holder = { isAwaited: () => isAwaited, transferredBytes: () => now * rate, evict: () => lease.release() };
   const lease: Lease = new Lease(pool, holder);
   lease.resize(100);
-  if (othersWait) void pool.space();
+  if (othersWait && use === 'reading') void pool.space();
+  if (use === 'sending') for (const one of [lease, new Lease(pool)]) pool.reserve(one, 100, () => {});
   for (; lease.bytes > 0 && now < 60_000; now += tickMs) pool.tick();
   expect(lease.bytes === 0 ? now : undefined).toBe(evictedAtMs);
 });

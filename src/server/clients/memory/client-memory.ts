@@ -1,6 +1,6 @@
 /**
  * The ledger of all memory that grows with clients' traffic. Its rule: a request waits for memory before it executes,
- * and a client loses a reply only by its own stall (pool.ts).
+ * and a client loses a reply only by reading too slowly while others wait (pool.ts).
  *
  * A request passes the pools in this order, and never waits for an earlier one, so waits cannot form a cycle:
  *
@@ -10,13 +10,16 @@
  *     requests            long requests and transactions in the store      ../throttle.ts
  *     large_requests      those that are too large for the store           ../intake.ts
  *     messages            published messages, until they are written       ../message-queue.ts
- *     long_replies        replies and messages that are sent in pieces     ../output.ts
+ *     long_messages       messages that are sent in pieces                 ../output.ts
+ *     long_replies        replies above `mediumBytes`                      ../output.ts
+ *     medium_replies      shorter replies of the executor, from 128 KiB    ../output.ts
  *     replies             all other unread output                          ../output.ts
  *
  * With one pool for each direction, a single slow transfer of 60 MiB would hold up every listing, watch and 20 kB
  * value. The store's heap, the log's cache and the peers' windows are not here: replication never waits for clients.
  */
 
+import { mediumBytes } from '../../../commands/replies/chunks.js';
 import type { Timer } from '../../../env/env.js';
 import { clientPoolBytes } from '../../../replica/health/memory.js';
 import type { Replica } from '../../../replica/replica.js';
@@ -35,6 +38,10 @@ export class ClientMemory {
     const limits = Object.entries(clientPoolBytes(replica.options));
     const pools = limits.map(([name, bytes]) => [name, new Pool(bytes, defer, this.#watch)]);
     this.pools = Object.fromEntries(pools);
+  }
+
+  poolOfReply(bytes: number): Pool {
+    return bytes > mediumBytes ? this.pools.long_replies : this.pools.medium_replies;
   }
 
   /** One figure for each pool, by its name. */

@@ -8,7 +8,8 @@
  *
  * - Only the oldest reservation may exceed the limit. So one request always completes, and partly received requests
  *   cannot deadlock.
- * - A holder is evicted only while others wait, and only for its own stall.
+ * - A holder is evicted only while others wait, and only if it has stalled, or is slow and a request is overdue.
+ * - Time in which fast readers are served in turn makes no request overdue.
  */
 
 import { assert } from '../../../assert/assert.js';
@@ -21,6 +22,12 @@ export const stallBytesPerMs = 65.536;
 export const maxStallMs = 10_000;
 /** A subscriber gets data without asking, so it may delay others only for this long, in total, until it catches up. */
 export const maxSubscriberDelayMs = 1_000;
+/** A reader is slow once it is `minLagMs` behind the rate at which it would read all that it holds in `readingMs`. */
+const readingMs = 5_000;
+const minLagMs = 200;
+const maxLagMs = 1_000;
+/** A request is overdue when slow readers have filled the pool for this much of its wait. */
+export const maxBlockedMs = 8_000;
 /** Waiters that go on in one loop iteration. All at once would overrun the limit, and delay heartbeats. */
 const admittedTogether = 4;
 
@@ -36,6 +43,8 @@ export interface Holder {
   /** A running total of the bytes that the client has sent or read. */
   transferredBytes(): number;
   isSubscriber?(): boolean;
+  /** Whether the client could get its output again by repeating a read. Such a holder is evicted first. */
+  hasOnlyRead?(): boolean;
   /** Must release the lease. */
   evict(): void;
 }
@@ -43,6 +52,7 @@ export interface Holder {
 export class Lease {
   bytes = 0;
   stallMs = 0;
+  lagMs = 0;
   delayMs = 0;
   /** The holder's total at the last tick. */
   transferredBytes: number | undefined;
@@ -72,8 +82,16 @@ interface Reservation {
   readonly granted: () => void;
 }
 
+interface Waiter {
+  /** The pool's `blockedMs` when the request first had to wait. */
+  readonly since: number;
+  readonly resolve: () => void;
+}
+
 export class Pool {
   bytes = 0;
+  /** A clock that runs only while requests wait, and slow readers alone fill the pool. */
+  blockedMs = 0;
   /** Requests that wait in an order of their own (throttle.ts). */
   heldBack = 0;
   readonly limitBytes: number;
@@ -83,7 +101,7 @@ export class Pool {
   /** The leases that have reserved, oldest first, and those among them that wait. */
   readonly #reservers = new Set<Lease>();
   readonly #reservations = new Map<Lease, Reservation>();
-  readonly #awaitingSpace: Record<Use, (() => void)[]> = { read: [], write: [] };
+  readonly #awaitingSpace: Record<Use, Waiter[]> = { read: [], write: [] };
   /** The number of leases that hold each shared chunk. */
   readonly #shared = new Map<Uint8Array, number>();
   #isAdmitting = false;
@@ -103,10 +121,13 @@ export class Pool {
     return this.bytes < levels[use] * this.limitBytes;
   }
 
-  /** Resolves in order, once there is space. Never at once, so that a reply that has just been made counts. */
-  space(use: Use = 'read'): Promise<void> {
+  /**
+   * Resolves in order, once there is space. Never at once, so that a reply that has just been made counts. A request
+   * that has to wait again passes `blockedMs` as it was before its first wait.
+   */
+  space(since = this.blockedMs, use: Use = 'read'): Promise<void> {
     this.#admitSoon();
-    return new Promise((resolve) => this.#awaitingSpace[use].push(resolve));
+    return new Promise((resolve) => this.#awaitingSpace[use].push({ since, resolve }));
   }
 
   /** Grows a lease to `bytes`. If it returns false, it does so later, and then calls `granted`. */
@@ -142,7 +163,7 @@ export class Pool {
       if (lease.holder) this.#watch();
     } else {
       this.#leases.delete(lease);
-      lease.stallMs = lease.delayMs = 0;
+      lease.stallMs = lease.lagMs = lease.delayMs = 0;
       lease.transferredBytes = undefined;
     }
     assert(lease.bytes >= 0 && this.bytes >= 0, 'client memory: more is released than was leased');
@@ -181,7 +202,7 @@ export class Pool {
       reservation.granted();
     }
     for (const use of uses.filter((one) => this.hasSpace(one))) {
-      for (const resolve of this.#awaitingSpace[use].splice(0, admittedTogether)) resolve();
+      for (const { resolve } of this.#awaitingSpace[use].splice(0, admittedTogether)) resolve();
       if (this.#awaitingSpace[use].length > 0) this.#admitSoon();
     }
   }
@@ -199,10 +220,24 @@ export class Pool {
   /** Measures stalls, and evicts. Returns whether any holder is left to watch. */
   tick(): boolean {
     const held = [...this.#leases].filter(({ holder }) => holder);
-    const stalled = held.filter((lease) => measureStall(lease) >= maxStallMs);
+    const awaited = held.filter(measureProgress);
+    const stalled = awaited.filter(({ stallMs }) => stallMs >= maxStallMs);
     if (this.#isAwaited) this.#limitSubscribers();
     for (const lease of stalled.sort(largestFirst)) if (lease.bytes > 0 && this.#isAwaited) evict(lease);
+    this.#limitSlowReaders(awaited.filter(({ bytes, lagMs }) => bytes > 0 && lagMs >= minLagMs));
     return held.length > 0;
+  }
+
+  #limitSlowReaders(slow: Lease[]): void {
+    if (!this.#isAwaited || slow.reduce((sum, { bytes }) => sum + bytes, 0) < this.limitBytes) return;
+    this.blockedMs += tickMs;
+    const isOverdue = ({ since }: Waiter): boolean => this.blockedMs - since >= maxBlockedMs;
+    const overdue = uses.find((use) => this.#awaitingSpace[use].some(isOverdue));
+    if (!overdue || this.hasSpace(overdue)) return;
+    // All go at once, or each waiting slow reader would take the place of just one, and be found out in its turn. The
+    // reply of a write may be the only copy of what it has removed, so its client stays if that leaves space.
+    for (const lease of slow) if (lease.bytes > 0 && lease.holder!.hasOnlyRead?.()) evict(lease);
+    for (const lease of slow.sort(largestFirst)) if (lease.bytes > 0 && !this.hasSpace(overdue)) evict(lease);
   }
 
   #limitSubscribers(): void {
@@ -225,12 +260,15 @@ function evict(lease: Lease): void {
   assert(lease.bytes === 0, 'client memory: an evicted holder keeps its lease');
 }
 
-/** Returns how far the holder is behind the minimum rate, or 0 if the node is not waiting for it. */
-function measureStall(lease: Lease): number {
+/** Updates how far the holder is behind each of the two rates. Returns whether the node is waiting for it. */
+function measureProgress(lease: Lease): boolean {
   const total = lease.holder!.transferredBytes();
   const isAwaited = lease.holder!.isAwaited();
-  const creditMs = (total - (lease.transferredBytes ?? total)) / stallBytesPerMs;
+  const [bytes, awaitedMs] = [total - (lease.transferredBytes ?? total), isAwaited ? tickMs : 0];
   lease.transferredBytes = total;
-  lease.stallMs = Math.min(Math.max(lease.stallMs + (isAwaited ? tickMs : 0) - creditMs, 0), maxStallMs);
-  return isAwaited ? lease.stallMs : 0;
+  lease.stallMs = Math.min(Math.max(lease.stallMs + awaitedMs - bytes / stallBytesPerMs, 0), maxStallMs);
+  // A socket takes bytes in bursts, so a reader may be ahead too.
+  const lagMs = lease.lagMs + awaitedMs - (readingMs * bytes) / Math.max(lease.bytes, 1);
+  lease.lagMs = Math.min(Math.max(lagMs, -maxLagMs), maxLagMs);
+  return isAwaited;
 }
