@@ -74,7 +74,7 @@ it('no request with a reply of up to 2 MB waits for a slow reader', async () => 
   expect([second, ...streamed].filter(({ bytes }) => bytes > 0)).toEqual([]);
 });
 
-it('a slow reader that delays nobody gets its whole reply', async () => {
+it('a slow reader that delays no request gets its whole reply', async () => {
   const { cluster, send, timeOf } = await start('patient');
   const slow = send(resp('LRANGE l 0 -1'), slowBytesPerMs);
   while (slow.bytes < 18 * MIB && !slow.isClosed) {
