@@ -174,7 +174,7 @@ function metaFunctions(machine: Machine): Functions {
 }
 
 /** About the speed of the interpreter on a server's core. */
-const stepsPerSecond = 50_000_000;
+const stepsPerSecond = 30_000_000;
 
 /**
  * As in Redis, `os` has only `clock`. It derives CPU time from the steps, because a script may run several times, and
