@@ -149,7 +149,7 @@ export class Follower {
     const earlier = this.#position?.cluster ?? (isNewToArchive ? await anyCluster(archive.storage) : undefined);
     if (earlier === undefined || earlier === cluster) return;
     const text = `the cluster id has changed to ${cluster}; the earlier history, of cluster ${earlier}, is kept`;
-    const advice = 'if its data was lost, pass that id to backup restore --cluster; backup list shows all histories';
+    const advice = 'backup list shows all histories, and backup restore --cluster selects one';
     log('warn', `${text}; ${advice}`, { event: 'archive.cluster-changed' });
   }
 

@@ -82,6 +82,8 @@ export async function readSecret(): Promise<string> {
   if (isMisdecoded(line)) throw new CliError('the password is not text in UTF-8 or UTF-16; save the file as UTF-8', 2);
   if (bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf)
     tell('the input begins with a byte-order mark, which is no part of the password; leave it out when you log in');
+  // As after `echo secret > file` in cmd.exe.
+  if (line !== line.trim()) tell('the password begins or ends with white space, which is part of it');
   return line;
 }
 

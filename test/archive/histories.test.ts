@@ -62,6 +62,7 @@ async function archiveOf(...histories: readonly (readonly [string, Kind])[]) {
 it.each([
   ['full', 'empty'],
   ['full', 'busy'],
+  ['full', 'fewLargeKeys'],
   ['fewLargeKeys', 'busy'],
 ] as const)('asks for --cluster if a cluster that is %s is followed by one that is %s', async (lost, replacement) => {
   const { keysAt } = await archiveOf([a, lost], [b, replacement]);

@@ -1,7 +1,7 @@
 /** An archive restores the moment that is asked for, or names what is wrong with it; and retention keeps it so. */
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { Stored } from '../../src/archive/names.js';
+import { keyOf, type Stored } from '../../src/archive/names.js';
 import { type Archive, type Marked, putBase, putSegment } from '../../src/archive/objects.js';
 import { Retention } from '../../src/archive/retention.js';
 import { RecordOffset, readHeader, stampedMs } from '../../src/log/record.js';
@@ -200,7 +200,11 @@ describe('a well-formed segment', () => {
 });
 
 describe('retention', () => {
-  const strangers = (): string[] => [`${own.id}/notes.txt`, `${own.bases[0]!.key}.copy`];
+  /** By its indexes and dates, this history lies before everything that is kept. */
+  const lost = (['base', 'segment'] as const).map((kind) =>
+    keyOf({ kind, cluster: '0'.repeat(32), after: 0, last: 0, dateMs: 0 }, false),
+  );
+  const strangers = (): string[] => [...lost, `${own.id}/notes.txt`, `${own.bases[0]!.key}.copy`];
 
   async function prune(sinceMs: number): Promise<void> {
     const clock = vi.spyOn(Date, 'now').mockReturnValue(sinceMs + 1_000);

@@ -32,6 +32,12 @@ it.each(Object.entries(savedForms))('sets the password in a file that is %s', as
   await expectLogin({ user, password });
 });
 
+it('keeps white space around a password, and warns of it', async () => {
+  const added = await add('spaced', Buffer.from('secret \r\n'));
+  expect(added).toMatchObject({ code: 0, stderr: expect.stringContaining('white space') });
+  await expectLogin({ user: 'spaced', password: 'secret ' });
+});
+
 it('refuses a password in another encoding', async () => {
   for (const input of [Buffer.from('pässword\n', 'latin1'), Buffer.from('fffe0000700000000a000000', 'hex')])
     expect(await add('other', input)).toMatchObject({
