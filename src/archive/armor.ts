@@ -6,7 +6,8 @@ import { Damaged } from './errors.js';
 const beginLine = '-----BEGIN AGE ENCRYPTED FILE-----';
 const endLine = '-----END AGE ENCRYPTED FILE-----';
 
-export const isArmored = (start: Uint8Array): boolean => decodeText(start).trimStart().startsWith(beginLine);
+export const isArmored = (start: Uint8Array): boolean =>
+  decodeText(start.subarray(0, 256)).trimStart().startsWith(beginLine);
 
 /** Streams the encrypted bytes. It leaves the search for damage to age, which authenticates them. */
 export async function* withoutArmor(body: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<Uint8Array> {

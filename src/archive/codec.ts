@@ -1,6 +1,6 @@
 /** Compresses and encrypts objects, in the formats of `gzip` and `age`, so that these two programs can read them. */
 import { pipeline, Readable, type Transform } from 'node:stream';
-import { createGunzip, createGzip } from 'node:zlib';
+import { createGunzip, createGzip, gunzipSync } from 'node:zlib';
 import { utf16Of } from '../format/secret-text.js';
 import { isArmored, withoutArmor } from './armor.js';
 import { checkStanzas, decrypted, encrypted } from './encryption.js';
@@ -14,8 +14,8 @@ export interface Keys {
   readonly identities?: readonly string[] | undefined;
 }
 
-/** Enough for the header of age with an RSA key. */
-const startBytes = 1_024;
+/** Enough for the header of age. A smaller object is unpacked at once, which costs less than setting up a stream. */
+const startBytes = 16 * 1024;
 const ageMagic = 'age-encryption.org/';
 const gzipMagic = '\x1f\x8b';
 /** How the output of other tools begins, and the command that undoes each. */
@@ -53,7 +53,9 @@ export async function* unseal(body: Body, name: string, { identities }: Keys): A
   }
   checkForm(content, name);
   try {
-    yield* beginsWith(content, gzipMagic) ? through(content.whole, createGunzip({ chunkSize })) : content.whole;
+    if (!beginsWith(content, gzipMagic)) yield* content.whole;
+    else if (content.start.length < startBytes) yield gunzipSync(content.start);
+    else yield* through(content.whole, createGunzip({ chunkSize }));
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (!code?.startsWith('Z_')) throw error;

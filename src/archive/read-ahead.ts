@@ -26,7 +26,7 @@ export function* readAhead(storage: Storage, objects: Iterable<Stored>): Generat
       window.push({ object, control, body: object.bytes > MAX_BYTES_AHEAD ? stream : buffered(stream) });
       bytes += object.bytes;
     }
-    yield* window;
+    for (; window.length > 0; window.shift()) yield window[0]!;
   } finally {
     for (const { control } of window) control.abort();
   }

@@ -39,9 +39,11 @@ export class SegmentTable {
 
   #sorted(): Uint32Array {
     const by = (column: number, a: number, b: number): number => this.#cell(a, column) - this.#cell(b, column);
-    return new Uint32Array(this.length)
-      .map((_, row) => row)
-      .sort((a, b) => by(Column.after, a, b) || by(Column.last, a, b) || by(Column.dateMs, a, b));
+    const compare = (a: number, b: number) =>
+      by(Column.after, a, b) || by(Column.last, a, b) || by(Column.dateMs, a, b);
+    const rows = new Uint32Array(this.length).map((_, row) => row);
+    // Most servers sort, and sorting takes another 16 bytes per row.
+    return rows.every((row) => row === 0 || compare(row - 1, row) <= 0) ? rows : rows.sort(compare);
   }
 }
 

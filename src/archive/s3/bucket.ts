@@ -62,6 +62,7 @@ export class Bucket {
     for (let [read, failures] = [0, noFailures()]; ; ) {
       signal?.throwIfAborted();
       const control = new AbortController();
+      let isComplete = false;
       const cancel = (): void => control.abort();
       signal?.addEventListener('abort', cancel);
       // A slow consumer is not the server's silence, so only the waits are timed.
@@ -77,12 +78,14 @@ export class Bucket {
           [read, failures] = [read + next.value.length, noFailures()];
           yield next.value;
         }
+        isComplete = true;
         return;
       } catch (error) {
         await this.#retries.pause(error as Error, failures);
       } finally {
         signal?.removeEventListener('abort', cancel);
-        cancel();
+        // An abort is costly, and a restore downloads thousands of small objects.
+        if (!isComplete) cancel();
       }
     }
   }

@@ -27,8 +27,12 @@ const entities: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>',
 
 /** The text of the first element of that name. The replies of S3 have no CDATA, and no attributes on such elements. */
 export function textIn(xml: string, name: string): string | undefined {
-  const text = new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1];
-  return text?.replace(/&(?:#(x[\da-f]+|\d+)|(\w+));/gi, (whole, number?: string, entity = '') =>
+  const tag = xml.indexOf(`<${name}>`);
+  const end = xml.indexOf('<', tag + 1);
+  if (tag < 0 || !xml.startsWith(`</${name}>`, end)) return undefined;
+  const text = xml.slice(tag + name.length + 2, end);
+  if (!text.includes('&')) return text;
+  return text.replace(/&(?:#(x[\da-f]+|\d+)|(\w+));/gi, (whole, number?: string, entity = '') =>
     number ? String.fromCodePoint(Number(`0${number}`)) : (entities[entity] ?? whole),
   );
 }
