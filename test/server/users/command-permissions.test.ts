@@ -139,6 +139,7 @@ SENTINEL MASTERS              RWO
 ROLE                          RWO
 CONFIG GET maxmemory          -
 SLOWLOG GET                   -
+MODULE LIST                   -
 LATENCY LATEST                -
 MONITOR                       -
 ACL WHOAMI                    RWO
