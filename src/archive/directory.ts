@@ -1,6 +1,6 @@
 /** A storage in a directory. An object is written under a temporary name, synced, and renamed. */
 import { randomBytes } from 'node:crypto';
-import { createReadStream, type Dirent } from 'node:fs';
+import { createReadStream, type Dirent, statSync } from 'node:fs';
 import { mkdir, open, opendir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { CliError } from '../terminal/report.js';
@@ -75,11 +75,15 @@ export class DirectoryStorage implements Storage {
         // Only root may read lost+found, which an archive on a volume of its own has.
         .filter(({ name }) => !isTemporary(name) && name !== 'lost+found')
         .map((entry) => above + entry.name + (entry.isDirectory() ? '/' : ''));
-      const files = keys.filter((key) => !key.endsWith('/') && key.startsWith(prefix));
-      const stats = await Promise.all(files.map((key) => stat(join(this.#root, key)).catch(ifAbsent)));
-      for (const [at, found] of stats.entries()) if (found?.isFile()) yield { key: files[at]!, bytes: found.size };
-      for (const key of keys)
-        if (key.endsWith('/') && (key.startsWith(prefix) || prefix.startsWith(key))) yield* this.#walk(key, prefix);
+      for (const key of keys) {
+        if (key.endsWith('/')) {
+          if (key.startsWith(prefix) || prefix.startsWith(key)) yield* this.#walk(key, prefix);
+        } else if (key.startsWith(prefix)) {
+          // A call through the thread pool costs several times as much, and the event loop runs between batches.
+          const found = statSync(`${this.#root}/${key}`, { throwIfNoEntry: false });
+          if (found?.isFile()) yield { key, bytes: found.size };
+        }
+      }
     }
   }
 
