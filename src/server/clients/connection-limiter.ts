@@ -3,7 +3,6 @@
  * were, why there is a bound, and how to raise it. The first message comes within about a second, and further ones at
  * most every ten minutes, however many clients there are.
  */
-import { clientPoolBytes } from '../../replica/health/memory.js';
 import type { NodeOptions } from '../../replica/options.js';
 import { maxStallSeconds } from './backlog.js';
 
@@ -51,7 +50,7 @@ export class ConnectionLimiter {
     this.#turnedAway.add();
   }
 
-  /** The node has closed the connection of a stalled client, for whose memory others waited. */
+  /** The node has closed the connection of a stalled or slow client, for whose memory others waited. */
   cutOff(): void {
     this.#cutOff.add();
   }
@@ -105,8 +104,8 @@ export class ConnectionLimiter {
       );
     const cutOff = this.#cutOff.due(now);
     if (cutOff === 0) return;
-    const bound = `other requests wait once ${inMiB(clientPoolBytes(this.#options).replies)} are unread`;
-    log('warn', `connections closed: ${cutOff}; their clients did not read replies; ${bound}`, {
+    const cause = 'their clients did not read replies fast enough while other requests waited for that memory';
+    log('warn', `connections closed: ${cutOff}; ${cause}`, {
       event: 'client.unread-replies',
       count: cutOff,
     });
