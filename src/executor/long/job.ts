@@ -17,13 +17,14 @@
 import { assert } from '../../assert/assert.js';
 import type { Surroundings } from '../../commands/keyspace.js';
 import { mediumBytes } from '../../commands/replies/chunks.js';
-import { Failure, sizeOf } from '../../commands/replies/reply.js';
+import { Failure, type Reply, sizeOf } from '../../commands/replies/reply.js';
 import { LARGE_VERSION } from '../../protocol/data-versions.js';
 import type { Trace } from '../activity/trace.js';
 import type { Executor } from '../executor.js';
 import { type LongRequest, noReplies, noWrites, partsOf, type Rechecked, type Result } from '../request.js';
 import { awaitVersion } from '../versions.js';
 import type { Attempt, Completion, ReadScope } from './attempt.js';
+import { splitReplies } from './bulk.js';
 import { anyButLocks, type Footprint } from './footprint.js';
 import { Holder } from './holder.js';
 import { attemptOnThread, callPinned } from './pinned-calls.js';
@@ -108,7 +109,7 @@ export class Job {
     // As for a transaction: an ACL change completes once every node enforces it.
     if (replica.users.permissionsOf(client.identity) !== this.#request.permissions) throw revoked;
     if (ran.kind === 'lost') return conflict;
-    const isLong = ran.kind === 'overrun' || (ran.kind === 'done' && sizeOf(ran.reply) > mediumBytes);
+    const isLong = ran.kind === 'overrun' || (ran.kind === 'done' && this.#sizeOf(ran.reply) > mediumBytes);
     if (isLong && !this.#mayReplyLong) return finished(undefined);
     if (ran.kind === 'overrun') throw outOfMemory;
     // What an attempt has seen ahead of the log time is true only from then on.
@@ -124,6 +125,11 @@ export class Job {
     if (ran.kind === 'large') return { state: 'reserving' };
     this.#trace.touched = ran.touched;
     return { state: ran.chain ? 'reserving' : 'committing', done: ran };
+  }
+
+  /** The text of an EXEC may hold each reply twice, in RESP2 and RESP3, of which the client gets only one. */
+  #sizeOf(reply: Reply): number {
+    return 'parts' in this.#request.program && typeof reply === 'string' ? splitReplies(reply).bytes : sizeOf(reply);
   }
 
   #beginAttempt(now: Surroundings): Attempt {

@@ -62,3 +62,21 @@ it.each([
   for (; lease.bytes > 0 && now < 60_000; now += tickMs) pool.tick();
   expect(lease.bytes === 0 ? now : undefined).toBe(evictedAtMs);
 });
+
+it('does not count the lag of an earlier reply against a reader', () => {
+  const { pool } = newPool(200);
+  const newReader = (): Lease => {
+    const holder = { isAwaited: () => true, transferredBytes: () => 0, evict: () => lease.release() };
+    const lease: Lease = new Lease(pool, holder);
+    return lease;
+  };
+  const [stalled, reader] = [newReader(), newReader()];
+  stalled.resize(200);
+  reader.resize(300);
+  void pool.space();
+  while (pool.blockedMs < maxBlockedMs - tickMs) pool.tick();
+  reader.release();
+  reader.resize(300);
+  pool.tick();
+  expect([stalled.bytes, reader.bytes]).toEqual([0, 300]);
+});

@@ -51,6 +51,11 @@ const ordinary = [
   ['a long script', resp(`EVAL ${onThread}return\tredis.call('incr','n') 0`), 4],
   ['a long script that returns 2 MiB', resp(`EVAL ${onThread}return\tredis.call('lrange','l',0,3) 0`), 2 * MIB],
   ['a long script that reads much', resp("EVAL return#redis.call('lrange','l',0,-1) 0"), 4],
+  [
+    'a long transaction that returns 2 MiB, and differs between RESP2 and RESP3',
+    resp('MULTI', `EVAL ${onThread}return{redis.call('lrange','l',0,3),false} 0`, 'EXEC'),
+    2 * MIB,
+  ],
   ['a long message', resp(`PUBLISH c ${element.repeat(3)}`), 4],
   [
     'writes that fill their rounds',
@@ -100,6 +105,33 @@ it.each([
   expect(await timeOf(requests, bytes)).toBeLessThan(15_000);
 });
 
+it.each([
+  ['read', `MGET${' k'.repeat(14)}\n`, 4],
+  ['transaction', resp('MULTI', `MGET${' k'.repeat(14)}`, 'EXEC'), 6],
+])('a %s that the kernel holds back is not overdue because an earlier one was', async (name, requests, count) => {
+  const { cluster, send, timeOf } = await start(name);
+  await cluster.run(`SET k ${element}`);
+  for (const round of ['first', 'second']) {
+    const slow = Array.from({ length: count }, () => send(requests, 100));
+    await cluster.until(() => slow.every(({ bytes }) => bytes > 0));
+    await cluster.sleep(500);
+    expect(await timeOf(requests, 7 * MIB), round).toBeGreaterThan(5_000);
+    for (const { socket } of slow) socket.destroy();
+    await cluster.sleep(1_000);
+  }
+});
+
+it('a long read that has to wait does not build its reply first', async () => {
+  const { cluster, send } = await start('unbuilt');
+  const slow = send(resp('LRANGE l 0 -1'), slowBytesPerMs);
+  await cluster.until(() => slow.bytes > 0);
+  const attempts = vi.spyOn(scriptTask as { run: typeof scriptTask.run }, 'run');
+  send(resp('LRANGE l 0 -1'));
+  await cluster.sleep(1_000);
+  expect(attempts.mock.results).toMatchObject([{ value: { kind: 'overrun' } }]);
+  attempts.mockRestore();
+});
+
 it('fast readers that wait their turn for a minute all succeed, with two attempts each at most', async () => {
   const { cluster, send } = await start('turns');
   const attempts = vi.spyOn(scriptTask as { run: typeof scriptTask.run }, 'run');
@@ -144,4 +176,15 @@ it('a live client with 2 MiB pipelined behind BLPOP gets its element and the lat
   await cluster.sleep(3_000);
   await cluster.run('RPUSH jobs job');
   await cluster.until(() => client.bytes === `${resp('jobs job')}${'+OK\r\n'.repeat(4)}`.length);
+});
+
+it('a short pipeline behind BLPOP gets its element beside a client whose pipeline is too long', async () => {
+  const { cluster, send } = await start('neighbour');
+  send(resp('BLPOP jobs 0', ...Array(40).fill(`SET k ${element}`)));
+  await cluster.sleep(3_000);
+  const client = send(resp('BLPOP jobs 0', `SET k ${element}`));
+  await cluster.sleep(1_000);
+  await cluster.run('RPUSH jobs job');
+  await cluster.until(() => client.bytes > 0);
+  expect(client.head).toContain(resp('jobs job'));
 });
