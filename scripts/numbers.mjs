@@ -30,6 +30,7 @@ const namespace = (name, pairs) => `export namespace ${name} {\n${pairs.map(cons
 const formatTables = [
   'Op',
   'OpFlag',
+  'ReplayOp',
   'Condition',
   'DeadlineCondition',
   'Effect',

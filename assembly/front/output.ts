@@ -41,6 +41,7 @@ export const EVENT_ONE_SHOT: u32 = 11;
 /** Marks of a request of the line protocol: it follows SEQ; its connection has sent REPLIES RAW. */
 export const REQUEST_SEQUENCED: u32 = 1 << 31;
 export const REQUEST_RAW: u32 = 1 << 30;
+export const REQUEST_IN_TRANSACTION: u32 = 1 << 29;
 export const SEQUENCE_BYTES: u32 = 28;
 
 /** The slot of a draft. */

@@ -173,7 +173,9 @@ const chargeSkipped: OnSkip = () => {
 export class Keyspace {
   readonly logTime: number;
   readonly wallTime: number;
-  readonly random: Surroundings['random'];
+  random: Surroundings['random'];
+  /** The date from which XADD generates an id. */
+  streamTime: number;
   readonly cursors: Surroundings['cursors'];
   readonly limits: Limits;
   readonly functions: Surroundings['functions'];
@@ -228,7 +230,7 @@ export class Keyspace {
   constructor(source: Source, { logTime, wallTime, random, cursors, limits, functions, reportBug }: Surroundings) {
     this.#source = source;
     this.logTime = logTime;
-    this.wallTime = Math.floor(wallTime);
+    this.wallTime = this.streamTime = Math.floor(wallTime);
     this.random = random;
     this.cursors = cursors;
     this.limits = limits;
@@ -520,6 +522,23 @@ export class Keyspace {
       if (wipes ? revision !== 0 : reader.at > known && revision !== this.#revisionOf(key)) return false;
     }
     return true;
+  }
+
+  /** The revision of a stored key before this request; 0: absent; undefined: an earlier request has written it. */
+  revisionBefore(key: string): number | undefined {
+    const { items, wipes } = this.#round;
+    return items.has(key) ? undefined : wipes ? 0 : this.#revisionOf(key);
+  }
+
+  /** Runs a command again with the random numbers and the date of its first run, so it picks the same. */
+  repeating<T>(random: Surroundings['random'], streamTime: number, command: () => T): T {
+    const own = this.random;
+    [this.random, this.streamTime] = [random, streamTime];
+    try {
+      return command();
+    } finally {
+      [this.random, this.streamTime] = [own, this.wallTime];
+    }
   }
 
   noteExpiredFields(key: string): void {

@@ -48,6 +48,7 @@ import {
   type Task,
 } from './request.js';
 import type { Part, Watched } from './run-request.js';
+import { replayName } from './transactions/replay.js';
 
 const SEQUENCE_AT = HEADER_BYTES + 24;
 const TASKS_AT = HEADER_BYTES + 32;
@@ -129,7 +130,9 @@ export class BatchWriter extends Writer {
     return count;
   }
 
-  #task(task: Task): void {
+  #task(given: Task): void {
+    const isReplay = 'program' in given && 'operations' in given.program;
+    const task = isReplay ? { ...given, program: [replayName, given.program.operations] } : given;
     const { sequenced } = task;
     if ('checks' in task) this.number((task.chain ? Kind.chain : Kind.commit) + flagsOf(task));
     else this.number(('parts' in task.program ? Kind.exec : Kind.single) + kinds * (task.database ?? 0));
@@ -239,7 +242,9 @@ class BatchReader extends Reader {
     const [isExec, database] = [kind % kinds === Kind.exec, Math.floor(kind / kinds)];
     if (database >= DATABASE_COUNT) throw new RangeError('a database is out of range');
     this.#needsSources = false;
-    const program = isExec ? { parts: this.list(() => this.#part()) } : this.#part();
+    const sent = isExec ? { parts: this.list(() => this.#part()) } : this.#part();
+    const isReplay = Array.isArray(sent) && sent.length === 2 && sent[0] === replayName;
+    const program = isReplay ? ({ parts: [], operations: sent[1] } as const) : sent;
     const watched = isExec ? this.#watched() : undefined;
     const pairs = this.list(readReply) as [string, Reply][];
     const answers = pairs.length > 0 ? new Map(pairs) : undefined;

@@ -75,7 +75,7 @@ export function callOf(sent: Submitted, scripts: Scripts, database: number): Cal
 
 /** Whether a call cannot write, so that it needs no round. */
 export function onlyReads({ program, sequenced }: Call): boolean {
-  return sequenced === undefined && partsOf(program).every(isReading);
+  return sequenced === undefined && !('operations' in program) && partsOf(program).every(isReading);
 }
 
 function isReading(part: Part): boolean {
@@ -86,7 +86,7 @@ function isReading(part: Part): boolean {
 }
 
 /** Whether a call needs a recent log time, which costs a quiet cluster an entry (src/replica/time/passing-time.ts). */
-export const showsTime = ({ program }: Call): boolean => partsOf(program).some(usesTime);
+export const showsTime = ({ program }: Call): boolean => 'operations' in program || partsOf(program).some(usesTime);
 
 function usesTime(part: Part): boolean {
   if ('source' in part) return true;

@@ -68,6 +68,8 @@ export interface Submitted {
   readonly args: readonly string[];
   readonly sequenced?: Sequenced | undefined;
   readonly packed?: Packed | undefined;
+  /** It came between BEGIN and COMMIT, or is that COMMIT (transactions/). It is alone in its run. */
+  readonly inTransaction?: boolean | undefined;
 }
 
 /** The node's thread sees so many words of a packed command: enough for its keys. */

@@ -6,7 +6,8 @@ import type { Args } from './calls.js';
 import type { Client } from './client.js';
 import type { Executor } from './executor.js';
 import { pause } from './pause.js';
-import { denialOfProgram, revoked } from './slice.js';
+import { revoked } from './run-request.js';
+import { denialOfProgram } from './slice.js';
 
 /** Maximum messages that share a round trip to the other members. */
 export const publishedTogether = 256;

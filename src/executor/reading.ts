@@ -21,6 +21,8 @@ interface Job {
   readonly reject: (error: unknown) => void;
 }
 
+const isPool = (outcome: unknown): outcome is ReplyPool => outcome instanceof Object && 'blockedMs' in outcome;
+
 export class Reading {
   readonly #executor: Executor;
   /** Past the barrier. */
@@ -76,8 +78,14 @@ export class Reading {
   /** Runs the first calls of a run, up to one that writes. A long reply is made again when there is memory for it. */
   async run(run: Run, permissions: Allowed): Promise<Progress> {
     const read: Read<Progress | ReplyPool> = (now, slice) => this.#runCalls(run, permissions, now, slice);
-    let outcome = await this.behindBarrier(read, (run.tasks as readonly Call[]).some(showsTime));
-    while (!('replies' in outcome)) {
+    const outcome = await this.behindBarrier(read, (run.tasks as readonly Call[]).some(showsTime));
+    return isPool(outcome) ? this.whenSpace(read, outcome) : outcome;
+  }
+
+  /** As `again`, for a read that may return the pool that lacks space for its reply. It is repeated when there is. */
+  async whenSpace<T>(read: Read<T | ReplyPool>, fullPool?: ReplyPool): Promise<T> {
+    let outcome = fullPool ?? (await this.again(read));
+    while (isPool(outcome)) {
       const pool = outcome;
       for (const since = pool.blockedMs; outcome === pool; ) {
         await pool.space(since);

@@ -21,12 +21,13 @@ import { Budget, Overrun } from '../lua/budget.js';
 import { forgetCost, paidBy, takeDeferredCost } from '../lua/deferred-cost.js';
 import { ScriptEnd } from '../lua/values.js';
 import { internalFailure } from './internal-errors.js';
+import { type Replay, replay } from './transactions/replay.js';
 
 /** The words of a command, whose permissions the front has checked; or a script. */
 export type Part = readonly string[] | Script;
 
 /** The reply to `parts`, the queue of an EXEC, is an array with the reply to each. */
-export type Program = Part | { readonly parts: readonly Part[] };
+export type Program = Part | { readonly parts: readonly Part[] } | Replay;
 
 /** The keys of WATCH and their revisions, as in a batch; 0: absent. */
 export interface Watched {
@@ -69,6 +70,8 @@ export class Refused extends ScriptEnd {
     this.failure = failure;
   }
 }
+
+export const revoked = new Failure('NOPERM this user no longer has the permissions for this command; nothing was done');
 
 /** Some milliseconds, in which the node's own thread does nothing else. */
 const shortSteps = 250_000;
@@ -224,6 +227,7 @@ function failureOf(error: unknown, { reportBug }: Keyspace): Failure {
 }
 
 function runProgram(program: Program, keyspace: Keyspace, budget: Budget): Reply {
+  if ('operations' in program) return runReplay(program, keyspace, budget);
   if ('parts' in program) return runQueue(program.parts, keyspace, budget);
   if ('source' in program) return longKeysIn(program.keys) ?? evaluate(program, keyspace, budget, 'ERR');
   const reply = runCommand(program, keyspace, budget);
@@ -248,6 +252,22 @@ function runQueue(parts: readonly Part[], keyspace: Keyspace, budget: Budget): R
     if (replyFits(bytes)) replies.push(reply);
   }
   return replyFits(bytes) ? replies : execTooLong();
+}
+
+/** What decoding and judging one operation costs. */
+const operationSteps = 10;
+
+function runReplay(program: Replay, keyspace: Keyspace, budget: Budget): Reply {
+  const spend = (): void => {
+    budget.spend(operationSteps + commandShare * takeDeferredCost());
+    checkUsage(keyspace, budget, 'ERR');
+  };
+  const run = (args: readonly string[]): Reply => {
+    keyspace.denial ??= denialOf(keyspace.permissions, args);
+    if (keyspace.denial) throw new Refused(revoked);
+    return runCommand(args, keyspace, budget);
+  };
+  return replay(program, keyspace, { spend, run });
 }
 
 /** Runs work that has no limit of steps: only the clock ends it. */

@@ -3,7 +3,7 @@
 import { denialOf } from '../commands/commands.js';
 import type { Allowed, Changes, Keyspace } from '../commands/keyspace.js';
 import type { Encoding } from '../commands/replies/line-reply.js';
-import { Failure, type Reply } from '../commands/replies/reply.js';
+import type { Reply } from '../commands/replies/reply.js';
 import type { Denial } from '../protocol/permissions.js';
 import { maxWords } from '../store/packed-words.js';
 import { blockedAsTexts, type Call, type Cost, noReplies, partsOf, type Stop } from './request.js';
@@ -12,6 +12,7 @@ import {
   type Part,
   type Program,
   type RunClock,
+  revoked,
   runRequest,
   type ScriptAllowance,
   shortBudget,
@@ -23,8 +24,6 @@ const maxSteps = 450_000;
 const stepsPerCall = 400;
 /** For work that takes longer than its steps say. */
 const maxMs = 25;
-
-export const revoked = new Failure('NOPERM this user no longer has the permissions for this command; nothing was done');
 
 export class Slice {
   readonly clock: RunClock;

@@ -54,6 +54,8 @@ export const OpFlag = {
   ordered: 1,
   close: 1,
 } as const;
+/** Operations that only the replay of a transaction has (src/executor/transactions/replay.ts). No entry holds one. */
+export const ReplayOp = { guard: 32, check: 33, fields: 34, command: 35 } as const;
 /** Bytes of a time to live: u64, ms. */
 export const TTL_BYTES = 8;
 export const MAX_TTL_MS = 10_000_000_000_000;

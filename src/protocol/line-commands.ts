@@ -28,6 +28,10 @@ function usageOf({ usage, subcommands, arity }: RedisCommand): string {
   return arity === -1 ? `[${choice}]` : choice;
 }
 
+/** A transaction takes the commands on keys. Scripts are atomic already, and listings would need range checks. */
+export const worksInTransaction = (row: RedisCommand): boolean =>
+  isExecutable(row) && row.keys.length > 0 && row.needs !== 'script';
+
 function asCommand(row: RedisCommand): Command {
   return {
     code: 0,
@@ -35,7 +39,7 @@ function asCommand(row: RedisCommand): Command {
     class: classOf(row),
     min: Math.abs(row.arity) - 1,
     max: row.arity < 0 ? many : row.arity - 1,
-    inTransaction: false,
+    inTransaction: worksInTransaction(row),
     takesSequence: isExecutable(row),
     needs: row.needs,
     // The executor maps its keys.

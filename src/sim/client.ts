@@ -36,8 +36,12 @@ export class SimClient {
     this.#env = env;
     this.#play = play;
     this.#socket = env.network.dial(host, port, () => {});
+    // The network may split a character.
+    const utf8 = new TextDecoder('utf-8', { ignoreBOM: true });
+    const decode = (bytes: Uint8Array) =>
+      protocol === 'line' ? utf8.decode(bytes, { stream: true }) : Buffer.from(bytes).toString('latin1');
     this.#socket.on({
-      data: (bytes) => this.#data(Buffer.from(bytes).toString(protocol === 'line' ? 'utf8' : 'latin1')),
+      data: (bytes) => this.#data(decode(bytes)),
       end: () => this.close(),
       drain: () => {},
       close: () => this.#lost(),

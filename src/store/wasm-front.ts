@@ -53,6 +53,7 @@ const BLOCK_HEADER = 16;
 /** As in assembly/front/output.ts. */
 const REQUEST_SEQUENCED = 1 << 31;
 const REQUEST_RAW = 1 << 30;
+const REQUEST_IN_TRANSACTION = 1 << 29;
 const SEQUENCE_BYTES = 28;
 export const giveUpReasons: readonly GiveUp[] = ['no-leader', 'timeout', 'stopping', 'disk-full', 'overloaded'];
 
@@ -476,7 +477,7 @@ function handRequest(sink: StoreSink, slot: number, memory: Latin1Buffer, start:
   const sequenced = (head & REQUEST_SEQUENCED) !== 0 ? sequenceAt(memory, start + 4) : undefined;
   const words: string[] = [];
   let at = start + 4 + (sequenced ? SEQUENCE_BYTES : 0);
-  const count = head & (REQUEST_RAW - 1);
+  const count = head & (REQUEST_IN_TRANSACTION - 1);
   const packed = count > maxWords ? { blocks: [Buffer.from(memory.subarray(at, stop))], count } : undefined;
   let text = '';
   let textAt = at;
@@ -490,7 +491,7 @@ function handRequest(sink: StoreSink, slot: number, memory: Latin1Buffer, start:
     words.push(text.slice(end - length - textAt, end - textAt));
     at += 4 + pad4(length);
   }
-  sink.request?.(slot, words, (head & REQUEST_RAW) !== 0, sequenced, packed);
+  sink.request?.(slot, words, (head & REQUEST_RAW) !== 0, sequenced, packed, (head & REQUEST_IN_TRANSACTION) !== 0);
 }
 
 function sequenceAt(memory: Buffer, at: number): Sequenced {

@@ -154,14 +154,19 @@ export class WasmKeys {
   }
 
   /** Copies a key, or as much of it as fits, to ARGS. Returns the number of bytes. */
-  private putKey(key: string): number {
+  putKey(key: string): number {
     const { bytes, argsAt } = this;
     if (key.length > SHORT_KEY_BYTES) return bytes.latin1Write(key, argsAt, MAX_STORED_KEY_BYTES);
     for (let at = 0; at < key.length; at++) bytes[argsAt + at] = key.charCodeAt(at);
     return key.length;
   }
 
-  private text(at: number, length: number): string {
+  putText(at: number, text: string): void {
+    if (at + text.length > this.bytes.length) this.bytes = latin1View(this.kernel.u8);
+    if (text !== '') this.bytes.latin1Write(text, at, text.length);
+  }
+
+  text(at: number, length: number): string {
     if (at + length > this.bytes.length) this.bytes = latin1View(this.kernel.u8);
     return this.bytes.latin1Slice(at, at + length);
   }

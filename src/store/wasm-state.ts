@@ -70,7 +70,7 @@ export class WasmState {
   private readonly snapshotWindow: number;
   private readonly snapshotDone: number;
   private readonly origin: Uint8Array;
-  private readonly published: WasmKeys;
+  readonly published: WasmKeys;
   private readonly guard = new SnapshotGuard();
   private readonly fronts = new Set<WasmFront>();
   private readonly pins = new Set<Pin>();

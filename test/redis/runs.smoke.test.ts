@@ -157,9 +157,8 @@ it.each([
   expect(replies()).toMatch(error);
 });
 
-it('refuses a line with a long value, in a transaction, or with SEQ while an older member is there', () => {
+it('refuses a line with a long value, or with SEQ while an older member is there', () => {
   const { replies } = connect('line', 5);
   expect(replies(`APPEND a ${'v'.repeat(2 ** 20 + 1)}`)).toMatch(/^ERR too-large value of 1048577 bytes/);
   expect(replies('SESSION', 'SEQ 1 DECR a')).toMatch(/\nERR unsupported a member/);
-  expect(replies('BEGIN', 'decr a')).toBe('OK\nERR in-transaction "DECR" cannot be used between BEGIN and COMMIT\n');
 });

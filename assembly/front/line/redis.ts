@@ -3,19 +3,20 @@
  * of docs/internals/protocol.md and hands them to the host, which answers in one line. Causes are as in commands.ts.
  */
 import { LARGE_VERSION } from '../../format';
-import { Cause, Connection, connIdle, connSlot, Flag } from '../conn';
+import { Cause, Connection, connIdle, connSlot, Flag, openTxn } from '../conn';
 import { front } from '../front';
 import { errorWord, tooLong, valueError } from '../input/arguments';
 import { Word } from '../input/word';
 import { allWordsBytes, putAllWords, word, wordCount } from '../input/words';
 import { rollbackMessage } from '../listing/listing';
 import { Msg } from '../messages';
-import { REQUEST_RAW, REQUEST_SEQUENCED, requestSpace, SEQUENCE_BYTES } from '../output';
+import { REQUEST_IN_TRANSACTION, REQUEST_RAW, REQUEST_SEQUENCED, requestSpace, SEQUENCE_BYTES } from '../output';
 import { RESP_BASE, refusalOf, refuseFor } from '../permissions';
 import { atomicInForce, replyWith, replyText, replyWithWord, refuseOldVersion, versionCause } from '../place';
 import { RedisCommand, RUN_OF_EXECUTOR } from '../redis/command';
 import { arityFits, indexOf, redisCommand } from '../redis/names';
 import { noteCommand } from '../tally';
+import { admitGrowth, LARGE_BYTES } from '../txn/pressure';
 import { versionInForce } from '../../apply/apply';
 
 export function commandNamed(w: Word): RedisCommand | null {
@@ -44,7 +45,10 @@ export function redisLine(c: Connection): u32 {
     return replyWithWord(c, Msg.SEQ_COMMAND, command.upperName, command.nameLength);
   }
   if ((c.flags & Flag.EXPIRED) != 0) return replyWith(c, rollbackMessage(c));
-  if (c.txn != null) return replyWithWord(c, Msg.NOT_IN_TRANSACTION, command.upperName, command.nameLength);
+  if (c.txn != null) {
+    if (isSequenced) return replyWith(c, Msg.SEQ_IN_TRANSACTION);
+    if (openTxn(c).bytes >= LARGE_BYTES && !admitGrowth(openTxn(c))) return Cause.BUDGET;
+  }
   if (isSequenced && c.session == 0) return replyWith(c, Msg.NO_SESSION);
   if (isSequenced && !atomicInForce()) return refuseOldVersion(c);
   return hostLine(c, longWord());
@@ -56,7 +60,6 @@ export function hostLine(c: Connection, long: Word | null): u32 {
     return versionCause(c) != Cause.NONE ? versionCause(c) : valueError(c, long);
   }
   if (!connIdle(c)) return Cause.IDLE;
-  c.flags |= Flag.CONTROL;
   sendToHost(c);
   return Cause.NONE;
 }
@@ -68,14 +71,21 @@ export function longWord(): Word | null {
 }
 
 export function sendToHost(c: Connection): void {
+  putAllWords(hostRequestSpace(c, wordCount(), allWordsBytes()));
+}
+
+/** Queues a request for the host, and holds the connection until its reply. Returns the address for its `n` words. */
+export function hostRequestSpace(c: Connection, n: u32, bytes: u32): usize {
   const before = front.seq != 0 ? SEQUENCE_BYTES : 0;
-  const marks = (before != 0 ? REQUEST_SEQUENCED : 0) | ((c.flags & Flag.RAW) != 0 ? REQUEST_RAW : 0);
-  const at = requestSpace(connSlot(c), wordCount() | marks, before + allWordsBytes());
+  let marks = (before != 0 ? REQUEST_SEQUENCED : 0) | ((c.flags & Flag.RAW) != 0 ? REQUEST_RAW : 0);
+  if (c.txn != null) marks |= REQUEST_IN_TRANSACTION;
+  c.flags |= Flag.CONTROL;
+  const at = requestSpace(connSlot(c), n | marks, before + bytes);
   if (before != 0) {
     store<f64>(at, <f64>c.session);
     store<f64>(at, <f64>front.seq, 8);
     store<f64>(at, <f64>front.seqFrom, 16);
     store<u32>(at, front.seqFlags, 24);
   }
-  putAllWords(at + before);
+  return at + before;
 }

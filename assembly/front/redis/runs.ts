@@ -38,7 +38,8 @@ const MAX_COMMANDS: u32 = 256;
  * run. Returns the address of the next command.
  */
 export function extendRun(c: Connection, first: usize, end: usize): usize {
-  if (notedCommand() < RESP_BASE || (c.flags & (Flag.MULTI | Flag.SUBSCRIBER)) != 0) return first;
+  // The commands that joined a run would execute outside the transaction.
+  if (c.txn != null || notedCommand() < RESP_BASE || (c.flags & (Flag.MULTI | Flag.SUBSCRIBER)) != 0) return first;
   const command = commandAtIndex(notedCommand() - RESP_BASE);
   const run: u32 = command.code == RespCmd.EXEC ? front.runOfExec : runOf(command);
   if (run == 0) return first;

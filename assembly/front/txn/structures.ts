@@ -38,7 +38,7 @@ export class Transaction {
   time: u64;
   /** Why it cannot write, as the number of a message; 0: it can. */
   readOnly: u32;
-  /** Buffer with its RANGEs, as operations; 0: none. */
+  /** Buffer with its RANGEs, and with the operations for a replay (hosted.ts); 0: none. */
   ranges: u32;
   rangesBytes: u32;
   rangesCapacity: u32;
@@ -50,6 +50,10 @@ export class Transaction {
   hasSnapshot: bool;
   /** It may grow although clients exceed their budget (pressure.ts). */
   mayOverdraw: bool;
+  hasListed: bool;
+  /** It has written with a command of the executor, or has read a hash whose fields can expire (hosted.ts). */
+  hasCommands: bool;
+  checksFields: bool;
   /** `fronts.keptBytes` at its BEGIN. */
   keptBefore: u64;
   /** When the node last withheld its input, ms. Such a wait does not count towards the idle timeout. */

@@ -11,6 +11,7 @@ import { DeadlineCondition, Op, OpFlag } from '../../format';
 import { front } from '../front';
 import { keyError, tooLong, valueError } from '../input/arguments';
 import { leaveGate } from './gates';
+import { commitByHost, needsReplay } from './hosted';
 import { equal, pad4 } from '../../memory/memory';
 import { Cmd, Msg } from '../messages';
 import { replyOver } from '../output';
@@ -26,7 +27,7 @@ import {
   addBytes, HAS_TTL, HAS_WRITE, IS_HEAD, KEEPS, checkCost, commandBegin, dropEntries, entry, countOnce, keptExpiry,
   noteCheck, noteDel, noteSet, putCommitBody, lookUpKey, reserveValue, seenDeadline, seenHead, seenLength,
   seenLive, seenTimeLeft, seenValue, ensureEntry, ttlBytes, txnDrop, txnOnlyDeletes, staysWithinLimit, writeCost,
-  txnWritesReserved, canRead, rollBack,
+  txnWritesReserved, canRead, rollBack, IS_REPLAYED, OWN_TYPE,
 } from './txn';
 import { putWord, word, wordCount } from '../input/words';
 import { F_SCRATCH, OWN } from '../../layout';
@@ -56,14 +57,14 @@ function answerWrite(c: Connection, applies: bool): u32 {
 }
 
 function seenCollection(txn: Transaction, e: TxnKey): bool {
-  return isCollection(seenHead(txn, e));
+  return (e.flags & OWN_TYPE) != 0 || isCollection(seenHead(txn, e));
 }
 
 /** Writes the value that the transaction sees as an outcome; nil for a collection. Returns 0, or else an error. */
 function putValueOutcome(o: usize, txn: Transaction, e: TxnKey): u32 {
   const head = seenHead(txn, e);
   if (isLarge(head)) return putJoined(o, head, txn.revision);
-  if (seenLive(e) && !head) putBytesAt(o, 0, seenValue(txn, e), seenLength(e));
+  if (seenLive(e) && !head && (e.flags & OWN_TYPE) == 0) putBytesAt(o, 0, seenValue(txn, e), seenLength(e));
   else putNil(o, 0);
   return 0;
 }
@@ -260,7 +261,7 @@ export function txnPersist(c: Connection, key: Word): u32 {
   if ((e.flags & HAS_WRITE) != 0) {
     if (applies) {
       addBytes(txn, 0, ttlBytes(e.flags));
-      e.flags &= ~(HAS_TTL | KEEPS);
+      e.flags &= ~(HAS_TTL | KEEPS | IS_REPLAYED);
     }
   } else {
     const value = applies ? seenValue(txn, e) : 0;
@@ -293,7 +294,7 @@ export function txnExpire(c: Connection, key: Word, ms: u64, condition: u32): u3
     const removed = ttlBytes(e.flags);
     if (!staysWithinLimit(txn, TTL_BYTES, removed)) return refuse(c, txn, kept, Msg.TRANSACTION_TOO_LARGE);
     addBytes(txn, TTL_BYTES, removed);
-    e.flags = (e.flags & ~KEEPS) | HAS_TTL;
+    e.flags = (e.flags & ~(KEEPS | IS_REPLAYED)) | HAS_TTL;
     e.ttl = ms;
   } else {
     const value = applies ? seenValue(txn, e) : 0;
@@ -420,7 +421,9 @@ export function txnCommit(c: Connection): u32 {
     if (tooLong(word(2), front.maxKey)) return commitRefused(c, keyError(c, word(2)));
     if (tooLong(word(3), front.maxValue)) return commitRefused(c, valueError(c, word(3)));
     if (!atomicInForce()) return commitRefused(c, refuseOldVersion(c));
-  } else if (!writes && sequenceBytes() == 0) {
+  }
+  if (needsReplay(txn)) return commitByHost(c, isGuarded);
+  if (!isGuarded && !writes && sequenceBytes() == 0) {
     txnDrop(c);
     leaveGate(c);
     return replyDone(c);

@@ -89,7 +89,7 @@ function xadd(keyspace: Keyspace, args: readonly string[], isHeard: boolean): Re
   const { lastId } = stream;
   if (lastId === maxId)
     return new Failure('ERR The stream has exhausted the last possible ID, unable to add more items');
-  let id = given ?? nextId(lastId, keyspace.wallTime);
+  let id = given ?? nextId(lastId, keyspace.streamTime);
   if (lacksSequence && id <= lastId && increment(lastId).startsWith(id.slice(0, 8))) id = increment(lastId);
   if (id <= lastId)
     return new Failure('ERR The ID specified in XADD is equal or smaller than the target stream top item');

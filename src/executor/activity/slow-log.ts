@@ -33,6 +33,7 @@ function summaryOf(part: Part): string {
 }
 
 function argsOf({ program, sent, bulk }: Call): readonly string[] {
+  if ('operations' in program) return ['COMMIT'];
   if ('parts' in program) {
     const count = bulk?.isPart?.reduce((sum, isPart) => sum + isPart, 0) ?? program.parts.length;
     return excerptOf(['EXEC', ...program.parts.slice(0, size.args).map(summaryOf)], size, 1 + count);

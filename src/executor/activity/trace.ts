@@ -26,7 +26,7 @@ export interface LongReport {
 
 /** The name of the command that has made a call. */
 export function commandOf({ program, sent }: Call): string {
-  if ('parts' in program) return 'exec';
+  if ('parts' in program) return 'operations' in program ? 'commit' : 'exec';
   return commandNamed(sent?.args[0] ?? ('source' in program ? 'eval' : program[0]!))!.name;
 }
 

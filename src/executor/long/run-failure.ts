@@ -15,7 +15,7 @@ export class RunFailure extends Failure {
 
   /** The error as the reply to this program. */
   of(program: Program): Failure {
-    const code = 'parts' in program && this.code === 'ERR' ? 'EXECABORT' : this.code;
+    const code = 'parts' in program && !('operations' in program) && this.code === 'ERR' ? 'EXECABORT' : this.code;
     return new Failure(`${code} ${this.#reason(Array.isArray(program) ? 'command' : 'script')}; nothing was done`);
   }
 }

@@ -61,7 +61,14 @@ export class Serving implements StoreSink {
     this.#events.add(kind, slot, arg);
   }
 
-  request(slot: number, args: readonly string[], isRaw: boolean, sequenced?: Sequenced, packed?: Packed): void {
+  request(
+    slot: number,
+    args: readonly string[],
+    isRaw: boolean,
+    sequenced?: Sequenced,
+    packed?: Packed,
+    inTransaction?: boolean,
+  ): void {
     const connection = this.#node.connections.bySlot[slot];
     const client = connection?.client;
     if (!client) return;
@@ -72,7 +79,7 @@ export class Serving implements StoreSink {
     client.isRaw = isRaw;
     if (this.#runs.at(-1)?.client !== client)
       this.event(StoreEvent.request, slot, this.#runs.push({ client, requests: [] }) - 1);
-    this.#runs.at(-1)!.requests.push({ args, sequenced, packed });
+    this.#runs.at(-1)!.requests.push({ args, sequenced, packed, inTransaction });
   }
 
   large(slot: number, what: LargeInput, bytes: Buffer): void {

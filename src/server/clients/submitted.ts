@@ -29,6 +29,7 @@ export function answerRun(node: Node, { client, requests, large }: SubmittedRun)
 }
 
 function needsExecutor(requests: readonly Submitted[]): boolean {
+  if (requests[0]!.inTransaction) return true;
   const row = redisRows.get(requests[0]!.args[0]!.toLowerCase())!;
   if (row.needs === 'publish') return !requests.every(({ args }) => isMessage(args));
   return isExecutable(row) || row.name === 'exec';

@@ -1,0 +1,218 @@
+/**
+ * The part of a transaction that serves the executor's commands (src/executor/transactions/). The transaction stays the
+ * only owner of its state, so its limit, its idle timeout and memory pressure cover these commands too.
+ *
+ * Heads of collections are writes like any other. Their pages are entries in a second namespace, with neither a check
+ * nor a write. What the leader has to repeat at COMMIT is appended to the buffer of RANGEs, as operations.
+ *
+ * Invariant: such an operation never reaches the log. A transaction that has one either commits through the host
+ * (`needsReplay`), or writes nothing.
+ *
+ * The host passes a key at ARGS_BASE, and gets results at F_ARGS.
+ */
+import { Cause, conn, Connection, connIdle, Flag, openTxn } from '../conn';
+import { ReplayOp } from '../../format';
+import { HEAD } from '../../apply/validate';
+import { putWord, word } from '../input/words';
+import { ARGS_BASE, F_ARGS, OWN } from '../../layout';
+import { hostRequestSpace } from '../line/redis';
+import { rollbackMessage } from '../listing/listing';
+import { pad4 } from '../../memory/memory';
+import { Msg } from '../messages';
+import { putOperation, putPadding } from '../operation';
+import { stableHash } from '../../table/hash';
+import { findAt } from '../../table/version';
+import { noteApplied, noteLoss } from './gates';
+import { Transaction, TxnKey } from './structures';
+import {
+  addBytes, checkCost, ensureEntry, entry, entryKey, findEntry, HAS_CHECK, HAS_WRITE, IS_DEL, IS_PAGE, IS_REPLAYED,
+  IS_WAIVED, KEEPS, noteCheck, noteDel, noteSet, putWrite, rangeSpace, reserveValue, rollBack, staysWithinLimit,
+  txnDrop, txnUsed, TYPE_SHIFT, writeCost,
+} from './txn';
+
+/** Gives a page another hash than a key with the same bytes, so that the two never match. */
+const PAGE_SALT: u32 = 0x9e3779b9;
+const REVISION_BYTES: u32 = 8;
+
+/** Describes the connection's transaction. Returns 0, or the message that says why it has ended. */
+export function txnOpen(slot: u32): u32 {
+  const c = conn(slot);
+  if (c.txn != null && !openTxn(c).hasSnapshot) rollBack(openTxn(c), Flag.BROKEN);
+  if (c.txn == null) return rollbackMessage(c);
+  const txn = openTxn(c);
+  txnUsed(txn);
+  store<f64>(OWN, <f64>txn.revision, F_ARGS);
+  store<f64>(OWN, <f64>txn.time, F_ARGS + 8);
+  return 0;
+}
+
+/** Describes the transaction's own write of a key or page, and returns its flags. 0: there is none. */
+export function txnFind(slot: u32, length: u32, isPage: bool): u32 {
+  const txn = openTxn(conn(slot));
+  const e = ownWrite(txn, length, isPage);
+  if (e == null) return 0;
+  store<f64>(OWN, <f64>e.ttl, F_ARGS);
+  store<u32>(OWN, txn.arena + e.value, F_ARGS + 8);
+  store<u32>(OWN, e.valueBytes, F_ARGS + 12);
+  return e.flags;
+}
+
+function ownWrite(txn: Transaction, length: u32, isPage: bool): TxnKey | null {
+  const i = findEntry(txn, <u32>stableHash(ARGS_BASE, length) ^ (isPage ? PAGE_SALT : 0), ARGS_BASE, length);
+  return i >= 0 && (entry(txn, i).flags & (HAS_WRITE | IS_PAGE)) != 0 ? entry(txn, i) : null;
+}
+
+/** Returns 0 if the transaction can take a command that adds at most `bytes`, and otherwise a message. */
+export function txnAdmit(slot: u32, bytes: u32, writes: bool): u32 {
+  const txn = openTxn(conn(slot));
+  if (writes && txn.readOnly != 0) return txn.readOnly;
+  return staysWithinLimit(txn, bytes, 0) ? 0 : Msg.TRANSACTION_TOO_LARGE;
+}
+
+/** Part of the command may be recorded already, so the transaction cannot go on. Returns 0. */
+function outOfMemory(txn: Transaction): u32 {
+  rollBack(txn, Flag.BROKEN);
+  return 0;
+}
+
+/** Makes the transaction depend on a key. Like the functions below, it returns 0 after `outOfMemory`. */
+export function txnCheck(slot: u32, length: u32, mayWaive: bool): u32 {
+  const txn = openTxn(conn(slot));
+  const i = ensureEntry(txn, ARGS_BASE, length);
+  if (i < 0) return outOfMemory(txn);
+  const e = entry(txn, i);
+  if ((e.flags & (HAS_CHECK | HAS_WRITE)) == 0) {
+    addBytes(txn, checkCost(e), 0);
+    e.record = findAt(ARGS_BASE, length, 0, txn.revision, txn.time);
+    noteCheck(txn, i);
+    e.flags |= IS_WAIVED;
+  }
+  if (!mayWaive) e.flags &= ~IS_WAIVED;
+  return 1;
+}
+
+function operationSpace(txn: Transaction, bytes: u32): usize {
+  const at = rangeSpace(txn, bytes);
+  if (at == 0) return outOfMemory(txn);
+  txn.rangesBytes += bytes;
+  addBytes(txn, bytes, 0);
+  return at;
+}
+
+/** Makes the leader repeat the kernel's write of a key, if there is one, before the next command. */
+export function txnReplayWrite(slot: u32, length: u32): u32 {
+  const txn = openTxn(conn(slot));
+  const e = ownWrite(txn, length, false);
+  if (e == null || (e.flags & IS_REPLAYED) != 0) return 1;
+  const at = operationSpace(txn, writeCost(e));
+  if (at == 0) return 0;
+  putWrite(at, txn, e);
+  e.flags |= IS_REPLAYED;
+  return 1;
+}
+
+/** Adds a `ReplayOp`. Returns the address for its `bytes` bytes of data. */
+export function txnAddOperation(slot: u32, code: u32, length: u32, bytes: u32): u32 {
+  const txn = openTxn(conn(slot));
+  const at = operationSpace(txn, HEAD + pad4(length + bytes));
+  if (at == 0) return 0;
+  if (code == ReplayOp.COMMAND) txn.hasCommands = true;
+  else txn.checksFields = true;
+  const key = putOperation(at, code, 0, length, bytes);
+  memory.copy(key, ARGS_BASE, length);
+  putPadding(key + length + bytes);
+  return <u32>key + length;
+}
+
+/** Writes a key for the transaction's later reads; `bytes` < 0 deletes it. Returns the address for the value. */
+export function txnPutKey(slot: u32, length: u32, bytes: i32, type: u32, deadline: f64): u32 {
+  const txn = openTxn(conn(slot));
+  const i = ensureEntry(txn, ARGS_BASE, length);
+  if (i < 0 || !reserveValue(txn, i, max(bytes, 0))) return outOfMemory(txn);
+  const e = entry(txn, i);
+  const waived = e.flags & IS_WAIVED;
+  addBytes(txn, HEAD + pad4(length + max(bytes, 0)), writeCost(e));
+  if (bytes < 0) noteDel(txn, i);
+  else noteSet(txn, i, bytes, deadline == 0 ? 0 : KEEPS, <u64>deadline);
+  e.flags |= waived | IS_REPLAYED | (bytes < 0 ? 0 : type << TYPE_SHIFT);
+  return txn.arena + e.value;
+}
+
+/** As `txnPutKey`, for a page. */
+export function txnPutPage(slot: u32, length: u32, bytes: i32): u32 {
+  const txn = openTxn(conn(slot));
+  const i = ensureEntry(txn, ARGS_BASE, length, PAGE_SALT);
+  if (i < 0 || !reserveValue(txn, i, max(bytes, 0))) return outOfMemory(txn);
+  const e = entry(txn, i);
+  addBytes(txn, HEAD + pad4(length + max(bytes, 0)), e.flags == 0 ? 0 : HEAD + pad4(length + e.valueBytes));
+  e.flags = bytes < 0 ? IS_PAGE | IS_DEL : IS_PAGE;
+  e.valueBytes = max(bytes, 0);
+  return txn.arena + e.value;
+}
+
+// ---- COMMIT
+
+export function needsReplay(txn: Transaction): bool {
+  return txn.hasCommands || (txn.checksFields && txn.writeCount != 0);
+}
+
+/** Ends the transaction, and hands the host a request of two arguments: COMMIT, and the operations to replay. */
+export function commitByHost(c: Connection, isGuarded: bool): u32 {
+  if (!connIdle(c)) return Cause.IDLE;
+  const txn = openTxn(c);
+  const name = word(0);
+  const bytes = (isGuarded ? HEAD + pad4(word(2).length + word(3).length) : 0) + replayBytes(txn);
+  // `putPadding` writes four bytes.
+  let at = hostRequestSpace(c, 2, 4 + pad4(name.length) + 4 + bytes + 4);
+  store<u32>(at, name.length);
+  at = putPadding(putWord(at + 4, name));
+  store<u32>(at, bytes);
+  at += 4;
+  if (isGuarded) {
+    at = putOperation(at, ReplayOp.GUARD, 0, word(2).length, word(3).length);
+    at = putPadding(putWord(putWord(at, word(2)), word(3)));
+  }
+  putReplay(at, txn);
+  txnDrop(c);
+  return Cause.NONE;
+}
+
+/** A listing may have shown whether a waived key exists. */
+function isChecked(txn: Transaction, e: TxnKey): bool {
+  return (e.flags & IS_WAIVED) == 0 || txn.hasListed;
+}
+
+function replayBytes(txn: Transaction): u32 {
+  let bytes = txn.rangesBytes;
+  for (let i: u32 = 0; i < txn.entryCount; i++) {
+    const e = entry(txn, i);
+    if ((e.flags & HAS_CHECK) != 0 && isChecked(txn, e)) bytes += HEAD + pad4(e.keyBytes + REVISION_BYTES);
+    if ((e.flags & IS_REPLAYED) == 0) bytes += writeCost(e);
+  }
+  return bytes;
+}
+
+function putReplay(start: usize, txn: Transaction): void {
+  let at = start;
+  for (let i = txn.firstCheck; i != 0; i = entry(txn, i - 1).nextCheck) {
+    const e = entry(txn, i - 1);
+    if (!isChecked(txn, e)) continue;
+    at = putOperation(at, ReplayOp.CHECK, 0, e.keyBytes, REVISION_BYTES);
+    memory.copy(at, entryKey(txn, e), e.keyBytes);
+    store<f64>(at + e.keyBytes, <f64>e.revision);
+    at = putPadding(at + e.keyBytes + REVISION_BYTES);
+  }
+  memory.copy(at, txn.ranges, txn.rangesBytes);
+  at += txn.rangesBytes;
+  for (let i = txn.firstWrite; i != 0; i = entry(txn, i - 1).nextWrite) {
+    const e = entry(txn, i - 1);
+    if ((e.flags & IS_REPLAYED) == 0) at = putWrite(at, txn, e);
+  }
+}
+
+/** Tells the contention queues that a COMMIT has its reply. `conflictLength` < 0: it was no conflict. */
+export function txnDecided(slot: u32, conflictLength: i32): void {
+  const c = conn(slot);
+  if (conflictLength >= 0) noteLoss(c, ARGS_BASE, conflictLength);
+  if (c.gate != 0) noteApplied(c);
+}

@@ -1,0 +1,146 @@
+/**
+ * One command of the executor between BEGIN and COMMIT. It runs on the snapshot and the own writes of the kernel's
+ * transaction, and leaves its effects there for later reads. A write is also recorded for the leader (replay.ts).
+ *
+ * Invariant: each reply also holds at the commit. A write on one collection is checked only by its reply, so writes to
+ * different fields do not conflict, nor do appends. All other commands check the revisions of the keys they have read.
+ */
+
+import { Contents } from '../../commands/collections/collection.js';
+import { hasDeadlines } from '../../commands/fields/deadlines.js';
+import {
+  type Allowed,
+  type Answers,
+  type Changes,
+  Keyspace,
+  type Source,
+  type Stored,
+  type Surroundings,
+} from '../../commands/keyspace.js';
+import { lineReply } from '../../commands/replies/line-reply.js';
+import { Failure, type Reply } from '../../commands/replies/reply.js';
+import { seeded } from '../../commands/scripts/seeded.js';
+import { commandNamed, subcommandNamed } from '../../commands/table/lookup.js';
+import { ReplayOp } from '../../format/format.js';
+import { isString, ValueType } from '../../store/collections.js';
+import { entryOverheadBytes, type WasmTransaction } from '../../store/wasm-transaction.js';
+import type { Args } from '../calls.js';
+import type { Client } from '../client.js';
+import type { Cost } from '../request.js';
+import { noChanges, type RunClock } from '../run-request.js';
+import { runCall, Slice } from '../slice.js';
+import { encodeCommand, visibleReply } from './replay.js';
+
+export const tooLarge =
+  'ERR too-large in a transaction, one command may read about 100,000 elements or 8 MiB, and write about 10,000 ' +
+  'elements or a string of 1 MiB; this command was not added to it: use less data in each command, or a script';
+
+const cannotList = (): never => {
+  throw new Error('transaction: a command lists keys');
+};
+
+export interface CommandContext {
+  readonly transaction: WasmTransaction;
+  readonly client: Client;
+  readonly permissions: Allowed;
+  readonly now: Surroundings;
+  readonly clock: RunClock;
+  readonly answers: Answers | undefined;
+}
+
+/** A command that has run, and has left no trace yet. */
+export interface PendingCommand {
+  /** Without its newline. */
+  readonly line: string;
+  readonly cost?: Cost | undefined;
+  /** Adds the command to the transaction. Returns the error line if that cannot take it. May throw RolledBack. */
+  record?(): string | undefined;
+}
+
+export function runInTransaction(
+  args: Args,
+  context: CommandContext,
+): PendingCommand | { readonly serverCalls: readonly string[] } {
+  const { transaction, client, permissions, now, clock, answers } = context;
+  /** The keys that the command has looked up, which include all that it has written. */
+  const seen = new Map<string, Stored | undefined>();
+  const source: Source = {
+    read: (key) => seen.set(key, transaction.read(key)).get(key),
+    page: (key) => transaction.page(key),
+    keys: cannotList,
+    count: cannotList,
+  };
+  const [seed, { logTime }] = [now.random.float(), transaction];
+  const wallTime = now.wallTime - (now.logTime - logTime);
+  const keyspace = new Keyspace(source, { ...now, logTime, wallTime, random: seeded(seed) });
+  keyspace.allowsOptionalWrites = true;
+  // A run that takes no CPU time is never late, so only its steps can make it too large.
+  const slice = new Slice({ monotonic: () => clock.monotonic(), cpu: () => 0 });
+  // As in an EXEC, a blocking command replies at once.
+  const ran = runCall({ program: { parts: [args] }, database: client.database, answers }, permissions, keyspace, slice);
+  if ('stop' in ran) return ran.stop === 'asks' ? { serverCalls: ran.details } : { line: tooLarge };
+  const reply = visibleReply(args[0]!, Array.isArray(ran.reply) ? (ran.reply[0] as Reply) : ran.reply);
+  const line = lineReply(reply, client.isRaw, true);
+  const isWrite = writes(args) && (ran.changes.effects.length > 0 || !(reply instanceof Failure));
+  // A read may delete expired fields, which the next command finds expired just as well.
+  const changes = isWrite ? ran.changes : noChanges;
+  const writesLarge = changes.effects.some(({ value, type }) => value !== null && type === ValueType.largeString);
+  if (writesLarge || line.startsWith('ERR too-large reply')) return { line: tooLarge };
+  const command = isWrite ? encodeCommand({ seed, date: keyspace.wallTime, reply, args }) : undefined;
+  const mayWaive = isWrite && seen.size === 1 && hasOnlyCollections(seen, changes);
+  const expiring = mayWaive ? [] : [...seen].filter(([, item]) => hasFieldTtls(keyspace, item)).map(([key]) => key);
+  const use = { keys: [...seen.keys()], mayWaive, expiring, command, changes };
+  return { line, cost: ran.cost, record: () => record(transaction, use) };
+}
+
+const writes = (args: Args): boolean => {
+  const row = commandNamed(args[0]!)!;
+  return (row.subcommands.length > 0 ? subcommandNamed(args) : row)?.flags.includes('write') ?? false;
+};
+
+const hasOnlyCollections = (seen: ReadonlyMap<string, Stored | undefined>, { effects }: Changes): boolean =>
+  [...seen.values()].every((item) => !item || !isString(item.type)) &&
+  effects.every(({ value, type }) => value === null || !isString(type));
+
+const hasFieldTtls = (keyspace: Keyspace, item: Stored | undefined): boolean =>
+  item?.type === ValueType.hash && hasDeadlines(new Contents(keyspace, item.value));
+
+/** What a command adds to its transaction. */
+interface Use {
+  readonly keys: readonly string[];
+  readonly mayWaive: boolean;
+  /** The hashes with field TTLs among the checked keys. */
+  readonly expiring: readonly string[];
+  /** Undefined for a read. */
+  readonly command: string | undefined;
+  readonly changes: Changes;
+}
+
+function record(transaction: WasmTransaction, use: Use): string | undefined {
+  const { keys, mayWaive, expiring, command, changes } = use;
+  const refusal = transaction.refusal(bytesOf(transaction, use), command !== undefined);
+  if (refusal) return refusal;
+  for (const key of keys) transaction.check(key, mayWaive);
+  for (const key of expiring) transaction.addOperation(ReplayOp.fields, key, String(transaction.logTime));
+  if (command === undefined) return undefined;
+  for (const key of keys) transaction.replayWrite(key);
+  transaction.addOperation(ReplayOp.command, '', command);
+  for (const { key, value, type, deadline } of changes.effects) transaction.putKey(key, value, type, deadline);
+  for (const { key, value } of changes.pages) transaction.putPage(key, value);
+  return undefined;
+}
+
+/** An upper bound for what `record` adds. */
+function bytesOf(transaction: WasmTransaction, { keys, expiring, command, changes }: Use): number {
+  let bytes = 0;
+  for (const key of keys) bytes += entryOverheadBytes + key.length;
+  for (const key of expiring) bytes += 2 * entryOverheadBytes + key.length;
+  if (command === undefined) return bytes;
+  for (const key of keys) bytes += transaction.ownBytes(key, false).unreplayed;
+  for (const written of [changes.effects, changes.pages])
+    for (const { key, value } of written) {
+      const { replaced } = transaction.ownBytes(key, written === changes.pages);
+      bytes += entryOverheadBytes + key.length + (value?.length ?? 0) - replaced;
+    }
+  return bytes + entryOverheadBytes + command.length;
+}

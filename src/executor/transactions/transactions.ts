@@ -1,0 +1,84 @@
+/**
+ * The requests that the kernel hands over from an interactive transaction: the commands that it lacks (command.ts), and
+ * the COMMIT of a transaction that has written with them (replay.ts). The executor keeps nothing between two of them.
+ */
+
+import type { Answers, Surroundings } from '../../commands/keyspace.js';
+import { budgetedBytes } from '../../commands/replies/chunks.js';
+import { commandNamed } from '../../commands/table/lookup.js';
+import { worksInTransaction } from '../../protocol/line-commands.js';
+import { defaultLimits } from '../../store/store.js';
+import { Texts } from '../../store/texts.js';
+import { RolledBack } from '../../store/wasm-transaction.js';
+import { CallQueue } from '../call-queue.js';
+import type { Client, Submitted } from '../client.js';
+import type { Executor } from '../executor.js';
+import { encodeReply } from '../replies.js';
+import type { Slice } from '../slice.js';
+import { refusalAt } from '../versions.js';
+import { runInTransaction, tooLarge } from './command.js';
+
+const texts = new Texts(defaultLimits);
+
+/** What release 0.7 replies to a replay, and what a client is told instead. */
+const unknownToLeader = 'ERR failed Unknown Redis command called from script\n';
+const needsUpgrade =
+  'ERR unsupported the leader runs an older release, whose transactions cover only strings; nothing was written: ' +
+  'finish the upgrade of all members\n';
+
+/** Resolves with the line of the reply. */
+export function answerInTransaction(executor: Executor, client: Client, request: Submitted): Promise<string> {
+  return /^commit$/i.test(request.args[0]!) ? commit(executor, client, request) : command(executor, client, request);
+}
+
+async function command(executor: Executor, client: Client, sent: Submitted): Promise<string> {
+  const { replica, reading, server } = executor;
+  const { args, packed } = sent;
+  const row = commandNamed(args[0]!)!;
+  if (!worksInTransaction(row)) return `${texts.word('notInTransaction', row.name.toUpperCase())}\n`;
+  if (packed) return `${tooLarge}\n`;
+  const tooNew = refusalAt(replica.versions, { program: args });
+  if (tooNew) throw tooNew;
+  // A scan may need a cursor that another node has given out.
+  for (let answers: Answers | undefined; ; ) {
+    const outcome = await reading.whenSpace((now, slice) => attempt(executor, client, { sent, answers, now, slice }));
+    if (typeof outcome === 'string') return `${outcome}\n`;
+    answers = await server.resolveServerCalls(outcome.serverCalls, answers);
+  }
+}
+
+interface Attempt {
+  readonly sent: Submitted;
+  readonly answers: Answers | undefined;
+  readonly now: Surroundings;
+  readonly slice: Slice;
+}
+
+/** Returns the line of the reply, or what the command has to wait for. Then it has left no trace. */
+function attempt({ replica, activity, server }: Executor, client: Client, { sent, answers, now, slice }: Attempt) {
+  const transaction = server.connections.transactionOf(client);
+  if (typeof transaction === 'string') return transaction;
+  const [permissions, clock] = [replica.users.permissionsOf(client.identity), replica.workClock];
+  const pending = runInTransaction(sent.args, { transaction, client, permissions, now, clock, answers });
+  if ('serverCalls' in pending) return pending;
+  const { line, cost } = pending;
+  slice.count(line.length >> 2);
+  const pool = line.length >= budgetedBytes && server.connections.memory.poolOfReply(line.length);
+  if (pool && !pool.hasSpace()) return pool;
+  activity.ran(client, { program: sent.args, sent }, cost);
+  try {
+    return pending.record?.() ?? line;
+  } catch (error) {
+    if (error instanceof RolledBack) return texts.fixed.transactionBroken;
+    throw error;
+  }
+}
+
+/** The kernel has ended the transaction, and has put its operations into the request. */
+async function commit(executor: Executor, client: Client, { args, sequenced }: Submitted): Promise<string> {
+  const call = { program: { parts: [], operations: args[1]! } as const, database: client.database, sequenced };
+  const { replies, isEncoded } = await new CallQueue(executor, client, [call], client).complete();
+  const line = (isEncoded ? replies[0] : encodeReply(client, replies[0]!)) as string;
+  executor.server.connections.transactionDecided(client, /^ERR conflict key (.*)/.exec(line)?.[1]);
+  return line === unknownToLeader ? needsUpgrade : line;
+}

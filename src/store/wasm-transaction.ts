@@ -1,0 +1,121 @@
+/** A connection's open transaction, for the executor's commands (assembly/front/txn/hosted.ts). */
+
+import { HEAD_BYTES, OpFlag, type ReplayOp } from '../format/format.js';
+import type { Kernel } from '../kernel/kernel.js';
+import { Kind, type ValueType } from './collections.js';
+import type { Found } from './store.js';
+import type { WasmKeys } from './wasm-keys.js';
+
+/** The flags of an entry, as assembly/front/txn/txn.ts has them. */
+const IS_DEL = 4;
+const IS_REPLAYED = 128;
+const TYPE_SHIFT = 9;
+
+/** The revision of an own write. 0 would mean that the key is absent. */
+const uncommitted = -1;
+
+/** The kernel had no memory, and has rolled the transaction back. */
+export class RolledBack extends Error {}
+
+/** The most that an entry or an operation takes of a transaction's limit, beside its key and value. */
+export const entryOverheadBytes = 2 * HEAD_BYTES;
+
+/** An object is valid only until the kernel next parses or applies. Keys are stored keys. */
+export class WasmTransaction {
+  /** The log time of its snapshot. */
+  readonly logTime: number;
+  readonly #revision: number;
+  readonly #kernel: Kernel;
+  readonly #keys: WasmKeys;
+  readonly #slot: number;
+  readonly #resultsAt: number;
+  readonly #messageOf: (message: number) => string;
+
+  /** To be called directly after `txnOpen`. */
+  constructor(kernel: Kernel, keys: WasmKeys, slot: number, messageOf: (message: number) => string) {
+    this.#kernel = kernel;
+    this.#keys = keys;
+    this.#slot = slot;
+    this.#messageOf = messageOf;
+    this.#resultsAt = kernel.own + kernel.constant('F_ARGS');
+    this.#revision = kernel.f64[this.#resultsAt / 8]!;
+    this.logTime = kernel.f64[this.#resultsAt / 8 + 1]!;
+  }
+
+  /** What the transaction sees: its own write, or the snapshot. */
+  read(key: string): Found | undefined {
+    const flags = this.#find(key, false);
+    if (flags === 0) return this.#atBegin(key, 0, this.logTime);
+    if (flags & IS_DEL) return undefined;
+    const [time, value] = [this.#kernel.f64[this.#resultsAt / 8]!, this.#foundValue()];
+    const deadline = flags & OpFlag.ttl ? this.logTime + time : flags & OpFlag.keep ? time : 0;
+    const type = flags & OpFlag.keepType ? this.#atBegin(key, 0, this.logTime)!.type : flags >> TYPE_SHIFT;
+    return { value, type: type as ValueType, deadline, revision: uncommitted };
+  }
+
+  page(key: string): string | undefined {
+    const flags = this.#find(key, true);
+    if (flags === 0) return this.#atBegin(key, Kind.page, 0)?.value;
+    return flags & IS_DEL ? undefined : this.#foundValue();
+  }
+
+  /** The bytes that `replayWrite` would add, and those of the own write that a new one would replace. */
+  ownBytes(key: string, isPage: boolean): { readonly unreplayed: number; readonly replaced: number } {
+    const flags = this.#find(key, isPage);
+    const bytes = flags === 0 ? 0 : key.length + this.#kernel.u32[this.#resultsAt / 4 + 3]!;
+    return { unreplayed: flags === 0 || flags & IS_REPLAYED ? 0 : bytes + entryOverheadBytes, replaced: bytes };
+  }
+
+  /** The error line for a command that would add so many bytes, if the transaction cannot take it. */
+  refusal(bytes: number, writes: boolean): string | undefined {
+    const message = this.#kernel.exports.txnAdmit!(this.#slot, Math.min(Math.max(bytes, 0), 2 ** 30), Number(writes));
+    return message === 0 ? undefined : this.#messageOf(message);
+  }
+
+  // The following methods may throw RolledBack.
+
+  /** Makes the COMMIT depend on the key's revision. With `mayWaive`, it does so only if another command reads it. */
+  check(key: string, mayWaive: boolean): void {
+    checked(this.#kernel.exports.txnCheck!(this.#slot, this.#keys.putKey(key), Number(mayWaive)));
+  }
+
+  /** Makes the leader repeat the kernel's write of this key before the next command. */
+  replayWrite(key: string): void {
+    checked(this.#kernel.exports.txnReplayWrite!(this.#slot, this.#keys.putKey(key)));
+  }
+
+  addOperation(code: (typeof ReplayOp)['command' | 'fields'], key: string, data: string): void {
+    const at = this.#kernel.exports.txnAddOperation!(this.#slot, code, this.#keys.putKey(key), data.length);
+    this.#keys.putText(checked(at), data);
+  }
+
+  /** null deletes the key. */
+  putKey(key: string, value: string | null, type: ValueType, deadline: number): void {
+    const at = this.#kernel.exports.txnPutKey!(this.#slot, this.#keys.putKey(key), value?.length ?? -1, type, deadline);
+    this.#keys.putText(checked(at), value ?? '');
+  }
+
+  putPage(key: string, value: string | null): void {
+    const at = this.#kernel.exports.txnPutPage!(this.#slot, this.#keys.putKey(key), value?.length ?? -1);
+    this.#keys.putText(checked(at), value ?? '');
+  }
+
+  #find(key: string, isPage: boolean): number {
+    return this.#kernel.exports.txnFind!(this.#slot, this.#keys.putKey(key), Number(isPage));
+  }
+
+  #foundValue(): string {
+    const { u32 } = this.#kernel;
+    return this.#keys.text(u32[this.#resultsAt / 4 + 2]!, u32[this.#resultsAt / 4 + 3]!);
+  }
+
+  #atBegin(key: string, kind: number, time: number): Found | undefined {
+    // To `read`, revision 0 means the published state, while to a transaction it means the empty one.
+    return this.#revision === 0 ? undefined : this.#keys.read(key, kind, time, this.#revision);
+  }
+}
+
+function checked(result: number): number {
+  if (result === 0) throw new RolledBack();
+  return result >>> 0;
+}

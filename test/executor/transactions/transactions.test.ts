@@ -1,0 +1,255 @@
+/** Collections between BEGIN and COMMIT, on a simulated cluster. */
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { FieldExpiry } from '../../../src/executor/fields/expiry.js';
+import { scriptTask } from '../../../src/executor/long/task.js';
+import type { Node } from '../../../src/server/node.js';
+import { RawClient } from '../../server/clients/raw-client.js';
+import { start } from './support.js';
+
+const MIB = 1024 ** 2;
+const conflictOn = (key: string) => `ERR conflict key "${key}" has changed since BEGIN; nothing was written`;
+const numbered = (count: number, make: (n: number) => string, from = 0): string[] =>
+  Array.from({ length: count }, (_, n) => make(from + n));
+
+it('a transaction sees its snapshot and its own writes, which others see only after the commit', async () => {
+  const { cluster, a, b } = await start('isolation');
+  await b('SET stock 5', `RPUSH long ${numbered(5_000, (n) => `element-${n}`).join(' ')}`);
+  await a('BEGIN');
+  expect(await a('INCR stock -1', 'HSET orders 1 x', 'SET s v', 'RPUSH out m', 'EXPIRE out 90', 'APPEND s w')).toEqual([
+    '(integer) 4',
+    '(integer) 1',
+    'OK',
+    'QUEUED',
+    '(integer) 1',
+    '(integer) 2',
+  ]);
+  expect(await a('KEYS o', 'GET s', 'LLEN out')).toEqual(['["orders","out"]', '"vw"', '(integer) 1']);
+  expect(await b('EXISTS orders out s')).toEqual(['(integer) 0']);
+  await cluster.sleep(5_000);
+  expect(await a('COMMIT', 'HGET orders 1', 'GET s', 'TTL out')).toEqual(['OK', '"x"', '"vw"', '(integer) 90']);
+  await a('BEGIN');
+  await b('DEL long');
+  await cluster.sleep(1_000);
+  expect(await a('LINDEX long 2500', 'COMMIT')).toEqual(['"element-2500"', 'OK']);
+});
+
+it('the second of two concurrent transactions conflicts only if one of its replies would change', async () => {
+  const { a, b } = await start('conflicts');
+  const cases: readonly (readonly [first: string, second: string, conflict?: string])[] = [
+    ['RPUSH q a; XADD x * f a; HSET h a 1', 'RPUSH q b; XADD x * f b; HSET h b 1'],
+    ['RPUSH q a', 'LPOP q'],
+    ['LPOP q', 'LPOP q', 'q'],
+    ['HINCRBY h n 1', 'HINCRBY h n 1', 'h'],
+    ['HSET h a 1', 'HGET h f; SADD s m', 'h'],
+    ['HSET h a 1', 'HGET h f; SET k v', 'h'],
+    ['RPUSH q a', 'RPUSH q b; LLEN q', 'q'],
+    ['RPUSH new a', 'RPUSH new b; EXISTS new', 'new'],
+    ['RPUSH q a', 'LPOP q 2; KEYS q', 'q'],
+    ['SCARD s1; SADD s2 m', 'SCARD s2; SADD s1 m', 's2'],
+    ['SET new text', 'SET k v; RPUSH new x', 'new'],
+    ['DEL text', 'LPUSH text x; SADD s m', 'text'],
+    ['SET text other', 'APPEND text x', 'text'],
+    ['RPUSH q a', 'RENAME q moved', 'q'],
+    ['HSET p:1 f v', 'KEYS p:; SADD s m', 'p:'],
+    ['SET z 1', 'RANGE t u VALUES; SADD s m'],
+    ['SET text other', 'RANGE t u VALUES; SADD s m', 't'],
+  ];
+  for (const [first, second, conflict] of cases) {
+    await a('FLUSHALL', 'RPUSH q 1 2', 'HSET h f v', 'SET text value');
+    await a('BEGIN', ...first.split('; '));
+    await b('BEGIN', ...second.split('; '));
+    expect(await a('COMMIT')).toEqual(['OK']);
+    const [before] = await a('KEYS ""');
+    expect(await b('COMMIT'), second).toEqual([conflict ? conflictOn(conflict) : 'OK']);
+    if (conflict) expect(await a('KEYS ""')).toEqual([before]);
+  }
+});
+
+it('the commit keeps the id and the random pick that the transaction has seen', async () => {
+  const { cluster, a } = await start('repeatable');
+  await a(`SADD s ${numbered(100, String).join(' ')}`);
+  await cluster.sleep(60_000);
+  const [, , entries, , left] = await a('BEGIN', 'XADD x * f v', 'XRANGE x - +', 'SPOP s 50', 'SORT_RO s');
+  const [seconds] = JSON.parse((await a('COMMIT', 'TIME'))[1]!);
+  expect(await a('XRANGE x - +', 'SORT_RO s')).toEqual([entries, left]);
+  expect(Math.abs(Number.parseInt(JSON.parse(entries!)[0][0], 10) / 1_000 - Number(seconds))).toBeLessThan(2);
+});
+
+it.each(['SET k v', 'SADD s m'])('a field that expires after it was read is a conflict, beside %s', async (write) => {
+  // The leader's removal of the field would give the hash a new revision.
+  const spy = vi.spyOn(FieldExpiry.prototype, 'tick').mockImplementation(FieldExpiry.prototype.stop);
+  onTestFinished(() => spy.mockRestore());
+  const { cluster, a, b } = await start('fields');
+  await b('HSETEX h PX 2000 FIELDS 1 f v', 'HSET h stays v');
+  expect(await a('BEGIN', 'HGET h f', write, 'COMMIT', 'BEGIN', 'HGET h f', write)).toContain('"v"');
+  await cluster.sleep(3_000);
+  expect(await a('COMMIT')).toEqual([conflictOn('h')]);
+  expect(await a('BEGIN', 'HGET h f', write, 'COMMIT')).toEqual(['OK', '(nil)', expect.any(String), 'OK']);
+});
+
+it('a scan goes on with a cursor from another node', async () => {
+  const { a, b } = await start('cursors');
+  const [, page] = await b(`SADD s ${numbered(1_000, (n) => `m${n}`).join(' ')}`, 'SSCAN s 0 COUNT 600');
+  const [cursor, first] = JSON.parse(page!);
+  const [last, rest] = JSON.parse((await a('BEGIN', `SSCAN s ${cursor} COUNT 600`))[1]!);
+  expect([last, new Set([...first, ...rest]).size]).toEqual(['0', 1_000]);
+});
+
+it('the fence and the selected database cover the whole transaction', async () => {
+  const { a, b } = await start('fence');
+  await a('SET lock other', 'SELECT 3', 'SET lock me');
+  expect(await a('BEGIN', 'RPUSH q 1', 'COMMIT IFVALUE lock other')).toEqual(['OK', 'QUEUED', '(nil)']);
+  await a('BEGIN', 'SET k 2', 'RENAME k renamed', 'RPUSH q 2');
+  expect(await a('COMMIT IFVALUE lock me', 'LRANGE q 0 -1', 'GET renamed')).toEqual(['OK', '["2"]', '"2"']);
+  expect(await b('EXISTS q renamed')).toEqual(['(integer) 0']);
+});
+
+it('a COMMIT with a sequence happens once, or is fenced', async () => {
+  const { a, b, open } = await start('once');
+  const session = (await a('SESSION'))[0]!.split(' ')[1];
+  await a('BEGIN', 'RPUSH q 1', 'SEQ 1 COMMIT', 'BEGIN', 'LLEN q', 'RPUSH q 2');
+  await open()('RPUSH q other');
+  await a('SEQ 2 COMMIT', 'BEGIN', 'RPUSH q 3');
+  expect(await b(`SESSION ${session}`, 'SEQ 1 COMMIT', 'SEQ 2 COMMIT')).toEqual(['OK', 'OK', conflictOn('q')]);
+  for (const send of [b, a]) expect((await send('SEQ 3 COMMIT'))[0]).toMatch(/^ERR aborted/);
+  expect(await b('LRANGE q 0 -1')).toEqual(['["1","other"]']);
+});
+
+it('refuses scripts and commands without keys, and stays usable', async () => {
+  const { a } = await start('refusals');
+  const refused = ['FLUSHALL', 'SCAN 0', 'EVAL "return 1" 1 k', 'PUBLISH c m', 'SELECT 1', 'INFO', 'SEQ 1 SADD s m'];
+  const replies = await a('SESSION', 'BEGIN', ...refused, 'BLPOP none 0', 'SADD s m', 'COMMIT');
+  expect(replies.slice(2, -3)).toEqual(refused.map(() => expect.stringMatching(/^ERR in-transaction /)));
+  expect(replies.slice(-3)).toEqual(['(nil)', '(integer) 1', 'OK']);
+});
+
+it('wakes blocked consumers and emits events only after the commit', async () => {
+  const { cluster, a } = await start('effects');
+  await a('CONFIG SET notify-keyspace-events EA');
+  await cluster.sleep(500);
+  const subscriber = new RawClient(cluster, 3);
+  await subscriber.ask('PSUBSCRIBE __keyevent*');
+  const heard = async () => (await subscriber.ask()).join('').match(/(?<=@0__:)\w+/g);
+  const consumer = await cluster.block(3, 'BLPOP q 0');
+  await a('BEGIN', 'RPUSH q lost', 'ROLLBACK', 'BEGIN', 'HSET h f v', 'RPUSH q job', 'SET k v');
+  await cluster.sleep(500);
+  expect([consumer.replies, await heard()]).toEqual([[], null]);
+  await a('COMMIT');
+  expect((await cluster.repliesOf(consumer))[0]).toContain('job');
+  expect(await heard()).toEqual(['hset', 'rpush', 'set', 'lpop', 'del']);
+});
+
+describe('a transaction commits wholly or not at all', () => {
+  it('in a full store', async () => {
+    const { a, b } = await start('full', { memoryLimitBytes: 2 * MIB });
+    const value = 'v'.repeat(300_000);
+    await b(...numbered(6, (n) => `SET filler${n} ${value}`));
+    const replies = await a('BEGIN', 'SET k v', 'SADD s m', `RPUSH q ${value} ${value}`, 'COMMIT', 'EXISTS k s q');
+    expect(replies.slice(-2)).toEqual([expect.stringMatching(/^ERR out-of-memory/), '(integer) 0']);
+    expect((await a('BEGIN', 'DEL filler0 filler1', `RPUSH q ${value} ${value}`, 'COMMIT')).at(-1)).toBe('OK');
+  });
+
+  it('when a permission is revoked, before the COMMIT or while that is on its way', async () => {
+    const { cluster, a, open } = await start('revoked');
+    const admin = open(1);
+    await admin('ACL SETUSER admin on >secret ~* &* +@all', 'AUTH admin secret');
+    for (const isOnItsWay of [false, true]) {
+      expect(await admin('ACL SETUSER app on >secret ~* +@all')).toEqual(['OK']);
+      expect(await a('AUTH app secret', 'BEGIN', 'SET k v', 'SADD s m')).toEqual(['OK', 'OK', 'OK', '(integer) 1']);
+      if (isOnItsWay) for (const node of cluster.nodes) node.slowDisk(200, 200);
+      const revoked = admin('ACL SETUSER app -sadd');
+      await (isOnItsWay ? cluster.sleep(50) : revoked);
+      expect((await a('COMMIT'))[0]).toMatch(isOnItsWay ? /^ERR denied/ : /^ERR aborted/);
+      await revoked;
+      expect(await admin('EXISTS k s')).toEqual(['(integer) 0']);
+    }
+  });
+
+  it('beside a long script that has reserved one of its keys', async () => {
+    const thresholds = { optimisticKeys: 20, scriptSteps: 250_000 };
+    const { cluster, a, b, open } = await start('reserved', { thresholds });
+    const source =
+      "for i = 1, 3e5 do end for i = 1, 50 do redis.call('rpush', 'q' .. i, 's') end for i = 1, 2e7 do end";
+    await a('BEGIN', 'SET k v', 'RPUSH q1 t');
+    const script = b(`EVAL "${source}" 0`);
+    while (!/"reservedMs":[1-9]/.test((await cluster.ask(cluster.node(3), 'STATUS'))!)) await cluster.sleep(20);
+    const commit = a('COMMIT');
+    await cluster.sleep(100);
+    expect(await open()('EXISTS k q1')).toEqual(['(integer) 0']);
+    expect([await script, await commit]).toEqual([['(nil)'], ['OK']]);
+    expect(await a('GET k', 'LRANGE q1 0 -1')).toEqual(['"v"', '["s","t"]']);
+  });
+
+  it.each([false, true])('when its replay needs a thread; conflict: %s', async (hasConflict) => {
+    const { a, b } = await start('long', { thresholds: { roundBytes: 2_000, pieceBytes: 500, optimisticKeys: 20 } });
+    const onThread = vi.spyOn(scriptTask as { run: typeof scriptTask.run }, 'run');
+    onTestFinished(() => onThread.mockRestore());
+    await a('SESSION', 'BEGIN', 'KEYS k', 'SET k v', ...numbered(300, (n) => `ZADD z${n % 30} ${n} m${n}`), 'LPOP q');
+    if (hasConflict) await b('RPUSH q x');
+    expect(await a('SEQ 1 COMMIT', 'COUNT ""')).toEqual(
+      hasConflict ? [conflictOn('q'), '(integer) 1'] : ['OK', '(integer) 31'],
+    );
+    if (!hasConflict) expect(onThread).toHaveBeenCalled();
+  });
+});
+
+describe('limits', () => {
+  it('depend on the data, not on the clock', async () => {
+    const { cluster, a } = await start('limits');
+    for (let from = 0; from < 200_000; from += 10_000) {
+      const fields = numbered(10_000, (n) => `f${n} v`, from).join(' ');
+      await a(`HSET huge ${fields}`, ...(from === 0 ? [`HSET wide ${fields}`] : []));
+    }
+    const clock = (cluster.node(2).running as unknown as Node).replica.workClock;
+    let ms = 0;
+    vi.spyOn(clock, 'monotonic').mockImplementation(() => (ms += 1_000));
+    vi.spyOn(clock, 'cpu').mockImplementation(() => ms);
+    onTestFinished(() => void vi.restoreAllMocks());
+    const replies = await a('BEGIN', 'HGETALL wide', 'HGETALL huge', `SETRANGE k ${2 * MIB} x`, 'SADD s m', 'COMMIT');
+    expect(Object.keys(JSON.parse(replies[1]!))).toHaveLength(10_000);
+    for (const reply of replies.slice(2, 4)) expect(reply).toMatch(/^ERR too-large .*use less data/);
+    expect(replies.slice(4)).toEqual(['(integer) 1', 'OK']);
+  });
+
+  it('refuse the command that passes 16 MiB, and the rest commits', async () => {
+    const { a } = await start('size');
+    const pushes = (await a('BEGIN', ...numbered(12, () => `RPUSH q ${'v'.repeat(1e6)}`))).slice(1);
+    const taken = pushes.filter((reply) => reply === 'QUEUED').length;
+    expect([taken, pushes.at(-1)]).toEqual([
+      8,
+      expect.stringMatching(/^ERR too-large transaction of more than 16777216/),
+    ]);
+    expect(await a('COMMIT', 'LLEN q')).toEqual(['OK', '(integer) 8']);
+  });
+
+  it('count a page once, however often the transaction rewrites it', async () => {
+    const { a } = await start('rewrites');
+    const replies = await a('BEGIN', ...numbered(10_000, (n) => `ZADD z ${n} m${n}`), 'COMMIT', 'ZCARD z');
+    expect(replies.slice(-2)).toEqual(['OK', '(integer) 10000']);
+  });
+
+  it('an idle transaction says that it has ended', async () => {
+    const { cluster, a } = await start('idle');
+    await a('BEGIN', 'SADD s m');
+    await cluster.sleep(32_000);
+    const aborted = expect.stringMatching(/^ERR aborted the transaction was idle/);
+    expect(await a('SCARD s', 'COMMIT', 'SCARD s')).toEqual([aborted, aborted, '(integer) 0']);
+  });
+});
+
+it('clients that keep losing one hash take turns', async () => {
+  const { open } = await start('contention');
+  let attempts = 0;
+  const increment = async (send = open()): Promise<void> => {
+    for (let done = 0; done < 10; attempts++) if ((await send('BEGIN', 'HINCRBY h n 1', 'COMMIT'))[2] === 'OK') done++;
+  };
+  await Promise.all(Array.from({ length: 30 }, () => increment()));
+  expect(await open()('HGET h n')).toEqual(['"300"']);
+  expect(attempts).toBeLessThan(2 * 300);
+});
+
+it('the slow log names the COMMIT', async () => {
+  const { a } = await start('slow log');
+  await a('CONFIG SET slowlog-log-slower-than 0', 'BEGIN', 'SADD s m', 'COMMIT');
+  expect((await a('SLOWLOG GET'))[0]).toMatch(/\["COMMIT"\].*\["SADD","s","m"\]/);
+});
