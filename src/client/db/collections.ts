@@ -1,5 +1,5 @@
 /**
- * Hashes, lists, sets and sorted sets, under the names of their commands in Redis.
+ * Hashes, lists, sets and sorted sets, under the names of their commands in Redis. Spaces and transactions share them.
  *
  * Values, elements and members go through the codec of the space; fields are strings. Several of them are always passed
  * as an array, because in a JSON space a single value could be taken for an array of values, or for the options.
@@ -9,8 +9,8 @@ import { DistributedError } from '../core/errors.js';
 import type { Answer } from '../core/reply.js';
 import type { Word } from '../words.js';
 import { checkInteger, checkOptions, checkString, checkTtl, wrong } from './arguments.js';
-import type { Scope } from './codecs.js';
-import { isSet, Keys, type ListOptions } from './keys.js';
+import type { Codec } from './codecs.js';
+import { type Convert, converted, isSet, Keys, type ListOptions, refuseFence, type Target } from './keys.js';
 
 export interface Scored<T> {
   readonly member: T;
@@ -24,18 +24,28 @@ export interface RankOptions extends CallOptions {
 
 export type ListEnd = 'left' | 'right';
 
-export class Collections<T, In = T> extends Keys<T, In> {
-  protected readonly scope: Scope<T, In>;
+type Args = readonly Word[];
+type Options = CallOptions | undefined;
 
-  constructor(scope: Scope<T, In>) {
-    super(scope.core, scope.prefix, scope.codec);
-    this.scope = scope;
+/** The result of an append. In a transaction it has none, because a length or an id would make all appends conflict. */
+export type Appended<R, InTransaction extends boolean> = InTransaction extends true ? Promise<void> : Promise<R>;
+
+export class Collections<T, In = T, InTransaction extends boolean = boolean> extends Keys<T, In> {
+  readonly #target: Target;
+  readonly #prefix: string;
+  readonly #codec: Codec<T, In>;
+
+  constructor(target: Target, prefix: string, codec: Codec<T, In>) {
+    super(target, prefix, codec);
+    this.#target = target;
+    this.#prefix = prefix;
+    this.#codec = codec;
   }
 
-  /** Gives a key of any type a lifetime. Resolves with false if there is no such key. */
+  /** Gives a key of any type a TTL. Resolves with false if there is no such key. */
   expire(key: string, options: CallOptions & { readonly ttlMs: number }): Promise<boolean> {
     checkOptions('expire', options, 'ttlMs');
-    return this.#write('pexpire', key, [String(checkTtl(options?.ttlMs))], options, 'ttlMs').then(Boolean);
+    return this.#write('pexpire', key, [String(checkTtl(options?.ttlMs))], options, Boolean, 'ttlMs');
   }
 
   /** Sets fields of a hash. Resolves with the number of new ones. */
@@ -46,17 +56,17 @@ export class Collections<T, In = T> extends Keys<T, In> {
   ): Promise<number> {
     if (Object.prototype.toString.call(fields) !== '[object Object]')
       throw wrong('fields', 'a plain object, such as { name: value }', fields);
-    const words = Object.entries(fields).flatMap(([field, value]) => [field, this.#encode(value as In)]);
-    return this.#change('hset', key, words, options);
+    const args = Object.entries(fields).flatMap(([field, value]) => [field, this.#encode(value as In)]);
+    return this.#change('hset', key, args, options);
   }
 
   hget(key: string, field: string, options?: CallOptions): Promise<T | undefined> {
-    return this.#read('hget', key, [checkString('field', field)], options).then(this.#optional(key));
+    return this.#read('hget', key, [checkString('field', field)], options, this.#optional(key));
   }
 
   /** All fields of a hash; none if there is no such key. */
   hgetall(key: string, options?: CallOptions): Promise<Record<string, T>> {
-    return this.#read('hgetall', key, [], options).then((fields) =>
+    return this.#read('hgetall', key, [], options, (fields) =>
       Object.fromEntries(
         Object.entries(fields as object).map(([field, value]) => [field, this.#decode(value, `${key}[${field}]`)]),
       ),
@@ -65,57 +75,53 @@ export class Collections<T, In = T> extends Keys<T, In> {
 
   /** Resolves with the number of fields that existed. */
   hdel(key: string, fields: readonly string[], options?: CallOptions): Promise<number> {
-    const words = arrayOf('fields', fields).map((field) => checkString('field', field));
-    return this.#change('hdel', key, words, options);
+    const args = arrayOf('fields', fields).map((field) => checkString('field', field));
+    return this.#change('hdel', key, args, options);
   }
 
   /** Adds to the integer in a field, which counts as 0 if it is absent. Resolves with the sum. */
   hincrby(key: string, field: string, by = 1, options?: CallOptions): Promise<number> {
-    return this.#write('hincrby', key, [checkString('field', field), integerWord('by', by)], options).then((sum) => {
+    return this.#write('hincrby', key, [checkString('field', field), integerWord('by', by)], options, (sum) => {
       if (typeof sum === 'number') return sum;
       const message = `${JSON.stringify(field)} was incremented to ${sum}, which a number cannot hold; read it with hget`;
-      throw new DistributedError('bad-value', message, { definite: false });
+      throw new DistributedError('bad-value', message, { definite: this.#target.isTransaction === true });
     });
   }
 
   hlen(key: string, options?: CallOptions): Promise<number> {
-    return this.#read('hlen', key, [], options).then(Number);
+    return this.#read('hlen', key, [], options, Number);
   }
 
-  /** Prepends each element in turn. Resolves with the length of the list. */
-  lpush(key: string, elements: readonly In[], options?: CallOptions): Promise<number> {
+  /** Prepends each element in turn. Outside a transaction, resolves with the length of the list. */
+  lpush(key: string, elements: readonly In[], options?: CallOptions): Appended<number, InTransaction> {
     return this.#push('lpush', key, elements, options);
   }
 
-  /** Appends elements. Resolves with the length of the list. */
-  rpush(key: string, elements: readonly In[], options?: CallOptions): Promise<number> {
+  /** Appends elements. Outside a transaction, resolves with the length of the list. */
+  rpush(key: string, elements: readonly In[], options?: CallOptions): Appended<number, InTransaction> {
     return this.#push('rpush', key, elements, options);
   }
 
   /** Removes the first element. A rejection with `definite: false` may have lost it; `lmove` loses none. */
   lpop(key: string, options?: CallOptions): Promise<T | undefined> {
-    return this.#write('lpop', key, [], options).then(afterRemoval(this.#optional(key)));
+    return this.#write('lpop', key, [], options, this.#afterRemoval(this.#optional(key)));
   }
 
   /** Like `lpop`, for the last element. */
   rpop(key: string, options?: CallOptions): Promise<T | undefined> {
-    return this.#write('rpop', key, [], options).then(afterRemoval(this.#optional(key)));
+    return this.#write('rpop', key, [], options, this.#afterRemoval(this.#optional(key)));
   }
 
   /** Moves an element to another list atomically, and resolves with the element. */
   lmove(key: string, destination: string, from: ListEnd, to: ListEnd, options?: CallOptions): Promise<T | undefined> {
-    const words = [
-      this.scope.prefix + checkString('destination', destination),
-      endWord('from', from),
-      endWord('to', to),
-    ];
-    const decode = afterRemoval(this.#optional(key), `moved to ${JSON.stringify(destination)}`);
-    return this.#write('lmove', key, words, options).then(decode);
+    const args = [this.#prefix + checkString('destination', destination), endWord('from', from), endWord('to', to)];
+    const decode = this.#afterRemoval(this.#optional(key), `moved to ${JSON.stringify(destination)}`);
+    return this.#write('lmove', key, args, options, decode);
   }
 
   /** The elements from `start` to `stop`, both included. A negative index counts from the end. */
   lrange(key: string, start = 0, stop = -1, options?: CallOptions): Promise<T[]> {
-    return this.#read('lrange', key, rangeWords(start, stop), options).then(this.#all(key));
+    return this.#read('lrange', key, rangeWords(start, stop), options, this.#all(key));
   }
 
   /** Removes `count` occurrences (0: all; negative: from the end). Resolves with the number removed. */
@@ -125,11 +131,11 @@ export class Collections<T, In = T> extends Keys<T, In> {
 
   /** Keeps only the elements that `lrange` would return. */
   ltrim(key: string, start: number, stop: number, options?: CallOptions): Promise<void> {
-    return this.#write('ltrim', key, rangeWords(start, stop), options).then(() => {});
+    return this.#write('ltrim', key, rangeWords(start, stop), options, ignore);
   }
 
   llen(key: string, options?: CallOptions): Promise<number> {
-    return this.#read('llen', key, [], options).then(Number);
+    return this.#read('llen', key, [], options, Number);
   }
 
   /** Resolves with the number of new members. */
@@ -144,33 +150,33 @@ export class Collections<T, In = T> extends Keys<T, In> {
 
   /** Like `lpop`, for a random member of a set. */
   spop(key: string, options?: CallOptions): Promise<T | undefined> {
-    return this.#write('spop', key, [], options).then(afterRemoval(this.#optional(key)));
+    return this.#write('spop', key, [], options, this.#afterRemoval(this.#optional(key)));
   }
 
   sismember(key: string, member: In, options?: CallOptions): Promise<boolean> {
-    return this.#read('sismember', key, [this.#encode(member)], options).then(Boolean);
+    return this.#read('sismember', key, [this.#encode(member)], options, Boolean);
   }
 
   smembers(key: string, options?: CallOptions): Promise<T[]> {
-    return this.#read('smembers', key, [], options).then(this.#all(key));
+    return this.#read('smembers', key, [], options, this.#all(key));
   }
 
   scard(key: string, options?: CallOptions): Promise<number> {
-    return this.#read('scard', key, [], options).then(Number);
+    return this.#read('scard', key, [], options, Number);
   }
 
   /** Adds members, or changes their scores. Resolves with the number of new ones. */
   zadd(key: string, entries: readonly Scored<In>[], options?: CallOptions): Promise<number> {
-    const words = arrayOf('entries', entries).flatMap((one) => {
+    const args = arrayOf('entries', entries).flatMap((one) => {
       if (one?.member === undefined) throw new TypeError('each entry must be { member, score }');
       return [scoreWord('score', one.score), this.#encode(one.member)];
     });
-    return this.#change('zadd', key, words, options);
+    return this.#change('zadd', key, args, options);
   }
 
   /** Resolves with the new score. */
   zincrby(key: string, by: number, member: In, options?: CallOptions): Promise<number> {
-    return this.#write('zincrby', key, [scoreWord('by', by), this.#encode(member)], options).then(scoreOf);
+    return this.#write('zincrby', key, [scoreWord('by', by), this.#encode(member)], options, scoreOf);
   }
 
   /** Resolves with the number of members that existed. */
@@ -179,80 +185,102 @@ export class Collections<T, In = T> extends Keys<T, In> {
   }
 
   zscore(key: string, member: In, options?: CallOptions): Promise<number | undefined> {
-    const call = this.#read('zscore', key, [this.#encode(member)], options);
-    return call.then((score) => (score === null ? undefined : scoreOf(score)));
+    return this.#read('zscore', key, [this.#encode(member)], options, unlessNull(scoreOf));
   }
 
   /** The position of a member, from 0. */
   zrank(key: string, member: In, options?: RankOptions): Promise<number | undefined> {
     checkOptions('zrank', options, 'reverse');
     const name = isSet('reverse', options?.reverse) ? 'zrevrank' : 'zrank';
-    const call = this.#read(name, key, [this.#encode(member)], options, 'reverse');
-    return call.then((rank) => (rank === null ? undefined : Number(rank)));
+    return this.#read(name, key, [this.#encode(member)], options, unlessNull(Number), 'reverse');
   }
 
   /** The members with ranks from `start` to `stop`, counted as in `lrange`. */
   zrange(key: string, start = 0, stop = -1, options?: RankOptions): Promise<Scored<T>[]> {
-    const words = [...rangeWords(start, stop), 'WITHSCORES'];
-    if (isSet('reverse', options?.reverse)) words.push('REV');
-    return this.#read('zrange', key, words, options, 'reverse').then(this.#scored(key));
+    const args = [...rangeWords(start, stop), 'WITHSCORES'];
+    if (isSet('reverse', options?.reverse)) args.push('REV');
+    return this.#read('zrange', key, args, options, this.#scored(key), 'reverse');
   }
 
   /** The members with scores from `min` to `max`, both included. Either may be infinite. */
   zrangebyscore(key: string, min: number, max: number, options?: ListOptions): Promise<Scored<T>[]> {
     checkOptions('zrangebyscore', options, 'limit', 'reverse');
-    const words = [scoreWord('min', min), scoreWord('max', max)];
-    if (isSet('reverse', options?.reverse)) words.reverse().push('REV');
-    words.push('BYSCORE', 'WITHSCORES');
-    if (options?.limit !== undefined) words.push('LIMIT', '0', String(checkInteger('limit', options.limit, 0)));
-    return this.#read('zrange', key, words, options, 'limit', 'reverse').then(this.#scored(key));
+    const args = [scoreWord('min', min), scoreWord('max', max)];
+    if (isSet('reverse', options?.reverse)) args.reverse().push('REV');
+    args.push('BYSCORE', 'WITHSCORES');
+    if (options?.limit !== undefined) args.push('LIMIT', '0', String(checkInteger('limit', options.limit, 0)));
+    return this.#read('zrange', key, args, options, this.#scored(key), 'limit', 'reverse');
   }
 
   /** Like `lpop`, for the member with the lowest score. */
   zpopmin(key: string, options?: CallOptions): Promise<Scored<T> | undefined> {
-    return this.#write('zpopmin', key, [], options).then(afterRemoval((pair) => this.#scored(key)(pair)[0]));
+    return this.#write('zpopmin', key, [], options, this.#popped(key));
   }
 
   /** Like `lpop`, for the member with the highest score. */
   zpopmax(key: string, options?: CallOptions): Promise<Scored<T> | undefined> {
-    return this.#write('zpopmax', key, [], options).then(afterRemoval((pair) => this.#scored(key)(pair)[0]));
+    return this.#write('zpopmax', key, [], options, this.#popped(key));
   }
 
   zcard(key: string, options?: CallOptions): Promise<number> {
-    return this.#read('zcard', key, [], options).then(Number);
+    return this.#read('zcard', key, [], options, Number);
   }
 
-  #read(name: string, key: string, words: readonly Word[], options?: CallOptions, ...optionNames: string[]) {
+  #read<R>(name: string, key: string, args: Args, options: Options, convert: Convert<R>, ...optionNames: string[]) {
     checkOptions(name, options, ...optionNames);
-    return this.scope.core.read(this.#line(name, key, words), options);
+    return converted(this.#target, this.#target.read(this.#line(name, key, args), options), convert);
   }
 
-  #write(name: string, key: string, words: readonly Word[], options?: CallOptions, ...optionNames: string[]) {
+  #write<R>(name: string, key: string, args: Args, options: Options, convert: Convert<R>, ...optionNames: string[]) {
+    this.#checkWriteOptions(name, options, ...optionNames);
+    return converted(this.#target, this.#target.write(this.#line(name, key, args), options), convert);
+  }
+
+  #checkWriteOptions(name: string, options: Options, ...optionNames: string[]): void {
     if (Object.hasOwn(options ?? {}, 'ttlMs') && !optionNames.includes('ttlMs'))
       throw new TypeError(`${name} has no option 'ttlMs'; call expire(key, { ttlMs })`);
+    if (this.#target.isTransaction) refuseFence(options);
     checkOptions(name, options, ...optionNames);
-    return this.scope.core.write(this.#line(name, key, words), options);
   }
 
-  #line(name: string, key: string, words: readonly Word[]): Word[] {
-    return [name.toUpperCase(), this.scope.prefix + checkString('key', key), ...words];
+  #line(name: string, key: string, args: Args): Word[] {
+    return [name.toUpperCase(), this.#prefix + checkString('key', key), ...args];
   }
 
   /** A write that counts its changes. An empty array changes nothing, where the command would be a syntax error. */
-  #change(name: string, key: string, words: readonly Word[], options?: CallOptions): Promise<number> {
-    if (words.length > 0) return this.#write(name, key, words, options).then(Number);
+  #change(name: string, key: string, args: Args, options: Options): Promise<number> {
+    if (args.length > 0) return this.#write(name, key, args, options, Number);
     checkString('key', key);
-    checkOptions(name, options);
+    this.#checkWriteOptions(name, options);
     return Promise.resolve(0);
   }
 
-  #push(name: string, key: string, elements: readonly In[], options?: CallOptions): Promise<number> {
-    const words = this.#encodeAll('elements', elements);
-    return words.length === 0 ? this.llen(key, options) : this.#write(name, key, words, options).then(Number);
+  #push(name: string, key: string, elements: readonly In[], options: Options): Appended<number, InTransaction> {
+    const args = this.#encodeAll('elements', elements);
+    let call: Promise<unknown>;
+    if (args.length > 0)
+      call = this.#write<unknown>(name, key, args, options, this.#target.isTransaction ? ignore : Number);
+    else if (this.#target.isTransaction) call = this.#change(name, key, args, options).then(ignore);
+    else call = this.llen(key, options);
+    return call as Appended<number, InTransaction>;
+  }
+
+  /** An element that cannot be decoded has left its collection all the same, unless its transaction is rolled back. */
+  #afterRemoval<R>(decode: Convert<R>, outcome = 'removed'): Convert<R> {
+    return (answer) => {
+      try {
+        return decode(answer);
+      } catch (error) {
+        const definite = this.#target.isTransaction === true;
+        const fate = definite ? `is ${outcome} only if the transaction commits` : `was ${outcome}`;
+        const message = `${(error as Error).message}; the element ${fate}, and this error's cause has its bytes`;
+        throw new DistributedError('bad-value', message, { definite, cause: [answer].flat()[0] });
+      }
+    };
   }
 
   #encode(value: In): Word {
-    return this.scope.codec.encode(value);
+    return this.#codec.encode(value);
   }
 
   #encodeAll(name: string, values: readonly In[]): Word[] {
@@ -260,19 +288,23 @@ export class Collections<T, In = T> extends Keys<T, In> {
   }
 
   #decode(value: Answer, key: string): T {
-    return this.scope.codec.decode(value as Buffer, key);
+    return this.#codec.decode(value as Buffer, key);
   }
 
-  #optional(key: string): (answer: Answer) => T | undefined {
-    return (value) => (value === null ? undefined : this.#decode(value, key));
+  #optional(key: string): Convert<T | undefined> {
+    return unlessNull((value) => this.#decode(value, key));
   }
 
-  #all(key: string): (answer: Answer) => T[] {
+  #all(key: string): Convert<T[]> {
     return (values) => (values as Answer[]).map((value) => this.#decode(value, key));
   }
 
+  #popped(key: string): Convert<Scored<T> | undefined> {
+    return this.#afterRemoval((pair) => this.#scored(key)(pair)[0]);
+  }
+
   /** A range is a list of pairs, and a pop is one pair or none. */
-  #scored(key: string): (answer: Answer) => Scored<T>[] {
+  #scored(key: string): Convert<Scored<T>[]> {
     return (answer) => {
       const flat = (answer as (Buffer | Buffer[])[]).flat();
       return Array.from({ length: flat.length / 2 }, (_, at) => ({
@@ -283,17 +315,12 @@ export class Collections<T, In = T> extends Keys<T, In> {
   }
 }
 
-/** An element that cannot be decoded has left its collection all the same, so the error is not definite. */
-const afterRemoval =
-  <R>(decode: (answer: Answer) => R, outcome = 'removed') =>
-  (answer: Answer): R => {
-    try {
-      return decode(answer);
-    } catch (error) {
-      const message = `${(error as Error).message}; the element was ${outcome}, and this error's cause has its bytes`;
-      throw new DistributedError('bad-value', message, { definite: false, cause: [answer].flat()[0] });
-    }
-  };
+const ignore = (): void => {};
+
+const unlessNull =
+  <R>(convert: Convert<R>): Convert<R | undefined> =>
+  (answer) =>
+    answer === null ? undefined : convert(answer);
 
 /** The copy has undefined for each hole, which the checks of the elements then refuse. */
 function arrayOf<V>(name: string, values: readonly V[]): V[] {

@@ -1,9 +1,9 @@
 /**
  * `db.command`: any command that can share the client's pipeline, and move with it to another node. The table of
- * commands decides how a command is sent again after a failure.
+ * commands decides how a command is sent again after a failure. `tx.command`: any command that a transaction takes.
  */
 import { isUint8Array } from 'node:util/types';
-import { CommandClass } from '../../protocol/commands.js';
+import { type Command, CommandClass } from '../../protocol/commands.js';
 import { lineCommands } from '../../protocol/line-commands.js';
 import { redisRows } from '../../protocol/redis-commands.js';
 import type { CallOptions } from '../core/core.js';
@@ -11,7 +11,7 @@ import type { Engine } from '../core/engine.js';
 import type { Answer } from '../core/reply.js';
 import type { Word } from '../words.js';
 import { checkOptions, checkString, wrong } from './arguments.js';
-import { isSet } from './keys.js';
+import { type Convert, converted, isSet, refuseFence, type Target } from './keys.js';
 
 export interface CommandOptions extends CallOptions {
   /** Returns the strings of the reply as Buffers. */
@@ -53,20 +53,43 @@ const refusals: readonly (readonly [RegExp, string])[] = [
 const repeatable =
   /^(SCRIPT (LOAD|EXISTS|SHOW)|FUNCTION (LIST|DUMP|STATS)|CONFIG GET|ACL (WHOAMI|LIST|USERS|GETUSER|CAT)|CLIENT LIST) /;
 
-export function command(engine: Engine, given: string, args: CommandArguments): Promise<CommandReply> {
+export function command(engine: Engine, name: string, args: CommandArguments): Promise<CommandReply> {
+  const request = parseRequest(name, args);
+  return engine[routeOf(request)](request.words, request.options).then(request.convert);
+}
+
+/** Blocking commands are allowed, because in a transaction they reply at once. */
+export function commandInTransaction(target: Target, name: string, args: CommandArguments): Promise<CommandReply> {
+  refuseFence(args.at(-1));
+  const { row, words, options, convert } = parseRequest(name, args);
+  if (!row.inTransaction)
+    throw new TypeError(`${row.name} cannot be part of a transaction; call db.command before or after it`);
+  return converted(target, target[row.class === CommandClass.write ? 'write' : 'read'](words, options), convert);
+}
+
+interface Request {
+  readonly row: Command;
+  readonly words: readonly Word[];
+  readonly options: CommandOptions | undefined;
+  readonly convert: Convert<CommandReply>;
+}
+
+function parseRequest(given: string, args: CommandArguments): Request {
   const name = checkString('the name of the command', given).toUpperCase();
   const hasOptions = Object.prototype.toString.call(args.at(-1)) === '[object Object]';
   const options = hasOptions ? (args.at(-1) as CommandOptions) : undefined;
   checkOptions('command (which takes each word as an argument of its own)', options, 'bytes');
   const isBytes = isSet('bytes', options?.bytes);
   const words = [name, ...(hasOptions ? args.slice(0, -1) : args).map(wordOf)];
-  const call = engine[routeOf(name, words)](words, options);
-  return call.then((answer) => toReply(answer === true ? Buffer.from('OK') : answer, isBytes));
+  const convert = (answer: Answer) => toReply(answer === true ? Buffer.from('OK') : answer, isBytes);
+  return { row: rowOf(name, words), words, options, convert };
 }
 
-/** Throws a TypeError for a command that cannot share the pipeline. */
-function routeOf(name: string, words: readonly Word[]): 'read' | 'write' | 'sendOnce' {
-  const head = `${name} ${keyword(words[1])} `;
+const headOf = (words: readonly Word[]): string => `${words[0]} ${keyword(words[1])} `;
+
+/** Throws a TypeError for a command that is unknown, or would disturb a connection of the client. */
+function rowOf(name: string, words: readonly Word[]): Command {
+  const head = headOf(words);
   for (const [pattern, reason] of refusals) {
     const refused = pattern.exec(head)?.[0];
     if (refused) throw new TypeError(refused + reason);
@@ -78,9 +101,15 @@ function routeOf(name: string, words: readonly Word[]): 'read' | 'write' | 'send
     const remedy = rest === undefined ? "command('HELP') lists all" : 'pass each word as an argument of its own';
     throw new TypeError(`unknown command '${first}${rest === undefined ? '' : ' …'}'; ${remedy}`);
   }
+  return row;
+}
+
+/** Throws a TypeError for a command that would block the pipeline. */
+function routeOf({ row, words }: Request): 'read' | 'write' | 'sendOnce' {
+  const { name } = row;
   const alternative = nonBlockingForm(name, words);
   if (alternative) throw new TypeError(`${name} would block later calls; use ${alternative}, or a client of Redis`);
-  if (row.class !== CommandClass.write || repeatable.test(head)) return 'read';
+  if (row.class !== CommandClass.write || repeatable.test(headOf(words))) return 'read';
   return row.takesSequence ? 'write' : 'sendOnce';
 }
 

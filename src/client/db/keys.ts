@@ -1,4 +1,4 @@
-/** The calls that a space and a transaction have in common. */
+/** The calls on strings that a space and a transaction have in common. */
 import { isLockKey } from '../coordination/keys.js';
 import type { CallOptions } from '../core/core.js';
 import { DistributedError, hasCode, tooLargeToList } from '../core/errors.js';
@@ -9,8 +9,7 @@ import type { Codec } from './codecs.js';
 
 /** Where commands go: to the client's pipeline, or into a transaction. */
 export interface Target {
-  /** Whether the target passes on the errors of its calls, so that a promise that is not awaited needs no handler. */
-  readonly reportsErrors?: true;
+  readonly isTransaction?: true;
   read(words: readonly Word[], options?: CallOptions): Promise<Answer>;
   write(words: readonly Word[], options?: CallOptions): Promise<Answer>;
 }
@@ -92,7 +91,7 @@ export class Keys<T, In = T> {
     return this.#then(this.#target.write(words, options).catch(naming(this.#key(key))), (sum) => {
       if (typeof sum === 'number') return sum;
       const message = `${JSON.stringify(key)} was incremented to ${sum}, which a number cannot hold; read it with get`;
-      throw new DistributedError('bad-value', message, { definite: false });
+      throw new DistributedError('bad-value', message, { definite: this.#target.isTransaction === true });
     });
   }
 
@@ -125,10 +124,8 @@ export class Keys<T, In = T> {
     }
   }
 
-  #then<R>(call: Promise<Answer>, convert: (answer: Answer) => R): Promise<R> {
-    const result = call.then(convert);
-    if (this.#target.reportsErrors) result.catch(() => {});
-    return result;
+  #then<R>(call: Promise<Answer>, convert: Convert<R>): Promise<R> {
+    return converted(this.#target, call, convert);
   }
 
   #key(key: string): string {
@@ -140,10 +137,19 @@ export class Keys<T, In = T> {
   }
 }
 
+export type Convert<R> = (answer: Answer) => R;
+
+/** A transaction rejects with the errors of its calls, so a call that is not awaited needs no rejection handler. */
+export function converted<R>(target: Target, call: Promise<Answer>, convert: Convert<R>): Promise<R> {
+  const result = call.then(convert);
+  if (target.isTransaction) result.catch(() => {});
+  return result;
+}
+
 const isOk = (answer: Answer): boolean => answer === true;
 
 /** A space handles `fence` itself, so only the calls of a transaction come here with one. */
-function refuseFence(options: unknown): void {
+export function refuseFence(options: unknown): void {
   if ('fence' in Object(options))
     throw new TypeError("a call in a transaction has no option 'fence'; use transaction(fn, { fence })");
 }

@@ -16,6 +16,7 @@ import { type WatchEvent, type WatchOptions, watch } from '../coordination/watch
 import type { CallOptions, Fence } from '../core/core.js';
 import { checkInteger, checkOptions, checkString, fenceOf } from './arguments.js';
 import { Atomic } from './atomic.js';
+import type { Scope } from './codecs.js';
 import { Collections } from './collections.js';
 import { isSet, type SetOptions } from './keys.js';
 import { deletePrefix } from './prefixes.js';
@@ -37,7 +38,14 @@ export interface DeleteOptions extends CallOptions {
 
 export interface PutOptions extends SetOptions, DeleteOptions {}
 
-export class Space<T, In = T> extends Collections<T, In> {
+export class Space<T, In = T> extends Collections<T, In, false> {
+  protected readonly scope: Scope<T, In>;
+
+  constructor(scope: Scope<T, In>) {
+    super(scope.core, scope.prefix, scope.codec);
+    this.scope = scope;
+  }
+
   /** The value of a key with its revision and lifetime; undefined if there is no such key. */
   entry(key: string, options?: CallOptions): Promise<Entry<T> | undefined> {
     const { core, prefix, codec } = this.scope;

@@ -4,10 +4,11 @@
  * Invariant: the function runs again only if the attempt before it is known not to have committed. A COMMIT whose reply
  * is lost is sent again under its sequence, and the cluster says whether it happened, or fences it.
  */
+import { redisOnLine } from '../../protocol/line-commands.js';
 import { onAbort } from '../core/abort.js';
 import type { CallOptions, Fence, RequestOptions } from '../core/core.js';
 import type { Engine } from '../core/engine.js';
-import { cancelled, DistributedError, hasCode, withUnknownOutcome } from '../core/errors.js';
+import { cancelled, DistributedError, hasCode, replyOf, withUnknownOutcome } from '../core/errors.js';
 import type { Pipeline } from '../core/pipeline.js';
 import type { Answer } from '../core/reply.js';
 import { parentTrace, type Trace, transactionTracer } from '../core/tracing.js';
@@ -15,28 +16,38 @@ import type { Word } from '../words.js';
 import { checkOptions, checkString, fenceOf, wrong } from './arguments.js';
 import { lockLost } from './atomic.js';
 import { bytesCodec, jsonCodec, textCodec } from './codecs.js';
-import { Keys, type Target } from './keys.js';
+import { Collections } from './collections.js';
+import { type CommandArguments, type CommandReply, commandInTransaction } from './command.js';
+import type { Target } from './keys.js';
 
 export interface TransactionOptions extends CallOptions {
   /** Commits only while this lock is held. Otherwise the call rejects with the code `lock-lost`. */
   readonly fence?: Fence;
 }
 
+/** The keys with one prefix, whose values have one type, within a transaction. */
+export type TransactionSpace<T, In = T> = Collections<T, In, true>;
+
 /** Reads see one moment and the transaction's own writes. Writes take effect together, when the function returns. */
-export class Transaction extends Keys<string> {
-  readonly bytes: Keys<Buffer, Uint8Array>;
-  readonly json: Keys<unknown>;
+export class Transaction extends Collections<string, string, true> {
+  readonly bytes: TransactionSpace<Buffer, Uint8Array>;
+  readonly json: TransactionSpace<unknown>;
   readonly #target: Target;
 
   constructor(target: Target) {
     super(target, '', textCodec);
     this.#target = target;
-    this.bytes = new Keys(target, '', bytesCodec);
-    this.json = new Keys(target, '', jsonCodec());
+    this.bytes = new Collections(target, '', bytesCodec);
+    this.json = new Collections(target, '', jsonCodec());
   }
 
-  space<T>(prefix: string): Keys<T> {
-    return new Keys(this.#target, checkString('prefix', prefix), jsonCodec<T>());
+  space<T>(prefix: string): TransactionSpace<T> {
+    return new Collections(this.#target, checkString('prefix', prefix), jsonCodec<T>());
+  }
+
+  /** Sends any other command on keys, as `db.command` does, except scripts. Nothing checks that the reply is an `R`. */
+  command<R = CommandReply>(name: string, ...args: CommandArguments): Promise<R> {
+    return commandInTransaction(this.#target, name, args) as Promise<R>;
   }
 }
 
@@ -44,6 +55,20 @@ type AttemptOptions = RequestOptions & { readonly signal: AbortSignal };
 type Body<R> = (tx: Transaction) => R | PromiseLike<R>;
 
 const unanswered = () => new DistributedError('unreachable', 'the transaction got no answer before its deadline');
+
+/** Release 0.7 takes no Redis command in a transaction. */
+const isRefusedByOldNode = ([name]: readonly Word[], error: unknown): boolean =>
+  replyOf(error)?.code === 'in-transaction' && redisOnLine.get(String(name).toLowerCase())?.inTransaction === true;
+
+/** A leader of release 0.7 stores this in the session as the outcome of a COMMIT, so it holds for every sending. */
+const refusalOfOldLeader = 'ERR failed Unknown Redis command called from script';
+
+const needsUpgrade = (node: string): DistributedError =>
+  new DistributedError(
+    'unsupported',
+    `${node} runs an older release, whose transactions cover only strings; nothing was written: ` +
+      'finish the upgrade of all members',
+  );
 
 export function transact<R>(engine: Engine, body: Body<R>, options: TransactionOptions | undefined): Promise<R> {
   if (typeof body !== 'function') throw wrong('the first argument of transaction', 'a function', body);
@@ -126,7 +151,7 @@ class TransactionCall<R> {
 class Attempt implements Target {
   /** The first error of a command. The transaction cannot commit after one, even if the function catches it. */
   failure: unknown;
-  readonly reportsErrors = true;
+  readonly isTransaction = true;
   readonly #pipeline: Pipeline;
   readonly #options: AttemptOptions;
   readonly #pending = new Set<Promise<unknown>>();
@@ -147,7 +172,9 @@ class Attempt implements Target {
     if (this.#state !== 'running')
       return Promise.reject(new DistributedError('closed', 'this transaction has ended; await its calls within it'));
     const own = options && { ...options, [parentTrace]: this.#options[parentTrace] };
-    const call = this.#pipeline.call('bound', words, own ?? this.#options);
+    const call = this.#pipeline.call('bound', words, own ?? this.#options).catch((error: unknown) => {
+      throw isRefusedByOldNode(words, error) ? needsUpgrade("the client's node") : error;
+    });
     const pending: Promise<unknown> = call.then(
       () => this.#pending.delete(pending),
       (error: unknown) => {
@@ -189,7 +216,7 @@ class Attempt implements Target {
     const answer = await this.#pipeline.call('commit', words, this.#options).catch((error: unknown) => {
       this.failure = error;
       if (hasCode(error, 'conflict', 'aborted')) this.#state = 'ended';
-      throw error;
+      throw replyOf(error)?.line === refusalOfOldLeader ? needsUpgrade('the leader') : error;
     });
     this.#state = 'ended';
     if (answer === null) throw lockLost();
