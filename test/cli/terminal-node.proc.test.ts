@@ -75,7 +75,9 @@ describe.each([80, 40] as const)('at %i columns', (columns) => {
     expect((await ask('KEYS *')).join(' ')).toBe(
       '(empty) (KEYS takes a prefix, not a pattern: KEYS alone lists all keys)',
     );
-    expect((await ask('MULTI')).join(' ')).toContain('(here a transaction is BEGIN, ');
+    expect((await ask('MULTI')).join(' ')).toMatch(/^\(MULTI is sent as BEGIN: .* OK$/);
+    expect(await ask('DISCARD')).toEqual(['OK']);
+    expect((await ask('HELP EXEC')).join(' ')).toMatch(/^BEGIN .* keys of every type.* EXEC rolls back/);
   });
 
   it('shows the node and a transaction, which completing keys does not disturb', async () => {

@@ -5,7 +5,6 @@ import { quoted } from '../display/words.js';
 import { deniedKeys, keysOfLine } from './denied.js';
 import { nameOf } from './typed.js';
 
-const transaction = 'here a transaction is BEGIN, its commands, then COMMIT or ROLLBACK';
 const messages =
   'subscriptions need a client of Redis, such as redis-cli; to follow keys, use CHANGES, or distributed watch PREFIX in a shell';
 const watching =
@@ -13,7 +12,6 @@ const watching =
 
 /** For the commands that only clients of Redis have. */
 const replacements: readonly (readonly [RegExp, string])[] = [
-  [/^(?:MULTI|EXEC|DISCARD)$/, transaction],
   [/^(?:UN)?WATCH$/, watching],
   [/^[PS]?(?:UN)?SUBSCRIBE$/, messages],
   [/^MONITOR$/, 'MONITOR needs a client of Redis, such as redis-cli'],
@@ -37,8 +35,9 @@ export function adviceFor(line: string, reply: string): string | undefined {
   if (replacement && reply.startsWith('ERR syntax unknown command')) return asCalled(replacement);
   const [, named, verb = named, rest] = (reply.startsWith('ERR syntax unknown command') && ofShell.exec(line)) || [];
   if (verb) return asCalled(`this command belongs in a shell: distributed ${verb.toLowerCase()}${rest}`);
-  if (reply.startsWith('ERR in-transaction ') && redisOnLine.get(name.toLowerCase())?.takesSequence)
-    return 'to run such commands in one step, use EVAL outside the transaction, or MULTI in a client of Redis';
+  if (reply.startsWith('ERR in-transaction ')) return transactionAdvice(name);
+  if (reply === 'QUEUED')
+    return `the append is part of the transaction; ${name === 'XADD' ? 'XREVRANGE reads its id' : 'LLEN reads the length'}`;
   if (reply.startsWith('ERR denied ')) return deniedKeys(keysOfLine(line), reply);
   if (name === 'GET' && reply.startsWith('ERR wrong-type '))
     return 'HGETALL reads a hash, LRANGE a list, SMEMBERS a set, ZRANGE a sorted set, and XRANGE a stream';
@@ -46,6 +45,17 @@ export function adviceFor(line: string, reply: string): string | undefined {
   if (name === 'KEYS' && reply.startsWith('[')) return limitAdvice(line, JSON.parse(reply) as string[]);
   if (/^ERR syntax (?:SET takes EX seconds |usage: SET |DELEX takes )/.test(reply)) return optionAdvice(line);
   return undefined;
+}
+
+/** For a command that the node has refused between BEGIN and COMMIT. */
+function transactionAdvice(name: string): string | undefined {
+  const command = redisOnLine.get(name.toLowerCase());
+  if (!command) return undefined;
+  if (command.inTransaction)
+    return 'this node runs an older release, whose transactions cover only strings; finish the upgrade of all members';
+  if (command.needs === 'script') return 'a script is atomic by itself; run it before BEGIN or after COMMIT';
+  if (name === 'SCAN') return 'in a transaction, KEYS and RANGE list keys';
+  return 'a transaction takes only commands on keys; send this one before BEGIN or after COMMIT';
 }
 
 /** For words after the key of SET or DELEX that the node has not understood. */

@@ -20,6 +20,11 @@
  * reply. If that is a refusal, and the sender has gone on without seeing it, reads and writes get `ERR aborted` until a
  * COMMIT, a ROLLBACK or the next BEGIN. A sender that has waited for the refusal knows that it has no transaction.
  *
+ * ## EXEC
+ *
+ * COMMIT commits the other commands after an error, but a user who writes EXEC (multi.ts) expects all or nothing. So
+ * an EXEC waits for all earlier replies, and is sent as ROLLBACK if one of those in its transaction was an error.
+ *
  * ## SELECT
  *
  * Each new connection selects the database of the last SELECT that succeeded. As after BEGIN, nothing is sent before
@@ -62,11 +67,12 @@ import { Link } from '../../client/core/link.js';
 import { Members, type MembersOptions } from '../../client/core/members.js';
 import { realPlatform } from '../../client/core/real-platform.js';
 import { isFound } from '../../client/core/search.js';
-import { type ErrorReply, parseError } from '../../client/error-reply.js';
+import { type ErrorReply, isErrorReply, parseError } from '../../client/error-reply.js';
 import { saysNothingOfEarlier } from '../../client/sequences.js';
 import { limitFor, watchSilence } from '../../client/silence.js';
 import { messages } from '../../protocol/commands.js';
 import { reasonOf } from '../../terminal/report.js';
+import { execAborted, multiNote, resolveAlias } from './multi.js';
 import { Sequencer } from './sequencer.js';
 
 export interface ClusterClientOptions {
@@ -107,6 +113,8 @@ interface Item {
   readonly selects?: number | undefined;
   /** A SESSION command of the client itself. */
   readonly isInternal?: true;
+  /** `undecided`: an EXEC that may become a COMMIT or a ROLLBACK. `aborted`: it has become a ROLLBACK. */
+  readonly exec?: 'undecided' | 'aborted' | undefined;
   /** Its number in the retry session. */
   sequence?: number;
   /** The line must be sent without a sequence. */
@@ -131,6 +139,7 @@ const newline = Buffer.from('\n');
 const noLeaderMs = 1_000;
 const mayBeOld = 'this node may know less than was read before: GET key STALE reads what it has';
 const beginRefused = `${notBegun}; that holds until COMMIT, ROLLBACK or the next BEGIN`;
+const rollback = Buffer.from('ROLLBACK');
 const ok = Buffer.from('OK');
 const unblocked = Buffer.from('ERR interrupted the wait was ended; nothing was done');
 /** The kind of a reply shows within its first bytes. */
@@ -152,6 +161,9 @@ export class ClusterClient {
   full = false;
   /** Whether a transaction is open after the last delivered reply. */
   inTransaction = false;
+  /** Whether a command of that transaction got an error. */
+  #hasFailedCommand = false;
+  #hasExplainedMulti = false;
   #abortReply: string | undefined;
   /** Each search for a node reads the database from here. */
   readonly #search: MembersOptions & { database: number };
@@ -193,13 +205,19 @@ export class ClusterClient {
   }
 
   /** Sends a line, without its newline, now or as soon as there is a connection. */
-  send(line: Buffer): void {
+  send(given: Buffer): void {
+    const { alias, line = given } = resolveAlias(given) ?? {};
+    if (alias === 'MULTI' && !this.#hasExplainedMulti) {
+      this.#hasExplainedMulti = true;
+      this.#handlers.note(multiNote);
+    }
     const kind = kindOf(line);
     if (kind === 'constant' && asksForRaw(line)) {
       this.refuse(noRawReplies);
       return;
     }
-    this.#items.push({ line, kind, selects: kind === 'constant' ? selectedBy(line) : undefined });
+    const exec = alias === 'EXEC' && kind === 'commit' ? 'undecided' : undefined;
+    this.#items.push({ line, kind, exec, selects: kind === 'constant' ? selectedBy(line) : undefined });
     this.#bytes += line.length;
     this.full = this.unanswered >= maxLines || this.#bytes >= maxBytes;
     if (this.#link.wire) this.#transmit();
@@ -280,6 +298,7 @@ export class ClusterClient {
     if (this.#next === this.#head) connection.heardMs = performance.now();
     const out: Buffer[] = [];
     for (; this.#next < this.#items.length && !this.#isSelecting; this.#next++) {
+      if (!this.#decideExec()) break;
       let item = this.#items[this.#next]!;
       item.answer ??= item.canResend ? undefined : this.#replyIfAborted(item);
       if (item.answer !== undefined) continue;
@@ -301,6 +320,20 @@ export class ClusterClient {
     }
     if (out.length > 0) connection.send(Buffer.concat(out));
     this.#deliverAnswers();
+    // No reply of the node will come to resume an EXEC that has waited only for answers of the client.
+    if (this.#link.wire && this.#items[this.#head]?.exec === 'undecided') this.#transmit();
+  }
+
+  /** Turns the next line, if it is an EXEC, into a COMMIT or a ROLLBACK. False: it has to wait for earlier replies. */
+  #decideExec(): boolean {
+    const { exec, line, answer } = this.#items[this.#next]!;
+    if (exec !== 'undecided' || answer !== undefined) return true;
+    if (this.#next > this.#head) return false;
+    const mustRollBack = this.inTransaction && this.#hasFailedCommand;
+    const item: Item = mustRollBack ? { line: rollback, kind: 'rollback', exec: 'aborted' } : { line, kind: 'commit' };
+    this.#items[this.#next] = item;
+    this.#bytes += item.line.length - line.length;
+    return true;
   }
 
   get #isSelecting(): boolean {
@@ -376,7 +409,8 @@ export class ClusterClient {
   /** Delivers the reply to the line at the head. */
   #deliver(line: Buffer): void {
     const item = this.#items[this.#head++]!;
-    this.#sequencer.replied(item, line.toString('latin1', 0, headBytes));
+    const start = line.toString('latin1', 0, headBytes);
+    this.#sequencer.replied(item, start);
     this.#next = Math.max(this.#next, this.#head);
     this.#bytes -= item.line.length;
     if (this.#head >= maxLines || this.#head === this.#items.length) this.#compact();
@@ -386,7 +420,8 @@ export class ClusterClient {
     }
     this.#hasReplied = true;
     if (item.selects !== undefined && line.equals(ok)) this.#search.database = item.selects;
-    if (item.kind === 'begin' && item.answer === undefined) this.#onBeginReply(line.toString('latin1', 0, headBytes));
+    this.#hasFailedCommand = this.inTransaction && (this.#hasFailedCommand || isErrorReply(start));
+    if (item.kind === 'begin' && item.answer === undefined) this.#onBeginReply(start);
     if (item.kind === 'commit' || item.kind === 'rollback') this.inTransaction = false;
     this.#handlers.reply(outcomeOf(item, line));
     if (item.kind === 'quit' && line.equals(ok)) this.#quit();
@@ -646,6 +681,7 @@ function answerOf(kind: CommandKind, inside: Inside, lost: string): string | und
  * outcome is still unknown.
  */
 function outcomeOf(item: Item, reply: Buffer): Buffer {
+  if (item.exec === 'aborted') return Buffer.from(execAborted);
   if (item.unknownReply === undefined || item.sequence === undefined) return reply;
   return saysNothingOfEarlier(reply.toString('latin1', 0, headBytes)) ? Buffer.from(item.unknownReply) : reply;
 }

@@ -4,6 +4,7 @@ import { lineCommands } from '../../protocol/line-commands.js';
 import { redisCommands } from '../../protocol/redis-commands.js';
 import { printable } from '../../terminal/report.js';
 import { hanging, narrowed, padded, type View, widest, wrap } from '../display/layout.js';
+import { aliases } from './multi.js';
 
 /**
  * Each family has groups of the Redis table, and the commands that Redis lacks or files elsewhere. No family has the
@@ -41,15 +42,25 @@ const footer =
   'HELP SET explains a command, HELP hashes a family. Tab completes commands and keys, Ctrl-R searches the history, ' +
   'clear clears the screen.';
 
+const aboutTransactions = [
+  'A transaction takes the commands on keys of every type, and KEYS, COUNT and RANGE. It refuses scripts, and Redis ' +
+    'commands without keys, such as SCAN and PUBLISH. LPUSH, RPUSH and XADD reply QUEUED, and blocking commands do not wait.',
+  'The CLI sends MULTI, EXEC and DISCARD as BEGIN, COMMIT and ROLLBACK. After a command has got an error, COMMIT ' +
+    'commits the others, but EXEC rolls back.',
+];
+
 /** The answer to HELP with these arguments; undefined if it is the node's to give. */
 export function localHelp(words: readonly string[], view: View): string[] | undefined {
   if (words.length === 0) return overview(view);
-  const family = words.join(' ').toLowerCase();
+  const topic = words.join(' ');
+  const family = aliases.has(topic.toUpperCase()) ? 'transactions' : topic.toLowerCase();
   if (!familyNames.includes(family)) return undefined;
-  return membersOf(family).flatMap((command) => [
+  const commands = membersOf(family).flatMap((command) => [
     ...signatureLines(signature(command), view),
     ...wrap(command.summary, view.width - 4).map((line) => `    ${line}`),
   ]);
+  const notes = family === 'transactions' ? aboutTransactions : [];
+  return [...commands, ...notes.flatMap((note) => ['', ...wrap(note, view.width)])];
 }
 
 /** In a narrower view, the commands go below the name of their family. */

@@ -136,7 +136,8 @@ export function ConsoleView(props: Props) {
       {inTransaction && (
         <div class="transaction" role="status">
           <span>
-            <strong>A transaction is open.</strong> Its writes wait for COMMIT.
+            <strong>A transaction is open.</strong> It takes commands on keys of every type, but no scripts. Its writes
+            wait for COMMIT.
           </span>
           <div class="buttons">
             {button('COMMIT', 'Commit')}
