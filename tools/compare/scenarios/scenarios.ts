@@ -12,6 +12,7 @@ import { network } from './network.js';
 import { readers } from './readers.js';
 import { redisBenchmark } from './redis-benchmark.js';
 import type { Scenario, Settings } from './scenario.js';
+import { transactions } from './transactions.js';
 
 export const scenarios: readonly Scenario[] = [
   network(1),
@@ -19,6 +20,7 @@ export const scenarios: readonly Scenario[] = [
   ...costs,
   redisBenchmark,
   client,
+  transactions,
   locks,
   backups,
   readers,
