@@ -113,7 +113,7 @@ async function tryTarball(tarball, cwd) {
   const node = spawn('node_modules/.bin/distributed', args, { ...options, stdio: ['ignore', 'pipe', 'inherit'] });
   const ended = once(node, 'exit');
   try {
-    expectOutput('hello.mjs', hello.replaceAll('127.0.0.1:8080', await addressOf(node)), 'hello');
+    expectOutput('hello.mjs', hello.replaceAll('127.0.0.1:8080', await addressOf(node)), '2');
   } finally {
     node.kill();
     await ended;

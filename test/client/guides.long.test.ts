@@ -13,7 +13,16 @@ import { read, root } from '../support/sources.js';
 
 const entries = JSON.parse(read('package.json')).exports;
 
-const guides = ['sessions', 'job-queue', 'cache', 'locks-and-cron', 'live-configuration', 'tracing', 'health'];
+const guides = [
+  'transactions',
+  'sessions',
+  'job-queue',
+  'cache',
+  'locks-and-cron',
+  'live-configuration',
+  'tracing',
+  'health',
+];
 const logins = new Map<string, Record<string, string>>();
 
 let cluster: Cluster;
@@ -30,10 +39,14 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop());
 
 function start(guide: string, edit = (code: string) => code, at = 0): Program {
+  return startCode(edit([...read(`docs/guides/${guide}.md`).matchAll(/```js\n(.*?)```/gs)][at]![1]!), guide);
+}
+
+function startCode(code: string, guide: string): Program {
   const folder = temporaryFolder();
   onTestFinished(() => removeFolder(folder));
   const program = join(folder, 'app.mjs');
-  const source = edit([...read(`docs/guides/${guide}.md`).matchAll(/```js\n(.*?)```/gs)][at]![1]!)
+  const source = code
     .replace(/(?<=')distributed(\/\w+)/g, (_, name) => String(pathToFileURL(join(root, entries[`.${name}`].default))))
     .replace(/127\.0\.0\.1:808(\d)/g, (_, at) => cluster.nodes[at]!.address);
   writeFileSync(program, source);
@@ -47,6 +60,31 @@ async function prints(run: Program, text: string): Promise<void> {
   await until(text, 60_000, () => run.stdout.includes(text) || run.exit !== undefined);
   expect(run.stdout, run.stderr).toContain(text);
 }
+
+it('transactions: three of five orders are sold, and each is shipped once', async () => {
+  const shipped: string[] = [];
+  // The second run would ship again what the first has left in the outbox.
+  for (let runs = 0; runs < 2; runs++) {
+    const run = start('transactions');
+    expect(await run.finish(60_000), run.stderr).toMatchObject({ code: 0 });
+    expect(run.stdout).toMatch(/^sold 3 of 5\n(ship apple for order \S+\n){3}$/);
+    shipped.push(...run.stdout.match(/(?<=order )\S+/g)!);
+  }
+  const db = connect(cluster.node(1).address, { token: logins.get('transactions')!.DISTRIBUTED_TOKEN });
+  onTestFinished(() => db.close());
+  const orders = await Promise.all([...new Set(shipped)].map((id) => db.hgetall(`shop/orders/${id}`)));
+  expect([orders, await db.hget('shop/stock', 'apple')]).toEqual([Array(6).fill({ item: 'apple' }), '0']);
+});
+
+it("transactions: the README's program sells an apple", async () => {
+  // It runs as the user of the guide, and so with that user's keys.
+  const code = /```ts\n(.*?)```/s
+    .exec(read('README.md'))![1]!
+    .replace("8080'", '$&, { token: process.env.DISTRIBUTED_TOKEN }')
+    .replace(/(?<=tx\.\w+\(.|db\.h\w+\(.)/g, 'shop/readme/');
+  const run = startCode(code, 'transactions');
+  expect([await run.finish(60_000), run.stdout], run.stderr).toMatchObject([{ code: 0 }, '2\n']);
+});
 
 it('sessions: two servers share a session', async () => {
   const serve = async (): Promise<string> => {
