@@ -1,5 +1,5 @@
 /** `backup follow` and `backup list` on real processes. */
-import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Permanent } from '../../src/archive/errors.js';
@@ -122,6 +122,23 @@ it('stores the writes of the last second when it is stopped', async () => {
   expect((await follower.finish()).code, follower.stderr).toBe(0);
   expect(follower.stderr).not.toContain(' warn ');
   expect(await valuesAt({ storage: await openStorage(folder), keys: {} })).toMatchObject({ last: 'write' });
+});
+
+it('verify fails at a damaged base, although a restore works with an older one', async () => {
+  const folder = join(cluster.folder, 'damaged');
+  const follower = follow(folder);
+  await stored(folder);
+  follower.signal('SIGTERM');
+  await follower.finish();
+  const base = (await listObjects(await openStorage(folder))).find(({ kind }) => kind === 'base')!;
+  const key = keyOf({ ...base, dateMs: base.dateMs + 1 }, false);
+  writeFileSync(join(folder, key), readFileSync(join(folder, base.key)).subarray(0, -10));
+  const verified = await runProgram(['backup', 'verify', folder]);
+  expect(verified).toMatchObject({ code: 1, stderr: expect.stringContaining('a restore still works') });
+  expect(verified.stdout).not.toContain('is a complete backup');
+  const { code, stdout } = await runProgram(['backup', 'verify', folder, '--json']);
+  expect([code, JSON.parse(stdout).damaged]).toEqual([1, [expect.stringContaining(key)]]);
+  expect(await runProgram(['backup', 'restore', folder, '--data-dir', `${folder}-node`])).toMatchObject({ code: 0 });
 });
 
 it('ends with an error of the storage that only a restart can cure, and outlasts any other', async () => {

@@ -100,7 +100,7 @@ export async function verifyBackup(path: string, flags: VerifyFlags): Promise<vo
   const { cluster, dataVersion, state } = header;
   const facts = { date: dateOf(header), revision: state.revision, keys: state.keys, dataVersion, cluster };
   const lines = [
-    `${name} is a complete backup`,
+    `${name} ${damaged.length > 0 ? 'can be restored, but is damaged' : 'is a complete backup'}`,
     `date          ${facts.date}`,
     `revision      ${state.revision}`,
     `keys          ${state.keys}`,
@@ -110,4 +110,10 @@ export async function verifyBackup(path: string, flags: VerifyFlags): Promise<vo
   ];
   const json = { ...facts, ...(damaged.length > 0 && { damaged }) };
   await print(`${flags.json ? JSON.stringify(json) : lines.join('\n')}\n`);
+  // Monitoring must notice damage while an older base still makes up for it.
+  if (damaged.length > 0)
+    throw new CliError(
+      `the archive has ${counted(damaged.length, 'damaged base')}; a restore still works, with an older base. ` +
+        'Check the storage, and keep a second copy with distributed backup save',
+    );
 }
