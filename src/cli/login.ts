@@ -70,8 +70,11 @@ function ofToken(token: string): Login {
 
 const noPassword = () => new CliError('there is no password: type one, or send it as a line of standard input', 2);
 
-/** The first line of standard input, which is no terminal. It does not wait for the end of a pipe. */
-export async function readSecret(): Promise<string> {
+/**
+ * The first line of standard input, which is no terminal. It does not wait for the end of a pipe. After a UTF-8
+ * byte-order mark, the result also has the line with that mark, which is what a program sends that reads the same file.
+ */
+export async function readPasswords(): Promise<readonly string[]> {
   let bytes = Buffer.alloc(0);
   for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
     bytes = Buffer.concat([bytes, chunk]);
@@ -80,11 +83,11 @@ export async function readSecret(): Promise<string> {
   if (bytes.length === 0) throw noPassword();
   const line = decodeText(bytes).split('\n')[0]!;
   if (isMisdecoded(line)) throw new CliError('the password is not text in UTF-8 or UTF-16; save the file as UTF-8', 2);
-  if (bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf)
-    tell('the input begins with a byte-order mark, which is no part of the password; leave it out when you log in');
   // As after `echo secret > file` in cmd.exe.
   if (line !== line.trim()) tell('the password begins or ends with white space, which is part of it');
-  return line;
+  if (!bytes.toString().startsWith('\ufeff')) return [line];
+  tell('the input begins with a byte-order mark; the password works with and without it');
+  return [line, `\ufeff${line}`];
 }
 
 /** Asks on the terminal, which does not show the answer. */

@@ -30,9 +30,13 @@ export const isMisdecoded = (text: string): boolean => text.includes('\ufffd') |
  */
 export const passwordIn = (value: string | undefined): string | undefined => value?.replace(/[\r\n]+$/, '');
 
+const bare = (value: string): string => passwordIn(value)!.replace(/^\ufeff/, '');
+
 /** A token in a variable. It begins with a user's name, so a byte-order mark is no part of it. */
-export const tokenIn = (value: string | undefined): string | undefined =>
-  passwordIn(value)?.replace(/^\ufeff/, '') || undefined;
+export const tokenIn = (value: string | undefined): string | undefined => bare(value ?? '') || undefined;
+
+/** What to try in turn as the password of another server, which may have been set from the same whole file. */
+export const passwordsIn = (value: string): string[] => [...new Set([value, bare(value)])];
 
 /** The text for OpenSSL, which overlooks an indented block, and one that follows another without a line break. */
 export function pemText(content: string | Uint8Array): string {

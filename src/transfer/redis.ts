@@ -13,6 +13,7 @@ import { readUrl } from '../client/url.js';
 import { encodeLine } from '../client/words.js';
 import { maxLimits } from '../commands/limits.js';
 import { lacksAuthority, whyClosed } from '../env/reasons.js';
+import { passwordsIn } from '../format/secret-text.js';
 import { DATABASE_COUNT, isDatabase } from '../protocol/databases.js';
 import { Failure, type RespValue, respRequest } from '../protocol/resp-client.js';
 import { CliError, printable, tell } from '../terminal/report.js';
@@ -49,7 +50,7 @@ export function parseUrl(text: string, tls: TlsOptions): Address {
  * needs none. The password comes first, because Redis logs the name of a user that it refuses.
  */
 function loginsOf({ user, password }: Address): Words[] {
-  if (password !== undefined) return [user === undefined ? [password] : [user, password]];
+  if (password !== undefined) return passwordsIn(password).map((one) => (user === undefined ? [one] : [user, one]));
   return user === undefined ? [] : [[user], [user, '']];
 }
 

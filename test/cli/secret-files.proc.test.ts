@@ -32,6 +32,14 @@ it.each(Object.entries(savedForms))('sets the password in a file that is %s', as
   await expectLogin({ user, password });
 });
 
+it('accepts a whole UTF-8 file with a byte-order mark as the password that was set from it', async () => {
+  const file = '\ufeffsecret\n';
+  await add('marked', Buffer.from(file));
+  const env = { DISTRIBUTED_USER: 'marked', DISTRIBUTED_PASSWORD: file };
+  expect(await runProgram(['set', 'key', 'value', '--at', address], { env })).toMatchObject({ code: 0 });
+  expect(await add('empty', Buffer.from('\ufeff\n'))).toMatchObject({ code: 2 });
+});
+
 it('keeps white space around a password, and warns of it', async () => {
   const added = await add('spaced', Buffer.from('secret \r\n'));
   expect(added).toMatchObject({ code: 0, stderr: expect.stringContaining('white space') });

@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
 import { CliError, table } from '../../terminal/report.js';
 import { type AtFlags, addAt } from '../at.js';
-import { askSecrets, readSecret } from '../login.js';
+import { askSecrets, readPasswords } from '../login.js';
 
 const userHelp = `
 On the machine of a node, these commands need no login if they may read its data directory
@@ -109,7 +109,7 @@ function listAndAdd(user: Command, send: Send): void {
       const rules = rulesOf(flags);
       const isNew = (await send(command, 'GETUSER', name)) === null;
       const done = isNew ? `added ${name}` : `gave ${name} these rights and a new password, in place of the old ones`;
-      await change(send, command, name, ['reset', 'on', ...rules, await newPassword(name)], done);
+      await change(send, command, name, ['reset', 'on', ...rules, ...(await passwordRules(name))], done);
     });
 }
 
@@ -121,9 +121,9 @@ function passwordAndToken(user: Command, send: Send): void {
     .option('--keep', 'keep the old passwords valid until this command runs without --keep')
     .action(async (name: string, { keep }: { readonly keep?: boolean }, command: Command) => {
       await expectUser(send, command, name);
-      const password = await newPassword(name);
-      if (keep) await change(send, command, name, [password], `added a password of ${name}`);
-      else await change(send, command, name, ['resetpass', password], `changed the password of ${name}`);
+      const rules = await passwordRules(name);
+      if (keep) await change(send, command, name, rules, `added a password of ${name}`);
+      else await change(send, command, name, ['resetpass', ...rules], `changed the password of ${name}`);
     });
   user
     .command('token')
@@ -184,13 +184,16 @@ function rulesOf({ keys = [], read = [], channels = [], commands = [], backup, a
   return [...patterns, ...categories, ...(backup ? ['+backup'] : []), ...commands];
 }
 
-/** On a terminal, which does not show the password, the user types it twice. */
-async function newPassword(name: string): Promise<string> {
-  const question = `new password of ${name}: `;
-  const [password, again = password] = process.stdin.isTTY
-    ? await askSecrets([question, 'the same again: '])
-    : [await readSecret()];
-  if (password === '') throw new CliError('the password is empty', 2);
-  if (password !== again) throw new CliError('these were two different passwords; nothing has changed', 2);
-  return `>${password}`;
+async function passwordRules(name: string): Promise<string[]> {
+  const passwords = process.stdin.isTTY ? [await typedPassword(name)] : await readPasswords();
+  if (passwords[0] === '') throw new CliError('the password is empty', 2);
+  return passwords.map((password) => `>${password}`);
+}
+
+/** The terminal does not show the password, so the user types it twice. */
+async function typedPassword(name: string): Promise<string> {
+  const [password, again] = await askSecrets([`new password of ${name}: `, 'the same again: ']);
+  if (password !== '' && password !== again)
+    throw new CliError('these were two different passwords; nothing has changed', 2);
+  return password!;
 }

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePort } from '../../support/cluster.js';
+import { freePort, runProgram } from '../../support/cluster.js';
 import { Migration, refusal, start, withEvents } from './servers.js';
 
 const dryRun = ['--follow', '--dry-run'];
@@ -26,6 +26,16 @@ it('a dry run fails at the data that would stop the real run', async () => {
   expect(await migration.run(...dryRun, '--drop-deleted-pending')).toMatchObject({ code: 0 });
   await redis.call('SET', 'k'.repeat(70_000), 1);
   expect(await migration.run(...dryRun, '--drop-deleted-pending')).toMatchObject(refusal('1 key cannot be copied'));
+});
+
+it('logs in with a REDISCLI_AUTH that holds a whole file, whether or not Redis has its line break', async () => {
+  const { cluster, redis } = await start();
+  const args = ['import', `redis://127.0.0.1:${redis.port}`, '--at', cluster.nodes[0]!.address, ...dryRun];
+  const file = '\ufeffsecret\r\n';
+  for (const password of ['secret', file]) {
+    await redis.call('CONFIG', 'SET', 'requirepass', Buffer.from(password).toString('latin1'));
+    expect(await runProgram(args, { env: { REDISCLI_AUTH: file } })).toMatchObject({ code: 0 });
+  }
 });
 
 it('--finish names the key of a health check', async () => {
