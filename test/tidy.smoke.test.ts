@@ -40,7 +40,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   'test-server': ['rest', 'sim', 'server', 'executor', 'replica', 'protocol', 'env'],
   ui: ['client', 'protocol'],
   terminal: ['format', 'client', 'replica', 'env'],
-  transfer: ['terminal', 'client', 'replica', 'commands', 'protocol', 'store', 'env'],
+  transfer: ['terminal', 'client', 'replica', 'commands', 'protocol', 'store', 'format', 'env'],
   archive: [
     'format',
     'transfer',
