@@ -142,8 +142,9 @@ export class Copy {
 
   /** Gives these keys their real dates. Returns how many dates were shifted. */
   async unshift(database: number, keys: Words): Promise<number> {
-    const { hasFieldDates, dates } = this.#position.notes ?? {};
-    const settings = [database, SHIFT_MS, ...shiftedRange(dates), hasFieldDates ? 1 : 0].map(String);
+    const { hasFieldDates, dates, cutDates = [] } = this.#position.notes ?? {};
+    const ranges = [...shiftedRange(dates), ...shiftedRange(cutDates)];
+    const settings = [database, SHIFT_MS, hasFieldDates ? 1 : 0, ...ranges].map(String);
     const count = await this.#call(['EVAL', unshiftScript, '1', POSITION_KEY, this.#value, ...settings, ...keys]);
     if (typeof count !== 'number') throw fenced();
     return count;

@@ -12,6 +12,8 @@ import { Stop, Unrecoverable } from './errors.js';
 export interface Notes {
   /** Absent if 0.7 has begun the import, and has written dates without noting them. */
   dates?: DateSpan;
+  /** The dates of TTLs that were cut. They lie decades after all others, and programs may set a TTL between the two. */
+  cutDates?: DateSpan;
   hasFieldDates?: boolean;
   cutLifetimes?: number;
   droppedPending?: number;
@@ -144,10 +146,12 @@ export class Rewriter {
   /** A date long ago would not look shifted, and yesterday has the same effect. */
   #shift(dateMs: number): string {
     const nowMs = Date.now();
-    if (dateMs > nowMs + MAX_LIFETIME_MS) this.notes.cutLifetimes = (this.notes.cutLifetimes ?? 0) + 1;
+    const isCut = dateMs > nowMs + MAX_LIFETIME_MS;
+    if (isCut) this.notes.cutLifetimes = (this.notes.cutLifetimes ?? 0) + 1;
     const date = shifted(Math.max(dateMs, nowMs - 86_400_000), nowMs);
-    const { dates: span } = this.notes;
-    if (span) this.notes.dates = [Math.min(span[0] ?? date, date), Math.max(span[1] ?? date, date)];
+    const note = isCut ? 'cutDates' : 'dates';
+    const [earliest = date, latest = date] = this.notes[note] ?? [];
+    if (this.notes.dates) this.notes[note] = [Math.min(earliest, date), Math.max(latest, date)];
     return `${date}`;
   }
 

@@ -51,28 +51,32 @@ if value ~= '' then redis.call('SET', KEYS[1], value) end
 return value`;
 
 /**
- * ARGV: the value, a database, the shift, the two dates between which dates are shifted, 1 if hash fields may have
- * dates, and keys. Gives the keys their real dates, and returns how many it has changed, unless it is fenced.
+ * ARGV: the value, a database, the shift, 1 if hash fields may have dates, the bounds of two ranges of shifted dates,
+ * and keys. Gives the keys their real dates, and returns how many it has changed, unless it is fenced.
  */
 export const unshiftScript = `${fence}
 redis.call('SELECT', ARGV[2])
-local shift, after, before, count = tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[5]), 0
+local shift, count = tonumber(ARGV[3]), 0
+local after, before, cutAfter, cutBefore = tonumber(ARGV[5]), tonumber(ARGV[6]), tonumber(ARGV[7]), tonumber(ARGV[8])
+local function isShifted(date)
+  return (date > after and date < before) or (date > cutAfter and date < cutBefore)
+end
 local function real(date)
   count = count + 1
   return string.format('%.0f', date - shift)
 end
-for i = 7, #ARGV do
+for i = 9, #ARGV do
   local key, cursor = ARGV[i], '0'
-  while ARGV[6] == '1' and redis.call('TYPE', key).ok == 'hash' do
+  while ARGV[4] == '1' and redis.call('TYPE', key).ok == 'hash' do
     local page = redis.call('HSCAN', key, cursor, 'COUNT', 1000, 'NOVALUES')
     local fields = page[2]
     for j, date in ipairs(#fields > 0 and redis.call('HPEXPIRETIME', key, 'FIELDS', #fields, unpack(fields)) or {}) do
-      if date > after and date < before then redis.call('HPEXPIREAT', key, real(date), 'FIELDS', 1, fields[j]) end
+      if isShifted(date) then redis.call('HPEXPIREAT', key, real(date), 'FIELDS', 1, fields[j]) end
     end
     cursor = page[1]
     if cursor == '0' then break end
   end
   local date = redis.call('PEXPIRETIME', key)
-  if date > after and date < before then redis.call('PEXPIREAT', key, real(date)) end
+  if isShifted(date) then redis.call('PEXPIREAT', key, real(date)) end
 end
 return count`;
