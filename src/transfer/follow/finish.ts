@@ -15,7 +15,7 @@ import { shown } from '../tally.js';
 import { Copy } from './copy.js';
 import { keepCopy, Stop } from './errors.js';
 import { checkResumable, type FollowOptions, handlingFailure, showing } from './follow.js';
-import { distrustForScan, untrusted } from './identity.js';
+import { distrustForScan, identityOf, untrusted } from './identity.js';
 import type { Position } from './position-record.js';
 import { applyStream, awaitResumable, keysWritten } from './psync.js';
 import { Replication } from './replication.js';
@@ -69,7 +69,7 @@ async function catchUp(url: Address, copy: Copy, position: Position, options: Fi
   };
   if (repairs) {
     // A key that is copied again is ahead of the offset, so the stream must never be resumed.
-    await copy.commit([], { scanned: formatAddress(url), runId: quiet.run_id, refusedRunId: undefined });
+    await copy.commit([], { scanned: formatAddress(url), ...identityOf(quiet), refusedRunId: undefined });
     const deleted = await showing(progress, repair(url, copy, add));
     if (deleted > 0) await print(`deleted ${counted(deleted, 'key')} that Redis lacks\n`);
   } else {

@@ -4,23 +4,36 @@
  *
  * A managed service changes `run_id` at each failover, so a new one alone proves nothing. Nor does it help to look for
  * an empty server, because an application writes its first session at once. So the guard compares key counts.
+ *
+ * A replica keeps its `run_id` when its primary restarts, and then loads that empty data set. So its replication id
+ * is part of its identity.
  */
 import { counted } from '../streams.js';
 import { Stop } from './errors.js';
 import { type Position, wayToKeep } from './position-record.js';
 import { type Info, keyCountIn, knowsHistory } from './source-info.js';
 
+type Identity = Pick<Position, 'id' | 'runId'>;
+
+export const hasOtherPrimary = (info: Info, id: string): boolean => info.role === 'slave' && !knowsHistory(info, id);
+
 /** A position of 0.7 has no `runId`, and some servers have no `run_id`. */
-const isSameServer = (info: Info, { runId, id }: Position): boolean =>
-  runId === undefined ? knowsHistory(info, id) : runId === info.run_id;
+export const isSameServer = (info: Info, { runId, id }: Identity): boolean =>
+  runId === undefined ? knowsHistory(info, id) : runId === info.run_id && !hasOtherPrimary(info, id);
+
+function changeOf(info: Info, { runId }: Identity): string {
+  if (runId === undefined) return 'Redis may have lost its data';
+  return `Redis ${runId === info.run_id ? 'is a replica whose primary ' : ''}has restarted or is another server`;
+}
+
+export const identityOf = (info: Info): Identity => ({ id: info.master_replid ?? '', runId: info.run_id });
 
 /** Returns why the keys of the copy must not be deleted to match this server; undefined: they may. */
 export function distrust(info: Info, position: Position, copyKeys: number): string | undefined {
   const keys = keyCountIn(info);
   const wasRefused = info.run_id !== undefined && info.run_id === position.refusedRunId;
   if (!wasRefused && (isSameServer(info, position) || keys >= copyKeys / 2)) return undefined;
-  const event = position.runId === undefined ? 'may have lost its data' : 'has restarted or is another server';
-  return `Redis ${event}: it has ${counted(keys, 'key')}, and the copy has ${copyKeys.toLocaleString('en')}`;
+  return `${changeOf(info, position)}: it has ${counted(keys, 'key')}, and the copy has ${copyKeys.toLocaleString('en')}`;
 }
 
 /** For a scan, which would delete the keys without being told to. FLUSHALL empties a server that keeps its identity. */
@@ -34,10 +47,11 @@ export const untrusted = (reason: string, position: Position): Stop =>
   new Stop(`${reason}. ${wayToKeep(position)}; --yes trusts this Redis, and deletes the keys that it lacks`);
 
 /** Why PSYNC cannot continue from the position. */
-export function whyNoResume(info: Info, { id, runId }: Pick<Position, 'id' | 'runId'>): string {
+export function whyNoResume(info: Info, identity: Identity): string {
+  const { id, runId } = identity;
   const keys = counted(keyCountIn(info), 'key');
   const lacks = 'Redis no longer has the writes that the copy lacks';
-  if (runId !== undefined && runId !== info.run_id) return `Redis has restarted or is another server, and has ${keys}`;
+  if (runId !== undefined && !isSameServer(info, identity)) return `${changeOf(info, identity)}, and has ${keys}`;
   if (knowsHistory(info, id) && info.repl_backlog_active === '1') return `${lacks}; raise its repl-backlog-size`;
   const restart = runId === undefined ? `, or it has restarted; it has ${keys}` : '; raise its repl-backlog-ttl';
   return `${lacks}: its replication id has changed, usually because its backlog has expired${restart}`;

@@ -16,7 +16,7 @@ import type { Words } from '../source.js';
 import { counted } from '../streams.js';
 import type { Copy } from './copy.js';
 import { ifRedisIsGone, pauseAfter, Stop } from './errors.js';
-import { distrustForScan, untrusted } from './identity.js';
+import { distrustForScan, hasOtherPrimary, identityOf, isSameServer, untrusted } from './identity.js';
 import { isCopyComplete } from './position-record.js';
 import { askSource, type Info, infoOf, librariesOf, openSource, sizesIn } from './source-info.js';
 
@@ -137,12 +137,12 @@ export class Scanner {
     const isAccepted = this.#accepted !== undefined && this.#accepted.run_id === info.run_id;
     const reason = isAccepted ? undefined : distrustForScan(info, copy.position, await copy.keyCount());
     if (reason === undefined) {
-      await copy.commit([], { runId: info.run_id, refusedRunId: undefined });
+      await copy.commit([], { ...identityOf(info), refusedRunId: undefined });
       this.#accepted = undefined;
       return info;
     }
     // A supervisor may restart this importer until the new server has enough keys to pass for the old one.
-    if (info.run_id !== copy.position.runId) await copy.commit([], { refusedRunId: info.run_id });
+    if (!isSameServer(info, copy.position)) await copy.commit([], { refusedRunId: info.run_id });
     throw untrusted(reason, copy.position);
   }
 
@@ -202,6 +202,9 @@ export class Scanner {
       // These keep an idle connection open, and show an idle importer that another has taken over.
       await select(redis, 0);
       await this.#copy.commit([]);
+      // A replica loads the snapshot of its primary without any event, and keeps its connections.
+      if (info.role === 'slave' && hasOtherPrimary(await infoOf(this.#url), this.#copy.position.id))
+        throw new CliError('Redis has loaded the data of another primary');
       await copySet(this.#streams);
       dueMs = performance.now() + Math.max(streamsMs, 10 * (performance.now() - nowMs));
     }

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { POSITION_KEY } from '../../../src/transfer/position.js';
 import { hangMs, type Program, runProgram, until } from '../../support/cluster.js';
-import { type Args, type Client, killRedis, refusal, start, startRedisAt, withEvents } from './servers.js';
+import { type Args, type Client, killRedis, refusal, start, startRedis, startRedisAt, withEvents } from './servers.js';
 
 const modes = [
   ['PSYNC', []],
@@ -77,12 +77,14 @@ it('refuses a first copy that is incomplete, and warns if the position does not 
   expect(await migration.run('--follow')).toMatchObject(incomplete);
   expect(await migration.run('--finish', '--without-source')).toMatchObject(incomplete);
   const failure = 'it broke; then copy again with --follow --replace';
-  await editPosition(target, { isComplete: undefined, copiedMs: undefined, phase: 'failed', failure });
+  await editPosition(target, { isComplete: undefined, copiedMs: undefined, phase: 'failed', failure, received: 1e9 });
   expect(await migration.run('--finish')).toMatchObject(refusal('it broke. --finish --without-source keeps'));
   expect(await migration.run('--finish', '--without-source')).toMatchObject({
     code: 0,
     stdout: expect.stringContaining('a date that was not recorded'),
-    stderr: expect.stringMatching(/cannot verify that the first copy is complete.*import failed: it broke\n/s),
+    stderr: expect.stringMatching(
+      /cannot verify that the first copy is complete.*import failed: it broke\n.*not committed/s,
+    ),
   });
 });
 
@@ -142,6 +144,31 @@ it('a scan follows a new server with a similar number of keys, as after a failov
   expect(await migration.finish()).toContain('has 90 keys');
 });
 
+it.each(modes)('keeps a copy by %s of a replica whose primary has restarted empty', async (_, flags) => {
+  // --finish waits for the next PING of a replica's primary.
+  const pings = ['--repl-ping-replica-period', '1'];
+  const primary = await startRedis(...pings);
+  await primary.all(sessions(100));
+  const { redis, migration, target } = await start(...withEvents, '--replicaof', '127.0.0.1', `${primary.port}`);
+  const hasKeys = (count: number) =>
+    until('the replica has synchronized', hangMs, async () => {
+      const [size] = await redis.all([['DBSIZE']]);
+      return size === count && (await redis.info('master_link_status')) === 'up';
+    });
+  await hasKeys(100);
+  const importer = await migration.follow(...flags);
+  importer.signal('SIGSTOP');
+  await killRedis(primary);
+  await (await startRedisAt(primary.port, ...pings)).all(sessions(1, 'new'));
+  await hasKeys(1);
+  importer.signal('SIGCONT');
+  const untrusted = refusal(/primary has restarted.* 1 key.*--finish --without-source keeps/);
+  expect(await ending(importer)).toMatchObject(untrusted);
+  for (const args of [['--follow'], ['--follow', '--replace'], ['--finish', '--repair']])
+    expect(await migration.run(...args)).toMatchObject(untrusted);
+  expect(await target.call('DBSIZE')).toBe(101);
+});
+
 it('tells an expired backlog from a restart', async () => {
   const { redis, migration } = await start('--repl-backlog-ttl', '1');
   (await migration.follow()).signal('SIGKILL');
@@ -168,12 +195,13 @@ it.each([
   ['0.7', [2 ** 31 - 1, 2 ** 32 - 1, 9_999_999_999]],
 ])('leaves the long TTLs of programs alone, in an import that %s has begun', async (version, ttls) => {
   const { redis, migration, target } = await start();
-  await redis.all(sessions(1));
+  await redis.all([...sessions(1), ['SET', 'never', 1, 'EX', 100 * 31_536_000]]);
   await migration.follow();
   await killRedis(redis);
   if (version === '0.7') await editPosition(target, { notes: {} });
   await target.all(ttls.map((ttl) => ['SET', ttl, 1, 'EX', ttl]));
   await migration.finish('--without-source');
   for (const ttl of ttls) expect(await target.call('TTL', ttl)).toBeGreaterThan(ttl - 3_600);
+  expect(Math.round((await target.call<number>('TTL', 'never')) / 31_536_000)).toBe(40);
   expect(await target.call('TTL', 'session:0')).toSatisfy((seconds: number) => seconds > 0 && seconds <= 600);
 });
