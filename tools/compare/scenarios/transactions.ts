@@ -4,9 +4,10 @@
  */
 import type { Address } from '../../../src/client/address.js';
 import { connect } from '../../../src/client/client.js';
+import { cpuMicros } from '../cpu.js';
 import { type Fleet, type ServiceName, serviceNames } from '../fleet.js';
 import { packageOf } from '../programs.js';
-import { medianRateText } from '../text.js';
+import { figure, medianRateText, spreadText } from '../text.js';
 import { alternately, repeat, type Scenario } from './scenario.js';
 
 const clients = 50;
@@ -18,7 +19,8 @@ interface Shop {
   close(): unknown;
 }
 
-function throughConnect(address: Address, prefix: string): Shop {
+/** The README awaits each write, which takes six round trips in all. With `pipelinesWrites` it takes four. */
+function throughConnect(address: Address, prefix: string, pipelinesWrites = false): Shop {
   const db = connect(address);
   return {
     restock: () => db.hset(`${prefix}stock`, { apple: initialStock }),
@@ -26,9 +28,13 @@ function throughConnect(address: Address, prefix: string): Shop {
       db.transaction(async (tx) => {
         const stock = Number(await tx.hget(`${prefix}stock`, 'apple'));
         if (stock < 1) throw new Error('sold out');
-        await tx.hincrby(`${prefix}stock`, 'apple', -1);
-        await tx.hset(`${prefix}orders/${id}`, { item: 'apple' });
-        await tx.rpush(`${prefix}outbox`, [id]);
+        const writes = [
+          () => tx.hincrby(`${prefix}stock`, 'apple', -1),
+          () => tx.hset(`${prefix}orders/${id}`, { item: 'apple' }),
+          () => tx.rpush(`${prefix}outbox`, [id]),
+        ];
+        if (pipelinesWrites) await Promise.all(writes.map((write) => write()));
+        else for (const write of writes) await write();
       }),
     close: () => db.close(),
   };
@@ -42,6 +48,7 @@ interface Ioredis {
   disconnect(): void;
 }
 
+/** Three round trips. */
 function throughIoredis({ host, port }: Address, prefix: string): Shop {
   const redis = new (packageOf<new (address: Address) => Ioredis>('test/redis', 'ioredis'))({ host, port });
   return {
@@ -75,23 +82,29 @@ const side = (server: ServiceName, client: string, open: Side['open']): Side => 
   open,
 });
 
+const baseline = side('three', 'WATCH and MULTI', throughIoredis);
 const sides = [
   side('three', 'db.transaction', throughConnect),
-  side('three', 'WATCH and MULTI', throughIoredis),
+  side('three', 'db.transaction, pipelined writes', (address, prefix) => throughConnect(address, prefix, true)),
+  baseline,
   side('redisDisk', 'WATCH and MULTI', throughIoredis),
 ];
 
 /** `run` makes the keys differ from those of all other measurements. */
 async function measureSide(fleet: Fleet, { server, open }: Side, run: number, seconds: number) {
-  const address = (await fleet.get(server)).service.targets[0]!;
-  const shops = Array.from({ length: clients }, (_, n) => open(address, `shop:${run}:${n}/`));
+  const { targets, pids } = (await fleet.get(server)).service;
+  const shops = Array.from({ length: clients }, (_, n) => open(targets[0]!, `shop:${run}:${n}/`));
   let orders = 0;
   const calls = shops.map((shop) => () => shop.order(String(orders++)));
   try {
     await Promise.all(shops.map((shop) => shop.restock()));
     // Connections and sessions are not part of the figure.
     await Promise.all(calls.map((call) => call()));
-    return await repeat(calls, seconds);
+    const serverCpu = () => cpuMicros(pids) ?? Number.NaN;
+    const [serverBefore, clientBefore] = [serverCpu(), process.cpuUsage()];
+    const { count, rate } = await repeat(calls, seconds);
+    const { user, system } = process.cpuUsage(clientBefore);
+    return { rate, serverMicros: (serverCpu() - serverBefore) / count, clientMicros: (user + system) / count };
   } finally {
     await Promise.all(shops.map((shop) => shop.close()));
   }
@@ -107,8 +120,11 @@ export const transactions: Scenario = {
     const rows = medians.map((one, i) => [
       sides[i]!.title,
       medianRateText(one, 'rate'),
-      (one.rate / medians[1]!.rate).toFixed(2),
+      (one.rate / medians[sides.indexOf(baseline)]!.rate).toFixed(2),
+      ...(['serverMicros', 'clientMicros'] as const).map((name) =>
+        Number.isFinite(one[name]) ? figure(one[name]) + spreadText(one.spread[name]) : '',
+      ),
     ]);
-    return [[['one read and three writes', 'commits', 'ratio'], ...rows]];
+    return [[['one read and three writes', 'commits', 'ratio', 'server CPU µs', 'client CPU µs'], ...rows]];
   },
 };
