@@ -39,6 +39,7 @@ import { Freshness } from './workloads/freshness.js';
 import { Functions } from './workloads/functions.js';
 import { Large } from './workloads/large.js';
 import { Lists } from './workloads/lists.js';
+import { Mixed } from './workloads/mixed.js';
 import { Queues } from './workloads/queues.js';
 import { Registers } from './workloads/registers.js';
 import { Retries } from './workloads/retries.js';
@@ -105,6 +106,7 @@ class SeedRun {
   readonly #registers: Registers;
   readonly #lists: Lists;
   readonly #scripts: Scripts;
+  readonly #mixed: Mixed;
   readonly #functions: Functions;
   readonly #queues: Queues;
   readonly #singles: Singles;
@@ -169,6 +171,7 @@ class SeedRun {
     this.#lists = new Lists(this.#works);
     this.#functions = new Functions(this.#works);
     this.#scripts = new Scripts(this.#works, this.#lists);
+    this.#mixed = new Mixed(this.#works, this.#lists);
     this.#queues = new Queues(this.#works);
     this.#singles = new Singles(this.#works);
     this.#deadlines = new Deadlines(this.#works);
@@ -191,6 +194,7 @@ class SeedRun {
     this.#registers.start(clients + 1);
     this.#lists.start(clients + 1);
     this.#scripts.start(clients + 1);
+    this.#mixed.start();
     this.#functions.start();
     if (this.#plan.hasQueues) this.#queues.start();
     if (this.#plan.isNearlyFull) this.#bulk.start();
@@ -391,6 +395,7 @@ class SeedRun {
     for (const node of stage.members) await this.#endLongRequests(node);
     const paged = [
       ...this.#lists.keys,
+      ...this.#mixed.keys,
       ...this.#large.keys,
       ...this.#caches.cacheKeys,
       ...(this.#elements?.keys ?? []),
@@ -498,7 +503,11 @@ class SeedRun {
     this.#registers.judge();
     this.#elements?.judge((await this.#ask(this.#stage.members[0]!, [this.#elements.finalRead]))[0]);
     this.#scripts.endSequenced();
-    this.#lists.judge(await this.#read(this.#lists.keys));
+    this.#mixed.end();
+    // The store in JavaScript cannot read collections.
+    const reader = this.#stage.members.find(({ store }) => store !== 'js');
+    const mixedLists = reader && (await this.#mixed.finalLists((lines) => this.#ask(reader, lines)));
+    this.#lists.judge(await this.#read(this.#lists.keys), mixedLists);
   }
 
   /** Reads the values of keys, from different members. */
@@ -535,6 +544,7 @@ class SeedRun {
         ...this.#deadlines.counts,
         ...this.#lists.outcomes,
         ...this.#scripts.counts,
+        ...this.#mixed.counts,
         ...this.#functions.counts,
         ...this.#queues.counts,
         ...this.#retries.outcomes,

@@ -9,6 +9,6 @@ it.concurrent.each([10_001, 10_011])('ten seeds from %i pass every checker under
   const { runs, faults, counts } = await simulateSeeds(first, first + 9);
   expect(runs).toBe(10);
   expect(Object.values(faults).reduce((sum, count) => sum + count, 0)).toBeGreaterThan(2 * runs);
-  for (const name of ['acknowledged', 'commits', 'elections', 'hashes'])
+  for (const name of ['acknowledged', 'commits', 'mixed commits', 'mixed conflicts', 'elections', 'hashes'])
     expect(counts[name], name).toBeGreaterThan(runs);
 });

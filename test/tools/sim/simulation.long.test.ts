@@ -23,6 +23,16 @@ const consequences = [
   'up after its disk had lied',
 ];
 
+/** The least that an average seed must have of transactions that append to collections. */
+const mixedPerSeed = {
+  'mixed commits': 10,
+  'mixed conflicts': 3,
+  'mixed commits with a fence': 1,
+  'mixed commits refused by a fence': 0.5,
+  'mixed commits confirmed by a retry': 1,
+  'queued appends that met another type': 0.5,
+};
+
 describe('a cluster under faults', () => {
   it('keeps all promises, and a seed always goes the same way', { timeout: timeoutMs }, async () => {
     const middle = first + Math.floor(count / 2);
@@ -109,5 +119,7 @@ describe('a cluster under faults', () => {
       'upgrades to large requests',
     ];
     for (const name of names) expect(total('counts', name), name).toBeGreaterThan(rare.includes(name) ? 0 : count);
+    for (const [name, perSeed] of Object.entries(mixedPerSeed))
+      expect(total('counts', name), name).toBeGreaterThan(perSeed * count);
   });
 });

@@ -29,12 +29,15 @@
  *
  * A transaction with an unknown outcome counts as committed if any of its appends was seen. Aborted and read-only
  * transactions must also have read one consistent state. They take part with their reads, at the time of their BEGIN.
+ *
+ * A reply that tells only the length of a list is a `count`. Lists only grow, so it is a read of that many values.
  */
 import { Violation } from './violation.js';
 
 export type Step =
   | { readonly kind: 'append'; readonly key: string; readonly value: number }
-  | { readonly kind: 'read'; readonly key: string; readonly list: readonly number[] };
+  | { readonly kind: 'read'; readonly key: string; readonly list: readonly number[] }
+  | { readonly kind: 'count'; readonly key: string; readonly length: number };
 
 export interface Transaction {
   readonly client: number;
@@ -63,6 +66,8 @@ interface Vertex {
   readonly edges: Edge[];
   /** The lists that the transaction read, without its own appends. */
   readonly reads: { readonly key: string; readonly list: readonly number[] }[];
+  /** The lengths of the lists that the transaction read or counted, without its own appends. */
+  readonly lengths: ReadonlyMap<string, number>;
   /** For Tarjan's algorithm. */
   order: number;
   low: number;
@@ -109,6 +114,7 @@ class Judge {
     this.#collectWriters();
     for (const transaction of this.#history) this.#addVertex(transaction);
     this.#findOrders();
+    for (const vertex of this.#vertices.values()) this.#resolveCounts(vertex);
     for (const vertex of this.#vertices.values()) for (const read of vertex.reads) this.#judgeRead(vertex, read);
     this.#judgeFinal();
     this.#dropUnseen();
@@ -131,6 +137,7 @@ class Judge {
   #addVertex(transaction: Transaction): void {
     const own = new Map<string, number[]>();
     const seen = new Map<string, readonly number[]>();
+    const lengths = new Map<string, number>();
     const reads: Vertex['reads'] = [];
     for (const step of transaction.steps) {
       const mine = own.get(step.key) ?? [];
@@ -138,18 +145,35 @@ class Judge {
         own.set(step.key, [...mine, step.value]);
         continue;
       }
-      const split = step.list.length - mine.length;
+      const split = (step.kind === 'count' ? step.length : step.list.length) - mine.length;
+      if (split < 0 || split !== (lengths.get(step.key) ?? split)) this.#noteInconsistent(transaction, step, mine);
+      lengths.set(step.key, split);
+      if (step.kind === 'count') continue;
       const outside = step.list.slice(0, Math.max(0, split));
-      if (split < 0 || !equal(step.list.slice(split), mine) || !equal(seen.get(step.key) ?? outside, outside)) {
-        const story = `${describe(transaction)}\nread ${step.key} as [${step.list}] after its own [${mine}]`;
-        if (!mayNotHaveBegun(transaction)) fail('internal', story);
-        this.#inconsistent.set(transaction, story);
-      }
+      if (!equal(step.list.slice(split), mine) || !equal(seen.get(step.key) ?? outside, outside))
+        this.#noteInconsistent(transaction, step, mine);
       if (!seen.has(step.key)) reads.push({ key: step.key, list: outside });
       seen.set(step.key, outside);
     }
-    const vertex = { transaction, edges: [], reads, order: -1, low: -1, stacked: false, component: -1 };
+    const vertex = { transaction, edges: [], reads, lengths, order: -1, low: -1, stacked: false, component: -1 };
     this.#vertices.set(transaction, vertex);
+  }
+
+  #noteInconsistent(transaction: Transaction, step: Step, own: readonly number[]): void {
+    const story = `${describe(transaction)}\n${describeStep(step)} after its own [${own}]`;
+    if (!mayNotHaveBegun(transaction)) fail('internal', story);
+    this.#inconsistent.set(transaction, story);
+  }
+
+  /** Adds a read for each list that the transaction has only counted. */
+  #resolveCounts({ transaction, reads, lengths }: Vertex): void {
+    for (const [key, length] of lengths) {
+      if (reads.some((read) => read.key === key)) continue;
+      const order = this.#orders.get(key) ?? [];
+      if (length <= order.length) reads.push({ key, list: order.slice(0, length) });
+      else if (this.#final.has(key))
+        fail('lost-append', `${describe(transaction)}\ncounted ${length} values in ${key}, which ends as [${order}]`);
+    }
   }
 
   #findOrders(): void {
@@ -302,7 +326,7 @@ class Judge {
  * snapshot.
  */
 function endOf({ outcome, steps, began, returned }: Transaction): number | undefined {
-  const onlyReads = outcome === 'aborted' || steps.every((step) => step.kind === 'read');
+  const onlyReads = outcome === 'aborted' || steps.every((step) => step.kind !== 'append');
   return onlyReads && began !== Number.POSITIVE_INFINITY ? began : returned;
 }
 
@@ -399,10 +423,12 @@ function story(cycle: readonly Link[]): string {
   return cycle.flatMap(({ from, edge }) => [describe(from.transaction), `    ${edge.kind}: ${edge.why}`]).join('\n');
 }
 
+function describeStep(step: Step): string {
+  if (step.kind === 'read') return `read ${step.key} [${step.list}]`;
+  return `${step.kind} ${step.key} ${step.kind === 'append' ? step.value : step.length}`;
+}
+
 function describe({ client, steps, invoked, returned, outcome }: Transaction): string {
-  const texts = steps.map((step) =>
-    step.kind === 'append' ? `append ${step.key} ${step.value}` : `read ${step.key} [${step.list}]`,
-  );
   const time = `${invoked.toFixed(1)} … ${returned?.toFixed(1) ?? '∞'}`;
-  return `  client ${client} ${outcome} [${time}]: ${texts.join(', ')}`;
+  return `  client ${client} ${outcome} [${time}]: ${steps.map(describeStep).join(', ')}`;
 }

@@ -1,6 +1,7 @@
 /**
  * Workload: transactions that read lists and append to them, and single commands on the same lists. scripts.ts adds
- * scripts and the transactions of Redis. All are checked together for strict serializability.
+ * scripts and the transactions of Redis, and mixed.ts adds transactions that also use collections. All are checked
+ * together for strict serializability.
  */
 
 import type { SimClient } from '../../../src/sim/client.js';
@@ -286,7 +287,9 @@ export class Lists {
     });
   }
 
-  judge(final: ReadonlyMap<string, string | null>): void {
-    checkSerializable(this.history, new Map([...final].map(([key, text]) => [key, parse(text)])));
+  /** `others`: the final lists of the other keys in the history. */
+  judge(final: ReadonlyMap<string, string | null>, others: ReadonlyMap<string, number[]> = new Map()): void {
+    const lists = [...final].map(([key, text]) => [key, parse(text)] as const);
+    checkSerializable(this.history, new Map([...lists, ...others]));
   }
 }

@@ -6,10 +6,8 @@
 import type { SimClient } from '../../../src/sim/client.js';
 import { RetryChecker } from '../check/retries.js';
 import { Violation } from '../check/violation.js';
-import { tally, type Works, work } from './worker.js';
+import { tally, undecided, type Works, work } from './worker.js';
 
-/** Replies after which the command is sent again: this sending had no effect, or its outcome is unknown. */
-const undecided = /^(UNKNOWN |ERR (no-leader|timeout|stopping|busy|lost|disk-full) )/;
 /** The probability that an answered command is sent again. */
 const againChance = 0.2;
 

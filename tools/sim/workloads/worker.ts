@@ -27,6 +27,9 @@ export interface Works {
 /** The errors of RESP that faults and upgrades explain. */
 export const refusal = /^ERR (CLUSTERDOWN|TRYAGAIN|MISCONF|.*older program)/;
 
+/** Replies after which a sequenced command is sent again: this sending had no effect, or its outcome is unknown. */
+export const undecided = /^(UNKNOWN |ERR (no-leader|timeout|stopping|busy|lost|disk-full) )/;
+
 /** The outcome of a command: unknown after `UNKNOWN` or without a reply; refused, without any effect, after `ERR`. */
 export function outcomeOf(reply: string | undefined): 'acknowledged' | 'refused' | 'unknown' {
   if (reply === undefined || reply.startsWith('UNKNOWN')) return 'unknown';

@@ -4,6 +4,7 @@ import { seeded } from '../../../sim/seeded.js';
 
 const append = (key: string, value: number): Step => ({ kind: 'append', key, value });
 const read = (key: string, ...list: number[]): Step => ({ kind: 'read', key, list });
+const count = (key: string, length: number): Step => ({ kind: 'count', key, length });
 
 /** Transactions that all overlap, unless their times are given. */
 function txn(steps: Step[], extra: Partial<Transaction> = {}): Transaction {
@@ -22,6 +23,40 @@ function anomaly(history: Transaction[], final = lists()): string {
   }
   return 'none';
 }
+
+describe('a reply that tells only the length of a list', () => {
+  const final = lists({ x: [1, 2] });
+
+  it('is accepted if it fits the order of the appends, including its own', () => {
+    const history = [txn([count('x', 0), append('x', 1)]), txn([append('x', 2), count('x', 2), read('x', 1, 2)])];
+    expect(anomaly(history, final)).toBe('none');
+  });
+
+  it('is G-single if two transactions append at the same position', () => {
+    const history = [txn([count('x', 0), append('x', 1)]), txn([append('x', 2), count('x', 1)])];
+    expect(anomaly(history, final)).toBe('G-single');
+  });
+
+  it('must include the appends that had ended before', () => {
+    const history = [txn([append('x', 1), append('x', 2)], at(0, 1)), txn([count('x', 0)], at(2, 3))];
+    expect(anomaly(history, final)).toBe('G-single-realtime');
+  });
+
+  it('must not include half a transaction', () => {
+    expect(anomaly([txn([append('x', 1), append('x', 2)]), txn([count('x', 1)])], final)).toBe('G1b');
+  });
+
+  it('must agree with the other steps of its transaction', () => {
+    expect(anomaly([txn([append('x', 1), count('x', 0)])])).toBe('internal');
+    expect(anomaly([txn([append('x', 1)]), txn([count('x', 1), read('x')])])).toBe('internal');
+  });
+
+  it('must not exceed the final list, if that is known', () => {
+    const history = [txn([append('x', 1), append('x', 2)]), txn([count('x', 3)])];
+    expect(anomaly(history, final)).toBe('lost-append');
+    expect(anomaly(history)).toBe('none');
+  });
+});
 
 describe('a history of transactions', () => {
   it('that some order explains is accepted', () => {
