@@ -38,13 +38,15 @@ export { DistributedError, type ErrorCode } from './core/errors.js';
 export type { DbEvents, DbState } from './core/health.js';
 export type { Trace } from './core/tracing.js';
 export type { Atomic, AtomicResult, Condition } from './db/atomic.js';
-export type { Collections, ListEnd, RankOptions, Scored } from './db/collections.js';
+export type { AddOptions, Collections, ListEnd, RankOptions, Scored, WriteOptions } from './db/collections.js';
 export type { CommandArguments, CommandOptions, CommandReply } from './db/command.js';
 export { type ConnectOptions, connect } from './db/connect.js';
 export type { Db, DbOptions } from './db/db.js';
 export type { IncrementOptions, Keys, ListOptions } from './db/keys.js';
 export type { DeleteOptions, Entry, PutOptions, Space } from './db/space.js';
 export type { Transaction, TransactionOptions, TransactionSpace } from './db/transaction.js';
+export type { ConsumeOptions, StreamEntry } from './messaging/consume.js';
+export type { Message, SubscribeOptions } from './messaging/subscribe.js';
 export {
   type IoredisClientOptions,
   ioredisOptions,

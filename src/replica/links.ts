@@ -19,6 +19,8 @@ import { hasNote, RetriedNote } from './membership/notes.js';
 import type { PeerAddress } from './options.js';
 
 export class Links {
+  /** How often a link to a peer has come up or was lost. */
+  changes = 0;
   readonly #host: ReplicaHost;
   readonly #othersNote: RetriedNote;
   #transport: Transport;
@@ -190,6 +192,7 @@ export class Links {
   }
 
   #linked(hello: Hello): void {
+    this.changes++;
     const { id, founding } = hello;
     this.#hellos.set(id, hello);
     // The process that the peer replaces may still have a link of its own to this node.
@@ -203,6 +206,7 @@ export class Links {
   }
 
   #lost({ id, founding }: Hello, why: string): void {
+    this.changes++;
     // When a cluster starts, each member reconnects, which is no loss of a link.
     this.#host.options.log(founding && this.#isMember ? 'warn' : 'debug', `lost the link to node ${id}: ${why}`, {
       event: 'link.lost',

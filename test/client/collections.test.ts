@@ -78,7 +78,7 @@ describe('collections', () => {
       expect(() => db.zadd('z', [{ value: 'a', score: 1 } as never])).toThrow('{ member, score }');
       expect(() => db.hset('h', { a: 'b' }, { ttlMs: 1 } as never)).toThrow('call expire');
       expect(() => db.rpush('l', ['a'], ['b'] as never)).toThrow('not an array');
-      expect(() => db.lpop('l', { fence: 1 } as never)).toThrow("lpop has no option 'fence'");
+      expect(() => db.lpop('l', { fence: 1 } as never)).toThrow('fence must be a lock');
     }));
 
   it('pop once when a reply is lost, and reject if the session has not kept it', () =>
@@ -202,9 +202,9 @@ describe('command', () => {
         'AUTH a b': '{ user, password }',
         'KEYS *': 'SCAN',
         MULTI: 'db.transaction',
-        'SUBSCRIBE c': 'db.watch',
+        'SUBSCRIBE c': 'db.subscribe',
         'client reply off': 'a client of Redis',
-        'BLPOP l 0': 'use LPOP',
+        'BLPOP l 0': 'use db.blpop, db.blmove, db.consume, or LPOP',
         'XREAD COUNT 1 block 0 STREAMS s 0': 'without BLOCK',
         NOTHING: 'HELP',
       };

@@ -3,7 +3,8 @@
  * shares its strings. A value whose objects would take too much memory stays text, and is parsed for each caller.
  */
 import { jsonCodec } from '../db/codecs.js';
-import { type Encoding, isOpaque, type Payload, sizeOfText, typeNameOf } from './values.js';
+import { lostTypeIn } from '../db/lost-types.js';
+import { type Encoding, type Payload, sizeOfText } from './values.js';
 
 const codec = jsonCodec<unknown>();
 
@@ -21,8 +22,7 @@ export const jsonEncoding = (onLoss: (type: string) => void): Encoding => ({
   mark: '=',
   encode(value) {
     const text = codec.encode(value) as string;
-    // Each of those types leaves one of these traces, so most values need no search.
-    const type = /\{(?:\}|"0":|"type":"Buffer")/.test(text) && lostTypeIn(value);
+    const type = lostTypeIn(value, text, false);
     if (type) onLoss(type);
     return `=${text}`;
   },
@@ -87,21 +87,4 @@ function weigh(value: unknown, shapes: Set<string>, depthLeft: number): number {
     return bytes + 2 * newPropertyBytes * names.length;
   const known = shapes.size;
   return shapes.add(names.join()).size === known ? bytes : bytes + newPropertyBytes * names.length;
-}
-
-/** A replacer visits exactly what JSON stores, after any `toJSON`. */
-function lostTypeIn(root: unknown): string | undefined {
-  let type: string | undefined;
-  function visit(this: Record<string, unknown>, name: string, value: unknown): unknown {
-    if (type || typeof value !== 'object' || value === null) return undefined;
-    if (Buffer.isBuffer(this[name])) type = 'Buffer';
-    else if (isOpaque(value)) type = typeNameOf(value);
-    return type ? undefined : value;
-  }
-  try {
-    JSON.stringify(root, visit);
-  } catch {
-    // A replacer takes more stack. The search for a warning must not fail a value that was encoded.
-  }
-  return type;
 }

@@ -8,7 +8,8 @@
 import { isAnyArrayBuffer, isBoxedPrimitive, isDate, isMap, isRegExp, isSet } from 'node:util/types';
 import { Packr } from 'msgpackr/pack';
 import { wrong } from '../db/arguments.js';
-import { BytesPayload, type Encoding, isOpaque, typeNameOf, withMark } from './values.js';
+import { isOpaque, typeNameOf } from '../db/lost-types.js';
+import { BytesPayload, type Encoding, withMark } from './values.js';
 
 /** A new one for each value, because malformed input can leave state behind in it. */
 const newPackr = () =>

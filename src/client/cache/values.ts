@@ -5,7 +5,7 @@
  *     %   MessagePack (msgpack.ts)    !   a marker (flight.ts), with such digits too
  *     #   bytes
  */
-import { isBoxedPrimitive, isNativeError, isUint8Array } from 'node:util/types';
+import { isUint8Array } from 'node:util/types';
 import { randomId } from '../coordination/keys.js';
 import type { Core } from '../core/core.js';
 import type { Word } from '../words.js';
@@ -48,15 +48,6 @@ export class BytesPayload implements Payload {
   copy(): unknown {
     return Buffer.from(this.#data);
   }
-}
-
-/** Such as `Map` or `Float64Array`, also for a subclass and for an object of another realm. */
-export const typeNameOf = (value: object): string => Object.prototype.toString.call(value).slice(8, -1);
-
-/** Whether an object keeps its contents outside its enumerable properties, as a Set or Headers does. */
-export function isOpaque(value: object): boolean {
-  if (Array.isArray(value) || isBoxedPrimitive(value) || typeNameOf(value) === 'Object') return false;
-  return ArrayBuffer.isView(value) || isNativeError(value) || Object.keys(value).length === 0;
 }
 
 export const withMark = (mark: string, bytes: Uint8Array): Buffer => Buffer.concat([Buffer.from(mark), bytes]);

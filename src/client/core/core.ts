@@ -10,8 +10,11 @@
  * Invariant: clock, timers, randomness and connections come from a `Platform` (platform.ts) alone, so the simulator
  * runs the client that production runs.
  */
+import type { Address } from '../address.js';
+import type { Login } from '../login.js';
 import type { Word } from '../words.js';
-import type { Identity, Timer } from './platform.js';
+import type { Pipeline } from './pipeline.js';
+import type { Identity, Timer, Wire } from './platform.js';
 import type { Answer } from './reply.js';
 import type { parentTrace, Trace } from './tracing.js';
 
@@ -46,6 +49,8 @@ export interface Channel {
   poll(words: readonly Word[], options?: RequestOptions): Promise<Answer>;
   /** Goes on at another member, if one answers: for a node that lacks what the polls ask for. */
   move(): void;
+  /** The node to which it is connected. */
+  readonly address: Address | undefined;
   /** The number of addresses that the client knows. */
   readonly nodes: number;
   /** Whether the node of the last reply runs with `--read stale`. */
@@ -96,5 +101,11 @@ export interface Core {
    * write that is called after that happens before it.
    */
   renew(words: readonly Word[], timeoutMs: number, isWanted: () => boolean): Promise<Answer>;
+  /** Sends a command that has an effect but takes no sequence, such as PUBLISH. It happens at most once. */
+  sendOnce(words: readonly Word[], options?: CallOptions): Promise<Answer>;
   channel(): Channel;
+  /** Runs `use` with a pipeline of the pool, after the writes that were called before. `signal` ends the waiting. */
+  withPipeline<R>(signal: AbortSignal, use: (pipeline: Pipeline) => Promise<R>): Promise<R>;
+  /** A connection on which nothing was sent yet, with what its owner needs to greet the node. */
+  openWire(address: Address): Promise<{ wire: Wire; login: Login | undefined; clientName: string | undefined }>;
 }

@@ -8,6 +8,7 @@
  * While a reservation holds the main connection, renewals take a *bypass*: one more pipeline of the pool. No new write
  * leaves before they are decided or fenced, or a late one could shorten a new lease of the same key.
  */
+import type { Address } from '../address.js';
 import type { Word } from '../words.js';
 import { onAbort } from './abort.js';
 import { traceOfCall } from './call.js';
@@ -19,6 +20,7 @@ import { Members, type MembersOptions } from './members.js';
 import { Pipeline, type PipelineHost } from './pipeline.js';
 import type { Platform, Timer } from './platform.js';
 import type { Answer } from './reply.js';
+import { greetMs } from './search.js';
 import { callTracer } from './tracing.js';
 
 export interface EngineOptions
@@ -165,7 +167,6 @@ export class Engine implements Core {
     return this.#ended ? this.#refuse(words, options) : this.#main.call('write', words, options);
   }
 
-  /** Sends a command that has an effect but takes no sequence, such as PUBLISH. It happens at most once. */
   sendOnce(words: readonly Word[], options?: CallOptions): Promise<Answer> {
     return this.#ended ? this.#refuse(words, options) : this.#main.call('unrepeatable', words, options);
   }
@@ -219,6 +220,9 @@ export class Engine implements Core {
     return {
       poll: (words, options) => pipeline.call('read', words, options),
       move: () => pipeline.leave('it lacks what was asked for'),
+      get address() {
+        return pipeline.address;
+      },
       get nodes() {
         return members.addresses.length;
       },
@@ -232,7 +236,12 @@ export class Engine implements Core {
     };
   }
 
-  /** Runs `use` with a pipeline of the pool, after the writes that were called before. `signal` ends the waiting. */
+  async openWire(address: Address) {
+    const { login, clientName } = this.#host.members.options;
+    const wire = await this.#platform.open(address, greetMs);
+    return { wire, login: typeof login === 'function' ? login(address) : login, clientName };
+  }
+
   withPipeline<R>(signal: AbortSignal, use: (pipeline: Pipeline) => Promise<R>): Promise<R> {
     if (this.#ended) return Promise.reject(this.#ended);
     const run = async (): Promise<R> => {

@@ -150,6 +150,10 @@ export class Pipeline {
     return this.#link.wire !== undefined;
   }
 
+  get address(): Address | undefined {
+    return this.#link.wire?.address;
+  }
+
   get readsStale(): boolean {
     return this.#node?.stale === true;
   }
@@ -208,6 +212,8 @@ export class Pipeline {
   /** Closes the connection, and with it a transaction that may be open on it. */
   reset(): void {
     this.#link.drop();
+    // The node is not to blame. A growing pause would make all later calls with short deadlines fail.
+    this.#link.progressed();
     this.#disconnected(undefined);
   }
 

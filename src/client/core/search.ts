@@ -6,7 +6,7 @@ import { type Failure, type Found, type Greeting, greet } from './greeting.js';
 import type { Platform, Timer, Wire } from './platform.js';
 
 /** A node is skipped if it takes longer than this to accept the connection, or to answer on it. */
-const greetMs = 2_000;
+export const greetMs = 2_000;
 
 export interface SearchOptions extends Omit<Greeting, 'login'> {
   /** A function is asked for each connection, because a node takes the proof of its data folder only once. */

@@ -4,6 +4,7 @@ import type { Core } from '../core/core.js';
 import { DistributedError } from '../core/errors.js';
 import type { Word } from '../words.js';
 import { wrong } from './arguments.js';
+import { lostTypeIn } from './lost-types.js';
 
 /** Reads give a `T`; writes take an `In`. */
 export interface Codec<T, In = T> {
@@ -57,3 +58,29 @@ export const jsonCodec = <T>(): Codec<T> => ({
     }
   },
 });
+
+const jsonCodecs = new WeakMap<Core, Codec<unknown>>();
+
+/** The JSON codec of a client, which warns about the first value whose type it does not preserve. */
+export function jsonCodecOf<T>(core: Core): Codec<T> {
+  if (!jsonCodecs.has(core)) jsonCodecs.set(core, warningOnce(jsonCodec(), core));
+  return jsonCodecs.get(core) as Codec<T>;
+}
+
+function warningOnce({ encode, decode }: Codec<unknown>, core: Core): Codec<unknown> {
+  let hasWarned = false;
+  return {
+    encode(value) {
+      const text = encode(value) as string;
+      const type = !hasWarned && lostTypeIn(value, text, true);
+      if (!type) return text;
+      hasWarned = true;
+      core.warn(
+        `JSON does not preserve the ${type} in a value of db.json or db.space, so it is read back as another type; ` +
+          'convert it before writing. This client warns only once',
+      );
+      return text;
+    },
+    decode,
+  };
+}

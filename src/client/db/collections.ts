@@ -1,15 +1,16 @@
 /**
- * Hashes, lists, sets and sorted sets, under the names of their commands in Redis. Spaces and transactions share them.
+ * The calls on collections, under the names of their commands in Redis. Spaces and transactions share them.
  *
  * Values, elements and members go through the codec of the space; fields are strings. Several of them are always passed
  * as an array, because in a JSON space a single value could be taken for an array of values, or for the options.
  */
-import type { CallOptions } from '../core/core.js';
+import type { CallOptions, Fence } from '../core/core.js';
 import { DistributedError } from '../core/errors.js';
 import type { Answer } from '../core/reply.js';
 import type { Word } from '../words.js';
-import { checkInteger, checkOptions, checkString, checkTtl, wrong } from './arguments.js';
+import { checkInteger, checkOptions, checkString, checkTtl, fenceOf, wrong } from './arguments.js';
 import type { Codec } from './codecs.js';
+import { writeFenced } from './fence.js';
 import { type Convert, converted, isSet, Keys, type ListOptions, refuseFence, type Target } from './keys.js';
 
 export interface Scored<T> {
@@ -22,10 +23,20 @@ export interface RankOptions extends CallOptions {
   readonly reverse?: boolean | undefined;
 }
 
+export interface WriteOptions extends CallOptions {
+  /** Writes only while this lock is held, and otherwise rejects with the code `lock-lost`. Not within a transaction. */
+  readonly fence?: Fence;
+}
+
+export interface AddOptions extends WriteOptions {
+  /** Removes the oldest entries beyond this number, whether or not they are acknowledged. */
+  readonly maxLength?: number | undefined;
+}
+
 export type ListEnd = 'left' | 'right';
 
 type Args = readonly Word[];
-type Options = CallOptions | undefined;
+type Options = WriteOptions | undefined;
 
 /** The result of an append. In a transaction it has none, because a length or an id would make all appends conflict. */
 export type Appended<R, InTransaction extends boolean> = InTransaction extends true ? Promise<void> : Promise<R>;
@@ -43,8 +54,8 @@ export class Collections<T, In = T, InTransaction extends boolean = boolean> ext
   }
 
   /** Gives a key of any type a TTL. Resolves with false if there is no such key. */
-  expire(key: string, options: CallOptions & { readonly ttlMs: number }): Promise<boolean> {
-    checkOptions('expire', options, 'ttlMs');
+  expire(key: string, options: WriteOptions & { readonly ttlMs: number }): Promise<boolean> {
+    checkOptions('expire', options, 'ttlMs', 'fence');
     return this.#write('pexpire', key, [String(checkTtl(options?.ttlMs))], options, Boolean, 'ttlMs');
   }
 
@@ -52,12 +63,9 @@ export class Collections<T, In = T, InTransaction extends boolean = boolean> ext
   hset<F extends object & { readonly [Name in keyof F]: In }>(
     key: string,
     fields: F,
-    options?: CallOptions,
+    options?: WriteOptions,
   ): Promise<number> {
-    if (Object.prototype.toString.call(fields) !== '[object Object]')
-      throw wrong('fields', 'a plain object, such as { name: value }', fields);
-    const args = Object.entries(fields).flatMap(([field, value]) => [field, this.#encode(value as In)]);
-    return this.#change('hset', key, args, options);
+    return this.#change('hset', key, this.#encodeFields(fields), options);
   }
 
   hget(key: string, field: string, options?: CallOptions): Promise<T | undefined> {
@@ -74,13 +82,13 @@ export class Collections<T, In = T, InTransaction extends boolean = boolean> ext
   }
 
   /** Resolves with the number of fields that existed. */
-  hdel(key: string, fields: readonly string[], options?: CallOptions): Promise<number> {
+  hdel(key: string, fields: readonly string[], options?: WriteOptions): Promise<number> {
     const args = arrayOf('fields', fields).map((field) => checkString('field', field));
     return this.#change('hdel', key, args, options);
   }
 
   /** Adds to the integer in a field, which counts as 0 if it is absent. Resolves with the sum. */
-  hincrby(key: string, field: string, by = 1, options?: CallOptions): Promise<number> {
+  hincrby(key: string, field: string, by = 1, options?: WriteOptions): Promise<number> {
     return this.#write('hincrby', key, [checkString('field', field), integerWord('by', by)], options, (sum) => {
       if (typeof sum === 'number') return sum;
       const message = `${JSON.stringify(field)} was incremented to ${sum}, which a number cannot hold; read it with hget`;
@@ -93,27 +101,27 @@ export class Collections<T, In = T, InTransaction extends boolean = boolean> ext
   }
 
   /** Prepends each element in turn. Outside a transaction, resolves with the length of the list. */
-  lpush(key: string, elements: readonly In[], options?: CallOptions): Appended<number, InTransaction> {
+  lpush(key: string, elements: readonly In[], options?: WriteOptions): Appended<number, InTransaction> {
     return this.#push('lpush', key, elements, options);
   }
 
   /** Appends elements. Outside a transaction, resolves with the length of the list. */
-  rpush(key: string, elements: readonly In[], options?: CallOptions): Appended<number, InTransaction> {
+  rpush(key: string, elements: readonly In[], options?: WriteOptions): Appended<number, InTransaction> {
     return this.#push('rpush', key, elements, options);
   }
 
   /** Removes the first element. A rejection with `definite: false` may have lost it; `lmove` loses none. */
-  lpop(key: string, options?: CallOptions): Promise<T | undefined> {
+  lpop(key: string, options?: WriteOptions): Promise<T | undefined> {
     return this.#write('lpop', key, [], options, this.#afterRemoval(this.#optional(key)));
   }
 
   /** Like `lpop`, for the last element. */
-  rpop(key: string, options?: CallOptions): Promise<T | undefined> {
+  rpop(key: string, options?: WriteOptions): Promise<T | undefined> {
     return this.#write('rpop', key, [], options, this.#afterRemoval(this.#optional(key)));
   }
 
   /** Moves an element to another list atomically, and resolves with the element. */
-  lmove(key: string, destination: string, from: ListEnd, to: ListEnd, options?: CallOptions): Promise<T | undefined> {
+  lmove(key: string, destination: string, from: ListEnd, to: ListEnd, options?: WriteOptions): Promise<T | undefined> {
     const args = [this.#prefix + checkString('destination', destination), endWord('from', from), endWord('to', to)];
     const decode = this.#afterRemoval(this.#optional(key), `moved to ${JSON.stringify(destination)}`);
     return this.#write('lmove', key, args, options, decode);
@@ -125,12 +133,12 @@ export class Collections<T, In = T, InTransaction extends boolean = boolean> ext
   }
 
   /** Removes `count` occurrences (0: all; negative: from the end). Resolves with the number removed. */
-  lrem(key: string, count: number, element: In, options?: CallOptions): Promise<number> {
+  lrem(key: string, count: number, element: In, options?: WriteOptions): Promise<number> {
     return this.#change('lrem', key, [integerWord('count', count), this.#encode(element)], options);
   }
 
   /** Keeps only the elements that `lrange` would return. */
-  ltrim(key: string, start: number, stop: number, options?: CallOptions): Promise<void> {
+  ltrim(key: string, start: number, stop: number, options?: WriteOptions): Promise<void> {
     return this.#write('ltrim', key, rangeWords(start, stop), options, ignore);
   }
 
@@ -139,17 +147,17 @@ export class Collections<T, In = T, InTransaction extends boolean = boolean> ext
   }
 
   /** Resolves with the number of new members. */
-  sadd(key: string, members: readonly In[], options?: CallOptions): Promise<number> {
+  sadd(key: string, members: readonly In[], options?: WriteOptions): Promise<number> {
     return this.#change('sadd', key, this.#encodeAll('members', members), options);
   }
 
   /** Resolves with the number of members that existed. */
-  srem(key: string, members: readonly In[], options?: CallOptions): Promise<number> {
+  srem(key: string, members: readonly In[], options?: WriteOptions): Promise<number> {
     return this.#change('srem', key, this.#encodeAll('members', members), options);
   }
 
   /** Like `lpop`, for a random member of a set. */
-  spop(key: string, options?: CallOptions): Promise<T | undefined> {
+  spop(key: string, options?: WriteOptions): Promise<T | undefined> {
     return this.#write('spop', key, [], options, this.#afterRemoval(this.#optional(key)));
   }
 
@@ -166,7 +174,7 @@ export class Collections<T, In = T, InTransaction extends boolean = boolean> ext
   }
 
   /** Adds members, or changes their scores. Resolves with the number of new ones. */
-  zadd(key: string, entries: readonly Scored<In>[], options?: CallOptions): Promise<number> {
+  zadd(key: string, entries: readonly Scored<In>[], options?: WriteOptions): Promise<number> {
     const args = arrayOf('entries', entries).flatMap((one) => {
       if (one?.member === undefined) throw new TypeError('each entry must be { member, score }');
       return [scoreWord('score', one.score), this.#encode(one.member)];
@@ -175,12 +183,12 @@ export class Collections<T, In = T, InTransaction extends boolean = boolean> ext
   }
 
   /** Resolves with the new score. */
-  zincrby(key: string, by: number, member: In, options?: CallOptions): Promise<number> {
+  zincrby(key: string, by: number, member: In, options?: WriteOptions): Promise<number> {
     return this.#write('zincrby', key, [scoreWord('by', by), this.#encode(member)], options, scoreOf);
   }
 
   /** Resolves with the number of members that existed. */
-  zrem(key: string, members: readonly In[], options?: CallOptions): Promise<number> {
+  zrem(key: string, members: readonly In[], options?: WriteOptions): Promise<number> {
     return this.#change('zrem', key, this.#encodeAll('members', members), options);
   }
 
@@ -213,17 +221,38 @@ export class Collections<T, In = T, InTransaction extends boolean = boolean> ext
   }
 
   /** Like `lpop`, for the member with the lowest score. */
-  zpopmin(key: string, options?: CallOptions): Promise<Scored<T> | undefined> {
+  zpopmin(key: string, options?: WriteOptions): Promise<Scored<T> | undefined> {
     return this.#write('zpopmin', key, [], options, this.#popped(key));
   }
 
   /** Like `lpop`, for the member with the highest score. */
-  zpopmax(key: string, options?: CallOptions): Promise<Scored<T> | undefined> {
+  zpopmax(key: string, options?: WriteOptions): Promise<Scored<T> | undefined> {
     return this.#write('zpopmax', key, [], options, this.#popped(key));
   }
 
   zcard(key: string, options?: CallOptions): Promise<number> {
     return this.#read('zcard', key, [], options, Number);
+  }
+
+  /** Appends an entry to a stream. Outside a transaction, resolves with its id. */
+  xadd<F extends object & { readonly [Name in keyof F]: In }>(
+    key: string,
+    fields: F,
+    options?: AddOptions,
+  ): Appended<string, InTransaction> {
+    const args = this.#encodeFields(fields);
+    if (args.length === 0) throw new TypeError('an entry of a stream must have at least one field');
+    const maxLength = options?.maxLength;
+    const trim = maxLength === undefined ? [] : ['MAXLEN', String(checkInteger('maxLength', maxLength, 0))];
+    const convert = this.#target.isTransaction ? ignore : String;
+    const call = this.#write<unknown>('xadd', key, [...trim, '*', ...args], options, convert, 'maxLength');
+    return call as Appended<string, InTransaction>;
+  }
+
+  /** Acknowledges entries of a stream for a consumer group. Resolves with the number that were still pending. */
+  xack(key: string, group: string, ids: readonly string[], options?: WriteOptions): Promise<number> {
+    const args = [checkString('group', group), ...arrayOf('ids', ids).map((id) => checkString('id', id))];
+    return this.#change('xack', key, args.length > 1 ? args : [], options);
   }
 
   #read<R>(name: string, key: string, args: Args, options: Options, convert: Convert<R>, ...optionNames: string[]) {
@@ -233,14 +262,16 @@ export class Collections<T, In = T, InTransaction extends boolean = boolean> ext
 
   #write<R>(name: string, key: string, args: Args, options: Options, convert: Convert<R>, ...optionNames: string[]) {
     this.#checkWriteOptions(name, options, ...optionNames);
-    return converted(this.#target, this.#target.write(this.#line(name, key, args), options), convert);
+    const [line, fence] = [this.#line(name, key, args), fenceOf(options)];
+    const call = fence ? writeFenced(this.#target, line, fence, options) : this.#target.write(line, options);
+    return converted(this.#target, call, convert);
   }
 
   #checkWriteOptions(name: string, options: Options, ...optionNames: string[]): void {
     if (Object.hasOwn(options ?? {}, 'ttlMs') && !optionNames.includes('ttlMs'))
       throw new TypeError(`${name} has no option 'ttlMs'; call expire(key, { ttlMs })`);
     if (this.#target.isTransaction) refuseFence(options);
-    checkOptions(name, options, ...optionNames);
+    checkOptions(name, options, ...optionNames, 'fence');
   }
 
   #line(name: string, key: string, args: Args): Word[] {
@@ -261,26 +292,25 @@ export class Collections<T, In = T, InTransaction extends boolean = boolean> ext
     if (args.length > 0)
       call = this.#write<unknown>(name, key, args, options, this.#target.isTransaction ? ignore : Number);
     else if (this.#target.isTransaction) call = this.#change(name, key, args, options).then(ignore);
-    else call = this.llen(key, options);
+    else {
+      this.#checkWriteOptions(name, options);
+      call = this.llen(key, { signal: options?.signal, timeoutMs: options?.timeoutMs });
+    }
     return call as Appended<number, InTransaction>;
   }
 
-  /** An element that cannot be decoded has left its collection all the same, unless its transaction is rolled back. */
-  #afterRemoval<R>(decode: Convert<R>, outcome = 'removed'): Convert<R> {
-    return (answer) => {
-      try {
-        return decode(answer);
-      } catch (error) {
-        const definite = this.#target.isTransaction === true;
-        const fate = definite ? `is ${outcome} only if the transaction commits` : `was ${outcome}`;
-        const message = `${(error as Error).message}; the element ${fate}, and this error's cause has its bytes`;
-        throw new DistributedError('bad-value', message, { definite, cause: [answer].flat()[0] });
-      }
-    };
+  #afterRemoval<R>(decode: Convert<R>, outcome?: string): Convert<R> {
+    return afterRemoval(decode, this.#target.isTransaction === true, outcome);
   }
 
   #encode(value: In): Word {
     return this.#codec.encode(value);
+  }
+
+  #encodeFields(fields: object): Word[] {
+    if (Object.prototype.toString.call(fields) !== '[object Object]')
+      throw wrong('fields', 'a plain object, such as { name: value }', fields);
+    return Object.entries(fields).flatMap(([field, value]) => [field, this.#encode(value as In)]);
   }
 
   #encodeAll(name: string, values: readonly In[]): Word[] {
@@ -315,6 +345,19 @@ export class Collections<T, In = T, InTransaction extends boolean = boolean> ext
   }
 }
 
+/** An element that cannot be decoded has left its collection all the same, unless its transaction is rolled back. */
+export function afterRemoval<R>(decode: Convert<R>, isInTransaction: boolean, outcome = 'removed'): Convert<R> {
+  return (answer) => {
+    try {
+      return decode(answer);
+    } catch (error) {
+      const fate = isInTransaction ? `is ${outcome} only if the transaction commits` : `was ${outcome}`;
+      const message = `${(error as Error).message}; the element ${fate}, and this error's cause has its bytes`;
+      throw new DistributedError('bad-value', message, { definite: isInTransaction, cause: [answer].flat()[0] });
+    }
+  };
+}
+
 const ignore = (): void => {};
 
 const unlessNull =
@@ -331,7 +374,7 @@ function arrayOf<V>(name: string, values: readonly V[]): V[] {
 const integerWord = (name: string, value: number): string => String(checkInteger(name, value, Number.MIN_SAFE_INTEGER));
 const rangeWords = (start: number, stop: number): string[] => [integerWord('start', start), integerWord('stop', stop)];
 
-function endWord(name: string, end: ListEnd): string {
+export function endWord(name: string, end: ListEnd): string {
   if (end !== 'left' && end !== 'right') throw new TypeError(`${name} must be 'left' or 'right'`);
   return end;
 }

@@ -40,7 +40,7 @@ const refusals: readonly (readonly [RegExp, string])[] = [
   [/^SELECT /, `${stateful}; use connect(addresses, { database })`],
   [/^(AUTH|HELLO) /, `${stateful}; use connect(addresses, { user, password })`],
   [/^(MULTI|EXEC|DISCARD|(UN)?WATCH|BEGIN|COMMIT|ROLLBACK) /, `${stateful}; use db.transaction, db.atomic or EVAL`],
-  [/^([PS]?(UN)?SUBSCRIBE|MONITOR) /, `${stateful}; use db.watch, or a client of Redis`],
+  [/^([PS]?(UN)?SUBSCRIBE|MONITOR) /, `${stateful}; use db.subscribe, or a client of Redis`],
   [/^(QUIT|RESET) /, `${stateful}; use db.close`],
   [/^(SESSION|SEQ|REPLIES) /, `${stateful}, which db manages itself; use Client`],
   [/^(READONLY|READWRITE|ASKING|CLIENT (SET\w+|NO-\w+|TRACKING|CACHING|REPLY)) /, `${stateful}; use a client of Redis`],
@@ -108,7 +108,8 @@ function rowOf(name: string, words: readonly Word[]): Command {
 function routeOf({ row, words }: Request): 'read' | 'write' | 'sendOnce' {
   const { name } = row;
   const alternative = nonBlockingForm(name, words);
-  if (alternative) throw new TypeError(`${name} would block later calls; use ${alternative}, or a client of Redis`);
+  if (alternative)
+    throw new TypeError(`${name} would block later calls; use db.blpop, db.blmove, db.consume, or ${alternative}`);
   if (row.class !== CommandClass.write || repeatable.test(headOf(words))) return 'read';
   return row.takesSequence ? 'write' : 'sendOnce';
 }

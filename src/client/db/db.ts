@@ -4,7 +4,7 @@ import { Engine, type EngineOptions } from '../core/engine.js';
 import type { DbEvents, DbState } from '../core/health.js';
 import { loginOf } from '../login.js';
 import { checkClientName, checkDatabase, checkInteger, checkNames, checkString, checkTimeout } from './arguments.js';
-import { bytesCodec, jsonCodec, textCodec } from './codecs.js';
+import { bytesCodec, jsonCodecOf, textCodec } from './codecs.js';
 import { type CommandArguments, type CommandReply, command } from './command.js';
 import { Space } from './space.js';
 import { type Transaction, type TransactionOptions, transact } from './transaction.js';
@@ -91,7 +91,11 @@ export class Db extends Space<string> {
 
   /** The keys that begin with `prefix`, named without it, with values as JSON. Nothing checks that they are a `T`. */
   space<T>(prefix: string): Space<T> {
-    return new Space({ core: this.#engine, prefix: checkString('prefix', prefix), codec: jsonCodec<T>() });
+    return new Space({
+      core: this.#engine,
+      prefix: checkString('prefix', prefix),
+      codec: jsonCodecOf<T>(this.#engine),
+    });
   }
 
   /** A cache in the keys that begin with `prefix`, with hot values in this process. Its values are JSON or bytes. */

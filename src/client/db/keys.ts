@@ -35,6 +35,10 @@ export interface SetOptions extends CallOptions {
 
 const pageKeys = 1_000;
 
+/** A page of RANGE has `entries` if values were asked for, and otherwise `keys`. */
+type Page = { entries?: [Buffer, Buffer | null][]; keys?: Buffer[]; next: Buffer | null };
+type Listed<R> = (key: string, value: Buffer | null) => R;
+
 export class Keys<T, In = T> {
   readonly #target: Target;
   readonly #prefix: string;
@@ -62,6 +66,19 @@ export class Keys<T, In = T> {
     return this.#then(call, (values) =>
       (values as readonly Answer[]).map((value, at) => this.#decode(value, names[at]!)),
     );
+  }
+
+  /** Whether there is a key of any type. */
+  exists(key: string, options?: CallOptions): Promise<boolean> {
+    checkOptions('exists', options);
+    return this.#then(this.#target.read(['EXISTS', this.#key(key)], options), Boolean);
+  }
+
+  /** The milliseconds until a key of any type expires; Infinity if it never does; undefined if there is no such key. */
+  ttl(key: string, options?: CallOptions): Promise<number | undefined> {
+    checkOptions('ttl', options);
+    const call = this.#target.read(['PTTL', this.#key(key)], options);
+    return this.#then(call, (ms) => (ms === -2 ? undefined : ms === -1 ? Number.POSITIVE_INFINITY : Number(ms)));
   }
 
   /** Sets a key. Resolves with false if a condition did not hold. */
@@ -95,31 +112,48 @@ export class Keys<T, In = T> {
     });
   }
 
-  /** The keys that begin with `prefix` and their values, in byte order. Each page is a request with a deadline. */
+  /** The strings that begin with `prefix` and their values, in byte order. Each page is a request with a deadline. */
   list(prefix = '', options?: ListOptions): AsyncIterableIterator<{ readonly key: string; readonly value: T }> {
-    const from = Buffer.from(this.#prefix + checkString('prefix', prefix));
-    checkOptions('list', options, 'limit', 'reverse');
-    const limit = options?.limit === undefined ? Number.POSITIVE_INFINITY : checkInteger('limit', options.limit, 0);
-    return this.#pages(from, limit, isSet('reverse', options?.reverse), options);
+    return this.#listing('list', prefix, options, (key, value) => {
+      if (!value) throw tooLargeToList(key);
+      return { key, value: this.#codec.decode(value, key) };
+    });
   }
 
-  async *#pages(prefix: Buffer, limit: number, isReverse: boolean, options: CallOptions | undefined) {
+  /** The keys of all types that begin with `prefix`, listed as by `list`. */
+  keys(prefix = '', options?: ListOptions): AsyncIterableIterator<string> {
+    return this.#listing('keys', prefix, options, (key) => key);
+  }
+
+  #listing<R>(name: 'list' | 'keys', prefix: string, options: ListOptions | undefined, convert: Listed<R>) {
+    const from = Buffer.from(this.#prefix + checkString('prefix', prefix));
+    checkOptions(name, options, 'limit', 'reverse');
+    const limit = options?.limit === undefined ? Number.POSITIVE_INFINITY : checkInteger('limit', options.limit, 0);
+    const flags = [...(name === 'list' ? ['VALUES'] : []), ...(isSet('reverse', options?.reverse) ? ['REVERSE'] : [])];
+    return this.#pages(from, limit, flags, options, convert);
+  }
+
+  async *#pages<R>(
+    prefix: Buffer,
+    limit: number,
+    flags: string[],
+    options: CallOptions | undefined,
+    convert: Listed<R>,
+  ) {
     const skipped = Buffer.byteLength(this.#prefix);
     let [from, to] = [prefix, endOf(prefix)];
     for (let left = limit; left > 0; ) {
-      const words = ['RANGE', from, to, 'LIMIT', String(Math.min(left, pageKeys)), 'VALUES'];
-      const page = await this.#target.read(isReverse ? [...words, 'REVERSE'] : words, options);
-      const { entries, next } = page as { entries: [Buffer, Buffer | null][]; next: Buffer | null };
-      for (const [bytes, value] of entries) {
+      const args = ['RANGE', from, to, 'LIMIT', String(Math.min(left, pageKeys)), ...flags];
+      const { entries, keys, next } = (await this.#target.read(args, options)) as Page;
+      for (const [bytes, value] of entries ?? keys!.map((key) => [key, null] as const)) {
         const key = bytes.toString('utf8', skipped);
         if (isLockKey(key)) continue;
-        if (value === null) throw tooLargeToList(key);
         left--;
-        yield { key, value: this.#codec.decode(value, key) };
+        yield convert(key, value);
       }
       // As the end of a range, the empty key would mean no end.
       if (next === null || next.length === 0) return;
-      if (isReverse) to = next;
+      if (flags.includes('REVERSE')) to = next;
       else from = next;
     }
   }

@@ -14,10 +14,13 @@ import {
 import { type Mirror, mirror } from '../coordination/mirror.js';
 import { type WatchEvent, type WatchOptions, watch } from '../coordination/watch.js';
 import type { CallOptions, Fence } from '../core/core.js';
+import { type ConsumeOptions, consume, type StreamEntry } from '../messaging/consume.js';
+import { blockingMove, blockingPop } from '../messaging/pops.js';
+import { type Message, type SubscribeOptions, subscribe } from '../messaging/subscribe.js';
 import { checkInteger, checkOptions, checkString, fenceOf } from './arguments.js';
 import { Atomic } from './atomic.js';
 import type { Scope } from './codecs.js';
-import { Collections } from './collections.js';
+import { afterRemoval, Collections, endWord, type ListEnd, type WriteOptions } from './collections.js';
 import { isSet, type SetOptions } from './keys.js';
 import { deletePrefix } from './prefixes.js';
 
@@ -100,6 +103,44 @@ export class Space<T, In = T> extends Collections<T, In, false> {
   /** A read-only Map of the keys that begin with `prefix`, which stays current. */
   mirror(prefix = '', options?: CallOptions): Promise<Mirror<T>> {
     return mirror(this.scope, prefix, options);
+  }
+
+  /** Removes the first element of a list, and waits for one if need be: for ever, unless `timeoutMs` is given. */
+  blpop(key: string, options: WriteOptions = {}): Promise<T> {
+    const { core, prefix, codec } = this.scope;
+    checkOptions('blpop', options, 'fence');
+    // Decoding within the transaction would leave a bad element at the head of the list for ever.
+    const decode = afterRemoval((bytes) => codec.decode(bytes as Buffer, key), false);
+    return blockingPop(core, prefix + checkString('key', key), options, fenceOf(options)).then(decode);
+  }
+
+  /** Like `lmove`, but waits for an element as `blpop` does. */
+  blmove(key: string, destination: string, from: ListEnd, to: ListEnd, options: WriteOptions = {}): Promise<T> {
+    checkOptions('blmove', options, 'fence');
+    checkString('destination', destination);
+    endWord('from', from);
+    endWord('to', to);
+    const fence = fenceOf(options);
+    const move = (own: CallOptions) => this.lmove(key, destination, from, to, fence ? { ...own, fence } : own);
+    return blockingMove(this.scope.core, this.scope.prefix + checkString('key', key), options, move);
+  }
+
+  /** Yields entries of a stream to one worker of a group. An entry comes again unless `xack` acknowledges it. */
+  consume(key: string, options: ConsumeOptions): AsyncIterableIterator<StreamEntry<T>> {
+    return consume(this.scope, key, options);
+  }
+
+  /** Sends a message at most once, after this client's earlier writes. Resolves with the number of subscribers. */
+  publish(channel: string, value: In, options?: CallOptions): Promise<number> {
+    const { core, prefix, codec } = this.scope;
+    checkOptions('publish', options);
+    const args = ['PUBLISH', prefix + checkString('channel', channel), codec.encode(value)];
+    return core.sendOnce(args, options).then(Number);
+  }
+
+  /** Resolves once a node has confirmed the subscription. After a failover it subscribes again, and yields `reset`. */
+  subscribe(channels: readonly string[], options?: SubscribeOptions): Promise<AsyncIterableIterator<Message<T>>> {
+    return subscribe(this.scope, channels, options);
   }
 
   /** Waits for a lock, which the client renews until it is released. */

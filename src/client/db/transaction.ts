@@ -6,8 +6,7 @@
  */
 import { redisOnLine } from '../../protocol/line-commands.js';
 import { onAbort } from '../core/abort.js';
-import type { CallOptions, Fence, RequestOptions } from '../core/core.js';
-import type { Engine } from '../core/engine.js';
+import type { CallOptions, Core, Fence, RequestOptions } from '../core/core.js';
 import { cancelled, DistributedError, hasCode, replyOf, withUnknownOutcome } from '../core/errors.js';
 import type { Pipeline } from '../core/pipeline.js';
 import type { Answer } from '../core/reply.js';
@@ -15,7 +14,7 @@ import { parentTrace, type Trace, transactionTracer } from '../core/tracing.js';
 import type { Word } from '../words.js';
 import { checkOptions, checkString, fenceOf, wrong } from './arguments.js';
 import { lockLost } from './atomic.js';
-import { bytesCodec, jsonCodec, textCodec } from './codecs.js';
+import { bytesCodec, type Codec, jsonCodec, jsonCodecOf, textCodec } from './codecs.js';
 import { Collections } from './collections.js';
 import { type CommandArguments, type CommandReply, commandInTransaction } from './command.js';
 import type { Target } from './keys.js';
@@ -33,16 +32,18 @@ export class Transaction extends Collections<string, string, true> {
   readonly bytes: TransactionSpace<Buffer, Uint8Array>;
   readonly json: TransactionSpace<unknown>;
   readonly #target: Target;
+  readonly #json: Codec<unknown>;
 
-  constructor(target: Target) {
+  constructor(target: Target, json: Codec<unknown> = jsonCodec()) {
     super(target, '', textCodec);
     this.#target = target;
     this.bytes = new Collections(target, '', bytesCodec);
-    this.json = new Collections(target, '', jsonCodec());
+    this.json = new Collections(target, '', json);
+    this.#json = json;
   }
 
   space<T>(prefix: string): TransactionSpace<T> {
-    return new Collections(this.#target, checkString('prefix', prefix), jsonCodec<T>());
+    return new Collections(this.#target, checkString('prefix', prefix), this.#json as Codec<T>);
   }
 
   /** Sends any other command on keys, as `db.command` does, except scripts. Nothing checks that the reply is an `R`. */
@@ -70,18 +71,18 @@ const needsUpgrade = (node: string): DistributedError =>
       'finish the upgrade of all members',
   );
 
-export function transact<R>(engine: Engine, body: Body<R>, options: TransactionOptions | undefined): Promise<R> {
+export function transact<R>(core: Core, body: Body<R>, options: TransactionOptions | undefined): Promise<R> {
   if (typeof body !== 'function') throw wrong('the first argument of transaction', 'a function', body);
   checkOptions('transaction', options, 'fence');
-  const { database } = engine;
+  const { database } = core;
   const trace = transactionTracer.isOn ? { operation: 'transaction', database, attempts: 0 } : undefined;
-  const call = new TransactionCall(engine, body, fenceOf(options), trace);
+  const call = new TransactionCall(core, body, fenceOf(options), trace);
   return transactionTracer.run(trace, () => call.start(options));
 }
 
 /** One call of `transaction`, with all its attempts. */
 class TransactionCall<R> {
-  readonly #engine: Engine;
+  readonly #core: Core;
   readonly #body: Body<R>;
   readonly #fence: Fence | undefined;
   /** Aborts at the deadline, or with the caller's signal. */
@@ -90,20 +91,20 @@ class TransactionCall<R> {
   #attempt: Attempt | undefined;
   #conflict: DistributedError | undefined;
 
-  constructor(engine: Engine, body: Body<R>, fence: Fence | undefined, trace: Trace | undefined) {
-    this.#engine = engine;
+  constructor(core: Core, body: Body<R>, fence: Fence | undefined, trace: Trace | undefined) {
+    this.#core = core;
     this.#body = body;
     this.#fence = fence;
     this.#options = { signal: this.#controller.signal, timeoutMs: Number.POSITIVE_INFINITY, [parentTrace]: trace };
   }
 
-  async start({ signal, timeoutMs = this.#engine.timeoutMs }: CallOptions = {}): Promise<R> {
+  async start({ signal, timeoutMs = this.#core.timeoutMs }: CallOptions = {}): Promise<R> {
     if (signal?.aborted) throw cancelled(signal);
     const own = this.#controller;
     const stopListening = signal && onAbort(signal, () => own.abort(cancelled(signal)));
-    const timer = Number.isFinite(timeoutMs) ? this.#engine.after(timeoutMs, () => own.abort(this.#late())) : undefined;
+    const timer = Number.isFinite(timeoutMs) ? this.#core.after(timeoutMs, () => own.abort(this.#late())) : undefined;
     try {
-      return await this.#engine.withPipeline(own.signal, (pipeline) => this.#repeat(pipeline));
+      return await this.#core.withPipeline(own.signal, (pipeline) => this.#repeat(pipeline));
     } catch (error) {
       if (!own.signal.aborted || !hasCode(error, 'cancelled') || error.cause !== own.signal.reason) throw error;
       const reason = own.signal.reason as DistributedError;
@@ -134,7 +135,7 @@ class TransactionCall<R> {
       const attempt = new Attempt(pipeline, this.#options);
       this.#attempt = attempt;
       try {
-        const result = await attempt.run(this.#body);
+        const result = await attempt.run(this.#body, jsonCodecOf(this.#core));
         await attempt.commit(this.#fence);
         return result;
       } catch (error) {
@@ -192,11 +193,11 @@ class Attempt implements Target {
   }
 
   /** Runs the function, and waits for the calls that it did not await. */
-  run<R>(body: Body<R>): Promise<R> {
+  run<R>(body: Body<R>, json: Codec<unknown>): Promise<R> {
     const { signal } = this.#options;
     const run = async (): Promise<R> => {
       if (signal.aborted) throw cancelled(signal);
-      const result = await body(new Transaction(this));
+      const result = await body(new Transaction(this, json));
       if (this.#state === 'running') this.#state = 'returned';
       await Promise.all(this.#pending);
       if (this.failure) throw this.failure;

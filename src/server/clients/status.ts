@@ -108,6 +108,8 @@ function status(node: Node) {
     /** By these two, a client tells a late reply from a lost one. */
     longRequests: node.executor.longRequests.count,
     reservedMs: node.executor.reservations.ageMs ?? null,
+    /** When it changes, subscribers may have missed messages of another node. */
+    linkChanges: node.replica.links.changes,
     release: RELEASE,
   };
 }

@@ -14,7 +14,8 @@
  * Ages are ms. They let a node ignore what was published before it started, or before it disconnected its subscribers:
  * none of its present subscribers existed then. Time in transit only makes a message seem newer, so it hides none.
  *
- * Caveat: backlogs are in memory. If the publisher's node stops, its backlogs are lost, and no subscriber is told.
+ * Caveat: backlogs are in memory. If the publisher's node stops, its backlogs are lost. Only `subscribe` of
+ * `connect` notices that, by `linkChanges` in STATUS.
  */
 
 import type { Message } from '../../commands/keyspace.js';

@@ -1,0 +1,34 @@
+/** A write on a collection that happens only while a lock is held. Unlike a transaction, it keeps the order of calls. */
+import type { CallOptions, Fence } from '../core/core.js';
+import { DistributedError, hasCode } from '../core/errors.js';
+import type { Answer } from '../core/reply.js';
+import type { Word } from '../words.js';
+import { lockLost } from './atomic.js';
+import type { Target } from './keys.js';
+
+const lost = 'LOCKLOST';
+/** With RESP3 the reply of the command has the same form as without the script. */
+const script = [
+  `if redis.pcall('get', KEYS[1]) ~= ARGV[1] then return redis.error_reply('${lost} the fence has changed') end`,
+  'redis.setresp(3)',
+  'return redis.pcall(ARGV[2], KEYS[2], unpack(ARGV, 3))',
+].join(' ');
+/** Lua's `unpack` returns at most about 8,000 values. */
+const maxArgs = 7_000;
+
+/** The key of the command is its first argument. */
+export function writeFenced(
+  target: Target,
+  [name, key, ...args]: readonly Word[],
+  fence: Fence,
+  options?: CallOptions,
+) {
+  if (args.length > maxArgs) {
+    const message = `a write with a fence takes at most ${maxArgs} arguments; use transaction(fn, { fence })`;
+    return Promise.reject<Answer>(new DistributedError('too-large', message));
+  }
+  const call = target.write(['EVAL', script, '2', fence.key, key!, fence.value, name!, ...args], options);
+  return call.catch((error: unknown) => {
+    throw hasCode(error, 'failed') && error.message.includes(lost) ? lockLost() : error;
+  });
+}

@@ -1,0 +1,32 @@
+/** Finds the values that do not come back from JSON as they were. */
+import { isBoxedPrimitive, isDate, isNativeError } from 'node:util/types';
+
+/** Such as `Map` or `Float64Array`, also for a subclass and for an object of another realm. */
+export const typeNameOf = (value: object): string => Object.prototype.toString.call(value).slice(8, -1);
+
+/** Whether an object keeps its contents outside its enumerable properties, as a Set or Headers does. */
+export function isOpaque(value: object): boolean {
+  if (Array.isArray(value) || isBoxedPrimitive(value) || typeNameOf(value) === 'Object') return false;
+  return ArrayBuffer.isView(value) || isNativeError(value) || Object.keys(value).length === 0;
+}
+
+/** The name of a type in `root` whose contents or identity `text`, its JSON, has lost. */
+export function lostTypeIn(root: unknown, text: string, countsDates: boolean): string | undefined {
+  // Each of those types leaves one of these traces, so most values need no search.
+  if (!/\{(?:\}|"0":|"type":"Buffer")/.test(text) && !(countsDates && /\dZ"/.test(text))) return undefined;
+  let type: string | undefined;
+  // A replacer visits exactly what JSON stores, after any `toJSON`.
+  function visit(this: Record<string, unknown>, name: string, value: unknown): unknown {
+    if (countsDates && isDate(this[name])) type ??= 'Date';
+    if (type || typeof value !== 'object' || value === null) return undefined;
+    if (Buffer.isBuffer(this[name])) type = 'Buffer';
+    else if (isOpaque(value)) type = typeNameOf(value);
+    return type ? undefined : value;
+  }
+  try {
+    JSON.stringify(root, visit);
+  } catch {
+    // A replacer takes more stack. The search for a warning must not fail a value that was encoded.
+  }
+  return type;
+}

@@ -1,0 +1,164 @@
+/**
+ * `consume`: the entries of a stream, for one worker of a consumer group.
+ *
+ * An entry is delivered at least once. It stays pending until it is acknowledged, and any worker claims it when it has
+ * been pending for `claimAfterMs`. A worker reads one entry at a time, so no entry ages in a buffer.
+ *
+ * Invariant: an idle worker only reads. A read of the group is a write even if it finds nothing, and would wake all
+ * workers, including this one.
+ */
+import { endless, type Wait } from '../coordination/wait.js';
+import type { Core } from '../core/core.js';
+import { hasCode } from '../core/errors.js';
+import type { Answer } from '../core/reply.js';
+import { checkInteger, checkNames, checkOptions, checkString } from '../db/arguments.js';
+import type { Scope } from '../db/codecs.js';
+import { whenAvailable } from './turns.js';
+
+export interface ConsumeOptions {
+  /** The consumer group. If it does not exist, it is created, and begins with the stream's first entry. */
+  readonly group: string;
+  /** This worker's name in the group. A worker with a name first gets its own pending entries. Default: a shared name. */
+  readonly consumer?: string | undefined;
+  /** An entry that is not acknowledged for this long is delivered again. Default: 30,000. */
+  readonly claimAfterMs?: number | undefined;
+  /** Ends the iteration with the code `cancelled`. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface StreamEntry<T> {
+  readonly id: string;
+  readonly fields: Record<string, T>;
+}
+
+/** The fields are null if the entry was deleted while it was pending. */
+type Row = readonly [id: Buffer, fields: readonly Buffer[] | null];
+
+/** Redis keeps each consumer's name for ever, so workers without one share this. */
+const sharedConsumer = 'default';
+const scanStart = '0-0';
+
+export function consume<T, In>(
+  { core, prefix, codec }: Scope<T, In>,
+  name: string,
+  options: ConsumeOptions,
+): AsyncIterableIterator<StreamEntry<T>> {
+  const key = prefix + checkString('key', name);
+  checkNames('consume', options, ['group', 'consumer', 'claimAfterMs', 'signal']);
+  checkOptions('consume', options, 'group', 'consumer', 'claimAfterMs');
+  checkString('group', options?.group);
+  if (options.consumer !== undefined) checkString('consumer', options.consumer);
+  if (options.claimAfterMs !== undefined) checkInteger('claimAfterMs', options.claimAfterMs, 1);
+  return endless(core, options.signal, async function* (wait) {
+    for (const worker = new Worker(core, wait, key, options); ; ) {
+      const [id, flat] = await worker.next();
+      const pairs = Array.from({ length: flat!.length / 2 }, (_, at) => {
+        const field = String(flat![2 * at]);
+        return [field, codec.decode(flat![2 * at + 1]!, `${name}[${id}][${field}]`)] as const;
+      });
+      yield { id: String(id), fields: Object.fromEntries(pairs) };
+    }
+  });
+}
+
+class Worker {
+  readonly #core: Core;
+  readonly #wait: Wait;
+  readonly #key: string;
+  readonly #group: string;
+  readonly #consumer: string;
+  readonly #claimAfterMs: number;
+  /** The last entry that a read of the group has given this worker. */
+  #lastId = scanStart;
+  /** Whether entries after `#lastId` may be pending for this worker, without it having seen them. */
+  #readsPending: boolean;
+  #claimCursor = scanStart;
+  #claimAt = Number.NEGATIVE_INFINITY;
+
+  constructor(core: Core, wait: Wait, key: string, { group, consumer, claimAfterMs = 30_000 }: ConsumeOptions) {
+    this.#core = core;
+    this.#wait = wait;
+    this.#key = key;
+    this.#group = group;
+    this.#consumer = consumer ?? sharedConsumer;
+    this.#claimAfterMs = claimAfterMs;
+    this.#readsPending = consumer !== undefined;
+  }
+
+  /** Busy workers of one client read side by side. Only idle ones take turns. */
+  async next(): Promise<Row> {
+    const attempt = async () => (this.#isClaimDue || (await this.#mayHaveNew()) ? this.#take() : undefined);
+    const attempts = { key: this.#key, queue: this.#group, attempt, retryAt: () => this.#claimAt };
+    return (await this.#take()) ?? whenAvailable(this.#core, this.#wait, attempts);
+  }
+
+  get #isClaimDue(): boolean {
+    // A timer may fire a little early.
+    return this.#core.now() + 1 >= this.#claimAt;
+  }
+
+  async #take(): Promise<Row | undefined> {
+    for (;;) {
+      try {
+        return (await this.#pending()) ?? (await this.#claim()) ?? (await this.#read('>'));
+      } catch (error) {
+        if (hasCode(error, 'lost', 'session')) this.#readsPending = true;
+        else if (hasCode(error, 'failed') && /NOGROUP/.test(error.message)) await this.#createGroup();
+        else throw error;
+      }
+    }
+  }
+
+  async #pending(): Promise<Row | undefined> {
+    while (this.#readsPending) {
+      const row = await this.#read(this.#lastId);
+      this.#readsPending = row !== undefined;
+      if (row?.[1]) return row;
+    }
+    return undefined;
+  }
+
+  /** A claim whose reply is lost is repeated when its entry is idle again. */
+  async #claim(): Promise<Row | undefined> {
+    while (this.#isClaimDue) {
+      const args = [this.#key, this.#group, this.#consumer, `${this.#claimAfterMs}`, this.#claimCursor, 'COUNT', '1'];
+      const [cursor, [row]] = (await this.#write('XAUTOCLAIM', ...args)) as unknown as [Buffer, Row[]];
+      this.#claimCursor = String(cursor);
+      if (this.#claimCursor === scanStart) this.#claimAt = this.#core.now() + this.#claimAfterMs / 2;
+      if (row) return row;
+    }
+    return undefined;
+  }
+
+  async #read(after: string): Promise<Row | undefined> {
+    const args = ['GROUP', this.#group, this.#consumer, 'COUNT', '1', 'STREAMS', this.#key, after];
+    const [rows] = Object.values((await this.#write('XREADGROUP', ...args)) ?? {}) as (readonly Row[])[];
+    const row = rows?.[0];
+    if (row) this.#lastId = String(row[0]);
+    return row;
+  }
+
+  async #mayHaveNew(): Promise<boolean> {
+    const { options } = this.#wait;
+    const groups = await this.#core.read(['XINFO', 'GROUPS', this.#key], options).catch((error: unknown) => {
+      if (!hasCode(error, 'failed')) throw error;
+      return [];
+    });
+    const group = (groups as Record<string, Buffer>[]).find(({ name }) => String(name) === this.#group);
+    // Reading finds out that the stream or the group is gone, and creates it again.
+    if (!group) return true;
+    const args = ['XRANGE', this.#key, `(${group['last-delivered-id']}`, '+', 'COUNT', '1'];
+    return ((await this.#core.read(args, options)) as Answer[]).length > 0;
+  }
+
+  async #createGroup(): Promise<void> {
+    this.#lastId = scanStart;
+    await this.#write('XGROUP', 'CREATE', this.#key, this.#group, '0', 'MKSTREAM').catch((error: unknown) => {
+      if (!hasCode(error, 'failed') || !/BUSYGROUP/.test(error.message)) throw error;
+    });
+  }
+
+  #write(...args: readonly string[]): Promise<Answer> {
+    return this.#core.write(args, this.#wait.options);
+  }
+}

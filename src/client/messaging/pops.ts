@@ -1,0 +1,124 @@
+/**
+ * `blpop` and `blmove`.
+ *
+ * Invariant: the end of a wait never abandons a pop that was sent. Such a pop gets the client's usual time to learn its
+ * outcome, so an element either reaches the caller or stays in the cluster, unless the error says otherwise.
+ */
+import { Wait } from '../coordination/wait.js';
+import { onAbort } from '../core/abort.js';
+import type { CallOptions, Core, Fence } from '../core/core.js';
+import { DistributedError, hasCode } from '../core/errors.js';
+import type { Timer } from '../core/platform.js';
+import { transact } from '../db/transaction.js';
+import { whenAvailable } from './turns.js';
+
+const noDeadline = Number.POSITIVE_INFINITY;
+
+/** Runs one attempt. Its signal aborts when the wait ends: at once, or after a grace period while it has sent a pop. */
+class Pop {
+  readonly #core: Core;
+  readonly #wait: Wait;
+  readonly #controller = new AbortController();
+  #isSent = false;
+
+  constructor(core: Core, wait: Wait) {
+    this.#core = core;
+    this.#wait = wait;
+  }
+
+  /** To be called before a pop is sent, and when it is known to have failed. Throws if the wait has ended. */
+  setSent(isSent: boolean): void {
+    this.#wait.signal.throwIfAborted();
+    this.#isSent = isSent;
+  }
+
+  async run<R>(attempt: (options: CallOptions) => Promise<R>): Promise<R> {
+    const { signal } = this.#wait;
+    const abort = () => this.#controller.abort();
+    let grace: Timer | undefined;
+    const stopListening = onAbort(signal, () => {
+      if (this.#isSent) grace = this.#core.after(this.#core.timeoutMs, abort);
+      else abort();
+    });
+    try {
+      return await attempt({ signal: this.#controller.signal, timeoutMs: noDeadline });
+    } finally {
+      stopListening();
+      grace?.cancel();
+    }
+  }
+}
+
+async function waitFor<R>(
+  core: Core,
+  key: string,
+  options: CallOptions,
+  attempt: (pop: Pop) => Promise<R | undefined>,
+) {
+  const late = () =>
+    core.wasReached && core.trouble === undefined
+      ? new DistributedError('timeout', `no element came to ${JSON.stringify(key)} before the deadline`)
+      : new DistributedError('unreachable', `the cluster did not answer in time (${core.trouble})`);
+  const wait = new Wait(core, options, late);
+  try {
+    return await whenAvailable(core, wait, { key, attempt: () => attempt(new Pop(core, wait)) });
+  } catch (error) {
+    if (!wait.signal.aborted || !hasCode(error, 'cancelled', 'closed')) throw error;
+    if (error.definite) throw wait.signal.reason;
+    const { code, message } = wait.signal.reason as DistributedError;
+    throw new DistributedError(code, `${message}; the write may have taken effect`, { definite: false });
+  } finally {
+    wait.end();
+  }
+}
+
+const isEmpty = Symbol('the list is empty');
+
+/**
+ * Resolves with the bytes of the element. A session keeps only short replies, so the pop is a transaction: its element
+ * arrives before the COMMIT, whose reply is short.
+ */
+export async function blockingPop(core: Core, key: string, options: CallOptions, fence: Fence | undefined) {
+  let element: Buffer | undefined;
+  const attempt = (pop: Pop): Promise<Buffer | undefined> =>
+    pop
+      .run((own) =>
+        transact(
+          core,
+          async (tx) => {
+            pop.setSent(false);
+            element = await tx.bytes.lpop(key);
+            // Rolling back costs no log entry.
+            if (element === undefined) throw isEmpty;
+            pop.setSent(true);
+            return element;
+          },
+          fence ? { ...own, fence } : own,
+        ),
+      )
+      .catch((error: unknown) => (error === isEmpty ? undefined : Promise.reject(error)));
+  try {
+    return await waitFor(core, key, options, attempt);
+  } catch (error) {
+    if (!(error instanceof DistributedError) || error.definite) throw error;
+    const message = `${error.message}; this error's cause has the bytes of the element that may have been removed`;
+    throw new DistributedError(error.code, message, { definite: false, cause: element });
+  }
+}
+
+/** `move` sends one LMOVE, and resolves with undefined if the list was empty. */
+export function blockingMove<R>(
+  core: Core,
+  key: string,
+  options: CallOptions,
+  move: (options: CallOptions) => Promise<R | undefined>,
+): Promise<R> {
+  return waitFor(core, key, options, (pop) =>
+    pop.run(async (own) => {
+      // A read costs no log entry, and can be cancelled while the cluster is unreachable.
+      if ((await core.read(['LLEN', key], own)) === 0) return undefined;
+      pop.setSent(true);
+      return move(own);
+    }),
+  );
+}

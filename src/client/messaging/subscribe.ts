@@ -1,0 +1,167 @@
+/** `subscribe`: the messages of some channels, as an iterator with a bounded buffer. */
+import { maxTimerMs, unreachable, Wait } from '../coordination/wait.js';
+import { onAbort } from '../core/abort.js';
+import type { CallOptions, Core } from '../core/core.js';
+import { DistributedError, hasCode } from '../core/errors.js';
+import { checkOptions, checkString, wrong } from '../db/arguments.js';
+import type { Scope } from '../db/codecs.js';
+import { isSet } from '../db/keys.js';
+import { type Listener, Subscriber } from './subscriber.js';
+
+/** `signal` also ends the iteration. `timeoutMs` limits only the wait for the first confirmation. */
+export interface SubscribeOptions extends CallOptions {
+  /** Takes the names as glob patterns, such as `orders.*`. */
+  readonly patterns?: boolean | undefined;
+}
+
+/** `reset` means that messages may have been missed. The subscription is active again, so reload what depends on them. */
+export type Message<T> =
+  | { readonly type: 'message'; readonly channel: string; readonly value: T }
+  | { readonly type: 'reset' };
+
+/** Unread messages beyond this are dropped, and replaced by a reset. */
+const maxBufferBytes = 16 * 1024 ** 2;
+/** What a buffered message is taken to cost besides its channel and value. */
+const messageBytes = 256;
+
+const reset = { type: 'reset' } as const;
+type Buffered = typeof reset | { readonly channel: string; readonly bytes: Buffer };
+
+const sizeOf = (item: Buffered): number =>
+  'bytes' in item ? messageBytes + item.channel.length + item.bytes.length : 0;
+
+class Inbox implements Listener {
+  readonly isPattern: boolean;
+  readonly names: readonly string[];
+  isConfirmed = false;
+  readonly #core: Core;
+  readonly #wait: Wait;
+  #items: (Buffered | undefined)[] = [];
+  #first = 0;
+  #bytes = 0;
+  #wake = (): void => {};
+
+  /** It listens until `wait` aborts. */
+  constructor(core: Core, wait: Wait, names: readonly string[], isPattern: boolean) {
+    this.#core = core;
+    this.#wait = wait;
+    this.names = names;
+    this.isPattern = isPattern;
+    wait.signal.throwIfAborted();
+    const subscriber = Subscriber.of(core);
+    onAbort(wait.signal, () => {
+      subscriber.remove(this);
+      this.#clear();
+      this.#wake();
+    });
+    subscriber.add(this);
+  }
+
+  subscribed(): void {
+    if (this.isConfirmed) this.gap();
+    this.isConfirmed = true;
+    this.#wake();
+  }
+
+  gap(): void {
+    if (this.#items.at(-1) !== reset) this.#push(reset);
+  }
+
+  message(channel: string, bytes: Buffer): void {
+    const item = { channel, bytes };
+    if (this.#bytes > 0 && this.#bytes + sizeOf(item) > maxBufferBytes) {
+      this.#clear();
+      this.gap();
+    }
+    this.#push(item);
+  }
+
+  fail(error: unknown): void {
+    this.#wait.abort(error as DistributedError);
+  }
+
+  #push(item: Buffered): void {
+    this.#items.push(item);
+    this.#bytes += sizeOf(item);
+    this.#wake();
+  }
+
+  #clear(): void {
+    this.#items = [];
+    this.#first = this.#bytes = 0;
+  }
+
+  /** Keeps the process alive while it waits. Throws once the subscription has ended. */
+  async until(condition: () => boolean): Promise<void> {
+    for (this.#wait.signal.throwIfAborted(); !condition(); this.#wait.signal.throwIfAborted())
+      await new Promise<void>((resolve) => {
+        const timer = this.#core.after(maxTimerMs, resolve);
+        this.#wake = () => resolve(timer.cancel());
+      });
+  }
+
+  async take(): Promise<Buffered> {
+    await this.until(() => this.#first < this.#items.length);
+    // The buffer may have been dropped since the wait ended.
+    const item = this.#items[this.#first];
+    if (!item) return this.take();
+    this.#items[this.#first++] = undefined;
+    this.#bytes -= sizeOf(item);
+    if (2 * this.#first >= this.#items.length) [this.#items, this.#first] = [this.#items.slice(this.#first), 0];
+    return item;
+  }
+}
+
+export function subscribe<T, In>(
+  scope: Scope<T, In>,
+  channels: readonly string[],
+  options: SubscribeOptions = {},
+): Promise<AsyncIterableIterator<Message<T>>> {
+  if (!Array.isArray(channels) || channels.length === 0)
+    throw wrong('channels', 'an array of at least one string', channels);
+  checkOptions('subscribe', options, 'patterns');
+  const isPattern = isSet('patterns', options.patterns);
+  const prefix = isPattern ? scope.prefix.replace(/[\\*?[]/g, '\\$&') : scope.prefix;
+  const names = Array.from(channels, (name, at) => prefix + checkString(`channels[${at}]`, name));
+  // A lone surrogate reaches the node as a replacement character, and comes back as one.
+  return listen(scope, [...new Set(names.map((name) => Buffer.from(name).toString()))], isPattern, options);
+}
+
+async function listen<T, In>(scope: Scope<T, In>, names: readonly string[], isPattern: boolean, options: CallOptions) {
+  const { core } = scope;
+  const { signal, timeoutMs = core.timeoutMs } = options;
+  const wait = new Wait(core, { signal, timeoutMs: Number.POSITIVE_INFINITY }, () => unreachable(core, ''));
+  const inbox = new Inbox(core, wait, names, isPattern);
+  const late = () => wait.abort(unreachable(core, 'the subscription has not begun'));
+  const timer = timeoutMs <= maxTimerMs ? core.after(timeoutMs, late) : undefined;
+  await inbox.until(() => inbox.isConfirmed).finally(() => timer?.cancel());
+  const end = (): void => wait.abort(new DistributedError('closed', 'the iteration was ended'));
+  const generator = messagesOf(scope, inbox, end);
+  const iterator: AsyncIterableIterator<Message<T>> = {
+    next: () => generator.next(),
+    return() {
+      end();
+      return generator.return(undefined);
+    },
+    [Symbol.asyncIterator]: () => iterator,
+  };
+  return iterator;
+}
+
+/** Closing the client ends the iteration without an error. */
+async function* messagesOf<T, In>({ prefix, codec }: Scope<T, In>, inbox: Inbox, end: () => void) {
+  try {
+    for (;;) {
+      const item = await inbox.take();
+      if (!('bytes' in item)) yield item;
+      else {
+        const value = codec.decode(item.bytes, item.channel);
+        yield { type: 'message', channel: item.channel.slice(prefix.length), value } as const;
+      }
+    }
+  } catch (error) {
+    if (!hasCode(error, 'closed')) throw error;
+  } finally {
+    end();
+  }
+}

@@ -1,0 +1,224 @@
+/**
+ * The subscriptions of one client, over one RESP connection.
+ *
+ * A node that is cut off from the others still answers PING, but gets none of their messages. So a channel polls
+ * STATUS, which also finds the node, and the RESP connection goes wherever that channel is.
+ *
+ * Invariant: a listener gets a `gap` after anything that may have cost it a message, and only once it is subscribed
+ * again. That is a new connection, or a change in the links of its node, because messages that wait for a link are lost
+ * with the node that has published them.
+ */
+import { Failure } from '../../protocol/resp-client.js';
+import { type Address, formatAddress } from '../address.js';
+import type { Channel, Core } from '../core/core.js';
+import { DistributedError } from '../core/errors.js';
+import type { Wire } from '../core/platform.js';
+import type { Word } from '../words.js';
+import { encodeRequest, type Frame, FrameReader } from './resp-lines.js';
+
+const pollMs = 1_000;
+/** The pause before a new connection, so that a node that closes each one is not flooded. */
+const retryMs = 100;
+/** A node is left after this many polls without a leader, and a connection after this many without a byte. */
+const maxLeaderlessPolls = 3;
+const maxSilentPolls = 5;
+
+export interface Listener {
+  readonly isPattern: boolean;
+  /** Distinct, and at least one. */
+  readonly names: readonly string[];
+  /** The node has confirmed the subscription, for the first time or again. */
+  subscribed(): void;
+  gap(): void;
+  message(channel: string, bytes: Buffer): void;
+  fail(error: unknown): void;
+}
+
+/** A request whose replies are outstanding. An error takes the place of all of them. */
+interface Request {
+  replies: number;
+  confirmed?(): void;
+  refused?(failure: Failure): void;
+}
+
+const subscribers = new WeakMap<Core, Subscriber>();
+
+export class Subscriber {
+  readonly #core: Core;
+  readonly #channel: Channel;
+  readonly #listeners = new Set<Listener>();
+  /** The listeners by the names of their channels, and of their patterns. */
+  readonly #byName = [new Map<string, Set<Listener>>(), new Map<string, Set<Listener>>()] as const;
+  /** Those whose subscription the present connection has confirmed. */
+  readonly #confirmed = new Set<Listener>();
+  #wire: Wire | undefined;
+  #requests: Request[] = [];
+  #silentPolls = 0;
+  /** Aborts when the last listener leaves. Undefined: nothing runs. */
+  #use: AbortController | undefined;
+  #wake = (): void => {};
+
+  private constructor(core: Core) {
+    this.#core = core;
+    this.#channel = core.channel();
+  }
+
+  static of(core: Core): Subscriber {
+    if (!subscribers.has(core)) subscribers.set(core, new Subscriber(core));
+    return subscribers.get(core)!;
+  }
+
+  add(listener: Listener): void {
+    const byName = this.#byName[listener.isPattern ? 1 : 0];
+    this.#listeners.add(listener);
+    for (const name of listener.names) byName.set(name, (byName.get(name) ?? new Set<Listener>()).add(listener));
+    this.#subscribe(listener);
+    if (this.#use) return;
+    this.#use = new AbortController();
+    void this.#run(this.#use.signal);
+  }
+
+  remove(listener: Listener): void {
+    if (!this.#listeners.delete(listener)) return;
+    this.#confirmed.delete(listener);
+    const byName = this.#byName[listener.isPattern ? 1 : 0];
+    for (const name of listener.names) byName.get(name)!.delete(listener);
+    const unused = listener.names.filter((name) => byName.get(name)!.size === 0 && byName.delete(name));
+    if (this.#listeners.size === 0) {
+      this.#use?.abort();
+      this.#use = undefined;
+      this.#disconnect();
+    } else if (unused.length > 0)
+      this.#send([listener.isPattern ? 'PUNSUBSCRIBE' : 'UNSUBSCRIBE', ...unused], { replies: unused.length });
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    let [leaderlessPolls, linkChanges] = [0, undefined as unknown];
+    try {
+      while (!signal.aborted) {
+        const status = (await this.#channel.poll(['STATUS'], { signal, isBackground: true })) as Record<
+          string,
+          unknown
+        >;
+        if (signal.aborted) return;
+        leaderlessPolls = status.leader === null ? leaderlessPolls + 1 : 0;
+        if (leaderlessPolls >= maxLeaderlessPolls && this.#channel.nodes > 1) {
+          leaderlessPolls = 0;
+          this.#channel.move();
+          continue;
+        }
+        await this.#follow(this.#channel.address, signal);
+        if (status.linkChanges !== linkChanges) for (const listener of this.#confirmed) listener.gap();
+        linkChanges = status.linkChanges;
+        await this.#pause(this.#wire ? pollMs : retryMs);
+      }
+    } catch (error) {
+      if (!signal.aborted) this.#failAll(error);
+    }
+  }
+
+  /** Makes sure that there is a live connection to this node, if one can be had. */
+  async #follow(address: Address | undefined, signal: AbortSignal): Promise<void> {
+    const wire = this.#wire;
+    const isThere = wire && address && formatAddress(wire.address) === formatAddress(address);
+    if (isThere && ++this.#silentPolls < maxSilentPolls) return this.#send(['PING'], { replies: 1 });
+    this.#disconnect();
+    const opened = address && (await this.#core.openWire(address).catch(() => undefined));
+    if (signal.aborted) opened?.wire.close();
+    else if (opened) this.#connected(opened);
+  }
+
+  #connected({ wire, login, clientName }: Awaited<ReturnType<Core['openWire']>>): void {
+    const frames = new FrameReader((frame) => this.#receive(frame));
+    this.#wire = wire;
+    this.#silentPolls = 0;
+    wire.on({
+      reply: (line) => {
+        this.#silentPolls = 0;
+        frames.add(line);
+      },
+      closed: () => this.#disconnect(),
+    });
+    const refused = (failure: Failure): void => {
+      if (failure.code === 'WRONGPASS' && !login?.isOptional) this.#failAll(denied(failure));
+    };
+    if (login) this.#send(['AUTH', login.user, login.password], { replies: 1, refused });
+    if (clientName) this.#send(['CLIENT', 'SETNAME', clientName], { replies: 1 });
+    for (const listener of this.#listeners) this.#subscribe(listener);
+  }
+
+  #subscribe(listener: Listener): void {
+    this.#send([listener.isPattern ? 'PSUBSCRIBE' : 'SUBSCRIBE', ...listener.names], {
+      replies: listener.names.length,
+      confirmed: () => {
+        if (!this.#listeners.has(listener)) return;
+        this.#confirmed.add(listener);
+        listener.subscribed();
+      },
+      refused: (failure) => {
+        if (isTransient(failure)) this.#disconnect();
+        else listener.fail(failure.code === 'ERR' ? new DistributedError('failed', failure.text) : denied(failure));
+      },
+    });
+  }
+
+  #send(args: readonly Word[], request: Request): void {
+    if (!this.#wire) return;
+    this.#requests.push(request);
+    this.#wire.send(encodeRequest(args));
+  }
+
+  #receive(frame: Frame): void {
+    const kind = Array.isArray(frame) ? String(frame[0]) : undefined;
+    if (kind === 'message' || kind === 'pmessage') return void this.#deliver(frame as readonly Buffer[]);
+    const [request] = this.#requests;
+    if (!request) return;
+    const isRefused = frame instanceof Failure;
+    if (!isRefused && --request.replies > 0) return;
+    this.#requests.shift();
+    if (isRefused) request.refused?.(frame);
+    else request.confirmed?.();
+  }
+
+  /** `message`, channel and bytes; or `pmessage`, pattern, channel and bytes. */
+  #deliver(frame: readonly Buffer[]): void {
+    const channel = frame.at(-2)!.toString();
+    for (const listener of this.#byName[frame.length === 4 ? 1 : 0].get(frame[1]!.toString()) ?? [])
+      if (this.#confirmed.has(listener)) listener.message(channel, frame.at(-1)!);
+  }
+
+  #disconnect(): void {
+    this.#wire?.close();
+    this.#wire = undefined;
+    this.#requests = [];
+    this.#confirmed.clear();
+    this.#wake();
+  }
+
+  /** A disconnection shortens the pause to `retryMs`. */
+  #pause(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#backgroundTimer(ms, resolve);
+      this.#wake = () => {
+        timer.cancel();
+        this.#wake = () => {};
+        this.#backgroundTimer(retryMs, resolve);
+      };
+    });
+  }
+
+  #backgroundTimer(ms: number, callback: () => void) {
+    const timer = this.#core.after(ms, callback);
+    timer.keepAlive?.(false);
+    return timer;
+  }
+
+  #failAll(error: unknown): void {
+    for (const listener of this.#listeners) listener.fail(error);
+  }
+}
+
+const denied = ({ text }: Failure): DistributedError => new DistributedError('denied', text);
+
+/** The node is full or is stopping. */
+const isTransient = ({ text }: Failure): boolean => /^(TRYAGAIN|CLUSTERDOWN|LOADING|ERR (busy|max number))/.test(text);

@@ -1,0 +1,93 @@
+/**
+ * Waiting for an element without blocking on a node: a waiter tries, and then waits for a change of the key on the
+ * client's shared feed. Such a wait survives failovers, and holds up no other call.
+ *
+ * Invariants: of the waiters for one queue in one client, only the oldest sends requests. It reads the revision before
+ * its last attempt, so it misses no change. A waiter that leaves passes its turn on.
+ */
+import { Subscription } from '../coordination/feed.js';
+import type { Wait } from '../coordination/wait.js';
+import { onAbort } from '../core/abort.js';
+import type { Core } from '../core/core.js';
+import { hasCode } from '../core/errors.js';
+
+export interface Attempts<R> {
+  /** The whole key whose changes wake the waiter. */
+  readonly key: string;
+  /** Tells the queues of one key apart, such as the groups of a stream. */
+  readonly queue?: string;
+  /** Undefined: there is nothing to take. */
+  attempt(): Promise<R | undefined>;
+  /** The time on the client's clock at which to try again even without a change. */
+  retryAt?(): number;
+}
+
+/** For each queue, the functions that give its waiters their turn, oldest first. */
+const queuesOf = new WeakMap<Core, Map<string, Set<() => void>>>();
+
+/** Resolves with the first result of an attempt. `wait` ends the waiting, but only an attempt can cancel itself. */
+export async function whenAvailable<R>(core: Core, wait: Wait, attempts: Attempts<R>): Promise<R> {
+  const passOn = await takeTurn(core, wait.signal, JSON.stringify([attempts.key, attempts.queue]));
+  try {
+    for (let revision: number | undefined; ; ) {
+      wait.signal.throwIfAborted();
+      const result = await attempts.attempt();
+      if (result !== undefined) return result;
+      // A busy queue needs no revision, so the first attempt goes without.
+      if (revision !== undefined) revision = await nextChange(core, wait, attempts, revision);
+      revision ??= await currentRevision(core, wait, attempts.key);
+    }
+  } finally {
+    passOn();
+  }
+}
+
+/** Resolves with the function that ends the turn. */
+function takeTurn(core: Core, signal: AbortSignal, name: string): Promise<() => void> {
+  if (!queuesOf.has(core)) queuesOf.set(core, new Map());
+  const queues = queuesOf.get(core)!;
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted();
+    const waiters = queues.get(name) ?? new Set();
+    const stopListening = onAbort(signal, () => {
+      waiters.delete(begin);
+      reject(signal.reason);
+    });
+    const begin = (): void => {
+      stopListening();
+      resolve(() => {
+        waiters.delete(begin);
+        const [next] = waiters;
+        if (next) next();
+        else queues.delete(name);
+      });
+    };
+    queues.set(name, waiters.add(begin));
+    if (waiters.size === 1) begin();
+  });
+}
+
+/** ENTRY would refuse a collection. */
+async function currentRevision(core: Core, { options }: Wait, key: string): Promise<number> {
+  const answer = await core.read(['CHANGES', 'AFTER', 'NOW', 'WAIT', '0', key], options);
+  return (answer as { revision: number }).revision;
+}
+
+/** Resolves with a revision up to which the next attempt sees all changes; undefined if that history is gone. */
+async function nextChange(core: Core, wait: Wait, { key, retryAt }: Attempts<unknown>, after: number) {
+  const subscription = new Subscription(core, { prefixes: [key], after, signal: wait.signal });
+  const isTime = Symbol('time to try again');
+  const timer = retryAt && core.after(Math.max(retryAt() - core.now(), 0), () => subscription.close(isTime));
+  try {
+    for (;;) {
+      const { changes, revision } = await subscription.take();
+      if (changes.some((change) => change.key === key || change.type === 'flush')) return revision;
+    }
+  } catch (error) {
+    if (error === isTime || hasCode(error, 'compacted')) return undefined;
+    throw error;
+  } finally {
+    timer?.cancel();
+    subscription.close();
+  }
+}

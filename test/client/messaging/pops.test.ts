@@ -1,0 +1,206 @@
+/** `blpop`, `blmove` and `consume` on a simulated cluster. */
+import { describe, expect, it } from 'vitest';
+import type { SimCluster } from '../../../src/sim/sim.js';
+import { collect, inCluster, isolate, tapped, track } from '../coordination/support.js';
+
+const times = <T>(count: number, make: (n: number) => T): T[] => Array.from({ length: count }, (_, n) => make(n));
+
+async function killLeader(cluster: SimCluster): Promise<void> {
+  const leader = await cluster.leader();
+  cluster.kill(leader);
+  await cluster.sleep(1_500);
+  cluster.restart(leader);
+  await cluster.sleep(500);
+}
+
+describe.each(['blpop', 'blmove'] as const)('%s', (call) => {
+  const take = ({ db }: ReturnType<typeof tapped>, options = {}) =>
+    call === 'blpop' ? db.blpop('q', options) : db.blmove('q', 'taken', 'left', 'right', options);
+
+  it('serves the waiters of a client in order, and 100 idle ones send no more than one', () =>
+    inCluster(async (cluster) => {
+      const [one, many, producer] = [tapped(cluster), tapped(cluster), tapped(cluster)];
+      const signal = AbortSignal.abort();
+      const alone = new AbortController();
+      track(take(one, { signal: alone.signal }));
+      const waiters = times(100, () => take(many));
+      await cluster.sleep(5_000);
+      expect(many.packets.join('').length).toBe(one.packets.join('').length);
+      alone.abort();
+      await expect(take(many, { signal })).rejects.toMatchObject({ code: 'cancelled', definite: true });
+      await producer.db.rpush('q', times(100, String));
+      expect(await Promise.all(waiters)).toEqual(times(100, String));
+    }));
+
+  it('gets its element within three commits of the push, and writes nothing while it waits', () =>
+    inCluster(async (cluster) => {
+      const [consumer, { db }] = [tapped(cluster), tapped(cluster)];
+      const commits = async () => (await cluster.status(await cluster.leader())).commit;
+      await Promise.all([db.rpush('q', ['first']), take(consumer)]);
+      const waiter = take(consumer);
+      const before = await commits();
+      await db.set('queue-with-the-same-prefix', '1');
+      await cluster.sleep(500);
+      await db.rpush('q', ['job']);
+      expect(await waiter).toBe('job');
+      expect((await commits()) - before).toBeLessThanOrEqual(2 + 3);
+    }));
+
+  it('ends at its deadline, and passes its turn on', () =>
+    inCluster(async (cluster) => {
+      const client = tapped(cluster);
+      const [first, second] = [take(client, { timeoutMs: 500 }), take(client)];
+      await expect(first).rejects.toMatchObject({ code: 'timeout', definite: true });
+      await client.db.rpush('q', ['job']);
+      expect(await second).toBe('job');
+      const last = track(take(client));
+      await cluster.sleep(100);
+      await client.db.close();
+      expect(last.error).toMatchObject({ code: 'closed', definite: true });
+    }));
+
+  it('ends at its deadline while the cluster is unreachable', () =>
+    inCluster(async (cluster) => {
+      const client = tapped(cluster);
+      await client.db.set('k', 'v');
+      isolate(cluster, client.host);
+      const since = cluster.now;
+      await expect(take(client, { timeoutMs: 500 })).rejects.toMatchObject({ definite: true });
+      expect(cluster.now - since).toBeLessThan(600);
+    }));
+
+  it('never abandons a pop that it has sent', () =>
+    inCluster(async (cluster) => {
+      const client = tapped(cluster);
+      for (const node of cluster.nodes) node.slowDisk(20, 20);
+      const outcomes = new Set<string>();
+      for (let timeoutMs = 1; timeoutMs < 200; timeoutMs += 5) {
+        await client.db.rpush('q', ['job']);
+        const got = await take(client, { timeoutMs }).catch((error) => error.definite && error.code);
+        expect(await client.db.lpop('q'), `${timeoutMs} ms`).toBe(got === 'job' ? undefined : 'job');
+        outcomes.add(got);
+      }
+      expect(outcomes).toEqual(new Set(['timeout', 'job']));
+    }));
+
+  it('takes each element once through failovers', () =>
+    inCluster(async (cluster) => {
+      const got: string[] = [];
+      const padding = call === 'blpop' ? '.'.repeat(2_000) : '';
+      for (const client of times(3, () => tapped(cluster)))
+        track(
+          (async () => {
+            for (;;) got.push(await take(client));
+          })(),
+        );
+      const { db } = tapped(cluster);
+      const killing = track(
+        (async () => {
+          for (let n = 0; n < 4; n++) await killLeader(cluster);
+        })(),
+      );
+      const pushed: string[] = [];
+      for (; !killing.isSettled; await cluster.sleep(5))
+        await db.rpush('q', [pushed[pushed.push(pushed.length + padding) - 1]!]);
+      expect(killing.error).toBeUndefined();
+      await cluster.until(() => got.length >= pushed.length);
+      expect(got.toSorted()).toEqual(pushed.toSorted());
+    }));
+
+  it('takes nothing once its lock is lost', () =>
+    inCluster(async (cluster) => {
+      const client = tapped(cluster, { database: 2 });
+      const fence = await client.db.lock('l');
+      await client.db.rpush('q', ['a', 'b']);
+      expect(await take(client, { fence })).toBe('a');
+      await fence.release();
+      await expect(take(client, { fence })).rejects.toMatchObject({ code: 'lock-lost' });
+      expect(await client.db.lrange('q')).toEqual(['b']);
+    }));
+});
+
+it('blpop removes an element that it cannot decode, and hands over its bytes', () =>
+  inCluster(async (cluster) => {
+    const { db } = tapped(cluster);
+    await db.rpush('app:q', ['not JSON', '{"n":1}']);
+    const space = db.space('app:');
+    await expect(space.blpop('q')).rejects.toMatchObject({ code: 'bad-value', cause: Buffer.from('not JSON') });
+    expect(await space.blpop('q')).toEqual({ n: 1 });
+  }));
+
+describe('consume', () => {
+  it('yields old and new entries, also after the stream was deleted, and an idle worker only reads', () =>
+    inCluster(async (cluster) => {
+      const worker = tapped(cluster);
+      const space = worker.db.space<number>('app:');
+      const id = await space.xadd('s', { n: 1 });
+      const { items, end } = collect(space.consume('s', { group: 'g', claimAfterMs: 600_000 }));
+      await cluster.sleep(1_000);
+      const [reads, packets] = [worker.sent('XREADGROUP'), worker.packets.length];
+      await cluster.sleep(10_000);
+      expect([worker.sent('XREADGROUP'), worker.packets.length - packets < 30]).toEqual([reads, true]);
+      await space.xadd('s', { n: 2 }, { maxLength: 10 });
+      await cluster.until(() => items.length === 2);
+      await space.delete('s');
+      await space.xadd('s', { n: 3 });
+      await cluster.until(() => items.length === 3);
+      expect(items).toEqual([
+        { id, fields: { n: 1 } },
+        ...[2, 3].map((n) => ({ id: expect.any(String), fields: { n } })),
+      ]);
+      await worker.db.close();
+      await cluster.until(() => end.isSettled);
+      expect(end.error).toBeUndefined();
+    }));
+
+  it('delivers the entry of a dead worker again, and at once to a worker with its name', () =>
+    inCluster(async (cluster) => {
+      const { db } = tapped(cluster);
+      const ids = [await db.xadd('s', { n: '1' }), await db.xadd('s', { n: '2' })];
+      const first = async (consumer: string) => {
+        for await (const { id } of db.consume('s', { group: 'g', consumer, claimAfterMs: 4_000 })) return id;
+      };
+      const since = cluster.now;
+      expect([await first('a'), await first('a'), await first('b')]).toEqual([ids[0], ids[0], ids[1]]);
+      expect(await db.xack('s', 'g', [ids[1]!])).toBe(1);
+      expect(await first('c')).toBe(ids[0]);
+      expect(cluster.now - since).toSatisfy((ms: number) => ms >= 4_000 && ms < 6_500);
+    }));
+
+  it('ends with its signal', () =>
+    inCluster(async (cluster) => {
+      const controller = new AbortController();
+      const { end } = collect(tapped(cluster).db.consume('s', { group: 'g', signal: controller.signal }));
+      await cluster.sleep(500);
+      controller.abort();
+      await cluster.until(() => end.isSettled);
+      expect(end.error).toMatchObject({ code: 'cancelled' });
+    }));
+
+  it('has each effect once through failovers, if the transaction acknowledges', () =>
+    inCluster(async (cluster) => {
+      const workers = times(3, () => tapped(cluster)).map(async ({ db }) => {
+        for await (const { id, fields } of db.consume('s', { group: 'g', claimAfterMs: 300 }))
+          await db.transaction(async (tx) => {
+            if ((await tx.xack('s', 'g', [id])) === 1) await tx.rpush('done', [fields.n!]);
+          });
+      });
+      const { db } = tapped(cluster);
+      const killing = track(
+        (async () => {
+          for (let n = 0; n < 4; n++) await killLeader(cluster);
+        })(),
+      );
+      let added = 0;
+      for (; !killing.isSettled; await cluster.sleep(5))
+        await db.xadd('s', { n: `${added++}`, pad: '.'.repeat(2_000) });
+      expect(killing.error).toBeUndefined();
+      const failed = track(Promise.all(workers));
+      while ((await db.llen('done')) < added && !failed.isSettled) await cluster.sleep(200);
+      await cluster.sleep(1_000);
+      expect([failed.error, (await db.lrange('done')).toSorted()]).toEqual([
+        undefined,
+        times(added, String).toSorted(),
+      ]);
+    }));
+});
