@@ -113,7 +113,7 @@ export class Follower {
     await this.#store();
     if (!this.#bases!.newest)
       log('warn', 'stopping before a base is stored, so the newest segments restore nothing until the next start', {
-        event: 'archive.incomplete',
+        event: 'archive.no-base',
       });
   }
 

@@ -39,7 +39,7 @@ export class Retention {
     else {
       this.#notBefore = performance.now() + keepMs;
       const advice = `To keep them, stop this command within ${period}. In --keep, m means minutes; 3 months are 90d`;
-      log('warn', `${text}. ${advice}`, { event: 'archive.retention' });
+      log('warn', `${text}. ${advice}`, { event: 'archive.short-retention' });
     }
   }
 

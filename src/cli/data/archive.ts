@@ -30,7 +30,7 @@ export async function runFollow(location: string, flags: FollowFlags): Promise<v
   onOrphaned(stop);
   const { signal } = controller;
   const log = logToStderr('info');
-  const warn = (text: string): void => log('warn', text, { event: 'archive.failed' });
+  const warn = (text: string): void => log('warn', text, { event: 'archive.retrying' });
   const archive = { storage: await openStorage(location, { warn, stopping: signal }), keys: { recipients } };
   const retention = keepMs === undefined ? undefined : new Retention(archive.storage, keepMs, log);
   await new Follower({ archive, addresses, retention, intervalMs, signal, log }).run().finally(stopListening);
