@@ -13,7 +13,6 @@
 import type { Address } from '../address.js';
 import type { Login } from '../login.js';
 import type { Word } from '../words.js';
-import type { Pipeline } from './pipeline.js';
 import type { Identity, Timer, Wire } from './platform.js';
 import type { Answer } from './reply.js';
 import type { parentTrace, Trace } from './tracing.js';
@@ -104,8 +103,6 @@ export interface Core {
   /** Sends a command that has an effect but takes no sequence, such as PUBLISH. It happens at most once. */
   sendOnce(words: readonly Word[], options?: CallOptions): Promise<Answer>;
   channel(): Channel;
-  /** Runs `use` with a pipeline of the pool, after the writes that were called before. `signal` ends the waiting. */
-  withPipeline<R>(signal: AbortSignal, use: (pipeline: Pipeline) => Promise<R>): Promise<R>;
   /** A connection on which nothing was sent yet, with what its owner needs to greet the node. */
   openWire(address: Address): Promise<{ wire: Wire; login: Login | undefined; clientName: string | undefined }>;
 }

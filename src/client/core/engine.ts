@@ -242,6 +242,7 @@ export class Engine implements Core {
     return { wire, login: typeof login === 'function' ? login(address) : login, clientName };
   }
 
+  /** Runs `use` with a pipeline of the pool, after the writes that were called before. `signal` ends the waiting. */
   withPipeline<R>(signal: AbortSignal, use: (pipeline: Pipeline) => Promise<R>): Promise<R> {
     if (this.#ended) return Promise.reject(this.#ended);
     const run = async (): Promise<R> => {

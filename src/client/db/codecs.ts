@@ -1,6 +1,7 @@
 /** How the values of a space become bytes, and back. */
 import { isUint8Array } from 'node:util/types';
 import type { Core } from '../core/core.js';
+import type { Engine } from '../core/engine.js';
 import { DistributedError } from '../core/errors.js';
 import type { Word } from '../words.js';
 import { wrong } from './arguments.js';
@@ -16,7 +17,7 @@ export interface Codec<T, In = T> {
 
 /** What the methods of a space work with. Callers name keys without the prefix, and get them without it. */
 export interface Scope<T, In = T> {
-  readonly core: Core;
+  readonly core: Engine;
   readonly prefix: string;
   readonly codec: Codec<T, In>;
 }

@@ -1,4 +1,4 @@
-/** A write on a collection that happens only while a lock is held. Unlike a transaction, it keeps the order of calls. */
+/** A write on a collection that needs a lock. Unlike a transaction, it keeps the order of calls. */
 import type { CallOptions, Fence } from '../core/core.js';
 import { DistributedError, hasCode } from '../core/errors.js';
 import type { Answer } from '../core/reply.js';

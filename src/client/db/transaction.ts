@@ -6,7 +6,8 @@
  */
 import { redisOnLine } from '../../protocol/line-commands.js';
 import { onAbort } from '../core/abort.js';
-import type { CallOptions, Core, Fence, RequestOptions } from '../core/core.js';
+import type { CallOptions, Fence, RequestOptions } from '../core/core.js';
+import type { Engine } from '../core/engine.js';
 import { cancelled, DistributedError, hasCode, replyOf, withUnknownOutcome } from '../core/errors.js';
 import type { Pipeline } from '../core/pipeline.js';
 import type { Answer } from '../core/reply.js';
@@ -71,18 +72,18 @@ const needsUpgrade = (node: string): DistributedError =>
       'finish the upgrade of all members',
   );
 
-export function transact<R>(core: Core, body: Body<R>, options: TransactionOptions | undefined): Promise<R> {
+export function transact<R>(engine: Engine, body: Body<R>, options: TransactionOptions | undefined): Promise<R> {
   if (typeof body !== 'function') throw wrong('the first argument of transaction', 'a function', body);
   checkOptions('transaction', options, 'fence');
-  const { database } = core;
+  const { database } = engine;
   const trace = transactionTracer.isOn ? { operation: 'transaction', database, attempts: 0 } : undefined;
-  const call = new TransactionCall(core, body, fenceOf(options), trace);
+  const call = new TransactionCall(engine, body, fenceOf(options), trace);
   return transactionTracer.run(trace, () => call.start(options));
 }
 
 /** One call of `transaction`, with all its attempts. */
 class TransactionCall<R> {
-  readonly #core: Core;
+  readonly #engine: Engine;
   readonly #body: Body<R>;
   readonly #fence: Fence | undefined;
   /** Aborts at the deadline, or with the caller's signal. */
@@ -91,20 +92,20 @@ class TransactionCall<R> {
   #attempt: Attempt | undefined;
   #conflict: DistributedError | undefined;
 
-  constructor(core: Core, body: Body<R>, fence: Fence | undefined, trace: Trace | undefined) {
-    this.#core = core;
+  constructor(engine: Engine, body: Body<R>, fence: Fence | undefined, trace: Trace | undefined) {
+    this.#engine = engine;
     this.#body = body;
     this.#fence = fence;
     this.#options = { signal: this.#controller.signal, timeoutMs: Number.POSITIVE_INFINITY, [parentTrace]: trace };
   }
 
-  async start({ signal, timeoutMs = this.#core.timeoutMs }: CallOptions = {}): Promise<R> {
+  async start({ signal, timeoutMs = this.#engine.timeoutMs }: CallOptions = {}): Promise<R> {
     if (signal?.aborted) throw cancelled(signal);
     const own = this.#controller;
     const stopListening = signal && onAbort(signal, () => own.abort(cancelled(signal)));
-    const timer = Number.isFinite(timeoutMs) ? this.#core.after(timeoutMs, () => own.abort(this.#late())) : undefined;
+    const timer = Number.isFinite(timeoutMs) ? this.#engine.after(timeoutMs, () => own.abort(this.#late())) : undefined;
     try {
-      return await this.#core.withPipeline(own.signal, (pipeline) => this.#repeat(pipeline));
+      return await this.#engine.withPipeline(own.signal, (pipeline) => this.#repeat(pipeline));
     } catch (error) {
       if (!own.signal.aborted || !hasCode(error, 'cancelled') || error.cause !== own.signal.reason) throw error;
       const reason = own.signal.reason as DistributedError;
@@ -135,7 +136,7 @@ class TransactionCall<R> {
       const attempt = new Attempt(pipeline, this.#options);
       this.#attempt = attempt;
       try {
-        const result = await attempt.run(this.#body, jsonCodecOf(this.#core));
+        const result = await attempt.run(this.#body, jsonCodecOf(this.#engine));
         await attempt.commit(this.#fence);
         return result;
       } catch (error) {

@@ -13,12 +13,12 @@ import { hasCode } from '../core/errors.js';
 import type { Answer } from '../core/reply.js';
 import { checkInteger, checkNames, checkOptions, checkString } from '../db/arguments.js';
 import type { Scope } from '../db/codecs.js';
-import { whenAvailable } from './turns.js';
+import { whenAvailable } from './waiting.js';
 
 export interface ConsumeOptions {
   /** The consumer group. If it does not exist, it is created, and begins with the stream's first entry. */
   readonly group: string;
-  /** This worker's name in the group. A worker with a name first gets its own pending entries. Default: a shared name. */
+  /** This worker's name. A worker with a name first gets its own pending entries. Default: a shared name. */
   readonly consumer?: string | undefined;
   /** An entry that is not acknowledged for this long is delivered again. Default: 30,000. */
   readonly claimAfterMs?: number | undefined;

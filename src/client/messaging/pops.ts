@@ -7,10 +7,11 @@
 import { Wait } from '../coordination/wait.js';
 import { onAbort } from '../core/abort.js';
 import type { CallOptions, Core, Fence } from '../core/core.js';
+import type { Engine } from '../core/engine.js';
 import { DistributedError, hasCode } from '../core/errors.js';
 import type { Timer } from '../core/platform.js';
 import { transact } from '../db/transaction.js';
-import { whenAvailable } from './turns.js';
+import { whenAvailable } from './waiting.js';
 
 const noDeadline = Number.POSITIVE_INFINITY;
 
@@ -78,7 +79,7 @@ const isEmpty = Symbol('the list is empty');
  * Resolves with the bytes of the element. A session keeps only short replies, so the pop is a transaction: its element
  * arrives before the COMMIT, whose reply is short.
  */
-export async function blockingPop(core: Core, key: string, options: CallOptions, fence: Fence | undefined) {
+export async function blockingPop(core: Engine, key: string, options: CallOptions, fence: Fence | undefined) {
   let element: Buffer | undefined;
   const attempt = (pop: Pop): Promise<Buffer | undefined> =>
     pop

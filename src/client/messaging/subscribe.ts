@@ -14,7 +14,7 @@ export interface SubscribeOptions extends CallOptions {
   readonly patterns?: boolean | undefined;
 }
 
-/** `reset` means that messages may have been missed. The subscription is active again, so reload what depends on them. */
+/** `reset` means that messages may have been missed. The subscription is active again by then. */
 export type Message<T> =
   | { readonly type: 'message'; readonly channel: string; readonly value: T }
   | { readonly type: 'reset' };
