@@ -39,6 +39,7 @@ import { Freshness } from './workloads/freshness.js';
 import { Functions } from './workloads/functions.js';
 import { Large } from './workloads/large.js';
 import { Lists } from './workloads/lists.js';
+import { Messaging } from './workloads/messaging.js';
 import { Mixed } from './workloads/mixed.js';
 import { Queues } from './workloads/queues.js';
 import { Registers } from './workloads/registers.js';
@@ -114,6 +115,7 @@ class SeedRun {
   readonly #retries: Retries;
   readonly #calls: Calls;
   readonly #elements: Elements | undefined;
+  readonly #messaging: Messaging | undefined;
   readonly #freshness: Freshness;
   readonly #backups: Backups;
   readonly #bulk: Bulk;
@@ -178,6 +180,8 @@ class SeedRun {
     this.#retries = new Retries(this.#works);
     this.#calls = new Calls(this.#works);
     if (plan.hasQueues && !plan.stores.includes('js')) this.#elements = new Elements(this.#works);
+    // A cluster that is being upgraded refuses streams and transactions on lists at first.
+    if (this.#elements && !plan.upgrade) this.#messaging = new Messaging(this.#works);
     this.#freshness = new Freshness(this.#works);
     this.#backups = new Backups(this.#works, plan.seed);
     this.#bulk = new Bulk(this.#works);
@@ -214,6 +218,8 @@ class SeedRun {
     this.#calls.start(callers, !this.#plan.stores.includes('js'));
     // With tiny thresholds, each long element would be a slow long request.
     this.#elements?.start(options.thresholds ? 0 : 0.3);
+    // The user of a secure run may not publish.
+    this.#messaging?.start(!options.thresholds, !this.#plan.isSecure);
     for (const fault of faults) this.#schedule(fault);
     if (upgrade) this.#cluster.world.schedule(upgrade.at, undefined, 'upgrade', () => this.#upgrade(this.#stage.nodes));
     await this.#go(ms);
@@ -399,6 +405,7 @@ class SeedRun {
       ...this.#large.keys,
       ...this.#caches.cacheKeys,
       ...(this.#elements?.keys ?? []),
+      ...(this.#messaging?.keys ?? []),
     ];
     await this.#queues.finish(paged, (condition, what) => this.#goUntil(condition, world.now + calmMs, what));
     await this.#goUntil(
@@ -550,6 +557,7 @@ class SeedRun {
         ...this.#retries.outcomes,
         ...this.#calls.counts,
         ...this.#elements?.counts,
+        ...this.#messaging?.counts,
         ...this.#raft.counts,
         ...this.#backups.counts,
         ...this.#bulk.counts,

@@ -5,8 +5,8 @@
  * STATUS, which also finds the node, and the RESP connection goes wherever that channel is.
  *
  * Invariant: a listener gets a `gap` after anything that may have cost it a message, and only once it is subscribed
- * again. That is a new connection, or a change in the links of its node, because messages that wait for a link are lost
- * with the node that has published them.
+ * again. That is a new connection, or a change in the links or members that its node has, because messages that wait
+ * for a link are lost with the node that has published them.
  */
 import { Failure } from '../../protocol/resp-client.js';
 import { type Address, formatAddress } from '../address.js';
@@ -93,7 +93,7 @@ export class Subscriber {
   }
 
   async #run(signal: AbortSignal): Promise<void> {
-    let [leaderlessPolls, linkChanges] = [0, undefined as unknown];
+    let [leaderlessPolls, knownPeers] = [0, ''];
     try {
       while (!signal.aborted) {
         const status = (await this.#channel.poll(['STATUS'], { signal, isBackground: true })) as Record<
@@ -108,8 +108,9 @@ export class Subscriber {
           continue;
         }
         await this.#follow(this.#channel.address, signal);
-        if (status.linkChanges !== linkChanges) for (const listener of this.#confirmed) listener.gap();
-        linkChanges = status.linkChanges;
+        const peers = JSON.stringify([status.linkChanges, status.members]);
+        if (peers !== knownPeers) for (const listener of this.#confirmed) listener.gap();
+        knownPeers = peers;
         await this.#pause(this.#wire ? pollMs : retryMs);
       }
     } catch (error) {

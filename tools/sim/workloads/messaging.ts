@@ -1,0 +1,192 @@
+/**
+ * Workload: the waiting calls of `connect`. It checks that:
+ *
+ * - `blpop` and `blmove` deliver no element twice, and lose none unless a rejection says so;
+ * - each entry of a stream has its effect exactly once, although `consume` may deliver it several times;
+ * - a subscriber gets no message twice, and misses none without a later `reset`.
+ */
+import { hasCode } from '../../../src/client/core/errors.js';
+import type { Db } from '../../../src/client/db/db.js';
+import { SeededRandom } from '../../../src/sim/random.js';
+import { Violation } from '../check/violation.js';
+import type { Works } from './worker.js';
+
+const [waiting, moved, stream, effects] = [
+  'waiting-list',
+  'moved-list',
+  'consumed-stream',
+  'consumed-effects',
+] as const;
+const [group, channel] = ['workers', 'numbers'];
+/** After the last fault, entries must be processed and messages accounted for within this time. */
+const settleMs = 20_000;
+const patient = { timeoutMs: Number.POSITIVE_INFINITY };
+
+/** Returns undefined after the errors that faults and deadlines explain. */
+function tolerate(error: unknown): undefined {
+  const codes = ['unreachable', 'timeout', 'cancelled', 'lost', 'conflict', 'disk-full', 'out-of-memory'] as const;
+  if (!hasCode(error, ...codes)) throw new Violation('replies', `a call of connect was rejected with ${String(error)}`);
+}
+
+function requireDistinct(checker: string, what: string, items: readonly string[]): void {
+  const seen = new Set<string>();
+  for (const item of items)
+    if (seen.size === seen.add(item).size) throw new Violation(checker, `${what} ${item.trim()} came twice`);
+}
+
+export class Messaging {
+  readonly counts = {
+    'elements of blpop': 0,
+    'elements of blmove': 0,
+    'entries consumed': 0,
+    'entries delivered again': 0,
+    'messages received': 0,
+    'subscription resets': 0,
+  };
+  readonly keys = [waiting, moved, stream, effects];
+  readonly #works: Works;
+  readonly #random: SeededRandom;
+  #padding = '';
+
+  constructor(works: Works) {
+    this.#works = works;
+    this.#random = new SeededRandom(`${works.stage.world.seed}/messaging`);
+  }
+
+  /** `isLong`: some values are too long for a session to keep in a reply. */
+  start(isLong: boolean, mayPublish: boolean): void {
+    const works = this.#works;
+    this.#padding = isLong ? ' '.repeat(1_100) : '';
+    works.active++;
+    const all = Promise.all([this.#pops(), this.#consumers(), mayPublish && this.#subscription()]);
+    all.then(() => works.active--, works.stage.fail);
+  }
+
+  #sleep(ms = this.#random.between(0, 8 * this.#works.restMs)): Promise<void> {
+    const { cluster, world } = this.#works.stage;
+    return new Promise((resolve) =>
+      cluster.clients.timers.after(ms, () => {
+        world.settlesNext = true;
+        resolve();
+      }),
+    );
+  }
+
+  /** Runs work with a client of its own, which begins with a random node. */
+  async #withDb<R>(work: (db: Db) => Promise<R>, options = {}): Promise<R> {
+    const { cluster, nodes } = this.#works.stage;
+    const first = this.#random.pick(nodes);
+    const db = cluster.db({ nodes: [first, ...nodes.filter((node) => node !== first)], ...options });
+    const result = await work(db);
+    await db.close();
+    return result;
+  }
+
+  /** Sends numbered values until the run is over. Resolves with those that were acknowledged, and their start times. */
+  #produce(send: (db: Db, value: string) => Promise<unknown>): Promise<Map<string, number>> {
+    return this.#withDb(async (db) => {
+      const acknowledged = new Map<string, number>();
+      for (let n = 0; !this.#works.over; await this.#sleep()) {
+        const [value, since] = [`${n++}${this.#random.chance(0.3) ? this.#padding : ''}`, this.#works.stage.world.now];
+        await send(db, value).then(() => acknowledged.set(value, since), tolerate);
+      }
+      return acknowledged;
+    });
+  }
+
+  async #settle(checker: string, problem: () => Promise<string | undefined> | string | undefined): Promise<void> {
+    const { world } = this.#works.stage;
+    for (const until = world.now + settleMs; ; await this.#sleep(200)) {
+      const text = await problem();
+      if (text === undefined) return;
+      if (world.now > until) throw new Violation(checker, text);
+    }
+  }
+
+  async #pops(): Promise<void> {
+    const mayBeRemoved = new Set<string>();
+    const take = (call: (db: Db, options: { timeoutMs: number }) => Promise<string>) =>
+      this.#withDb(async (db) => {
+        const taken: string[] = [];
+        while (!this.#works.over)
+          await call(db, { timeoutMs: this.#random.pick([5, 50, 1_000, 1_000]) }).then(
+            (element) => taken.push(element),
+            (error) => {
+              if (Buffer.isBuffer(error.cause)) mayBeRemoved.add(String(error.cause));
+              return tolerate(error) ?? this.#sleep();
+            },
+          );
+        return taken;
+      });
+    const [pushed, popped, movedByCalls] = await Promise.all([
+      this.#produce((db, value) => db.rpush(waiting, [value])),
+      take((db, options) => db.blpop(waiting, options)),
+      take((db, options) => db.blmove(waiting, moved, 'left', 'right', options)),
+    ]);
+    const read = (db: Db) => db.transaction((tx) => Promise.all([tx.lrange(waiting), tx.lrange(moved)]));
+    const [left, arrived] = await this.#withDb(read, patient);
+    requireDistinct('blocking pops', 'the element', [...popped, ...left, ...arrived]);
+    requireDistinct('blocking pops', 'the moved element', movedByCalls);
+    const accounted = new Set([...popped, ...left, ...arrived, ...mayBeRemoved]);
+    const lost =
+      [...pushed.keys()].find((one) => !accounted.has(one)) ?? movedByCalls.find((one) => !arrived.includes(one));
+    if (lost !== undefined) throw new Violation('blocking pops', `the element ${lost.trim()} is lost`);
+    this.counts['elements of blpop'] = popped.length;
+    this.counts['elements of blmove'] = movedByCalls.length;
+  }
+
+  async #consumers(): Promise<void> {
+    const stop = new AbortController();
+    const workers = [undefined, 'named'].map((name) => this.#withDb((db) => this.#consume(db, name, stop.signal)));
+    for (const worker of workers) worker.catch(this.#works.stage.fail);
+    const added = await this.#produce((db, value) => db.xadd(stream, { value }));
+    const check = (db: Db) =>
+      this.#settle('consume', async () => {
+        const done = await db.lrange(effects);
+        requireDistinct('consume', 'the effect of the entry', done);
+        this.counts['entries consumed'] = done.length;
+        const missing = [...added.keys()].find((value) => !done.includes(value.trim()));
+        return missing && `the entry ${missing.trim()} has had no effect`;
+      });
+    await this.#withDb(check, patient);
+    stop.abort();
+    await Promise.all(workers);
+  }
+
+  async #consume(db: Db, consumer: string | undefined, signal: AbortSignal): Promise<void> {
+    const process = async (): Promise<void> => {
+      for await (const { id, fields } of db.consume(stream, { group, consumer, claimAfterMs: 1_000, signal })) {
+        // A worker that stalls has its entry claimed by the other.
+        if (!this.#works.over && this.#random.chance(0.03)) await this.#sleep(2_000);
+        const isFirst = await db.transaction(async (tx) => {
+          if ((await tx.xack(stream, group, [id])) === 0) return false;
+          await tx.rpush(effects, [fields.value!.trim()]);
+          return true;
+        });
+        if (!isFirst) this.counts['entries delivered again']++;
+      }
+    };
+    for (; !signal.aborted; await this.#sleep()) await process().catch(tolerate);
+  }
+
+  #subscription(): Promise<void> {
+    return this.#withDb(async (db) => {
+      const received: string[] = [];
+      let resetAt = Number.NEGATIVE_INFINITY;
+      const listen = async (events: Awaited<ReturnType<Db['subscribe']>>): Promise<void> => {
+        for await (const event of events) {
+          this.counts[event.type === 'reset' ? 'subscription resets' : 'messages received']++;
+          if (event.type === 'reset') resetAt = this.#works.stage.world.now;
+          else received.push(event.value);
+        }
+      };
+      listen(await db.subscribe([channel], patient)).catch(this.#works.stage.fail);
+      const published = await this.#produce((publisher, value) => publisher.publish(channel, value));
+      await this.#settle('subscribe', () => {
+        const missed = [...published].find(([value, since]) => since > resetAt && !received.includes(value));
+        return missed && `the message ${missed[0].trim()} was missed without a reset`;
+      });
+      requireDistinct('subscribe', 'the message', received);
+    });
+  }
+}
