@@ -76,7 +76,7 @@ describe('collections in a transaction', () => {
   it('resolve appends without a result, and read nothing for an empty one', () =>
     withDb(async (db, _, packets) => {
       const results = await db.transaction(async (tx) => {
-        expectTypeOf(tx.json.rpush).returns.toEqualTypeOf<Promise<void>>();
+        expectTypeOf(tx.json.rpush).returns.toEqualTypeOf<Promise<unknown>>();
         expectTypeOf(tx).toExtend<Keys<string>>();
         return [await tx.rpush('l', ['a']), await tx.lpush('l', [])];
       });

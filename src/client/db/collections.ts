@@ -38,8 +38,11 @@ export type ListEnd = 'left' | 'right';
 type Args = readonly Word[];
 type Options = WriteOptions | undefined;
 
-/** The result of an append. In a transaction it has none, because a length or an id would make all appends conflict. */
-export type Appended<R, InTransaction extends boolean> = InTransaction extends true ? Promise<void> : Promise<R>;
+/**
+ * The result of an append. In a transaction it has none, because a length or an id would make all appends conflict.
+ * That is `unknown` rather than `void`, because programs assign a view of `db` to the type of a view of `tx`.
+ */
+export type Appended<R, InTransaction extends boolean> = InTransaction extends true ? Promise<unknown> : Promise<R>;
 
 export class Collections<T, In = T, InTransaction extends boolean = boolean> extends Keys<T, In> {
   readonly #target: Target;
