@@ -35,8 +35,9 @@ async function prints(run: Program, text: string): Promise<void> {
   expect(run.stdout, run.stderr).toContain(text);
 }
 
-it('there are five, of one screen each, and they pass the strict compiler', async () => {
-  const lengths = filesUnder('examples', '.mjs').map((path) => read(path).split('\n').length);
+it('there are five of one screen each beside the shop, and all pass the strict compiler', async () => {
+  const small = filesUnder('examples', '.mjs').filter((path) => path !== 'examples/shop.mjs');
+  const lengths = small.map((path) => read(path).split('\n').length);
   expect(lengths).toHaveLength(5);
   expect(Math.max(...lengths)).toBeLessThanOrEqual(40);
   const tsc = [join(root, 'node_modules/typescript/bin/tsc'), '-p', 'examples'];
