@@ -145,11 +145,13 @@ function brokenLinks(installed: string): string[] {
 
 /** A program in TypeScript that uses the exports of the package. */
 const typedProgram = `
-import { Client, type Reply } from 'distributed/client';
+import { Client, connect, type Reply } from 'distributed/client';
+import { sessionStore } from 'distributed/session';
 import { type SimCluster, simulate } from 'distributed/sim';
 const client = await Client.connect('127.0.0.1:8080');
 export const text: string | undefined = (await client.get('a'))?.toString('hex');
 export const reply: Reply = await client.command('GET', new Uint8Array(3));
+sessionStore(connect(), { ttlMs: 1 }).destroy('id');
 await simulate({ seed: 7 }, async (cluster: SimCluster) => cluster.sleep(1));
 `;
 
@@ -218,6 +220,7 @@ describe('the package', () => {
     ).toBe('b\n');
     // The CommonJS build, as Jest and older versions of Node.js load it.
     const common = `require('distributed/sim');
+      require('distributed/session');
       require('distributed').startNode({ dataDir: 'embedded', port: 0, log() {} }).then((node) => node.stop());`;
     execFileSync(process.execPath, ['--no-experimental-require-module', '-e', common], { cwd: there });
     const redis = new RespConnection(port);

@@ -39,8 +39,11 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop());
 
 function start(guide: string, edit = (code: string) => code, at = 0): Program {
-  return startCode(edit([...read(`docs/guides/${guide}.md`).matchAll(/```js\n(.*?)```/gs)][at]![1]!), guide);
+  return startCode(edit(blockOf(guide, at)), guide);
 }
+
+const blockOf = (guide: string, at: number): string =>
+  [...read(`docs/guides/${guide}.md`).matchAll(/```js\n(.*?)```/gs)][at]![1]!;
 
 function startCode(code: string, guide: string): Program {
   const folder = temporaryFolder();
@@ -51,7 +54,8 @@ function startCode(code: string, guide: string): Program {
     .replace(/127\.0\.0\.1:808(\d)/g, (_, at) => cluster.nodes[at]!.address);
   writeFileSync(program, source);
   symlinkSync(join(root, 'test/redis/node_modules'), join(folder, 'node_modules'));
-  const run = new Program([], { program, env: { SESSION_SECRET: 'secret', FORCE_COLOR: '0', ...logins.get(guide) } });
+  const env = { SESSION_SECRET: 'secret'.repeat(6), FORCE_COLOR: '0', ...logins.get(guide) };
+  const run = new Program([], { program, env });
   onTestFinished(() => run.signal('SIGKILL'));
   return run;
 }
@@ -86,13 +90,21 @@ it("transactions: the README's program sells an apple", async () => {
   expect([await run.finish(60_000), run.stdout], run.stderr).toMatchObject([{ code: 0 }, '2\n']);
 });
 
-it('sessions: two servers share a session', async () => {
+/** The first program of the sessions guide, with the store of its last block. */
+const withConnectRedis = (): string =>
+  blockOf('sessions', 2) +
+  blockOf('sessions', 0)
+    .replace(/^const db = .*/m, '')
+    .replace('store: sessionStore(db)', 'store');
+
+it.each([
+  ['Express', blockOf('sessions', 0), "$&, '127.0.0.1'"],
+  ['Fastify', blockOf('sessions', 1), "$&, host: '127.0.0.1'"],
+  ['connect-redis', withConnectRedis(), "$&, '127.0.0.1'"],
+])('sessions: two servers with %s share a session', async (_, code, onLoopback) => {
   const serve = async (): Promise<string> => {
     const port = await freePort();
-    await prints(
-      start('sessions', (code) => code.replace('3000', `${port}, '127.0.0.1'`)),
-      'listening',
-    );
+    await prints(startCode(code.replace('3000', onLoopback).replace('3000', `${port}`), 'sessions'), 'listening');
     return `http://127.0.0.1:${port}/`;
   };
   const visit = async (url: string, cookie = ''): Promise<Response> => {
@@ -112,8 +124,8 @@ it('sessions: two servers share a session', async () => {
 
 it.each(['redis', 'redis-5'])('sessions: with %s, a server that starts before the store waits for it', async (name) => {
   const port = await freePort();
-  const run = start('sessions', (code) =>
-    code
+  const run = start('sessions', () =>
+    withConnectRedis()
       .replace("'redis'", `'${name}'`)
       .replace('process.env.DISTRIBUTED_TOKEN', 'undefined')
       .replace(/'127.*?'/, `'127.0.0.1:${port}'`)

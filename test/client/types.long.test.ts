@@ -30,18 +30,25 @@ const whole = `import { ioredisOptions, nodeRedisOptions } from 'distributed/cli
   const store = new KeyvDistributed(db, 'p/', { ttlMs: 1 });
   new Keyv({ store });
   new Keyv5({ store });
+  import { sessionStore } from 'distributed/session';
+  import fastifySession from '@fastify/session';
+  import expressSession from 'express-session';
+  import Fastify from 'fastify';
+  expressSession({ secret: '', store: sessionStore(db) });
+  Fastify().register(fastifySession, { secret: '', store: sessionStore(db, { prefix: process.env.PREFIX }) });
   export const options = ioredisOptions('a:1', { token: process.env.TOKEN, tls: { ca: process.env.CA } });
   new Redis(options);
   new Redis5(options);
   createSentinel(nodeRedisOptions());`;
 
-it('exactOptionalPropertyTypes causes no error', () => {
+it('a program for release 0.7 compiles, and exactOptionalPropertyTypes causes no error', () => {
   execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
   mkdirSync(join(cwd, 'node_modules'), { recursive: true });
   symlinkSync(join(root, 'test/redis/node_modules'), join(folder, 'node_modules'));
   symlinkSync(root, join(cwd, 'node_modules/distributed'));
   writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }');
   writeFileSync(join(cwd, 'whole.ts'), whole);
+  writeFileSync(join(cwd, 'released.ts'), read('test/released/5ebbb17/types.ts.txt'));
   writeFileSync(join(cwd, 'db.d.ts'), "declare const db: ReturnType<typeof import('distributed/client').connect>;");
   for (const page of ['README.md', ...filesUnder('docs', '.md')]) {
     const blocks = [...read(page).matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, code]) => code);
