@@ -40,7 +40,7 @@ import { FRAME, isLong } from './redis/long-values';
 import { barrierCause, countCommand, keysCommand, rangeCommand } from './listing/ranges';
 import { refusalOf, refuseFor } from './permissions';
 import { atomicCommand } from './line/atomic';
-import { hostLine, redisHelp, redisLine } from './line/redis';
+import { hostLine, longWord, redisHelp, redisLine } from './line/redis';
 import { NO_COMMAND, numberAt, parseSequence } from './line/sequence';
 import { delexCommand, encodeStep, expireCommand, stepsInForce } from './steps';
 import * as transact from './txn/transact';
@@ -55,9 +55,12 @@ const NX: u32 = ascii('NX');
 const XX: u32 = ascii('XX');
 /** The flag for SET with IFEQ. Its STEP has no such flag. */
 const FLAG_IFEQ: u32 = 32;
+/** The flags for SET with EXAT or PXAT, and with GET. The executor runs such a SET, and checks its date. */
+const FLAG_DATE: u32 = 256;
+const FLAG_GET: u32 = 512;
 /** SET takes at most one of each of these. */
 const CONDITIONS: u32 = OpFlag.NX | OpFlag.XX | FLAG_IFEQ;
-const DEADLINES: u32 = OpFlag.TTL | OpFlag.KEEP;
+const DEADLINES: u32 = OpFlag.TTL | OpFlag.KEEP | FLAG_DATE;
 
 /** Executes the command that was just split, which has at least one word. */
 export function runCommand(c: Connection): u32 {
@@ -247,6 +250,7 @@ function setCommand(c: Connection): u32 {
   const ttl = front.setTtl;
   const old: Word | null = front.setOld;
   if (old != null && tooLong(old, front.maxValue)) return largeSet(c, old);
+  if ((flags & (FLAG_DATE | FLAG_GET)) != 0) return hostSet(c);
   if (transact.inTransaction(c)) return transact.txnSet(c, flags, ttl, key, value, old);
   const isStep = (flags & (FLAG_IFEQ | OpFlag.KEEP)) != 0;
   if (isStep && !stepsInForce()) return refuseOldVersion(c);
@@ -268,6 +272,11 @@ function largeSet(c: Connection, long: Word): u32 {
   return transact.inTransaction(c) ? valueError(c, long) : hostLine(c, long);
 }
 
+/** A SET with an option that only the executor has. It needs the same data version as a command of Redis. */
+function hostSet(c: Connection): u32 {
+  return front.seq != 0 && !atomicInForce() ? refuseOldVersion(c) : hostLine(c, longWord());
+}
+
 /**
  * Parses the options of a SET, in any order and at most one of each kind. Returns null, with them in `setFlags`,
  * `setTtl` and `setOld` of the front. After an error it returns the offending word, with the message in `setFlags`.
@@ -281,14 +290,14 @@ export function setOptions(): Word | null {
   const n = wordCount();
   for (let i: u32 = 3; i < n; i++) {
     const flag = setFlag(word(i));
-    const kind = (flag & DEADLINES) != 0 ? DEADLINES : CONDITIONS;
-    const hasWord = flag == OpFlag.TTL || flag == FLAG_IFEQ;
+    const kind = (flag & DEADLINES) != 0 ? DEADLINES : (flag & CONDITIONS) != 0 ? CONDITIONS : FLAG_GET;
+    const hasWord = (flag & (OpFlag.TTL | FLAG_DATE | FLAG_IFEQ)) != 0;
     if (flag == 0 || (flags & kind) != 0 || (hasWord && i + 1 == n)) return setFault(Msg.SET_OPTION, word(i));
     flags |= flag;
     if (!hasWord) continue;
     i++;
     if (flag == FLAG_IFEQ) old = word(i);
-    else {
+    else if (flag == OpFlag.TTL) {
       ttl = timeToLive(word(i), twoLetters(word(i - 1)) == EX ? 1000 : 1);
       if (ttl == 0) return setFault(Msg.SET_TIME, word(i));
     }
@@ -305,7 +314,9 @@ function setFlag(w: Word): u32 {
   if (isOption(w, ascii('KEEPTTL'))) return OpFlag.KEEP;
   const option = twoLetters(w);
   if (option == EX || option == PX) return OpFlag.TTL;
-  return option == NX ? OpFlag.NX : option == XX ? OpFlag.XX : 0;
+  if (option == NX || option == XX) return option == NX ? OpFlag.NX : OpFlag.XX;
+  if (isOption(w, ascii('EXAT')) || isOption(w, ascii('PXAT'))) return FLAG_DATE;
+  return isOption(w, ascii('GET')) ? FLAG_GET : 0;
 }
 
 function setFault(message: u32, w: Word): Word {

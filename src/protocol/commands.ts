@@ -88,11 +88,11 @@ const rows: readonly Row[] = [
     name: 'SET',
     keys: 'first',
     needs: 'set',
-    usage: 'key value [EX s|PX ms|KEEPTTL] [NX|XX|IFEQ old]',
+    usage: 'key value [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL] [NX|XX|IFEQ old] [GET]',
     summary:
-      'Sets a key, for good, for a time, or keeping its deadline; with NX only if it is absent, ' +
+      'Sets a key, for good, for a time, until a Unix time, or keeping its deadline; with NX only if it is absent, ' +
       'with XX only if it exists, with IFEQ only if it has the value old.',
-    replies: 'OK, or (nil) if the condition did not hold',
+    replies: 'OK, or (nil) if the condition did not hold; with GET, the previous value or (nil)',
   },
   {
     name: 'GET',
@@ -519,6 +519,6 @@ export function usageError(command: Command): string {
 }
 
 /** The command with its arguments: `SET key value [NX|XX]`. */
-export function signature(command: Command): string {
+export function signature(command: Pick<Command, 'name' | 'usage'>): string {
   return command.usage === '' ? command.name : `${command.name} ${command.usage}`;
 }

@@ -107,13 +107,14 @@ describe('completion', () => {
 
 describe('a hint', () => {
   it.each([
-    ['set', ' key value [EX s|PX ms|KEEPTTL] [NX|XX|IFEQ old]'],
-    ['set ', 'key value [EX s|PX ms|KEEPTTL] [NX|XX|IFEQ old]'],
-    ['SET a', ' value [EX s|PX ms|KEEPTTL] [NX|XX|IFEQ old]'],
-    ['SET a b ', '[EX s|PX ms|KEEPTTL] [NX|XX|IFEQ old]'],
-    ['SET a b NX', ' [EX s|PX ms|KEEPTTL]'],
-    ['SET a b EX 5', ' [NX|XX|IFEQ old]'],
-    ['SET a b EX 5 nx', ''],
+    ['set', ' key value [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL] [NX|XX|IFEQ old] [GET]'],
+    ['set ', 'key value [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL] [NX|XX|IFEQ old] [GET]'],
+    ['SET a', ' value [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL] [NX|XX|IFEQ old] [GET]'],
+    ['SET a b ', '[EX s|PX ms|EXAT s|PXAT ms|KEEPTTL] [NX|XX|IFEQ old] [GET]'],
+    ['SET a b NX', ' [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL] [GET]'],
+    ['SET a b EX 5', ' [NX|XX|IFEQ old] [GET]'],
+    ['SET a b EX 5 nx', ' [GET]'],
+    ['SET a b EX 5 nx get', ''],
     ['KEYS a LIMIT', ' [AFTER key]'],
     ['KEYS', ' [prefix] [AFTER key] [LIMIT n]'],
     ['RANGE a b reverse', ' [LIMIT n] [VALUES] [REVISIONS] [SIZES] [STALE]'],

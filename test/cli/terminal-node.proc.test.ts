@@ -84,7 +84,9 @@ describe.each([80, 40] as const)('at %i columns', (columns) => {
     const { terminal, ask, margin } = await open(columns);
     await margin(address);
     terminal.type('SET a');
-    await terminal.shows(`> SET a value [EX s|PX ms|KEEPTTL]${columns === 80 ? ' [NX|XX|IFEQ old]' : ''}`);
+    await terminal.shows(
+      `> SET a value${columns === 80 ? ' [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL] [NX|XX|IFEQ old] [GET]' : ''}`,
+    );
     terminal.type('\x15');
     await ask('BEGIN');
     await margin(`transaction on ${address}`);

@@ -366,7 +366,7 @@ function endTests(make: MakeHarness): void {
     expect(h.store.stats().transactions).toBe(0);
     expect(h.send(t, 'GET a\nSET a 3\nKEYS\nCOUNT\nBEGIN\nSET a\nfoo\nPING\nSTATUS\nHELP PING\n')).toBe(
       expired.repeat(5) +
-        'ERR syntax usage: SET key value [EX s|PX ms|KEEPTTL] [NX|XX|IFEQ old]\n' +
+        'ERR syntax usage: SET key value [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL] [NX|XX|IFEQ old] [GET]\n' +
         'ERR syntax unknown command "foo"; HELP lists the commands\n' +
         'PONG\nCONTROL 14\n["PING","Replies PONG, from this node alone.","Replies: PONG"]\n',
     );

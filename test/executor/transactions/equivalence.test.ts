@@ -43,7 +43,7 @@ function fromTable(dice: Dice): Args {
 function fromKernel(dice: Dice): Args {
   const [one, other] = [key(dice), key(dice)];
   return dice.of<Args>(
-    ['SET', one, '1', ...dice.of<Args>([], ['NX'], ['KEEPTTL'], ['EX', '9000000'])],
+    ['SET', one, '1', ...dice.of<Args>([], ['NX'], ['KEEPTTL'], ['EX', '9000000'], ['GET'], ['PXAT', '9000000000000'])],
     [dice.of('GET', 'DEL', 'INCR', 'PERSIST', 'TTL'), one],
     [dice.of('MGET', 'DEL', 'EXISTS'), one, other],
     ['EXPIRE', one, dice.of('0', '8000000')],

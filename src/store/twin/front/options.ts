@@ -1,6 +1,6 @@
 /**
- * The options of SET, INCR, KEYS and COUNT. Only the kernel has `SET … IFEQ old`, `SET … KEEPTTL`, `INCR … PX ms`,
- * `KEYS … AFTER key` and `COUNT prefix`.
+ * The options of SET, INCR, KEYS and COUNT. Only the kernel has SET with IFEQ, KEEPTTL, GET, EXAT or PXAT,
+ * `INCR … PX ms`, `KEYS … AFTER key` and `COUNT prefix`.
  */
 
 import { MAX_TTL_MS, OpFlag } from '../../../format/format.js';
@@ -49,7 +49,7 @@ export function setOptions(words: readonly string[]): SetOptions {
       ttlMs = timeToLive(words[++at]!, unit);
       if (ttlMs === 0) return faulty('setTime', words[at]!);
     } else if (conditions.has(option) && condition === 0) condition = conditions.get(option)!;
-    else return faulty(/^(?:ifeq|keepttl)$/i.test(word) ? 'kernelOnly' : 'setOption', word);
+    else return faulty(/^(?:ifeq|keepttl|get|[ep]xat)$/i.test(word) ? 'kernelOnly' : 'setOption', word);
   }
   return { condition, ttlMs, fault: undefined };
 }
