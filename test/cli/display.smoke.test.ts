@@ -125,7 +125,7 @@ it('HELP has each command in one family, and no family hides a command', () => {
     .join('\n')
     .split('\n\n')[0]!
     .match(/\b[A-Z][A-Z_-]*\b/g)!;
-  expect(listed.toSorted()).toEqual(names.toSorted());
+  expect(listed.toSorted()).toEqual([...names, 'SUBSCRIBE', 'PSUBSCRIBE', 'MONITOR'].toSorted());
   expect(familyNames.filter((family) => names.includes(family.toUpperCase()))).toEqual([]);
   for (const words of [[], ...familyNames.map((family) => [family])])
     expect(localHelp(words, view(40))!.filter((line) => line.length > 40)).toEqual([]);
@@ -157,7 +157,7 @@ it.each([
   ['GET a', messages.notLoggedIn, /^none$/],
   ['GET a', 'ERR wrong-type the key', /HGETALL/],
   ['WATCH a', 'ERR syntax unknown command "WATCH"', /COMMIT fails/],
-  ['PSUBSCRIBE a', 'ERR syntax unknown command "PSUBSCRIBE"', /redis-cli.*distributed watch/],
+  ['PSUBSCRIBE a', 'ERR syntax unknown command "PSUBSCRIBE"', /distributed cli has SUBSCRIBE/],
 ])('advice for %s', (line, reply, advice) => {
   expect(adviceFor(line, reply) ?? 'none').toMatch(advice);
 });

@@ -71,8 +71,8 @@ describe('a bare CR', () => {
 it.each([
   ['set t 2 keepttl ex 5', undefined],
   ['set t 2 ifeq', undefined],
-  ['set t 2 get', expect.stringMatching(/^GET is an option only .*GETSET/)],
-  ['set t "a b" exat 99', expect.stringMatching(/^EXAT is an option only .*EXPIREAT/)],
+  ['set t 2 get get', undefined],
+  ['set t 2 exat 99 pxat 99', undefined],
   ['delex t ifne 2', expect.stringMatching(/^IFNE is an option only /)],
   ['set t we get it', 'a value with blanks needs quotes: SET t "we get it"'],
 ])('the advice for a refused `%s` puts no option into the value', (line, advice) => {

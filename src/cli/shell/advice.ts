@@ -6,7 +6,7 @@ import { deniedKeys, keysOfLine } from './denied.js';
 import { nameOf } from './typed.js';
 
 const messages =
-  'subscriptions need a client of Redis, such as redis-cli; to follow keys, use CHANGES, or distributed watch PREFIX in a shell';
+  'distributed cli has SUBSCRIBE and PSUBSCRIBE, which run until Ctrl-C; other subscriptions need a Redis client';
 const watching =
   'here BEGIN watches every key that the transaction reads: COMMIT fails if one has changed. To follow keys, use CHANGES';
 
@@ -14,20 +14,12 @@ const watching =
 const replacements: readonly (readonly [RegExp, string])[] = [
   [/^(?:UN)?WATCH$/, watching],
   [/^[PS]?(?:UN)?SUBSCRIBE$/, messages],
-  [/^MONITOR$/, 'MONITOR needs a client of Redis, such as redis-cli'],
+  [/^MONITOR$/, 'MONITOR needs distributed cli, or a Redis client'],
 ];
 
 /** The commands of the program that no node has, and all that follows the program's name. */
 const ofShell =
   /^\s*(?:(?:npx\s+)?distributed\s+(\S+)|(backup|bench|cache|cert|du|export|import|list|lock|recover|ui|user)(?!\S))(.*)/i;
-
-/** For the options of SET and DELEX that the line protocol lacks. */
-const substitutes: Readonly<Record<string, string>> = {
-  GET: 'GETSET key value',
-  EXAT: 'SET, then EXPIREAT',
-  PXAT: 'SET, then PEXPIREAT',
-  IFNE: 'GET and the write, between BEGIN and COMMIT',
-};
 
 export function adviceFor(line: string, reply: string): string | undefined {
   const name = nameOf(line);
@@ -41,8 +33,7 @@ export function adviceFor(line: string, reply: string): string | undefined {
   if (reply.startsWith('ERR denied ')) return deniedKeys(keysOfLine(line), reply);
   if (name === 'GET' && reply.startsWith('ERR wrong-type '))
     return 'HGETALL reads a hash, LRANGE a list, SMEMBERS a set, ZRANGE a sorted set, and XRANGE a stream';
-  if (reply === '[]' && name === 'KEYS') return patternAdvice(/^\s*\S+\s+"?([^\s"]*)"?\s*$/.exec(line)?.[1] ?? '');
-  if (name === 'KEYS' && reply.startsWith('[')) return limitAdvice(line, JSON.parse(reply) as string[]);
+  if (name === 'KEYS' && reply.startsWith('[')) return keysAdvice(line, reply);
   if (/^ERR syntax (?:SET takes EX seconds |usage: SET |DELEX takes )/.test(reply)) return optionAdvice(line);
   return undefined;
 }
@@ -62,13 +53,17 @@ function transactionAdvice(name: string): string | undefined {
 function optionAdvice(line: string): string | undefined {
   const [, name = '', key, rest = ''] = /^\s*(set|delex)\s+(\S+)\s+(.*\S)/i.exec(line) ?? [];
   const bare = rest.replace(/"[^"]*"/g, '""');
-  const ofRedis = /(?:^(?=ifne )|\s)(get$|get(?= (?:[enpx]x|keepttl)\b)|[ep]xat(?= \d)|ifne(?= ))/i
-    .exec(bare)?.[1]
-    ?.toUpperCase();
-  if (ofRedis) return `${ofRedis} is an option only in a script or a client of Redis; here: ${substitutes[ofRedis]}`;
-  if (name.toUpperCase() !== 'SET' || rest.startsWith('"') || /\s(?:[enpx]x|keepttl|ifeq)(?:\s|$)/i.test(bare))
-    return undefined;
+  if (/(?:^|\s)ifne /i.test(bare))
+    return 'IFNE is an option only in a script or a Redis client; here: GET and the write, between BEGIN and COMMIT';
+  const hasOption = /\s(?:(?:[enpx]x|[ep]xat|keepttl|ifeq)(?:\s|$)|get$)/i.test(bare);
+  if (name.toUpperCase() !== 'SET' || rest.startsWith('"') || hasOption) return undefined;
   return `a value with blanks needs quotes: SET ${key} ${quoted(rest)}`;
+}
+
+/** For a KEYS whose reply is a list. */
+export function keysAdvice(line: string, reply: string): string | undefined {
+  if (reply !== '[]') return limitAdvice(line, JSON.parse(reply) as string[]);
+  return patternAdvice(/^\s*\S+\s+"?([^\s"]*)"?(?:\s+limit\s+\d+)?\s*$/i.exec(line)?.[1] ?? '');
 }
 
 const defaultKeysLimit = 1_000;

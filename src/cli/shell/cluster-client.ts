@@ -74,6 +74,7 @@ import { messages } from '../../protocol/commands.js';
 import { reasonOf } from '../../terminal/report.js';
 import { execAborted, multiNote, resolveAlias } from './multi.js';
 import { Sequencer } from './sequencer.js';
+import { nameOf } from './typed.js';
 
 export interface ClusterClientOptions {
   /** The nodes to try, in this order. The client adds the members that a node lists. */
@@ -90,8 +91,8 @@ export interface ClusterClientOptions {
 }
 
 export interface ClusterClientHandlers {
-  /** The reply to the oldest unanswered line, without a newline. */
-  reply(line: Buffer): void;
+  /** The reply to the oldest unanswered line, without a newline. `sent` is that line. */
+  reply(line: Buffer, sent: Buffer): void;
   /** A message for the user that is not a reply. */
   note(text: string): void;
   /** The client has a new connection. */
@@ -163,6 +164,8 @@ export class ClusterClient {
   inTransaction = false;
   /** Whether a command of that transaction got an error. */
   #hasFailedCommand = false;
+  /** The last AUTH that the node has accepted on the present connection. */
+  authLine: Buffer | undefined;
   #hasExplainedMulti = false;
   #abortReply: string | undefined;
   /** Each search for a node reads the database from here. */
@@ -233,6 +236,12 @@ export class ClusterClient {
   /** The host:port of the connected node. */
   get address(): string | undefined {
     return this.#link.wire && formatAddress(this.#link.wire.address);
+  }
+
+  /** The known nodes, beginning with the connected one. */
+  get nodes(): readonly Address[] {
+    const connected = this.#link.wire?.address;
+    return connected ? [connected, ...this.#members.others(connected)] : this.#members.addresses;
   }
 
   get database(): number {
@@ -420,10 +429,12 @@ export class ClusterClient {
     }
     this.#hasReplied = true;
     if (item.selects !== undefined && line.equals(ok)) this.#search.database = item.selects;
+    if (item.kind === 'constant' && line.equals(ok) && nameOf(item.line.toString()) === 'AUTH')
+      this.authLine = item.line;
     this.#hasFailedCommand = this.inTransaction && (this.#hasFailedCommand || isErrorReply(start));
     if (item.kind === 'begin' && item.answer === undefined) this.#onBeginReply(start);
     if (item.kind === 'commit' || item.kind === 'rollback') this.inTransaction = false;
-    this.#handlers.reply(outcomeOf(item, line));
+    this.#handlers.reply(outcomeOf(item, line), item.line);
     if (item.kind === 'quit' && line.equals(ok)) this.#quit();
     if (!this.full || this.unanswered > maxLines / 2 || this.#bytes > maxBytes / 2) return;
     this.full = false;
@@ -554,6 +565,7 @@ export class ClusterClient {
 
   #connected({ wire, stale, requestTimeoutMs }: Found): void {
     this.#link.progressed();
+    this.authLine = undefined;
     this.#sequencer.connected(stale && this.#hasReplied);
     if (this.#paused) wire.pause();
     // A check that was due before the client left this node may still run.

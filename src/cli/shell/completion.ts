@@ -1,9 +1,10 @@
 /** Completes commands and options, tells where a key belongs, and makes hints, all from the command table. */
 import { atomicClauses, type Command } from '../../protocol/commands.js';
 import { lineCommands } from '../../protocol/line-commands.js';
-import { familyNames } from './help.js';
+import { familyNames, streamCommands } from './help.js';
 
 const clauses = [...atomicClauses.conditions, ...atomicClauses.effects];
+const commandNames = [...lineCommands, ...streamCommands].map(({ name }) => name);
 
 export function commandOf(word: string): Command | undefined {
   return lineCommands.find((command) => command.name === word.toUpperCase());
@@ -46,8 +47,8 @@ export function complete(line: string): [word: string, found: Completions | 'key
   const usage = commandOf(first)?.usage ?? '';
   const place = name === undefined ? 'other' : placeOf(name, usage, given);
   let names: readonly string[] = [];
-  if (name === undefined) names = lineCommands.map((c) => c.name);
-  else if (name === 'HELP') names = given.length > 0 ? [] : [...lineCommands.map((c) => c.name), ...familyNames];
+  if (name === undefined) names = commandNames;
+  else if (name === 'HELP') names = given.length > 0 ? [] : [...commandNames, ...familyNames];
   else if (name === 'ATOMIC') names = clauseNames(given);
   else if (word !== '' && place !== 'key') names = optionNames(usage);
   // The completion keeps the case that the user types in.

@@ -36,7 +36,19 @@ function familyOf({ name }: Command): string | undefined {
   return having(name) ?? having(redisCommands.find((row) => row.name === name.toLowerCase())?.group);
 }
 
-const membersOf = (family: string): Command[] => lineCommands.filter((command) => familyOf(command) === family);
+/** The commands that the CLI adds to those of the line protocol (streams.ts), with their families. */
+export const streamCommands = [
+  ['messages', 'SUBSCRIBE', 'channel [channel ...]', 'Prints the messages of these channels until Ctrl-C.'],
+  ['messages', 'PSUBSCRIBE', 'pattern [pattern ...]', 'Prints the messages of all matching channels until Ctrl-C.'],
+  ['server', 'MONITOR', '', 'Prints the commands that this node receives until Ctrl-C.'],
+].map(([family, name, usage, summary]) => ({ family: family!, name: name!, usage: usage!, summary: summary! }));
+
+type Described = Pick<Command, 'name' | 'usage' | 'summary'>;
+
+const membersOf = (family: string): Described[] => [
+  ...lineCommands.filter((command) => familyOf(command) === family),
+  ...streamCommands.filter((command) => command.family === family),
+];
 
 const footer =
   'HELP SET explains a command, HELP hashes a family. Tab completes commands and keys, Ctrl-R searches the history, ' +
@@ -53,6 +65,8 @@ const aboutTransactions = [
 export function localHelp(words: readonly string[], view: View): string[] | undefined {
   if (words.length === 0) return overview(view);
   const topic = words.join(' ');
+  const stream = streamCommands.find(({ name }) => name === topic.toUpperCase());
+  if (stream) return commandHelp([signature(stream), stream.summary], view);
   const family = aliases.has(topic.toUpperCase()) ? 'transactions' : topic.toLowerCase();
   if (!familyNames.includes(family)) return undefined;
   const commands = membersOf(family).flatMap((command) => [

@@ -2,6 +2,9 @@
  * The CLI on a pipe. It reads commands from standard input, one on each line, and prints only their replies on standard
  * output. It sends commands without waiting for earlier replies.
  *
+ * A subscription or MONITOR (streams.ts) begins when all earlier lines have their replies. Later lines run only if it
+ * fails.
+ *
  * Memory is bounded: the CLI stops reading its input while the client is full, and stops reading replies while the
  * reader of its output is slow.
  */
@@ -10,8 +13,11 @@ import type { Readable, Writable } from 'node:stream';
 import { LineSplitter } from '../../client/lines.js';
 import { cannotWrite, isReaderGone, tell } from '../../terminal/report.js';
 import { Utf8 } from '../../terminal/utf8.js';
+import { keysAdvice } from './advice.js';
 import { ClusterClient, type ClusterClientOptions } from './cluster-client.js';
 import { Script } from './script.js';
+import { runStream, type StreamCommand, type StreamOutput, streamCommandIn } from './streams.js';
+import { nameOf } from './typed.js';
 
 /**
  * The default limit of the server, in bytes. For a longer line the server closes the connection, and the lines after it
@@ -19,6 +25,9 @@ import { Script } from './script.js';
  */
 const maxLine = 8_388_608;
 const newline = Buffer.from('\n');
+const listStart = '['.charCodeAt(0);
+/** A script that lists keys in a loop would get the same explanation each time. */
+const maxAdvice = 10;
 const rolledBack = 'it was rolled back; end it with COMMIT to keep what it wrote';
 
 /**
@@ -45,6 +54,9 @@ class Piped {
   #hasOutput = true;
   /** Whether the input so far ends within a line. */
   #isInLine = false;
+  #adviceCount = 0;
+  /** The subscription or MONITOR that runs or waits for its turn, and the lines that were read after it. */
+  #stream: { readonly command: StreamCommand; readonly later: (() => void)[]; running?: AbortController } | undefined;
 
   constructor(options: ClusterClientOptions, input: Readable, output: Writable) {
     this.#input = input;
@@ -54,10 +66,10 @@ class Piped {
       this.#finish = resolve;
     });
     this.#client = new ClusterClient(options, {
-      reply: (line) => this.#replied(line),
+      reply: (line, sent) => this.#replied(line, sent),
       note: tell,
       isAhead: () => this.#isAhead(),
-      drain: () => this.#input.resume(),
+      drain: () => this.#readMore(),
       quit: () => this.#quit(),
       unreachable: (reason) => {
         tell(reason);
@@ -72,20 +84,20 @@ class Piped {
     const text = new Utf8();
     const script = new Script(tell);
     const take = (line: Buffer, isLast = false): void => {
-      for (const command of script.commands(line, isLast)) this.#client.send(command);
+      for (const command of script.commands(line, isLast)) this.#send(command);
     };
     const lines = new LineSplitter(maxLine, {
       line: take,
       tooLong: () => {
         script.skip();
-        this.#client.refuse(`ERR too-large line of more than ${maxLine} bytes; it was not sent`);
+        this.#refuse(`ERR too-large line of more than ${maxLine} bytes; it was not sent`);
       },
     });
     this.#input.on('data', (chunk: Buffer) => {
       const bytes = text.push(chunk);
       if (bytes.length > 0) this.#isInLine = bytes.at(-1) !== newline[0];
       lines.push(bytes);
-      if (this.#client.full) this.#input.pause();
+      if (this.#client.full || this.#stream) this.#input.pause();
     });
     this.#input.once('error', (error) => {
       tell(`cannot read the input: ${error.message}`);
@@ -101,24 +113,77 @@ class Piped {
       if (last) take(last, true);
       script.end();
       this.#ended = true;
-      this.#endIfAnswered();
+      this.#continueIfAnswered();
     });
     return await this.#done;
   }
 
+  #send(line: Buffer): void {
+    if (this.#stream) return void this.#stream.later.push(() => this.#send(line));
+    const command = streamCommandIn(line);
+    if (!command) return void this.#client.send(line);
+    this.#stream = { command, later: [] };
+    this.#continueIfAnswered();
+  }
+
+  #refuse(reply: string): void {
+    if (this.#stream) this.#stream.later.push(() => this.#refuse(reply));
+    else this.#client.refuse(reply);
+  }
+
+  #readMore(): void {
+    if (!this.#client.full && !this.#stream) this.#input.resume();
+  }
+
+  async #runStream(): Promise<void> {
+    const stream = this.#stream!;
+    const print = (line: string): void => this.#print(Buffer.from(line));
+    const output: StreamOutput = {
+      line: print,
+      message: (_channel, _value, line) => print(line),
+      started: () => {
+        if (stream.later.length > 0) tell(`${stream.command.name} runs until Ctrl-C, so the lines after it do not run`);
+      },
+      note: tell,
+      unreadBytes: () => this.#output.writableLength,
+    };
+    stream.running = new AbortController();
+    const error = await runStream(stream.command, this.#client, output, stream.running.signal);
+    if (error === undefined || this.#isOver) return;
+    this.#stream = undefined;
+    this.#client.refuse(error);
+    for (const take of stream.later) take();
+    this.#readMore();
+  }
+
   /** Only a program between two pipes can read a reply before it writes its next line. */
   #isAhead(): boolean {
-    if (this.#isInLine || this.#input.readableLength > 0 || this.#isFile) return true;
+    if (this.#stream || this.#isInLine || this.#input.readableLength > 0 || this.#isFile) return true;
     const output = statsOf(this.#output);
     return output !== undefined && (output.isFile() || output.isCharacterDevice());
   }
 
-  #replied(line: Buffer): void {
+  #replied(line: Buffer, sent: Buffer): void {
     if (isFailure(line)) this.#failed = true;
+    this.#print(line);
+    if (line[0] === listStart && this.#adviceCount < maxAdvice) this.#explainList(sent, line);
+    // Deferred, because this may be the reply to a QUIT, which the client reports next.
+    if ((this.#ended || this.#stream) && this.#client.unanswered === 0)
+      queueMicrotask(() => this.#continueIfAnswered());
+  }
+
+  /** Other mistakes get an error, but a KEYS that has not listed what was meant looks like a success. */
+  #explainList(sent: Buffer, reply: Buffer): void {
+    const command = sent.toString();
+    const advice = nameOf(command) === 'KEYS' ? keysAdvice(command, reply.toString()) : undefined;
+    if (advice === undefined) return;
+    this.#adviceCount++;
+    tell(advice);
+  }
+
+  #print(line: Buffer): void {
     if (this.#replies.length === 0) setImmediate(() => this.#write());
     this.#replies.push(line, newline);
-    // Deferred, because this may be the reply to a QUIT, which the client reports next.
-    if (this.#ended && this.#client.unanswered === 0) queueMicrotask(() => this.#endIfAnswered());
   }
 
   /** Writes all replies of one iteration of the event loop at once. */
@@ -126,6 +191,8 @@ class Piped {
     const replies = Buffer.concat(this.#replies);
     this.#replies = [];
     if (replies.length === 0 || !this.#hasOutput || this.#output.write(replies)) return;
+    // A stream bounds its own output.
+    if (this.#stream?.running) return;
     this.#client.pause();
     this.#output.once('drain', () => this.#client.resume());
   }
@@ -137,6 +204,7 @@ class Piped {
   #outputFailed(error: Error): void {
     if (!this.#hasOutput) return;
     this.#hasOutput = false;
+    if (isReaderGone(error) && this.#stream?.running) return void this.#end();
     if (isReaderGone(error) && (this.#isOver || this.#ended || this.#isFile)) {
       this.#client.resume();
       return;
@@ -146,8 +214,11 @@ class Piped {
     this.#end();
   }
 
-  #endIfAnswered(): void {
-    if (this.#isOver || this.#client.unanswered > 0) return;
+  /** Once all lines have their replies, begins the stream that waits, or ends if the input has. */
+  #continueIfAnswered(): void {
+    if (this.#isOver || this.#client.unanswered > 0 || this.#stream?.running) return;
+    if (this.#stream) return void (this.#hasOutput ? this.#runStream() : this.#end());
+    if (!this.#ended) return;
     if (this.#client.lacksCommit) {
       tell(`the input ended in a transaction: ${rolledBack}`);
       this.#failed = true;
@@ -165,6 +236,7 @@ class Piped {
   #end(): void {
     if (this.#isOver) return;
     this.#isOver = true;
+    this.#stream?.running?.abort();
     this.#client.close();
     this.#input.removeAllListeners('data');
     this.#input.destroy();

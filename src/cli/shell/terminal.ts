@@ -2,7 +2,7 @@
  * The CLI on a terminal: it shows a prompt, reads a command (editor.ts) and lays out the reply (reply.ts).
  *
  * - The prompt is `> `, or `[1]> ` in database 1. Its colour and a hint at the margin show transaction and node.
- * - Ctrl-C drops the line or stops waiting for a reply.
+ * - Ctrl-C drops the line, stops waiting for a reply, or ends a subscription or MONITOR (streams.ts).
  * - Ctrl-Z suspends the whole job, including npx and its shell. The shell's `fg` continues it.
  *
  * If a value is still open at the end of a line, the command continues in the next line (typed.ts), and the prompt
@@ -15,6 +15,7 @@ import { asCalled, noteCluster } from '../../terminal/call.js';
 import { printable } from '../../terminal/report.js';
 import { minViewWidth, type View, wrap } from '../display/layout.js';
 import { type Style, terminalPaint } from '../display/style.js';
+import { bare, quoted } from '../display/words.js';
 import { adviceFor } from './advice.js';
 import { ClusterClient, type ClusterClientHandlers, type ClusterClientOptions } from './cluster-client.js';
 import { type Completions, complete, hint } from './completion.js';
@@ -23,6 +24,7 @@ import { commandHelp, localHelp } from './help.js';
 import { History } from './history.js';
 import { completeKey } from './keys.js';
 import { replyLines } from './reply.js';
+import { runStream, type StreamCommand, type StreamOutput, streamCommandIn } from './streams.js';
 import { curlyDoubt, isNothing, nameOf, Typed } from './typed.js';
 
 interface TerminalOptions extends ClusterClientOptions {
@@ -63,8 +65,8 @@ export class Terminal {
   /** The command that waits for its reply. */
   #command: string | undefined;
   #blockedNote: NodeJS.Timeout | undefined;
-  /** The AUTH that the user has typed on the present connection. */
-  #login: string | undefined;
+  /** Ends the command, if that is a subscription or MONITOR. */
+  #stream: AbortController | undefined;
   #ending = false;
   #leave: (code: number) => void = () => {};
 
@@ -77,7 +79,7 @@ export class Terminal {
     const handlers: ClusterClientHandlers = {
       reply: (line) => this.#onReply(line.toString()),
       note: (text) => this.#tell(text),
-      connected: () => this.#onConnected(),
+      connected: () => this.#prompt(),
       isAhead: () => this.#queue.some((line) => !isNothing(line)),
       drain: () => {},
       quit: () => this.close(),
@@ -112,6 +114,7 @@ export class Terminal {
     this.#ending = true;
     clearTimeout(this.#blockedNote);
     process.off('SIGCONT', this.#onContinue);
+    this.#stream?.abort();
     this.#client.close();
     this.#editor?.close();
     this.#options.input.pause();
@@ -149,11 +152,6 @@ export class Terminal {
     this.#print(wrap(`(${printable(text)})`, this.#view.width));
   }
 
-  #onConnected(): void {
-    this.#login = undefined;
-    this.#prompt();
-  }
-
   #onLine(line: string): void {
     const { history } = this.#editor!;
     const isFirst = this.#typed.open === undefined;
@@ -184,9 +182,31 @@ export class Terminal {
       this.#command = command;
       if (blockMsOf(bytes) > 2 * blockedNoteMs)
         this.#blockedNote = setTimeout(() => this.#tell('waiting; Ctrl-C ends the wait'), blockedNoteMs);
-      this.#client.send(bytes);
+      const stream = streamCommandIn(bytes);
+      if (stream) void this.#runStream(stream);
+      else this.#client.send(bytes);
     }
     this.#prompt();
+  }
+
+  async #runStream(command: StreamCommand): Promise<void> {
+    const { isRaw, output } = this.#options;
+    const isMonitor = command.name === 'MONITOR';
+    const what = isMonitor ? `showing the commands that ${this.#client.address ?? 'the node'} receives` : 'subscribed';
+    const shown: StreamOutput = {
+      line: (text) => void ((isRaw || isMonitor) && this.#print([printable(text)])),
+      message: (channel, value, line) =>
+        this.#print([isRaw ? line : `${this.#paint('cyan', bare(channel))}  ${this.#paint('green', quoted(value))}`]),
+      started: () => this.#tell(`${what}; Ctrl-C stops`),
+      note: (text) => this.#tell(text),
+      unreadBytes: () => output.writableLength,
+    };
+    this.#stream = new AbortController();
+    const error = await runStream(command, this.#client, shown, this.#stream.signal);
+    this.#stream = undefined;
+    if (error !== undefined) return this.#client.refuse(error);
+    this.#command = undefined;
+    this.#next();
   }
 
   /** Carries out the commands that need no node, and returns whether this was one. */
@@ -203,9 +223,7 @@ export class Terminal {
 
   #onReply(reply: string): void {
     const command = this.#command ?? '';
-    const name = nameOf(command);
     clearTimeout(this.#blockedNote);
-    if (name === 'AUTH' && reply === 'OK') this.#login = command;
     this.#print(this.#linesOf(command, reply));
     const advice = adviceFor(command, reply);
     if (advice !== undefined) this.#tell(advice);
@@ -229,14 +247,14 @@ export class Terminal {
     if (this.#typed.open !== undefined) return ['', { choices: [], common: '\t' }];
     const [word, found] = complete(text);
     if (found !== 'key') return [word, found];
-    const { address } = this.#client;
+    const { address, authLine } = this.#client;
     const none: Completions = { choices: [], common: word };
     if (address === undefined) return [word, none];
     const failed = (error: Error): Completions => {
       if (this.#editor!.line.startsWith(text) && !this.#ending) this.#tell(`no keys to complete: ${error.message}`);
       return none;
     };
-    return [word, completeKey(address, this.#login, word, this.#client.database).catch(failed)];
+    return [word, completeKey(address, authLine?.toString(), word, this.#client.database).catch(failed)];
   }
 
   #onInterrupt(): void {
@@ -249,6 +267,7 @@ export class Terminal {
       this.#tell('a transaction is open: ROLLBACK drops it; Ctrl-D leaves and stops the nodes');
     else if (isIdle && this.#options.wholeCluster) this.close();
     else if (this.#command === undefined) this.#prompt();
+    else if (this.#stream) this.#stream.abort();
     else if (!this.#client.unblock()) this.#client.interrupt();
   }
 

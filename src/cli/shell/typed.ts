@@ -14,6 +14,7 @@
  * Invariant: `#line` holds the converted text of everything that was read, including the open word. So each line is
  * read only once, however many lines a command has.
  */
+import { decodeString } from '../../client/strings.js';
 import { lineCommands } from '../../protocol/line-commands.js';
 
 /** The first character of a word that is still open, or that the protocol reads in another way. */
@@ -56,6 +57,23 @@ export function closingQuote(text: string, from: number): number {
   let at = text.indexOf('"', from);
   while (at >= 0 && isEscaped(text, at, from)) at = text.indexOf('"', at + 1);
   return at;
+}
+
+/** The name and arguments in a line of the protocol; undefined if a quoted one is malformed. */
+export function argsOf(line: Buffer): Buffer[] | undefined {
+  const text = line.toString('latin1').replace(/\r$/, '');
+  const args: Buffer[] = [];
+  const unquoted = /[^ \t]+/g;
+  for (let found = unquoted.exec(text); found; found = unquoted.exec(text)) {
+    const isQuoted = text[found.index] === '"';
+    const end = isQuoted ? closingQuote(text, found.index + 1) + 1 : unquoted.lastIndex;
+    const bytes = line.subarray(found.index, end);
+    const arg = isQuoted ? decodeString(bytes) : bytes;
+    if (!arg || /[^ \t]/.test(text.charAt(end))) return undefined;
+    args.push(arg);
+    unquoted.lastIndex = end;
+  }
+  return args;
 }
 
 /** Whether an odd number of backslashes stands before `at`, none of them before `from`. */

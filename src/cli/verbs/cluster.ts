@@ -10,7 +10,11 @@ import { CliError, logInFirst, noNode } from '../../terminal/report.js';
 import type { VerbFlags } from './flags.js';
 
 /** Runs `work` with a client, and closes it. If no address can be reached at the start, that is an error at once. */
-export async function withCluster<R>(flags: VerbFlags, work: (core: Engine) => Promise<R>): Promise<R> {
+export async function withCluster<R>(
+  flags: Pick<VerbFlags, 'at'> & Partial<Pick<VerbFlags, 'db' | 'timeout'>>,
+  work: (core: Engine) => Promise<R>,
+  login = loginFor,
+): Promise<R> {
   const addresses = flags.at;
   const failures = new Map<string, { text: string }>();
   const open = (address: Address, timeoutMs: number): Promise<Connection> =>
@@ -21,11 +25,11 @@ export async function withCluster<R>(flags: VerbFlags, work: (core: Engine) => P
       throw error;
     });
   // A malformed token throws here, not in the search for a node.
-  loginFor(addresses[0]!);
+  login(addresses[0]!);
   const core: Engine = new Engine({
     platform: realPlatform(open),
     addresses,
-    login: loginFor,
+    login,
     database: flags.db,
     timeoutMs: flags.timeout,
   });
