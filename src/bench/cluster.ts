@@ -35,6 +35,16 @@ export interface BenchClusterOptions
   readonly json?: boolean;
 }
 
+/** For a cluster that holds the data of others. */
+export interface OwnKeys {
+  /** No key begins with it yet. */
+  readonly prefix: string;
+  /** Ends the benchmark early, without a report. */
+  readonly signal: AbortSignal;
+  /** Called at the end if keys may have been written. Unless the load has failed, no write is in flight any more. */
+  cleanUp(): Promise<void>;
+}
+
 interface ClusterRun extends Omit<LoadResult, 'latencies'> {
   readonly target: 'cluster' | 'bare' | 'secure';
   readonly opsPerSecond: number;
@@ -70,12 +80,16 @@ const SETTLE_MS = 10_000;
  * Measures and prints the report. Without any node in `given`, starts three local ones, and stops them at the end.
  * Rejects if a node cannot be reached.
  */
-export async function benchCluster(given: readonly Address[], options: BenchClusterOptions): Promise<void> {
+export async function benchCluster(
+  given: readonly Address[],
+  options: BenchClusterOptions,
+  ownKeys?: OwnKeys,
+): Promise<void> {
   const { clients, pipeline, readRatio, seconds, valueSize, keys, baseline, secure, json } = options;
   const settings = { clients, pipeline, readRatio, valueSize, keys };
-  const load = { ...settings, seconds, warmupSeconds: WARMUP_SECONDS };
-  // The servers end with this process.
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
+  const load = { ...settings, seconds, warmupSeconds: WARMUP_SECONDS, ...(ownKeys && { prefix: ownKeys.prefix }) };
+  const signal = ownKeys?.signal;
+  let mayHaveWritten = false;
   const local = given.length === 0 ? await startPlainCluster() : undefined;
   if (secure) progress('starting three local nodes with TLS');
   const secured = secure ? await startCluster({ tls: true, user: true }) : undefined;
@@ -85,19 +99,23 @@ export async function benchCluster(given: readonly Address[], options: BenchClus
     const targets = (local?.targets ?? given).map((target) => ({ ...target, tls, ...loginFor(target) }));
     const counted = await watchCounters(targets);
     const runs: ClusterRun[] = [];
+    mayHaveWritten = true;
     for (let round = 0; round < (bare || secured ? 2 : 1); round++) {
       const isFirst = round === 0;
       const warmupSeconds = secured && isFirst ? FIRST_WARMUP_SECONDS : WARMUP_SECONDS;
       const own = { ...load, warmupSeconds, preload: readRatio > 0 && isFirst };
-      runs.push(await measure('cluster', { ...own, targets }));
+      runs.push(await measure('cluster', { ...own, targets }, signal));
       if (secured) runs.push(await measure('secure', { ...own, targets: secured.targets }));
-      if (bare) runs.push(await measure('bare', { ...load, targets: bare.targets, preload: false }));
+      if (bare) runs.push(await measure('bare', { ...load, targets: bare.targets, preload: false }, signal));
     }
     const counters = await counted(runs.filter((run) => run.target === 'cluster'));
     const [ratio, secureRatio] = [ratioOf(runs, 'cluster', 'bare'), ratioOf(runs, 'secure', 'cluster')];
     const report = { machine: machine(), ...settings, runs, ratio, secureRatio, counters };
     process.stdout.write(json ? `${JSON.stringify(report)}\n` : formatClusterReport(report));
+  } catch (error) {
+    if (!signal?.aborted) throw error;
   } finally {
+    if (mayHaveWritten) await ownKeys?.cleanUp();
     await bare?.stop();
     await secured?.stop();
     await local?.stop();
@@ -112,10 +130,12 @@ function startPlainCluster(): Promise<Service> {
   return startCluster();
 }
 
-async function measure(target: ClusterRun['target'], options: LoadOptions): Promise<ClusterRun> {
-  const { latencies: _, ...result } = await runLoadProcesses(options).catch((error: Error) => {
+async function measure(target: ClusterRun['target'], options: LoadOptions, signal?: AbortSignal): Promise<ClusterRun> {
+  signal?.throwIfAborted();
+  const { latencies: _, ...result } = await runLoadProcesses(options, 1, undefined, signal).catch((error: Error) => {
     throw new Error(`bench cluster: ${error.message}`);
   });
+  signal?.throwIfAborted();
   const run = { target, opsPerSecond: Math.round(result.operations / result.seconds), ...result };
   progress(`${target}: ${short(run.opsPerSecond)}/s`);
   return run;

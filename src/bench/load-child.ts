@@ -1,22 +1,29 @@
 /**
- * A process of the load generator. It receives its options as one message, says when it is ready, begins at the next
- * message, replies with the result, and ends.
+ * A process of the load generator. It receives its options as one message, says when it is ready, begins when it is
+ * told to, replies with the result, and ends.
+ *
+ * It ignores signals, which reach the whole process group: its parent decides whether requests in flight get their
+ * replies first. It ends with its parent.
  */
 
 import { type LoadOptions, runLoad } from './load.js';
+import type { Order } from './load-process.js';
 
-async function run(options: LoadOptions, ready: () => Promise<void>) {
+async function run(options: LoadOptions, ready: () => Promise<void>, signal: AbortSignal) {
   const load: { runLoad: typeof runLoad } = options.module ? await import(options.module) : { runLoad };
-  return load.runLoad(options, ready);
+  return load.runLoad(options, ready, signal);
 }
 
 process.once('message', (options: LoadOptions) => {
+  const stopping = new AbortController();
+  let begin = (): void => {};
+  process.on('message', (order: Order) => (order === 'stop' ? stopping.abort() : begin()));
   const ready = () =>
     new Promise<void>((resolve) => {
-      process.once('message', () => resolve());
+      begin = resolve;
       process.send?.({ ready: true });
     });
-  run(options, ready).then(
+  run(options, ready, stopping.signal).then(
     (result) => process.send?.({ result }, () => process.exit(0)),
     (error: unknown) => {
       const message = error instanceof Error ? error.message : String(error);
@@ -24,4 +31,5 @@ process.once('message', (options: LoadOptions) => {
     },
   );
 });
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => {});
 process.on('disconnect', () => process.exit(1));

@@ -4,25 +4,32 @@ import { fileURLToPath } from 'node:url';
 import { type LoadOptions, type LoadResult, microsOf } from './load.js';
 import { Histogram } from './statistics.js';
 
+export type Order = 'begin' | 'stop';
 type Message = { readonly ready: true } | { readonly result: LoadResult } | { readonly error: string };
 
 /**
  * Runs the load in `processes` processes, which share clients, rate and keys. Calls `beginning` when all of them are
- * ready. Rejects if one of them fails.
+ * ready. Rejects if one of them fails. `signal` ends a closed loop early, once its requests have their replies.
  */
 export async function runLoadProcesses(
   options: LoadOptions,
   processes = 1,
   beginning: () => void = () => {},
+  signal?: AbortSignal,
 ): Promise<LoadResult> {
   const count = Math.max(1, Math.min(processes, options.clients));
   const children = Array.from({ length: count }, (_, i) => new LoadProcess(shareOf(options, i, count)));
+  const stop = (): void => {
+    for (const child of children) child.stop();
+  };
+  signal?.addEventListener('abort', stop);
   try {
     await Promise.all(children.map((child) => child.ready));
     beginning();
     for (const child of children) child.begin();
     return sumOf(await Promise.all(children.map((child) => child.result)));
   } finally {
+    signal?.removeEventListener('abort', stop);
     for (const child of children) child.end();
   }
 }
@@ -70,11 +77,20 @@ class LoadProcess {
   }
 
   begin(): void {
-    this.#child.send({});
+    this.#order('begin');
+  }
+
+  stop(): void {
+    this.#order('stop');
+  }
+
+  /** If the process has ended, `result` reports that. */
+  #order(order: Order): void {
+    this.#child.send(order, () => {});
   }
 
   end(): void {
-    this.#child.kill();
+    this.#child.kill('SIGKILL');
   }
 }
 

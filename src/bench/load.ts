@@ -8,6 +8,7 @@
  * replies only, and creates strings only for errors. Latency is the time from the write of a round, or from when it was
  * due, to the arrival of the chunk that completes the reply.
  */
+import { setTimeout as delay } from 'node:timers/promises';
 import type { Address } from '../client/address.js';
 import { respRequest } from '../protocol/resp-client.js';
 import { Connection } from './connection.js';
@@ -39,6 +40,8 @@ export interface LoadOptions {
   readonly seconds: number;
   readonly valueSize: number;
   readonly keys: number;
+  /** Of the keys, except those of scripts. Default: `bench:`. */
+  readonly prefix?: string;
   /** Seconds of the same load before the measurement starts. */
   readonly warmupSeconds: number;
   /** Whether to set every key first, so that reads find a value. */
@@ -78,18 +81,19 @@ function makeRounds(options: LoadOptions): Round[] {
   });
 }
 
-function requestFor({ protocol = 'line', hashes }: LoadOptions, key: number, value: string | undefined): Buffer {
-  const name = `bench:${String(key).padStart(8, '0')}`;
+function requestFor(options: LoadOptions, key: number, value: string | undefined): Buffer {
+  const { protocol = 'line', hashes, prefix = 'bench:' } = options;
+  const name = `${prefix}${String(key).padStart(8, '0')}`;
   if (hashes) return Buffer.from(respRequest(['HSET', `${name}:hash`, 'field', value ?? '']), 'latin1');
   return requestOf(protocol, name, value);
 }
 
-async function preload(connection: Connection, options: LoadOptions): Promise<void> {
+async function preload(connection: Connection, options: LoadOptions, signal?: AbortSignal): Promise<void> {
   const values = new Values(options.valueSize, 12);
   const together = Math.max(1, Math.min(PRELOAD_PIPELINE, Math.floor(PRELOAD_BYTES / options.valueSize)));
   let key = 0;
   await connection.run(() => {
-    if (key >= options.keys) return undefined;
+    if (key >= options.keys || signal?.aborted) return undefined;
     const requests: Buffer[] = [];
     for (; requests.length < together && key < options.keys; key++) {
       requests.push(requestFor(options, key, values.next()));
@@ -110,12 +114,16 @@ async function openConnections(options: LoadOptions, tally: Tally): Promise<Conn
 
 /**
  * Runs the load and resolves with the measurements. Rejects if a connection cannot be opened. `ready` is called when
- * everything is prepared, and the load begins when its promise resolves.
+ * everything is prepared, and the load begins when its promise resolves. `signal` ends a closed loop early.
  */
-export async function runLoad(options: LoadOptions, ready?: () => Promise<void>): Promise<LoadResult> {
+export async function runLoad(
+  options: LoadOptions,
+  ready?: () => Promise<void>,
+  signal?: AbortSignal,
+): Promise<LoadResult> {
   const tally = new Tally();
   const connections = await openConnections(options, tally);
-  if (options.preload) await preload(connections[0]!, options);
+  if (options.preload) await preload(connections[0]!, options, signal);
   if (options.script) {
     const loads = [{ bytes: scriptLoad(options.script), count: 1, gets: 0 }];
     await connections[0]!.run(() => loads.pop());
@@ -126,8 +134,8 @@ export async function runLoad(options: LoadOptions, ready?: () => Promise<void>)
     let at = Math.floor((i * rounds.length) / connections.length);
     return () => rounds[at++ % rounds.length]!;
   });
-  const load = options.rate === undefined ? closedLoad : openLoad;
-  const usage = await load(options, tally, connections, sources);
+  const load: typeof closedLoad = options.rate === undefined ? closedLoad : openLoad;
+  const usage = await load(options, tally, connections, sources, signal);
   for (const connection of connections) connection.close();
   return resultOf(tally, usage);
 }
@@ -142,12 +150,13 @@ async function closedLoad(
   tally: Tally,
   connections: readonly Connection[],
   sources: readonly (() => Round)[],
+  signal?: AbortSignal,
 ): Promise<Usage> {
   let stopping = false;
   const running = connections.map((connection, i) => connection.run(() => (stopping ? undefined : sources[i]!())));
-  await sleep(warmupSeconds);
+  await sleep(warmupSeconds, signal);
   tally.measuring = true;
-  const usage = await usageFor(seconds);
+  const usage = await usageFor(seconds, signal);
   tally.measuring = false;
   stopping = true;
   await Promise.all(running);
@@ -190,14 +199,15 @@ export function startUsage(): () => Usage {
   };
 }
 
-async function usageFor(seconds: number): Promise<Usage> {
+async function usageFor(seconds: number, signal?: AbortSignal): Promise<Usage> {
   const usage = startUsage();
-  await sleep(seconds);
+  await sleep(seconds, signal);
   return usage();
 }
 
-function sleep(seconds: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, seconds * 1000));
+/** Resolves early if `signal` aborts. */
+function sleep(seconds: number, signal?: AbortSignal): Promise<void> {
+  return delay(seconds * 1000, undefined, { signal }).catch(() => {});
 }
 
 /** The percentiles that reports show. */

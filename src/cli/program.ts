@@ -129,7 +129,7 @@ function makeProgram(finish: (code: number) => void): Command {
   addUser(program, finish);
   addCache(program);
   addCert(program);
-  addBench(program);
+  addBench(program, finish);
   program.commandsGroup('Commands for backups and migration:');
   addRestore(addBackup(program));
   addRecover(program);
@@ -349,6 +349,8 @@ From a pipe: each line is a command. The CLI prints one line of reply for each, 
 skips blank lines and # comments. Only double quotes can enclose blanks: SET a "hello world". If a
 line looks like a mistake, the CLI sends it unchanged and prints a warning on standard error.
 
+SUBSCRIBE, PSUBSCRIBE and MONITOR print what arrives until Ctrl-C, also from a pipe.
+
 If its node dies, the CLI continues with another member. It sends an unfinished write or COMMIT
 again, which still takes effect only once. (The reply is 'UNKNOWN disconnected …' if the result
 cannot be learned.) An open transaction is rolled back, and its commands get 'ERR aborted …' until
@@ -471,13 +473,13 @@ function addCluster(program: Command, finish: (code: number) => void): void {
 
 // ── Benchmarks ───────────────────────────────────────────────────────────────────────────────────────────────────────
 
-function addBench(program: Command): void {
+function addBench(program: Command, finish: (code: number) => void): void {
   const bench = program
     .command('bench')
     .summary('measure the store or a cluster on this machine')
     .description('Measures the store or a cluster. Results go to standard output, progress to standard error.');
   addBenchStore(bench);
-  addBenchCluster(bench);
+  addBenchCluster(bench, finish);
 }
 
 const benchStoreHelp = `
@@ -508,14 +510,15 @@ function addBenchStore(bench: Command): void {
 const benchClusterHelp = `
 Each client sends its next request when it has the reply to the last one (closed loop). The clients
 run in a separate process. Without addresses, the benchmark starts three nodes without TLS or users,
-and stops them afterwards.
+and stops them afterwards. With addresses, it writes keys under a new prefix, bench:RANDOM:, and
+deletes them at the end, also after Ctrl-C.
 
 Examples:
   distributed bench cluster --baseline
   distributed bench cluster --secure --read-ratio 1
   distributed bench cluster 127.0.0.1:8080 127.0.0.1:8081 --clients 50 --pipeline 32`;
 
-function addBenchCluster(bench: Command): void {
+function addBenchCluster(bench: Command, finish: (code: number) => void): void {
   const command = bench
     .command('cluster')
     .summary('measure a cluster over the network')
@@ -537,8 +540,8 @@ function addBenchCluster(bench: Command): void {
           '--secure compares two clusters that the benchmark starts itself; leave out the addresses',
           2,
         );
-      const { benchCluster } = await import('../bench/bench.js');
-      await benchCluster(given, flags);
+      const { runBenchCluster } = await import('./bench-cluster.js');
+      finish(await runBenchCluster(given, flags));
     });
   addTls(command);
   addLogin(command, () => false);

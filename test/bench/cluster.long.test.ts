@@ -1,7 +1,7 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import type { LoadResult } from '../../src/bench/load.js';
 import { authority, filesOf } from '../support/certificates.js';
-import { freePort, runProgram } from '../support/cluster.js';
+import { Cluster, freePort, hangMs, Program, runProgram, until } from '../support/cluster.js';
 
 /**
  * Each run got a right reply to all that it sent. A process that stands still may leave the measured time of one run
@@ -46,5 +46,30 @@ describe('distributed bench cluster without addresses', () => {
     expect(report.secureRatio).toBeGreaterThan(0);
     const other = await runProgram(['bench', 'cluster', `127.0.0.1:${await freePort()}`, '--secure']);
     expect([other.code, other.stderr]).toEqual([2, expect.stringContaining('leave out the addresses')]);
+  });
+});
+
+describe('distributed bench cluster with an address', () => {
+  it('changes no key of the cluster, and leaves none behind, also after Ctrl-C', async () => {
+    const cluster = await Cluster.start({ size: 1 });
+    onTestFinished(() => cluster.stop());
+    const client = await cluster.node(1).connect();
+    onTestFinished(() => client.close());
+    await client.ask('SET bench:00000001 mine');
+    const contents = () => client.askAll(['KEYS', 'GET bench:00000001']);
+    const before = await contents();
+    const args = ['bench', 'cluster', cluster.node(1).address, '--clients', '4', '--pipeline', '16'];
+
+    const whole = await runProgram([...args, '--keys', '1500', '--read-ratio', '0.5', '--seconds', '0.1']);
+    expect([whole.code, whole.stdout]).toEqual([0, expect.stringContaining('exactly the commands served')]);
+    expect(await contents()).toEqual(before);
+
+    // In a process group of its own, all of which gets the signal, as from a terminal.
+    const interrupted = new Program([...args, '--keys', '1000000', '--seconds', '3600'], { within: ['setsid'] });
+    onTestFinished(() => interrupted.signal('SIGKILL'));
+    await until('it writes', hangMs, async () => (await client.ask('COUNT')) !== '(integer) 1');
+    process.kill(-interrupted.pid, 'SIGINT');
+    expect([(await interrupted.finish()).code, interrupted.stdout]).toEqual([130, '']);
+    expect(await contents()).toEqual(before);
   });
 });

@@ -1,0 +1,49 @@
+/** Runs `distributed bench cluster`. In a cluster that it has not started, it changes no key and leaves none behind. */
+import { randomBytes } from 'node:crypto';
+import { benchCluster } from '../bench/bench.js';
+import type { BenchClusterOptions } from '../bench/cluster.js';
+import { type Address, formatAddress } from '../client/address.js';
+import { deletePrefix } from '../client/db/prefixes.js';
+import { asCalled } from '../terminal/call.js';
+import { tell } from '../terminal/report.js';
+import { onSignals } from '../terminal/signals.js';
+import { withCluster } from './verbs/cluster.js';
+
+const interruptedCode = 130;
+
+/** Resolves with the exit code. */
+export async function runBenchCluster(given: readonly Address[], options: BenchClusterOptions): Promise<number> {
+  const exit = () => process.exit(interruptedCode);
+  if (given.length === 0) {
+    // The nodes and their data end with this process.
+    onSignals(exit, exit);
+    await benchCluster(given, options);
+    return 0;
+  }
+  // Under `bench:`, so that a user with permissions for only that prefix can run the benchmark.
+  const prefix = `bench:${randomBytes(4).toString('hex')}:`;
+  const remedy = asCalled(`to delete them: distributed del --prefix ${prefix} --at ${formatAddress(given[0]!)}`);
+  const interruption = new AbortController();
+  onSignals(
+    () => {
+      tell(`stopping, and deleting the keys under ${prefix}`);
+      interruption.abort();
+    },
+    () => {
+      tell(`keys of the benchmark may remain; ${remedy}`);
+      exit();
+    },
+  );
+  const cleanUp = () =>
+    deleteKeys(given, prefix).catch((error: Error) =>
+      tell(`keys of the benchmark may remain: ${error.message}; ${remedy}`),
+    );
+  await benchCluster(given, options, { prefix, signal: interruption.signal, cleanUp });
+  return interruption.signal.aborted ? interruptedCode : 0;
+}
+
+/** Repeats, because a node with `--read stale` may not have listed the latest keys at first. */
+const deleteKeys = (at: readonly Address[], prefix: string): Promise<void> =>
+  withCluster({ at }, async (core) => {
+    while ((await deletePrefix(core, prefix)) > 0);
+  });
