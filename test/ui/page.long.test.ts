@@ -206,6 +206,16 @@ describe('Keys', () => {
     expect(await page.locator('main img, main script').count()).toBe(0);
   });
 
+  it('shows a value of db.cache without its header byte, which an edit keeps', async () => {
+    await db.cache('cached/', { ttlMs: 600_000 }).set('a', { n: 1 });
+    await browse('cached/');
+    await page.getByRole('cell', { name: '{"n":1}', exact: true }).waitFor();
+    await button('cached/a').click();
+    await shows(region('Key').locator('pre'), /^\{\n {2}"n": 1\n\}$/);
+    await button('Edit').click();
+    expect(await region('Key').getByRole('textbox').inputValue()).toBe('={"n":1}');
+  });
+
   it('edits a value that is not text without changing its other bytes', async () => {
     await page.goto(`${served.url}#console`);
     await run('SET bytes/a "a\\udcff\\r\\n"', 'OK');

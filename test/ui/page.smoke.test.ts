@@ -3,6 +3,10 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { expect, it } from 'vitest';
+import { textOf } from '../../src/cli/display/words.js';
+import { jsonEncoding } from '../../src/client/cache/json.js';
+import { msgpackEncoding } from '../../src/client/cache/msgpack.js';
+import { cachedValue } from '../../src/ui/page/cached.js';
 import { duration, fromInput, indented, invisibleInBlock, quoted, size, toInput } from '../../src/ui/page/format.js';
 import { filesUnder, linesWith, root } from '../support/sources.js';
 
@@ -57,4 +61,19 @@ it('shows sizes and lifetimes in a fitting unit', () => {
     '24 h',
     '10 d',
   ]);
+});
+
+it('recognises the values of db.cache, and no string that only resembles one', () => {
+  const shown = (text: string, isInCache: boolean, ttlMs: number | null = 1_000, isCut = false) => {
+    const value = cachedValue({ text, isCut, ttlMs }, isInCache);
+    return value && `${value.format} ${value.text}`;
+  };
+  const json = String(jsonEncoding(() => {}).encode({ a: 1 }));
+  const packed = textOf(msgpackEncoding.encode({ a: 1 }) as Buffer);
+  expect([shown(json, false), shown(packed, false)]).toEqual(['JSON {"a":1}', `MessagePack ${packed.slice(1)}`]);
+  expect(shown('={"a":', false, 1_000, true)).toBe('JSON {"a":');
+  expect(shown(`?${'a'.repeat(24)}`, false)).toMatch(/^placeholder /);
+  expect(['=1', '#fff'].map((text) => shown(text, true))).toEqual(['JSON 1', 'bytes fff']);
+  for (const text of ['=1', '#fff', '%20', '={a}', '=SUM(A1)', '?', '']) expect(shown(text, false)).toBeUndefined();
+  expect([shown(json, true, null), shown('=SUM(A1)', true)]).toEqual([undefined, undefined]);
 });

@@ -33,7 +33,8 @@ export const escapes = (run: string): string =>
 /** A JSON string without invisible characters, as the line protocol takes it. */
 export const quoted = (bytes: Bytes): string => JSON.stringify(bytes).replace(new RegExp(invisible, 'gu'), escapes);
 
-function parsed(text: string): unknown {
+/** Undefined if the text is not JSON. */
+export function parsed(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {

@@ -2,6 +2,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Bytes, Change, KeyType, ListedKey, Search } from '../api.js';
 import { useScoped, type ViewProps } from './address.js';
+import { cachedValue } from './cached.js';
 import { type ChangeListeners, type Changes, failureOf, request, useQuery } from './connection.js';
 import { NewKey } from './editor.js';
 import { fromInput, size, toInput } from './format.js';
@@ -18,6 +19,8 @@ interface Props extends ViewProps {
 const maxRecent = 200;
 /** Unless a value is longer than this, the column of values leaves its space to the keys. */
 const shortPreview = 12;
+/** The longest preview, as in `KeyRow`. */
+const previewBytes = 100;
 const foldersIntervalMs = 2_000;
 /** A search reads many keys, so it does not follow each change. */
 const searchIntervalMs = 10_000;
@@ -188,7 +191,9 @@ export function KeysView(props: Props) {
         <Loading {...page} />
         {page.reply?.rows.length === 0 &&
           (isSearch ? noMatches(page.reply.next) : noKeys(prefix, cursors.length === 0))}
-        {rows.length > 0 && <KeyTable {...{ rows, recent, selected, open }} time={page.time} />}
+        {rows.length > 0 && (
+          <KeyTable {...{ rows, recent, selected, open }} isCached={props.isCached} time={page.time} />
+        )}
         <Pager cursors={cursors} next={page.reply?.next} onChange={setCursors} />
       </section>
       {pane === undefined && (
@@ -223,6 +228,7 @@ export function KeysView(props: Props) {
           listeners={props.listeners}
           isShown={props.isShown}
           isWatched={isLive && selected.startsWith(prefix)}
+          isInCache={props.isCached(selected)}
           onWrite={page.refresh}
           onClose={close}
         />
@@ -258,6 +264,7 @@ interface TableProps {
   readonly time: number;
   readonly recent: readonly Change[];
   readonly selected: Bytes | undefined;
+  readonly isCached: (key: Bytes) => boolean;
   readonly open: (pane: { key: Bytes }, button: HTMLElement) => void;
 }
 
@@ -269,7 +276,14 @@ function moveFocus(event: KeyboardEvent): void {
   next.querySelector('button')?.focus();
 }
 
-function KeyTable({ rows, time, recent, selected, open }: TableProps) {
+function Preview({ row, isInCache }: { readonly row: ListedKey; readonly isInCache: boolean }) {
+  if (row.type !== 'string') return <>{sizeOf(row)}</>;
+  const cached = cachedValue({ text: row.preview, isCut: row.size > previewBytes, ttlMs: row.ttlMs }, isInCache);
+  if (!cached) return <Text bytes={row.preview} />;
+  return cached.format === 'JSON' ? <Text bytes={cached.text} /> : <i>{cached.format}</i>;
+}
+
+function KeyTable({ rows, time, recent, selected, isCached, open }: TableProps) {
   const hasLifetimes = rows.some(({ ttlMs }) => ttlMs !== null);
   const revisions = new Map(recent.toReversed().map(({ key, revision }) => [key, revision]));
   return (
@@ -300,7 +314,9 @@ function KeyTable({ rows, time, recent, selected, open }: TableProps) {
                 </button>
               </td>
               <td class="type muted">{row.type}</td>
-              <td class="wide muted">{row.type === 'string' ? <Text bytes={row.preview} /> : sizeOf(row)}</td>
+              <td class="wide muted">
+                <Preview row={row} isInCache={isCached(row.key)} />
+              </td>
               <td class="number muted">{size(row.bytes)}</td>
               {hasLifetimes && (
                 <td class="number muted">{row.ttlMs === null ? '–' : <Lifetime ttlMs={row.ttlMs} time={time} />}</td>

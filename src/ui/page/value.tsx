@@ -1,6 +1,7 @@
 /** One key: its value as it is now, and the buttons that change it. */
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Bytes, Element, KeyType, Value } from '../api.js';
+import { cachedValue } from './cached.js';
 import { type ChangeListeners, type Changes, useQuery } from './connection.js';
 import { columns, type Draft, Editor } from './editor.js';
 import { counted, size } from './format.js';
@@ -19,17 +20,24 @@ interface Props {
   readonly isShown: boolean;
   /** Whether the listeners hear of this key. Otherwise it is polled. */
   readonly isWatched: boolean;
+  /** Whether the key belongs to a declared cache. */
+  readonly isInCache: boolean;
   readonly onWrite: () => void;
   readonly onClose: () => void;
 }
 
-export function KeyPane({ name, listeners, isShown, isWatched, onWrite, onClose }: Props) {
+export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrite, onClose }: Props) {
   const [cursors, setCursors] = useState<readonly string[]>([]);
   const [draft, setDraft] = useState<Draft>();
   const title = useRef<HTMLHeadingElement>(null);
   const options = { isActive: isShown, intervalMs: isWatched ? undefined : 2000 };
   const { reply, time, failure, refresh } = useQuery('value', { key: name, cursor: cursors.at(-1) }, options);
   const value = reply?.value;
+  const cached = useMemo(
+    () =>
+      value?.text ? cachedValue({ text: value.text, isCut: !!value.isCut, ttlMs: value.ttlMs }, isInCache) : undefined,
+    [value, isInCache],
+  );
   useEffect(() => {
     const listener = ({ changes, hasGap }: Changes): void => {
       if (hasGap || changes.some(({ key, type }) => key === name || type === 'flush')) refresh();
@@ -67,6 +75,7 @@ export function KeyPane({ name, listeners, isShown, isWatched, onWrite, onClose 
             {value.ttlMs === null ? 'unlimited' : <Lifetime ttlMs={value.ttlMs} time={time} />}
           </Figure>
           {value.type === 'string' && <Figure label="Revision">{value.revision}</Figure>}
+          {cached && <Figure label="Cache format">{cached.format}</Figure>}
         </dl>
       )}
       {draft && (
@@ -76,7 +85,7 @@ export function KeyPane({ name, listeners, isShown, isWatched, onWrite, onClose 
       {value === null && !draft && <Empty title="This key does not exist">It was deleted, or its TTL ended.</Empty>}
       {value?.text !== undefined && draft?.kind !== 'text' && (
         <div class="value">
-          <Block bytes={value.isCut ? `${value.text}…` : value.text} />
+          <Block bytes={`${(cached ?? value).text}${value.isCut ? '…' : ''}`} />
         </div>
       )}
       {value?.elements && <Elements value={value} time={time} begin={draft ? undefined : begin} />}

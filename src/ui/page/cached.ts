@@ -1,0 +1,32 @@
+/** Recognises the strings that `db.cache` stores. Their first byte names the format (src/client/cache/values.ts). */
+import type { Bytes } from '../api.js';
+import { parsed } from './format.js';
+
+export interface CachedValue {
+  readonly format: 'JSON' | 'MessagePack' | 'bytes' | 'placeholder';
+  /** Without the first byte. */
+  readonly text: Bytes;
+}
+
+interface Stored {
+  readonly text: Bytes;
+  /** Whether `text` is only the beginning of the string. */
+  readonly isCut: boolean;
+  readonly ttlMs: number | null;
+}
+
+/**
+ * Undefined for any other string. Every value of a cache has a TTL. A program may use `db.cache` on a prefix that is
+ * not declared as a cache, but there a string that people also write, such as `#fff` or `=1`, is shown as it is.
+ */
+export function cachedValue({ text: stored, isCut, ttlMs }: Stored, isInCache: boolean): CachedValue | undefined {
+  if (ttlMs === null) return undefined;
+  if (/^[?!][0-9a-f]{24}$/.test(stored)) return { format: 'placeholder', text: stored.slice(1) };
+  const [mark, text] = [stored[0], stored.slice(1)];
+  if (mark === '#' && isInCache) return { format: 'bytes', text };
+  // Maps, arrays and strings of MessagePack are not valid UTF-8.
+  if (mark === '%' && (isInCache || /^\p{Cs}/u.test(text))) return { format: 'MessagePack', text };
+  if (mark !== '=') return undefined;
+  const isJson = /^[[{"]/.test(text) ? isCut || parsed(text) !== undefined : isInCache && parsed(text) !== undefined;
+  return isJson ? { format: 'JSON', text } : undefined;
+}
