@@ -3,7 +3,8 @@
  * of `up`, in this order.
  *
  * Invariant: a command that has found a cluster in an earlier release finds the same one. There, clients looked for no
- * folder, and `cli` and `status` read no DISTRIBUTED_AT. So these two ways yield to a node on the ports of `up`.
+ * folder, and `cli` and `status` read no DISTRIBUTED_AT. So these two ways yield to a node on the ports of `up`,
+ * and a command that ignores the variable warns of that.
  */
 import type { Command } from 'commander';
 import { type Address, formatAddress, parseAddress, withoutLogin } from '../client/address.js';
@@ -71,17 +72,44 @@ function named(command: Command, role: Role): Target | undefined {
 async function found(role: Role): Promise<Target> {
   const local = localNodes();
   const peers = fromVariable('DISTRIBUTED_PEERS', values.peers)?.map(({ address }) => parseAddress(address));
-  if (peers) return { nodes: role === 'client' ? peers : [...peers, ...local.filter((one) => !isIn(peers, one))] };
-  if (role === 'administrator' && local.length > 0) return { nodes: local };
+  if (peers) {
+    warnOfIgnoredAt(peers, 'DISTRIBUTED_PEERS is set');
+    return { nodes: role === 'client' ? peers : [...peers, ...local.filter((one) => !isIn(peers, one))] };
+  }
+  if (role === 'administrator' && local.length > 0) {
+    warnOfIgnoredAt(local, 'a data directory is here');
+    return { nodes: local };
+  }
   if (local.length === 0 && !process.env.DISTRIBUTED_AT) return { nodes: usualNodes };
   const usual = await (await import('./probe.js')).probe(usualNodes);
   if (!usual) {
     const nodes = fromVariable('DISTRIBUTED_AT', values.addressList);
     return nodes ? { nodes } : { nodes: local, usesFolder: true };
   }
-  if (process.stderr.isTTY && !isIn(local, usual.address))
+  if (process.env.DISTRIBUTED_AT) warnOfIgnoredAt([usual.address], 'a node listens on a default port');
+  else if (process.stderr.isTTY && !isIn(local, usual.address))
     tell(`using the node at ${formatAddress(usual.address)}; for another, pass --at or --data-dir`);
   return { nodes: usualNodes, usesFolder: usual.refuses };
+}
+
+/** Also warns a script, which may be about to change the wrong cluster. `used`: nodes of the cluster that it gets. */
+function warnOfIgnoredAt(used: readonly Address[], reason: string): void {
+  const text = process.env.DISTRIBUTED_AT;
+  if (!text || namesOneOf(text, used)) return;
+  const cluster = used.map(formatAddress).join(',');
+  tell(
+    `using the cluster at ${cluster}, not DISTRIBUTED_AT, because ${reason}; to use that, pass --at "$DISTRIBUTED_AT"`,
+  );
+}
+
+/** An invalid list is no error here, because the command does not use it. */
+function namesOneOf(list: string, nodes: readonly Address[]): boolean {
+  try {
+    const numeric = (one: Address): Address => (one.host === 'localhost' ? { ...one, host: '127.0.0.1' } : one);
+    return values.addressList(list).some((one) => isIn(nodes.map(numeric), numeric(one)));
+  } catch {
+    return false;
+  }
 }
 
 const isIn = (list: readonly Address[], { host, port }: Address): boolean =>

@@ -28,7 +28,16 @@ it('clients find the node of this folder, unless one on port 8080 has served the
 
   await serve(['--port', '8080'], { cwd: elsewhere, within });
   await run('set a usual');
-  expect(await run('cli', byVariable)).toBe('"usual"');
+  expect(await run('cli', byVariable)).toMatch(/^"usual"\n.*using the cluster at 127.0.0.1:8080, not DISTRIBUTED_AT/);
+  expect(await run('cli', { ...byVariable, env: { DISTRIBUTED_AT: 'localhost:8080' } })).toBe('"usual"');
+  expect(await run('status', { env: { DISTRIBUTED_AT: 'invalid' } })).toMatch(/at 127.0.0.1:9000, not DISTRIBUTED_AT/);
+  const byPeers = {
+    input: 'GET a\n',
+    env: { DISTRIBUTED_AT: '127.0.0.1:8080', DISTRIBUTED_PEERS: '1=127.0.0.1:9000' },
+  };
+  expect(await run('cli', byPeers)).toMatch(
+    /^"here"\n.*at 127.0.0.1:9000, not DISTRIBUTED_AT, because DISTRIBUTED_PEERS/,
+  );
   expect(await run('status')).toContain('127.0.0.1:9000');
   expect(await run('get a --data-dir data', { env: { DISTRIBUTED_AT: '127.0.0.1:8080' } })).toBe('here');
 
