@@ -2,7 +2,7 @@
 import { Failure } from '../../commands/replies/reply.js';
 import type { Program } from '../run-request.js';
 
-type Subject = 'script' | 'command';
+type Subject = 'script' | 'command' | 'transaction';
 
 export class RunFailure extends Failure {
   readonly #reason: (subject: Subject) => string;
@@ -15,7 +15,8 @@ export class RunFailure extends Failure {
 
   /** The error as the reply to this program. */
   of(program: Program): Failure {
-    const code = 'parts' in program && !('operations' in program) && this.code === 'ERR' ? 'EXECABORT' : this.code;
+    if ('operations' in program) return new Failure(`${this.code} ${this.#reason('transaction')}; nothing was done`);
+    const code = 'parts' in program && this.code === 'ERR' ? 'EXECABORT' : this.code;
     return new Failure(`${code} ${this.#reason(Array.isArray(program) ? 'command' : 'script')}; nothing was done`);
   }
 }

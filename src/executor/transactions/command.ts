@@ -20,7 +20,7 @@ import {
 import { lineReply } from '../../commands/replies/line-reply.js';
 import { Failure, type Reply } from '../../commands/replies/reply.js';
 import { seeded } from '../../commands/scripts/seeded.js';
-import { commandNamed, subcommandNamed } from '../../commands/table/lookup.js';
+import { commandNamed, keysOf, subcommandNamed } from '../../commands/table/lookup.js';
 import { ReplayOp } from '../../format/format.js';
 import { isString, ValueType } from '../../store/collections.js';
 import { entryOverheadBytes, type WasmTransaction } from '../../store/wasm-transaction.js';
@@ -87,7 +87,9 @@ export function runInTransaction(
   const writesLarge = changes.effects.some(({ value, type }) => value !== null && type === ValueType.largeString);
   if (writesLarge || line.startsWith('ERR too-large reply')) return { line: tooLarge };
   const command = isWrite ? encodeCommand({ seed, date: keyspace.wallTime, reply, args }) : undefined;
-  const mayWaive = isWrite && seen.size === 1 && hasOnlyCollections(seen, changes);
+  // A key that is named but was not looked up could be in the replay, before the kernel's write of it is repeated.
+  const hasOneKey = seen.size === 1 && new Set(keysOf(args)).size === 1;
+  const mayWaive = isWrite && hasOneKey && hasOnlyCollections(seen, changes);
   const expiring = mayWaive ? [] : [...seen].filter(([, item]) => hasFieldTtls(keyspace, item)).map(([key]) => key);
   const use = { keys: [...seen.keys()], mayWaive, expiring, command, changes };
   return { line, cost: ran.cost, record: () => record(transaction, use) };

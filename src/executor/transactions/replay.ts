@@ -93,7 +93,7 @@ const texts = new Texts(defaultLimits);
 const conflictOn = (key: string): Rejection => new Rejection(new ReadyLine(texts.word('conflict', key)));
 
 export interface ReplayHost {
-  /** Counts the work of an operation. Throws if the request has to move to a thread, or is too large. */
+  /** Counts an operation or a listed key. Throws if the request has to move to a thread, or is too large. */
   spend(): void;
   run(args: readonly string[]): Reply;
 }
@@ -104,7 +104,7 @@ export function replay({ operations }: Replay, keyspace: Keyspace, host: ReplayH
   try {
     for (const operation of operationsIn(bytes)) {
       host.spend();
-      validate(operation, keyspace);
+      validate(operation, keyspace, host);
     }
     keyspace.atomically(() => {
       for (const operation of operationsIn(bytes)) {
@@ -126,7 +126,7 @@ function atKey<T>(keyspace: Keyspace, stored: string, work: (key: string) => T):
   return keyspace.within(databaseOf(stored), () => work(clientKey(stored)));
 }
 
-function validate({ code, key, data }: Operation, keyspace: Keyspace): void {
+function validate({ code, key, data }: Operation, keyspace: Keyspace, host: ReplayHost): void {
   if (code === ReplayOp.guard) {
     const item = atKey(keyspace, key, (name) => keyspace.get(name));
     if (item && !isString(item.type)) throw new Rejection(new ReadyLine(texts.fixed.wrongType));
@@ -134,7 +134,7 @@ function validate({ code, key, data }: Operation, keyspace: Keyspace): void {
   }
   const hasChanged =
     (code === ReplayOp.check && keyspace.revisionBefore(key) !== data.readDoubleLE(0)) ||
-    (code === Op.range && !rangeHolds(keyspace, key, data)) ||
+    (code === Op.range && !rangeHolds(keyspace, key, data, host)) ||
     (code === ReplayOp.fields && atKey(keyspace, key, (name) => hasLostFields(keyspace, name, Number(data))));
   if (hasChanged) throw conflictOn(atKey(keyspace, key, (name) => name));
 }
@@ -151,11 +151,12 @@ const keyWords = new Int32Array(pad4(MAX_STORED_KEY_BYTES) / 4 + 4);
 const keyBytes = Buffer.from(keyWords.buffer);
 
 /** `data` is that of a RANGE (docs/internals/formats.md, "Ranges"). */
-function rangeHolds(keyspace: Keyspace, from: string, data: Buffer): boolean {
+function rangeHolds(keyspace: Keyspace, from: string, data: Buffer, host: ReplayHost): boolean {
   const [seed, count, hasRevisions] = [Number(data.readBigUInt64LE(0)), data.readUInt32LE(16), data[20] !== 0];
   const sum = new HashSum();
   let found = 0;
   for (const key of keyspace.storedKeys(from, data.toString('latin1', 24), count + 1)) {
+    host.spend();
     const revision = hasRevisions ? keyspace.revisionBefore(key) : 0;
     if (revision === undefined || ++found > count) return false;
     hasher.hash(keyWords, 0, keyBytes.write(key, 'latin1'), 0, 0, revision, seed);

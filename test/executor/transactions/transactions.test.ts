@@ -1,8 +1,10 @@
 /** Collections between BEGIN and COMMIT, on a simulated cluster. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { FieldExpiry } from '../../../src/executor/fields/expiry.js';
+import { ended } from '../../../src/executor/long/run-failure.js';
 import { scriptTask } from '../../../src/executor/long/task.js';
 import type { Node } from '../../../src/server/node.js';
+import { maxWords } from '../../../src/store/packed-words.js';
 import { RawClient } from '../../server/clients/raw-client.js';
 import { start } from './support.js';
 
@@ -50,6 +52,7 @@ it('the second of two concurrent transactions conflicts only if one of its repli
     ['DEL text', 'LPUSH text x; SADD s m', 'text'],
     ['SET text other', 'APPEND text x', 'text'],
     ['RPUSH q a', 'RENAME q moved', 'q'],
+    ['SADD new m', 'DEL q; COPY new q', 'new'],
     ['HSET p:1 f v', 'KEYS p:; SADD s m', 'p:'],
     ['SET z 1', 'RANGE t u VALUES; SADD s m'],
     ['SET text other', 'RANGE t u VALUES; SADD s m', 't'],
@@ -73,6 +76,25 @@ it('the commit keeps the id and the random pick that the transaction has seen', 
   const [seconds] = JSON.parse((await a('COMMIT', 'TIME'))[1]!);
   expect(await a('XRANGE x - +', 'SORT_RO s')).toEqual([entries, left]);
   expect(Math.abs(Number.parseInt(JSON.parse(entries!)[0][0], 10) / 1_000 - Number(seconds))).toBeLessThan(2);
+});
+
+it('commits that share a round conflict with each other', async () => {
+  const { open } = await start('one round');
+  const clients = Array.from({ length: 10 }, () => open());
+  for (const [n, send] of clients.entries()) await send('BEGIN', 'SCARD s', `SADD s m${n}`);
+  const replies = await Promise.all(clients.map((send) => send('COMMIT')));
+  expect(replies.flat().filter((reply) => reply === 'OK')).toHaveLength(1);
+});
+
+it('a command in the round of a commit does not get the date of that transaction', async () => {
+  const { cluster, open } = await start('dates');
+  const clients = Array.from({ length: 10 }, () => [open(), open()] as const);
+  for (const [send] of clients) await send('BEGIN', 'XADD x * f v');
+  await cluster.sleep(20_000);
+  const [seconds] = JSON.parse((await open()('TIME'))[0]!);
+  const sent = clients.map(([send, other], n) => Promise.all([send('COMMIT'), other(`XADD y${n} * f v`)]));
+  for (const [, [id]] of await Promise.all(sent))
+    expect(Number.parseInt(JSON.parse(id!), 10) / 1_000).toBeGreaterThan(seconds - 2);
 });
 
 it.each(['SET k v', 'SADD s m'])('a field that expires after it was read is a conflict, beside %s', async (write) => {
@@ -102,6 +124,7 @@ it('the fence and the selected database cover the whole transaction', async () =
   await a('BEGIN', 'SET k 2', 'RENAME k renamed', 'RPUSH q 2');
   expect(await a('COMMIT IFVALUE lock me', 'LRANGE q 0 -1', 'GET renamed')).toEqual(['OK', '["2"]', '"2"']);
   expect(await b('EXISTS q renamed')).toEqual(['(integer) 0']);
+  expect((await a('BEGIN', 'SADD s m', 'COMMIT IFVALUE q 2'))[2]).toMatch(/^ERR wrong-type/);
 });
 
 it('a COMMIT with a sequence happens once, or is fenced', async () => {
@@ -191,6 +214,18 @@ describe('a transaction commits wholly or not at all', () => {
     );
     if (!hasConflict) expect(onThread).toHaveBeenCalled();
   });
+
+  it.each([false, true])('when a long listing is checked, which needs a thread; conflict: %s', async (hasConflict) => {
+    const { a, b } = await start('long listing');
+    await b(...numbered(6, (part) => `MSET ${numbered(5_000, (n) => `k${n} v`, 5_000 * part).join(' ')}`));
+    const onThread = vi.spyOn(scriptTask as { run: typeof scriptTask.run }, 'run');
+    onTestFinished(() => onThread.mockRestore());
+    await a('SESSION', 'BEGIN', 'COUNT k', 'SADD s m');
+    if (hasConflict) await b('RENAME k9999 k9999x');
+    const [reply, size] = hasConflict ? [conflictOn('k'), '(integer) 0'] : ['OK', '(integer) 1'];
+    expect(await a('SEQ 1 COMMIT', 'SEQ 1 COMMIT', 'SCARD s')).toEqual([reply, reply, size]);
+    expect(onThread).toHaveBeenCalled();
+  });
 });
 
 describe('limits', () => {
@@ -220,6 +255,18 @@ describe('limits', () => {
       expect.stringMatching(/^ERR too-large transaction of more than 16777216/),
     ]);
     expect(await a('COMMIT', 'LLEN q')).toEqual(['OK', '(integer) 8']);
+  });
+
+  it('refuse a command with very many arguments', async () => {
+    const { a } = await start('arguments');
+    const replies = await a('BEGIN', `SADD s ${numbered(maxWords, String).join(' ')}`, 'SADD s m', 'COMMIT');
+    expect(replies.slice(1)).toEqual([expect.stringMatching(/^ERR too-large .*use less data/), '(integer) 1', 'OK']);
+  });
+
+  it('the error of a replay that is ended on its thread names the transaction', () => {
+    expect(ended('took too long').of({ parts: [], operations: '' }).text).toBe(
+      'ERR the transaction took too long; nothing was done',
+    );
   });
 
   it('count a page once, however often the transaction rewrites it', async () => {
