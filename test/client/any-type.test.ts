@@ -1,7 +1,7 @@
 /** The calls of `connect` on keys of any type, fences on collections, and the warning about JSON. */
 import { expect, it } from 'vitest';
 import type { Space, WriteOptions } from '../../src/client/client.js';
-import { collect, inCluster, tapped } from './coordination/support.js';
+import { collect, inCluster, redis, tapped } from './coordination/support.js';
 
 it('exists, ttl and keys see all types, also in a transaction', () =>
   inCluster(async (cluster) => {
@@ -66,6 +66,14 @@ it('a write on a collection gives the same result with a fence, and does nothing
     const refused = await Promise.allSettled(writes(db.space('late:'), { fence }));
     expect(refused).toMatchObject(plain.map(() => ({ reason: { code: 'lock-lost' } })));
     expect(await db.deletePrefix('late:')).toBe(0);
+  }));
+
+it.each(['get', 'rpush'])('a fenced write is denied to a user without %s', (rule) =>
+  inCluster(async (cluster) => {
+    const fence = await tapped(cluster).db.lock('l');
+    await redis(cluster, `ACL SETUSER app on >secret ~* +@all -${rule}`);
+    const { db } = tapped(cluster, { user: 'app', password: 'secret' });
+    await expect(db.rpush('q', ['job'], { fence })).rejects.toMatchObject({ code: 'denied', definite: true });
   }));
 
 it.each([
