@@ -79,7 +79,7 @@ export function endless<T>(
 ): AsyncIterableIterator<T> {
   let wait: Wait | undefined;
   async function* items(): AsyncGenerator<T> {
-    wait = new Wait(core, { signal }, () => unreachable(core, 'the watch has not begun'));
+    wait = new Wait(core, { signal }, () => unreachable(core, 'the iteration has not begun'));
     try {
       wait.signal.throwIfAborted();
       for await (const item of generate(wait)) {

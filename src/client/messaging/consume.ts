@@ -9,10 +9,10 @@
  */
 import { endless, type Wait } from '../coordination/wait.js';
 import type { Core } from '../core/core.js';
-import { hasCode } from '../core/errors.js';
+import { DistributedError, hasCode } from '../core/errors.js';
 import type { Answer } from '../core/reply.js';
 import { checkInteger, checkNames, checkOptions, checkString } from '../db/arguments.js';
-import type { Scope } from '../db/codecs.js';
+import type { Codec, Scope } from '../db/codecs.js';
 import { whenAvailable } from './waiting.js';
 
 export interface ConsumeOptions {
@@ -50,15 +50,23 @@ export function consume<T, In>(
   if (options.consumer !== undefined) checkString('consumer', options.consumer);
   if (options.claimAfterMs !== undefined) checkInteger('claimAfterMs', options.claimAfterMs, 1);
   return endless(core, options.signal, async function* (wait) {
-    for (const worker = new Worker(core, wait, key, options); ; ) {
-      const [id, flat] = await worker.next();
-      const pairs = Array.from({ length: flat!.length / 2 }, (_, at) => {
-        const field = String(flat![2 * at]);
-        return [field, codec.decode(flat![2 * at + 1]!, `${name}[${id}][${field}]`)] as const;
-      });
-      yield { id: String(id), fields: Object.fromEntries(pairs) };
-    }
+    for (const worker = new Worker(core, wait, key, options); ; )
+      yield decodeEntry(codec, name, options.group, await worker.next());
   });
+}
+
+function decodeEntry<T, In>(codec: Codec<T, In>, name: string, group: string, [id, flat]: Row): StreamEntry<T> {
+  try {
+    const pairs = Array.from({ length: flat!.length / 2 }, (_, at) => {
+      const field = String(flat![2 * at]);
+      return [field, codec.decode(flat![2 * at + 1]!, `${name}[${id}][${field}]`)] as const;
+    });
+    return { id: String(id), fields: Object.fromEntries(pairs) };
+  } catch (error) {
+    const { message, cause } = error as Error;
+    const remedy = `xack(${JSON.stringify(name)}, ${JSON.stringify(group)}, ["${id}"])`;
+    throw new DistributedError('bad-value', `${message}; the entry comes again until you call ${remedy}`, { cause });
+  }
 }
 
 class Worker {
@@ -74,6 +82,7 @@ class Worker {
   #readsPending: boolean;
   #claimCursor = scanStart;
   #claimAt = Number.NEGATIVE_INFINITY;
+  #hasJustClaimed = false;
 
   constructor(core: Core, wait: Wait, key: string, { group, consumer, claimAfterMs = 30_000 }: ConsumeOptions) {
     this.#core = core;
@@ -100,7 +109,7 @@ class Worker {
   async #take(): Promise<Row | undefined> {
     for (;;) {
       try {
-        return (await this.#pending()) ?? (await this.#claim()) ?? (await this.#read('>'));
+        return (await this.#pending()) ?? (await this.#claimedOrNew());
       } catch (error) {
         if (hasCode(error, 'lost', 'session')) this.#readsPending = true;
         else if (hasCode(error, 'failed') && /NOGROUP/.test(error.message)) await this.#createGroup();
@@ -118,16 +127,26 @@ class Worker {
     return undefined;
   }
 
-  /** A claim whose reply is lost is repeated when its entry is idle again. */
-  async #claim(): Promise<Row | undefined> {
-    while (this.#isClaimDue) {
-      const args = [this.#key, this.#group, this.#consumer, `${this.#claimAfterMs}`, this.#claimCursor, 'COUNT', '1'];
-      const [cursor, [row]] = (await this.#write('XAUTOCLAIM', ...args)) as unknown as [Buffer, Row[]];
-      this.#claimCursor = String(cursor);
-      if (this.#claimCursor === scanStart) this.#claimAt = this.#core.now() + this.#claimAfterMs / 2;
-      if (row) return row;
+  /**
+   * Claims and reads of new entries take turns. Otherwise new entries would wait behind a scan of all pending ones, and
+   * for ever behind one that is claimable again each time its handler has failed.
+   */
+  async #claimedOrNew(): Promise<Row | undefined> {
+    for (;;) {
+      const claims = this.#isClaimDue && !this.#hasJustClaimed;
+      this.#hasJustClaimed = claims;
+      const row = await (claims ? this.#claim() : this.#read('>'));
+      if (row || (!claims && this.#claimCursor === scanStart)) return row;
     }
-    return undefined;
+  }
+
+  /** One step of the scan for idle entries. A claim whose reply is lost is repeated when its entry is idle again. */
+  async #claim(): Promise<Row | undefined> {
+    const args = [this.#key, this.#group, this.#consumer, `${this.#claimAfterMs}`, this.#claimCursor, 'COUNT', '1'];
+    const [cursor, [row]] = (await this.#write('XAUTOCLAIM', ...args)) as unknown as [Buffer, Row[]];
+    this.#claimCursor = String(cursor);
+    if (this.#claimCursor === scanStart) this.#claimAt = this.#core.now() + this.#claimAfterMs / 2;
+    return row;
   }
 
   async #read(after: string): Promise<Row | undefined> {

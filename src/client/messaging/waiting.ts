@@ -26,7 +26,9 @@ export interface Attempts<R> {
 const queuesOf = new WeakMap<Core, Map<string, Set<() => void>>>();
 
 /** Resolves with the first result of an attempt. `wait` ends the waiting, but only an attempt can cancel itself. */
-export async function whenAvailable<R>(core: Core, wait: Wait, attempts: Attempts<R>): Promise<R> {
+export async function whenAvailable<R>(core: Core, wait: Wait, given: Attempts<R>): Promise<R> {
+  // The feed names a key as the node stores it, with U+FFFD for a lone surrogate.
+  const attempts = { ...given, key: given.key.toWellFormed() };
   const passOn = await takeTurn(core, wait.signal, JSON.stringify([attempts.key, attempts.queue]));
   try {
     for (let revision: number | undefined; ; ) {

@@ -46,6 +46,16 @@ describe.each(['blpop', 'blmove'] as const)('%s', (call) => {
       expect((await commits()) - before).toBeLessThanOrEqual(2 + 3);
     }));
 
+  it('wakes for a key with a lone surrogate, which the node stores as U+FFFD', () =>
+    inCluster(async (cluster) => {
+      const { db } = tapped(cluster);
+      const [key, options] = ['cut 😀'.slice(0, -1), { timeoutMs: 5_000 }];
+      const waiter = call === 'blpop' ? db.blpop(key, options) : db.blmove(key, 'taken', 'left', 'right', options);
+      await cluster.sleep(500);
+      await db.rpush(key, ['job']);
+      expect(await waiter).toBe('job');
+    }));
+
   it('ends at its deadline, and passes its turn on', () =>
     inCluster(async (cluster) => {
       const client = tapped(cluster);
@@ -165,6 +175,49 @@ describe('consume', () => {
       expect(await db.xack('s', 'g', [ids[1]!])).toBe(1);
       expect(await first('c')).toBe(ids[0]);
       expect(cluster.now - since).toSatisfy((ms: number) => ms >= 4_000 && ms < 6_500);
+    }));
+
+  it('delivers new entries beside one that a slow handler never acknowledges', () =>
+    inCluster(async (cluster) => {
+      const { db } = tapped(cluster);
+      for (const job of ['failing', 'a', 'b']) await db.xadd('s', { job });
+      const jobs: string[] = [];
+      for await (const { id, fields } of db.consume('s', { group: 'g', claimAfterMs: 1_000 })) {
+        if (jobs.push(fields.job!) === 6) break;
+        await (fields.job === 'failing' ? cluster.sleep(1_100) : db.xack('s', 'g', [id]));
+      }
+      expect(jobs).toEqual(['failing', 'failing', 'a', 'failing', 'b', 'failing']);
+    }));
+
+  it('delivers a new entry without a scan of all pending ones, and claims one that comes after many', () =>
+    inCluster(async (cluster) => {
+      const { db, sent } = tapped(cluster);
+      const ids = await Promise.all(times(201, (n) => db.xadd('s', { n: `${n}` })));
+      await db.command('XGROUP', 'CREATE', 's', 'g', '0');
+      await db.command('XREADGROUP', 'GROUP', 'g', 'busy', 'COUNT', 200, 'STREAMS', 's', '>');
+      await db.command('XCLAIM', 's', 'g', 'dead', 0, ids[199]!, 'IDLE', 30_000);
+      const entries = db.consume('s', { group: 'g' });
+      expect([(await entries.next()).value.id, sent('XAUTOCLAIM')]).toEqual([ids[200], 1]);
+      expect([(await entries.next()).value.id, sent('CHANGES')]).toEqual([ids[199], 0]);
+    }));
+
+  it('names an entry that it cannot decode, which stays pending until it is acknowledged', () =>
+    inCluster(async (cluster) => {
+      const { db } = tapped(cluster);
+      const ids = [await db.xadd('s', { n: 'not JSON' }), await db.xadd('s', { n: '1' })];
+      const first = () => db.json.consume('s', { group: 'g', consumer: 'a' }).next();
+      const message = expect.stringContaining(`until you call xack("s", "g", ["${ids[0]}"])`);
+      await expect(first()).rejects.toMatchObject({ code: 'bad-value', message });
+      await expect(first()).rejects.toMatchObject({ code: 'bad-value', message });
+      await db.json.xack('s', 'g', [ids[0]!]);
+      expect((await first()).value).toEqual({ id: ids[1], fields: { n: 1 } });
+    }));
+
+  it('says that it has not begun if it never reaches the cluster', () =>
+    inCluster(async (cluster) => {
+      const { db, host } = tapped(cluster, { timeoutMs: 500 });
+      isolate(cluster, host);
+      await expect(db.consume('s', { group: 'g' }).next()).rejects.toThrow('so the iteration has not begun');
     }));
 
   it('ends with its signal', () =>
