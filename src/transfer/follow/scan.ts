@@ -22,8 +22,11 @@ import { askSource, type Info, infoOf, librariesOf, openSource, sizesIn } from '
 
 const pageKeys = 1_000;
 const maxSetBytes = 32 * 1024 ** 2;
-/** XACK and XREADGROUP have no event, so streams are copied this often, but for at most a tenth of the time. */
-const streamsMs = 10_000;
+/**
+ * How often the importer checks its connections and its ownership. XACK and XREADGROUP have no event, so it then
+ * copies the streams too, but for at most a tenth of the time.
+ */
+const idleMs = 10_000;
 
 /** Names of keys by database, in bounded memory. */
 class KeySet {
@@ -195,18 +198,20 @@ export class Scanner {
     const seconds = Math.ceil((performance.now() - startMs) / 1_000);
     tell(`copied ${counted(this.#scanned, 'key')}, now following; --finish will compare them for about ${seconds} s`);
     this.#scanned = undefined;
-    for (let dueMs = 0; ; await sleep(50)) {
+    for (let [checkMs, streamsDueMs] = [0, 0]; ; await sleep(50)) {
       await copySet(this.#changed);
-      const nowMs = performance.now();
-      if (nowMs < dueMs) continue;
+      if (performance.now() < checkMs) continue;
       // These keep an idle connection open, and show an idle importer that another has taken over.
       await select(redis, 0);
       await this.#copy.commit([]);
       // A replica loads the snapshot of its primary without any event, and keeps its connections.
       if (info.role === 'slave' && hasOtherPrimary(await infoOf(this.#url), this.#copy.position.id))
         throw new CliError('Redis has loaded the data of another primary');
+      const nowMs = performance.now();
+      checkMs = nowMs + idleMs;
+      if (nowMs < streamsDueMs) continue;
       await copySet(this.#streams);
-      dueMs = performance.now() + Math.max(streamsMs, 10 * (performance.now() - nowMs));
+      streamsDueMs = performance.now() + 10 * (performance.now() - nowMs);
     }
   }
 }

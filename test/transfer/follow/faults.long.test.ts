@@ -8,7 +8,7 @@ import { Dice } from '../../store/dice.js';
 import { hangMs, until } from '../../support/cluster.js';
 import { root } from '../../support/sources.js';
 import { differences } from './contents.js';
-import { type Args, Client, Migration, startCluster, startRedis, withEvents } from './servers.js';
+import { type Args, Client, Migration, start, startCluster, startRedis, withEvents } from './servers.js';
 
 interface Bull {
   Queue: new (...args: unknown[]) => { add(...args: unknown[]): Promise<unknown>; close(): Promise<void> };
@@ -47,7 +47,10 @@ function randomCase(dice: Dice, number: number, isKept = true): Args[] {
     ['DEL', key],
   ]);
   const steps = [...dice.many(10, 30, step).flat(), ['SELECT', 0]];
-  return isKept ? [...(family?.fill(dice) ?? []), ...steps, ...moves] : steps;
+  if (isKept) return [...(family?.fill(dice) ?? []), ...steps, ...moves];
+  // After another case's APPEND, Redis still adds to the damaged counter, where a node refuses it and stops the import.
+  const clear = ['DEL', 'a', 'b', 'c', 'text', 'none'];
+  return name === 'hyperloglog' ? [clear, ...steps, clear] : steps;
 }
 
 /** Programs on Redis. `stop` resolves when they write no more. */
@@ -145,6 +148,17 @@ it.each([
   expect(new Set(programs.runs)).toEqual(new Set([1]));
   expect(await redis.info('sync_full')).toBe(mode === 'PSYNC' ? '1' : '0');
   expect(await redis.call('CONFIG', 'GET', '*')).toEqual(settings);
+});
+
+it('an idle importer by scan ends soon after --finish, also after Redis has stalled', async () => {
+  const { redis, migration } = await start(...withEvents);
+  await redis.call('XADD', 'events', '*', 'kind', 'signup');
+  const importer = await migration.follow('--scan');
+  // The streams are next copied within 10 s, so that copy takes 14 s or more, and the one after it waits for minutes.
+  await redis.call('CLIENT', 'PAUSE', 24_000, 'ALL');
+  await redis.call('PING');
+  await migration.finish();
+  expect([(await importer.finish(40_000)).code, importer.stderr]).toEqual([1, expect.stringContaining('taken over')]);
 });
 
 it('many random commands have the same effects here', async () => {
