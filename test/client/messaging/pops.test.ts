@@ -13,6 +13,13 @@ async function killLeader(cluster: SimCluster): Promise<void> {
   await cluster.sleep(500);
 }
 
+/** Resolves when the client's next command of this name has arrived, and before that has committed. */
+async function untilArrived(cluster: SimCluster, { packets }: ReturnType<typeof tapped>, command: string) {
+  for (const node of cluster.nodes) node.slowDisk(50, 50);
+  for (const from = packets.length; !packets.slice(from).join('').includes(command); ) await cluster.sleep(1);
+  await cluster.sleep(20);
+}
+
 describe.each(['blpop', 'blmove'] as const)('%s', (call) => {
   const take = ({ db }: ReturnType<typeof tapped>, options = {}) =>
     call === 'blpop' ? db.blpop('q', options) : db.blmove('q', 'taken', 'left', 'right', options);
@@ -55,6 +62,23 @@ describe.each(['blpop', 'blmove'] as const)('%s', (call) => {
       await db.rpush(key, ['job']);
       expect(await waiter).toBe('job');
     }));
+
+  it('tries again when the nodes no longer have the changes that it has missed', () =>
+    inCluster(
+      async (cluster) => {
+        const [consumer, { db }] = [tapped(cluster), tapped(cluster)];
+        const waiter = track(take(consumer));
+        await cluster.sleep(500);
+        isolate(cluster, consumer.host);
+        await cluster.sleep(40_000);
+        await db.rpush('q', ['job']);
+        for (let n = 0; n < 20; n++) await db.set('other', `${n}`.padEnd(1_000));
+        cluster.world.network.heal();
+        await cluster.until(() => waiter.isSettled);
+        expect(waiter).toEqual({ isSettled: true, value: 'job' });
+      },
+      { options: { changeRingBytes: 4_096 } },
+    ));
 
   it('ends at its deadline, and passes its turn on', () =>
     inCluster(async (cluster) => {
@@ -138,7 +162,42 @@ it('blpop removes an element that it cannot decode, and hands over its bytes', (
     expect(await space.blpop('q')).toEqual({ n: 1 });
   }));
 
+it('blpop hands over the bytes of an element whose removal has an unknown outcome', () =>
+  inCluster(async (cluster) => {
+    const client = tapped(cluster, { timeoutMs: 2_000 });
+    await client.db.rpush('q', ['job']);
+    const pop = track(client.db.blpop('q', { timeoutMs: 2_000 }));
+    await untilArrived(cluster, client, 'COMMIT');
+    isolate(cluster, client.host);
+    await cluster.until(() => pop.isSettled);
+    expect(pop.error).toMatchObject({ definite: false, cause: Buffer.from('job') });
+    expect(await tapped(cluster).db.llen('q')).toBe(0);
+  }));
+
 describe('consume', () => {
+  it('reads an entry again whose reply was lost, without waiting for a claim', () =>
+    inCluster(async (cluster) => {
+      const worker = tapped(cluster);
+      const add = () => worker.db.xadd('s', { pad: '.'.repeat(2_000) });
+      const ids = [await add(), await add(), await add()];
+      const entries = worker.db.consume('s', { group: 'g', claimAfterMs: 600_000 });
+      await entries.next();
+      const next = entries.next();
+      await untilArrived(cluster, worker, 'XREADGROUP');
+      cluster.world.network.partition([worker.host], [cluster.node(1).host]);
+      expect((await next).value.id).toBe(ids[1]);
+    }));
+
+  it('skips a pending entry that was deleted', () =>
+    inCluster(async (cluster) => {
+      const { db } = tapped(cluster);
+      const first = async () => (await db.consume('s', { group: 'g', consumer: 'a' }).next()).value.fields;
+      await db.xadd('s', { n: '1' });
+      await first();
+      await db.xadd('s', { n: '2' }, { maxLength: 1 });
+      expect(await first()).toEqual({ n: '2' });
+    }));
+
   it('yields old and new entries, also after the stream was deleted, and an idle worker only reads', () =>
     inCluster(async (cluster) => {
       const worker = tapped(cluster);

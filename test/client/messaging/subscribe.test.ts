@@ -49,6 +49,16 @@ it('subscriptions of one client share a connection, and each gets the channels o
     ]);
   }));
 
+it.each([false, true])('unsubscribes from a name that no other subscription has (patterns: %s)', (patterns) =>
+  inCluster(async (cluster) => {
+    const { db } = tapped(cluster);
+    const staying = await db.subscribe(['a'], { patterns });
+    await (await db.subscribe(['a', 'b', 'c'], { patterns })).return!();
+    await db.subscribe(['d'], { patterns });
+    expect(await Promise.all(['a', 'b', 'c', 'd'].map((channel) => db.publish(channel, '')))).toEqual([1, 0, 0, 1]);
+    expect((await staying.next()).value).toEqual(message('a', ''));
+  }));
+
 it.each([
   'killed',
   'cut off from the cluster',
