@@ -124,6 +124,11 @@ export function txnAddOperation(slot: u32, code: u32, length: u32, bytes: u32): 
   return <u32>key + length;
 }
 
+/** Never 0, which reports `outOfMemory`: a transaction whose keys and values are all empty has no arena. */
+function valueAddress(txn: Transaction, e: TxnKey): u32 {
+  return max<u32>(txn.arena + e.value, 1);
+}
+
 /** Writes a key for the transaction's later reads; `bytes` < 0 deletes it. Returns the address for the value. */
 export function txnPutKey(slot: u32, length: u32, bytes: i32, type: u32, deadline: f64): u32 {
   const txn = openTxn(conn(slot));
@@ -135,7 +140,7 @@ export function txnPutKey(slot: u32, length: u32, bytes: i32, type: u32, deadlin
   if (bytes < 0) noteDel(txn, i);
   else noteSet(txn, i, bytes, deadline == 0 ? 0 : KEEPS, <u64>deadline);
   e.flags |= waived | IS_REPLAYED | (bytes < 0 ? 0 : type << TYPE_SHIFT);
-  return txn.arena + e.value;
+  return valueAddress(txn, e);
 }
 
 /** As `txnPutKey`, for a page. */
@@ -147,7 +152,7 @@ export function txnPutPage(slot: u32, length: u32, bytes: i32): u32 {
   addBytes(txn, HEAD + pad4(length + max(bytes, 0)), e.flags == 0 ? 0 : HEAD + pad4(length + e.valueBytes));
   e.flags = bytes < 0 ? IS_PAGE | IS_DEL : IS_PAGE;
   e.valueBytes = max(bytes, 0);
-  return txn.arena + e.value;
+  return valueAddress(txn, e);
 }
 
 // ---- COMMIT

@@ -35,6 +35,12 @@ it('a transaction sees its snapshot and its own writes, which others see only af
   expect(await a('LINDEX long 2500', 'COMMIT')).toEqual(['"element-2500"', 'OK']);
 });
 
+it('a transaction may begin by deleting the empty key, which takes none of its memory', async () => {
+  const { a } = await start('empty key');
+  await a('RPUSH "" x', 'BEGIN');
+  expect(await a('LPOP ""', 'LLEN ""', 'COMMIT', 'EXISTS ""')).toEqual(['"x"', '(integer) 0', 'OK', '(integer) 0']);
+});
+
 it('the second of two concurrent transactions conflicts only if one of its replies would change', async () => {
   const { a, b } = await start('conflicts');
   const cases: readonly (readonly [first: string, second: string, conflict?: string])[] = [
