@@ -215,11 +215,11 @@ describe('the CLI on a terminal', () => {
     await terminal.shows('>');
     terminal.type('BEGIN\r');
     await terminal.shows('> BEGIN\nOK\n>');
-    terminal.type('SET a');
-    await until('it is typed', 5_000, () => terminal.screen.includes('> SET a'));
+    terminal.type('INCR a');
+    await until('it is typed', 5_000, () => terminal.screen.includes('> INCR a'));
     first!.kill();
     // The line that the user was typing is still there, below the note.
-    await until('the note', 10_000, () => /\n\(.*\)\n> SET a/s.test(terminal.screen));
+    await until('the note', 10_000, () => /\n\(.*\)\n> INCR a/s.test(terminal.screen));
     expect(terminal.screen.replaceAll('\n', ' ')).toContain(
       `(the connection to ${first!.address} was lost (connection reset); the open transaction was rolled back; connected to ${second!.address})`.slice(
         0,
