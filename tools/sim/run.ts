@@ -219,7 +219,11 @@ class SeedRun {
     // With tiny thresholds, each long element would be a slow long request.
     this.#elements?.start(options.thresholds ? 0 : 0.3);
     // The user of a secure run may not publish.
-    this.#messaging?.start(!options.thresholds, !this.#plan.isSecure);
+    this.#messaging?.start({
+      isLong: !options.thresholds,
+      mayConsume: !options.thresholds,
+      mayPublish: !this.#plan.isSecure,
+    });
     for (const fault of faults) this.#schedule(fault);
     if (upgrade) this.#cluster.world.schedule(upgrade.at, undefined, 'upgrade', () => this.#upgrade(this.#stage.nodes));
     await this.#go(ms);

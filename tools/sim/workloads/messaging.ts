@@ -53,12 +53,17 @@ export class Messaging {
     this.#random = new SeededRandom(`${works.stage.world.seed}/messaging`);
   }
 
-  /** `isLong`: some values are too long for a session to keep in a reply. */
-  start(isLong: boolean, mayPublish: boolean): void {
+  /**
+   * `isLong`: some values are too long for a session to keep in a reply.
+   *
+   * `mayConsume` is false with tiny thresholds. There the writes of all workloads are long requests, whose queue can
+   * take most of the time for settling, and a worker has to pass through it twice for each entry.
+   */
+  start({ isLong, mayConsume, mayPublish }: Readonly<Record<'isLong' | 'mayConsume' | 'mayPublish', boolean>>): void {
     const works = this.#works;
     this.#padding = isLong ? ' '.repeat(1_100) : '';
     works.active++;
-    const all = Promise.all([this.#pops(), this.#consumers(), mayPublish && this.#subscription()]);
+    const all = Promise.all([this.#pops(), mayConsume && this.#consumers(), mayPublish && this.#subscription()]);
     all.then(() => works.active--, works.stage.fail);
   }
 
