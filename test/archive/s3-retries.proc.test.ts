@@ -1,4 +1,7 @@
-/** How long the storage on S3 repeats a request, and how it gets new keys. Pauses advance a simulated clock. */
+/**
+ * How long the storage on S3 repeats a request, and how it gets new keys. Pauses advance a simulated clock. That mock
+ * needs a process of its own, because unit tests share their modules.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
