@@ -1,5 +1,6 @@
 /** A client of a simulated cluster: one connection that uses the line protocol, or RESP. */
 import type { Env, Socket } from '../env/env.js';
+import { Fifo } from '../format/fifo.js';
 import { Failure, type RespValue, respRequest, respValue } from '../protocol/resp-client.js';
 
 type Answered = (reply: string | undefined) => void;
@@ -23,7 +24,7 @@ export class SimClient {
   readonly #env: Env;
   readonly #play: Play;
   readonly #socket: Socket;
-  readonly #waiting: { readonly answered: Answered; readonly deadline: number }[] = [];
+  readonly #waiting = new Fifo<{ readonly answered: Answered; readonly deadline: number }>();
   readonly #protocol: Protocol;
   #rest = '';
   #watching = false;
@@ -69,7 +70,7 @@ export class SimClient {
 
   #lost(): void {
     this.closed = true;
-    for (const { answered } of this.#waiting.splice(0)) answered(undefined);
+    for (const { answered } of this.#waiting.takeAll()) answered(undefined);
   }
 
   /**
@@ -78,13 +79,13 @@ export class SimClient {
    */
   #watch(): void {
     if (this.#watching || this.closed) return;
-    const first = this.#waiting[0];
+    const first = this.#waiting.first;
     if (first === undefined) return;
     this.#watching = true;
     const { clock, timers } = this.#env;
     timers.after(Math.max(0, first.deadline - clock.monotonic()), () => {
       this.#watching = false;
-      const oldest = this.#waiting[0];
+      const oldest = this.#waiting.first;
       if (oldest !== undefined && oldest.deadline <= clock.monotonic()) this.close();
       else this.#watch();
     });

@@ -11,6 +11,7 @@
  * window fills up, and then the sender's `queued` grows. Connections can also break at random (`resetChance`).
  */
 import { ListenError, type Listener, type Network, type Socket } from '../env/env.js';
+import { Fifo } from '../format/fifo.js';
 import { NetworkError, SimSocket } from './socket.js';
 import type { SimHost, World } from './world.js';
 
@@ -60,7 +61,7 @@ export class Pipe {
   readonly from: SimHost;
   readonly to: SimHost;
   readonly #network: SimNetwork;
-  readonly #packets: { readonly arrive: () => void; readonly bytes: number }[] = [];
+  readonly #packets = new Fifo<{ readonly arrive: () => void; readonly bytes: number }>();
   readonly #what: string;
   readonly #arriveNow = (): void => this.#arrive();
   #lastArrival = 0;
@@ -96,7 +97,7 @@ export class Pipe {
 
   #arrive(): void {
     // Each event delivers the first packet in the pipe, not the one that scheduled it. That keeps them in order.
-    const isCut = this.#network.isCut(this.from, this.to, this.#packets[0]!.bytes);
+    const isCut = this.#network.isCut(this.from, this.to, this.#packets.first!.bytes);
     if (isCut || !this.to.reachable) {
       if (isCut) this.#network.world.strike('cut');
       this.#waiting++;

@@ -10,6 +10,7 @@
  * the queue schedules the next pump itself.
  */
 import type { Socket } from '../env/env.js';
+import { Fifo } from '../format/fifo.js';
 import type { Crc32c } from '../log/types.js';
 import { firstOffset, packMessage, pieceOf, rawBytes } from './codec.js';
 import { FrameFlag, FrameKind, FrameWriter, MAX_BODY_BYTES } from './frame.js';
@@ -34,44 +35,30 @@ const MESSAGE_BYTES = 64;
 const WHOLE = FrameFlag.first | FrameFlag.last;
 const NO_CONTROL = Object.assign(new Uint8Array(0), { start: 0, end: 0 });
 
-/** A first-in, first-out queue: a ring buffer that grows when it is full, and keeps its memory when it is empty. */
-class Fifo<T> {
-  #items: (T | undefined)[] = new Array(16).fill(undefined);
-  #first = 0;
-  #count = 0;
+/** The waiting messages of one class, and their total size. */
+class MessageClass {
+  readonly #messages = new Fifo<PeerMessage>();
   bytes = 0;
 
-  get head(): T | undefined {
-    return this.#items[this.#first];
+  get head(): PeerMessage | undefined {
+    return this.#messages.first;
   }
 
-  push(item: T, bytes: number): void {
-    if (this.#count === this.#items.length) this.#grow();
-    this.#items[(this.#first + this.#count) & (this.#items.length - 1)] = item;
-    this.#count++;
-    this.bytes += bytes;
+  push(message: PeerMessage): void {
+    this.#messages.push(message);
+    this.bytes += sizeOf(message);
   }
 
-  shift(bytes: number): void {
-    this.#items[this.#first] = undefined;
-    this.#first = (this.#first + 1) & (this.#items.length - 1);
-    this.#count--;
-    this.bytes -= bytes;
-  }
-
-  #grow(): void {
-    const { length } = this.#items;
-    const inOrder = [...this.#items.slice(this.#first), ...this.#items.slice(0, this.#first)];
-    this.#items = inOrder.concat(new Array(length).fill(undefined));
-    this.#first = 0;
+  shift(): void {
+    this.bytes -= sizeOf(this.#messages.shift()!);
   }
 }
 
 export class SendQueue {
   readonly #writer: FrameWriter;
   readonly #socket: Socket;
-  readonly #urgent = new Fifo<PeerMessage>();
-  readonly #bulk = new Fifo<PeerMessage>();
+  readonly #urgent = new MessageClass();
+  readonly #bulk = new MessageClass();
   /** Progress of the first bulk message. The next byte to send is at `#offset` in its piece `#piece`. */
   #bulkStarted = false;
   #total = 0;
@@ -108,7 +95,7 @@ export class SendQueue {
     const bulk = BULK.has(message.type);
     const fifo = bulk ? this.#bulk : this.#urgent;
     if (fifo.bytes >= (bulk ? MAX_BULK_BYTES : MAX_URGENT_BYTES)) return false;
-    fifo.push(message, sizeOf(message));
+    fifo.push(message);
     return true;
   }
 
@@ -143,7 +130,7 @@ export class SendQueue {
     if (message === undefined) return this.#stepBulk();
     const control = packMessage(message);
     this.#writer.frame(FrameKind[message.type], WHOLE, 0, 0, control, control.start, control.end);
-    this.#urgent.shift(sizeOf(message));
+    this.#urgent.shift();
     return true;
   }
 
@@ -161,7 +148,7 @@ export class SendQueue {
     this.#writePieces(message, length);
     if (last) {
       this.#bulkStarted = false;
-      this.#bulk.shift(sizeOf(message));
+      this.#bulk.shift();
     }
     return true;
   }

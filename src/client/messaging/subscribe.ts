@@ -1,4 +1,6 @@
 /** `subscribe`: the messages of some channels, as an iterator with a bounded buffer. */
+
+import { Fifo } from '../../format/fifo.js';
 import { maxTimerMs, unreachable, Wait } from '../coordination/wait.js';
 import { onAbort } from '../core/abort.js';
 import type { CallOptions, Core } from '../core/core.js';
@@ -36,8 +38,7 @@ class Inbox implements Listener {
   isConfirmed = false;
   readonly #core: Core;
   readonly #wait: Wait;
-  #items: (Buffered | undefined)[] = [];
-  #first = 0;
+  readonly #items = new Fifo<Buffered>();
   #bytes = 0;
   #wake = (): void => {};
 
@@ -64,7 +65,7 @@ class Inbox implements Listener {
   }
 
   gap(): void {
-    if (this.#items.at(-1) !== reset) this.#push(reset);
+    if (this.#items.last !== reset) this.#push(reset);
   }
 
   message(channel: string, bytes: Buffer): void {
@@ -87,8 +88,8 @@ class Inbox implements Listener {
   }
 
   #clear(): void {
-    this.#items = [];
-    this.#first = this.#bytes = 0;
+    this.#items.clear();
+    this.#bytes = 0;
   }
 
   /** Keeps the process alive while it waits. Throws once the subscription has ended. */
@@ -101,13 +102,11 @@ class Inbox implements Listener {
   }
 
   async take(): Promise<Buffered> {
-    await this.until(() => this.#first < this.#items.length);
+    await this.until(() => this.#items.length > 0);
     // The buffer may have been dropped since the wait ended.
-    const item = this.#items[this.#first];
+    const item = this.#items.shift();
     if (!item) return this.take();
-    this.#items[this.#first++] = undefined;
     this.#bytes -= sizeOf(item);
-    if (2 * this.#first >= this.#items.length) [this.#items, this.#first] = [this.#items.slice(this.#first), 0];
     return item;
   }
 }

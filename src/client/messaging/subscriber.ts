@@ -8,6 +8,8 @@
  * again. That is a new connection, or a change in the links or members that its node has, because messages that wait
  * for a link are lost with the node that has published them.
  */
+
+import { Fifo } from '../../format/fifo.js';
 import { Failure } from '../../protocol/resp-client.js';
 import { type Address, formatAddress } from '../address.js';
 import type { Channel, Core } from '../core/core.js';
@@ -52,7 +54,7 @@ export class Subscriber {
   /** Those whose subscription the present connection has confirmed. */
   readonly #confirmed = new Set<Listener>();
   #wire: Wire | undefined;
-  #requests: Request[] = [];
+  readonly #requests = new Fifo<Request>();
   #silentPolls = 0;
   /** Aborts when the last listener leaves. Undefined: nothing runs. */
   #use: AbortController | undefined;
@@ -172,7 +174,7 @@ export class Subscriber {
   #receive(frame: Frame): void {
     const kind = Array.isArray(frame) ? String(frame[0]) : undefined;
     if (kind === 'message' || kind === 'pmessage') return void this.#deliver(frame as readonly Buffer[]);
-    const [request] = this.#requests;
+    const request = this.#requests.first;
     if (!request) return;
     const isRefused = frame instanceof Failure;
     if (!isRefused && --request.replies > 0) return;
@@ -191,7 +193,7 @@ export class Subscriber {
   #disconnect(): void {
     this.#wire?.close();
     this.#wire = undefined;
-    this.#requests = [];
+    this.#requests.clear();
     this.#confirmed.clear();
     this.#wake();
   }

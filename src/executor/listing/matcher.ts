@@ -7,6 +7,7 @@
 import { type Glob, globOf, type Meter } from '../../commands/listing/glob.js';
 import { Failure } from '../../commands/replies/reply.js';
 import type { Timers } from '../../env/env.js';
+import { Fifo } from '../../format/fifo.js';
 
 /** Some milliseconds. */
 const workPerIteration = 2_000_000;
@@ -26,7 +27,7 @@ export class Matcher implements Meter {
   readonly #timers: Pick<Timers, 'defer'>;
   #work = 0;
   /** Unfinished jobs. Each works until the budget is spent, and returns whether it is done. */
-  readonly #jobs: (() => boolean)[] = [];
+  readonly #jobs = new Fifo<() => boolean>();
 
   constructor(timers: Pick<Timers, 'defer'>) {
     this.#timers = timers;

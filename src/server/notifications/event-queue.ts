@@ -1,6 +1,7 @@
 /** Deliveries of events, in order and in slices, so that a large commit holds up no heartbeat. */
 
 import type { Count } from '../../executor/listing/matcher.js';
+import { Fifo } from '../../format/fifo.js';
 import type { Replica } from '../../replica/replica.js';
 
 /** Messages and their subscribers in one slice: some milliseconds. */
@@ -13,7 +14,7 @@ export class EventQueue {
   /** What the waiting deliveries hold. */
   bytes = 0;
   readonly #replica: Replica;
-  #jobs: Job[] = [];
+  readonly #jobs = new Fifo<Job>();
   #isPaused = false;
 
   constructor(replica: Replica) {
@@ -33,13 +34,13 @@ export class EventQueue {
   }
 
   dropDeliveries(): void {
-    this.#jobs = this.#jobs.filter((job) => 'reached' in job);
+    for (const job of this.#jobs.takeAll()) if ('reached' in job) this.#jobs.push(job);
     this.bytes = 0;
   }
 
   #proceed(): void {
     for (let work = 0; !this.#isPaused && this.#jobs.length > 0; ) {
-      const count = this.#step(this.#jobs[0]!);
+      const count = this.#step(this.#jobs.first!);
       // Costly patterns are matched in slices of their own.
       if (count instanceof Promise) void count.then(this.#resume);
       else {
