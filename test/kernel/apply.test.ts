@@ -2,9 +2,9 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { HEADER_BYTES } from '../../src/format/format.js';
 import type { Effect } from '../../src/store/rounds.js';
-import { head, withReply } from '../../src/store/session-record.js';
 import { configPayload, u64 } from '../store/payloads.js';
 import { put, retime, roundOf } from '../store/rounds.js';
+import { head, withReply } from '../store/session-model.js';
 import { type StepFields, step } from '../store/steps.js';
 import {
   builds,

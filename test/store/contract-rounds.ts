@@ -5,12 +5,13 @@ import { messages } from '../../src/protocol/commands.js';
 import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
 import { pageKey, trashEndKey, trashId } from '../../src/store/collections.js';
 import { type Effect, EffectCode, firstRevision } from '../../src/store/rounds.js';
-import { Outcome, repliedTo, sessionKey, withAnswer, withReply } from '../../src/store/session-record.js';
+import { Outcome, sessionKey } from '../../src/store/session-record.js';
 import { EntryType, MAX_RECORD_BYTES, StoreEvent } from '../../src/store/store.js';
 import type { MakeHarness } from './contract.js';
 import type { Harness } from './harness.js';
 import { join, operation, u32, u64 } from './payloads.js';
 import { chainOf, foreign, play, put, remove, retime, roundOf, withRounds } from './rounds.js';
+import { repliedTo, withAnswer, withReply } from './session-model.js';
 import { load, take } from './snapshots.js';
 
 const names = new Map<number, string>(Object.entries(StoreEvent).map(([name, kind]) => [kind, name]));

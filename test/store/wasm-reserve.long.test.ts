@@ -3,7 +3,6 @@
  * nothing, gives the same bytes, and clients notice nothing. Without moving, each of these runs out of memory.
  */
 import { describe, expect, test } from 'vitest';
-import { withReply } from '../../src/store/session-record.js';
 import { EntryType } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
@@ -13,6 +12,7 @@ import { Pair } from './pair.js';
 import { commit, configPayload, dataPayload, join, peer, seq, session, set, u64 } from './payloads.js';
 import { RandomSteps } from './random-steps.js';
 import { play, withRounds } from './rounds.js';
+import { withReply } from './session-model.js';
 import type { Taken } from './snapshots.js';
 import { list } from './steps.js';
 

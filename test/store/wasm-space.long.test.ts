@@ -8,13 +8,13 @@ import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
 import { respRequest } from '../../src/protocol/resp-client.js';
 import { PinnedReader } from '../../src/store/pinned.js';
 import type { Effect } from '../../src/store/rounds.js';
-import { withReply } from '../../src/store/session-record.js';
 import { EntryType, type Store } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { commit, dataPayload, del, join, joinAll, peer, persist, session, set, setFor } from './payloads.js';
 import { chainOf, head, play, put, remove, roundOf, withRounds } from './rounds.js';
+import { withReply } from './session-model.js';
 import { load, take } from './snapshots.js';
 import { atomicOf, list, step } from './steps.js';
 

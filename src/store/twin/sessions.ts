@@ -8,17 +8,17 @@ import {
   head,
   i64,
   type Kept,
-  keptBytes,
   Outcome,
   Plain,
+  parseSession,
   plain,
   QUOTED_KEY_BYTES,
   repliedTo,
+  type SessionRecord,
   sessionKey,
   sessionSize,
   u64,
   WRITTEN_DATA,
-  withAnswer,
 } from '../session-record.js';
 import type { Sequenced } from '../store.js';
 import type { Texts } from '../texts.js';
@@ -42,8 +42,8 @@ export class Sessions {
   private readonly system: SystemRecords;
   private readonly users: Table;
   private readonly texts: Texts;
-  /** The command that was judged last. */
-  private current: Sequenced | undefined;
+  /** The command that was judged last, and its session's record. */
+  private current: { readonly command: Sequenced; readonly record: SessionRecord } | undefined;
 
   constructor(system: SystemRecords, users: Table, texts: Texts) {
     this.system = system;
@@ -92,12 +92,12 @@ export class Sessions {
    * lowest sequence still unanswered; 0: not stated.
    */
   judge(number: number, sequence: number, from: number, maxData: number, isOrdered: boolean): Verdict {
-    const value = this.value(number);
+    const record = parseSession(this.value(number));
     const command = { session: number, sequence, lowest: from, ordered: isOrdered };
-    const reply = repliedTo(value, command, this.texts);
+    const reply = repliedTo(record, command, this.texts);
     if (reply !== undefined) return { reply };
-    this.current = command;
-    return { growth: sessionSize(keptBytes(value!, from, maxData)) - sessionSize(value!.length) };
+    this.current = { command, record: record! };
+    return { growth: sessionSize(record!.bytesWith(command, maxData)) - sessionSize(record!.bytes) };
   }
 
   /**
@@ -105,9 +105,9 @@ export class Sessions {
    * is the conflicting key, if there is one.
    */
   note(reply: string, key: string | undefined): void {
-    const command = this.current!;
-    const value = withAnswer(this.value(command.session)!, command, this.outcomeOf(reply, key));
-    this.write(sessionKey(command.session), value);
+    const { command, record } = this.current!;
+    record.add(command, this.outcomeOf(reply, key));
+    this.write(sessionKey(command.session), record.encode());
   }
 
   private outcomeOf(reply: string, key: string | undefined): Kept {
