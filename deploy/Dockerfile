@@ -7,7 +7,7 @@ COPY scripts scripts
 COPY assembly assembly
 COPY src src
 # Nothing can be installed in a container later, so the image gets the optional packages, as the lock file has them.
-RUN node scripts/prepare.mjs --page && node scripts/prepare.mjs --runtime \
+RUN node scripts/prepare.mjs --page && node scripts/prepare.mjs --runtime && node scripts/build.mjs bundle \
   && npm pkg delete devDependencies peerDependencies peerDependenciesMeta \
   && npm pkg set 'dependencies.age-encryption=*' 'dependencies.@aws-sdk/credential-provider-node=*' \
   && npm ci --omit=dev --ignore-scripts --no-audit --no-fund

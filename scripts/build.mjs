@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 /**
  * `node scripts/build.mjs [build ...]` runs the named builds (scripts/stamp.mjs lists them), by default all: TypeScript
- * by tsc and the web page by Vite into dist/, and tools by tsc and kernels by asc (scripts/build-kernel.mjs) into
- * build/, all at once.
+ * by tsc, and its bundle and the web page by Vite, into dist/; tools by tsc and kernels by asc
+ * (scripts/build-kernel.mjs) into build/; all at once.
  *
  * It fails if one fails or makes no output, because asc can fail without a message. It overwrites outputs in place,
  * so that a program that starts meanwhile finds them, and removes outputs without a source at the end.
@@ -13,6 +13,7 @@ import { join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import {
   allBuilds,
+  bundleEntryFiles,
   clearStamp,
   copiedFiles,
   distBuilds,
@@ -76,6 +77,8 @@ function rewrite(path, edit) {
 }
 
 async function compileProgram() {
+  // An outdated bundle must never start. Its chunks stay until it is rebuilt, for running processes.
+  for (const path of bundleEntryFiles) rmSync(join(root, path), { force: true });
   await tsc('.');
   for (const name of modulesOf(root))
     rewrite(`dist/${name}.js`, (code, dist) =>
@@ -132,9 +135,10 @@ async function make(what, builds, compile) {
 const names = process.argv.length > 2 ? process.argv.slice(2) : allBuilds(root);
 const unknown = names.find((name) => !allBuilds(root).includes(name));
 if (unknown !== undefined) fail(`there is no build '${unknown}', only ${allBuilds(root).join(', ')}`);
-if (names.includes('commonjs') && !names.includes('program') && !isBuilt(root, 'program')) names.push('program');
+const needsProgram = names.includes('commonjs') || names.includes('bundle');
+if (needsProgram && !names.includes('program') && !isBuilt(root, 'program')) names.push('program');
 
-const typeScript = names.filter((name) => ['program', 'commonjs', 'tools'].includes(name));
+const typeScript = names.filter((name) => ['program', 'commonjs', 'bundle', 'tools'].includes(name));
 const page = names.filter((name) => name === 'page');
 const kernels = names.filter((name) => !typeScript.includes(name) && !page.includes(name));
 await Promise.all([
@@ -144,6 +148,7 @@ await Promise.all([
     copyPackages();
     if (names.includes('program')) await compileProgram();
     if (names.includes('commonjs')) await compileCommonJs();
+    if (names.includes('bundle')) await run('the bundle', 'scripts/build-bundle.mjs');
     if (names.includes('tools')) await compileTools();
     removeOrphans('dist', distBuilds);
   }),

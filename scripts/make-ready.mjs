@@ -41,11 +41,17 @@ function showProgress(text) {
   }
 }
 
-const titles = { program: 'the program', commonjs: 'CommonJS', page: 'the web page', release: 'the kernel' };
+const titles = {
+  program: 'the program',
+  commonjs: 'CommonJS',
+  bundle: 'the bundle',
+  page: 'the web page',
+  release: 'the kernel',
+};
 
 const [flag] = process.argv.slice(2);
 // A program may have installed this clone by its path, and an old library does not work with a new kernel.
-const library = existsSync(join(root, 'dist', 'cjs')) ? ['commonjs'] : [];
+const library = existsSync(join(root, 'dist', 'cjs')) ? ['commonjs', 'bundle'] : [];
 const buildsByFlag = {
   '--runtime': [...runtimeBuilds, ...library],
   '--tools': [...runtimeBuilds, 'tools'],
@@ -53,7 +59,8 @@ const buildsByFlag = {
   '--package': packageBuilds,
 };
 const wanted = buildsByFlag[flag] ?? allBuilds(root);
-const needed = buildsByFlag[flag] && (wanted.includes('page') ? compilersWithPage : compilers);
+const needsVite = wanted.includes('page') || wanted.includes('bundle');
+const needed = buildsByFlag[flag] && (needsVite ? compilersWithPage : compilers);
 const stale = () => wanted.filter((build) => !isBuilt(root, build));
 
 if (wasJustInstalled() && !isInstalled(root, needed)) {
@@ -66,6 +73,8 @@ if (wasJustInstalled() && !isInstalled(root, needed)) {
       install(root, needed);
     }
     const builds = stale();
+    // Compiling the program invalidates the bundle, even if no source has changed.
+    if (builds.includes('program') && wanted.includes('bundle') && !builds.includes('bundle')) builds.push('bundle');
     if (builds.length === 0) return;
     showProgress(`building ${builds.map((build) => titles[build] ?? build).join(', ')}; this happens once`);
     run('building', process.execPath, [join(root, 'scripts', 'build.mjs'), ...builds]);

@@ -13,25 +13,9 @@
  * - Results go to standard output, everything else to standard error.
  * - An error is one line, never a stack trace.
  * - The exit code is 0 for success, 1 for an error and 2 for wrong usage. verbs/ has other codes for errors.
- * - `main` ends the process when the command is done, even if a timer or socket is still open.
+ * - start.ts ends the process when the command is done, even if a timer or socket is still open.
  */
 import '../../scripts/node-version.mjs';
 
-/**
- * Loads the program with `import()`, so that node-version.mjs can first report a version of Node.js that is too old to
- * load it.
- */
-async function main(): Promise<void> {
-  const { isolateOutputs } = await import('./outputs.js');
-  isolateOutputs(process.argv[2] === 'lock');
-  const { run } = await import('./program.js');
-  const { noteCall } = await import('../terminal/call.js');
-  const { watchOutputs, withOutput } = await import('../terminal/report.js');
-  const { ignoreHangup } = await import('../terminal/signals.js');
-  noteCall();
-  watchOutputs();
-  ignoreHangup();
-  process.exit(await withOutput(await run(process.argv)));
-}
-
-void main();
+// With `import()`, node-version.mjs can first report a version of Node.js that is too old to load the program.
+void import('../env/package-files.js').then(({ entryPoint }) => import(entryPoint('cli/start').href));

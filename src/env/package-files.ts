@@ -11,3 +11,13 @@ export function packageFile(path: string): URL {
     `cannot find ${path} of the package 'distributed', which does not run from a bundle: keep it external (esbuild: --external:distributed), and install it beside the bundle`,
   );
 }
+
+/**
+ * The first module of a process or thread: from dist/bundle/, which loads faster, if the build has made that. The
+ * first `npm start` in a clone does not, because it installs no bundler.
+ */
+export function entryPoint(name: 'cli/start' | 'test-server/thread'): URL {
+  const module = packageFile(`dist/${name}.js`);
+  const bundled = new URL(`../bundle/${name.replace('/', '-')}.js`, module);
+  return existsSync(bundled) ? bundled : module;
+}

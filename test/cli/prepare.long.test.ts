@@ -44,6 +44,13 @@ mkdirSync('dist/ui/page', { recursive: true });
 for (const name of ['index.html', 'page.js', 'page.css', 'licenses.md']) writeFileSync('dist/ui/page/' + name, 'made');
 `;
 
+const bundleBuild = `
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { bundleEntryFiles } from './stamp.mjs';
+mkdirSync('dist/bundle', { recursive: true });
+for (const path of bundleEntryFiles) writeFileSync(path, 'made');
+`;
+
 const mainFile = `
 declare const console: { log(value: unknown): void };
 export const answer: number = 42;
@@ -68,6 +75,7 @@ function project(): string {
   writeFileSync(join(folder, 'asconfig.json'), JSON.stringify({ targets }));
   writeFileSync(join(folder, 'scripts/build-kernel.mjs'), kernelBuild);
   writeFileSync(join(folder, 'scripts/build-page.mjs'), pageBuild);
+  writeFileSync(join(folder, 'scripts/build-bundle.mjs'), bundleBuild);
   writeFileSync(join(folder, 'src/cli/main.ts'), mainFile);
   writeFileSync(join(folder, 'tools/tool.ts'), "export { answer } from '../src/cli/main.js';\n");
   writeFileSync(join(folder, 'assembly/index.ts'), '// nothing\n');
@@ -177,6 +185,20 @@ describe('prepare', () => {
     appendFileSync(join(folder, 'src/cli/main.ts'), '// changed again\n');
     await prepare(folder, '--runtime');
     expect(await prepare(folder, '--package')).toMatchObject({ code: 0, text: '' });
+  });
+
+  it('never leaves an outdated bundle for the program to start', async () => {
+    const folder = project();
+    const hasBundle = () => existsSync(join(folder, 'dist/bundle/cli-start.js'));
+    await prepare(folder, '--package');
+    expect(hasBundle()).toBe(true);
+    appendFileSync(join(folder, 'src/cli/main.ts'), '// changed\n');
+    await prepare(folder, '--tools');
+    expect(hasBundle()).toBe(false);
+    await prepare(folder, '--package');
+    rmSync(join(folder, 'dist/cli/main.js'));
+    await prepare(folder, '--package');
+    expect(hasBundle()).toBe(true);
   });
 
   it('builds the tools only on request, outside dist/, and on the modules of dist/', async () => {

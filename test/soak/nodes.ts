@@ -2,7 +2,7 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ClusterOptions, type NodePlace, until } from '../support/cluster.js';
+import { type ClusterOptions, type NodePlace, unbundledProgram, until } from '../support/cluster.js';
 import { MIB, patienceMs, type Task } from './task.js';
 
 const memoryMiB = 512;
@@ -14,6 +14,7 @@ export const limitsMiB = [80, 56] as const;
 export const eventClasses = 'Exs';
 export const clusterOptions = (restPorts: readonly number[]): ClusterOptions => ({
   idle: true,
+  program: process.env.SOAK_SPILL ? unbundledProgram : undefined,
   nodeArgs: ['--import', container, ...(process.env.SOAK_SPILL ? ['--import', spilling] : [])],
   args: (id) => [
     ...['--log-format', 'json', '--memory-limit', `${limitsMiB[0]}MiB`, '--cache', 'cache/'],

@@ -1,4 +1,4 @@
-/** With `node --import`: the node spills every value, whatever its memory limit is. */
+/** With `node --import` and the unbundled program: the node spills every value, whatever its memory limit is. */
 import { defaultNodeOptions } from '../../dist/replica/options.js';
 import { WasmStore } from '../../dist/store/wasm-store.js';
 

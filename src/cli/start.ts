@@ -1,0 +1,17 @@
+/** Runs the command line and ends the process. main.ts loads this module, or its copy in the bundle. */
+import { isolateOutputs } from './outputs.js';
+
+async function start(): Promise<void> {
+  // The rest loads afterwards, because a module may use the standard outputs while it loads.
+  isolateOutputs(process.argv[2] === 'lock');
+  const { run } = await import('./program.js');
+  const { noteCall } = await import('../terminal/call.js');
+  const { watchOutputs, withOutput } = await import('../terminal/report.js');
+  const { ignoreHangup } = await import('../terminal/signals.js');
+  noteCall();
+  watchOutputs();
+  ignoreHangup();
+  process.exit(await withOutput(await run(process.argv)));
+}
+
+void start();
