@@ -105,11 +105,12 @@ function rowOf(name: string, words: readonly Word[]): Command {
 }
 
 /** Throws a TypeError for a command that would block the pipeline. */
-function routeOf({ row, words }: Request): 'read' | 'write' | 'sendOnce' {
+function routeOf({ row, words }: Request): 'read' | 'write' | 'publish' | 'sendOnce' {
   const { name } = row;
   const alternative = nonBlockingForm(name, words);
   if (alternative)
     throw new TypeError(`${name} would block later calls; use db.blpop, db.blmove, db.consume, or ${alternative}`);
+  if (name === 'PUBLISH' || name === 'SPUBLISH') return 'publish';
   if (row.class !== CommandClass.write || repeatable.test(headOf(words))) return 'read';
   return row.takesSequence ? 'write' : 'sendOnce';
 }

@@ -3,12 +3,15 @@
  *
  * - `blpop` and `blmove` deliver no element twice, and lose none unless a rejection says so;
  * - each entry of a stream has its effect exactly once, although `consume` may deliver it several times;
- * - a subscriber gets no message twice, and misses none without a later `reset`.
+ * - a subscriber gets no message twice, and misses none without a later `reset`;
+ * - no message overtakes an earlier write of its client, or an earlier message through the same node.
  */
 import { hasCode } from '../../../src/client/core/errors.js';
 import type { Db } from '../../../src/client/db/db.js';
+import type { SimNode } from '../../../src/sim/cluster.js';
 import { SeededRandom } from '../../../src/sim/random.js';
 import { Violation } from '../check/violation.js';
+import { Publisher } from './publisher.js';
 import type { Works } from './worker.js';
 
 const [waiting, moved, stream, effects] = [
@@ -77,23 +80,28 @@ export class Messaging {
     );
   }
 
-  /** Runs work with a client of its own, which begins with a random node. */
-  async #withDb<R>(work: (db: Db) => Promise<R>, options = {}): Promise<R> {
-    const { cluster, nodes } = this.#works.stage;
+  /** The nodes for a new client, beginning with a random one. */
+  #nodes(): SimNode[] {
+    const { nodes } = this.#works.stage;
     const first = this.#random.pick(nodes);
-    const db = cluster.db({ nodes: [first, ...nodes.filter((node) => node !== first)], ...options });
+    return [first, ...nodes.filter((node) => node !== first)];
+  }
+
+  /** Runs work with a client of its own. */
+  async #withDb<R>(work: (db: Db) => Promise<R>, options = {}): Promise<R> {
+    const db = this.#works.stage.cluster.db({ nodes: this.#nodes(), ...options });
     const result = await work(db);
     await db.close();
     return result;
   }
 
-  /** Sends numbered values until the run is over. Resolves with those that were acknowledged, and their start times. */
-  #produce(send: (db: Db, value: string) => Promise<unknown>): Promise<Map<string, number>> {
+  /** Sends numbered values until the run is over. Resolves with those that were acknowledged. */
+  #produce(send: (db: Db, value: string) => Promise<unknown>): Promise<string[]> {
     return this.#withDb(async (db) => {
-      const acknowledged = new Map<string, number>();
+      const acknowledged: string[] = [];
       for (let n = 0; !this.#works.over; await this.#sleep()) {
-        const [value, since] = [`${n++}${this.#random.chance(0.3) ? this.#padding : ''}`, this.#works.stage.world.now];
-        await send(db, value).then(() => acknowledged.set(value, since), tolerate);
+        const value = `${n++}${this.#random.chance(0.3) ? this.#padding : ''}`;
+        await send(db, value).then(() => acknowledged.push(value), tolerate);
       }
       return acknowledged;
     });
@@ -133,8 +141,7 @@ export class Messaging {
     requireDistinct('blocking pops', 'the element', [...popped, ...left, ...arrived]);
     requireDistinct('blocking pops', 'the moved element', movedByCalls);
     const accounted = new Set([...popped, ...left, ...arrived, ...mayBeRemoved]);
-    const lost =
-      [...pushed.keys()].find((one) => !accounted.has(one)) ?? movedByCalls.find((one) => !arrived.includes(one));
+    const lost = pushed.find((one) => !accounted.has(one)) ?? movedByCalls.find((one) => !arrived.includes(one));
     if (lost !== undefined) throw new Violation('blocking pops', `the element ${lost.trim()} is lost`);
     this.counts['elements of blpop'] = popped.length;
     this.counts['elements of blmove'] = movedByCalls.length;
@@ -150,7 +157,7 @@ export class Messaging {
         const done = await db.lrange(effects);
         requireDistinct('consume', 'the effect of the entry', done);
         this.counts['entries consumed'] = done.length;
-        const missing = [...added.keys()].find((value) => !done.includes(value.trim()));
+        const missing = added.find((value) => !done.includes(value.trim()));
         return missing && `the entry ${missing.trim()} has had no effect`;
       });
     await this.#withDb(check, patient);
@@ -176,22 +183,34 @@ export class Messaging {
 
   #subscription(): Promise<void> {
     return this.#withDb(async (db) => {
-      const received: string[] = [];
+      const publisher = new Publisher(this.#works.stage.cluster, this.#nodes(), channel, tolerate);
+      let sinceReset: string[] = [];
+      const stretches = [sinceReset];
       let resetAt = Number.NEGATIVE_INFINITY;
       const listen = async (events: Awaited<ReturnType<Db['subscribe']>>): Promise<void> => {
         for await (const event of events) {
           this.counts[event.type === 'reset' ? 'subscription resets' : 'messages received']++;
-          if (event.type === 'reset') resetAt = this.#works.stage.world.now;
-          else received.push(event.value);
+          if (event.type === 'reset') {
+            resetAt = this.#works.stage.world.now;
+            sinceReset = [];
+            stretches.push(sinceReset);
+          } else {
+            publisher.checkNotEarly(event.value);
+            sinceReset.push(event.value);
+          }
         }
       };
       listen(await db.subscribe([channel], patient)).catch(this.#works.stage.fail);
-      const published = await this.#produce((publisher, value) => publisher.publish(channel, value));
+      for (; !this.#works.over; await this.#sleep(this.#random.between(0, 3 * this.#works.restMs)))
+        await publisher.burst(this.#padding);
+      await publisher.close();
       await this.#settle('subscribe', () => {
-        const missed = [...published].find(([value, since]) => since > resetAt && !received.includes(value));
+        const received = new Set(stretches.flat());
+        const missed = [...publisher.acknowledged].find(([value, since]) => since > resetAt && !received.has(value));
         return missed && `the message ${missed[0].trim()} was missed without a reset`;
       });
-      requireDistinct('subscribe', 'the message', received);
+      requireDistinct('subscribe', 'the message', stretches.flat());
+      for (const stretch of stretches) publisher.checkOrder(stretch);
     });
   }
 }
