@@ -118,3 +118,63 @@ it.each([1, 2])('a lone client on node %i never waits for others, also after man
   expect(holds).toHaveReturnedWith(false);
   expect(holds).not.toHaveReturnedWith(true);
 });
+
+describe('runs on the leader', () => {
+  /** Sends each command on its own connection after its delay. Returns replies and their times, in that order. */
+  async function timeline(cluster: SimCluster, commands: readonly (readonly [delayMs: number, command: string])[]) {
+    const clients = commands.map(() => cluster.client(cluster.node(1), 'resp'));
+    for (const client of clients) await client.ask('PING');
+    const since = cluster.now;
+    const results = commands.map(([delayMs, command], i) => {
+      const result = { reply: '', atMs: 0 };
+      const send = () =>
+        clients[i]!.send(command, (reply) => Object.assign(result, { reply, atMs: cluster.now - since }));
+      cluster.world.schedule(delayMs, undefined, 'request', send);
+      return result;
+    });
+    await cluster.until(() => results.every(({ atMs }) => atMs > 0));
+    return results;
+  }
+
+  /** Commands that clients send at the same time arrive in one loop iteration. */
+  async function startWithoutJitter(): Promise<SimCluster> {
+    const cluster = await start();
+    cluster.world.network.conditions = { ...oneWay(0.2), delayMs: [0.1, 0.1] };
+    return cluster;
+  }
+  const cycleMs = 2.7;
+
+  it('a run shares the cycle of a string write that arrives with it', async () => {
+    const [, run] = await timeline(await startWithoutJitter(), [
+      [0, 'SET k v'],
+      [0, 'HSET h f v'],
+    ]);
+    expect(run!.atMs).toBeLessThan(1.2 * cycleMs);
+  });
+
+  it('runs and string writes that alternate during a cycle share the next round', async () => {
+    const commands = [0, 1, 2, 3, 4, 5].map((n) => [0.3 * n, n === 2 || n === 4 ? 'SET k v' : 'HSET h f v'] as const);
+    const results = await timeline(await start(), commands);
+    expect(results.at(-1)!.atMs).toBeLessThan(2.2 * cycleMs);
+  });
+
+  it('a run outlasts a disk stall of more than half the request timeout', async () => {
+    const cluster = await start();
+    for (const node of cluster.nodes) cluster.world.schedule(50, undefined, 'recovery', node.slowDisk(3_500, 3_500));
+    const [, run] = await timeline(cluster, [
+      [0, 'SET k v'],
+      [1, 'HSET h f v'],
+    ]);
+    expect(run!.atMs).toBeGreaterThan(3_000);
+    expect(run!.reply).toBe('(integer) 1');
+  });
+
+  it.each([
+    ['HSET h f v', 'SET k v'],
+    ['SET k v', 'HSET h f v'],
+  ])('%s is not starved by a stream of %s', async (single, streamed) => {
+    const stream = Array.from({ length: 80 }, (_, n) => [n / 2, streamed] as const);
+    const [result] = await timeline(await start(), [[10, single], ...stream]);
+    expect(result!.atMs - 10).toBeLessThan(3 * cycleMs);
+  });
+});
