@@ -158,6 +158,30 @@ describe('runs on the leader', () => {
     expect(results.at(-1)!.atMs).toBeLessThan(2.2 * cycleMs);
   });
 
+  it.each([2, 4])('%i connections that wait for their pipelines share each cycle', async (connections) => {
+    const cluster = await start();
+    const [pipelines, depth] = [30, 12];
+    const latencies: number[] = [];
+    for (let i = 0; i < connections; i++) {
+      const socket = cluster.dial(cluster.node(1));
+      let [since, replies] = [0, 0];
+      const send = (): void => {
+        since = cluster.now;
+        socket.writeLatin1('HSET h f v\n'.repeat(depth));
+      };
+      const data = (bytes: Uint8Array): void => {
+        replies += Buffer.from(bytes).toString().split('(integer)').length - 1;
+        if (replies % depth !== 0) return;
+        latencies.push(cluster.now - since);
+        if (replies < pipelines * depth) send();
+      };
+      socket.on({ data, end() {}, drain() {}, close() {} });
+      cluster.world.schedule(10 + i, undefined, 'first pipeline', send);
+    }
+    await cluster.until(() => latencies.length === connections * pipelines);
+    expect(mean(latencies)).toBeLessThan(1.2 * cycleMs);
+  });
+
   it('a run outlasts a disk stall of more than half the request timeout', async () => {
     const cluster = await start();
     for (const node of cluster.nodes) cluster.world.schedule(50, undefined, 'recovery', node.slowDisk(3_500, 3_500));
