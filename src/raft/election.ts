@@ -6,7 +6,7 @@ import { assert } from '../assert/assert.js';
 import { broken } from './invariant.js';
 import type { LogView } from './log-view.js';
 import type { Memberships } from './membership.js';
-import type { Quorum, Tally } from './quorum.js';
+import type { Quorum, VoteResult } from './quorum.js';
 import type { Message, NodeId, RaftConfig, Role, TimeoutNow, VoteRequest, VoteResponse } from './types.js';
 
 interface ElectionHost {
@@ -55,7 +55,7 @@ export class Election {
   campaign(): void {
     if (this.role === 'leader') return;
     this.#setLeader(0);
-    if (this.#mayLead) this.#askForVotes(true, false);
+    if (this.#mayLead) this.#requestVotes(true, false);
   }
 
   get #mayLead(): boolean {
@@ -63,7 +63,7 @@ export class Election {
   }
 
   /** Becomes a follower of `leader` (0: not known yet) in `term`, which is the current term or a later one. */
-  follow(term: number, leader: NodeId): void {
+  becomeFollower(term: number, leader: NodeId): void {
     if (term !== this.term) this.#setTermAndVote(term, 0);
     if (this.role !== 'follower') {
       this.role = 'follower';
@@ -74,11 +74,11 @@ export class Election {
   }
 
   /** The leader of this term has sent a message. */
-  hear(from: NodeId): void {
+  onLeaderContact(from: NodeId): void {
     if (this.role === 'leader' || (this.leader !== 0 && this.leader !== from)) {
       broken(`nodes ${this.leader} and ${from} both lead term ${this.term}`);
     }
-    if (this.role !== 'follower' || this.leader === 0) this.follow(this.term, from);
+    if (this.role !== 'follower' || this.leader === 0) this.becomeFollower(this.term, from);
     this.#timer.heard();
   }
 
@@ -115,7 +115,7 @@ export class Election {
   }
 
   /** Begins a pre-vote, or the actual election (figure 2, candidates). */
-  #askForVotes(pre: boolean, transfer: boolean): void {
+  #requestVotes(pre: boolean, transfer: boolean): void {
     assert(this.role !== 'leader' && this.leader === 0, 'raft: a node campaigns while it knows a leader');
     this.role = 'candidate';
     const campaign = new Campaign(pre, transfer);
@@ -123,7 +123,7 @@ export class Election {
     this.#timer.restart();
     if (!pre) this.#setTermAndVote(this.term + 1, this.#config.id);
     for (const id of this.#memberships.quorum.ids) if (id !== this.#config.id) this.#requestVote(campaign, id);
-    this.#tally(campaign, this.#config.id, true);
+    this.#countVote(campaign, this.#config.id, true);
   }
 
   #requestVote({ pre, transfer }: Campaign, to: NodeId): void {
@@ -138,14 +138,14 @@ export class Election {
     if (campaign?.answered(id) === false && this.#memberships.quorum.has(id)) this.#requestVote(campaign, id);
   }
 
-  #tally(campaign: Campaign, from: NodeId, granted: boolean): void {
+  #countVote(campaign: Campaign, from: NodeId, granted: boolean): void {
     const result = campaign.count(from, granted, this.#memberships.quorum);
-    if (result === 'lost') this.follow(this.term, 0);
-    else if (result === 'won' && campaign.pre) this.#askForVotes(false, false);
-    else if (result === 'won') this.#lead();
+    if (result === 'lost') this.becomeFollower(this.term, 0);
+    else if (result === 'won' && campaign.pre) this.#requestVotes(false, false);
+    else if (result === 'won') this.#becomeLeader();
   }
 
-  #lead(): void {
+  #becomeLeader(): void {
     if (this.vote !== this.#config.id)
       broken(`node ${this.#config.id} leads term ${this.term} but voted for ${this.vote}`);
     assert(this.role === 'candidate', 'raft: a node leads without a campaign');
@@ -158,7 +158,7 @@ export class Election {
   }
 
   /** Every node answers, voter or not: the entry that makes it a voter may not have arrived yet. */
-  onVote(request: VoteRequest): void {
+  onVoteRequest(request: VoteRequest): void {
     const { from, term, pre } = request;
     const free = pre ? term > this.term : this.vote === from || (this.vote === 0 && this.leader === 0);
     const able = free && !this.#host.abstaining();
@@ -174,21 +174,21 @@ export class Election {
   /** A granted pre-vote carries the term that it asks for, which no node has entered; a refusal carries this node's. */
   answerVote({ from: to, term: asked, pre }: VoteRequest, granted: boolean): void {
     const term = granted ? asked : this.term;
-    this.#host.send({ type: 'voted', from: this.#config.id, to, term, pre, granted });
+    this.#host.send({ type: 'voteResponse', from: this.#config.id, to, term, pre, granted });
   }
 
-  onVoted(response: VoteResponse): void {
+  onVoteResponse(response: VoteResponse): void {
     const campaign = this.#campaign;
     if (campaign === undefined || response.pre !== campaign.pre) return;
     if (response.granted && response.term !== (campaign.pre ? this.term + 1 : this.term)) return;
-    this.#tally(campaign, response.from, response.granted);
+    this.#countVote(campaign, response.from, response.granted);
   }
 
   /** This term's leader wants this node to lead the next term, so no pre-vote is needed. */
   onTimeoutNow({ from }: TimeoutNow): void {
     if (from !== this.leader || !this.#mayLead) return;
     this.#setLeader(0);
-    this.#askForVotes(false, true);
+    this.#requestVotes(false, true);
   }
 
   /**
@@ -286,8 +286,8 @@ class Campaign {
   }
 
   /** Records an answer. Only voters count, and each counts once. */
-  count(id: NodeId, granted: boolean, quorum: Quorum): Tally {
+  count(id: NodeId, granted: boolean, quorum: Quorum): VoteResult {
     this.#votes.set(id, granted);
-    return quorum.tally(this.#votes);
+    return quorum.voteResult(this.#votes);
   }
 }

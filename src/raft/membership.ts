@@ -20,12 +20,12 @@ function isJoint({ outgoing }: Membership): boolean {
 }
 
 /** The membership that ends a joint one. */
-export function left({ voters, learners }: Membership): Membership {
+export function afterLeavingJoint({ voters, learners }: Membership): Membership {
   return { voters, outgoing: [], learners };
 }
 
 /** Says what is wrong with a membership; undefined: it is valid. */
-export function fault({ voters, outgoing, learners }: Membership): string | undefined {
+export function membershipProblem({ voters, outgoing, learners }: Membership): string | undefined {
   const lists = [voters, outgoing, learners];
   if (voters.length === 0 && outgoing.length + learners.length > 0) return 'there are no voters';
   if (lists.some((ids) => new Set(ids).size !== ids.length)) return 'each id must be in a list at most once';
@@ -46,8 +46,8 @@ export function memberIds(membership: Membership | undefined): readonly NodeId[]
  * Whether `next` may follow `current`. A joint membership can only be followed by its end; any other by a joint one
  * that starts from its voters, or by one with the same voters.
  */
-export function isStep(current: Membership, next: Membership): boolean {
-  if (fault(next) !== undefined || next.voters.length === 0) return false;
+export function isSingleStep(current: Membership, next: Membership): boolean {
+  if (membershipProblem(next) !== undefined || next.voters.length === 0) return false;
   if (isJoint(current)) {
     return !isJoint(next) && same(next.voters, current.voters) && same(next.learners, current.learners);
   }
@@ -65,7 +65,7 @@ function describe({ voters, outgoing, learners }: Membership): string {
 
 /** Breaks unless an entry or a snapshot may set this membership. */
 function check(source: string, membership: Membership): void {
-  const wrong = membership.voters.length === 0 ? 'there are no voters' : fault(membership);
+  const wrong = membership.voters.length === 0 ? 'there are no voters' : membershipProblem(membership);
   if (wrong !== undefined) broken(`${source} sets ${describe(membership)}: ${wrong}`);
 }
 
@@ -77,22 +77,22 @@ export class Memberships {
   /** The voters of the newest membership, and what they decide. */
   quorum: Quorum;
   /** The newest membership, and whether it is committed. The same object as long as neither changes. */
-  clusterDiscovery: MembershipAt & { readonly committed: boolean };
+  current: MembershipAt & { readonly committed: boolean };
 
   constructor(base: Membership, changes: readonly MembershipAt[], commit: number) {
-    const wrong = fault(base);
+    const wrong = membershipProblem(base);
     if (wrong !== undefined) broken(`${describe(base)}: ${wrong}`);
     this.newest = { index: 0, membership: base };
     this.#list = [this.newest];
     this.quorum = new Quorum(base);
-    this.clusterDiscovery = { ...this.newest, committed: true };
+    this.current = { ...this.newest, committed: true };
     for (const { index, membership } of changes) this.add(index, membership);
     this.settle(commit);
   }
 
   /** Whether the newest membership is known to be committed. */
   get committed(): boolean {
-    return this.clusterDiscovery.committed;
+    return this.current.committed;
   }
   /** The entry of a committed membership: the one before the newest, unless the newest is known to be committed. */
   get settledIndex(): number {
@@ -138,7 +138,7 @@ export class Memberships {
     let superseded = 0;
     while (superseded + 1 < this.#list.length && this.#list[superseded + 1]!.index <= commit) superseded++;
     this.#list.splice(0, superseded);
-    this.#updateDiscovery();
+    this.#updateCurrent();
   }
 
   /** Takes the membership of a snapshot that ends with `index`, which is after the commit index. */
@@ -151,10 +151,10 @@ export class Memberships {
   #update(): void {
     this.newest = this.#list.at(-1)!;
     this.quorum = new Quorum(this.newest.membership);
-    this.#updateDiscovery();
+    this.#updateCurrent();
   }
 
-  #updateDiscovery(): void {
-    this.clusterDiscovery = { ...this.newest, committed: this.#list.length === 1 };
+  #updateCurrent(): void {
+    this.current = { ...this.newest, committed: this.#list.length === 1 };
   }
 }

@@ -9,7 +9,7 @@ import { broken } from './invariant.js';
 import type { Membership, NodeId } from './types.js';
 
 /** The result of the answers so far. `lost`: the open answers cannot make a majority any more. */
-export type Tally = 'won' | 'lost' | 'open';
+export type VoteResult = 'won' | 'lost' | 'open';
 
 export class Voters {
   /** In the order of the configuration, so that every loop over the voters is deterministic. */
@@ -78,7 +78,7 @@ export class Quorum {
     return this.#outgoing === undefined ? reached : Math.min(reached, this.#outgoing.reached(indexOf));
   }
 
-  tally(votes: ReadonlyMap<NodeId, boolean>): Tally {
+  voteResult(votes: ReadonlyMap<NodeId, boolean>): VoteResult {
     if (this.majority((id) => votes.get(id) === true)) return 'won';
     return this.majority((id) => votes.get(id) !== false) ? 'open' : 'lost';
   }

@@ -21,8 +21,8 @@ const WINDOW_BYTES = 262_144;
 const BULK: ReadonlySet<PeerMessage['type']> = new Set([
   'append',
   'forward',
-  'chunk',
-  'offer',
+  'snapshotChunk',
+  'snapshotOffer',
   'peerRequest',
   'peerResponse',
 ]);

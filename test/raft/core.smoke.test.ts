@@ -19,7 +19,7 @@ const sized = (bytes: number): Uint8Array => new Uint8Array(bytes);
 /** A follower's refusal, in the leader's term. */
 function refusal(host: Host, from: number, refused: number, index: number, hintTerm: number): Message {
   return {
-    type: 'appended',
+    type: 'appendResponse',
     from,
     to: host.id,
     term: host.raft.term,
@@ -45,8 +45,8 @@ describe('what the disk confirms', () => {
     // Another leader replaces entries 2 and 3 while the write is in flight.
     host.step(append(host, 3, 3, { prevIndex: 1, prevTerm: 1, entries: entriesOf([3, 3], 2) }));
     host.complete();
-    expect(only('appended', host.iterate())).toEqual([]);
-    expect(only('appended', host.sync())).toMatchObject([{ to: 3, ok: true, index: 3 }]);
+    expect(only('appendResponse', host.iterate())).toEqual([]);
+    expect(only('appendResponse', host.sync())).toMatchObject([{ to: 3, ok: true, index: 3 }]);
   });
 
   test('a leader does not count a late completion for entries that have replaced the written ones', () => {
@@ -96,7 +96,7 @@ describe('what the disk confirms', () => {
     const host = new Host();
     host.step(append(host, 2, 1, { entries: entriesOf([1, 1, 1]) }));
     host.step(heartbeat(host, 3, 2));
-    expect(only('appended', host.sync())).toEqual([]);
+    expect(only('appendResponse', host.sync())).toEqual([]);
     expect(host.step(append(host, 3, 2, { prevIndex: 1, prevTerm: 1, entries: entriesOf([1], 2) }))).toMatchObject([
       { to: 3, ok: true, index: 2 },
     ]);
@@ -107,7 +107,7 @@ describe('what the disk confirms', () => {
     for (let index = 2; index <= 9; index++) {
       host.raft.step(append(host, 2, 1, { prevIndex: index - 1, prevTerm: 1, entries: [entry(index, 1)] }));
     }
-    expect(host.sync()).toMatchObject([{ type: 'appended', ok: true, index: 9 }]);
+    expect(host.sync()).toMatchObject([{ type: 'appendResponse', ok: true, index: 9 }]);
   });
 });
 
@@ -144,12 +144,15 @@ describe('reads', () => {
   test('the leader’s own reads and those of followers share a round', () => {
     const host = settledLeader(new Host());
     host.raft.readIndex(1);
-    host.step({ type: 'read', from: 2, to: 1, term: 1, id: 70 }, { type: 'read', from: 3, to: 1, term: 1, id: 80 });
+    host.step(
+      { type: 'readIndex', from: 2, to: 1, term: 1, id: 70 },
+      { type: 'readIndex', from: 3, to: 1, term: 1, id: 80 },
+    );
     const sent = host.step(heartbeatResponse(host, 2, 1));
     expect(host.reads).toEqual([{ id: 1, index: 1 }]);
-    expect(only('readable', sent)).toEqual([
-      { type: 'readable', from: 1, to: 2, term: 1, id: 70, index: 1 },
-      { type: 'readable', from: 1, to: 3, term: 1, id: 80, index: 1 },
+    expect(only('readIndexResponse', sent)).toEqual([
+      { type: 'readIndexResponse', from: 1, to: 2, term: 1, id: 70, index: 1 },
+      { type: 'readIndexResponse', from: 1, to: 3, term: 1, id: 80, index: 1 },
     ]);
   });
 
@@ -167,13 +170,15 @@ describe('reads', () => {
     host.raft.readIndex(1);
     host.iterate();
     host.raft.readIndex(2);
-    host.raft.step({ type: 'read', from: 3, to: 1, term: 1, id: 9 });
+    host.raft.step({ type: 'readIndex', from: 3, to: 1, term: 1, id: 9 });
     const sent = host.step(heartbeat(host, 2, 2));
     expect(host.reads).toEqual([
       { id: 1, index: -1 },
       { id: 2, index: -1 },
     ]);
-    expect(only('readable', sent)).toEqual([{ type: 'readable', from: 1, to: 3, term: 2, id: 9, index: -1 }]);
+    expect(only('readIndexResponse', sent)).toEqual([
+      { type: 'readIndexResponse', from: 1, to: 3, term: 2, id: 9, index: -1 },
+    ]);
 
     const early = new Host();
     elect(early);
@@ -189,7 +194,7 @@ describe('reads', () => {
     expect(host.reads).toEqual([{ id: 1, index: -1 }]);
     host.step(heartbeat(host, 2, 1));
     host.raft.readIndex(2);
-    expect(only('read', host.iterate())).toMatchObject([{ to: 2, term: 1 }]);
+    expect(only('readIndex', host.iterate())).toMatchObject([{ to: 2, term: 1 }]);
     host.step(heartbeat(host, 3, 2));
     expect(host.reads).toContainEqual({ id: 2, index: -1 });
     host.raft.readIndex(3);
@@ -201,8 +206,8 @@ describe('reads', () => {
   test('a node that does not lead refuses a read', () => {
     const host = new Host();
     host.step(heartbeat(host, 2, 1));
-    expect(host.step({ type: 'read', from: 3, to: 1, term: 1, id: 4 })).toEqual([
-      { type: 'readable', from: 1, to: 3, term: 1, id: 4, index: -1 },
+    expect(host.step({ type: 'readIndex', from: 3, to: 1, term: 1, id: 4 })).toEqual([
+      { type: 'readIndexResponse', from: 1, to: 3, term: 1, id: 4, index: -1 },
     ]);
   });
 
@@ -210,15 +215,15 @@ describe('reads', () => {
     const host = new Host({ heartbeatTicks: 3 });
     host.step(heartbeat(host, 2, 1));
     host.raft.readIndex(1);
-    const [first] = only('read', host.iterate());
-    expect(only('read', host.tick(2))).toEqual([]);
-    expect(only('read', host.tick(1))).toEqual([first]);
+    const [first] = only('readIndex', host.iterate());
+    expect(only('readIndex', host.tick(2))).toEqual([]);
+    expect(only('readIndex', host.tick(1))).toEqual([first]);
     host.raft.reachable(2);
-    expect(only('read', host.iterate())).toEqual([first]);
-    const answer: Message = { type: 'readable', from: 2, to: 1, term: 1, id: first!.id, index: 6 };
+    expect(only('readIndex', host.iterate())).toEqual([first]);
+    const answer: Message = { type: 'readIndexResponse', from: 2, to: 1, term: 1, id: first!.id, index: 6 };
     host.step(answer, answer);
     expect(host.reads).toEqual([{ id: 1, index: 6 }]);
-    expect(only('read', host.tick(6))).toEqual([]);
+    expect(only('readIndex', host.tick(6))).toEqual([]);
   });
 
   test('an answer to a request from before a restart answers no new one', () => {
@@ -226,12 +231,12 @@ describe('reads', () => {
     const host = new Host({ random: () => (draws++ % 97) / 97 });
     host.step(heartbeat(host, 2, 1));
     host.raft.readIndex(1);
-    const [old] = only('read', host.iterate());
+    const [old] = only('readIndex', host.iterate());
     host.restart();
     host.step(heartbeat(host, 2, 1));
     host.raft.readIndex(1);
     host.iterate();
-    host.step({ type: 'readable', from: 2, to: 1, term: 1, id: old!.id, index: 0 });
+    host.step({ type: 'readIndexResponse', from: 2, to: 1, term: 1, id: old!.id, index: 0 });
     expect(host.reads).toEqual([]);
   });
 });
@@ -289,7 +294,8 @@ describe('flow control', () => {
     );
     leader.raft.campaign();
     const sent = exchange([leader, second, third]);
-    const refused = (id: number): number => only('appended', sent).filter(({ from, ok }) => from === id && !ok).length;
+    const refused = (id: number): number =>
+      only('appendResponse', sent).filter(({ from, ok }) => from === id && !ok).length;
     expect([refused(2), refused(3)]).toEqual([1, 1]);
     expect([second.disk, third.disk]).toEqual([leader.disk, leader.disk]);
   });
@@ -300,7 +306,7 @@ describe('flow control', () => {
     // Node 3 decides the election, because node 2 has the later last entry.
     elect(leader, [3]);
     const sent = exchange([leader, second, third]);
-    expect(only('appended', sent).filter(({ from, ok }) => from === 2 && !ok).length).toBe(1);
+    expect(only('appendResponse', sent).filter(({ from, ok }) => from === 2 && !ok).length).toBe(1);
     expect(second.disk).toEqual(leader.disk);
   });
 
@@ -309,7 +315,7 @@ describe('flow control', () => {
     const [leader, second, third] = trio(terms([1, 3, 5, 7, 9]), terms([1, 2, 4, 6, 8]), [1]);
     leader.raft.campaign();
     const sent = exchange([leader, second, third]);
-    expect(only('appended', sent).filter(({ from, ok }) => from === 2 && !ok).length).toBeLessThanOrEqual(5);
+    expect(only('appendResponse', sent).filter(({ from, ok }) => from === 2 && !ok).length).toBeLessThanOrEqual(5);
     expect(second.disk).toEqual(leader.disk);
   });
 
@@ -548,11 +554,11 @@ describe('roles', () => {
     const strange: Message[] = [
       { ...message, to: 2 },
       { ...message, from: 1 },
-      { type: 'voted', from: 9, to: 1, term: 5, pre: false, granted: false },
-      { type: 'appended', from: 9, to: 1, term: 5, ok: true, index: 3, hintTerm: 0, refused: 0, abstains: 0 },
+      { type: 'voteResponse', from: 9, to: 1, term: 5, pre: false, granted: false },
+      { type: 'appendResponse', from: 9, to: 1, term: 5, ok: true, index: 3, hintTerm: 0, refused: 0, abstains: 0 },
       { type: 'heartbeatResponse', from: 9, to: 1, term: 5, round: 0, abstains: 0 },
-      { type: 'read', from: 9, to: 1, term: 5, id: 1 },
-      { type: 'readable', from: 9, to: 1, term: 5, id: 1, index: 1 },
+      { type: 'readIndex', from: 9, to: 1, term: 5, id: 1 },
+      { type: 'readIndexResponse', from: 9, to: 1, term: 5, id: 1, index: 1 },
     ];
     expect(host.step(...strange)).toEqual([]);
     expect(host.raft.term).toBe(0);

@@ -108,15 +108,16 @@ export class Judge {
   message(host: Host, message: Message): void {
     const { hard } = host;
     // A pre-vote is about a term that no node has entered, so it binds no node.
-    const ahead = message.type === 'voted' && message.pre && message.granted;
+    const ahead = message.type === 'voteResponse' && message.pre && message.granted;
     const minTerm = message.term - (message.type === 'vote' && message.pre ? 1 : 0);
     hold(
       ahead || minTerm <= hard.term,
       () => `node ${host.id} speaks of term ${message.term}, on disk is ${hard.term}`,
     );
-    if (message.type === 'voted' && message.granted && !message.pre) this.#checkVote(host, message.term, message.to);
+    if (message.type === 'voteResponse' && message.granted && !message.pre)
+      this.#checkVote(host, message.term, message.to);
     if (message.type === 'vote' && !message.pre) this.#checkVote(host, message.term, host.id);
-    if (message.type === 'appended' && message.ok) this.#checkAnswer(host, message.term, message.index);
+    if (message.type === 'appendResponse' && message.ok) this.#checkAnswer(host, message.term, message.index);
     if (message.type === 'timeoutNow') this.counts.transfers++;
   }
 

@@ -12,7 +12,7 @@ export function only<T extends Message['type']>(type: T, messages: readonly Mess
 /** A vote from `from` for `host` in its present election, pre-vote or real. */
 export function voteFor(host: Host, from: number, pre: boolean, granted = true): Message {
   const term = host.raft.term + (pre && granted ? 1 : 0);
-  return { type: 'voted', from, to: host.id, term, pre, granted };
+  return { type: 'voteResponse', from, to: host.id, term, pre, granted };
 }
 
 /** Makes `host` the leader of the next term with the votes of `voters`. Returns the messages that it sends then. */
@@ -24,9 +24,9 @@ export function elect(host: Host, voters: readonly number[] = [2, 3]): Message[]
 }
 
 /** Follower `from` acknowledges everything up to `index`. */
-export function ack(host: Host, from: number, index: number): Kind<'appended'> {
+export function ack(host: Host, from: number, index: number): Kind<'appendResponse'> {
   return {
-    type: 'appended',
+    type: 'appendResponse',
     from,
     to: host.id,
     term: host.raft.term,

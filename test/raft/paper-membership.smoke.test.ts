@@ -312,7 +312,7 @@ describe('joining and leaving', () => {
   test('dissertation §4.1 a server grants its vote to a candidate that is not part of its configuration', () => {
     const host = new Host();
     expect(host.step(request(host, 4, 1, { lastIndex: 5, lastTerm: 1 }))).toMatchObject([
-      { type: 'voted', to: 4, granted: true },
+      { type: 'voteResponse', to: 4, granted: true },
     ]);
     host.step(heartbeat(host, 4, 1));
     expect(host.raft.leader).toBe(4);
@@ -320,7 +320,7 @@ describe('joining and leaving', () => {
 
   test('dissertation §4.1 a server that is not part of its own configuration votes: its vote may be needed', () => {
     const host = new Host({ id: 4, voters: [1, 2, 3] });
-    expect(host.step(request(host, 2, 1))).toMatchObject([{ type: 'voted', granted: true }]);
+    expect(host.step(request(host, 2, 1))).toMatchObject([{ type: 'voteResponse', granted: true }]);
   });
 
   test('dissertation §4.2.2 a leader that is removed steps down once the new configuration is committed, and does not count itself', () => {

@@ -54,16 +54,20 @@ describe('ReadIndex', () => {
 
   test('dissertation §6.4 a learner asks the leader like any follower, and its own confirmation does not count', () => {
     const host = settledLeader(new Host({ membership: members([1, 2, 3], [], [4]) }));
-    host.step({ type: 'read', from: 4, to: 1, term: 1, id: 77, confirms: true });
+    host.step({ type: 'readIndex', from: 4, to: 1, term: 1, id: 77, confirms: true });
     host.step(heartbeatResponse(host, 4, 1));
-    expect(only('readable', host.sent)).toEqual([]);
-    expect(only('readable', host.step(heartbeatResponse(host, 3, 1)))).toMatchObject([{ to: 4, id: 77, index: 1 }]);
+    expect(only('readIndexResponse', host.sent)).toEqual([]);
+    expect(only('readIndexResponse', host.step(heartbeatResponse(host, 3, 1)))).toMatchObject([
+      { to: 4, id: 77, index: 1 },
+    ]);
   });
 
-  const confirming = { type: 'read', from: 2, to: 1, term: 1, id: 5, confirms: true } as const;
+  const confirming = { type: 'readIndex', from: 2, to: 1, term: 1, id: 5, confirms: true } as const;
 
   test("a follower's request confirms the leader where both are a majority", () => {
-    expect(settledLeader(new Host()).step(confirming)).toMatchObject([{ type: 'readable', to: 2, id: 5, index: 1 }]);
+    expect(settledLeader(new Host()).step(confirming)).toMatchObject([
+      { type: 'readIndexResponse', to: 2, id: 5, index: 1 },
+    ]);
   });
 
   test('a request confirms nothing among five voters, in half of a joint membership, or before the first commit', () => {
@@ -72,7 +76,7 @@ describe('ReadIndex', () => {
     joint.change(members([1, 4, 5], [1, 2, 3]));
     const elected = new Host();
     elect(elected);
-    for (const host of [five, joint, elected]) expect(only('readable', host.step(confirming))).toEqual([]);
+    for (const host of [five, joint, elected]) expect(only('readIndexResponse', host.step(confirming))).toEqual([]);
   });
 
   test('a leader keeps a request once, however often it comes before the first commit', () => {
@@ -81,16 +85,16 @@ describe('ReadIndex', () => {
     host.step(confirming, confirming, { ...confirming, from: 3 }, confirming);
     host.sync();
     host.step(ack(host, 2, 1));
-    expect(only('readable', host.step(heartbeatResponse(host, 2, 1)))).toMatchObject([{ to: 2 }, { to: 3 }]);
+    expect(only('readIndexResponse', host.step(heartbeatResponse(host, 2, 1)))).toMatchObject([{ to: 2 }, { to: 3 }]);
   });
 
   test.each([false, true])('a request confirms unless its sender abstains (%s)', (abstains) => {
     const follower = new Host({ id: 2, abstains });
     follower.step({ type: 'heartbeat', from: 1, to: 2, term: 1, commit: 0, round: 0, isNotice: false });
     follower.raft.readIndex(1);
-    const requests = only('read', follower.iterate());
+    const requests = only('readIndex', follower.iterate());
     expect(requests).toHaveLength(1);
-    expect(only('readable', settledLeader(new Host()).step(...requests))).toHaveLength(abstains ? 0 : 1);
+    expect(only('readIndexResponse', settledLeader(new Host()).step(...requests))).toHaveLength(abstains ? 0 : 1);
   });
 
   test('dissertation §6.4 a leader that was deposed without noticing answers no read', () => {
@@ -194,7 +198,7 @@ describe('leases', () => {
     expect(host.step(asks, request(host, 3, 2, { pre: true, lastIndex: 1, lastTerm: 1 }))).toEqual([]);
     expect(host.raft.term).toBe(1);
     host.tick(1);
-    expect(host.step(asks)).toMatchObject([{ type: 'voted', granted: true }]);
+    expect(host.step(asks)).toMatchObject([{ type: 'voteResponse', granted: true }]);
     // Only the leader itself may ask for another election.
     const other = new Host({ lease: clock.lease });
     expect(other.step(request(other, 3, 2, { transfer: true }))).toMatchObject([{ granted: true }]);
@@ -204,7 +208,7 @@ describe('leases', () => {
     const host = new Host({ lease: new Clock().lease });
     host.step(heartbeat(host, 2, 1));
     // The late refusal of a pre-vote of its own.
-    host.step({ type: 'voted', from: 3, to: 1, term: 3, pre: true, granted: false });
+    host.step({ type: 'voteResponse', from: 3, to: 1, term: 3, pre: true, granted: false });
     expect([host.raft.term, host.raft.leader]).toEqual([3, 0]);
     host.tick(9);
     const asks = [3, 4].map((term) => request(host, 3, term));
@@ -230,8 +234,8 @@ describe('leases', () => {
     const { host, clock } = leased();
     beat(host, clock, [2, 3]);
     beat(host, clock, [2, 3]);
-    expect(host.step({ type: 'read', from: 3, to: 1, term: 1, id: 5 })).toEqual([
-      { type: 'readable', from: 1, to: 3, term: 1, id: 5, index: 1 },
+    expect(host.step({ type: 'readIndex', from: 3, to: 1, term: 1, id: 5 })).toEqual([
+      { type: 'readIndexResponse', from: 1, to: 3, term: 1, id: 5, index: 1 },
     ]);
   });
 

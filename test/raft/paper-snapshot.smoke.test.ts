@@ -34,7 +34,7 @@ describe('a log that begins after a snapshot', () => {
     const fits = append(host, 2, 3, { prevIndex: 5, prevTerm: 2, entries: [entry(6, 3)] });
     host.step(fits);
     expect([host.terms, host.raft.lastIndex]).toEqual([[3], 6]);
-    expect(host.sync()).toMatchObject([{ type: 'appended', ok: true, index: 6 }]);
+    expect(host.sync()).toMatchObject([{ type: 'appendResponse', ok: true, index: 6 }]);
     const other = new Host({ snapshot: snapshotOf(5, 2), hardState: { term: 2, vote: 0 } });
     expect(() => other.step(append(other, 2, 3, { prevIndex: 5, prevTerm: 1, entries: [entry(6, 3)] }))).toThrow(
       /committed with term 2/,
@@ -65,7 +65,7 @@ describe('a log that begins after a snapshot', () => {
   ])('§7 a follower takes the entries after its own snapshot from an older append, and answers: %s', (_name, prevIndex, entries, end) => {
     const host = new Host({ snapshot: snapshotOf(5, 2), hardState: { term: 2, vote: 0 } });
     const sent = host.step(append(host, 2, 2, { prevIndex, prevTerm: 1, entries }));
-    const [answer] = only('appended', [...sent, ...host.sync()]).slice(-1);
+    const [answer] = only('appendResponse', [...sent, ...host.sync()]).slice(-1);
     expect([answer?.ok, answer?.index, host.lastIndex()]).toEqual([true, end, end]);
   });
 
@@ -105,7 +105,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
     host.sync();
     host.step(ack(host, 2, 19));
     host.step({
-      type: 'appended',
+      type: 'appendResponse',
       from: 3,
       to: 1,
       term: 2,
@@ -210,7 +210,17 @@ describe('a follower that needs entries which the leader has dropped', () => {
     host.sync();
     host.step(ack(host, 2, 6));
     host.compact(1);
-    host.step({ type: 'appended', from: 3, to: 1, term: 1, ok: false, index: 1, hintTerm: 1, refused: 5, abstains: 0 });
+    host.step({
+      type: 'appendResponse',
+      from: 3,
+      to: 1,
+      term: 1,
+      ok: false,
+      index: 1,
+      hintTerm: 1,
+      refused: 5,
+      abstains: 0,
+    });
     expect([host.orders, host.raft.peers()[1]?.state]).toEqual([[], 'probing']);
   });
 });
@@ -222,7 +232,7 @@ describe('a snapshot that is installed', () => {
     host.install(snapshotOf(2, 3, members([1, 2], [], [3])));
     expect([host.firstIndex(), host.lastIndex(), host.raft.commit, host.commit]).toEqual([3, 2, 2, 2]);
     expect(host.raft.membership).toMatchObject({ membership: members([1, 2], [], [3]), committed: true });
-    expect(only('appended', host.sent)).toMatchObject([{ to: 2, ok: true, index: 2, term: 4 }]);
+    expect(only('appendResponse', host.sent)).toMatchObject([{ to: 2, ok: true, index: 2, term: 4 }]);
     host.step(append(host, 2, 4, { prevIndex: 2, prevTerm: 3, entries: [entry(3, 4)], commit: 3 }));
     expect([host.terms, host.commit]).toEqual([[4], 3]);
   });
@@ -233,7 +243,7 @@ describe('a snapshot that is installed', () => {
     host.install(snapshotOf(2, 1));
     expect([host.terms, host.raft.lastIndex, host.raft.commit]).toEqual([[1, 1], 4, 2]);
     // The entries in the snapshot are still on disk, and the leader has verified them.
-    expect(only('appended', host.sent).at(-1)).toMatchObject({ ok: true, index: 4 });
+    expect(only('appendResponse', host.sent).at(-1)).toMatchObject({ ok: true, index: 4 });
     host.restart();
     expect([host.raft.lastIndex, host.raft.commit]).toEqual([4, 2]);
   });
@@ -264,7 +274,7 @@ describe('a snapshot that is installed', () => {
     host.step(heartbeat(host, 3, 3));
     host.install(snapshotOf(5, 3));
     host.raft.persisted(last!.index, last!.term);
-    expect(only('appended', host.iterate())).toEqual([]);
+    expect(only('appendResponse', host.iterate())).toEqual([]);
     expect(host.raft.lastIndex).toBe(5);
   });
 

@@ -72,7 +72,7 @@ describe('transfer of leadership', () => {
     host.step(heartbeat(host, 2, 1));
     expect(host.step(request(host, 3, 2))).toEqual([]);
     expect(host.step(request(host, 3, 2, { transfer: true }))).toMatchObject([
-      { type: 'voted', granted: true, term: 2 },
+      { type: 'voteResponse', granted: true, term: 2 },
     ]);
   });
 
@@ -80,7 +80,7 @@ describe('transfer of leadership', () => {
     const host = new Host({ terms: [1, 1] });
     host.step(heartbeat(host, 2, 1));
     expect(host.step(request(host, 3, 2, { transfer: true, lastIndex: 1, lastTerm: 1 }))).toMatchObject([
-      { type: 'voted', granted: false },
+      { type: 'voteResponse', granted: false },
     ]);
   });
 
@@ -215,7 +215,7 @@ describe('no disturbance', () => {
     const old = new Host({ id: 3, terms: [1], hardState: { term: 1, vote: 0 } });
     const votes = only('vote', old.tick(20)).filter(({ to }) => to === 1);
     expect(votes).toMatchObject([{ pre: true }]);
-    expect(host.step(...votes)).toMatchObject([{ type: 'voted', pre: true, granted: false }]);
+    expect(host.step(...votes)).toMatchObject([{ type: 'voteResponse', pre: true, granted: false }]);
   });
 
   test('a vote that a node gives, and an append that it gets, start its time-out again', () => {

@@ -33,14 +33,14 @@ describe('terms', () => {
     const base = { from: 2, to: 1, term: 7 };
     const messages: Message[] = [
       { type: 'vote', ...base, pre: false, lastIndex: 0, lastTerm: 0, transfer: false },
-      { type: 'voted', ...base, pre: false, granted: false },
-      { type: 'voted', ...base, pre: true, granted: false },
+      { type: 'voteResponse', ...base, pre: false, granted: false },
+      { type: 'voteResponse', ...base, pre: true, granted: false },
       { type: 'append', ...base, prevIndex: 0, prevTerm: 0, commit: 0, entries: [] },
-      { type: 'appended', ...base, ok: true, index: 0, hintTerm: 0, refused: 0, abstains: 0 },
+      { type: 'appendResponse', ...base, ok: true, index: 0, hintTerm: 0, refused: 0, abstains: 0 },
       { type: 'heartbeat', ...base, commit: 0, round: 0, isNotice: false },
       { type: 'heartbeatResponse', ...base, round: 0, abstains: 0 },
-      { type: 'read', ...base, id: 1 },
-      { type: 'readable', ...base, id: 1, index: -1 },
+      { type: 'readIndex', ...base, id: 1 },
+      { type: 'readIndexResponse', ...base, id: 1, index: -1 },
     ];
     for (const message of messages) {
       const host = new Host({ hardState: { term: 3, vote: 1 } });
@@ -67,7 +67,7 @@ describe('terms', () => {
     elect(leader);
     expect(leader.raft.role).toBe('leader');
     leader.step({
-      type: 'appended',
+      type: 'appendResponse',
       from: 3,
       to: 1,
       term: 9,
@@ -86,13 +86,13 @@ describe('terms', () => {
       request(host, 2, 3, { lastIndex: 9, lastTerm: 3 }),
       append(host, 2, 3, { prevIndex: 1, prevTerm: 4, entries: [entry(2, 3)] }),
       heartbeat(host, 2, 3, 1),
-      { type: 'read', from: 2, to: 1, term: 3, id: 8 },
+      { type: 'readIndex', from: 2, to: 1, term: 3, id: 8 },
     );
     expect(sent).toMatchObject([
-      { type: 'voted', term: 4, granted: false },
-      { type: 'appended', term: 4, ok: false },
+      { type: 'voteResponse', term: 4, granted: false },
+      { type: 'appendResponse', term: 4, ok: false },
       { type: 'heartbeatResponse', term: 4 },
-      { type: 'readable', term: 4, id: 8, index: -1 },
+      { type: 'readIndexResponse', term: 4, id: 8, index: -1 },
     ]);
     expect([host.raft.term, host.raft.commit, host.raft.leader, host.terms]).toEqual([4, 0, 0, [4]]);
   });
@@ -165,14 +165,14 @@ describe('elections', () => {
     host.raft.campaign();
     host.step(voteFor(host, 2, true));
     expect(host.raft.term).toBe(5);
-    host.step({ type: 'voted', from: 2, to: 1, term: 4, pre: false, granted: true });
+    host.step({ type: 'voteResponse', from: 2, to: 1, term: 4, pre: false, granted: true });
     expect(host.raft.role).toBe('candidate');
   });
 
   test('§5.2 each server votes for at most one candidate in a given term, on a first-come-first-served basis', () => {
     const host = new Host();
     const sent = host.step(request(host, 2, 5), request(host, 3, 5), request(host, 2, 5));
-    expect(only('voted', sent).map(({ to, granted }) => [to, granted])).toEqual([
+    expect(only('voteResponse', sent).map(({ to, granted }) => [to, granted])).toEqual([
       [2, true],
       [3, false],
       [2, true],
@@ -185,7 +185,7 @@ describe('elections', () => {
     host.raft.step(request(host, 2, 5));
     const ready = host.raft.ready();
     expect(ready?.hardState).toEqual({ term: 5, vote: 2 });
-    expect(ready?.messages).toMatchObject([{ type: 'voted', granted: true }]);
+    expect(ready?.messages).toMatchObject([{ type: 'voteResponse', granted: true }]);
   });
 
   test('figure 2: a server that crashed after it voted does not vote for another in that term', () => {
@@ -194,7 +194,7 @@ describe('elections', () => {
     host.restart();
     expect([host.raft.term, host.raft.vote]).toEqual([5, 2]);
     const sent = host.step(request(host, 3, 5), request(host, 2, 5));
-    expect(only('voted', sent).map(({ granted }) => granted)).toEqual([false, true]);
+    expect(only('voteResponse', sent).map(({ granted }) => granted)).toEqual([false, true]);
   });
 
   test('§5.2 once a candidate wins, it sends messages to all of the other servers to establish its authority', () => {
@@ -224,7 +224,7 @@ describe('elections', () => {
   test('figure 2: a follower waits for an election timeout anew when it has granted its vote', () => {
     const host = new Host({ electionTicks: [10, 10] });
     host.tick(9);
-    expect(only('voted', host.step(request(host, 2, 1)))).toMatchObject([{ granted: true }]);
+    expect(only('voteResponse', host.step(request(host, 2, 1)))).toMatchObject([{ granted: true }]);
     host.tick(9);
     expect(host.raft.role).toBe('follower');
     host.tick(1);
@@ -270,7 +270,7 @@ describe('elections', () => {
     for (const pre of [false, true]) {
       const host = new Host({ terms, hardState: { term: 3, vote: 0 } });
       const sent = host.step(request(host, 2, 4, { lastIndex, lastTerm, pre }));
-      expect(sent).toMatchObject([{ type: 'voted', pre, granted, to: 2 }]);
+      expect(sent).toMatchObject([{ type: 'voteResponse', pre, granted, to: 2 }]);
     }
   });
 
@@ -279,7 +279,7 @@ describe('elections', () => {
     host.step(append(host, 2, 1, { entries: entriesOf([1, 1]) }));
     expect([host.disk.length, host.raft.lastIndex]).toEqual([0, 2]);
     host.tick(10);
-    expect(only('voted', host.step(request(host, 3, 2, { lastIndex: 1, lastTerm: 1 })))).toMatchObject([
+    expect(only('voteResponse', host.step(request(host, 3, 2, { lastIndex: 1, lastTerm: 1 })))).toMatchObject([
       { granted: false },
     ]);
   });
@@ -370,7 +370,7 @@ describe('replication', () => {
     const host = new Host({ terms, hardState: { term: 2, vote: 0 } });
     const added = entry(prevIndex + 1, 3);
     const sent = host.step(append(host, 2, 3, { prevIndex, prevTerm, entries: [added] }));
-    expect(only('appended', [...sent, ...host.sync()])).toMatchObject([{ ok, refused: ok ? 0 : prevIndex }]);
+    expect(only('appendResponse', [...sent, ...host.sync()])).toMatchObject([{ ok, refused: ok ? 0 : prevIndex }]);
     expect(host.terms).toEqual(ok ? [...terms.slice(0, prevIndex), 3] : terms);
   });
 
@@ -386,7 +386,7 @@ describe('replication', () => {
     const host = new Host({ terms: [1, 1, 1, 1] });
     const sent = host.step(append(host, 2, 1, { prevIndex: 0, entries: entriesOf([1, 1]) }));
     expect([host.terms, host.raft.lastIndex]).toEqual([[1, 1, 1, 1], 4]);
-    expect(sent).toMatchObject([{ type: 'appended', ok: true, index: 2 }]);
+    expect(sent).toMatchObject([{ type: 'appendResponse', ok: true, index: 2 }]);
   });
 
   test.each([
@@ -411,7 +411,17 @@ describe('replication', () => {
     const host = new Host({ terms: [1, 2, 2] });
     elect(host);
     const before = [...host.memory];
-    host.step({ type: 'appended', from: 2, to: 1, term: 3, ok: false, index: 0, hintTerm: 0, refused: 3, abstains: 0 });
+    host.step({
+      type: 'appendResponse',
+      from: 2,
+      to: 1,
+      term: 3,
+      ok: false,
+      index: 0,
+      hintTerm: 0,
+      refused: 3,
+      abstains: 0,
+    });
     host.propose(record());
     host.iterate();
     expect(host.memory.slice(0, 4)).toEqual(before);
@@ -428,7 +438,7 @@ describe('replication', () => {
     const [leader, behind] = hosts as [Host, Host, Host];
     leader.raft.campaign();
     const sent = exchange(hosts);
-    expect(only('appended', sent).filter(({ from, ok }) => from === 2 && !ok).length).toBeLessThanOrEqual(2);
+    expect(only('appendResponse', sent).filter(({ from, ok }) => from === 2 && !ok).length).toBeLessThanOrEqual(2);
     expect(behind.terms).toEqual([1, 4, 4, 5]);
   });
 
@@ -450,7 +460,7 @@ describe('replication', () => {
     }
     expect(second.disk).toEqual(leader.disk);
     const copy = append(second, 1, 1, { prevIndex: 1, prevTerm: 1, commit: 3, entries: leader.memory.slice(1) });
-    expect(only('appended', second.step(copy, copy))).toMatchObject([{ ok: true, index: 3 }]);
+    expect(only('appendResponse', second.step(copy, copy))).toMatchObject([{ ok: true, index: 3 }]);
     expect(second.disk).toEqual(leader.disk);
   });
 
@@ -469,7 +479,7 @@ describe('replication', () => {
     const hosts = trio([[1, 2], [1, 2], [1], [1], [1, 3]], 3);
     const [s1, s2, s3, s4, s5] = hosts as [Host, Host, Host, Host, Host];
     s1.raft.campaign();
-    exchange([s1, s2, s3], ({ type }) => type === 'vote' || type === 'voted');
+    exchange([s1, s2, s3], ({ type }) => type === 'vote' || type === 'voteResponse');
     expect([s1.raft.role, s1.raft.term]).toEqual(['leader', 4]);
     s3.raft.step(append(s3, 1, 4, { prevIndex: 1, prevTerm: 1, entries: [s1.memory[1]!] }));
     s3.sync();
@@ -512,8 +522,8 @@ describe('replication', () => {
     host.write();
     host.step(append(host, 2, 1, { prevIndex: 1, prevTerm: 1, entries: entriesOf([1, 1], 2) }));
     host.complete();
-    expect(host.iterate()).toMatchObject([{ type: 'appended', ok: true, index: 1 }]);
-    expect(host.sync()).toMatchObject([{ type: 'appended', ok: true, index: 3 }]);
+    expect(host.iterate()).toMatchObject([{ type: 'appendResponse', ok: true, index: 1 }]);
+    expect(host.sync()).toMatchObject([{ type: 'appendResponse', ok: true, index: 3 }]);
   });
 
   test('dissertation §10.2.1 with pipelining, the leader sends the next entries without waiting for an answer', () => {
@@ -620,7 +630,7 @@ describe('stability', () => {
     expect(host.step(request(host, 3, 9), request(host, 3, 9, { pre: true }))).toEqual([]);
     expect(host.raft.term).toBe(1);
     host.tick(1);
-    expect(host.step(request(host, 3, 9))).toMatchObject([{ type: 'voted', term: 9, granted: true }]);
+    expect(host.step(request(host, 3, 9))).toMatchObject([{ type: 'voteResponse', term: 9, granted: true }]);
   });
 
   test('dissertation §4.2.3 a leader that a majority answers is not deposed by a vote request', () => {
@@ -643,7 +653,7 @@ describe('stability', () => {
   test('dissertation §9.6 a pre-vote changes neither the voter’s term nor its vote', () => {
     const host = new Host({ hardState: { term: 3, vote: 0 } });
     const sent = host.step(request(host, 2, 4, { pre: true }), request(host, 3, 4, { pre: true }));
-    expect(only('voted', sent).map(({ granted, term }) => [granted, term])).toEqual([
+    expect(only('voteResponse', sent).map(({ granted, term }) => [granted, term])).toEqual([
       [true, 4],
       [true, 4],
     ]);

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { LogView } from '../../src/raft/log-view.js';
-import { fault, isStep, left, Memberships } from '../../src/raft/membership.js';
+import { afterLeavingJoint, isSingleStep, Memberships, membershipProblem } from '../../src/raft/membership.js';
 import { Progress } from '../../src/raft/progress.js';
 import { Quorum, Voters } from '../../src/raft/quorum.js';
 import type { Entry, LogReader, Membership } from '../../src/raft/types.js';
@@ -168,16 +168,19 @@ describe('the quorum', () => {
     fc.assert(
       fc.property(set, set, answers, (voters, outgoing, given) => {
         const votes = new Map(Object.entries(given).map(([id, granted]) => [Number(id), granted]));
-        const tallies = [new Quorum(members(voters)).tally(votes), new Quorum(members(outgoing)).tally(votes)];
+        const tallies = [
+          new Quorum(members(voters)).voteResult(votes),
+          new Quorum(members(outgoing)).voteResult(votes),
+        ];
         const expected = tallies.includes('lost') ? 'lost' : tallies.includes('open') ? 'open' : 'won';
-        expect(new Quorum(members(voters, outgoing)).tally(votes)).toBe(expected);
+        expect(new Quorum(members(voters, outgoing)).voteResult(votes)).toBe(expected);
       }),
     );
   });
 
   test('without voters there is no majority', () => {
     const quorum = new Quorum(members([]));
-    expect([quorum.majority(() => true), quorum.tally(new Map([[1, true]])), quorum.alone(1)]).toEqual([
+    expect([quorum.majority(() => true), quorum.voteResult(new Map([[1, true]])), quorum.alone(1)]).toEqual([
       false,
       'lost',
       false,
@@ -186,7 +189,7 @@ describe('the quorum', () => {
 
   test('an election is lost when the open answers cannot win it any more', () => {
     const quorum = new Quorum(members([1, 2, 3, 4]));
-    const tally = (...votes: [number, boolean][]): string => quorum.tally(new Map(votes));
+    const tally = (...votes: [number, boolean][]): string => quorum.voteResult(new Map(votes));
     expect(tally([1, true], [2, true])).toBe('open');
     expect(tally([1, true], [2, true], [3, true])).toBe('won');
     expect(tally([1, true], [2, false])).toBe('open');
@@ -205,12 +208,12 @@ describe('memberships', () => {
         const learners = more.filter((id) => !voters.includes(id));
         const isSame = new Set([...before, ...voters]).size === before.length && voters.length === before.length;
         const next = members(voters, isSame ? [] : before, learners);
-        expect(isStep(current, next)).toBe(true);
-        expect(left(next)).toEqual(members(voters, [], learners));
+        expect(isSingleStep(current, next)).toBe(true);
+        expect(afterLeavingJoint(next)).toEqual(members(voters, [], learners));
         if (next.outgoing.length === 0) return;
-        expect(isStep(next, left(next))).toBe(true);
-        expect(isStep(next, next)).toBe(false);
-        expect(isStep(next, members(before))).toBe(false);
+        expect(isSingleStep(next, afterLeavingJoint(next))).toBe(true);
+        expect(isSingleStep(next, next)).toBe(false);
+        expect(isSingleStep(next, members(before))).toBe(false);
       }),
     );
   });
@@ -224,13 +227,13 @@ describe('memberships', () => {
     ['id 0', now, members([1, 2, 3], [], [0])],
     ['the end of a joint membership with other learners', members([2, 3], [1, 2], [4]), members([2, 3])],
   ])('are refused: %s', (_name, current, next) => {
-    expect(isStep(current, next)).toBe(false);
+    expect(isSingleStep(current, next)).toBe(false);
   });
 
   test('have an error that names the fault', () => {
-    expect(fault(members([1, 1]))).toMatch(/at most once/);
-    expect(fault(members([], [], [1]))).toBe('there are no voters');
-    expect(fault(members([70_000]))).toMatch(/1 to 65535/);
+    expect(membershipProblem(members([1, 1]))).toMatch(/at most once/);
+    expect(membershipProblem(members([], [], [1]))).toBe('there are no voters');
+    expect(membershipProblem(members([70_000]))).toMatch(/1 to 65535/);
     expect(() => new Memberships(members([1], [], [1]), [], 0)).toThrow('a node cannot be voter and learner');
     expect(() => noMembers().add(3, members([]))).toThrow('there are no voters');
   });

@@ -22,7 +22,7 @@ describe('a member that repairs its log', () => {
     sent.push(...host.sync());
     const repair = only('heartbeatResponse', sent)[0]!.abstains;
     expect(repair).toBeGreaterThan(0);
-    expect(only('appended', sent)).toMatchObject([
+    expect(only('appendResponse', sent)).toMatchObject([
       { ok: false, abstains: repair },
       { ok: true, index: 2, abstains: repair },
     ]);
@@ -37,7 +37,7 @@ describe('a member that repairs its log', () => {
       request(host, 2, 3, { lastIndex: 99, lastTerm: 2, pre: true }),
       request(host, 2, 3, { lastIndex: 99, lastTerm: 2 }),
     );
-    expect(only('voted', sent).map(({ pre, granted }) => [pre, granted])).toEqual([
+    expect(only('voteResponse', sent).map(({ pre, granted }) => [pre, granted])).toEqual([
       [true, false],
       [false, false],
     ]);
@@ -66,9 +66,9 @@ describe('a member that repairs its log', () => {
     expect(host.raft.abstaining).toBe(true);
     const sent = host.sync();
     expect(host.raft.abstaining).toBe(false);
-    expect(only('appended', sent).at(-1)).toMatchObject({ ok: true, index: 4, abstains: 0 });
+    expect(only('appendResponse', sent).at(-1)).toMatchObject({ ok: true, index: 4, abstains: 0 });
     // If that answer is lost, the leader repeats the message, and gets another one.
-    expect(only('appended', host.step(clear))).toMatchObject([{ ok: true, index: 4, abstains: 0 }]);
+    expect(only('appendResponse', host.step(clear))).toMatchObject([{ ok: true, index: 4, abstains: 0 }]);
   });
 
   test('does not count entries on its disk that this leader has not verified', () => {

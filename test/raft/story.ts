@@ -210,13 +210,13 @@ function text(message: Message): string {
       const kind = message.pre ? 'would you vote for me' : 'vote for me';
       return `${kind}${message.transfer ? ', the leader wants it' : ''}; my log ends with ${message.lastIndex} (term ${message.lastTerm})`;
     }
-    case 'voted':
+    case 'voteResponse':
       return message.granted ? (message.pre ? 'I would' : 'you have my vote') : 'no';
     case 'append': {
       const entries = message.entries.map(({ index, term }) => `${index} (term ${term})`).join(', ');
       return `after ${message.prevIndex} (term ${message.prevTerm}): ${entries || 'nothing'}; committed ${message.commit}`;
     }
-    case 'appended':
+    case 'appendResponse':
       return message.ok
         ? `I have all up to ${message.index} on disk`
         : `no ${message.refused} of that term here; ${message.index} (term ${message.hintTerm}) may match`;
@@ -224,9 +224,9 @@ function text(message: Message): string {
       return `heartbeat; committed ${message.commit}${message.round > 0 ? `; do I lead, round ${message.round}?` : ''}`;
     case 'heartbeatResponse':
       return `heard${message.round > 0 ? `; you do, round ${message.round}` : ''}`;
-    case 'read':
+    case 'readIndex':
       return 'from where may I read?';
-    case 'readable':
+    case 'readIndexResponse':
       return message.index < 0 ? 'I do not lead' : `from ${message.index}`;
     case 'timeoutNow':
       return 'take over';

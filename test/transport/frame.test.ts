@@ -101,7 +101,7 @@ describe('messages on a link', () => {
   const bytes = encode(messages);
   // Urgent messages leave before the others. Within a class the order stays.
   const bulk = ({ type }: PeerMessage) =>
-    ['append', 'forward', 'offer', 'chunk', 'peerRequest', 'peerResponse'].includes(type);
+    ['append', 'forward', 'snapshotOffer', 'snapshotChunk', 'peerRequest', 'peerResponse'].includes(type);
   const inOrder = (all: readonly PeerMessage[]) => [...all.filter((m) => !bulk(m)), ...all.filter(bulk)];
   const order = inOrder(messages);
   const sent = texts(order);

@@ -106,10 +106,10 @@ describe('a link', () => {
   it('comes up in both directions when both nodes dial at the same moment, and carries messages', () => {
     connected();
     expect([one.links, two.links]).toEqual([['2 up'], ['1 up']]);
-    one.send(heartbeat(1, 2, 5), { type: 'read', from: 1, to: 2, term: 3, id: 9 });
+    one.send(heartbeat(1, 2, 5), { type: 'readIndex', from: 1, to: 2, term: 3, id: 9 });
     two.send(forward(1, 100));
     until(() => two.messages.length === 2 && one.messages.length === 1);
-    expect(two.messages).toEqual([heartbeat(1, 2, 5), { type: 'read', from: 1, to: 2, term: 3, id: 9 }]);
+    expect(two.messages).toEqual([heartbeat(1, 2, 5), { type: 'readIndex', from: 1, to: 2, term: 3, id: 9 }]);
     expect(one.messages).toEqual([forward(1, 100)]);
   });
 

@@ -140,14 +140,16 @@ describe('the queue of a link', () => {
     const parts = [offer(9, 88), chunk(0, 262_144), chunk(262_144, 262_144), chunk(524_288, 5)];
     for (const part of parts) queue.push(part);
     queue.pump();
-    const want: PeerMessage = { type: 'want', from: 2, to: 1, term: 7, index: 9, key: 1, offset: 0 };
+    const want: PeerMessage = { type: 'snapshotRequest', from: 2, to: 1, term: 7, index: 9, key: 1, offset: 0 };
     queue.push(heartbeat(1));
     queue.push(want);
     for (receiver.push(socket.take()), queue.pump(); socket.queued > 0; queue.pump()) receiver.push(socket.take());
     const kinds = receiver.delivered.map(({ type }) => type);
-    expect(kinds.indexOf('heartbeat')).toBeLessThan(kinds.lastIndexOf('chunk') - 1);
-    expect(kinds.indexOf('want')).toBe(kinds.indexOf('heartbeat') + 1);
-    expect(texts(receiver.delivered.filter(({ type }) => type === 'chunk' || type === 'offer'))).toEqual(texts(parts));
+    expect(kinds.indexOf('heartbeat')).toBeLessThan(kinds.lastIndexOf('snapshotChunk') - 1);
+    expect(kinds.indexOf('snapshotRequest')).toBe(kinds.indexOf('heartbeat') + 1);
+    expect(
+      texts(receiver.delivered.filter(({ type }) => type === 'snapshotChunk' || type === 'snapshotOffer')),
+    ).toEqual(texts(parts));
   });
 
   it('keeps the order of appends and forwards, large or small', () => {

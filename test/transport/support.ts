@@ -32,12 +32,12 @@ export function forward(sequence: number, payloadBytes: number): PeerMessage {
 export function offer(index: number, metaBytes: number): PeerMessage {
   const meta = Uint8Array.from({ length: metaBytes }, (_, at) => at * 11);
   const info = { index, term: 2, logTime: 2 ** 41, stateHash: '0123456789abcdef', size: 2 ** 33, count: 2 ** 34, meta };
-  return { type: 'offer', from: 2, to: 1, term: 7, index, key: plainCrc32c(meta), info };
+  return { type: 'snapshotOffer', from: 2, to: 1, term: 7, index, key: plainCrc32c(meta), info };
 }
 
 export function chunk(offset: number, length: number): PeerMessage {
   const bytes = Uint8Array.from({ length }, (_, at) => offset + at * 13);
-  return { type: 'chunk', from: 2, to: 1, term: 7, index: 9, key: 77, offset, crc: plainCrc32c(bytes), bytes };
+  return { type: 'snapshotChunk', from: 2, to: 1, term: 7, index: 9, key: 77, offset, crc: plainCrc32c(bytes), bytes };
 }
 
 function request(type: 'peerRequest' | 'peerResponse', id: number, length: number): PeerMessage {
@@ -52,21 +52,21 @@ export function allMessages(): PeerMessage[] {
   return [
     { type: 'vote', ...link, term: 3, pre: true, lastIndex: 2 ** 32, lastTerm: 1, transfer: false },
     { type: 'vote', ...link, term: big, pre: false, lastIndex: big, lastTerm: big, transfer: true },
-    { type: 'voted', ...link, term: 0, pre: false, granted: true },
+    { type: 'voteResponse', ...link, term: 0, pre: false, granted: true },
     append(100, [0, 1, 500]),
     append(0, []),
-    { type: 'appended', ...link, term: 3, ok: true, index: 5, hintTerm: 0, refused: 0, abstains: 0 },
-    { type: 'appended', ...link, term: 3, ok: false, index: 0, hintTerm: 2, refused: 70_000, abstains: 2 ** 31 },
+    { type: 'appendResponse', ...link, term: 3, ok: true, index: 5, hintTerm: 0, refused: 0, abstains: 0 },
+    { type: 'appendResponse', ...link, term: 3, ok: false, index: 0, hintTerm: 2, refused: 70_000, abstains: 2 ** 31 },
     { type: 'heartbeat', ...link, term: 3, commit: 12, round: 255, isNotice: false },
     { type: 'heartbeat', ...link, term: 3, commit: 13, round: 255, isNotice: true },
     { type: 'heartbeatResponse', ...link, term: 3, round: 0, abstains: 0 },
     { type: 'heartbeatResponse', ...link, term: 3, round: big, abstains: 7 },
     { type: 'heartbeatResponse', ...link, term: 3, round: 1, abstains: 0, overtook: true },
-    { type: 'read', ...link, term: 3, id: 1 },
-    { type: 'read', ...link, term: 3, id: 2, confirms: true },
-    { type: 'readable', ...link, term: 3, id: 1, index: -1 },
-    { type: 'readable', ...link, term: 3, id: 2 ** 33, index: big },
-    { type: 'readable', ...link, term: 3, id: 1, index: 7, logTime: 300 },
+    { type: 'readIndex', ...link, term: 3, id: 1 },
+    { type: 'readIndex', ...link, term: 3, id: 2, confirms: true },
+    { type: 'readIndexResponse', ...link, term: 3, id: 1, index: -1 },
+    { type: 'readIndexResponse', ...link, term: 3, id: 2 ** 33, index: big },
+    { type: 'readIndexResponse', ...link, term: 3, id: 1, index: 7, logTime: 300 },
     { type: 'timeoutNow', ...link, term: 3 },
     { type: 'cleared', ...link, term: 3, index: big, repair: 2 ** 31 },
     { type: 'freeSpace', ...link, term: 3, own: false, majority: true, holds: 0 },
@@ -85,14 +85,14 @@ export function allMessages(): PeerMessage[] {
     forward(1, 0),
     forward(big, 200),
     offer(70_000, 88),
-    { type: 'want', ...link, term: 3, index: 1, key: 0, offset: 0 },
-    { type: 'want', ...link, term: big, index: big, key: 2 ** 32 - 1, offset: big },
+    { type: 'snapshotRequest', ...link, term: 3, index: 1, key: 0, offset: 0 },
+    { type: 'snapshotRequest', ...link, term: big, index: big, key: 2 ** 32 - 1, offset: big },
     chunk(0, 1),
     chunk(2 ** 40, 300),
     request('peerRequest', 1, 5),
     request('peerResponse', big, 300),
-    { type: 'done', ...link, term: 3, index: 1, key: 7, ok: true },
-    { type: 'done', ...link, term: 3, index: big, key: 2 ** 32 - 1, ok: false },
+    { type: 'snapshotDone', ...link, term: 3, index: 1, key: 7, ok: true },
+    { type: 'snapshotDone', ...link, term: 3, index: big, key: 2 ** 32 - 1, ok: false },
   ];
 }
 

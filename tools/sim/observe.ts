@@ -69,10 +69,10 @@ export function observerFor(
         for (const message of ready.messages) {
           const { type, term, to } = message;
           if (type === 'vote' && !message.pre) checker.asked(id, term, at(message.lastIndex), message.lastTerm);
-          if (type === 'voted' && message.granted && !message.pre)
+          if (type === 'voteResponse' && message.granted && !message.pre)
             checker.granted(id, term, stage.folderOf(to), before);
           // The receiver may have lost its folder since it led this term, so the leader is looked up by the term.
-          if (type === 'appended' && message.ok)
+          if (type === 'appendResponse' && message.ok)
             checker.vouched(id, checker.leaderOf(term) ?? stage.folderOf(to), term, at(message.index), at(raft.commit));
         }
         if (membership !== decided) {

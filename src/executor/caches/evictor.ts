@@ -108,7 +108,7 @@ export class Evictor {
   /** Whether this node leads a cluster that can evict. Then every plain entry has to pass `expect` and `admits`. */
   get isActive(): boolean {
     const { caches, replica } = this.#executor;
-    const canEvict = caches.list.length > 0 && replica.raft?.takesProposals && !replica.snapshots.loading;
+    const canEvict = caches.list.length > 0 && replica.raft?.acceptsProposals && !replica.snapshots.loading;
     if (canEvict && this.#measure() && !replica.freeSpace.refuses) return true;
     // Entries pass uncounted meanwhile.
     this.#term = 0;
@@ -148,7 +148,7 @@ export class Evictor {
   /** Sets an announced limit once the data is within it, or cannot get there. Called after each loop iteration. */
   settleLimit(): void {
     const { replica, caches, reservations } = this.#executor;
-    if (!replica.raft?.takesProposals || replica.snapshots.loading)
+    if (!replica.raft?.acceptsProposals || replica.snapshots.loading)
       [this.#lowering, this.#measuredAt] = [undefined, -1];
     else if (caches.nextLimit && this.#measure() && this.#lowering) {
       const { to, allowedBytes } = this.#lowering;

@@ -47,7 +47,7 @@ import {
 
 /** Whether this node accepts the message from a stranger. */
 export function isRequest({ type }: PeerMessage): boolean {
-  const isSnapshot = type === 'offer' || type === 'chunk';
+  const isSnapshot = type === 'snapshotOffer' || type === 'snapshotChunk';
   return type === 'append' || type === 'heartbeat' || type === 'vote' || isSnapshot;
 }
 

@@ -24,7 +24,7 @@
  */
 import { getHash, getU32, getU64, putHash, putU32, putU64 } from '../../log/bytes.js';
 import type { NewSnapshot } from '../../log/types.js';
-import { fault } from '../../raft/membership.js';
+import { membershipProblem } from '../../raft/membership.js';
 import { isState, type SnapshotState } from '../../store/snapshot.js';
 import { formatMembers, type Members, membershipOf, parseMembers } from '../membership/members.js';
 
@@ -104,7 +104,7 @@ function readMembers(meta: Uint8Array): Members | undefined {
   try {
     const members = parseMembers(record);
     const membership = membershipOf(members);
-    return membership.voters.length > 0 && fault(membership) === undefined ? members : undefined;
+    return membership.voters.length > 0 && membershipProblem(membership) === undefined ? members : undefined;
   } catch {
     return undefined;
   }

@@ -113,7 +113,7 @@ export class SnapshotReceiving {
       incoming.heardAt = now;
       if (incoming.receiver) this.#askAgain(incoming, now);
       // Verifying a large part takes minutes. A request for nothing keeps the leader from giving up meanwhile.
-      else this.#replica.consensus.tell(from, { type: 'want', index: info.index, key, offset: info.size });
+      else this.#replica.consensus.tell(from, { type: 'snapshotRequest', index: info.index, key, offset: info.size });
       return;
     }
     this.stop();
@@ -205,7 +205,7 @@ export class SnapshotReceiving {
     const { from, info, key } = incoming;
     const end = Math.min(info.size, incoming.written + windowBytes);
     for (; incoming.asked < end; incoming.asked += chunkBytes)
-      this.#replica.consensus.tell(from, { type: 'want', index: info.index, key, offset: incoming.asked });
+      this.#replica.consensus.tell(from, { type: 'snapshotRequest', index: info.index, key, offset: incoming.asked });
   }
 
   #askAgain(incoming: Incoming, now: number): void {
@@ -280,6 +280,6 @@ export class SnapshotReceiving {
   }
 
   #done({ from, info, key }: Pick<Incoming, 'from' | 'info' | 'key'>, ok: boolean): void {
-    this.#replica.consensus.tell(from, { type: 'done', index: info.index, key, ok });
+    this.#replica.consensus.tell(from, { type: 'snapshotDone', index: info.index, key, ok });
   }
 }

@@ -24,7 +24,7 @@
 import { BLOCK_CONTENT } from '../../log/snapshots/snapshot-file.js';
 import { LogError, type SnapshotInfo, type SnapshotReader } from '../../log/types.js';
 import type { NodeId, SnapshotOrder } from '../../raft/types.js';
-import type { SnapshotDone, SnapshotWant } from '../../transport/types.js';
+import type { SnapshotDone, SnapshotRequest } from '../../transport/types.js';
 import type { Replica } from '../replica.js';
 
 /** Bytes of content in one chunk: a block, so that each is read and verified once, and written once. */
@@ -163,7 +163,7 @@ export class SnapshotSending {
     sending.pauseMs = Math.min(2 * sending.pauseMs, longestPauseMs);
     if (sending.what === undefined && !this.#open(sending)) return;
     const { info, key } = sending.what!;
-    this.#replica.consensus.tell(sending.to, { type: 'offer', index: info.index, key, info });
+    this.#replica.consensus.tell(sending.to, { type: 'snapshotOffer', index: info.index, key, info });
   }
 
   /** Opens the newest snapshot if it is new enough; otherwise takes a newer one first. */
@@ -191,7 +191,7 @@ export class SnapshotSending {
   }
 
   /** The member asks for a chunk. */
-  want(message: SnapshotWant): void {
+  want(message: SnapshotRequest): void {
     const sending = this.#sendingFor(message);
     if (!sending) return;
     const { offset } = message;
@@ -213,7 +213,7 @@ export class SnapshotSending {
     const bytes = new Uint8Array(Math.min(chunkBytes, info.size - offset));
     if (this.#reading(sending, () => reader.read(offset, bytes)) === undefined) return;
     const crc = store.crc32c(bytes) >>> 0;
-    consensus.tell(sending.to, { type: 'chunk', index: info.index, key, offset, crc, bytes });
+    consensus.tell(sending.to, { type: 'snapshotChunk', index: info.index, key, offset, crc, bytes });
   }
 
   /** The member has the snapshot, or cannot take it. */
@@ -238,7 +238,7 @@ export class SnapshotSending {
     for (const to of [...this.#sendings.keys()]) this.#drop(to);
   }
 
-  #sendingFor({ from, index, key }: SnapshotWant | SnapshotDone): Sending | undefined {
+  #sendingFor({ from, index, key }: SnapshotRequest | SnapshotDone): Sending | undefined {
     const sending = this.#sendings.get(from);
     return sending?.what?.key === key && sending.what.info.index === index ? sending : undefined;
   }

@@ -136,7 +136,7 @@ export class Snapshots {
    * of date.
    */
   drops({ type }: RaftMessage): boolean {
-    return this.#receiving.installing && (type === 'append' || type === 'voted' || type === 'timeoutNow');
+    return this.#receiving.installing && (type === 'append' || type === 'voteResponse' || type === 'timeoutNow');
   }
 
   /**
@@ -164,9 +164,9 @@ export class Snapshots {
   }
 
   receive(message: SnapshotMessage): void {
-    if (message.type === 'offer') this.#receiving.offer(message);
-    else if (message.type === 'chunk') this.#receiving.chunk(message);
-    else if (message.type === 'want') this.#sending.want(message);
+    if (message.type === 'snapshotOffer') this.#receiving.offer(message);
+    else if (message.type === 'snapshotChunk') this.#receiving.chunk(message);
+    else if (message.type === 'snapshotRequest') this.#sending.want(message);
     else this.#sending.done(message);
   }
 

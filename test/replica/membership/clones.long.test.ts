@@ -51,7 +51,7 @@ class Trial {
       began: () => void this.began.add(name),
       ready: (raft, { messages }) => {
         const voted = (term: number) => this.#once(`the process that voted as node ${node.id} in term ${term}`, name);
-        for (const one of messages) if (one.type === 'voted' && one.granted && !one.pre) voted(one.term);
+        for (const one of messages) if (one.type === 'voteResponse' && one.granted && !one.pre) voted(one.term);
         this.#stage.leaders[raft.role === 'leader' ? 'add' : 'delete'](node);
         if (raft.role !== 'leader') return;
         voted(raft.term);

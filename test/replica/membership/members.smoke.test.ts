@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { isStep } from '../../../src/raft/membership.js';
+import { isSingleStep } from '../../../src/raft/membership.js';
 import type { Raft } from '../../../src/raft/raft.js';
 import type { PeerStatus } from '../../../src/raft/types.js';
 import { Changes, limitGoal, removeGoal } from '../../../src/replica/membership/changes.js';
@@ -102,7 +102,7 @@ describe('the record of the members', () => {
 describe('a step between two records', () => {
   /** Checks that Raft accepts each step, and also the end of a joint membership that it begins. */
   function settle(from: Members, to: Members): Members {
-    expect(isStep(membershipOf(from), membershipOf(to))).toBe(true);
+    expect(isSingleStep(membershipOf(from), membershipOf(to))).toBe(true);
     if (membershipOf(to).outgoing.length === 0) return to;
     return settle(to, leftJoint(to));
   }

@@ -294,7 +294,7 @@ describe('a copy of a folder', () => {
   it('casts no vote in a term in which the original may have voted', async () => {
     const starts: object[] = [];
     const began: NodeObserver['began'] = ({ term, vote }) => void starts.push({ term, vote });
-    const { cluster, helper } = await behindOriginal('voted', { observer: { ...idleObserver, began } });
+    const { cluster, helper } = await behindOriginal('voteResponse', { observer: { ...idleObserver, began } });
     const { term } = await statusOf(cluster, helper);
     await cluster.until(() => starts.length > 0);
     expect(starts).toEqual([{ term, vote: 3 }]);

@@ -11,7 +11,7 @@ function setUp(role: 'leader' | 'follower', leader = 1) {
     },
     logTime: { age: () => state.age },
     leading: () => (role === 'leader' ? { term: 3, logTime: 5_000 } : undefined),
-    proposeEmpty: () => state.did.push('appended'),
+    proposeEmpty: () => state.did.push('appendResponse'),
     tell: (to: number) => state.did.push(`asked ${to}`),
   };
   const freeSpace = {
@@ -30,7 +30,7 @@ describe('an empty entry that lets log time pass', () => {
     expect(state.did).toEqual([]);
     state.age = 101;
     time.wanted();
-    expect(state.did).toEqual(['appended']);
+    expect(state.did).toEqual(['appendResponse']);
     expect(time.now).toBe(5_000);
   });
 
@@ -41,7 +41,7 @@ describe('an empty entry that lets log time pass', () => {
     expect(state.did).toEqual([]);
     state.commit = 7;
     time.wanted();
-    expect(state.did).toEqual(['appended']);
+    expect(state.did).toEqual(['appendResponse']);
   });
 
   it('is rare while the disks are full, because more important entries need the remaining space', () => {
@@ -52,7 +52,7 @@ describe('an empty entry that lets log time pass', () => {
     expect([time.maxAgeMs, state.did]).toEqual([10_000, []]);
     state.age = 10_001;
     time.wanted();
-    expect(state.did).toEqual(['appended']);
+    expect(state.did).toEqual(['appendResponse']);
   });
 
   it('is requested from the leader by other nodes, and not without a leader', () => {

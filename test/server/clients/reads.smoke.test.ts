@@ -146,7 +146,7 @@ it('a follower stops asking for reads that have timed out, while its leader can 
   const requestsOfARead = async (): Promise<number> => {
     sent.length = 0;
     expect(await client.ask('GET a')).toMatch(/^ERR timeout/);
-    return sent.filter(({ type }) => type === 'read').length;
+    return sent.filter(({ type }) => type === 'readIndex').length;
   };
   const atFirst = await requestsOfARead();
   expect(atFirst).toBeGreaterThan(1);
