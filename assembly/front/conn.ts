@@ -73,7 +73,7 @@ export class Connection {
   /** Bytes of the longest write since it was idle. */
   longestWrite: u32;
   /** RESP: the bytes of `request`. */
-  requestBytes: v128;
+  requestStorage: v128;
   /** Requests answered so far, modulo 2^32. */
   answered: u32;
   /** RESP: list of the transforms of replies (redis/transforms.ts), and the offset of the first one that is left. */
@@ -88,7 +88,7 @@ export class Connection {
   watchedCount: u32;
 
   get request(): PartialRequest {
-    return changetype<PartialRequest>(changetype<usize>(this) + offsetof<Connection>('requestBytes'));
+    return changetype<PartialRequest>(changetype<usize>(this) + offsetof<Connection>('requestStorage'));
   }
 
   // The addresses of the lists' fields, for lists.ts.

@@ -9,7 +9,7 @@ import type { Address } from '../client/address.js';
 import { startCluster } from './local-cluster.js';
 import { machine, machineLine } from './machine.js';
 import { OpenLoop, pace, type Sender } from './open-loop.js';
-import { Histogram, Sequence, table } from './statistics.js';
+import { Histogram, table, Xorshift32 } from './statistics.js';
 
 const WATCHERS = 50;
 const PREFIXES = 1_000;
@@ -68,7 +68,7 @@ function watch(target: Address, first: number): Promise<void> {
   });
 }
 
-function addWriter(target: Address, loop: OpenLoop, random: Sequence): void {
+function addWriter(target: Address, loop: OpenLoop, random: Xorshift32): void {
   let sentFor = 0;
   const socket = dial(target, () => {
     arrived('SET', sentFor);
@@ -91,7 +91,7 @@ async function measure(targets: readonly Address[]): Promise<void> {
   measuredFrom = start + WARM_UP_MS;
   const end = measuredFrom + seconds * 1_000;
   const loop = new OpenLoop(rate, start, end);
-  const random = new Sequence(1);
+  const random = new Xorshift32(1);
   for (let i = 0; i < WRITERS; i++) addWriter(targets[i % targets.length]!, loop, random);
   const stop = pace(rate, start, () => loop.wake(performance.now()));
   const isDone = (): boolean => loop.nextDue === Number.POSITIVE_INFINITY && open.SET === 0 && open.event === 0;

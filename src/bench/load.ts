@@ -15,7 +15,7 @@ import { Connection } from './connection.js';
 import { OpenLoop, pace } from './open-loop.js';
 import { type LoadProtocol, requestOf } from './protocols/protocol.js';
 import { type LoadScript, scriptLoad, scriptRequest } from './scripts.js';
-import { type Histogram, Sequence } from './statistics.js';
+import { type Histogram, Xorshift32 } from './statistics.js';
 import { type Round, Tally } from './tally.js';
 import { Values } from './workload.js';
 
@@ -66,7 +66,7 @@ function makeRounds(options: LoadOptions): Round[] {
   const values = new Values(valueSize, 12);
   const each = requestFor(options, 0, values.next()).length;
   const count = Math.max(16, Math.min(MAX_ROUNDS, Math.floor(REQUEST_BYTES / (each * pipeline))));
-  const sequence = new Sequence(11);
+  const sequence = new Xorshift32(11);
   return Array.from({ length: count }, () => {
     let gets = 0;
     const requests: Buffer[] = [];

@@ -98,7 +98,7 @@ export function spread(values: readonly number[]): number {
  * A small random number generator (xorshift32) for benchmark data. The same seed gives the same numbers on every
  * machine.
  */
-export class Sequence {
+export class Xorshift32 {
   #state: number;
   constructor(seed: number) {
     this.#state = seed >>> 0 || 0x9e3779b9;

@@ -7,7 +7,7 @@
  * keys, so that a list touches memory as the load of a busy server does, which is harder on the CPU cache.
  */
 import { HEAD_BYTES, Op, pad4 } from '../format/format.js';
-import { Sequence } from './statistics.js';
+import { Xorshift32 } from './statistics.js';
 
 export const benchOperations = ['set', 'get', 'delete', 'mixed', 'txn', 'encode'] as const;
 export type BenchOperation = (typeof benchOperations)[number];
@@ -46,7 +46,7 @@ export interface BatchList {
  * so each overwrites the one before.
  */
 export function* fillBatches(shape: Shape): Generator<Uint8Array> {
-  const order = new Sequence(1).permutation(shape.keys);
+  const order = new Xorshift32(1).permutation(shape.keys);
   const values = new Values(shape.valueSize, 2);
   const writer = new Writer(FILL_BATCH * operationBytes(KEY_BYTES, shape.valueSize));
   for (let i = 0; i < order.length; ) {
@@ -103,7 +103,7 @@ function randomBatches(
   add: (writer: Writer, key: number, values: Values, i: number) => void,
 ): Uint8Array[] {
   const count = batchesFor(shape, batch, each);
-  const keys = new Sequence(3);
+  const keys = new Xorshift32(3);
   const values = new Values(shape.valueSize, 4);
   const writer = new Writer(count * batch * each);
   const batches: Uint8Array[] = [];
@@ -118,7 +118,7 @@ function randomBatches(
 
 function deleteList(shape: Shape, batch: number): BatchList {
   const count = Math.max(1, Math.min(batchesFor(shape, batch, setBytes(shape)), Math.floor(shape.keys / batch)));
-  const order = new Sequence(5).permutation(shape.keys);
+  const order = new Xorshift32(5).permutation(shape.keys);
   const values = new Values(shape.valueSize, 6);
   const deletes = new Writer(count * batch * operationBytes(KEY_BYTES, 0));
   const sets = new Writer(count * batch * setBytes(shape));
@@ -146,7 +146,7 @@ function transactionList(shape: Shape, batch: number): BatchList {
   const maxBatches = Math.min(LIST_BATCHES, Math.floor(LIST_BYTES / (batch * body)));
   const rounds = Math.max(1, Math.min(maxBatches, Math.floor(shape.keys / 2 / batch)));
   const count = rounds * batch;
-  const order = new Sequence(7).permutation(Math.max(shape.keys, 2 * count));
+  const order = new Xorshift32(7).permutation(Math.max(shape.keys, 2 * count));
   const values = new Values(shape.valueSize, 8);
   const writer = new Writer(count * (HEAD_BYTES + body));
   const touch = new Writer(count * 2 * setBytes(shape));
@@ -179,11 +179,11 @@ function keyText(key: number): string {
 export class Values {
   readonly #size: number;
   readonly #text: string;
-  readonly #sequence: Sequence;
+  readonly #sequence: Xorshift32;
 
   constructor(size: number, seed: number) {
     const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
-    this.#sequence = new Sequence(seed);
+    this.#sequence = new Xorshift32(seed);
     this.#size = size;
     const letter = () => alphabet[this.#sequence.below(alphabet.length)]!;
     this.#text = Array.from({ length: size + 4096 }, letter).join('');

@@ -258,7 +258,7 @@ export class NodeRuntime implements ReplicaHost {
 
   /** The node was restored, and serves no client yet. Once this is false, it stays so. */
   get withholds(): boolean {
-    return this.choice.rejoining.withholds;
+    return this.choice.rejoining.refusesClients;
   }
 
   metrics(): Metrics {

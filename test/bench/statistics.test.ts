@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Histogram, median, Sequence, short, spread, table } from '../../src/bench/statistics.js';
+import { Histogram, median, short, spread, table, Xorshift32 } from '../../src/bench/statistics.js';
 
 describe('the histogram', () => {
   it('gives any quantile within 1/64 of the exact one, and never less', () => {
@@ -68,11 +68,11 @@ describe('summaries', () => {
 
 describe('the sequence', () => {
   it('is the same for the same seed, stays below its bound, and is a permutation', () => {
-    const [a, b] = [new Sequence(5), new Sequence(5)];
+    const [a, b] = [new Xorshift32(5), new Xorshift32(5)];
     const drawn = Array.from({ length: 1000 }, () => a.below(10));
     expect(drawn).toEqual(Array.from({ length: 1000 }, () => b.below(10)));
     expect(new Set(drawn)).toEqual(new Set([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]));
-    const order = new Sequence(1).permutation(100);
+    const order = new Xorshift32(1).permutation(100);
     expect([...order].sort((x, y) => x - y)).toEqual(Array.from({ length: 100 }, (_, i) => i));
     expect([...order]).not.toEqual([...order].sort((x, y) => x - y));
   });

@@ -2,9 +2,9 @@
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sha1 } from '../../src/env/sha1.js';
 import { Forwarder } from '../../src/executor/forwarder.js';
-import { Leader } from '../../src/executor/leader.js';
 import { runTask, scriptTask } from '../../src/executor/long/task.js';
 import { itemsInRow } from '../../src/executor/pause.js';
+import { RoundScheduler } from '../../src/executor/round-scheduler.js';
 import { Serving } from '../../src/server/clients/serving.js';
 import { PubSub } from '../../src/server/pubsub/pubsub.js';
 import { maxWords } from '../../src/store/packed-words.js';
@@ -120,7 +120,7 @@ describe('a request with very many words', () => {
     const cluster = await Queues.start('precheck');
     const client = cluster.client(cluster.node(2), 'resp');
     const { revisionOf } = WasmStore.prototype;
-    const { proceed } = Leader.prototype;
+    const { proceed } = RoundScheduler.prototype;
     const counts = { inRow: 0, most: 0 };
     // A spy would record each call.
     WasmStore.prototype.revisionOf = function (...args) {
@@ -130,7 +130,7 @@ describe('a request with very many words', () => {
     onTestFinished(() => {
       WasmStore.prototype.revisionOf = revisionOf;
     });
-    vi.spyOn(Leader.prototype, 'proceed').mockImplementation(function (this: Leader) {
+    vi.spyOn(RoundScheduler.prototype, 'proceed').mockImplementation(function (this: RoundScheduler) {
       counts.inRow = 0;
       proceed.call(this);
     });

@@ -231,7 +231,7 @@ export class ClusterChoice {
     // Only a store that has applied the whole log shows whether anything was written. After a start it has not.
     const isReady = !isAlone || (replica.raft?.role === 'leader' && store.applied === log.lastIndex());
     // A restored node that does not serve yet stops by itself, and leaves no note.
-    if (!isReady || log.damaged || this.rejoining.withholds) return;
+    if (!isReady || log.damaged || this.rejoining.refusesClients) return;
     const known = `the cluster of the node at ${address} (${cluster}) knows node ${id} at ${this.#host.address} with another data folder`;
     const isMeant = decided(env.disk, dataDir).includes(cluster);
     if (isAlone && !isMeant && !originIn(store, log.folder.identity)) {

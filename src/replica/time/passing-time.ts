@@ -58,7 +58,7 @@ export class PassingTime {
   /** Appends the time if lifetimes depend on it, and the last entry is older than `ageMs`. Returns the new index. */
   record(ageMs = maxAgeMs): number | undefined {
     const { consensus, store, freeSpace, rejoining, application } = this.#replica;
-    if (!this.#isOlderThan(ageMs) || freeSpace.refuses || rejoining.withholds || store.loading) return undefined;
+    if (!this.#isOlderThan(ageMs) || freeSpace.refuses || rejoining.refusesClients || store.loading) return undefined;
     return store.stats().expiringKeys > 0 || application.hasExpiringFields() ? consensus.proposeEmpty() : undefined;
   }
 

@@ -57,15 +57,15 @@ describe('readiness', () => {
   it('needs a vote, a sound state, and all that a majority has confirmed', () => {
     const raft = { isVoter: true, abstaining: false, leader: 1, readIndex: (id: number) => readiness.answer(id, 9) };
     const [store, snapshots] = [{ applied: 8 }, { wrong: false, loading: false }];
-    const parts = { raft, store, snapshots, consensus: { raftForInput: () => raft }, rejoining: { withholds: false } };
+    const parts = { raft, store, snapshots, consensus: { raftForInput: () => raft }, rejoining: { refusesClients: false } };
     const readiness: Readiness = new Readiness(fake({ ...parts, options: probed, now: () => 0, wake() {} }));
     readiness.tick(0);
     expect(readiness.obstacle).toBe('this node catches up: it has applied entry 8 of 9');
     store.applied = 9;
     expect(readiness.obstacle).toBeUndefined();
-    parts.rejoining.withholds = true;
+    parts.rejoining.refusesClients = true;
     expect(readiness.obstacle).toBe('this node was restored, and waits for the other nodes');
-    parts.rejoining.withholds = false;
+    parts.rejoining.refusesClients = false;
     snapshots.loading = true;
     expect(readiness.obstacle).toBe('this node loads a snapshot');
     snapshots.wrong = true;
