@@ -36,7 +36,7 @@ export { GROUP } from './front/reads/reads';
 export { respListEnd, respReply } from './front/resp/reply';
 export * from './front/test-layout';
 export { splitRequest } from './front/resp/split';
-export { word, wordCount } from './front/input/words';
+export { argAt as word, argCount as wordCount } from './front/input/arg-list';
 export * from './layout';
 export * from './memory/alloc';
 export * from './memory/compact';

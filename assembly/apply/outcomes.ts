@@ -138,11 +138,11 @@ export function putError(o: usize, to: u32, error: u32): void {
 }
 
 /** An error that shows a word, of which only the first SHOWN bytes have to be readable. */
-export function putErrorWord(o: usize, to: u32, error: u32, word: usize, length: u32): void {
+export function putErrorArg(o: usize, to: u32, error: u32, arg: usize, length: u32): void {
   const shown = min(length, SHOWN);
   const at = put(o, to | (error << 24), ERROR_WORD, 4 + pad4(shown));
   store<u32>(at, length);
-  copy(<u32>at + 4, <u32>word, shown);
+  copy(<u32>at + 4, <u32>arg, shown);
 }
 
 export function putErrorNumber(o: usize, to: u32, error: u32, n: u64): void {

@@ -60,7 +60,7 @@ export class Connection {
   next: u16;
   nextDeferred: u16;
   /** MULTI: list of the words of all queued commands (redis/hosted.ts). */
-  queuedWords: u32;
+  queuedArgs: u32;
   /** Number of its session; 0: none. */
   session: u64;
   /** Time since which its input waits, ms; 0: it does not wait. */
@@ -94,7 +94,7 @@ export class Connection {
   // The addresses of the lists' fields, for lists.ts.
   get queuedHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('queued'); }
   get queuedTransformsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('queuedTransforms'); }
-  get queuedWordsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('queuedWords'); }
+  get queuedArgsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('queuedArgs'); }
   get watchedHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('watched'); }
   get transformsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('transforms'); }
   get commandsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('commands'); }

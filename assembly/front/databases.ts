@@ -1,6 +1,6 @@
 /** The database of a connection. The host answers SELECT, and sets it. */
 import { conn, Connection } from './conn';
-import { Word } from './input/word';
+import { Arg } from './input/arg';
 import { PREFIX_BYTES, prefixOf } from './stored-keys';
 import { F_STORED_KEYS, OWN } from '../layout';
 
@@ -25,9 +25,9 @@ export function selected(c: Connection): u32 {
 }
 
 /** The empty key of the connection's database, for a command that has no key. */
-export function firstKey(c: Connection): Word {
-  const w = changetype<Word>(OWN + F_STORED_KEYS);
-  w.start = OWN + F_STORED_KEYS + offsetof<Word>();
+export function firstKey(c: Connection): Arg {
+  const w = changetype<Arg>(OWN + F_STORED_KEYS);
+  w.start = OWN + F_STORED_KEYS + offsetof<Arg>();
   w.length = selected(c) == 0 ? 0 : PREFIX_BYTES;
   store<u64>(w.start, prefixOf(selected(c)));
   return w;

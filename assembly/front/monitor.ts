@@ -5,23 +5,23 @@
  *
  * ```
  *    0  u32  bytes of the commands      4  u32  commands that did not fit
- *    8  commands, each: u32 slot, u32 number of words; then for each of its first MONITOR_WORDS words:
- *       u32 length, its first MONITOR_WORD_BYTES bytes, pad4
+ *    8  commands, each: u32 slot, u32 number of words; then for each of its first MONITOR_ARGS words:
+ *       u32 length, its first MONITOR_ARG_BYTES bytes, pad4
  * ```
  */
 import { Connection, connSlot } from './conn';
 import { front } from './front';
 import { heapAllocate, heapFree } from './heap';
-import { unmapKeys, word, wordCount } from './input/words';
+import { unmapKeys, argAt, argCount } from './input/arg-list';
 import { notedCommand } from './tally';
 import { pad4 } from '../memory/memory';
 
 /** As `monitoredSize` in src/store/excerpts.ts. */
-const MONITOR_WORDS: u32 = 64;
-const MONITOR_WORD_BYTES: u32 = 1024;
+const MONITOR_ARGS: u32 = 64;
+const MONITOR_ARG_BYTES: u32 = 1024;
 /** The host takes some tens of milliseconds to format a full buffer. */
 const BUFFER_BYTES: u32 = 512 << 10;
-const MAX_COMMAND_BYTES: u32 = 8 + MONITOR_WORDS * (4 + MONITOR_WORD_BYTES);
+const MAX_COMMAND_BYTES: u32 = 8 + MONITOR_ARGS * (4 + MONITOR_ARG_BYTES);
 
 /** Returns the address of the buffer; 0 if it is off, or memory is exhausted. */
 export function setMonitoring(on: bool): u32 {
@@ -50,12 +50,12 @@ function copyCommand(c: Connection): void {
   }
   let at = buffer + 8 + load<u32>(buffer);
   store<u32>(at, connSlot(c));
-  store<u32>(at, wordCount(), 4);
+  store<u32>(at, argCount(), 4);
   at += 8;
-  for (let i: u32 = 0, n = min(wordCount(), MONITOR_WORDS); i < n; i++) {
-    const kept = min(word(i).length, MONITOR_WORD_BYTES);
-    store<u32>(at, word(i).length);
-    memory.copy(at + 4, word(i).start, kept);
+  for (let i: u32 = 0, n = min(argCount(), MONITOR_ARGS); i < n; i++) {
+    const kept = min(argAt(i).length, MONITOR_ARG_BYTES);
+    store<u32>(at, argAt(i).length);
+    memory.copy(at + 4, argAt(i).start, kept);
     at += 4 + pad4(kept);
   }
   store<u32>(buffer, <u32>(at - buffer) - 8);

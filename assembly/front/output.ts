@@ -28,7 +28,7 @@ import {
   dropFirst, freeBlock,
 } from '../memory/chain';
 import { F_OUTPUT, F_OUTPUT_CHAIN, F_SPARE, F_SPARE_SIZE, OWN } from '../layout';
-import { allWordsBytes, putAllWords, wordCount } from './input/words';
+import { allArgsBytes, putAllArgs, argCount } from './input/arg-list';
 
 export const EVENT_CONTROL: u32 = 1;
 export const EVENT_CLOSE: u32 = 2;
@@ -266,8 +266,8 @@ function eventSpace(event: u32, slot: u32, n: u32, bytes: u32): usize {
 }
 
 /** Queues the current command for the host, with its words. */
-export function emitWords(slot: u32): void {
-  putAllWords(requestSpace(slot, wordCount(), allWordsBytes()));
+export function emitArgs(slot: u32): void {
+  putAllArgs(requestSpace(slot, argCount(), allArgsBytes()));
 }
 
 /** Size in bytes of the output that the host has not taken yet. */

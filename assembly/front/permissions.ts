@@ -4,10 +4,10 @@
  */
 import { Cause, Connection, connSlot, Flag } from './conn';
 import { Msg } from './messages';
-import { replyWith, replyWithWord } from './place';
-import { word, wordCount } from './input/words';
+import { replyWith, replyWithArg } from './place';
+import { argAt, argCount } from './input/arg-list';
 import { F_SCRATCH, OWN } from '../layout';
-import { Word } from './input/word';
+import { Arg } from './input/arg';
 
 /** The host identifies a RESP command by this number plus its index in the table. */
 export const RESP_BASE: u32 = 256;
@@ -15,7 +15,7 @@ export const RESP_BASE: u32 = 256;
 /** The host returns one of the `Refusal`s of src/protocol/permissions.ts; 0: allowed. */
 // @ts-ignore: decorator
 @external("env", "judge")
-declare function judge(slot: u32, command: u32, words: Word, count: u32): u32;
+declare function judge(slot: u32, command: u32, args: Arg, count: u32): u32;
 
 /** Tells the host that the client gets the last refusal. A command may be checked several times before that. */
 // @ts-ignore: decorator
@@ -37,12 +37,12 @@ const NOT_SUBCOMMAND: u32 = 6;
  * RESP_BASE.
  */
 export function refusalOf(c: Connection, command: u32): u32 {
-  return (c.flags & Flag.GUARDED) == 0 ? 0 : judge(connSlot(c), command, word(0), wordCount());
+  return (c.flags & Flag.GUARDED) == 0 ? 0 : judge(connSlot(c), command, argAt(0), argCount());
 }
 
 /** Whether the user may watch the prefixes in the words after the first. If not, the caller must refuse the poll. */
-export function mayReadAll(c: Connection, words: Word, count: u32): bool {
-  if ((c.flags & Flag.GUARDED) == 0 || judge(connSlot(c), WATCHED_PREFIXES, words, count) == 0) return true;
+export function mayReadAll(c: Connection, args: Arg, count: u32): bool {
+  if ((c.flags & Flag.GUARDED) == 0 || judge(connSlot(c), WATCHED_PREFIXES, args, count) == 0) return true;
   denied(connSlot(c), false);
   return false;
 }
@@ -55,8 +55,8 @@ export function refuseFor(c: Connection, refusal: u32, name: usize, length: u32)
 }
 
 function replyWithRefusal(c: Connection, refusal: u32, name: usize, length: u32): u32 {
-  if (refusal == NOT_COMMAND) return replyWithWord(c, Msg.MAY_NOT_RUN, name, length);
-  if (refusal == NOT_SUBCOMMAND) return replyWithWord(c, Msg.MAY_NOT_RUN, OWN + F_SCRATCH, writeSubcommandName());
+  if (refusal == NOT_COMMAND) return replyWithArg(c, Msg.MAY_NOT_RUN, name, length);
+  if (refusal == NOT_SUBCOMMAND) return replyWithArg(c, Msg.MAY_NOT_RUN, OWN + F_SCRATCH, writeSubcommandName());
   if (refusal == NOT_LOGGED_IN) return replyWith(c, Msg.NOT_LOGGED_IN);
   if (refusal == NOT_LISTING) return replyWith(c, Msg.MAY_NOT_LIST);
   return replyWith(c, refusal == NOT_KEY ? Msg.MAY_NOT_USE_KEY : Msg.MAY_NOT_USE_CHANNEL);
@@ -64,10 +64,10 @@ function replyWithRefusal(c: Connection, refusal: u32, name: usize, length: u32)
 
 /** Writes `command|subcommand` in lower case to the scratch area, and returns its length. Both are known names. */
 function writeSubcommandName(): u32 {
-  const bar = word(0).length;
-  const length = min(bar + 1 + word(1).length, MAX_NAME_BYTES);
+  const bar = argAt(0).length;
+  const length = min(bar + 1 + argAt(1).length, MAX_NAME_BYTES);
   for (let i: u32 = 0; i < length; i++) {
-    const byte: u32 = i == bar ? 0x7c : load<u8>(i < bar ? word(0).start + i : word(1).start + i - bar - 1);
+    const byte: u32 = i == bar ? 0x7c : load<u8>(i < bar ? argAt(0).start + i : argAt(1).start + i - bar - 1);
     store<u8>(OWN + F_SCRATCH + i, byte | 0x20);
   }
   return length;

@@ -1,7 +1,7 @@
 /** Stored keys, as src/protocol/databases.ts defines them, and whether the cluster has databases. */
 import { front } from './front';
 import { heapFree } from './heap';
-import { Word } from './input/word';
+import { Arg } from './input/arg';
 import { F_DATABASES, F_STORED_KEYS, OWN } from '../layout';
 import { isMarked, MARK, markedDatabase, PREFIX_BYTES } from '../table/marked-keys';
 
@@ -48,7 +48,7 @@ export function databaseOf(key: usize, length: u32): u32 {
   return hasDatabases() ? markedDatabase(key, length) : 0;
 }
 
-export function isMapped(w: Word): bool {
+export function isMapped(w: Arg): bool {
   return <u32>w.start - databases.keys < databases.bytes;
 }
 

@@ -1,7 +1,7 @@
 /** Sizes and offsets of a front's classes, for tests. Only the test builds include this file. */
 import { Connection } from './conn';
 import { Front } from './front';
-import { Words } from './input/words';
+import { Args } from './input/arg-list';
 import { Output } from './output';
 import { CurrentTransform } from './redis/transforms';
 import { Step } from './redis/step';
@@ -14,7 +14,7 @@ export const CONNECTION_FLAGS = offsetof<Connection>('flags');
 export const F_STATE_START = offsetof<Front>('maxKey');
 export const F_STATE_END = offsetof<Front>();
 export const F_OUTPUT_END = offsetof<Output>();
-export const F_WORDS_END = offsetof<Words>();
+export const F_WORDS_END = offsetof<Args>();
 export const F_STEP_END = offsetof<Step>();
 export const F_TRANSFORM_END = offsetof<CurrentTransform>();
 

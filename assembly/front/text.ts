@@ -79,12 +79,12 @@ function home(name: u64): u32 {
 }
 
 /**
- * The command whose name is the word of `length` bytes at `word`. At least 8 bytes must be readable at `word`.
+ * The command whose name is the word of `length` bytes at `arg`. At least 8 bytes must be readable at `arg`.
  */
-export function findCommand(word: usize, length: u32): Command | null {
+export function findCommand(arg: usize, length: u32): Command | null {
   if (length == 0 || length > 8) return null;
   const mask = length == 8 ? <u64>-1 : ((<u64>1) << ((<u64>length) << 3)) - 1;
-  const name = load<u64>(word) & mask & 0xdfdfdfdfdfdfdfdf;
+  const name = load<u64>(arg) & mask & 0xdfdfdfdfdfdfdfdf;
   let slot = home(name);
   while (true) {
     const entry = OWN + F_NAMES + (slot << 4);

@@ -2,8 +2,8 @@
 
 import type { Socket } from 'node:net';
 import { type Address, formatAddress } from '../client/address.js';
+import { encodeLine } from '../client/line-codec.js';
 import { dial } from '../client/tls.js';
-import { encodeLine } from '../client/words.js';
 import type { OpenLoop, Sender } from './open-loop.js';
 import { type LoadProtocol, talkOf } from './protocols/protocol.js';
 import type { Talk } from './protocols/talk.js';

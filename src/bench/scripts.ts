@@ -17,7 +17,7 @@ const sources = {
 } as const;
 export type LoadScript = keyof typeof sources;
 
-const bytesOf = (...words: readonly string[]): Buffer => Buffer.from(respRequest(words), 'latin1');
+const bytesOf = (...args: readonly string[]): Buffer => Buffer.from(respRequest(args), 'latin1');
 
 export const scriptLoad = (script: LoadScript): Buffer => bytesOf('SCRIPT', 'LOAD', sources[script]);
 

@@ -38,7 +38,7 @@ const sequenced: ReadonlySet<string> = new Set(
 );
 
 /** No command name is longer, even with escapes. The limit keeps the check cheap for words of several megabytes. */
-const longestWord = 64;
+const longestArg = 64;
 
 const isBlank = (byte: number | undefined): boolean => byte === 0x20 || byte === 0x09;
 
@@ -46,42 +46,42 @@ const isBlank = (byte: number | undefined): boolean => byte === 0x20 || byte ===
  * The first `count` words of a line, in upper case. It serves to find names and numbers, so a blank ends a word between
  * quotes too, and a word that is too long for a name is cut and is the last one.
  */
-function firstWords(line: Uint8Array, count: number): string[] {
+function firstArgs(line: Uint8Array, count: number): string[] {
   const end = line.at(-1) === 0x0d ? line.length - 1 : line.length;
-  const words: string[] = [];
-  for (let at = 0; words.length < count; ) {
+  const args: string[] = [];
+  for (let at = 0; args.length < count; ) {
     while (at < end && isBlank(line[at])) at++;
     if (at === end) break;
-    let word = '';
-    while (at < end && !isBlank(line[at]) && word.length < longestWord) word += String.fromCharCode(line[at++]!);
-    words.push(unquoted(word).toUpperCase());
-    if (word.length === longestWord) break;
+    let arg = '';
+    while (at < end && !isBlank(line[at]) && arg.length < longestArg) arg += String.fromCharCode(line[at++]!);
+    args.push(unquoted(arg).toUpperCase());
+    if (arg.length === longestArg) break;
   }
-  return words;
+  return args;
 }
 
-function unquoted(word: string): string {
-  if (!word.startsWith('"') || !word.endsWith('"')) return word;
+function unquoted(arg: string): string {
+  if (!arg.startsWith('"') || !arg.endsWith('"')) return arg;
   try {
-    return JSON.parse(word) as string;
+    return JSON.parse(arg) as string;
   } catch {
-    return word;
+    return arg;
   }
 }
 
-const nameOf = (line: Uint8Array): string | undefined => firstWords(line, 1)[0];
+const nameOf = (line: Uint8Array): string | undefined => firstArgs(line, 1)[0];
 
 /** Whether a line is `[SEQ n [FROM m] [ORDERED]] COMMIT [IFVALUE key value]`. Any other COMMIT is a usage error. */
 function isCommit(line: Uint8Array): boolean {
-  const words = firstWords(line, 8);
-  let at = words[0] !== 'SEQ' ? 0 : words[2] === 'FROM' ? 4 : 2;
-  if (at > 0 && words[at] === 'ORDERED') at++;
-  if (words[at] !== 'COMMIT') return false;
-  return words.length === at + 1 || (words[at + 1] === 'IFVALUE' && countWords(line) === at + 4);
+  const args = firstArgs(line, 8);
+  let at = args[0] !== 'SEQ' ? 0 : args[2] === 'FROM' ? 4 : 2;
+  if (at > 0 && args[at] === 'ORDERED') at++;
+  if (args[at] !== 'COMMIT') return false;
+  return args.length === at + 1 || (args[at + 1] === 'IFVALUE' && countArgs(line) === at + 4);
 }
 
 /** The number of words of a line, as the node splits them; -1 if a quoted word is malformed. */
-function countWords(line: Uint8Array): number {
+function countArgs(line: Uint8Array): number {
   const end = line.at(-1) === 0x0d ? line.length - 1 : line.length;
   let count = 0;
   for (let at = 0; at < end; at++) {
@@ -111,7 +111,7 @@ export function isStale(line: Uint8Array): boolean {
 
 /** The time for which a healthy node may hold back its reply: that of a blocking command, or the WAIT of CHANGES. */
 export function waitMsOf(line: Uint8Array): number {
-  const wait = /^CHANGES (?:NOVALUES )?AFTER \w+ (?:SKIP \d+ )?WAIT (\d+)/.exec(firstWords(line, 7).join(' '));
+  const wait = /^CHANGES (?:NOVALUES )?AFTER \w+ (?:SKIP \d+ )?WAIT (\d+)/.exec(firstArgs(line, 7).join(' '));
   return wait ? Number(wait[1]) : blockMsOf(line);
 }
 
@@ -125,7 +125,7 @@ const blockingTimeouts: readonly (readonly [name: RegExp, timeout: RegExp, unitM
 /** How long a line may block; Infinity for a time-out of 0. */
 export function blockMsOf(line: Uint8Array): number {
   let name = nameOf(line) ?? '';
-  if (name === 'SEQ') name = firstWords(line, 6).find((word) => !/^(SEQ|FROM|ORDERED|\d+)$/.test(word)) ?? '';
+  if (name === 'SEQ') name = firstArgs(line, 6).find((arg) => !/^(SEQ|FROM|ORDERED|\d+)$/.test(arg)) ?? '';
   const found = blockingTimeouts.find(([names]) => names.test(name));
   if (!found) return 0;
   const timeout = Number(found[1].exec(Buffer.from(line).toString('latin1'))?.[1]);
@@ -134,11 +134,11 @@ export function blockMsOf(line: Uint8Array): number {
 
 /** The database that a line of SELECT asks for, or NaN; undefined for other lines. */
 export const selectedBy = (line: Uint8Array): number | undefined =>
-  nameOf(line) === 'SELECT' ? Number(firstWords(line, 2)[1]) : undefined;
+  nameOf(line) === 'SELECT' ? Number(firstArgs(line, 2)[1]) : undefined;
 
 /** Whether the line is `REPLIES RAW`. */
 export function asksForRaw(line: Uint8Array): boolean {
-  return nameOf(line) === 'REPLIES' && firstWords(line, 3).join(' ') === 'REPLIES RAW';
+  return nameOf(line) === 'REPLIES' && firstArgs(line, 3).join(' ') === 'REPLIES RAW';
 }
 
 /** The CLI's reply to that line. Raw bytes could control a terminal, and the mode would end with the connection. */
@@ -157,7 +157,7 @@ export function kindOf(line: Uint8Array): CommandKind {
   if ((name === 'SEQ' || name === 'COMMIT') && isCommit(line)) return 'commit';
   const kind = kinds.get(name) ?? 'write';
   // With other arguments, COMMIT, ROLLBACK and QUIT are usage errors and change nothing.
-  return Object.hasOwn(commandsWithOwnKind, name) && firstWords(line, 2).length > 1 ? 'constant' : kind;
+  return Object.hasOwn(commandsWithOwnKind, name) && firstArgs(line, 2).length > 1 ? 'constant' : kind;
 }
 
 /** The reply to a command that a client does not send, because it would run outside its transaction. */

@@ -7,10 +7,10 @@ import { setImmediate } from 'node:timers';
 import { databaseForm, isDatabase } from '../protocol/databases.js';
 import { type Address, formatAddress } from './address.js';
 import { type ErrorReply, explainSelect, isErrorReply, parseError } from './error-reply.js';
+import { encodeLine } from './line-codec.js';
 import { LineSplitter } from './lines.js';
 import { loginFor, loginMs } from './login.js';
 import { dial } from './tls.js';
-import { encodeLine } from './words.js';
 
 /** A longer reply closes the connection. A server sends no reply above 8 MiB unless it is configured to. */
 const maxReplyBytes = 64 * 1024 * 1024;
@@ -141,10 +141,10 @@ export class Connection {
     socket.once('close', () => this.#handlers?.closed(reason));
   }
 
-  async #setUp(words: readonly string[], timeoutMs: number, isOptional = false): Promise<void> {
+  async #setUp(args: readonly string[], timeoutMs: number, isOptional = false): Promise<void> {
     try {
-      const [line = ''] = await this.exchange(encodeLine(words), timeoutMs);
-      const reply = words[0] === 'SELECT' ? explainSelect(line) : line;
+      const [line = ''] = await this.exchange(encodeLine(args), timeoutMs);
+      const reply = args[0] === 'SELECT' ? explainSelect(line) : line;
       if (reply === 'OK' || isOptional) return;
       throw new ConnectionError(this.address, reply, { refusal: isErrorReply(reply) ? parseError(reply) : undefined });
     } catch (error) {

@@ -32,8 +32,8 @@ function subcodeOf(line: string): Subcode | undefined {
 export const isErrorReply = (line: string): boolean => line.startsWith('ERR ') || line.startsWith('UNKNOWN ');
 
 export function parseError(line: string): ErrorReply {
-  const [kind, code = '', ...words] = line.split(' ');
-  return { line, definite: kind === 'ERR', code, text: words.join(' '), subcode: subcodeOf(line) };
+  const [kind, code = '', ...args] = line.split(' ');
+  return { line, definite: kind === 'ERR', code, text: args.join(' '), subcode: subcodeOf(line) };
 }
 
 /** How the node's own errors with the codes `session`, `order` and `unsupported` begin. */

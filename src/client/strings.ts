@@ -24,16 +24,16 @@ export function encodeBytes(bytes: Uint8Array): Buffer {
     if (byte <= 0x20 || byte === 0x7f) isPlain = false;
   }
   if (isPlain) return Buffer.from(bytes.buffer, bytes.byteOffset, length);
-  const word = Buffer.allocUnsafe(length + escapes + 2);
+  const arg = Buffer.allocUnsafe(length + escapes + 2);
   let end = 0;
-  word[end++] = QUOTE;
+  arg[end++] = QUOTE;
   for (let i = 0; i < length; i++) {
     const byte = bytes[i]!;
-    if (mustEscape(byte)) word[end++] = BACKSLASH;
-    word[end++] = byte === NEWLINE ? LETTER_N : byte;
+    if (mustEscape(byte)) arg[end++] = BACKSLASH;
+    arg[end++] = byte === NEWLINE ? LETTER_N : byte;
   }
-  word[end] = QUOTE;
-  return word;
+  arg[end] = QUOTE;
+  return arg;
 }
 
 function mustEscape(byte: number): boolean {

@@ -76,8 +76,8 @@ export function deadlineOf(
 export const databaseOutOfRange = new Failure('ERR DB index is out of range');
 
 /** The number of a database. Until they are enabled, there is only 0. */
-export function databaseIn(word: string, mode: DatabaseMode): number | Failure {
-  const number = integerOf(word);
+export function databaseIn(arg: string, mode: DatabaseMode): number | Failure {
+  const number = integerOf(arg);
   if (number === undefined) return notInteger;
   if (number < -(2 ** 31) || number >= 2 ** 31)
     return new Failure('ERR value is out of range, value must between -2147483648 and 2147483647');

@@ -15,8 +15,8 @@ import { Failure, nullArray, type Reply } from './replies/reply.js';
 // Arguments
 
 /** A 64-bit integer of at least `min`. Beyond 2^53 it is rounded, which no index or count notices. */
-export function integer(word: string, failure = notInteger, min = Number.NEGATIVE_INFINITY): number {
-  const value = integerOf(word);
+export function integer(arg: string, failure = notInteger, min = Number.NEGATIVE_INFINITY): number {
+  const value = integerOf(arg);
   if (value === undefined || value < min) throw failure;
   return Number(value);
 }
@@ -26,7 +26,7 @@ export const badKeyCount = new Failure('ERR numkeys should be greater than 0');
 const badCount = new Failure('ERR count should be greater than 0');
 
 /** The count of a pop. */
-export const popCount = (word: string): number => integer(word, notPositive, 0);
+export const popCount = (arg: string): number => integer(arg, notPositive, 0);
 
 /** The ranks from ≤ r < to. */
 export type Span = readonly [from: number, to: number];
@@ -47,15 +47,15 @@ export type End = 'first' | 'last';
 export const spanAt = (end: End, count: number, size: number): Span =>
   end === 'first' ? [0, Math.min(count, size)] : [Math.max(size - count, 0), size];
 
-export function endNamed(word: string, first: string, last: string): End {
-  const name = word.toUpperCase();
+export function endNamed(arg: string, first: string, last: string): End {
+  const name = arg.toUpperCase();
   if (name !== first && name !== last) throw syntaxError;
   return name === first ? 'first' : 'last';
 }
 
 /** LMPOP and ZMPOP, which pop from the first key that exists. `pop` returns undefined if there is no such key. */
 export function multiPop(
-  endIn: (word: string) => End,
+  endIn: (arg: string) => End,
   pop: (keyspace: Keyspace, key: string, end: End, count: number) => Reply | undefined,
 ): Command {
   return (keyspace, args) => {
@@ -164,7 +164,7 @@ const boundBytes = 255;
 
 /** `args`: a cursor and options. TYPE belongs to SCAN alone. */
 function scanIn(args: readonly string[]): Scan {
-  const scan = scanOf(['', ...args.map((word, i) => (i % 2 === 1 && /^type$/i.test(word) ? '' : word))], meter);
+  const scan = scanOf(['', ...args.map((arg, i) => (i % 2 === 1 && /^type$/i.test(arg) ? '' : arg))], meter);
   if (scan instanceof Failure) throw scan;
   return scan;
 }

@@ -82,8 +82,8 @@ function hgetdel(keyspace: Keyspace, args: readonly string[]): Reply {
 const numberText = ({ main }: Collection, field: string): string =>
   (main.lengthOf(field) ?? 0) > longestText ? '' : (main.get(field) ?? '0');
 
-function hincrby(keyspace: Keyspace, [, key, field, word]: readonly string[]): Reply {
-  const by = integerOf(word!);
+function hincrby(keyspace: Keyspace, [, key, field, arg]: readonly string[]): Reply {
+  const by = integerOf(arg!);
   if (by === undefined) return notInteger;
   const hash = openFields(keyspace, key!, [field!]);
   const old = integerOf(numberText(hash, field!));
@@ -96,9 +96,9 @@ function hincrby(keyspace: Keyspace, [, key, field, word]: readonly string[]): R
   return sum;
 }
 
-function hincrbyfloat(keyspace: Keyspace, [, key, field, word]: readonly string[]): Reply {
+function hincrbyfloat(keyspace: Keyspace, [, key, field, arg]: readonly string[]): Reply {
   addCost(400);
-  const by = parse(word!);
+  const by = parse(arg!);
   if (!by) return new Failure('ERR value is not a valid float');
   if (!isFiniteNumber(by)) return new Failure('ERR value is NaN or Infinity');
   const hash = openFields(keyspace, key!, [field!]);
@@ -139,7 +139,7 @@ function hrandfield(keyspace: Keyspace, args: readonly string[]): Reply {
 function hscan(keyspace: Keyspace, args: readonly string[]): Reply {
   // The other options are pairs, and a pattern may be the word NOVALUES.
   const common = args.slice(0, 3);
-  for (const word of args.slice(3)) if (common.length % 2 === 0 || !/^novalues$/i.test(word)) common.push(word);
+  for (const arg of args.slice(3)) if (common.length % 2 === 0 || !/^novalues$/i.test(arg)) common.push(arg);
   const hasValues = common.length === args.length;
   return scanPage(keyspace, common, () => {
     const hash = openHash(keyspace, args[1]!);

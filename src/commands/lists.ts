@@ -22,7 +22,7 @@ import { wrongNumber } from './table/lookup.js';
 const openList = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.list);
 const showValue = ({ value }: TreeItem, limit: ReplyLimit): string => limit.add(value);
 
-const listEnd = (word: string): End => endNamed(word, 'LEFT', 'RIGHT');
+const listEnd = (arg: string): End => endNamed(arg, 'LEFT', 'RIGHT');
 
 // The ends
 
@@ -81,8 +81,8 @@ function moveElement(keyspace: Keyspace, source: string, destination: string, fr
 // By index
 
 /** undefined: the index is outside the list. */
-function rankAt({ size }: Tree, word: string): number | undefined {
-  const index = integer(word);
+function rankAt({ size }: Tree, arg: string): number | undefined {
+  const index = integer(arg);
   return index < -size || index >= size ? undefined : index < 0 ? index + size : index;
 }
 
@@ -142,8 +142,8 @@ function linsert(keyspace: Keyspace, [, key, where, pivot, value]: readonly stri
   return size;
 }
 
-function lrem(keyspace: Keyspace, [, key, word, value]: readonly string[]): Reply {
-  const count = integer(word!);
+function lrem(keyspace: Keyspace, [, key, arg, value]: readonly string[]): Reply {
+  const count = integer(arg!);
   const list = openList(keyspace, key!);
   const ranks: number[] = [];
   for (const rank of ranksOf(list.main, value!, count < 0 ? 'last' : 'first'))
@@ -166,11 +166,11 @@ const zeroRank = new Failure(
 function lposOptions(args: readonly string[]) {
   const options = { RANK: 1, COUNT: -1, MAXLEN: 0 };
   for (let i = 3; i < args.length; i += 2) {
-    const [name, word] = [args[i]!.toUpperCase(), args[i + 1]];
-    if (word === undefined) throw syntaxError;
-    if (name === 'RANK') options.RANK = integer(word);
+    const [name, arg] = [args[i]!.toUpperCase(), args[i + 1]];
+    if (arg === undefined) throw syntaxError;
+    if (name === 'RANK') options.RANK = integer(arg);
     else if (name === 'COUNT' || name === 'MAXLEN')
-      options[name] = integer(word, new Failure(`ERR ${name} can't be negative`), 0);
+      options[name] = integer(arg, new Failure(`ERR ${name} can't be negative`), 0);
     else throw syntaxError;
     if (options.RANK === 0) throw zeroRank;
   }

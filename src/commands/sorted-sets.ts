@@ -65,8 +65,8 @@ const showPair = (entry: TreeItem, limit: ReplyLimit): Scored => [
 const scoreReply = (bytes: string | undefined): Reply =>
   bytes === undefined ? null : double(showDouble(scoreIn(bytes)));
 
-export function score(word: string, failure: Failure): number {
-  const number = scoreOf(word);
+export function score(arg: string, failure: Failure): number {
+  const number = scoreOf(arg);
   if (Number.isNaN(number)) throw failure;
   return number;
 }
@@ -170,17 +170,17 @@ const treeOf = (set: Collection, by: By): Tree => (by === 'BYLEX' ? set.side : s
 /** The key before which a bound cuts its tree; undefined: after all keys. */
 type Cut = string | undefined;
 
-function scoreCut(word: string, isMax: boolean): Cut {
-  const isExclusive = word[0] === '(';
-  const bound = boundOf(isExclusive ? word.slice(1) : word);
+function scoreCut(arg: string, isMax: boolean): Cut {
+  const isExclusive = arg[0] === '(';
+  const bound = boundOf(isExclusive ? arg.slice(1) : arg);
   if (Number.isNaN(bound)) throw new Failure('ERR min or max is not a float');
   return isExclusive === isMax ? scoreBytes(bound) : endOf(scoreBytes(bound));
 }
 
-function memberCut(word: string, isMax: boolean): Cut {
-  if (/^[+-](?:\0|$)/.test(word)) return word[0] === '-' ? '' : undefined;
-  if (word[0] !== '(' && word[0] !== '[') throw new Failure('ERR min or max not valid string range item');
-  return (word[0] === '(') === isMax ? word.slice(1) : `${word.slice(1)}\0`;
+function memberCut(arg: string, isMax: boolean): Cut {
+  if (/^[+-](?:\0|$)/.test(arg)) return arg[0] === '-' ? '' : undefined;
+  if (arg[0] !== '(' && arg[0] !== '[') throw new Failure('ERR min or max not valid string range item');
+  return (arg[0] === '(') === isMax ? arg.slice(1) : `${arg.slice(1)}\0`;
 }
 
 /** Checks the bounds of a range, and returns how to find its ranks. */
@@ -452,7 +452,7 @@ export const sortedSetCommands: Family = {
   zremrangebylex: zremrange('BYLEX'),
   zpopmin: zpop('first'),
   zpopmax: zpop('last'),
-  zmpop: multiPop((word) => endNamed(word, 'MIN', 'MAX'), popSorted),
+  zmpop: multiPop((arg) => endNamed(arg, 'MIN', 'MAX'), popSorted),
   zrandmember,
   zscan,
   zunion: combine(union, 'WEIGHTS', 'AGGREGATE'),

@@ -4,8 +4,8 @@ import { Failure } from '../commands/replies/reply.js';
 import { headOf } from '../commands/scripts/head.js';
 import type { Script } from '../commands/scripts/run.js';
 import { commandNamed, integerIn, keysOf } from '../commands/table/lookup.js';
-import { PackedWords, type WordStream } from '../store/packed-words.js';
-import { firstWords, type Submitted } from './client.js';
+import { type ArgStream, PackedArgs } from '../store/packed-args.js';
+import { firstArgs, type Submitted } from './client.js';
 import { scriptIn } from './long/bulk.js';
 import { type Call, partsOf } from './request.js';
 import type { Part } from './run-request.js';
@@ -52,9 +52,9 @@ export function noteSource(sources: Map<string, string>, args: Args, part: Part)
 }
 
 /** The first arguments of a packed command of `length` words. A script needs all of its source. */
-export function beginningOf(name: string, stream: WordStream, length: number): Args {
+export function beginningOf(name: string, stream: ArgStream, length: number): Args {
   const source = commandNamed(name)!.needs === 'script' ? stream.take(1) : [];
-  return [name, ...source, ...stream.take(Math.min(length, firstWords) - 1 - source.length, firstBytes)];
+  return [name, ...source, ...stream.take(Math.min(length, firstArgs) - 1 - source.length, firstBytes)];
 }
 
 /** The call for a request other than EXEC, or why there is none. */
@@ -64,7 +64,7 @@ export function callOf(sent: Submitted, scripts: Scripts, database: number): Cal
     const program = partOf(args, scripts);
     return program instanceof Failure ? program : { program, database, sequenced, sent };
   }
-  const stream = new PackedWords(packed.blocks);
+  const stream = new PackedArgs(packed.blocks);
   const first = beginningOf(stream.take(1)[0]!, stream, packed.count);
   const program = partOf(first, scripts, packed.count);
   if (program instanceof Failure) return program;

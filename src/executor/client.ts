@@ -3,7 +3,7 @@
 import { categories } from '../protocol/needs.js';
 import { mayHear, mayRun, type Permissions } from '../protocol/permissions.js';
 import type { Identity } from '../replica/users/users.js';
-import type { Packed } from '../store/packed-words.js';
+import type { Packed } from '../store/packed-args.js';
 import { OneShot, type Protocol, type Sequenced } from '../store/store.js';
 
 export interface Client {
@@ -73,7 +73,7 @@ export interface Submitted {
 }
 
 /** The node's thread sees so many words of a packed command: enough for its keys. */
-export const firstWords = 100;
+export const firstArgs = 100;
 
 const newSubscriptions = () => ({
   channel: new Set<string>(),

@@ -11,7 +11,7 @@ import { Writer } from '../commands/replies/wire.js';
 import { commandNamed, subcommandNamed } from '../commands/table/lookup.js';
 import { pad4 } from '../format/format.js';
 import { isExecutable } from '../protocol/redis-row.js';
-import { ListedWords, PackedWords, takeInSlices } from '../store/packed-words.js';
+import { ListedArgs, PackedArgs, takeInSlices } from '../store/packed-args.js';
 import { type Args, beginningOf, noteSource, partOf } from './calls.js';
 import type { Client, Submitted } from './client.js';
 import type { Executor } from './executor.js';
@@ -24,7 +24,7 @@ import type { Scripts } from './scripts/scripts.js';
 /** The node's thread sees this many parts of a bulk request. */
 const firstParts = 300;
 /** Other clients are served after this many arguments, or bytes. */
-const wordsInRow = 8_192;
+const argsInRow = 8_192;
 const bytesInRow = 256 * 1024;
 
 type Pause = () => Promise<void>;
@@ -45,7 +45,7 @@ export type Place = Args | Status | Failure | number | undefined;
 export const isTransaction = (name: string): boolean => name === 'exec' || name === 'multi';
 
 function queueOf({ args }: Submitted): Args[] {
-  const stream = new ListedWords(args);
+  const stream = new ListedArgs(args);
   const commands: Args[] = [];
   for (stream.skip(2); !stream.isDone; ) commands.push(stream.take(queuedLength(stream)));
   return commands;
@@ -79,7 +79,7 @@ export async function execOf(
   pause: Pause,
 ): Promise<Exec> {
   let { database } = client;
-  const stream = packed ? new PackedWords(packed.blocks) : new ListedWords(args);
+  const stream = packed ? new PackedArgs(packed.blocks) : new ListedArgs(args);
   const watched = await watchedIn(stream.take(2)[1]!, pause);
   const bulk = packed && {
     packed: packed.blocks,
@@ -116,7 +116,7 @@ export async function execOf(
     places.push(place);
     // Finding the source of a script may take a compilation.
     inRow += length + (part && 'source' in part ? 20 + (part.source.length >> 2) : 0);
-    if (inRow < wordsInRow) continue;
+    if (inRow < argsInRow) continue;
     await pause();
     inRow = 0;
   }
@@ -152,15 +152,15 @@ function placeOf(command: Args, length: number, scripts: Scripts): { part?: Part
 }
 
 /** Each check is as in a COMMIT (docs/internals/formats.md). */
-async function watchedIn(word: string, pause: Pause): Promise<Watched> {
-  const bytes = Buffer.from(word, 'latin1');
+async function watchedIn(arg: string, pause: Pause): Promise<Watched> {
+  const bytes = Buffer.from(arg, 'latin1');
   let [count, checks] = [0, ''];
   for (let at = 0; at < bytes.length; ) {
     if (at > 0) await pause();
     const writer = new Writer();
     for (const end = Math.min(at + bytesInRow, bytes.length); at < end; count++) {
       const length = bytes.readUInt32LE(at);
-      writer.text(word.slice(at + 12, at + 12 + length));
+      writer.text(arg.slice(at + 12, at + 12 + length));
       writer.number(bytes.readUInt32LE(at + 4) + bytes.readUInt32LE(at + 8) * 2 ** 32);
       at += 12 + pad4(length);
     }

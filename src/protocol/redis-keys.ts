@@ -39,16 +39,16 @@ export const sortStore: KeyPlace = { kind: 'store', first: 0, last: 0, step: 1 }
 export const sortPatterns: KeyPlace = { kind: 'patterns', first: 0, last: 0, step: 1 };
 
 /** How to read words of type `W`. */
-export interface WordReader<W> {
-  count(words: W): number;
-  length(words: W, i: number): number;
-  byte(words: W, i: number, at: number): number;
+export interface ArgReader<W> {
+  count(args: W): number;
+  length(args: W, i: number): number;
+  byte(args: W, i: number, at: number): number;
 }
 
 /** Whether word `i` is this name of capital letters, in either case. */
-export function isName<W>(reader: WordReader<W>, words: W, i: number, name: string): boolean {
-  if (reader.length(words, i) !== name.length) return false;
-  for (let at = 0; at < name.length; at++) if ((reader.byte(words, i, at) & 0xdf) !== name.charCodeAt(at)) return false;
+export function isName<W>(reader: ArgReader<W>, args: W, i: number, name: string): boolean {
+  if (reader.length(args, i) !== name.length) return false;
+  for (let at = 0; at < name.length; at++) if ((reader.byte(args, i, at) & 0xdf) !== name.charCodeAt(at)) return false;
   return true;
 }
 
@@ -57,60 +57,60 @@ const radiusOptions: Options = Object.entries({ COUNT: 1, STORE: 1, STOREDIST: 1
 const sortOptions: Options = Object.entries({ BY: 1, GET: 1, LIMIT: 2, STORE: 1 });
 
 /** The position after the option that begins at word `i`. */
-function afterOption<W>(reader: WordReader<W>, words: W, i: number, options: Options): number {
-  for (const option of options) if (isName(reader, words, i, option[0])) return i + 1 + option[1];
+function afterOption<W>(reader: ArgReader<W>, args: W, i: number, options: Options): number {
+  for (const option of options) if (isName(reader, args, i, option[0])) return i + 1 + option[1];
   return i + 1;
 }
 
 /** The position of the first key. If there is none, it is greater than `lastKey`. */
-export function firstKey<W>({ kind, first }: KeyPlace, reader: WordReader<W>, words: W): number {
+export function firstKey<W>({ kind, first }: KeyPlace, reader: ArgReader<W>, args: W): number {
   if (kind === 'range') return first;
   if (kind === 'counted') return first + 1;
-  const count = reader.count(words);
+  const count = reader.count(args);
   let found = count;
   if (kind === 'streams') {
-    for (let i = 1; i < count; i = afterOption(reader, words, i, readOptions))
-      if (isName(reader, words, i, 'STREAMS')) return i + 1;
+    for (let i = 1; i < count; i = afterOption(reader, args, i, readOptions))
+      if (isName(reader, args, i, 'STREAMS')) return i + 1;
   } else if (kind === 'store') {
-    for (let i = 2; i + 1 < count; i = afterOption(reader, words, i, sortOptions))
-      if (isName(reader, words, i, 'STORE')) found = i + 1;
+    for (let i = 2; i + 1 < count; i = afterOption(reader, args, i, sortOptions))
+      if (isName(reader, args, i, 'STORE')) found = i + 1;
   } else if (kind !== 'patterns') {
-    for (let i = first; i + 1 < count; i = afterOption(reader, words, i, radiusOptions))
-      if (isName(reader, words, i, kind)) found = i + 1;
+    for (let i = first; i + 1 < count; i = afterOption(reader, args, i, radiusOptions))
+      if (isName(reader, args, i, kind)) found = i + 1;
   }
   return found;
 }
 
 /** The position of the last key. `first`: the result of `firstKey`. */
-export function lastKey<W>({ kind, last, step }: KeyPlace, reader: WordReader<W>, words: W, first: number): number {
-  const count = reader.count(words);
+export function lastKey<W>({ kind, last, step }: KeyPlace, reader: ArgReader<W>, args: W, first: number): number {
+  const count = reader.count(args);
   if (kind === 'range') return last < 0 ? count + last : Math.min(last, count - 1);
   if (first >= count) return 0;
   if (kind === 'streams') return first + ((count - first) >> 1) - 1;
   if (kind !== 'counted') return first;
   // The command itself refuses a wrong number of keys.
   let keys = 0;
-  for (let at = 0; at < reader.length(words, first - 1); at++) {
-    const digit = reader.byte(words, first - 1, at) - 0x30;
+  for (let at = 0; at < reader.length(args, first - 1); at++) {
+    const digit = reader.byte(args, first - 1, at) - 0x30;
     keys = keys * 10 + digit;
     if (digit < 0 || digit > 9 || first + keys * step > count) return 0;
   }
   return first + (keys - 1) * step;
 }
 
-const ofTexts: WordReader<readonly string[]> = {
-  count: (words) => words.length,
-  length: (words, i) => words[i]!.length,
-  byte: (words, i, at) => words[i]!.charCodeAt(at),
+const ofTexts: ArgReader<readonly string[]> = {
+  count: (args) => args.length,
+  length: (args, i) => args[i]!.length,
+  byte: (args, i, at) => args[i]!.charCodeAt(at),
 };
 
 /** The keys among words of text. */
-export function keysIn(specs: readonly KeySpec[], words: readonly string[]): string[] {
+export function keysIn(specs: readonly KeySpec[], args: readonly string[]): string[] {
   const keys: string[] = [];
   for (const { place } of specs) {
-    const first = firstKey(place, ofTexts, words);
-    const last = lastKey(place, ofTexts, words, first);
-    for (let i = first; i <= last; i += place.step) keys.push(words[i]!);
+    const first = firstKey(place, ofTexts, args);
+    const last = lastKey(place, ofTexts, args, first);
+    for (let i = first; i <= last; i += place.step) keys.push(args[i]!);
   }
   return keys;
 }

@@ -23,8 +23,8 @@ export const TELL_UNCONFIRMED = '@unconfirmed';
 export type RespValue = string | number | null | Failure | readonly RespValue[];
 
 /** An array of bulk strings. */
-export function respRequest(words: readonly string[]): string {
-  return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
+export function respRequest(args: readonly string[]): string {
+  return `*${args.length}\r\n${args.map((arg) => `$${arg.length}\r\n${arg}\r\n`).join('')}`;
 }
 
 /** The reply that begins at `at`, and where it ends; undefined: not all of it is there. */

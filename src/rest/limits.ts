@@ -3,7 +3,7 @@ import { MIB } from '../replica/health/memory.js';
 
 /** The bytes and the arguments of one command, which the node's thread parses without a pause. */
 export const maxCommandBytes = 10 * MIB;
-export const maxWords = 100_000;
+export const maxArgs = 100_000;
 /** A request has this long to arrive, and a response to be read, plus the time of its body at `minBytesPerSecond`. */
 export const transferSeconds = 10;
 export const minBytesPerSecond = 65_536;

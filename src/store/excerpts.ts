@@ -1,7 +1,7 @@
 /** Commands as SLOWLOG and MONITOR show them: the beginnings of their first arguments, and how much is left out. */
 
 import { pad4 } from '../format/format.js';
-import { type Packed, PackedWords } from './packed-words.js';
+import { type Packed, PackedArgs } from './packed-args.js';
 
 export interface ExcerptSize {
   readonly args: number;
@@ -27,8 +27,8 @@ export function excerptOf(args: readonly string[], size: ExcerptSize, count = ar
 }
 
 export function excerptOfPacked({ blocks, count }: Packed, size: ExcerptSize): string[] {
-  const words = new PackedWords(blocks);
-  return firstOf(count, size, () => withMoreBytes(words.take(1, size.bytes)[0]!, words.lastLength));
+  const args = new PackedArgs(blocks);
+  return firstOf(count, size, () => withMoreBytes(args.take(1, size.bytes)[0]!, args.lastLength));
 }
 
 /** As in assembly/front/monitor.ts. */

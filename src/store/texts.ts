@@ -4,11 +4,11 @@ import { type MessageName, messageNames, messages } from '../protocol/commands.j
 import type { StoreLimits } from './store.js';
 
 /** Maximum bytes of a client's word that a message quotes. */
-const MESSAGE_WORD_BYTES = 64;
+const MESSAGE_ARG_BYTES = 64;
 
-function shortQuote(word: string): string {
-  if (word.length <= MESSAGE_WORD_BYTES) return quote(word);
-  return `${quote(word.slice(0, MESSAGE_WORD_BYTES)).slice(0, -1)}..."`;
+function shortQuote(arg: string): string {
+  if (arg.length <= MESSAGE_ARG_BYTES) return quote(arg);
+  return `${quote(arg.slice(0, MESSAGE_ARG_BYTES)).slice(0, -1)}..."`;
 }
 
 /** The messages, with the numbers of the limits inserted. */
@@ -24,8 +24,8 @@ export class Texts {
     this.fixed = Object.fromEntries(filled) as Record<MessageName, string>;
   }
 
-  word(name: MessageName, word: string): string {
-    return this.fixed[name].replace('\x01', () => shortQuote(word));
+  arg(name: MessageName, arg: string): string {
+    return this.fixed[name].replace('\x01', () => shortQuote(arg));
   }
 
   number(name: MessageName, value: number): string {

@@ -4,7 +4,7 @@ import { type Address, formatAddress } from '../client/address.js';
 import { Failure, type RespValue } from '../protocol/resp-client.js';
 import { CliError, logInFirst, noNode } from '../terminal/report.js';
 import { gathering, Redis } from './redis.js';
-import type { Words } from './source.js';
+import type { Args } from './source.js';
 
 const patienceMs = 30_000;
 const pauseMs = 200;
@@ -46,7 +46,7 @@ export class ClusterReader {
     this.#node = undefined;
   }
 
-  async #ask(commands: readonly Words[]): Promise<RespValue[]> {
+  async #ask(commands: readonly Args[]): Promise<RespValue[]> {
     const reasons = new Map<string, { text: string }>();
     for (const deadline = performance.now() + patienceMs; ; this.#failures++) {
       const address = this.#addresses[this.#failures % this.#addresses.length]!;

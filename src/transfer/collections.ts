@@ -6,13 +6,13 @@ import { maxFieldDateMs } from '../commands/fields/deadlines.js';
 import { entriesUpTo } from '../commands/rdb/streams.js';
 import { Failure, type RespValue } from '../protocol/resp-client.js';
 import type { Expiry } from './expiry.js';
-import { isExpiring, type Part, type Row, reasons, type Section, type Skip, type Words } from './source.js';
+import { type Args, isExpiring, type Part, type Row, reasons, type Section, type Skip } from './source.js';
 
 /** Sends a command. Resolves with its reply in RESP2. */
-export type Ask = (words: Words) => Promise<RespValue>;
+export type Ask = (args: Args) => Promise<RespValue>;
 
 /** Resolves as HPEXPIRETIME does: for each field its date, -1 or -2. Undefined: the server cannot tell. */
-export type FieldLifetimes = (key: string, fields: Words) => Promise<readonly number[] | undefined>;
+export type FieldLifetimes = (key: string, fields: Args) => Promise<readonly number[] | undefined>;
 
 type Rows = readonly [section: Section, rows: readonly Row[]];
 
@@ -22,7 +22,7 @@ export const partBytes = 256 * 1024;
 /** The first page of a collection is short, because its elements may be large. */
 const firstCount = 32;
 
-export const bytesIn = (row: Row): number => row.reduce((sum, word) => sum + word.length, 0);
+export const bytesIn = (row: Row): number => row.reduce((sum, arg) => sum + arg.length, 0);
 
 /** Splits rows into those of parts. */
 export function split(rows: readonly Row[]): (readonly Row[])[] {
@@ -83,11 +83,11 @@ export async function* partsOf(
 const sizeOf = (value: RespValue): number =>
   Array.isArray(value) ? value.reduce((sum: number, one) => sum + sizeOf(one), 0) : String(value).length + 1;
 
-const rowsOf = (words: Words, width: number): Row[] =>
-  Array.from({ length: words.length / width }, (_, i) => words.slice(i * width, (i + 1) * width));
+const rowsOf = (args: Args, width: number): Row[] =>
+  Array.from({ length: args.length / width }, (_, i) => args.slice(i * width, (i + 1) * width));
 
 /** The values of these names in a list of names and values, up to the first name that an older Redis lacks. */
-function valuesOf(list: readonly RespValue[], ...names: Words): Row {
+function valuesOf(list: readonly RespValue[], ...names: Args): Row {
   const places = names.map((name) => list.findIndex((one, i) => i % 2 === 0 && one === name));
   // A group that does not know how many entries it has read has nil there, and XGROUP takes -1 for that.
   return places.filter((place) => place >= 0).map((place) => String(list[place + 1] ?? -1));
@@ -150,18 +150,18 @@ class CollectionReader {
     return type === 'set' ? this.#scan('SSCAN', 1) : this.#scan('ZSCAN', 2);
   }
 
-  async #call<T>(...words: Words): Promise<T> {
-    const reply = await this.#ask(words);
+  async #call<T>(...args: Args): Promise<T> {
+    const reply = await this.#ask(args);
     if (reply instanceof Failure) throw reply;
     return reply as T;
   }
 
   /** Asks for as many elements as would have filled a part last time, and for fewer if the reply would be too long. */
-  async #page<T extends readonly RespValue[]>(wordsFor: (count: number) => Words): Promise<T> {
+  async #page<T extends readonly RespValue[]>(argsFor: (count: number) => Args): Promise<T> {
     for (; ; this.#count = Math.ceil(this.#count / 4)) {
       this.#asked = this.#count;
       try {
-        const reply = await this.#call<T>(...wordsFor(this.#count));
+        const reply = await this.#call<T>(...argsFor(this.#count));
         this.#count = Math.min(Math.ceil((this.#count * partBytes) / sizeOf(reply)), 4 * this.#count, partRows);
         return reply;
       } catch (error) {
@@ -173,8 +173,8 @@ class CollectionReader {
   async *#scan(command: string, width: number): AsyncGenerator<Rows> {
     let cursor = '0';
     do {
-      const [next, words] = await this.#page<[string, Words]>((n) => [command, this.#key, cursor, 'COUNT', `${n}`]);
-      yield ['value', rowsOf(words, width)];
+      const [next, args] = await this.#page<[string, Args]>((n) => [command, this.#key, cursor, 'COUNT', `${n}`]);
+      yield ['value', rowsOf(args, width)];
       cursor = next;
     } while (cursor !== '0');
   }
@@ -192,19 +192,19 @@ class CollectionReader {
 
   async *#list(): AsyncGenerator<Rows> {
     for (let from = 0; ; from += this.#asked) {
-      const words = await this.#page<Words>((n) => ['LRANGE', this.#key, `${from}`, `${from + n - 1}`]);
-      yield ['value', rowsOf(words, 1)];
-      if (words.length < this.#asked) return;
+      const args = await this.#page<Args>((n) => ['LRANGE', this.#key, `${from}`, `${from + n - 1}`]);
+      yield ['value', rowsOf(args, 1)];
+      if (args.length < this.#asked) return;
     }
   }
 
   /** Pages of elements that begin with an id. */
   async *#byId<T extends readonly [string, ...RespValue[]]>(
-    wordsFor: (from: string, count: number) => Words,
+    argsFor: (from: string, count: number) => Args,
   ): AsyncGenerator<readonly T[]> {
     for (let from: string | undefined = '-'; from !== undefined; ) {
       const start: string = from;
-      const page = await this.#page<readonly T[]>((n) => wordsFor(start, n));
+      const page = await this.#page<readonly T[]>((n) => argsFor(start, n));
       yield page;
       from = page.length < this.#asked ? undefined : idAfter(page.at(-1)![0]);
     }
@@ -214,7 +214,7 @@ class CollectionReader {
   async *#stream(): AsyncGenerator<Rows> {
     const key = this.#key;
     let [entries, firstId, lastId] = [0, 0n, '0-0'];
-    for await (const page of this.#byId<[string, Words]>((from, n) => ['XRANGE', key, from, '+', 'COUNT', `${n}`])) {
+    for await (const page of this.#byId<[string, Args]>((from, n) => ['XRANGE', key, from, '+', 'COUNT', `${n}`])) {
       entries += page.length;
       firstId ||= numberOf(page[0]?.[0] ?? '0-0');
       lastId = page.at(-1)?.[0] ?? lastId;
@@ -235,8 +235,8 @@ class CollectionReader {
   async *#group(group: string): AsyncGenerator<Rows> {
     const consumers = await this.#call<RespValue[][]>('XINFO', 'CONSUMERS', this.#key, group);
     yield ['consumers', consumers.map((consumer) => [group, ...valuesOf(consumer, 'name')])];
-    const wordsFor = (from: string, n: number) => ['XPENDING', this.#key, group, from, '+', `${n}`];
-    for await (const page of this.#byId<[string, string, number, number]>(wordsFor))
+    const argsFor = (from: string, n: number) => ['XPENDING', this.#key, group, from, '+', `${n}`];
+    for await (const page of this.#byId<[string, string, number, number]>(argsFor))
       yield ['pending', page.map(([id, consumer, idleMs, count]) => [group, consumer, id, `${idleMs}`, `${count}`])];
   }
 }
@@ -244,7 +244,7 @@ class CollectionReader {
 // Writing
 
 /** The commands that add a part to its key. The caller deletes the key before the first part. */
-export function commandsOf(part: Part, expiry: Expiry): Words[] {
+export function commandsOf(part: Part, expiry: Expiry): Args[] {
   const { key, type, section, rows, isFirst } = part;
   if (type === 'stream') {
     // Only an entry creates a stream, so an empty one gets an entry that is trimmed at once.
@@ -263,7 +263,7 @@ export function commandsOf(part: Part, expiry: Expiry): Words[] {
 const maxSkewMs = 86_400_000;
 
 /** A command for each run of fields with one date, so that they keep their order, and none is ever without its date. */
-function* hashCommands(key: string, rows: readonly Row[], expiry: Expiry): Generator<Words> {
+function* hashCommands(key: string, rows: readonly Row[], expiry: Expiry): Generator<Args> {
   for (let from = 0, to = 0; from < rows.length; from = to) {
     const first = rows[from]!;
     while (to < rows.length && rows[to]![2] === first[2]) to++;
@@ -281,9 +281,9 @@ function settableIds(row: Row): Row[] {
   return numberOf(lastId!) < numberOf(deletedId) ? [row.with(0, deletedId), [lastId!]] : [row];
 }
 
-function streamCommand(key: string, section: Section, row: Row): Words {
+function streamCommand(key: string, section: Section, row: Row): Args {
   /** An option whose value is at this place, if the row has it. */
-  const option = (name: string, place: number): Words => (place < row.length ? [name, row[place]!] : []);
+  const option = (name: string, place: number): Args => (place < row.length ? [name, row[place]!] : []);
   switch (section) {
     case 'value':
       return ['XADD', key, ...row];

@@ -7,7 +7,7 @@ import { sameCounters } from '../commands/hyperloglog.js';
 import { Failure, type RespValue } from '../protocol/resp-client.js';
 import { type Ask, type FieldLifetimes, lengthCommands, partsOf, skippedFor } from './collections.js';
 import { MAX_LIFETIME_MS, SHIFT_MS, shiftedAfter } from './position.js';
-import { isCollectionType, type Part, type Row, reasons, type Section, type Words } from './source.js';
+import { type Args, isCollectionType, type Part, type Row, reasons, type Section } from './source.js';
 import { StreamIds } from './stream-ids.js';
 import { shown } from './tally.js';
 
@@ -58,14 +58,14 @@ const differs = (what: string, ...seen: Mismatch['seen']): Mismatch => ({ kind: 
 const dateOf = (ttlMs: number): number => (ttlMs < 0 ? never : Date.now() + ttlMs);
 const scoreOf = (text: string): number => Number(text.replace('inf', 'Infinity'));
 
-async function call<T extends RespValue>(ask: Ask, ...words: Words): Promise<T> {
-  const reply = await ask(words);
+async function call<T extends RespValue>(ask: Ask, ...args: Args): Promise<T> {
+  const reply = await ask(args);
   if (reply instanceof Failure) throw reply;
   return reply as T;
 }
 
-const both = <T extends RespValue>({ source, copy }: Pair, ...words: Words): Promise<[T, T]> =>
-  Promise.all([call<T>(source, ...words), call<T>(copy, ...words)]);
+const both = <T extends RespValue>({ source, copy }: Pair, ...args: Args): Promise<[T, T]> =>
+  Promise.all([call<T>(source, ...args), call<T>(copy, ...args)]);
 
 /** Undefined: the two agree. Rejects with the Failure of a side that refuses a command. */
 export async function compareKey(pair: Pair, key: string): Promise<Mismatch | undefined> {
@@ -137,7 +137,7 @@ async function lookUpAll(pair: Pair, key: string, type: 'hash' | 'set' | 'zset')
   return undefined;
 }
 
-const namesOf = (rows: readonly Row[]): Words => rows.map(([name]) => name!);
+const namesOf = (rows: readonly Row[]): Args => rows.map(([name]) => name!);
 const lacks = (noun: string, name: string): Mismatch => differs(`the ${noun} ${shown(name)} is missing`, name, name);
 
 async function lookUpMembers({ copy }: Pair, key: string, rows: readonly Row[]): Promise<Mismatch | undefined> {
@@ -191,8 +191,8 @@ async function* rowsIn(ask: Ask, key: string, type: 'list' | 'stream', allows: A
     if (section === 'value' && rows.length > 0) ids?.add(rows);
     for (const row of rows) {
       if (section === 'pending' && ids && !ids.has(row[2]!)) continue;
-      const [name, words] = type === 'list' ? [`the element ${index++}`, row] : streamRows[section](row);
-      yield { section, name, words };
+      const [name, args] = type === 'list' ? [`the element ${index++}`, row] : streamRows[section](row);
+      yield { section, name, words: args };
       // Named apart, because Redis does not replicate each increment.
       if (section === 'pending' && !allows.deliveryCounts)
         yield { section, name: `the delivery count of ${name}`, words: row.slice(4) };
@@ -206,10 +206,10 @@ async function compareInOrder(pair: Pair, key: string, type: 'list' | 'stream'):
     const [{ value: one }, { value: copy }] = await Promise.all([rows.next(), copies.next()]);
     if (!one && !copy) return undefined;
     // Redis before 7.0 has only the first word of the ids.
-    const words = one?.section === 'ids' ? copy?.words.slice(0, one.words.length) : copy?.words;
-    const isSame = one && one.section === copy?.section && one.words.length === words?.length;
-    if (isSame && one.words.every((word, i) => word === words[i])) continue;
+    const args = one?.section === 'ids' ? copy?.words.slice(0, one.words.length) : copy?.words;
+    const isSame = one && one.section === copy?.section && one.words.length === args?.length;
+    if (isSame && one.words.every((arg, i) => arg === args[i])) continue;
     const places = `${one?.name ?? 'the end'} in Redis, ${copy?.name ?? 'the end'} here`;
-    return differs(one && one.name === copy?.name ? one.name : places, `${one?.words}`, `${words}`);
+    return differs(one && one.name === copy?.name ? one.name : places, `${one?.words}`, `${args}`);
   }
 }

@@ -7,7 +7,7 @@ import { applyRules } from '../replica/users/rules.js';
 import { asCalled } from '../terminal/call.js';
 import { printable } from '../terminal/report.js';
 import { Redis } from './redis.js';
-import type { Words } from './source.js';
+import type { Args } from './source.js';
 import { counted } from './streams.js';
 import { shown } from './tally.js';
 
@@ -45,7 +45,7 @@ function isBuiltIn(module: string, info: string): boolean {
   );
 }
 
-export function aboutServer(info: string): Words {
+export function aboutServer(info: string): Args {
   const used = [...info.matchAll(/^cmdstat_([^:]+):calls=([1-9]\d*)/gm)]
     .map(([, name, calls]) => ({ name: name!.toLowerCase(), calls: Number(calls) }))
     .filter(({ name }) => !internalCommands.test(name));
@@ -68,7 +68,7 @@ export function aboutServer(info: string): Words {
 }
 
 /** For a line of ACL LIST. The hashes of passwords are never printed. */
-function aboutUser(line: string): Words {
+function aboutUser(line: string): Args {
   const [, name = '', ...rules] = line.match(/\([^)]*\)|\S+/g) ?? [];
   const refused = rules.filter(
     (rule) =>

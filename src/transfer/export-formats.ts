@@ -91,8 +91,8 @@ export const jsonFormat: ExportFormat = {
   async *collection(about, open) {
     const key = about.key.toString('latin1');
     const type = typeNames[open().get(key)!.type] as Part['type'];
-    const ask: Ask = async (words) => respValue(encode(callCommand(open(), words, true), false))!.value;
-    const unreadable = (why: string) => new CliError(`cannot export ${word(key)}: ${why}`);
+    const ask: Ask = async (args) => respValue(encode(callCommand(open(), args, true), false))!.value;
+    const unreadable = (why: string) => new CliError(`cannot export ${arg(key)}: ${why}`);
     const dates: FieldLifetimes = async (_, fields) =>
       hasDeadlines(openHash(open(), key))
         ? ((await ask(['HPEXPIRETIME', key, 'FIELDS', `${fields.length}`, ...fields])) as number[])
@@ -121,11 +121,11 @@ const isText = (bytes: Buffer): boolean =>
 function lineOf(start: string, { type, section, rows, isLast, expiresMs }: Part): string {
   const isBare = type === 'list' || type === 'set';
   const dated = (row: Row) => (type === 'hash' && isExpiring(row) ? row.with(2, dateText(Number(row[2]))) : row);
-  const list = rows.map((row) => (isBare ? word(row[0]!) : `[${dated(row).map(word)}]`));
+  const list = rows.map((row) => (isBare ? arg(row[0]!) : `[${dated(row).map(arg)}]`));
   return `{${start},"type":"${type}","${section}":[${list}]${expires(expiresMs)}${isLast ? '' : ',"more":true'}}\n`;
 }
 
-function word(text: string): string {
+function arg(text: string): string {
   const bytes = bytesOf(text);
   return isText(bytes) ? printable(JSON.stringify(bytes.toString())) : `{"base64":"${bytes.toString('base64')}"}`;
 }

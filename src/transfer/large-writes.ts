@@ -14,7 +14,7 @@ import { defaultLimits } from '../store/store.js';
 import { CliError } from '../terminal/report.js';
 import { opened } from './download.js';
 import { ReplyDecoder } from './replies.js';
-import type { Words } from './source.js';
+import type { Args } from './source.js';
 
 /** From the first refusal, which may come after a long wait for a reservation. */
 const patienceMs = 30_000;
@@ -28,16 +28,16 @@ export async function valueLimitOf(addresses: readonly Address[]): Promise<numbe
 }
 
 /** Rejects with a CliError. */
-export async function writeLarge(addresses: readonly Address[], words: Words): Promise<RespValue> {
-  const reply = await askAny(addresses, words);
+export async function writeLarge(addresses: readonly Address[], args: Args): Promise<RespValue> {
+  const reply = await askAny(addresses, args);
   if (reply instanceof Failure) throw new CliError(reply.text);
   return reply;
 }
 
-async function askAny(addresses: readonly Address[], words: Words): Promise<RespValue> {
+async function askAny(addresses: readonly Address[], args: Args): Promise<RespValue> {
   let deadline: number | undefined;
   for (let tries = 0; ; tries++) {
-    const reply = await ask(addresses[tries % addresses.length]!, words);
+    const reply = await ask(addresses[tries % addresses.length]!, args);
     const isRefused = reply instanceof Failure && /^(TRYAGAIN|CLUSTERDOWN)$/.test(reply.code);
     deadline ??= performance.now() + patienceMs;
     if (!isRefused || performance.now() > deadline) return reply;
@@ -46,7 +46,7 @@ async function askAny(addresses: readonly Address[], words: Words): Promise<Resp
 }
 
 /** A connection that fails gives the error that a node would: TRYAGAIN before the command is sent, then UNKNOWN. */
-async function ask(address: Address, words: Words): Promise<RespValue> {
+async function ask(address: Address, args: Args): Promise<RespValue> {
   const { socket, opens } = dial(address);
   const pieces: AsyncIterator<Buffer, undefined> = socket[Symbol.asyncIterator]();
   const watch = watchSilence({
@@ -55,7 +55,7 @@ async function ask(address: Address, words: Words): Promise<RespValue> {
     giveUp: (limitMs) => socket.destroy(new Error(`no answer for ${limitMs / 1_000} s`)),
   });
   const decoder = new ReplyDecoder();
-  const exchange = async (command: Words): Promise<RespValue> => {
+  const exchange = async (command: Args): Promise<RespValue> => {
     socket.write(respRequest(command), 'latin1');
     for (;;) {
       const bytes = (await pieces.next()).value;
@@ -74,7 +74,7 @@ async function ask(address: Address, words: Words): Promise<RespValue> {
     const selected = address.database && (await exchange(['SELECT', String(address.database)]));
     if (selected instanceof Failure) return selected;
     code = 'UNKNOWN';
-    return await exchange(words);
+    return await exchange(args);
   } catch (error) {
     return new Failure(`${code} ${formatAddress(address)}: ${whyClosed(error as Error)}`);
   } finally {

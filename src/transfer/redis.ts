@@ -7,10 +7,10 @@ import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Address, formatAddress, withoutLogin } from '../client/address.js';
+import { encodeLine } from '../client/line-codec.js';
 import { loginFor } from '../client/login.js';
 import { dial, type TlsOptions } from '../client/tls.js';
 import { readUrl } from '../client/url.js';
-import { encodeLine } from '../client/words.js';
 import { maxLimits } from '../commands/limits.js';
 import { lacksAuthority, whyClosed } from '../env/reasons.js';
 import { passwordsIn } from '../format/secret-text.js';
@@ -21,6 +21,7 @@ import { type Ask, partsOf, skippedFor } from './collections.js';
 import { opened, type Read, readerOf } from './download.js';
 import { ReplyDecoder } from './replies.js';
 import {
+  type Args,
   type Findings,
   type Item,
   isCollectionType,
@@ -28,7 +29,6 @@ import {
   reasons,
   type Skip,
   type Source,
-  type Words,
 } from './source.js';
 
 const pageKeys = 2_000;
@@ -49,7 +49,7 @@ export function parseUrl(text: string, tls: TlsOptions): Address {
  * The arguments of AUTH to try in turn. A single word before the @ is a password, as for redis-cli, or else a user that
  * needs none. The password comes first, because Redis logs the name of a user that it refuses.
  */
-function loginsOf({ user, password }: Address): Words[] {
+function loginsOf({ user, password }: Address): Args[] {
   if (password !== undefined) return passwordsIn(password).map((one) => (user === undefined ? [one] : [user, one]));
   return user === undefined ? [] : [[user], [user, '']];
 }
@@ -92,11 +92,11 @@ const remedies: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Sends each command together with the others of its turn of the event loop, after the replies to earlier ones. */
-export function gathering(send: (commands: readonly Words[]) => Promise<RespValue[]>): Ask {
-  const gathered: Words[] = [];
+export function gathering(send: (commands: readonly Args[]) => Promise<RespValue[]>): Ask {
+  const gathered: Args[] = [];
   let replies = Promise.resolve<RespValue[]>([]);
-  return async (words) => {
-    const place = gathered.push(words) - 1;
+  return async (args) => {
+    const place = gathered.push(args) - 1;
     if (place === 0) replies = replies.then(() => nextTurn()).then(() => send(gathered.splice(0)));
     return (await replies)[place]!;
   };
@@ -126,7 +126,7 @@ export class Redis {
       if (lacksAuthority(error)) throw redis.#failed(`${whyClosed(error)}; pass --redis-ca`);
       throw redis.#failed(whyClosed(error), Unreachable);
     });
-    const ask = (commands: readonly Words[]) =>
+    const ask = (commands: readonly Args[]) =>
       redis.ask(commands).catch((error: Error) => {
         if (!url.tls) error.message += '; if it speaks TLS, use rediss://';
         throw error;
@@ -160,7 +160,7 @@ export class Redis {
   }
 
   /** Sends the commands together, and resolves with their replies. */
-  async ask(commands: readonly Words[]): Promise<RespValue[]> {
+  async ask(commands: readonly Args[]): Promise<RespValue[]> {
     this.#socket.write(commands.map(respRequest).join(''), 'latin1');
     const replies: RespValue[] = [];
     while (replies.length < commands.length) {
@@ -174,7 +174,7 @@ export class Redis {
   }
 
   /** See `FieldLifetimes`. A server without HPTTL has no such lifetimes. */
-  async fieldLifetimes(key: string, fields: Words): Promise<readonly number[] | undefined> {
+  async fieldLifetimes(key: string, fields: Args): Promise<readonly number[] | undefined> {
     if (!this.#tellsFieldLifetimes) return undefined;
     const askedMs = Date.now();
     const reply = await this.askOne(['HPTTL', key, 'FIELDS', `${fields.length}`, ...fields]);
@@ -220,11 +220,11 @@ export const readsAllKeys = async (ask: Ask): Promise<boolean> =>
   skippedFor(await ask(['EXISTS', `\x01${randomUUID()}`])) !== reasons.denied;
 
 /** The keys of a database, page by page. Throws the Failure of a refused SCAN. */
-export async function* keyPages(ask: Ask): AsyncGenerator<Words> {
+export async function* keyPages(ask: Ask): AsyncGenerator<Args> {
   for (let cursor: string | undefined; cursor !== '0'; ) {
     const page = await ask(['SCAN', cursor ?? '0', 'COUNT', String(pageKeys)]);
     if (page instanceof Failure) throw page;
-    const [next, keys] = page as readonly [string, Words];
+    const [next, keys] = page as readonly [string, Args];
     cursor = next;
     yield keys;
   }
@@ -243,7 +243,7 @@ export async function redisKeys(
   const redis = await Redis.open(url);
   // A user may lack the permission for these, and a server before 7.0 has no functions.
   const [reply, listed] = await redis.ask([['INFO'], ['FUNCTION', 'LIST', 'WITHCODE']]);
-  if (Array.isArray(listed)) for (const library of listed as Words[]) libraries?.add(library.at(-1)!);
+  if (Array.isArray(listed)) for (const library of listed as Args[]) libraries?.add(library.at(-1)!);
   const info = String(reply);
   if (!/^run_id:/m.test(info)) origin.cluster = await clusterIdOf(url);
   if (!allDatabases) origin.database = url.database ?? 0;
@@ -278,13 +278,13 @@ async function* scanAll(redis: Redis, isCluster: boolean, used: readonly number[
 }
 
 async function* scan(redis: Redis, isCluster: boolean): Source {
-  for await (const keys of keyPages(async (words) => redis.expect(await redis.askOne(words)))) {
+  for await (const keys of keyPages(async (args) => redis.expect(await redis.askOne(args)))) {
     yield* fetchKeys(redis, keys, isCluster);
   }
 }
 
 /** Reads these keys of the selected database. An absent key is skipped as gone. */
-export async function* fetchKeys(redis: Redis, keys: Words, isCluster = false): Source {
+export async function* fetchKeys(redis: Redis, keys: Args, isCluster = false): Source {
   const { groups, collections, skips } = await sortOut(redis, keys);
   yield skips;
   for (const group of groups) yield await fetchGroup(redis, group, isCluster);
@@ -296,12 +296,12 @@ type Typed = Pick<Part, 'key' | 'type'>;
 
 interface Sorted {
   /** Of keys that hold strings. */
-  readonly groups: readonly Words[];
+  readonly groups: readonly Args[];
   readonly collections: readonly Typed[];
   readonly skips: readonly Skip[];
 }
 
-async function sortOut(redis: Redis, keys: Words): Promise<Sorted> {
+async function sortOut(redis: Redis, keys: Args): Promise<Sorted> {
   const lengths = await redis.ask(keys.map((key) => ['STRLEN', key]));
   const others = keys.filter((_, i) => isWrongType(lengths[i]));
   const types = (await redis.ask(others.map((key) => ['TYPE', key]))).map((type) => String(redis.expect(type)));
@@ -364,7 +364,7 @@ async function* fetchCollections(redis: Redis, collections: readonly Typed[]): S
  * `singly`: with an MGET for each key. Redis refuses an MGET as a whole if its keys are in different slots of a
  * cluster, or if the user may only write one of them, which STRLEN does not reveal.
  */
-async function fetchGroup(redis: Redis, keys: Words, singly: boolean): Promise<(Item | Skip)[]> {
+async function fetchGroup(redis: Redis, keys: Args, singly: boolean): Promise<(Item | Skip)[]> {
   const reads = singly ? keys.map((key) => ['MGET', key]) : [['MGET', ...keys]];
   // Lifetimes count from the request, so that none becomes longer.
   const askedMs = Date.now();

@@ -10,9 +10,9 @@ export interface Item {
   readonly expiresMs: number | undefined;
 }
 
-export type Words = readonly string[];
+export type Args = readonly string[];
 /** An element of a collection, or another fact about a stream (docs/reference/json-lines.md, "Collections"). */
-export type Row = Words;
+export type Row = Args;
 
 /** A field of a hash that has a lifetime has a third word: its date, as `expiresMs`. */
 export const isExpiring = (row: Row): boolean => row.length > 2;

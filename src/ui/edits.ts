@@ -13,7 +13,7 @@ import { dial } from '../client/tls.js';
 import { Failure, type RespValue, respRequest, respValue } from '../protocol/resp-client.js';
 import type { Bytes, Edit, KeyType } from './api.js';
 import { readFieldLifetimes } from './keys.js';
-import { type ChangePage, type Link, toBuffer, type Words } from './link.js';
+import { type Args, type ChangePage, type Link, toBuffer } from './link.js';
 import { isReply, mayHaveHappened, messageOf, sentence, UiError } from './problem.js';
 
 const silentMs = 15_000;
@@ -32,7 +32,7 @@ export async function applyEdit(link: Link, key: Bytes, revision: number, edit: 
 }
 
 /** The words are an effect of ATOMIC. For a deletion or a lifetime they are a command too. */
-function effectOf(key: Bytes, edit: Edit): Words {
+function effectOf(key: Bytes, edit: Edit): Args {
   if (edit.action === 'delete') return ['DEL', key];
   if (edit.action === 'expire') return edit.ttlMs === null ? ['PERSIST', key] : ['PEXPIRE', key, edit.ttlMs];
   // The page edits elements of what it has read as a collection.
@@ -41,7 +41,7 @@ function effectOf(key: Bytes, edit: Edit): Words {
   return edit.ttlMs === null ? ['SET', key, edit.text] : ['SETPX', key, edit.text, edit.ttlMs];
 }
 
-async function commandsOf(link: Link, type: Exclude<KeyType, 'string'>, key: Bytes, edit: Edit): Promise<Words[]> {
+async function commandsOf(link: Link, type: Exclude<KeyType, 'string'>, key: Bytes, edit: Edit): Promise<Args[]> {
   if (edit.action === 'set') throw conflict();
   if (edit.action !== 'put' && edit.action !== 'remove') return [effectOf(key, edit)];
   const { name } = edit;
@@ -64,7 +64,7 @@ async function commandsOf(link: Link, type: Exclude<KeyType, 'string'>, key: Byt
   ];
 }
 
-async function runIfUnchanged(link: Link, key: Bytes, revision: number, commands: readonly Words[]): Promise<void> {
+async function runIfUnchanged(link: Link, key: Bytes, revision: number, commands: readonly Args[]): Promise<void> {
   const resp = openResp(link.address);
   try {
     const login = loginFor(link.address);
@@ -115,8 +115,8 @@ function openResp(address: Address) {
   const { socket } = dial(address, { noDelay: true });
   socket.setEncoding('latin1').setTimeout(silentMs, () => socket.destroy(new Error(`no reply in ${silentMs} ms`)));
   const chunks = on(socket, 'data', { close: ['close'] });
-  const ask = async (commands: readonly Words[]): Promise<RespValue[]> => {
-    const requests = commands.map((words) => respRequest(words.map((word) => toBuffer(`${word}`).toString('latin1'))));
+  const ask = async (commands: readonly Args[]): Promise<RespValue[]> => {
+    const requests = commands.map((args) => respRequest(args.map((arg) => toBuffer(`${arg}`).toString('latin1'))));
     socket.write(requests.join(''), 'latin1');
     const replies: RespValue[] = [];
     for (let text = ''; replies.length < commands.length; ) {

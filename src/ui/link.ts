@@ -8,7 +8,7 @@ import { isErrorReply, parseError } from '../client/error-reply.js';
 import type { Bytes } from './api.js';
 import { errorOf, mayHaveHappened, messageOf, sentence, UiError } from './problem.js';
 
-export type Words = readonly (Bytes | number)[];
+export type Args = readonly (Bytes | number)[];
 
 const connectMs = 5_000;
 /** Longer than the usual request time-out of a node, whose own error says more. */
@@ -31,13 +31,13 @@ export class Link {
   }
 
   /** Resolves with the parsed reply: null for `(nil)`, a number for an integer. Rejects with a UiError. */
-  read<T>(...words: Words): Promise<T> {
-    return this.#send(words, (reason) => this.#unreachable(reason));
+  read<T>(...args: Args): Promise<T> {
+    return this.#send(args, (reason) => this.#unreachable(reason));
   }
 
   /** Like `read`, but a lost connection leaves the outcome unknown. */
-  write<T>(...words: Words): Promise<T> {
-    return this.#send(words, mayHaveHappened);
+  write<T>(...args: Args): Promise<T> {
+    return this.#send(args, mayHaveHappened);
   }
 
   /** Fails the commands that wait. The next command opens another connection. */
@@ -52,7 +52,7 @@ export class Link {
     this.#current = undefined;
   }
 
-  async #send<T>(words: Words, lost: (reason: string) => UiError): Promise<T> {
+  async #send<T>(args: Args, lost: (reason: string) => UiError): Promise<T> {
     this.#current ??= { client: Client.connect(this.address, connectMs, replyMs), isGivenUp: false };
     const current = this.#current;
     const fail = (error: UiError): never => {
@@ -61,7 +61,7 @@ export class Link {
     };
     const client = await current.client.catch((error: unknown) => fail(this.#notConnected(error)));
     const reply = await client
-      .line(words.map((word) => JSON.stringify(word)).join(' '))
+      .line(args.map((arg) => JSON.stringify(arg)).join(' '))
       .catch((error: unknown) => fail(lost(current.isGivenUp ? 'the connection was given up' : messageOf(error))));
     if (isErrorReply(reply)) throw errorOf(parseError(reply));
     if (reply === 'OK') return reply as T;

@@ -7,11 +7,11 @@ import { itemsInRow } from '../../src/executor/pause.js';
 import { RoundScheduler } from '../../src/executor/round-scheduler.js';
 import { Serving } from '../../src/server/clients/serving.js';
 import { PubSub } from '../../src/server/pubsub/pubsub.js';
-import { maxWords } from '../../src/store/packed-words.js';
+import { maxArgs } from '../../src/store/packed-args.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { array, Queues } from '../commands/collections/queues.js';
 
-const many = maxWords + 1;
+const many = maxArgs + 1;
 const keys = (count: number): string => Array.from({ length: count }, (_, i) => `k${i}`).join(' ');
 
 /** The strings, numbers and objects in a value. A block of bytes is one. */
@@ -31,7 +31,7 @@ beforeEach(() => {
 afterEach(() => {
   const values = valuesIn(crossed.map(({ mock }) => [mock.calls, mock.results]));
   vi.restoreAllMocks();
-  expect(values).toBeLessThan(maxWords / 2);
+  expect(values).toBeLessThan(maxArgs / 2);
 });
 
 /** The reply to the last of these lines, from a follower. */
@@ -54,7 +54,7 @@ describe('a request with very many words', () => {
 
   it('runs as an EXEC, with scripts, errors and the answers of the node in their places', async () => {
     const cluster = await Queues.start('exec');
-    const adds = Array.from({ length: 1_000 }, (_, i) => `SADD s ${i % 500}${' x'.repeat(maxWords / 1_000)}`);
+    const adds = Array.from({ length: 1_000 }, (_, i) => `SADD s ${i % 500}${' x'.repeat(maxArgs / 1_000)}`);
     const others = ['SCRIPT LOAD return\t7', `EVALSHA ${sha1('return\t7')} 0`, 'EVALSHA none 0', 'UNWATCH', 'LLEN s'];
     const lines = ['WATCH w', 'MULTI', ...adds, ...others, `PUBSUB NUMSUB ${keys(150)}`, 'SCARD s', 'EXEC'];
     const replies = JSON.parse((await lastReply(cluster, lines))!) as readonly string[];

@@ -1,6 +1,6 @@
 /** Replies of the commands of Redis as lines, and what the client makes of them. */
 import { expect, it } from 'vitest';
-import { parseReply, ServerError } from '../../src/client/words.js';
+import { parseReply, ServerError } from '../../src/client/line-codec.js';
 import { lineReply } from '../../src/commands/replies/line-reply.js';
 import {
   double,

@@ -3,7 +3,7 @@ import { Agent } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { maxCommandBytes, maxWords } from '../../src/rest/limits.js';
+import { maxArgs, maxCommandBytes } from '../../src/rest/limits.js';
 import { base64Format, eventFormat, type Format, jsonFormat, ReplyEncoder } from '../../src/rest/replies.js';
 import { ReplyQueue } from '../../src/rest/reply-queue.js';
 import { type RestTestServer, startTestServer } from '../../src/test-server/test-server.js';
@@ -164,7 +164,7 @@ it('refuses what is malformed or too large', async () => {
     expect(await call(url, body)).toEqual(failure(400, /^ERR expected .* at byte/));
   expect(await call(`${url}/get/%z`)).toEqual(failure(400, /%25/));
   expect(await call(url, '', { method: 'OPTIONS' })).toEqual(failure(405, /GET/));
-  expect(await call(url, Array(maxWords + 1).fill(0))).toEqual(failure(413, /arguments/));
+  expect(await call(url, Array(maxArgs + 1).fill(0))).toEqual(failure(413, /arguments/));
   expect(await call(`${url}/get/${'k'.repeat(20_000)}`)).toEqual(failure(431, /too long/));
   expect(await text(raw(`POST / ${headers}Content-Length: ${maxCommandBytes + 1}\r\n\r\n`))).toMatch(/^HTTP.1.1 413/);
   expect(await text(raw('*1\r\n$4\r\nPING\r\n'))).toMatch(/^HTTP.1.1 400.*"error"/s);

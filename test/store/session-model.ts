@@ -88,9 +88,9 @@ function lineOf({ outcome, data }: Kept, texts: Texts): string {
   const bytes = Buffer.from(data, 'latin1');
   if (outcome === Outcome.failed) return `{"failed":${bytes.readBigInt64LE()}}`;
   if (outcome === Outcome.written) return `{"revision":${bytes.readBigInt64LE()},"deleted":${bytes.readUInt32LE(8)}}`;
-  if (outcome === Outcome.conflict) return texts.word('conflict', data.slice(1));
+  if (outcome === Outcome.conflict) return texts.arg('conflict', data.slice(1));
   // One byte more than the message quotes, so that the message shows that the key was longer.
-  if (outcome === Outcome.conflictLong) return texts.word('conflict', `${data} `);
+  if (outcome === Outcome.conflictLong) return texts.arg('conflict', `${data} `);
   return texts.fixed[plain.find((name) => Plain[name] === outcome) ?? 'fenced'];
 }
 

@@ -32,7 +32,7 @@ export function pollSlice(request: usize): bool {
   const w = watcherOf(c);
   const isConfirmed = changetype<PollRequest>(request).isConfirmed != 0;
   stopListening(w);
-  if (!w.isAuthorized && !mayReadAll(c, w.word(0), w.count + 1)) return refuse(c, Err.MAY_NOT_WATCH);
+  if (!w.isAuthorized && !mayReadAll(c, w.argAt(0), w.count + 1)) return refuse(c, Err.MAY_NOT_WATCH);
   w.isAuthorized = true;
   if (w.after == NOW) {
     if (!isConfirmed) return confirm(c, w);

@@ -4,9 +4,9 @@
  */
 import { Cause, conn, Connection, connJoined, Flag } from '../conn';
 import { front } from '../front';
-import { errorWord, isNumber, isOption, keyError, numberIn, tooLong } from '../input/arguments';
-import { Word } from '../input/word';
-import { word, wordCount } from '../input/words';
+import { errorArg, isNumber, isOption, keyError, numberIn, tooLong } from '../input/arguments';
+import { Arg } from '../input/arg';
+import { argAt, argCount } from '../input/arg-list';
 import { barrierCause } from '../listing/ranges';
 import { Msg } from '../messages';
 import { replyWith } from '../place';
@@ -33,35 +33,35 @@ export function pollsInit(): void {
 
 /** CHANGES [NOVALUES] AFTER revision [SKIP n] [WAIT ms] prefix [prefix ...]. */
 export function changesCommand(c: Connection): u32 {
-  const hasValues = !isOption(word(1), ascii('NOVALUES'));
+  const hasValues = !isOption(argAt(1), ascii('NOVALUES'));
   let first: u32 = hasValues ? 3 : 4;
-  if (!isOption(word(first - 2), ascii('AFTER'))) return errorWord(c, Msg.CHANGES_OPTION, word(first - 2));
-  const after = word(first - 1);
+  if (!isOption(argAt(first - 2), ascii('AFTER'))) return errorArg(c, Msg.CHANGES_OPTION, argAt(first - 2));
+  const after = argAt(first - 1);
   const isNow = isOption(after, ascii('NOW'));
-  if (!isNow && !isUpTo(after, i64.MAX_VALUE)) return errorWord(c, Msg.CHANGES_OPTION, after);
+  if (!isNow && !isUpTo(after, i64.MAX_VALUE)) return errorArg(c, Msg.CHANGES_OPTION, after);
   let skip: u32 = 0;
   let wait: f64 = 0;
   if (hasOption(first, ascii('SKIP'))) {
-    if (!isUpTo(word(first + 1), isNow ? 0 : u32.MAX_VALUE)) return errorWord(c, Msg.CHANGES_OPTION, word(first + 1));
-    skip = <u32>numberIn(word(first + 1));
+    if (!isUpTo(argAt(first + 1), isNow ? 0 : u32.MAX_VALUE)) return errorArg(c, Msg.CHANGES_OPTION, argAt(first + 1));
+    skip = <u32>numberIn(argAt(first + 1));
     first += 2;
   }
   if (hasOption(first, ascii('WAIT'))) {
-    if (!isUpTo(word(first + 1), MAX_WAIT)) return errorWord(c, Msg.CHANGES_OPTION, word(first + 1));
-    wait = <f64>numberIn(word(first + 1));
+    if (!isUpTo(argAt(first + 1), MAX_WAIT)) return errorArg(c, Msg.CHANGES_OPTION, argAt(first + 1));
+    wait = <f64>numberIn(argAt(first + 1));
     first += 2;
   }
-  if (first == wordCount()) return errorWord(c, Msg.CHANGES_OPTION, word(first - 1));
-  if (wordCount() - first > MAX_PREFIXES) return replyWith(c, Msg.TOO_MANY_PREFIXES);
-  for (let i = first; i < wordCount(); i++) if (tooLong(word(i), front.maxKey)) return keyError(c, word(i));
+  if (first == argCount()) return errorArg(c, Msg.CHANGES_OPTION, argAt(first - 1));
+  if (argCount() - first > MAX_PREFIXES) return replyWith(c, Msg.TOO_MANY_PREFIXES);
+  for (let i = first; i < argCount(); i++) if (tooLong(argAt(i), front.maxKey)) return keyError(c, argAt(i));
   return beginPoll(c, first, isNow ? NOW : <u64>numberIn(after), skip, wait, hasValues);
 }
 
 function hasOption(i: u32, name: u64): bool {
-  return i + 1 < wordCount() && isOption(word(i), name);
+  return i + 1 < argCount() && isOption(argAt(i), name);
 }
 
-function isUpTo(w: Word, maximum: i64): bool {
+function isUpTo(w: Arg, maximum: i64): bool {
   return isNumber(w) && numberIn(w) >= 0 && numberIn(w) <= maximum;
 }
 

@@ -17,8 +17,8 @@
  */
 import { Connection, connSlot } from '../conn';
 import { heapAllocate, heapFree } from '../heap';
-import { Word } from '../input/word';
-import { word, wordCount } from '../input/words';
+import { Arg } from '../input/arg';
+import { argAt, argCount } from '../input/arg-list';
 import { addOwn, addShared, bucketsFor, Prefix, PrefixSet, removeShared, reserveShared } from './prefixes';
 import { F_POLLS, F_WATCHERS, OWN } from '../../layout';
 import { addressOf, equal, none } from '../../memory/memory';
@@ -48,12 +48,12 @@ export class Watcher {
 
   get set(): PrefixSet { return changetype<PrefixSet>(addressOf(this) + WATCHER_BYTES); }
   /** Word 0 is unused, as the name of a command would be. */
-  word(i: u32): Word { return changetype<Word>(addressOf(this) + WORDS_AT + (i << 3)); }
+  argAt(i: u32): Arg { return changetype<Arg>(addressOf(this) + ARGS_AT + (i << 3)); }
   /** Prefix 2i is in its own set, and 2i + 1 in that of the front. */
-  prefix(i: u32): Prefix { return changetype<Prefix>(addressOf(this.word(this.count + 1)) + i * PREFIX_BYTES); }
+  prefix(i: u32): Prefix { return changetype<Prefix>(addressOf(this.argAt(this.count + 1)) + i * PREFIX_BYTES); }
 }
 const WATCHER_BYTES = (<u32>offsetof<Watcher>() + 7) & ~7;
-const WORDS_AT = WATCHER_BYTES + <u32>offsetof<PrefixSet>();
+const ARGS_AT = WATCHER_BYTES + <u32>offsetof<PrefixSet>();
 const PREFIX_BYTES = <u32>offsetof<Prefix>();
 
 /** The position of AFTER NOW, until a read barrier has shown which revision that is. */
@@ -97,11 +97,11 @@ export function watcherFor(c: Connection, first: u32): Watcher {
   const old = watcherOf(c);
   if (old && hasPrefixes(old, first)) return old;
   freeWatcher(c);
-  const count = wordCount() - first;
+  const count = argCount() - first;
   const buckets = bucketsFor(count);
-  const head = WORDS_AT + ((count + 1) << 3) + 2 * count * PREFIX_BYTES + (buckets << 2);
+  const head = ARGS_AT + ((count + 1) << 3) + 2 * count * PREFIX_BYTES + (buckets << 2);
   let bytes = head;
-  for (let i: u32 = 0; i < count; i++) bytes += word(first + i).length;
+  for (let i: u32 = 0; i < count; i++) bytes += argAt(first + i).length;
   const block = heapAllocate(bytes);
   if (block == 0) return none<Watcher>();
   if (!reserveShared(count)) {
@@ -120,10 +120,10 @@ export function watcherFor(c: Connection, first: u32): Watcher {
 }
 
 function hasPrefixes(w: Watcher, first: u32): bool {
-  if (w.count != wordCount() - first) return false;
+  if (w.count != argCount() - first) return false;
   for (let i: u32 = 0; i < w.count; i++) {
-    const own = w.word(i + 1);
-    const given = word(first + i);
+    const own = w.argAt(i + 1);
+    const given = argAt(first + i);
     if (own.length != given.length || !equal(<u32>own.start, <u32>given.start, own.length)) return false;
   }
   return true;
@@ -132,10 +132,10 @@ function hasPrefixes(w: Watcher, first: u32): bool {
 /** Copies the prefixes to `at`, and enters them into both sets. */
 function addPrefixes(w: Watcher, first: u32, at: u32): void {
   for (let i: u32 = 0; i < w.count; i++) {
-    const length = word(first + i).length;
-    memory.copy(at, word(first + i).start, length);
-    w.word(i + 1).start = at;
-    w.word(i + 1).length = length;
+    const length = argAt(first + i).length;
+    memory.copy(at, argAt(first + i).start, length);
+    w.argAt(i + 1).start = at;
+    w.argAt(i + 1).length = length;
     const own = w.prefix(2 * w.distinct);
     if (addOwn(w.set, own, at, length)) addShared(w.prefix(2 * w.distinct++ + 1), own, addressOf(w));
     at += length;

@@ -1,11 +1,11 @@
 /** Arguments of commands: errors about them, options and numbers. */
 import { isMapped } from '../stored-keys';
 import { Msg } from '../messages';
-import { replyWithNumber, replyWithWord } from '../place';
+import { replyWithNumber, replyWithArg } from '../place';
 import { isInteger, parseInteger } from '../../apply/operations/integer';
 import { LARGEST_TTL } from '../../apply/validate';
 import { Connection } from '../conn';
-import { Word } from './word';
+import { Arg } from './arg';
 
 export const EX: u32 = ascii('EX');
 export const PX: u32 = ascii('PX');
@@ -13,57 +13,57 @@ const IFEQ: u32 = ascii('IFEQ');
 
 // ---- errors
 
-export function errorWord(c: Connection, message: u32, w: Word): u32 {
-  return replyWithWord(c, message, w.start, w.length);
+export function errorArg(c: Connection, message: u32, w: Arg): u32 {
+  return replyWithArg(c, message, w.start, w.length);
 }
 
 /** The limit of keys applies to the client's key, and only those within it are mapped. */
-export function tooLong(w: Word, maxLength: u32): bool {
+export function tooLong(w: Arg, maxLength: u32): bool {
   return w.length > maxLength && !isMapped(w);
 }
 
-export function keyError(c: Connection, w: Word): u32 {
+export function keyError(c: Connection, w: Arg): u32 {
   return replyWithNumber(c, Msg.KEY_TOO_LONG, w.length);
 }
 
-export function valueError(c: Connection, w: Word): u32 {
+export function valueError(c: Connection, w: Arg): u32 {
   return replyWithNumber(c, Msg.VALUE_TOO_LONG, w.length);
 }
 
 // ---- options
 
 /** Whether a word of four letters or more begins with these four, in either case. */
-export function beginsWith(w: Word, letters: u32): bool {
+export function beginsWith(w: Arg, letters: u32): bool {
   return (load<u32>(w.start) & 0xdfdfdfdf) == letters;
 }
 
 /** Whether a word is this option, in either case. `name` is a little-endian word of up to 8 capital letters. */
-export function isOption(w: Word, name: u64): bool {
+export function isOption(w: Arg, name: u64): bool {
   const rest = <u64>clz(name) & 56;
   return w.length == 8 - (<u32>rest >> 3) && (load<u64>(w.start) & (0xdfdfdfdfdfdfdfdf >> rest)) == name;
 }
 
-export function isIfeq(w: Word): bool {
+export function isIfeq(w: Arg): bool {
   return w.length == 4 && beginsWith(w, IFEQ);
 }
 
 /** The two letters of a word in upper case; 0 when its length is not two. */
-export function twoLetters(w: Word): u32 {
+export function twoLetters(w: Arg): u32 {
   return w.length == 2 ? <u32>load<u16>(w.start) & 0xdfdf : 0;
 }
 
 // ---- numbers
 
-export function isNumber(w: Word): bool {
+export function isNumber(w: Arg): bool {
   return isInteger(<u32>w.start, w.length);
 }
 
-export function numberIn(w: Word): i64 {
+export function numberIn(w: Arg): i64 {
   return parseInteger(<u32>w.start, w.length);
 }
 
 /** The time to live in ms that a word gives in units of `unit` ms; 0 when it is not a number within the bounds. */
-export function timeToLive(w: Word, unit: u64): u64 {
+export function timeToLive(w: Arg, unit: u64): u64 {
   if (!isNumber(w)) return 0;
   const number = numberIn(w);
   return number < 1 || <u64>number > LARGEST_TTL / unit ? 0 : <u64>number * unit;

@@ -37,7 +37,7 @@ import { noteCommand, notedCommand, setLastCommand, tallyNoted } from '../tally'
 import { replyWith } from '../place';
 import { txnUsed } from '../txn/txn';
 import { blockedCause, waitOrRefuse } from './admission';
-import { endWords, wordCount } from './words';
+import { endArgs, argCount } from './arg-list';
 import { readChannel } from '../channel';
 import { findNewline, splitLine } from '../line/split';
 import { extendRun } from '../redis/runs';
@@ -256,10 +256,10 @@ function parseLine(c: Connection, p: usize, end: usize): u32 {
   if (c.txn != null) txnUsed(openTxn(c));
   noteCommand(0);
   let bad = inline.always(splitLine(p, end));
-  if (bad == 0 && wordCount() == 0) bad = Msg.EMPTY_LINE;
+  if (bad == 0 && argCount() == 0) bad = Msg.EMPTY_LINE;
   const cause = bad == 0 ? inline.always(runCommand(c)) : replyWith(c, bad);
   if (cause == Cause.NONE) monitorCommand(c);
-  endWords();
+  endArgs();
   return cause;
 }
 

@@ -1,8 +1,8 @@
 /** The words `SEQ n [FROM m] [ORDERED]` before a command. */
 import { front } from '../front';
 import { beginsWith, isNumber, isOption, numberIn } from '../input/arguments';
-import { Word } from '../input/word';
-import { skipWords, word, wordCount } from '../input/words';
+import { Arg } from '../input/arg';
+import { skipArgs, argAt, argCount } from '../input/arg-list';
 import { inRange } from '../../apply/validate';
 import { OpFlag } from '../../format';
 
@@ -10,7 +10,7 @@ import { OpFlag } from '../../format';
 export const NO_COMMAND: u32 = 0xffff;
 
 /** The number of a session or a sequence in a word; 0 when the word is not a valid one. */
-export function numberAt(w: Word): u64 {
+export function numberAt(w: Arg): u64 {
   return isNumber(w) && inRange(numberIn(w)) ? numberIn(w) : 0;
 }
 
@@ -19,25 +19,25 @@ export function numberAt(w: Word): u64 {
  * command. Returns 0; or, with nothing changed, NO_COMMAND or the index of a bad number.
  */
 export function parseSequence(): u32 {
-  const number = numberAt(word(1));
+  const number = numberAt(argAt(1));
   if (number == 0) return 1;
   let before: u32 = 2;
   let lowest: u64 = 0;
-  if (isFrom(word(2))) {
-    if (wordCount() < 5) return NO_COMMAND;
-    lowest = numberAt(word(3));
+  if (isFrom(argAt(2))) {
+    if (argCount() < 5) return NO_COMMAND;
+    lowest = numberAt(argAt(3));
     if (lowest == 0 || lowest > number) return 3;
     before = 4;
   }
-  const isOrdered = isOption(word(before), ascii('ORDERED'));
-  if (isOrdered && ++before == wordCount()) return NO_COMMAND;
-  skipWords(before);
+  const isOrdered = isOption(argAt(before), ascii('ORDERED'));
+  if (isOrdered && ++before == argCount()) return NO_COMMAND;
+  skipArgs(before);
   front.seqFlags = isOrdered ? OpFlag.ORDERED : 0;
   front.seq = number;
   front.seqFrom = lowest;
   return 0;
 }
 
-function isFrom(w: Word): bool {
+function isFrom(w: Arg): bool {
   return w.length == 4 && beginsWith(w, ascii('FROM'));
 }

@@ -9,13 +9,13 @@
  */
 import { copyLoose } from '../front';
 import { Msg } from '../messages';
-import { addWord, clearWords, textSpace, textEnd } from '../input/words';
+import { addArg, clearArgs, textSpace, textEnd } from '../input/arg-list';
 import { Err } from '../../apply/errors';
 
 const QUOTE: u32 = 34;
 const BACKSLASH: u32 = 92;
 
-/** `quotedWord` returns the number of a message for a bad word instead of an address. No address is so low. */
+/** `quotedArg` returns the number of a message for a bad word instead of an address. No address is so low. */
 const BAD_LAST: usize = 64;
 
 /** Address of the first newline from `p` on, or `end`. */
@@ -58,33 +58,33 @@ function isBlank(byte: u32): bool {
 
 /** Splits the line from `p` to `end`. Returns 0, or the message for the first bad word. */
 export function splitLine(p: usize, end: usize): u32 {
-  clearWords();
+  clearArgs();
   // Each iteration ends at a blank or at the end of the line.
   for (; p < end; p++) {
     if (load<u8>(p) == QUOTE) {
-      p = quotedWord(p + 1, end);
+      p = quotedArg(p + 1, end);
       if (p <= BAD_LAST) return <u32>p;
     } else {
       const start = p;
       p = findBlank(p, end);
       if (p == start) continue;
-      if (!inline.always(addWord(start, <u32>(p - start)))) return Err.REQUESTS_FULL;
+      if (!inline.always(addArg(start, <u32>(p - start)))) return Err.REQUESTS_FULL;
     }
   }
   return 0;
 }
 
 /** Adds the word after an opening quote. Returns the address after its closing quote, or the message for a bad word. */
-function quotedWord(start: usize, end: usize): usize {
+function quotedArg(start: usize, end: usize): usize {
   const q = findQuoteOrEscape(start, end);
   if (q == end) return Msg.UNTERMINATED_QUOTE;
-  if (load<u8>(q) == BACKSLASH) return escapedWord(start, q, end);
+  if (load<u8>(q) == BACKSLASH) return escapedArg(start, q, end);
   if (q + 1 < end && !isBlank(load<u8>(q + 1))) return Msg.AFTER_QUOTE;
-  return addWord(start, <u32>(q - start)) ? q + 1 : Err.REQUESTS_FULL;
+  return addArg(start, <u32>(q - start)) ? q + 1 : Err.REQUESTS_FULL;
 }
 
 /** The same for a word whose first escape is at `q`. */
-function escapedWord(start: usize, q: usize, end: usize): usize {
+function escapedArg(start: usize, q: usize, end: usize): usize {
   const text = textSpace(<u32>(end - start));
   if (text == 0) return Err.REQUESTS_FULL;
   let to = text;
@@ -102,7 +102,7 @@ function escapedWord(start: usize, q: usize, end: usize): usize {
   }
   if (q + 1 < end && !isBlank(load<u8>(q + 1))) return Msg.AFTER_QUOTE;
   textEnd(to);
-  return addWord(text, <u32>(to - text)) ? q + 1 : Err.REQUESTS_FULL;
+  return addArg(text, <u32>(to - text)) ? q + 1 : Err.REQUESTS_FULL;
 }
 
 /** Length of the escape at the backslash `p`: 2, 6, or 12 for a pair of surrogates; 0 for an invalid one. */

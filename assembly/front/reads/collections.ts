@@ -11,7 +11,7 @@ import { countReply, sendLocalReply } from '../answer';
 import { Cause, conn, Connection, Flag } from '../conn';
 import { front } from '../front';
 import { tooLong } from '../input/arguments';
-import { keysBytes, putWord, word, wordCount } from '../input/words';
+import { keysBytes, putArg, argAt, argCount } from '../input/arg-list';
 import { localOutcome } from '../local-reply';
 import { replyBegin, replyBytes, replyDrop, replyEnd, replyOver } from '../output';
 import { joinRequest, leaveToHost, readCause } from '../place';
@@ -73,10 +73,10 @@ function openFor(code: u32, head: RecordHeader): Tree | null {
 
 /** Makes the current command a request, or leaves it to the host. The connection must not be writing. */
 export function collectionRead(c: Connection, code: u32): u32 {
-  const n = wordCount();
-  if (tooLong(word(1), front.maxKey)) return leaveToHost(c);
-  for (let i: u32 = 2; i < n; i++) if (word(i).length > PageFormat.MAX_SHORT_BYTES) return leaveToHost(c);
-  const head = lookUp(word(1).start, word(1).length, false);
+  const n = argCount();
+  if (tooLong(argAt(1), front.maxKey)) return leaveToHost(c);
+  for (let i: u32 = 2; i < n; i++) if (argAt(i).length > PageFormat.MAX_SHORT_BYTES) return leaveToHost(c);
+  const head = lookUp(argAt(1).start, argAt(1).length, false);
   if (head && head.type == typeReadBy(code) && openFor(code, head) == null) return leaveToHost(c);
   const cause = readCause(c);
   if (cause != Cause.NONE) return cause;
@@ -85,14 +85,14 @@ export function collectionRead(c: Connection, code: u32): u32 {
   if (request == 0) return Cause.NO_MEMORY;
   store<u32>(request, bytes - 8, 4);
   store<RedisCommand>(request, front.command, 8);
-  for (let i: u32 = 1, to = request + COLLECTION_KEY; i < n; i++, to = nextWord(to)) {
-    store<u32>(to, word(i).length);
-    putWord(to + 4, word(i));
+  for (let i: u32 = 1, to = request + COLLECTION_KEY; i < n; i++, to = nextArg(to)) {
+    store<u32>(to, argAt(i).length);
+    putArg(to + 4, argAt(i));
   }
   return Cause.NONE;
 }
 
-function nextWord(at: usize): usize {
+function nextArg(at: usize): usize {
   return at + 4 + pad4(load<u32>(at));
 }
 
@@ -128,16 +128,16 @@ function putReply(tree: Tree, code: u32, request: usize, maxBytes: u32): bool {
   const isResp3 = (conn(requestSlot(request)).flags & Flag.RESP3) != 0;
   if (code == RespCmd.HGETALL || code == RespCmd.SMEMBERS)
     return putAll(tree, code == RespCmd.HGETALL, isResp3, maxBytes);
-  const first = nextWord(request + COLLECTION_KEY);
+  const first = nextArg(request + COLLECTION_KEY);
   const end = request + requestBytes(request);
   // The other commands without a field ask for the size.
   if (first == end) putHead(COLON, tree.size);
   if (code == RespCmd.HMGET) {
     let fields = 0;
-    for (let field = first; field < end; field = nextWord(field)) fields++;
+    for (let field = first; field < end; field = nextArg(field)) fields++;
     putHead(STAR, fields);
   }
-  for (let field = first; field < end; field = nextWord(field)) {
+  for (let field = first; field < end; field = nextArg(field)) {
     const entry = findEntry(tree, <u32>field + 4, load<u32>(field));
     if (entry == UNREADABLE) return false;
     if (code == RespCmd.HSTRLEN && entry != ABSENT) return putLength(entry);

@@ -65,11 +65,11 @@ function emitCollectionRead(c: Connection, request: usize): void {
   const key = request + COLLECTION_KEY;
   const fields = key + 4 + pad4(load<u32>(key));
   const end = request + requestBytes(request);
-  let words: u32 = 1;
-  for (let at = key; at < end; at += 4 + pad4(load<u32>(at))) words++;
+  let args: u32 = 1;
+  for (let at = key; at < end; at += 4 + pad4(load<u32>(at))) args++;
   const nameBytes = 4 + pad4(command.nameLength);
   const bytes = nameBytes + <u32>(end - key) - prefixLength(key + 4, load<u32>(key));
-  const to = requestSpace(connSlot(c), words, bytes);
+  const to = requestSpace(connSlot(c), args, bytes);
   store<u32>(to, command.nameLength);
   memory.copy(to + 4, command.upperName, command.nameLength);
   putClientKeys(to + nameBytes, key, fields);
@@ -82,15 +82,15 @@ function emitStringRead(c: Connection, request: usize): void {
   const keys = isMany ? request + 8 : request + 4;
   const keysEnd = request + 8 + pad4(load<u32>(request, 4));
   let keysBytes: u32 = 0;
-  let words: u32 = transform == RANGE ? 3 : 1;
-  for (let key = keys; key < keysEnd; key += 4 + pad4(load<u32>(key)), words++)
+  let args: u32 = transform == RANGE ? 3 : 1;
+  for (let key = keys; key < keysEnd; key += 4 + pad4(load<u32>(key)), args++)
     keysBytes += 4 + pad4(load<u32>(key)) - prefixLength(key + 4, load<u32>(key));
   const bounds = OWN + F_SCRATCH;
   const end = transform == RANGE ? putNumber(putNumber(bounds, rangeBound(c, 0)), rangeBound(c, 1)) : bounds;
   const name: u64 = isMany ? ascii('MGET')
     : transform == RANGE ? ascii('GETRANGE') : transform == LENGTH ? ascii('STRLEN') : ascii('GET');
   const nameLength = 8 - (<u32>clz(name) >> 3);
-  const at = requestSpace(connSlot(c), words, 4 + pad4(nameLength) + keysBytes + <u32>(end - bounds));
+  const at = requestSpace(connSlot(c), args, 4 + pad4(nameLength) + keysBytes + <u32>(end - bounds));
   store<u32>(at, nameLength);
   store<u64>(at, name, 4);
   putClientKeys(at + 4 + pad4(nameLength), keys, keysEnd);

@@ -10,10 +10,10 @@
  * The eighth byte may also be a hyphen, as in RESTORE-ASKING. Bit 5 would make one of a CR, so that is refused first.
  */
 import { FAIL_TEXTS } from '../front';
-import { wordCount } from '../input/words';
+import { argCount } from '../input/arg-list';
 import { F_REDIS_NAMES, OWN, TEXT_BASE } from '../../layout';
 import { check } from '../../memory/memory';
-import { Word } from '../input/word';
+import { Arg } from '../input/arg';
 import { RedisCommand } from './command';
 
 const COMMAND_BYTES = <u32>offsetof<RedisCommand>();
@@ -42,8 +42,8 @@ export function commandAtIndex(slot: u32): RedisCommand {
 @inline
 export function arityFits(command: RedisCommand): bool {
   const arity = command.arity;
-  const words = <i32>wordCount();
-  return arity >= 0 ? words == arity : words >= -arity;
+  const count = <i32>argCount();
+  return arity >= 0 ? count == arity : count >= -arity;
 }
 
 // ---- lookup
@@ -58,7 +58,7 @@ function lowerCase(p: usize, length: u32): u64 {
 }
 
 /** A word of at most 8 bytes in lower case, as a little-endian number; 0: it is longer, or empty. */
-export function shortWord(w: Word): u64 {
+export function shortName(w: Arg): u64 {
   return w.length > 8 ? 0 : lowerCase(w.start, w.length);
 }
 
@@ -69,7 +69,7 @@ function home(low: u64, high: u64): u32 {
 }
 
 /** The command whose name this word is. */
-export function redisCommand(w: Word): RedisCommand | null {
+export function redisCommand(w: Arg): RedisCommand | null {
   const length = w.length;
   if (length == 0 || length > 24) return null;
   if (length >= 8 && load<u8>(w.start, 7) == 0x0d) return null;

@@ -5,7 +5,7 @@ import { addTransform, LOCAL_REPLY } from './transforms';
 import { BYTES } from '../../apply/outcomes';
 import { F_LOCAL_REPLY_BYTES, OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
-import { Word } from '../input/word';
+import { Arg } from '../input/arg';
 
 // @ts-ignore: decorator
 @inline
@@ -22,7 +22,7 @@ export function queueLocalReply(c: Connection, bytes: u32): u32 {
 }
 
 /** Queues a command whose reply is this word. */
-export function queueWord(c: Connection, w: Word): u32 {
+export function queueArg(c: Connection, w: Arg): u32 {
   const data = addTransform(c.queuedTransformsHolder, LOCAL_REPLY, 0, 8 + pad4(w.length));
   if (data == 0) return Cause.NO_MEMORY;
   store<u32>(data, BYTES << 16);

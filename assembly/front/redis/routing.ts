@@ -4,8 +4,8 @@
  * So a read at the start of a mixed pipeline begins a run (runs.ts), and the whole pipeline shares one commit.
  */
 import { Connection, connIdle, Flag } from '../conn';
-import { Word } from '../input/word';
-import { wordCount } from '../input/words';
+import { Arg } from '../input/arg';
+import { argCount } from '../input/arg-list';
 import { isCollectionRead } from '../reads/collections';
 import { RespCmd } from '../resp/messages';
 import { peekRequest } from '../resp/split';
@@ -16,7 +16,7 @@ import { redisCommand } from './names';
 /** So many reads in a row are worth a round trip of their own. */
 const MAX_PEEKED: u32 = 255;
 /** Bounds the time of one read: each field is a search, and each tracked key a call of the host. */
-const MAX_WORDS: u32 = 258;
+const MAX_ARGS: u32 = 258;
 
 function isKernelRead(code: u32): bool {
   switch (code) {
@@ -38,9 +38,9 @@ function isKernelRead(code: u32): bool {
 /** Whether the kernel takes the current command, after which the input from `next` to `end` has arrived. */
 export function readsInKernel(c: Connection, code: u32, next: usize, end: usize): bool {
   if (!isKernelRead(code) || (c.flags & (Flag.MULTI | Flag.WRITING)) != 0) return false;
-  if (wordCount() > MAX_WORDS) return false;
+  if (argCount() > MAX_ARGS) return false;
   if (!connIdle(c) || code == RespCmd.DBSIZE) return true;
-  const name = changetype<Word>(OWN + F_SCRATCH);
+  const name = changetype<Arg>(OWN + F_SCRATCH);
   for (let i: u32 = 0; i < MAX_PEEKED && next < end; i++) {
     // An inline command cannot be examined without losing the current words, so assume the worst.
     if (load<u8>(next) != ascii('*')) return false;

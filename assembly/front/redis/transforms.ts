@@ -103,10 +103,10 @@ export function setRangeTransform(first: i64, last: i64): void {
 }
 
 /** The error of `message`, with a short word if it has one, if the key exists. */
-export function setRefusalTransform(message: u32, word: usize, length: u32): void {
+export function setRefusalTransform(message: u32, arg: usize, length: u32): void {
   setTransform(REFUSAL);
   if (length == 0) outcomes.putError(localOutcome(), 0, message);
-  else outcomes.putErrorWord(localOutcome(), 0, message, word, length);
+  else outcomes.putErrorArg(localOutcome(), 0, message, arg, length);
   check(localReplyBytes() <= DATA, FAIL_TEXTS);
   memory.copy(current.data, OWN + F_LOCAL_REPLY_BYTES, DATA);
 }

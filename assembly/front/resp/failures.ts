@@ -4,7 +4,7 @@
  * keeps a list, `commands`, until it is idle: a u16 for each request, of which the first also stands for earlier ones.
  */
 import { conn, Connection, connIdle, connSlot, dropCommands } from '../conn';
-import { wordCount } from '../input/words';
+import { argCount } from '../input/arg-list';
 import { listAdvance, listBytes, listReserve } from '../lists';
 import { NO_SLOT, replyBytes, replySlot } from '../output';
 import { lastCommand, notedCommand, setLastCommand, tallied } from '../tally';
@@ -29,7 +29,7 @@ export function rememberCommand(c: Connection): void {
 
 function addNoted(c: Connection): void {
   // An empty request gets no reply.
-  if (wordCount() != 0) addCommand(c, notedCommand());
+  if (argCount() != 0) addCommand(c, notedCommand());
 }
 
 /** Without memory, errors count for a later command. */

@@ -12,7 +12,7 @@
 import { RespMsg } from './messages';
 import { copyLoose } from '../front';
 import { findNewline } from '../line/split';
-import { addWord, textSpace, textEnd } from '../input/words';
+import { addArg, textSpace, textEnd } from '../input/arg-list';
 import { Err } from '../../apply/errors';
 import { LONGEST_LINE, MORE, PartialRequest, skip } from './request';
 
@@ -29,7 +29,7 @@ export function splitInline(r: PartialRequest, p: usize, end: usize): usize {
   const stop = newline > p && load<u8>(newline - 1) == 13 ? newline - 1 : newline;
   while (p < stop) {
     if (isBlank(load<u8>(p))) p++;
-    else p = splitWord(r, p, stop);
+    else p = splitArg(r, p, stop);
     if (p == RespMsg.BAD_QUOTES) return p;
   }
   return newline + 1;
@@ -41,18 +41,18 @@ function isBlank(byte: u32): bool {
 }
 
 /** Adds the word at `p`. Returns the address after it, or RespMsg.BAD_QUOTES. */
-function splitWord(r: PartialRequest, p: usize, stop: usize): usize {
+function splitArg(r: PartialRequest, p: usize, stop: usize): usize {
   const start = p;
   for (; p < stop && !isBlank(load<u8>(p)); p++) {
     const byte: u32 = load<u8>(p);
-    if (byte == DOUBLE || byte == SINGLE) return quotedWord(r, start, p, stop);
+    if (byte == DOUBLE || byte == SINGLE) return quotedArg(r, start, p, stop);
   }
-  if (!addWord(start, <u32>(p - start))) skip(r, Err.REQUESTS_FULL, 0);
+  if (!addArg(start, <u32>(p - start))) skip(r, Err.REQUESTS_FULL, 0);
   return p;
 }
 
 /** The same for a word whose quoted part begins at `q`. */
-function quotedWord(r: PartialRequest, start: usize, q: usize, stop: usize): usize {
+function quotedArg(r: PartialRequest, start: usize, q: usize, stop: usize): usize {
   const text = textSpace(<u32>(stop - start));
   if (text == 0) {
     skip(r, Err.REQUESTS_FULL, 0);
@@ -69,7 +69,7 @@ function quotedWord(r: PartialRequest, start: usize, q: usize, stop: usize): usi
   }
   if (p == stop || (p + 1 < stop && !isBlank(load<u8>(p + 1)))) return RespMsg.BAD_QUOTES;
   textEnd(to);
-  if (!addWord(text, <u32>(to - text))) skip(r, Err.REQUESTS_FULL, 0);
+  if (!addArg(text, <u32>(to - text))) skip(r, Err.REQUESTS_FULL, 0);
   return p + 1;
 }
 

@@ -6,7 +6,7 @@ export class PartialRequest {
   /** Offset, from the first byte that is kept, at which the rest begins. It may be beyond the last byte. */
   rest: u32;
   /** Words in the rest. */
-  words: u32;
+  args: u32;
   /** Why the request is skipped, as the number of a message; 0: it is not. */
   skipped: u32;
   /** The parameter of that message: the length of the value. */

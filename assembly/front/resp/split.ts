@@ -22,14 +22,14 @@ import { RespMsg } from './messages';
 import { splitInline } from './inline';
 import { front } from '../front';
 import { Msg } from '../messages';
-import { Word } from '../input/word';
-import { addWord, clearWords } from '../input/words';
+import { Arg } from '../input/arg';
+import { addArg, clearArgs } from '../input/arg-list';
 import { isInteger, parseInteger } from '../../apply/operations/integer';
 import { Err } from '../../apply/errors';
 import { MORE, LAST_MESSAGE, LONGEST_LINE, PartialRequest, skip } from './request';
 
-const MAX_WORDS: i64 = i32.MAX_VALUE;
-const LONGEST_WORD: i64 = 512 << 20;
+const MAX_ARGS: i64 = i32.MAX_VALUE;
+const LONGEST_ARG: i64 = 512 << 20;
 const NO_NUMBER: i64 = i64.MAX_VALUE;
 
 const CR: u32 = 13;
@@ -43,14 +43,14 @@ const STAR: u32 = 42;
  * A request without words is valid, and gets no reply. If `r.skipped` is set after the end, the request was skipped.
  */
 export function splitRequest(r: PartialRequest, p: usize, end: usize): usize {
-  clearWords();
+  clearArgs();
   if (p == end) return MORE;
   const rest = r.rest;
   const skipped = r.skipped != 0;
   if (!skipped && load<u8>(p) != STAR) return splitInline(r, p, end);
   if (rest == 0 && !skipped) return inline.always(splitArray(r, p, end));
   if (rest > <u32>(end - p)) return MORE;
-  const after = splitWords(r, p, p + rest, end, r.words);
+  const after = splitArgs(r, p, p + rest, end, r.args);
   return after <= LAST_MESSAGE || r.skipped != 0 ? after : splitAgain(r, p, after);
 }
 
@@ -58,7 +58,7 @@ export function splitRequest(r: PartialRequest, p: usize, end: usize): usize {
  * Finds the name of the array at `p`, and leaves the current words alone. Returns the address after the array; 0 if it
  * is incomplete, empty or malformed.
  */
-export function peekRequest(p: usize, end: usize, name: Word): usize {
+export function peekRequest(p: usize, end: usize, name: Arg): usize {
   let cr = lineEnd(p, end);
   const count = cr == 0 ? 0 : numberIn(p + 1, cr);
   let at = cr + 2;
@@ -77,22 +77,22 @@ export function peekRequest(p: usize, end: usize, name: Word): usize {
 
 /** Splits a request again that arrived in pieces and is now complete. */
 function splitAgain(r: PartialRequest, p: usize, end: usize): usize {
-  clearWords();
+  clearArgs();
   return splitArray(r, p, end);
 }
 
 function splitArray(r: PartialRequest, p: usize, end: usize): usize {
   const few = end - p >= 4 && load<u8>(p, 2) == CR ? <u32>load<u8>(p, 1) - 48 : 0;
-  if (few >= 1 && few <= 9) return splitWords(r, p, p + 4, end, few);
+  if (few >= 1 && few <= 9) return splitArgs(r, p, p + 4, end, few);
   const cr = lineEnd(p, end);
   if (cr == 0) return end - p > LONGEST_LINE ? RespMsg.BAD_COUNT_LENGTH : <u32>MORE;
   const count = numberIn(p + 1, cr);
-  if (count > MAX_WORDS) return RespMsg.BAD_COUNT;
-  return count <= 0 ? cr + 2 : splitWords(r, p, cr + 2, end, <u32>count);
+  if (count > MAX_ARGS) return RespMsg.BAD_COUNT;
+  return count <= 0 ? cr + 2 : splitArgs(r, p, cr + 2, end, <u32>count);
 }
 
 /** Adds the last `left` words of the request at `p`. They begin at `at`. */
-function splitWords(r: PartialRequest, p: usize, at: usize, end: usize, left: u32): usize {
+function splitArgs(r: PartialRequest, p: usize, at: usize, end: usize, left: u32): usize {
   for (; left > 0; left--) {
     const usual = end - at >= 6 ? shortLengthLine(at) : 0;
     let bytes = usual >> 8;
@@ -105,16 +105,16 @@ function splitWords(r: PartialRequest, p: usize, at: usize, end: usize, left: u3
         return end - at > LONGEST_LINE ? RespMsg.BAD_LENGTH_LENGTH : <u32>MORE;
       }
       const length = numberIn(at + 1, cr);
-      if (length < 0 || length > LONGEST_WORD) return RespMsg.BAD_LENGTH;
+      if (length < 0 || length > LONGEST_ARG) return RespMsg.BAD_LENGTH;
       at = cr + 2;
       bytes = <u32>length;
     }
-    if (r.skipped == 0) inline.always(keepWord(r, at, bytes, <u32>(at - p) + bytes));
+    if (r.skipped == 0) inline.always(keepArg(r, at, bytes, <u32>(at - p) + bytes));
     // The sum of addresses may exceed 32 bits, that of offsets does not.
     if (bytes + 2 > <u32>(end - at)) return pause(r, at - p + bytes + 2, left - 1);
     at += bytes + 2;
   }
-  r.rest = r.words = 0;
+  r.rest = r.args = 0;
   return at;
 }
 
@@ -136,17 +136,17 @@ function shortLengthLine(at: usize): u32 {
 }
 
 /** Notes where the rest begins. */
-function pause(r: PartialRequest, rest: usize, words: u32): usize {
+function pause(r: PartialRequest, rest: usize, args: u32): usize {
   r.rest = <u32>rest;
-  r.words = words;
+  r.args = args;
   return MORE;
 }
 
 /** Adds a word of `bytes` bytes, or begins to skip the request. `whole` is the length of the request up to its end. */
-function keepWord(r: PartialRequest, at: usize, bytes: u32, whole: u32): void {
+function keepArg(r: PartialRequest, at: usize, bytes: u32, whole: u32): void {
   if (bytes > front.maxValue) skip(r, Msg.VALUE_TOO_LONG, bytes);
   else if (whole > front.maxLine) skip(r, RespMsg.REQUEST_TOO_LONG, 0);
-  else if (!inline.always(addWord(at, bytes))) skip(r, Err.REQUESTS_FULL, 0);
+  else if (!inline.always(addArg(at, bytes))) skip(r, Err.REQUESTS_FULL, 0);
 }
 
 /** The address of the \r that ends the line from `p` on; 0 when it and one more byte are not there. */

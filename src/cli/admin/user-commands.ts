@@ -30,7 +30,7 @@ interface AddFlags {
 }
 
 /** Sends a subcommand of ACL to the nodes that the flags of `command` name. */
-type Send = (command: Command, ...words: readonly string[]) => Promise<unknown>;
+type Send = (command: Command, ...args: readonly string[]) => Promise<unknown>;
 
 const prefixes = (flags: string, description: string) =>
   new Option(flags, description).argParser((prefix: string, before: readonly string[] = []) => {
@@ -73,9 +73,9 @@ export function addUser(program: Command, finish: (code: number) => void): void 
     .enablePositionalOptions()
     .description('Shows and changes the users of a cluster, their passwords and their permissions.')
     .addHelpText('after', userHelp);
-  const send = async (command: Command, ...words: readonly string[]) => {
+  const send = async (command: Command, ...args: readonly string[]) => {
     const { sendAcl } = await import('./user.js');
-    const reply = await sendAcl(command.opts<AtFlags>().at, ...words);
+    const reply = await sendAcl(command.opts<AtFlags>().at, ...args);
     finish(0);
     return reply;
   };

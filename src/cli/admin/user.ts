@@ -24,14 +24,14 @@ function refusal(reply: string): string {
  * A change does no harm if it is sent twice. But if its first reply is lost, only a success of the second sending tells
  * the outcome: the first one may be the reason why the user is gone, or why the log-in fails.
  */
-export async function sendAcl(addresses: readonly Address[], ...words: readonly string[]): Promise<RespValue> {
-  const isChange = words[0] === 'SETUSER' || words[0] === 'DELUSER';
+export async function sendAcl(addresses: readonly Address[], ...args: readonly string[]): Promise<RespValue> {
+  const isChange = args[0] === 'SETUSER' || args[0] === 'DELUSER';
   const reasons: string[] = [];
   let isUnknown = false;
   for (const address of addresses) {
     try {
-      const reply = await ask(address, ['ACL', ...words]);
-      if (isUnknown && reply === 0) throw new CliError(`there is no user ${words[1]} now`);
+      const reply = await ask(address, ['ACL', ...args]);
+      if (isUnknown && reply === 0) throw new CliError(`there is no user ${args[1]} now`);
       return reply;
     } catch (error) {
       if (error instanceof CliError && !isUnknown) throw error;
@@ -43,9 +43,9 @@ export async function sendAcl(addresses: readonly Address[], ...words: readonly 
   throw new CliError(isUnknown ? unknownOutcome(reasons.join('; ')) : `no node answers: ${reasons.join('; ')}`);
 }
 
-async function ask(address: Address, words: readonly string[]): Promise<RespValue> {
+async function ask(address: Address, args: readonly string[]): Promise<RespValue> {
   const login = loginFor(address);
-  const requests = login ? [['AUTH', login.user, login.password], words] : [words];
+  const requests = login ? [['AUTH', login.user, login.password], args] : [args];
   const replies = await exchange(address, requests);
   const [loggedIn, reply] = login ? replies : [undefined, ...replies];
   if (loggedIn instanceof Failure && !login?.isOptional) throw new CliError(loggedIn.text);
@@ -64,7 +64,7 @@ function exchange(address: Address, requests: readonly (readonly string[])[]): P
     socket.setTimeout(answerMs, () => socket.destroy(new Error(`no answer within ${answerMs / 1_000} s`)));
     socket.once(opens, () => {
       isSent = true;
-      socket.write(requests.map((words) => respRequest(words.map(latin1))).join(''), 'latin1');
+      socket.write(requests.map((args) => respRequest(args.map(latin1))).join(''), 'latin1');
     });
     socket.on('data', (bytes: Buffer) => {
       received += bytes.toString('latin1');

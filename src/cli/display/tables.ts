@@ -142,10 +142,10 @@ function slowLog(entries: readonly Json[]): Table | undefined {
   if (!entries.every((entry) => listOf(entry).length === 6)) return undefined;
   let footer: string | undefined;
   const rows = entries.map(listOf).map(([id, seconds, micros, args, address, name]): Cell[] => {
-    const words = listOf(args).map((arg) =>
+    const commandArgs = listOf(args).map((arg) =>
       typeof arg === 'string' && /\s/.test(arg) ? quoted(arg) : cellOf(arg).text,
     );
-    const command = [...words.join(' ')];
+    const command = [...commandArgs.join(' ')];
     if (command.length > maxCommandLength) {
       command.splice(maxCommandLength, command.length, '…');
       footer = 'the raw reply (cli --raw) has more arguments';

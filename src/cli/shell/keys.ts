@@ -4,8 +4,8 @@
  */
 import { parseAddress } from '../../client/address.js';
 import { Connection } from '../../client/connection.js';
+import { encodeLine } from '../../client/line-codec.js';
 import { decodeString } from '../../client/strings.js';
-import { encodeLine } from '../../client/words.js';
 import { quoted } from '../display/words.js';
 import { type Completions, commonStart } from './completion.js';
 

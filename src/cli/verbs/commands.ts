@@ -160,7 +160,7 @@ function addLock(command: Command, finish: Finish): void {
     .addOption(option('--wait <time>', 'give up after this time (default: never)', withUnit(0, 20 * dayMs)))
     .option('--label <text>', 'what the web page shows of this holder, beside its host and pid')
     .addHelpText('after', help(examples, lockHelp))
-    .action(async (name: string, words: string[], flags: LockFlags) =>
-      finish(await (await import('./lock.js')).runLock(name, words, flags)),
+    .action(async (name: string, args: string[], flags: LockFlags) =>
+      finish(await (await import('./lock.js')).runLock(name, args, flags)),
     );
 }

@@ -48,7 +48,7 @@ export function runLock(name: string, command: readonly string[], flags: LockFla
   if (flags.label && flags.label.length > maxLabelLength)
     throw new CliError(`--label takes at most ${maxLabelLength} characters`, 2);
   // Without `--`, the parser takes flags such as --timeout out of the command, which would then run without them.
-  if (!process.argv.slice(-command.length).every((word, i) => word === command[i]))
+  if (!process.argv.slice(-command.length).every((arg, i) => arg === command[i]))
     throw new CliError('put -- before the command, and the flags of lock before that', 2);
   return withCluster(flags, async (core) => {
     const stop = new AbortController();

@@ -23,8 +23,8 @@ const styles: Readonly<Record<Event['type'], Style>> = {
 /** Resolves when the reader of the output has gone. */
 export function runWatch(prefix: string, flags: WatchFlags): Promise<number> {
   return withCluster(flags, async (core: Engine) => {
-    const words = ['RANGE', prefix, endOf(Buffer.from(prefix)), 'LIMIT', '1'];
-    const page = (await core.read(words)) as { revision: number; keys: Buffer[] };
+    const args = ['RANGE', prefix, endOf(Buffer.from(prefix)), 'LIMIT', '1'];
+    const page = (await core.read(args)) as { revision: number; keys: Buffer[] };
     const after = flags.initial ? undefined : (flags.after ?? page.revision);
     if (process.stderr.isTTY) tell(`watching ${prefix === '' ? 'all keys' : quoted(prefix)}; Ctrl-C stops`);
     if (page.keys.length === 0) warnOfPattern(prefix);
@@ -42,11 +42,11 @@ function asJson(event: Event): string {
 }
 
 function asText(event: Event): string {
-  const words = [paint('dim', `${event.revision}`), paint(styles[event.type], event.type)];
-  if (event.type !== 'reset') words.push(paint('cyan', bare(event.key)));
-  if (event.type === 'set') words.push(bare(textOf(event.value)));
-  if (event.type === 'modify') words.push(paint('dim', bare(event.valueType)));
-  return `${words.join('\t')}\n`;
+  const args = [paint('dim', `${event.revision}`), paint(styles[event.type], event.type)];
+  if (event.type !== 'reset') args.push(paint('cyan', bare(event.key)));
+  if (event.type === 'set') args.push(bare(textOf(event.value)));
+  if (event.type === 'modify') args.push(paint('dim', bare(event.valueType)));
+  return `${args.join('\t')}\n`;
 }
 
 const outageCheckMs = 500;

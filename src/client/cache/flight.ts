@@ -15,7 +15,7 @@
 import { onAbort } from '../core/abort.js';
 import { DistributedError, withoutCluster } from '../core/errors.js';
 import type { Timer } from '../core/platform.js';
-import type { Word } from '../words.js';
+import type { Word } from '../line-codec.js';
 import type { Copies } from './copies.js';
 import type { Settings } from './options.js';
 import type { Found, Remote } from './remote.js';

@@ -53,7 +53,7 @@ export function checkOptions(method: string, options: CallOptions | undefined, .
   checkTimeout(timeoutMs);
 }
 
-const isWord = (word: unknown): boolean => typeof word === 'string' || isUint8Array(word);
+const isWord = (arg: unknown): boolean => typeof arg === 'string' || isUint8Array(arg);
 
 /** `fence: await db.tryLock(…)` must not become a write without a fence when the lock was taken. */
 export function fenceOf(options: { readonly fence?: Fence } | undefined): Fence | undefined {

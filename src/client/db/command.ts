@@ -9,7 +9,7 @@ import { redisRows } from '../../protocol/redis-commands.js';
 import type { CallOptions } from '../core/core.js';
 import type { Engine } from '../core/engine.js';
 import type { Answer } from '../core/reply.js';
-import type { Word } from '../words.js';
+import type { Word } from '../line-codec.js';
 import { checkOptions, checkString, wrong } from './arguments.js';
 import { type Convert, converted, isSet, refuseFence, type Target } from './keys.js';
 
@@ -55,13 +55,13 @@ const repeatable =
 
 export function command(engine: Engine, name: string, args: CommandArguments): Promise<CommandReply> {
   const request = parseRequest(name, args);
-  return engine[routeOf(request)](request.words, request.options).then(request.convert);
+  return engine[routeOf(request)](request.args, request.options).then(request.convert);
 }
 
 /** Blocking commands are allowed, because in a transaction they reply at once. */
 export function commandInTransaction(target: Target, name: string, args: CommandArguments): Promise<CommandReply> {
   refuseFence(args.at(-1));
-  const { row, words, options, convert } = parseRequest(name, args);
+  const { row, args: words, options, convert } = parseRequest(name, args);
   if (!row.inTransaction)
     throw new TypeError(`${row.name} cannot be part of a transaction; call db.command before or after it`);
   return converted(target, target[row.class === CommandClass.write ? 'write' : 'read'](words, options), convert);
@@ -69,7 +69,7 @@ export function commandInTransaction(target: Target, name: string, args: Command
 
 interface Request {
   readonly row: Command;
-  readonly words: readonly Word[];
+  readonly args: readonly Word[];
   readonly options: CommandOptions | undefined;
   readonly convert: Convert<CommandReply>;
 }
@@ -80,16 +80,16 @@ function parseRequest(given: string, args: CommandArguments): Request {
   const options = hasOptions ? (args.at(-1) as CommandOptions) : undefined;
   checkOptions('command (which takes each word as an argument of its own)', options, 'bytes');
   const isBytes = isSet('bytes', options?.bytes);
-  const words = [name, ...(hasOptions ? args.slice(0, -1) : args).map(wordOf)];
+  const commandArgs = [name, ...(hasOptions ? args.slice(0, -1) : args).map(argOf)];
   const convert = (answer: Answer) => toReply(answer === true ? Buffer.from('OK') : answer, isBytes);
-  return { row: rowOf(name, words), words, options, convert };
+  return { row: rowOf(name, commandArgs), args: commandArgs, options, convert };
 }
 
-const headOf = (words: readonly Word[]): string => `${words[0]} ${keyword(words[1])} `;
+const headOf = (args: readonly Word[]): string => `${args[0]} ${keyword(args[1])} `;
 
 /** Throws a TypeError for a command that is unknown, or would disturb a connection of the client. */
-function rowOf(name: string, words: readonly Word[]): Command {
-  const head = headOf(words);
+function rowOf(name: string, args: readonly Word[]): Command {
+  const head = headOf(args);
   for (const [pattern, reason] of refusals) {
     const refused = pattern.exec(head)?.[0];
     if (refused) throw new TypeError(refused + reason);
@@ -105,31 +105,31 @@ function rowOf(name: string, words: readonly Word[]): Command {
 }
 
 /** Throws a TypeError for a command that would block the pipeline. */
-function routeOf({ row, words }: Request): 'read' | 'write' | 'publish' | 'sendOnce' {
+function routeOf({ row, args }: Request): 'read' | 'write' | 'publish' | 'sendOnce' {
   const { name } = row;
-  const alternative = nonBlockingForm(name, words);
+  const alternative = nonBlockingForm(name, args);
   if (alternative)
     throw new TypeError(`${name} would block later calls; use db.blpop, db.blmove, db.consume, or ${alternative}`);
   if (name === 'PUBLISH' || name === 'SPUBLISH') return 'publish';
-  if (row.class !== CommandClass.write || repeatable.test(headOf(words))) return 'read';
+  if (row.class !== CommandClass.write || repeatable.test(headOf(args))) return 'read';
   return row.takesSequence ? 'write' : 'sendOnce';
 }
 
 /** Undefined if the command does not block. */
-function nonBlockingForm(name: string, words: readonly Word[]): string | undefined {
+function nonBlockingForm(name: string, args: readonly Word[]): string | undefined {
   if (!redisRows.get(name.toLowerCase())?.flags.includes('blocking')) return undefined;
   if (!name.startsWith('XREAD')) return name.slice(1);
   // A group, a consumer or a stream may be named BLOCK.
-  for (let at = 1; at < words.length && keyword(words[at]) !== 'STREAMS'; at++) {
-    if (keyword(words[at]) === 'BLOCK') return `${name} without BLOCK`;
-    if (keyword(words[at]) === 'GROUP') at += 2;
+  for (let at = 1; at < args.length && keyword(args[at]) !== 'STREAMS'; at++) {
+    if (keyword(args[at]) === 'BLOCK') return `${name} without BLOCK`;
+    if (keyword(args[at]) === 'GROUP') at += 2;
   }
   return undefined;
 }
 
-const keyword = (word: Word = ''): string => Buffer.from(word.slice(0, 32)).toString().toUpperCase();
+const keyword = (arg: Word = ''): string => Buffer.from(arg.slice(0, 32)).toString().toUpperCase();
 
-function wordOf(value: unknown, at: number): Word {
+function argOf(value: unknown, at: number): Word {
   if (typeof value === 'string' || isUint8Array(value)) return value;
   if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isNaN(value))) return String(value);
   throw wrong(`argument ${at + 1} of the command`, 'a string, a number or a Uint8Array', value);

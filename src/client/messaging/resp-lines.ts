@@ -1,6 +1,6 @@
 /** Decodes RESP2 from the lines of a wire, which splits its input at each newline, also inside a string. */
 import { Failure } from '../../protocol/resp-client.js';
-import type { Word } from '../words.js';
+import type { Word } from '../line-codec.js';
 
 /** A status is a Buffer too. */
 export type Frame = Buffer | number | null | Failure | readonly Frame[];

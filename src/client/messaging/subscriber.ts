@@ -15,7 +15,7 @@ import { type Address, formatAddress } from '../address.js';
 import type { Channel, Core } from '../core/core.js';
 import { DistributedError } from '../core/errors.js';
 import type { Wire } from '../core/platform.js';
-import type { Word } from '../words.js';
+import type { Word } from '../line-codec.js';
 import { encodeRequest, type Frame, FrameReader } from './resp-lines.js';
 
 const pollMs = 1_000;

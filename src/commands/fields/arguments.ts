@@ -20,8 +20,8 @@ export function countedFields(args: Args): Args {
 }
 
 /** Negative: it has passed. In a long request a lifetime counts from the run, since a commit cannot edit pages. */
-export function deadlineIn({ logTime, wallTime }: Keyspace, [name]: Args, word: string, unit: TimeUnit): number {
-  const time = integer(word);
+export function deadlineIn({ logTime, wallTime }: Keyspace, [name]: Args, arg: string, unit: TimeUnit): number {
+  const time = integer(arg);
   if (time < 0) throw new Failure('ERR invalid expire time, must be >= 0');
   const date = time * unit.ms + (unit.isDate ? 0 : wallTime);
   if (date > maxFieldDateMs) throw new Failure(`ERR invalid expire time in '${name!.toLowerCase()}' command`);

@@ -28,8 +28,8 @@ export function positionOf({ side }: Collection, member: string): Point | undefi
 const units: ReadonlyMap<string, number> = new Map(Object.entries({ m: 1, km: 1_000, ft: 0.3048, mi: 1609.34 }));
 
 /** In metres. */
-export function unitNamed(word: string): number {
-  const unit = units.get(word.toLowerCase());
+export function unitNamed(arg: string): number {
+  const unit = units.get(arg.toLowerCase());
   if (unit === undefined) throw new Failure('ERR unsupported unit provided. please use M, KM, FT, MI');
   return unit;
 }
@@ -87,8 +87,8 @@ interface Option {
 }
 type Options = Readonly<Record<string, Option>>;
 
-function countIn(word: string): number {
-  const count = integer(word);
+function countIn(arg: string): number {
+  const count = integer(arg);
   if (count <= 0) throw new Failure('ERR COUNT must be > 0');
   return count;
 }

@@ -112,7 +112,7 @@ function meter({ limits }: Keyspace): (bytes: number) => void {
 }
 
 /** What a word counts besides its bytes, so that empty ones are bounded too. */
-const wordBytes = 16;
+const argBytes = 16;
 
 function load(keyspace: Keyspace, key: string, body: Buffer, version: number): void {
   const { limits } = keyspace;
@@ -122,15 +122,15 @@ function load(keyspace: Keyspace, key: string, body: Buffer, version: number): v
   input.end();
   // The entries of a stream can share their fields, so more may be stored than was unpacked.
   const store = meter(keyspace);
-  const admit = (word: string): string => {
-    if (word.length > limits.valueBytes) throw valueTooLarge(word.length, limits);
-    store(wordBytes + word.length);
-    return word;
+  const admit = (arg: string): string => {
+    if (arg.length > limits.valueBytes) throw valueTooLarge(arg.length, limits);
+    store(argBytes + arg.length);
+    return arg;
   };
   function* admitted(elements: Iterable<Element | undefined>): Generator<Element> {
     for (const element of elements) {
       element!.row.forEach(admit);
-      if (element!.expiresMs !== undefined) store(2 * (wordBytes + element!.row[0]!.length));
+      if (element!.expiresMs !== undefined) store(2 * (argBytes + element!.row[0]!.length));
       yield element!;
     }
   }

@@ -1,5 +1,5 @@
 /**
- * A *bulk* request has too many words or bytes for the node's own thread (src/store/packed-words.ts), which therefore
+ * A *bulk* request has too many words or bytes for the node's own thread (src/store/packed-args.ts), which therefore
  * sees only the beginning of its program. It runs on another thread, and crosses in both directions as blocks of bytes:
  * an object for each word or reply would cost the node's thread as much as the run.
  */
@@ -9,7 +9,7 @@ import { encode, LongReply, Ready, type Reply, shortReplyBytes, sizeOf } from '.
 import { Reader, Writer } from '../../commands/replies/wire.js';
 import type { Script } from '../../commands/scripts/run.js';
 import { commandNamed } from '../../commands/table/lookup.js';
-import { PackedWords, type WordStream } from '../../store/packed-words.js';
+import { type ArgStream, PackedArgs } from '../../store/packed-args.js';
 import type { Part, Program } from '../run-request.js';
 
 export interface Bulk {
@@ -30,13 +30,13 @@ export function scriptIn(name: string, args: readonly string[], source: string, 
 }
 
 /** The number of words of the next queued command of an EXEC (assembly/front/redis/hosted.ts). */
-export function queuedLength(stream: WordStream): number {
-  const word = stream.take(1)[0]!;
-  return word.charCodeAt(0) | (word.charCodeAt(1) << 8) | (word.charCodeAt(2) << 16) | (word.charCodeAt(3) << 24);
+export function queuedLength(stream: ArgStream): number {
+  const arg = stream.take(1)[0]!;
+  return arg.charCodeAt(0) | (arg.charCodeAt(1) << 8) | (arg.charCodeAt(2) << 16) | (arg.charCodeAt(3) << 24);
 }
 
 export function programOf({ packed, isPart, sources }: Bulk): Program {
-  const stream = new PackedWords(packed);
+  const stream = new PackedArgs(packed);
   const partOf = (args: readonly string[]): Part => {
     const { name, needs } = commandNamed(args[0]!)!;
     if (needs !== 'script') return args;

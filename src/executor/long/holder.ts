@@ -94,11 +94,11 @@ export class Holder {
 
   async #send(member: NodeId, { seed, hashes, ranges }: Footprint): Promise<number> {
     // An older member ignores the odd word after the pairs of bounds, and so reserves the whole ranges.
-    const words = [...ranges.flatMap((range) => range.slice(0, 2)), JSON.stringify(ranges.map((range) => range[2]))];
+    const args = [...ranges.flatMap((range) => range.slice(0, 2)), JSON.stringify(ranges.map((range) => range[2]))];
     for (let first = 0; ; first += hashesInPart) {
       const isLast = first + hashesInPart >= hashes.length;
       const part = textOf(hashes.subarray(first, first + hashesInPart));
-      const bounds = isLast ? words : [];
+      const bounds = isLast ? args : [];
       const answer = await this.#ask(member, 'keys', `${seed}`, `${hashes.length}`, `${first}`, part, ...bounds);
       if (isLast || answer === refused) return answer;
     }
@@ -158,13 +158,13 @@ export class Holder {
     ...args: ReserveVerbs[Verb]
   ): Promise<number> {
     const replica = this.#replica;
-    const words = [verb, this.id, this.#term, ...args].map(String) as ArgsOf<'reserve'>;
+    const commandArgs = [verb, this.id, this.#term, ...args].map(String) as ArgsOf<'reserve'>;
     if (replica.isStopped) return refused;
     if (member === replica.id) {
       await pause(replica);
-      return this.#reservations.answer(words);
+      return this.#reservations.answer(commandArgs);
     }
-    const answer = await replica.peers.askOne(member, ['reserve', ...words]);
+    const answer = await replica.peers.askOne(member, ['reserve', ...commandArgs]);
     return typeof answer === 'number' ? answer : refused;
   }
 }

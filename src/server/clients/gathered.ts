@@ -1,13 +1,13 @@
 /** A large request or queue (intake.ts), from its first byte to its last. */
 
 import type { Failure } from '../../commands/replies/reply.js';
-import { WordBlocks } from '../../store/packed-words.js';
+import { ArgBlocks } from '../../store/packed-args.js';
 
 /** Bounds the objects for a word that arrives a few bytes at a time. */
 const maxPieces = 1_024;
 
 export class Gathered {
-  words: WordBlocks;
+  args: ArgBlocks;
   refusal: Failure | undefined;
   /** Received so far. */
   bytes = 0;
@@ -20,8 +20,8 @@ export class Gathered {
   #unplacedLength: number | undefined;
   #pieces: Buffer[] = [];
 
-  constructor(words: WordBlocks) {
-    this.words = words;
+  constructor(args: ArgBlocks) {
+    this.args = args;
   }
 
   begin(length: number): void {
@@ -34,25 +34,25 @@ export class Gathered {
    * Otherwise each client that has only announced megabytes would hold them.
    */
   write(bytes: Buffer, start: number, end: number, mayAllocate: boolean): void {
-    const wordEnd = Math.max(start, Math.min(end, start + this.left - 2));
+    const argEnd = Math.max(start, Math.min(end, start + this.left - 2));
     this.left -= end - start;
     if (mayAllocate || this.left <= 2 || this.#pieces.length === maxPieces) this.#place();
-    if (this.#unplacedLength === undefined) this.words.write(bytes, start, wordEnd);
-    else this.#pieces.push(Buffer.from(bytes.subarray(start, wordEnd)));
+    if (this.#unplacedLength === undefined) this.args.write(bytes, start, argEnd);
+    else this.#pieces.push(Buffer.from(bytes.subarray(start, argEnd)));
   }
 
   #place(): void {
     if (this.#unplacedLength === undefined) return;
-    this.words.begin(this.#unplacedLength);
+    this.args.begin(this.#unplacedLength);
     this.#unplacedLength = undefined;
-    for (const piece of this.#pieces) this.words.write(piece, 0, piece.length);
+    for (const piece of this.#pieces) this.args.write(piece, 0, piece.length);
     this.#pieces.length = 0;
   }
 
   refuse(refusal: Failure): void {
     this.refusal = refusal;
     this.bytes = 0;
-    this.words = new WordBlocks();
+    this.args = new ArgBlocks();
     this.#pieces = [];
   }
 }

@@ -12,14 +12,14 @@ import { hasFunction } from '../../commands/commands.js';
 import { requestBytesOf, requestTooLarge, valueTooLarge } from '../../commands/limits.js';
 import { Failure, Status } from '../../commands/replies/reply.js';
 import { commandNamed, fitsArity, wrongNumber } from '../../commands/table/lookup.js';
-import { firstWords, isSubscriber, type Submitted } from '../../executor/client.js';
+import { firstArgs, isSubscriber, type Submitted } from '../../executor/client.js';
 import { failure } from '../../executor/errors.js';
 import type { Executor } from '../../executor/executor.js';
 import { listings } from '../../executor/listing/listing.js';
-import { denialOfResp, Refusal, wordsOf } from '../../protocol/permissions.js';
+import { argsOf, denialOfResp, Refusal } from '../../protocol/permissions.js';
 import { redisCommands } from '../../protocol/redis-commands.js';
 import { isExecutable, type RedisCommand } from '../../protocol/redis-row.js';
-import { maxWords, PackedWords, WordBlocks } from '../../store/packed-words.js';
+import { ArgBlocks, maxArgs, PackedArgs } from '../../store/packed-args.js';
 import { defaultLimits, LargeInput } from '../../store/store.js';
 import type { Connection } from './connection.js';
 import { Gathered } from './gathered.js';
@@ -28,7 +28,7 @@ import { Lease, type Pool } from './memory/pool.js';
 
 const { maxKey, maxValue, maxLine, maxTransaction } = defaultLimits;
 /** What a word takes on the thread that runs it, beside its bytes. */
-const wordBytes = 64;
+const argBytes = 64;
 /** Reserved ahead for words whose length is not known yet: one read of a socket. */
 const aheadBytes = 65_536;
 
@@ -52,7 +52,7 @@ export class Intake {
   }
 
   #begin(connection: Connection, privateBytes = 0): Gathered {
-    const gathered = new Gathered(new WordBlocks(privateBytes));
+    const gathered = new Gathered(new ArgBlocks(privateBytes));
     // The node cannot hold back a first piece, which may be long.
     const { limits } = this.#executor;
     const isFull = this.#pool.bytes > this.#pool.limitBytes + limits.replyBytes + requestBytesOf(limits);
@@ -82,21 +82,21 @@ export class Intake {
         at += taken;
         continue;
       }
-      const isWord = bytes[at++] === 0x24;
+      const isArg = bytes[at++] === 0x24;
       let length = 0;
       for (; bytes[at] !== 0x0d; at++) length = 10 * length + bytes[at]! - 0x30;
       at += 2;
-      if (isWord) this.#beginWord(connection, request, length);
+      if (isArg) this.#beginArg(connection, request, length);
     }
     if (!request.refusal) request.bytes += bytes.length;
     this.#reserve(connection);
   }
 
-  #beginWord(connection: Connection, request: Gathered, length: number): void {
+  #beginArg(connection: Connection, request: Gathered, length: number): void {
     const { limits } = this.#executor;
     if (length > limits.valueBytes) this.#refuse(connection, valueTooLarge(length, limits));
     else if (this.#admits(connection, length, 1)) {
-      if (request.words.count === 1) request.secondBytes = length;
+      if (request.args.count === 1) request.secondBytes = length;
       request.begin(length);
       request.longest = Math.max(request.longest, length);
     }
@@ -106,19 +106,19 @@ export class Intake {
   #queue(connection: Connection, bytes: Buffer): void {
     connection.largeQueue ??= this.#begin(connection);
     const queue = connection.largeQueue;
-    const count = new PackedWords([bytes]).skip(Number.POSITIVE_INFINITY);
-    if (!queue.refusal && this.#admits(connection, bytes.length, count)) queue.words.copy(bytes, count);
+    const count = new PackedArgs([bytes]).skip(Number.POSITIVE_INFINITY);
+    if (!queue.refusal && this.#admits(connection, bytes.length, count)) queue.args.copy(bytes, count);
     if (!queue.refusal) queue.bytes += bytes.length;
     this.#reserve(connection);
   }
 
   /** Whether more words are within the limit of a request. If not, it is refused. */
-  #admits(connection: Connection, moreBytes: number, moreWords: number): boolean {
+  #admits(connection: Connection, moreBytes: number, moreArgs: number): boolean {
     const { limits } = this.#executor;
     const { largeRequest, largeQueue } = connection;
-    const bytes = moreBytes + (largeRequest?.words.bytes ?? 0) + (largeQueue?.words.bytes ?? 0);
-    const count = moreWords + (largeRequest?.words.count ?? 0) + (largeQueue?.words.count ?? 0);
-    if (bytes <= maxTransaction || bytes + wordBytes * count <= requestBytesOf(limits)) return true;
+    const bytes = moreBytes + (largeRequest?.args.bytes ?? 0) + (largeQueue?.args.bytes ?? 0);
+    const count = moreArgs + (largeRequest?.args.count ?? 0) + (largeQueue?.args.count ?? 0);
+    if (bytes <= maxTransaction || bytes + argBytes * count <= requestBytesOf(limits)) return true;
     this.#refuse(connection, requestTooLarge(limits));
     return false;
   }
@@ -131,8 +131,8 @@ export class Intake {
     if (!refusal && !isQueued) return this.#submit(connection, request, maxLine);
     const queue = connection.largeQueue;
     if (!refusal && queue && !queue.refusal) {
-      queue.words.addCount(request.words.count);
-      queue.words.adopt(request.words);
+      queue.args.addCount(request.args.count);
+      queue.args.adopt(request.args);
       queue.bytes += request.bytes;
     }
     if (refusal && isQueued) connection.client!.abortsExec = true;
@@ -145,21 +145,21 @@ export class Intake {
     const queue = connection.largeQueue!;
     connection.largeQueue = undefined;
     if (queue.refusal) return queue.refusal;
-    const words = new WordBlocks();
-    for (const word of args) words.add(word);
-    words.adopt(queue.words);
-    queue.words = words;
+    const commandArgs = new ArgBlocks();
+    for (const arg of args) commandArgs.add(arg);
+    commandArgs.adopt(queue.args);
+    queue.args = commandArgs;
     return this.#submit(connection, queue, maxTransaction);
   }
 
   /** A request of up to `roundBytes` may run in a round. A larger one stays packed, for a thread. */
   #submit(connection: Connection, gathered: Gathered, roundBytes: number): Taken {
-    const { packed, bytes } = gathered.words;
-    const stream = new PackedWords(packed.blocks);
+    const { packed, bytes } = gathered.args;
+    const stream = new PackedArgs(packed.blocks);
     const name = stream.take(1);
-    const isBulk = packed.count > maxWords || (bytes > roundBytes && commandNamed(name[0]!)!.needs !== 'publish');
+    const isBulk = packed.count > maxArgs || (bytes > roundBytes && commandNamed(name[0]!)!.needs !== 'publish');
     const lease = this.#detach(connection)!;
-    const request = isBulk ? { args: name, packed } : { args: name.concat(stream.take(maxWords)) };
+    const request = isBulk ? { args: name, packed } : { args: name.concat(stream.take(maxArgs)) };
     return { request, release: () => lease.release() };
   }
 
@@ -236,9 +236,9 @@ function refusalOf(
   { client, permissions }: Connection,
   isQueued: boolean,
 ): Failure | undefined {
-  const { words, longest, secondBytes } = request;
+  const { args: words, longest, secondBytes } = request;
   const { blocks, count } = words.packed;
-  const args = new PackedWords(blocks).take(firstWords, maxKey + 1);
+  const args = new PackedArgs(blocks).take(firstArgs, maxKey + 1);
   const row = commandNamed(args[0]!);
   if (!row || !takesLarge(row) || isSubscriber(client!))
     return longest > maxValue
@@ -249,7 +249,7 @@ function refusalOf(
   if ((row.needs === 'script' || row.needs === 'publish') && secondBytes > maxValue) return longValue(secondBytes);
   if (permissions === 'all') return undefined;
   const user = permissions === 'none' ? undefined : permissions;
-  const denial = denialOfResp(user, redisCommands.indexOf(row), wordsOf(args));
+  const denial = denialOfResp(user, redisCommands.indexOf(row), argsOf(args));
   if (!denial) return undefined;
   server.denials.add(client!, denial, isQueued ? 'multi' : 'toplevel');
   const { refusal, command } = denial;

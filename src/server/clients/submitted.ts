@@ -6,7 +6,7 @@ import { type Client, isSubscriber } from '../../executor/client.js';
 import { isMessage } from '../../executor/messages.js';
 import { redisRows } from '../../protocol/redis-commands.js';
 import { isExecutable } from '../../protocol/redis-row.js';
-import { type Packed, PackedWords, takeInSlices } from '../../store/packed-words.js';
+import { type Packed, PackedArgs, takeInSlices } from '../../store/packed-args.js';
 import type { Node } from '../node.js';
 import type { Taken } from './intake.js';
 
@@ -57,7 +57,7 @@ async function answerLarge(node: Node, client: Client, large: Taken): Promise<st
 
 async function answerPacked(node: Node, client: Client, { blocks }: Packed): Promise<string> {
   const pause = () => new Promise<void>((resolve) => node.env.timers.defer(resolve));
-  const args = await takeInSlices(new PackedWords(blocks), pause);
+  const args = await takeInSlices(new PackedArgs(blocks), pause);
   // A connection that has ended meanwhile has been forgotten, and must leave no subscription behind.
   return node.connections.isGone(client) ? '' : node.redisReply(client, args);
 }

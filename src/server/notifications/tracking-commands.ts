@@ -22,8 +22,8 @@ const cannotSwitch = (what: string): Failure =>
   );
 
 /** The clients of other users are not revealed. */
-function targetOf({ node, client }: Request, word: string): Client | Failure {
-  const id = integerIn(word);
+function targetOf({ node, client }: Request, arg: string): Client | Failure {
+  const id = integerIn(arg);
   if (id === undefined) return notInteger;
   const target = [...node.connections.clients()].find((one) => one.id === id && one.protocol === 'resp');
   if (target?.identity.user !== client.identity.user) return noTarget;

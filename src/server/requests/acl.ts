@@ -16,9 +16,9 @@ import { changeUser, unconfirmed } from '../users/administer.js';
 import { hostOf } from '../users/gate.js';
 import type { Request, Subcommands } from './handler.js';
 
-const toBytes = (word: string): Uint8Array => Buffer.from(word, 'latin1');
+const toBytes = (arg: string): Uint8Array => Buffer.from(arg, 'latin1');
 /** Names of users are text, and words are bytes. */
-export const textIn = (word: string): string => Buffer.from(word, 'latin1').toString();
+export const textIn = (arg: string): string => Buffer.from(arg, 'latin1').toString();
 export const bytesOf = (name: string): string => Buffer.from(name).toString('latin1');
 
 const wrongPassword = new Failure('WRONGPASS invalid username-password pair or user is disabled.');
@@ -91,8 +91,8 @@ async function setUser({ node, client, args }: Request): Promise<Reply> {
     return new Failure('ERR a name of a user has 1 to 128 printable characters, no blanks, and no @ at its beginning');
   let user = findUser(node.replica.users.list, name) ?? newUser(name);
   const rules: string[] = [];
-  for (const word of args.slice(3)) {
-    const plain = await withoutPassword(node, user, word);
+  for (const arg of args.slice(3)) {
+    const plain = await withoutPassword(node, user, arg);
     rules.push(...plain);
     // A rule meets the passwords that those before it have left. The leader tells which rule is wrong.
     const next = applyRules(user, plain);

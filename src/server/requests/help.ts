@@ -85,18 +85,18 @@ function named(pattern: string): readonly RedisCommand[] | Failure {
   return glob instanceof Failure ? glob : withSubcommands.filter(({ name }) => glob.matches(name));
 }
 
-const filters = new Map<string, (word: string) => readonly RedisCommand[] | Failure>([
+const filters = new Map<string, (arg: string) => readonly RedisCommand[] | Failure>([
   ['module', () => []],
-  ['aclcat', (word) => withSubcommands.filter((one) => categoriesOf(one).includes(`@${word}`))],
+  ['aclcat', (arg) => withSubcommands.filter((one) => categoriesOf(one).includes(`@${arg}`))],
   ['pattern', named],
 ]);
 
 /** COMMAND LIST [FILTERBY kind word]. */
 function list({ args }: Request): Reply {
-  const [, , option, kind, word] = args.map((one) => one.toLowerCase());
+  const [, , option, kind, arg] = args.map((one) => one.toLowerCase());
   const filter = args.length === 5 && option === 'filterby' ? filters.get(kind!) : undefined;
   if (!filter && args.length > 2) return new Failure('ERR syntax error');
-  const found = filter?.(word!) ?? withSubcommands;
+  const found = filter?.(arg!) ?? withSubcommands;
   return found instanceof Failure ? found : found.map(({ name }) => name);
 }
 

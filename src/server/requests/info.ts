@@ -120,7 +120,7 @@ const sections: Readonly<Record<string, Section>> = {
 };
 
 export function info(request: Request): Reply {
-  const asked = request.args.slice(1).map((word) => word.toLowerCase());
+  const asked = request.args.slice(1).map((arg) => arg.toLowerCase());
   const isAll = asked.includes('all') || asked.includes('everything');
   const isDefault = asked.length === 0 || asked.includes('default');
   const shown = Object.entries(sections).filter(

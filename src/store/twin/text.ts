@@ -11,11 +11,11 @@ const BACKSLASH = 0x5c;
 const LETTER_U = 0x75;
 
 /**
- * Splits a line, without its line end, into `words`, and resolves quotes and escapes. Returns the name of the first
+ * Splits a line, without its line end, into `args`, and resolves quotes and escapes. Returns the name of the first
  * error from the left.
  */
-export function splitWords(line: string, words: string[]): MessageName | undefined {
-  words.length = 0;
+export function splitArgs(line: string, args: string[]): MessageName | undefined {
+  args.length = 0;
   const end = line.length;
   const tabs = line.includes('\t');
   let at = 0;
@@ -23,14 +23,14 @@ export function splitWords(line: string, words: string[]): MessageName | undefin
     while (at < end && isBlank(line.charCodeAt(at))) at++;
     if (at === end) return undefined;
     if (line.charCodeAt(at) === QUOTE) {
-      const word = quotedWord(line, at);
-      if (word.error) return word.error;
-      words.push(word.text);
-      at = word.end;
+      const arg = quotedArg(line, at);
+      if (arg.error) return arg.error;
+      args.push(arg.text);
+      at = arg.end;
       if (at < end && !isBlank(line.charCodeAt(at))) return 'afterQuote';
     } else {
       const stop = tabs ? nextBlank(line, at) : line.indexOf(' ', at);
-      words.push(line.slice(at, stop < 0 ? end : stop));
+      args.push(line.slice(at, stop < 0 ? end : stop));
       if (stop < 0) return undefined;
       at = stop;
     }
@@ -46,28 +46,28 @@ function nextBlank(line: string, from: number): number {
   return -1;
 }
 
-interface QuotedWord {
+interface QuotedArg {
   readonly text: string;
   /** The position after the closing quote. */
   readonly end: number;
   readonly error?: MessageName;
 }
 
-function failed(error: MessageName): QuotedWord {
+function failed(error: MessageName): QuotedArg {
   return { text: '', end: 0, error };
 }
 
-function quotedWord(line: string, open: number): QuotedWord {
+function quotedArg(line: string, open: number): QuotedArg {
   const close = line.indexOf('"', open + 1);
   const text = line.slice(open + 1, close < 0 ? line.length : close);
-  if (text.includes('\\')) return escapedWord(line, open);
+  if (text.includes('\\')) return escapedArg(line, open);
   return close < 0 ? failed('unterminatedQuote') : { text, end: close + 1 };
 }
 
 /** Memory for words with escapes. It grows to the longest line, because a line can have a million such words. */
 let scratch = Buffer.alloc(256);
 
-function escapedWord(line: string, open: number): QuotedWord {
+function escapedArg(line: string, open: number): QuotedArg {
   if (scratch.length < line.length) scratch = Buffer.alloc(line.length);
   const bytes = scratch;
   let length = 0;
@@ -158,19 +158,19 @@ const byName = new Map(lineCommands.map((command) => [command.name, command]));
 const LONGEST_NAME = 16;
 
 /** Returns the command of that name, in upper or lower case. */
-export function commandNamed(word: string): Command | undefined {
-  const exact = byName.get(word);
-  if (exact || word.length > LONGEST_NAME || !/^[A-Za-z_-]+$/.test(word)) return exact;
-  return byName.get(word.toUpperCase());
+export function commandNamed(arg: string): Command | undefined {
+  const exact = byName.get(arg);
+  if (exact || arg.length > LONGEST_NAME || !/^[A-Za-z_-]+$/.test(arg)) return exact;
+  return byName.get(arg.toUpperCase());
 }
 
 /** The replies to HELP that were made so far. The key undefined stands for all commands. */
 const helpReplies = new Map<Command | undefined, string>();
 
 /** Returns the reply to HELP; undefined when there is no such command. */
-export function helpReply(word?: string): string | undefined {
-  const command = word === undefined ? undefined : commandNamed(word);
-  if (word !== undefined && !command) return undefined;
+export function helpReply(arg?: string): string | undefined {
+  const command = arg === undefined ? undefined : commandNamed(arg);
+  if (arg !== undefined && !command) return undefined;
   if (!helpReplies.has(command)) helpReplies.set(command, `[${helpLines(command).map(quote).join(',')}]`);
   return helpReplies.get(command);
 }

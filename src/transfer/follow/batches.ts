@@ -1,7 +1,7 @@
 /** Cuts Redis' replication stream into batches. A batch never ends inside a command or a transaction. */
 
 import { ReplyDecoder } from '../replies.js';
-import type { Words } from '../source.js';
+import type { Args } from '../source.js';
 import { Stop } from './errors.js';
 
 /** A batch that is much larger overruns the budget of the leader's thread, and runs again as a long request. */
@@ -16,7 +16,7 @@ export interface Place {
 
 export interface Batch extends Place {
   /** They begin in database 0, and lead to the place. */
-  readonly commands: readonly Words[];
+  readonly commands: readonly Args[];
   readonly changesLibraries: boolean;
   /** It ends with a request for an acknowledgement, which Redis sends for WAIT and for SHUTDOWN. */
   readonly awaitsAck: boolean;
@@ -26,7 +26,7 @@ export interface Batch extends Place {
 const ignored = new Set(['PING', 'REPLCONF', 'PUBLISH', 'SPUBLISH', 'SCRIPT']);
 
 /** Redis writes the shortest form, so the arguments tell how many bytes they took. */
-const encodedLength = (args: Words): number =>
+const encodedLength = (args: Args): number =>
   args.reduce((sum, { length }) => sum + `${length}`.length + length + 5, `${args.length}`.length + 3);
 
 /** Yields what has arrived without waiting for more. Ends at the offset `until`. Names are in upper case. */
@@ -34,7 +34,7 @@ export async function* batchesIn(pieces: AsyncIterable<Buffer>, from: Place, unt
   const decoder = new ReplyDecoder();
   let { offset, database } = from;
   let [start, selected, changesLibraries, isInMulti] = [offset, 0, false, false];
-  let commands: Words[] = [];
+  let commands: Args[] = [];
   if (offset >= until) return;
   for await (const piece of pieces) {
     const decoded = decoder.push(piece.toString('latin1'));

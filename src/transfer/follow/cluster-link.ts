@@ -7,7 +7,7 @@ import { isFound, type Outcome } from '../../client/core/search.js';
 import { Failure, type RespValue } from '../../protocol/resp-client.js';
 import { CliError, reasonOf } from '../../terminal/report.js';
 import { Redis } from '../redis.js';
-import type { Words } from '../source.js';
+import type { Args } from '../source.js';
 import { pauseAfter, Stop } from './errors.js';
 
 const statusMs = 5_000;
@@ -24,7 +24,7 @@ export class ClusterLink {
   }
 
   /** Sends the commands until a node has answered all of them, so they must be safe to repeat. One call at a time. */
-  async ask(commands: readonly Words[]): Promise<RespValue[]> {
+  async ask(commands: readonly Args[]): Promise<RespValue[]> {
     for (;;) {
       try {
         this.#node ??= await Redis.openNode(await this.#find());

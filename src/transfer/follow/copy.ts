@@ -7,7 +7,7 @@ import { printable } from '../../terminal/report.js';
 import { bytesIn } from '../collections.js';
 import { POSITION_KEY, SHIFT_MS, shiftedRange } from '../position.js';
 import { clusterIdIn, clusterIdOf, intoItself } from '../redis.js';
-import type { Words } from '../source.js';
+import type { Args } from '../source.js';
 import { shown } from '../tally.js';
 import { batchBytes, batchCommands } from './batches.js';
 import { ClusterLink } from './cluster-link.js';
@@ -23,8 +23,8 @@ function checked(reply: RespValue | undefined): RespValue {
 }
 
 /** A script that exceeds a limit writes nothing, and does not tell which of its commands has done that. */
-function tooLarge(commands: readonly Words[], { text }: Failure, position: Position): Stop {
-  const weight = (args: Words): number => ((args[1]?.length ?? 0) > MAX_KEY_BYTES ? Infinity : bytesIn(args));
+function tooLarge(commands: readonly Args[], { text }: Failure, position: Position): Stop {
+  const weight = (args: Args): number => ((args[1]?.length ?? 0) > MAX_KEY_BYTES ? Infinity : bytesIn(args));
   const [command, key = ''] = commands.reduce((a, b) => (weight(b) > weight(a) ? b : a));
   return new Stop(failureOf({ ...position, refusal: [command!, key, text] }));
 }
@@ -85,14 +85,14 @@ export class Copy {
   }
 
   /** Writes the first position, without anything of an earlier one. */
-  begin(commands: readonly Words[], start: Partial<Position>): Promise<void> {
+  begin(commands: readonly Args[], start: Partial<Position>): Promise<void> {
     this.#position = { phase: 'copying', id: '', offset: 0, database: 0, libraries: this.#position.libraries };
     this.rewriter.notes = { dates: [] };
     return this.commit(commands, { isComplete: false, ...start });
   }
 
   /** Applies the commands, which begin in database 0, and the changes of the position: together, and once. */
-  async commit(commands: readonly Words[], changes: Partial<Position> = {}): Promise<void> {
+  async commit(commands: readonly Args[], changes: Partial<Position> = {}): Promise<void> {
     const date = commands.length > 0 && { copiedMs: Date.now() };
     const position = { ...this.#position, ...date, ...changes, notes: this.rewriter.notes };
     const stamp = `${this.#owner}:${++this.#commits} `;
@@ -111,8 +111,8 @@ export class Copy {
   }
 
   /** Commits commands that need not be atomic, in batches. */
-  async write(commands: AsyncIterable<readonly [database: number, commands: readonly Words[]]>): Promise<void> {
-    let batch: Words[] = [];
+  async write(commands: AsyncIterable<readonly [database: number, commands: readonly Args[]]>): Promise<void> {
+    let batch: Args[] = [];
     let [selected, bytes] = [0, 0];
     for await (const [database, some] of commands)
       for (const command of some) {
@@ -141,7 +141,7 @@ export class Copy {
   }
 
   /** Gives these keys their real dates. Returns how many dates were shifted. */
-  async unshift(database: number, keys: Words): Promise<number> {
+  async unshift(database: number, keys: Args): Promise<number> {
     const { hasFieldDates, dates, cutDates = [] } = this.#position.notes ?? {};
     const ranges = [...shiftedRange(dates), ...shiftedRange(cutDates)];
     const settings = [database, SHIFT_MS, hasFieldDates ? 1 : 0, ...ranges].map(String);
@@ -167,23 +167,23 @@ export class Copy {
   }
 
   /** All keys but the position key, in pages. */
-  async *keys(): AsyncGenerator<readonly [database: number, keys: Words]> {
+  async *keys(): AsyncGenerator<readonly [database: number, keys: Args]> {
     for (const [database, size] of (await this.sizes()).entries())
       for (let cursor = size > 0 ? '0' : ''; cursor !== ''; ) {
         const scan = ['SCAN', cursor, 'COUNT', `${batchCommands}`];
-        const [next, keys] = (await this.#callIn(database, scan)) as [string, Words];
+        const [next, keys] = (await this.#callIn(database, scan)) as [string, Args];
         yield [database, database === 0 ? keys.filter((key) => key !== POSITION_KEY) : keys];
         cursor = next === '0' ? '' : next;
       }
   }
 
   /** Null if the cluster has no such database. */
-  async #callIn(database: number, command: Words): Promise<RespValue> {
+  async #callIn(database: number, command: Args): Promise<RespValue> {
     const [selected, reply] = await this.#link.ask([['SELECT', `${database}`], command, ['SELECT', '0']]);
     return database > 0 && selected instanceof Failure ? null : checked(reply);
   }
 
-  async #call(command: Words): Promise<RespValue> {
+  async #call(command: Args): Promise<RespValue> {
     return checked((await this.#link.ask([command]))[0]);
   }
 }

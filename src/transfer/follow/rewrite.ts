@@ -3,7 +3,7 @@ import { Encoding, Opcode } from '../../commands/rdb/format.js';
 import { commandsOf } from '../collections.js';
 import { type DateSpan, MAX_LIFETIME_MS, shifted } from '../position.js';
 import { rdbKeys } from '../rdb.js';
-import { type Item, type Part, reasons, type Skip, type Words } from '../source.js';
+import { type Args, type Item, type Part, reasons, type Skip } from '../source.js';
 import { StreamIds } from '../stream-ids.js';
 import { shown } from '../tally.js';
 import { Stop, Unrecoverable } from './errors.js';
@@ -45,7 +45,7 @@ export class Rewriter {
    * The commands that write an item or a part to a key that held anything before. `mayChange`: its stream is still
    * written to, so that an entry may be pending which was added after the entries were read.
    */
-  item(item: Item | Part | Skip, mayChange = false): Words[] {
+  item(item: Item | Part | Skip, mayChange = false): Args[] {
     const { key } = item;
     if ('skipped' in item) {
       const absent: readonly string[] = [reasons.gone, reasons.empty, ...(mayChange ? [reasons.replaced] : [])];
@@ -62,8 +62,8 @@ export class Rewriter {
   }
 
   /** For commands of the replication stream, whose names are in upper case. */
-  async commands(commands: readonly Words[]): Promise<Words[]> {
-    const rewritten: Words[] = [];
+  async commands(commands: readonly Args[]): Promise<Args[]> {
+    const rewritten: Args[] = [];
     for (const args of commands)
       if (args[0]!.startsWith('RESTORE')) for (const one of await this.#restore(args)) rewritten.push(one);
       else if (args[0] === 'XADD' || args[0] === 'XTRIM') rewritten.push(...plainStreamWrite(args));
@@ -72,7 +72,7 @@ export class Rewriter {
   }
 
   /** Redis replicates SET, MSETEX and PEXPIREAT only if their condition held. Here, dates may have drifted since. */
-  #command(args: Words): Words {
+  #command(args: Args): Args {
     switch (args[0]) {
       case 'SET':
         return this.#withOnlyExpiry(args, 3);
@@ -91,7 +91,7 @@ export class Rewriter {
     }
   }
 
-  #withOnlyExpiry(args: Words, optionsAt: number): Words {
+  #withOnlyExpiry(args: Args, optionsAt: number): Args {
     const kept = args.slice(0, optionsAt);
     for (let at = optionsAt; at < args.length; at++) {
       const option = args[at]!.toUpperCase();
@@ -104,7 +104,7 @@ export class Rewriter {
   }
 
   /** Redis 8 takes the options before or after the fields. */
-  #hsetex(args: Words): Words {
+  #hsetex(args: Args): Args {
     for (let at = 2; at < args.length; at++) {
       const option = args[at]!.toUpperCase();
       const dateOf = dates.get(option);
@@ -115,7 +115,7 @@ export class Rewriter {
   }
 
   /** Redis has made the time a date. A payload with dates of its own is read as an RDB file of one key. */
-  async #restore([, key = '', time, payload = '']: Words): Promise<Words[]> {
+  async #restore([, key = '', time, payload = '']: Args): Promise<Args[]> {
     const expiresMs = Number(time) || undefined;
     if (!expiringHashes.includes(payload.charCodeAt(0)))
       return [['RESTORE', key, expiresMs ? this.#shift(expiresMs) : '0', payload, 'REPLACE', 'ABSTTL']];
@@ -125,7 +125,7 @@ export class Rewriter {
     async function* bytes() {
       yield Buffer.from(file, 'latin1');
     }
-    const commands: Words[][] = [];
+    const commands: Args[][] = [];
     for await (const piece of rdbKeys(`RESTORE ${shown(key)}`, bytes(), { keepsExpired: true }))
       for (const part of piece) commands.push(this.item({ ...part, key, expiresMs }));
     return commands.flat();
@@ -165,7 +165,7 @@ export class Rewriter {
 const idempotencyCommands = new Set(['XCFGSET', 'XIDMPRECORD']);
 
 /** A copy by scan reads the results of commands, so it needs none of their options. */
-const cannotFollow = ([command, key = '']: Words, option: string): Unrecoverable =>
+const cannotFollow = ([command, key = '']: Args, option: string): Unrecoverable =>
   new Unrecoverable(
     `cannot copy ${command} ${shown(key)}: Distributed does not have its option ${option}; ` +
       'stop using that, or add --scan to the next copy',
@@ -175,7 +175,7 @@ const cannotFollow = ([command, key = '']: Words, option: string): Unrecoverable
  * XADD and XTRIM without the options that have no effect here. Redis makes a trim exact, and leaves its LIMIT, which
  * then has no meaning and is refused. KEEPREF is the default, and its alternatives matter only to a trim.
  */
-function plainStreamWrite(args: Words): Words[] {
+function plainStreamWrite(args: Args): Args[] {
   const kept = args.slice(0, 2);
   let [at, trims, isIdempotent] = [2, false, false];
   let policy: string | undefined;
@@ -199,7 +199,7 @@ function plainStreamWrite(args: Words): Words[] {
 }
 
 /** Throws for an option of Redis 8 or Valkey 9 that the cluster would refuse as a mere syntax error. */
-function checkOptions(args: Words): void {
+function checkOptions(args: Args): void {
   const options = (from: number): string => ` ${args.slice(from).join(' ').toUpperCase()} `;
   if (/^Z(UNION|INTER)STORE$/.test(args[0]!) && options(3 + Number(args[2])).includes(' AGGREGATE COUNT '))
     throw cannotFollow(args, 'AGGREGATE COUNT');

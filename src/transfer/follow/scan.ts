@@ -12,7 +12,7 @@ import { CliError, tell } from '../../terminal/report.js';
 import { differences } from '../compare.js';
 import { fetchKeys, keyPages, Redis } from '../redis.js';
 import { ReplyDecoder } from '../replies.js';
-import type { Words } from '../source.js';
+import type { Args } from '../source.js';
 import { counted } from '../streams.js';
 import type { Copy } from './copy.js';
 import { ifRedisIsGone, pauseAfter, Stop } from './errors.js';
@@ -47,7 +47,7 @@ class KeySet {
   }
 
   /** Empties the set. */
-  *pages(): Generator<readonly [database: number, keys: Words]> {
+  *pages(): Generator<readonly [database: number, keys: Args]> {
     const all = this.#keys;
     [this.#keys, this.bytes, this.size] = [new Map(), 0, 0];
     for (const [database, set] of all)
@@ -78,7 +78,7 @@ export async function probeEvents(url: Address): Promise<void> {
 }
 
 /** Copies keys as they are now. A key that Redis lacks is deleted. */
-async function recopy(redis: Redis, copy: Copy, database: number, keys: Words, streams?: KeySet): Promise<void> {
+async function recopy(redis: Redis, copy: Copy, database: number, keys: Args, streams?: KeySet): Promise<void> {
   await select(redis, database);
   async function* commands() {
     for await (const piece of fetchKeys(redis, keys))
@@ -160,7 +160,7 @@ export class Scanner {
       if (!Buffer.isBuffer(bytes)) throw new CliError(`lost the keyspace events of Redis: ${whyClosed(bytes)}`);
       for (const reply of decoder.push(bytes.toString('latin1')) ?? []) {
         if (reply instanceof Failure) throw noEvents(reply);
-        const [kind, , channel = '', message = ''] = reply as Words;
+        const [kind, , channel = '', message = ''] = reply as Args;
         const found = kind === 'pmessage' && /^__key(space|event)@(\d+)__:/.exec(channel);
         if (found && !changed.add(Number(found[2]), found[1] === 'event' ? message : channel.slice(found[0].length)))
           throw new CliError('keys change faster than they can be copied');
@@ -217,20 +217,16 @@ export class Scanner {
 }
 
 /** The keys of Redis, and then those that only the copy has. */
-async function* allKeys(
-  info: Info,
-  redis: Redis,
-  copy: Copy,
-): AsyncGenerator<readonly [database: number, keys: Words]> {
+async function* allKeys(info: Info, redis: Redis, copy: Copy): AsyncGenerator<readonly [database: number, keys: Args]> {
   for (const database of sizesIn(info).keys()) {
-    const ask = async (args: Words) => redis.expect((await redis.ask([['SELECT', `${database}`], args]))[1]);
+    const ask = async (args: Args) => redis.expect((await redis.ask([['SELECT', `${database}`], args]))[1]);
     for await (const keys of keyPages(ask)) yield [database, keys];
   }
   yield* extraKeys(redis, copy);
 }
 
 /** The keys that only the copy has. */
-async function* extraKeys(redis: Redis, copy: Copy): AsyncGenerator<readonly [database: number, keys: Words]> {
+async function* extraKeys(redis: Redis, copy: Copy): AsyncGenerator<readonly [database: number, keys: Args]> {
   for await (const [database, keys] of copy.keys()) {
     await select(redis, database);
     const found = await redis.ask(keys.map((key) => ['EXISTS', key]));

@@ -7,7 +7,7 @@ import { Failure, type RespValue } from '../../protocol/resp-client.js';
 import { formatBytes } from '../../protocol/shortage.js';
 import { CliError } from '../../terminal/report.js';
 import { Redis, Unreachable } from '../redis.js';
-import type { Words } from '../source.js';
+import type { Args } from '../source.js';
 import { Stop } from './errors.js';
 
 /** Connects, and with `runId` makes sure that the server which answers on this connection has that identity. */
@@ -18,7 +18,7 @@ export async function openSource(url: Address, runId?: string): Promise<Redis> {
   throw new Unreachable('Redis has just restarted, or another server has taken its address');
 }
 
-export async function askSource(url: Address, command: Words, runId?: string): Promise<RespValue> {
+export async function askSource(url: Address, command: Args, runId?: string): Promise<RespValue> {
   const redis = await openSource(url, runId);
   const [reply] = await redis.ask([command]).finally(() => redis.close());
   return reply!;
@@ -73,7 +73,7 @@ export function writesBetween(before: Info, after: Info): string[] {
 /** The sources of the function libraries, by name. */
 export async function librariesOf(url: Address, runId?: string): Promise<Map<string, string>> {
   const reply = await askSource(url, ['FUNCTION', 'LIST', 'WITHCODE'], runId);
-  if (Array.isArray(reply)) return new Map((reply as Words[]).map((library) => [library[1]!, library.at(-1)!]));
+  if (Array.isArray(reply)) return new Map((reply as Args[]).map((library) => [library[1]!, library.at(-1)!]));
   if (reply instanceof Failure && /^ERR unknown command/i.test(reply.text)) return new Map();
   const text = reply instanceof Failure ? reply.text : reply;
   throw new Stop(`following needs FUNCTION LIST (+function|list), which Redis refuses: ${text}`);

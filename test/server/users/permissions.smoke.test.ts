@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { realNetwork } from '../../../src/env/real-network.js';
 import { categories, EVERY_CATEGORY } from '../../../src/protocol/needs.js';
-import { denialOfResp, type Permissions, Refusal, wordsOf } from '../../../src/protocol/permissions.js';
+import { argsOf, denialOfResp, type Permissions, Refusal } from '../../../src/protocol/permissions.js';
 import { redisCommands } from '../../../src/protocol/redis-commands.js';
 import { newUser, permissionsOf } from '../../../src/replica/users/record.js';
 import type { SimClient } from '../../../src/sim/client.js';
@@ -79,7 +79,7 @@ describe('FLUSHALL and FLUSHDB', () => {
     const bits = EVERY_CATEGORY & ~categories.write & ~categories.admin;
     const permissions = permissionsOf({ ...newUser('old'), categories: bits, rules: [[3, '']] }) as Permissions;
     const place = redisCommands.findIndex(({ name }) => name === 'flushall');
-    expect(denialOfResp(permissions, place, wordsOf(['flushall']))?.refusal).toBe(Refusal.command);
+    expect(denialOfResp(permissions, place, argsOf(['flushall']))?.refusal).toBe(Refusal.command);
   });
 });
 

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { quote } from '../../../src/format/quote.js';
-import { splitWords } from '../../../src/store/twin/text.js';
+import { splitArgs } from '../../../src/store/twin/text.js';
 import { cpuMs, minRatio } from '../../support/windows.js';
 
 describe('a value of 1 MiB', () => {
@@ -13,13 +13,13 @@ describe('a value of 1 MiB', () => {
     const text = value.toString('latin1');
     const quoted = quote(text);
     const words: string[] = [];
-    expect(splitWords(`SET key ${quoted}`, words)).toBeUndefined();
+    expect(splitArgs(`SET key ${quoted}`, words)).toBeUndefined();
     expect(words[2] === text).toBe(true);
     const json = () => cpuMs(() => void JSON.parse(quoted));
     const own = () =>
       cpuMs(() => {
         quote(text);
-        splitWords(quoted, words);
+        splitArgs(quoted, words);
       });
     expect(minRatio(8, own, json)).toBeLessThan(8);
   });

@@ -13,7 +13,7 @@ import { isNumber } from '../../session-record.js';
 import { type GiveUp, StoreEvent, type StoreLimits } from '../../store.js';
 import type { Texts } from '../../texts.js';
 import type { Table } from '../table.js';
-import { commandNamed, helpReply, parseInteger, splitWords } from '../text.js';
+import { commandNamed, helpReply, parseInteger, splitArgs } from '../text.js';
 import { Connection, Mode, Wait } from './connection.js';
 import { type OpenEntry, SEQUENCE_BYTES, type Sequence } from './encode.js';
 import type { Entries } from './entries.js';
@@ -69,7 +69,7 @@ export class Front {
   private readyList: Connection[] = [];
   /** Connections whose next write waits for space in the open entry. */
   private entryWaiters: Connection[] = [];
-  private words: string[] = [];
+  private args: string[] = [];
   private holdsLongReplies = false;
   private hasSeenMarkedKey = false;
   /** Held input that has waited since `since` (ms) or earlier is refused with this line. */
@@ -297,22 +297,22 @@ export class Front {
 
   /** Parses and dispatches a line. False when the line has to wait; the connection notes the reason. */
   private place(connection: Connection, line: string): boolean {
-    const { words } = this;
+    const { args } = this;
     const { texts } = this.parts;
     // Any input counts as activity, even an invalid line.
     if (connection.transaction !== undefined) connection.transaction.lastMs = this.nowMs;
-    const bad = splitWords(line, words);
+    const bad = splitArgs(line, args);
     if (bad !== undefined) return this.constant(connection, texts.fixed[bad]);
-    if (words.length === 0) return this.constant(connection, texts.fixed.emptyLine);
-    const command = commandNamed(words[0]!);
-    if (command === undefined) return this.constant(connection, texts.word('unknownCommand', words[0]!));
-    if (!argumentsFit(command, words)) return this.constant(connection, usageError(command));
+    if (args.length === 0) return this.constant(connection, texts.fixed.emptyLine);
+    const command = commandNamed(args[0]!);
+    if (command === undefined) return this.constant(connection, texts.arg('unknownCommand', args[0]!));
+    if (!argumentsFit(command, args)) return this.constant(connection, usageError(command));
     if (command.name === 'SEQ') return this.placeSequenced(connection, command);
-    if (command.kernelOnly) return this.constant(connection, texts.word('kernelOnly', command.name));
+    if (command.kernelOnly) return this.constant(connection, texts.arg('kernelOnly', command.name));
     const { transaction } = connection;
     if (transaction !== undefined) return this.placeInTransaction(connection, transaction, command);
     if (command.name === 'COMMIT' || command.name === 'ROLLBACK') {
-      return this.constant(connection, texts.word('noTransaction', command.name));
+      return this.constant(connection, texts.arg('noTransaction', command.name));
     }
     const error = this.argumentError(command);
     if (error !== undefined) return this.constant(connection, error);
@@ -321,18 +321,18 @@ export class Front {
 
   /** Dispatches a line of the form SEQ n [FROM m] command. */
   private placeSequenced(connection: Connection, seq: Command): boolean {
-    const { words } = this;
+    const { args } = this;
     const { texts } = this.parts;
-    const number = sessionNumber(words[1]!);
-    if (number === 0) return this.constant(connection, texts.word('seqNumber', words[1]!));
-    const hasFrom = /^from$/i.test(words[2]!);
-    if (hasFrom && words.length < 5) return this.constant(connection, usageError(seq));
-    const from = hasFrom ? sessionNumber(words[3]!) : 0;
-    if (hasFrom && (from === 0 || from > number)) return this.constant(connection, texts.word('seqNumber', words[3]!));
-    words.splice(0, hasFrom ? 4 : 2);
-    if (/^ordered$/i.test(words[0]!)) {
-      if (words.length === 1) return this.constant(connection, usageError(seq));
-      return this.lacks(connection, words[0]!, commandNamed(words[1]!)?.name === 'COMMIT');
+    const number = sessionNumber(args[1]!);
+    if (number === 0) return this.constant(connection, texts.arg('seqNumber', args[1]!));
+    const hasFrom = /^from$/i.test(args[2]!);
+    if (hasFrom && args.length < 5) return this.constant(connection, usageError(seq));
+    const from = hasFrom ? sessionNumber(args[3]!) : 0;
+    if (hasFrom && (from === 0 || from > number)) return this.constant(connection, texts.arg('seqNumber', args[3]!));
+    args.splice(0, hasFrom ? 4 : 2);
+    if (/^ordered$/i.test(args[0]!)) {
+      if (args.length === 1) return this.constant(connection, usageError(seq));
+      return this.lacks(connection, args[0]!, commandNamed(args[1]!)?.name === 'COMMIT');
     }
     this.sequence = { session: connection.session, number, from };
     const placed = this.sequencedCommand(connection);
@@ -341,14 +341,14 @@ export class Front {
   }
 
   private sequencedCommand(connection: Connection): boolean {
-    const { words } = this;
+    const { args } = this;
     const { texts } = this.parts;
     const { transaction } = connection;
-    const command = commandNamed(words[0]!);
-    if (command === undefined) return this.constant(connection, texts.word('unknownCommand', words[0]!));
-    if (!argumentsFit(command, words)) return this.constant(connection, usageError(command));
-    if (command.kernelOnly) return this.constant(connection, texts.word('kernelOnly', command.name));
-    if (!command.takesSequence) return this.constant(connection, texts.word('seqCommand', command.name));
+    const command = commandNamed(args[0]!);
+    if (command === undefined) return this.constant(connection, texts.arg('unknownCommand', args[0]!));
+    if (!argumentsFit(command, args)) return this.constant(connection, usageError(command));
+    if (command.kernelOnly) return this.constant(connection, texts.arg('kernelOnly', command.name));
+    if (!command.takesSequence) return this.constant(connection, texts.arg('seqCommand', command.name));
     const isCommit = command.name === 'COMMIT';
     if (transaction !== undefined && !isCommit) {
       return this.constant(
@@ -384,27 +384,27 @@ export class Front {
     if (open.sessions >= MAX_SESSIONS) return this.waitUntilSealed(connection);
     connection.session = 0;
     connection.barrier = true;
-    open.session(this.words.length === 1 ? 0 : sessionNumber(this.words[1]!));
+    open.session(this.args.length === 1 ? 0 : sessionNumber(this.args[1]!));
     return this.encodedFor(connection);
   }
 
   private placeCommand(connection: Connection, command: Command): boolean {
-    const { words } = this;
+    const { args } = this;
     switch (command.name) {
       case 'PING':
         return this.constant(connection, this.parts.texts.fixed.pong);
       case 'HELP':
         return this.help(connection);
       case 'GET':
-        return words.length > 2 ? this.stale(connection) : this.ask(connection, ItemKind.get, words[1]);
+        return args.length > 2 ? this.stale(connection) : this.ask(connection, ItemKind.get, args[1]);
       case 'TTL':
-        return this.ask(connection, ItemKind.ttl, words[1]);
+        return this.ask(connection, ItemKind.ttl, args[1]);
       case 'PTTL':
-        return this.ask(connection, ItemKind.pttl, words[1]);
+        return this.ask(connection, ItemKind.pttl, args[1]);
       case 'MGET':
-        return this.ask(connection, ItemKind.mget, words.slice(1));
+        return this.ask(connection, ItemKind.mget, args.slice(1));
       case 'EXISTS':
-        return this.ask(connection, ItemKind.exists, words.slice(1));
+        return this.ask(connection, ItemKind.exists, args.slice(1));
       case 'COUNT':
         return this.ask(connection, ItemKind.count, undefined);
       case 'SESSION':
@@ -419,8 +419,8 @@ export class Front {
   }
 
   private help(connection: Connection): boolean {
-    const word = this.words[1];
-    return this.constant(connection, helpReply(word) ?? this.parts.texts.word('unknownCommand', word!));
+    const arg = this.args[1];
+    return this.constant(connection, helpReply(arg) ?? this.parts.texts.arg('unknownCommand', arg!));
   }
 
   /**
@@ -431,7 +431,7 @@ export class Front {
     if (connection.mode !== Mode.idle) return this.waitUntilIdle(connection);
     const { reads, replies, texts, isUnloaded } = this.parts;
     if (this.refusesStale) return this.constant(connection, texts.fixed.noLeader);
-    replies.send(connection, isUnloaded() ? texts.fixed.notLoaded : reads.stale(this.words[1]!));
+    replies.send(connection, isUnloaded() ? texts.fixed.notLoaded : reads.stale(this.args[1]!));
     return true;
   }
 
@@ -532,15 +532,15 @@ export class Front {
     if (command.name === 'DEL') return this.del(connection);
     if (this.deletionsOnly) return this.constant(connection, this.parts.texts.fixed.diskFull);
     if (!this.entryOpen(connection, command.name === 'PERSIST')) return false;
-    const { words } = this;
+    const { args } = this;
     const open = this.encode();
-    const key = words[1]!;
+    const key = args[1]!;
     if (command.name === 'SET') {
-      const { condition, ttlMs } = setOptions(words);
-      open.set(key, words[2]!, ttlMs === 0 ? condition : condition | OpFlag.ttl, ttlMs);
+      const { condition, ttlMs } = setOptions(args);
+      open.set(key, args[2]!, ttlMs === 0 ? condition : condition | OpFlag.ttl, ttlMs);
     } else if (command.name === 'PERSIST') open.persist(key);
-    else if (command.name === 'INCR') open.incr(key, BigInt(words[2] ?? '1'));
-    else open.cas(key, words[2]!, words[3]!);
+    else if (command.name === 'INCR') open.incr(key, BigInt(args[2] ?? '1'));
+    else open.cas(key, args[2]!, args[3]!);
     return this.encodedFor(connection);
   }
 
@@ -548,11 +548,11 @@ export class Front {
   private del(connection: Connection): boolean {
     const { open } = this.parts.entries;
     let bytes = this.sequenceBytes;
-    for (let at = 1; at < this.words.length; at++) bytes += HEAD_BYTES + pad4(this.words[at]!.length);
+    for (let at = 1; at < this.args.length; at++) bytes += HEAD_BYTES + pad4(this.args[at]!.length);
     if (!open.canHold(bytes)) return this.constant(connection, this.parts.texts.fixed.transactionTooLarge);
     if (!this.entryOpen(connection)) return false;
     if (!open.fits(bytes)) return this.waitUntilSealed(connection);
-    this.encode().del(this.words.slice(1));
+    this.encode().del(this.args.slice(1));
     return this.encodedFor(connection);
   }
 
@@ -564,10 +564,10 @@ export class Front {
     }
     if (command.name === 'BEGIN') return this.constant(connection, fixed.inTransaction);
     if (!command.inTransaction) {
-      return this.constant(connection, this.parts.texts.word('notInTransaction', command.name));
+      return this.constant(connection, this.parts.texts.arg('notInTransaction', command.name));
     }
     if (command.name === 'KEYS' || command.name === 'COUNT') {
-      return this.constant(connection, this.parts.texts.word('kernelOnly', `${command.name} in a transaction`));
+      return this.constant(connection, this.parts.texts.arg('kernelOnly', `${command.name} in a transaction`));
     }
     if (command.name === 'COMMIT') return this.commit(connection, transaction);
     if (command.name === 'ROLLBACK') {
@@ -578,18 +578,18 @@ export class Front {
       return this.placeCommand(connection, command);
     }
     const refused = this.argumentError(command) ?? this.staleError(command);
-    return this.constant(connection, refused ?? this.parts.transactions.run(transaction, command, this.words));
+    return this.constant(connection, refused ?? this.parts.transactions.run(transaction, command, this.args));
   }
 
   /** Refuses an option that only the kernel has. A refused COMMIT ends its transaction. */
   private lacks(connection: Connection, option: string, isCommit: boolean): boolean {
-    if (!this.constant(connection, this.parts.texts.word('kernelOnly', option))) return false;
+    if (!this.constant(connection, this.parts.texts.arg('kernelOnly', option))) return false;
     if (isCommit) this.endTransaction(connection);
     return true;
   }
 
   private commit(connection: Connection, transaction: Transaction): boolean {
-    if (this.words.length > 1) return this.lacks(connection, this.words[1]!, true);
+    if (this.args.length > 1) return this.lacks(connection, this.args[1]!, true);
     const writes = transaction.writes.size > 0;
     if (!writes && this.sequence === undefined) {
       this.endTransaction(connection);
@@ -639,26 +639,26 @@ export class Front {
 
   /** Returns the first error in the arguments: options first, then lengths in order. It maps the keys. */
   private argumentError(command: Command): string | undefined {
-    const { words } = this;
+    const { args } = this;
     const { texts } = this.parts;
     const keyError = (at: number) => this.tooLong('keyTooLong', this.parts.limits.maxKey, at) ?? this.mapKey(at);
     const valueError = (at: number) => this.tooLong('valueTooLong', this.parts.limits.maxValue, at);
     switch (command.name) {
       case 'SET':
-        return this.faultIn(setOptions(words).fault) ?? keyError(1) ?? valueError(2);
+        return this.faultIn(setOptions(args).fault) ?? keyError(1) ?? valueError(2);
       case 'INCR':
-        return this.faultIn(incrFault(words)) ?? keyError(1);
+        return this.faultIn(incrFault(args)) ?? keyError(1);
       case 'SESSION':
-        if (words.length === 1 || sessionNumber(words[1]!) !== 0) return undefined;
-        return texts.word(/^close$/i.test(words[1]!) ? 'kernelOnly' : 'sessionNumber', words[1]!);
+        if (args.length === 1 || sessionNumber(args[1]!) !== 0) return undefined;
+        return texts.arg(/^close$/i.test(args[1]!) ? 'kernelOnly' : 'sessionNumber', args[1]!);
       case 'CAS':
         return keyError(1) ?? valueError(2) ?? valueError(3);
       case 'KEYS':
-        return this.faultIn(keysFault(words)) ?? (this.keysPrefix() === '' ? undefined : keyError(1));
+        return this.faultIn(keysFault(args)) ?? (this.keysPrefix() === '' ? undefined : keyError(1));
       case 'COUNT':
-        return this.faultIn(countFault(words));
+        return this.faultIn(countFault(args));
       case 'GET':
-        if (words.length > 2 && !/^stale$/i.test(words[2]!)) return texts.word('getOption', words[2]!);
+        if (args.length > 2 && !/^stale$/i.test(args[2]!)) return texts.arg('getOption', args[2]!);
         return keyError(1);
       case 'TTL':
       case 'PTTL':
@@ -666,7 +666,7 @@ export class Front {
       case 'MGET':
       case 'EXISTS':
       case 'DEL':
-        for (let at = 1; at < words.length; at++) {
+        for (let at = 1; at < args.length; at++) {
           const error = keyError(at);
           if (error !== undefined) return error;
         }
@@ -678,16 +678,16 @@ export class Front {
 
   /** A transaction reads at a pinned revision, so a stale read has no meaning in it. */
   private staleError(command: Command): string | undefined {
-    if (command.name !== 'GET' || this.words.length < 3) return undefined;
-    return this.parts.texts.word('notInTransaction', this.words[2]!);
+    if (command.name !== 'GET' || this.args.length < 3) return undefined;
+    return this.parts.texts.arg('notInTransaction', this.args[2]!);
   }
 
   private faultIn(fault: Fault | undefined): string | undefined {
-    return fault && this.parts.texts.word(fault.message, fault.word);
+    return fault && this.parts.texts.arg(fault.message, fault.arg);
   }
 
   private tooLong(name: 'keyTooLong' | 'valueTooLong', limit: number, at: number): string | undefined {
-    const { length } = this.words[at]!;
+    const { length } = this.args[at]!;
     return length > limit ? this.parts.texts.number(name, length) : undefined;
   }
 
@@ -702,30 +702,30 @@ export class Front {
 
   /** This front serves database 0. Returns an error while databases are being enabled. */
   private mapKey(at: number): string | undefined {
-    if (!isMarked(this.words[at]!)) return undefined;
+    if (!isMarked(this.args[at]!)) return undefined;
     const { reads, texts } = this.parts;
     if (reads.databases === 'off') this.hasSeenMarkedKey = true;
-    else this.words[at] = storedKey(0, this.words[at]!);
+    else this.args[at] = storedKey(0, this.args[at]!);
     return reads.databases === 'enabling' ? texts.fixed.enablingDatabases : undefined;
   }
 
   private keysPrefix(): string {
-    return this.words.length === 2 || this.words.length === 4 ? this.words[1]! : '';
+    return this.args.length === 2 || this.args.length === 4 ? this.args[1]! : '';
   }
 
   private keysLimit(): number {
-    return this.words.length < 3 ? KEYS_LIMIT : Number(this.words[this.words.length - 1]);
+    return this.args.length < 3 ? KEYS_LIMIT : Number(this.args[this.args.length - 1]);
   }
 }
 
-function argumentsFit(command: Command, words: readonly string[]): boolean {
-  const given = words.length - 1;
-  if (given > 0 && command.name === 'COMMIT') return given === command.max && /^ifvalue$/i.test(words[1]!);
+function argumentsFit(command: Command, args: readonly string[]): boolean {
+  const given = args.length - 1;
+  if (given > 0 && command.name === 'COMMIT') return given === command.max && /^ifvalue$/i.test(args[1]!);
   return given >= command.min && (given <= command.max || command.max === 0xffff);
 }
 
 /** Parses the number of a session or of a sequence; 0 when the word is not one. */
-function sessionNumber(word: string): number {
-  const number = Number(parseInteger(word) ?? 0n);
+function sessionNumber(arg: string): number {
+  const number = Number(parseInteger(arg) ?? 0n);
   return isNumber(number) ? number : 0;
 }

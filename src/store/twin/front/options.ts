@@ -10,7 +10,7 @@ import { parseInteger } from '../text.js';
 /** The first invalid word of a command, and the message about it. */
 export interface Fault {
   readonly message: MessageName;
-  readonly word: string;
+  readonly arg: string;
 }
 
 export interface SetOptions {
@@ -36,55 +36,55 @@ const none: SetOptions = { condition: 0, ttlMs: 0, fault: undefined };
  * Parses the options of a SET from all words of its line: EX seconds or PX milliseconds, and NX or XX, in any order
  * after the value.
  */
-export function setOptions(words: readonly string[]): SetOptions {
-  if (words.length <= FIRST) return none;
+export function setOptions(args: readonly string[]): SetOptions {
+  if (args.length <= FIRST) return none;
   let condition = 0;
   let ttlMs = 0;
-  const faulty = (message: MessageName, word: string): SetOptions => ({ condition, ttlMs, fault: { message, word } });
-  for (let at = FIRST; at < words.length; at++) {
-    const word = words[at]!;
-    const option = /^[enpx]x$/i.test(word) ? word.toUpperCase() : '';
+  const faulty = (message: MessageName, arg: string): SetOptions => ({ condition, ttlMs, fault: { message, arg } });
+  for (let at = FIRST; at < args.length; at++) {
+    const arg = args[at]!;
+    const option = /^[enpx]x$/i.test(arg) ? arg.toUpperCase() : '';
     const unit = units.get(option);
-    if (unit !== undefined && ttlMs === 0 && at + 1 < words.length) {
-      ttlMs = timeToLive(words[++at]!, unit);
-      if (ttlMs === 0) return faulty('setTime', words[at]!);
+    if (unit !== undefined && ttlMs === 0 && at + 1 < args.length) {
+      ttlMs = timeToLive(args[++at]!, unit);
+      if (ttlMs === 0) return faulty('setTime', args[at]!);
     } else if (conditions.has(option) && condition === 0) condition = conditions.get(option)!;
-    else return faulty(/^(?:ifeq|keepttl|get|[ep]xat)$/i.test(word) ? 'kernelOnly' : 'setOption', word);
+    else return faulty(/^(?:ifeq|keepttl|get|[ep]xat)$/i.test(arg) ? 'kernelOnly' : 'setOption', arg);
   }
   return { condition, ttlMs, fault: undefined };
 }
 
 /** Returns the time to live in ms; 0 when the word is not a number within the bounds. */
-function timeToLive(word: string, unit: number): number {
-  const number = parseInteger(word);
+function timeToLive(arg: string, unit: number): number {
+  const number = parseInteger(arg);
   return number === undefined || number < 1n || number > BigInt(MAX_TTL_MS / unit) ? 0 : Number(number) * unit;
 }
 
 /** The syntax error in the arguments of INCR key [by] [PX ms]. */
-export function incrFault(words: readonly string[]): Fault | undefined {
-  const hasBy = words.length === 3 || words.length === 5;
-  if (hasBy && parseInteger(words[2]!) === undefined) return { message: 'byNotInteger', word: words[2]! };
-  if (words.length < 4) return undefined;
-  const word = words.at(-2)!;
-  return { message: /^px$/i.test(word) ? 'kernelOnly' : 'incrOption', word };
+export function incrFault(args: readonly string[]): Fault | undefined {
+  const hasBy = args.length === 3 || args.length === 5;
+  if (hasBy && parseInteger(args[2]!) === undefined) return { message: 'byNotInteger', arg: args[2]! };
+  if (args.length < 4) return undefined;
+  const arg = args.at(-2)!;
+  return { message: /^px$/i.test(arg) ? 'kernelOnly' : 'incrOption', arg };
 }
 
 const MAX_KEYS_LIMIT = 1_000_000n;
 
 /** The syntax error in the arguments of KEYS [prefix] [AFTER key] [LIMIT n]. A prefix makes their number odd. */
-export function keysFault(words: readonly string[]): Fault | undefined {
-  const first = words.length % 2 === 0 ? 2 : 1;
-  for (let at = first; at < words.length; at += 2) {
-    const [option, number] = [words[at]!, words[at + 1]!];
-    if (/^after$/i.test(option)) return { message: 'kernelOnly', word: option };
+export function keysFault(args: readonly string[]): Fault | undefined {
+  const first = args.length % 2 === 0 ? 2 : 1;
+  for (let at = first; at < args.length; at += 2) {
+    const [option, number] = [args[at]!, args[at + 1]!];
+    if (/^after$/i.test(option)) return { message: 'kernelOnly', arg: option };
     // The first word that is no option is the prefix.
-    if (at > first || !/^limit$/i.test(option)) return { message: 'keysLimit', word: at === 1 ? number : option };
+    if (at > first || !/^limit$/i.test(option)) return { message: 'keysLimit', arg: at === 1 ? number : option };
     const limit = parseInteger(number);
-    if (!limit || limit < 1n || limit > MAX_KEYS_LIMIT) return { message: 'keysLimit', word: number };
+    if (!limit || limit < 1n || limit > MAX_KEYS_LIMIT) return { message: 'keysLimit', arg: number };
   }
   return undefined;
 }
 
-export function countFault(words: readonly string[]): Fault | undefined {
-  return words.length === 1 ? undefined : { message: 'kernelOnly', word: 'COUNT prefix' };
+export function countFault(args: readonly string[]): Fault | undefined {
+  return args.length === 1 ? undefined : { message: 'kernelOnly', arg: 'COUNT prefix' };
 }

@@ -95,9 +95,9 @@ export class TransactionRunner {
    * Carries out GET, TTL, PTTL, MGET, EXISTS, SET, PERSIST, DEL, INCR or CAS, and returns the reply. The arguments must
    * be valid.
    */
-  run(transaction: Transaction, command: Command, words: readonly string[]): string {
-    const checks = this.newChecks(transaction, dependsOn(command, words));
-    const plan = this.plan(transaction, command, words);
+  run(transaction: Transaction, command: Command, args: readonly string[]): string {
+    const checks = this.newChecks(transaction, dependsOn(command, args));
+    const plan = this.plan(transaction, command, args);
     let size = transaction.size;
     for (const key of checks.keys()) size += HEAD_BYTES + pad4(key.length);
     for (const [key, value] of plan.writes ?? []) {
@@ -146,9 +146,9 @@ export class TransactionRunner {
     return this.state(transaction, key)?.value;
   }
 
-  private plan(transaction: Transaction, command: Command, words: readonly string[]): Plan {
-    const key = words[1]!;
-    const keys = words.slice(1);
+  private plan(transaction: Transaction, command: Command, args: readonly string[]): Plan {
+    const key = args[1]!;
+    const keys = args.slice(1);
     switch (command.name) {
       case 'GET':
         return { line: valueLine(this.seen(transaction, key), this.texts) };
@@ -157,7 +157,7 @@ export class TransactionRunner {
       case 'EXISTS':
         return { line: `(integer) ${keys.filter((k) => this.view(transaction, k) !== undefined).length}` };
       case 'SET':
-        return this.planSet(transaction, key, words[2]!, setOptions(words));
+        return this.planSet(transaction, key, args[2]!, setOptions(args));
       case 'TTL':
       case 'PTTL':
         return { line: this.planTtl(transaction, key, command.name === 'PTTL') };
@@ -166,9 +166,9 @@ export class TransactionRunner {
       case 'DEL':
         return this.planDel(transaction, keys);
       case 'INCR':
-        return this.planIncr(transaction, key, words[2]);
+        return this.planIncr(transaction, key, args[2]);
       case 'CAS':
-        return this.planCas(transaction, key, words[2]!, words[3]!);
+        return this.planCas(transaction, key, args[2]!, args[3]!);
       default:
         throw new Error(`transaction: ${command.name} is not a command that a transaction runs`);
     }
@@ -228,10 +228,10 @@ export class TransactionRunner {
 }
 
 /** Returns the keys whose state determines the command's reply or effect. */
-function dependsOn(command: Command, words: readonly string[]): readonly string[] {
-  if (command.name === 'SET') return setOptions(words).condition === 0 ? [] : [words[1]!];
-  if (command.name === 'CAS' || command.name === 'INCR') return [words[1]!];
-  return words.slice(1);
+function dependsOn(command: Command, args: readonly string[]): readonly string[] {
+  if (command.name === 'SET') return setOptions(args).condition === 0 ? [] : [args[1]!];
+  if (command.name === 'CAS' || command.name === 'INCR') return [args[1]!];
+  return args.slice(1);
 }
 
 function writeSize(key: string, write: Write): number {

@@ -1,16 +1,16 @@
 /**
  * The words of a request as the kernel hands them over (assembly/front/output.ts): for each a u32 length, its bytes,
  * and padding to a multiple of 4. A request may have four million, whose strings would take the node's thread a second.
- * So one with more than `maxWords`, or with very many bytes, stays packed, and is read in slices or on another thread.
+ * So one with more than `maxArgs`, or with very many bytes, stays packed, and is read in slices or on another thread.
  */
 
 import { pad4 } from '../format/format.js';
 import { isLarge, largeBuffer, mapped } from '../format/large-buffer.js';
 
 /** The steps of a round pay for 2^17 arguments of a script. Such a script is short, and must not wait for a thread. */
-export const maxWords = 132_000;
+export const maxArgs = 132_000;
 /** A few milliseconds. */
-const wordsInRow = 16_384;
+const argsInRow = 16_384;
 /** Blocks for short words grow with their request. */
 const firstBlockBytes = 4 * 1024;
 const fullBlockBytes = 256 * 1024;
@@ -23,7 +23,7 @@ export interface Packed {
 }
 
 /** Latin-1 words, one after the other. */
-export interface WordStream {
+export interface ArgStream {
   readonly isDone: boolean;
   /** The next words: fewer than `count` only at the end. Of each only `maxBytes` are needed. */
   take(count: number, maxBytes?: number): readonly string[];
@@ -31,7 +31,7 @@ export interface WordStream {
   skip(count: number): number;
 }
 
-export class PackedWords implements WordStream {
+export class PackedArgs implements ArgStream {
   readonly #blocks: readonly Uint8Array[];
   #nextBlock = 0;
   #bytes = noBytes;
@@ -48,12 +48,12 @@ export class PackedWords implements WordStream {
   }
 
   take(count: number, maxBytes = Number.POSITIVE_INFINITY): string[] {
-    const words: string[] = [];
-    while (words.length < count && !this.isDone) {
+    const args: string[] = [];
+    while (args.length < count && !this.isDone) {
       const length = Math.min(this.#pass(), maxBytes);
-      words.push(this.#bytes.toString('latin1', this.#start, this.#start + length));
+      args.push(this.#bytes.toString('latin1', this.#start, this.#start + length));
     }
-    return words;
+    return args;
   }
 
   skip(count: number): number {
@@ -95,7 +95,7 @@ function sharedBlock(bytes: number): Buffer {
 }
 
 /** Packs words as they arrive. The blocks are shared memory, so a thread reads them without a copy. */
-export class WordBlocks {
+export class ArgBlocks {
   count = 0;
   bytes = 0;
   readonly #blocks: Uint8Array[] = [];
@@ -126,9 +126,9 @@ export class WordBlocks {
     else for (let at = start; at < end; at++) this.#block[this.#at++] = bytes[at]!;
   }
 
-  add(word: string): void {
-    this.begin(word.length);
-    this.#block.write(word, this.#at, 'latin1');
+  add(arg: string): void {
+    this.begin(arg.length);
+    this.#block.write(arg, this.#at, 'latin1');
   }
 
   /** Adds a word that is a u32. */
@@ -144,7 +144,7 @@ export class WordBlocks {
   }
 
   /** Adds the words of `other` without a copy. */
-  adopt(other: WordBlocks): void {
+  adopt(other: ArgBlocks): void {
     this.#close();
     for (const block of other.packed.blocks) this.#blocks.push(block);
     this.count += other.count;
@@ -170,35 +170,35 @@ export class WordBlocks {
   }
 }
 
-export class ListedWords implements WordStream {
-  readonly #words: readonly string[];
+export class ListedArgs implements ArgStream {
+  readonly #args: readonly string[];
   #at = 0;
 
-  constructor(words: readonly string[]) {
-    this.#words = words;
+  constructor(args: readonly string[]) {
+    this.#args = args;
   }
 
   get isDone(): boolean {
-    return this.#at === this.#words.length;
+    return this.#at === this.#args.length;
   }
 
   take(count: number): readonly string[] {
-    return this.#words.slice(this.#at, this.#at + this.skip(count));
+    return this.#args.slice(this.#at, this.#at + this.skip(count));
   }
 
   skip(count: number): number {
-    const passed = Math.min(count, this.#words.length - this.#at);
+    const passed = Math.min(count, this.#args.length - this.#at);
     this.#at += passed;
     return passed;
   }
 }
 
 /** The next `count` words, or all. `pause` lets other work run between slices. */
-export async function takeInSlices(stream: WordStream, pause: () => Promise<void>, count = Infinity) {
-  const words: string[] = [];
+export async function takeInSlices(stream: ArgStream, pause: () => Promise<void>, count = Infinity) {
+  const args: string[] = [];
   for (;;) {
-    for (const word of stream.take(Math.min(wordsInRow, count - words.length))) words.push(word);
-    if (stream.isDone || words.length === count) return words;
+    for (const arg of stream.take(Math.min(argsInRow, count - args.length))) args.push(arg);
+    if (stream.isDone || args.length === count) return args;
     await pause();
   }
 }

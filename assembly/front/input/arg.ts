@@ -1,0 +1,7 @@
+/** A word of a command (arg-list.ts). Its bytes are in the input, or in the buffer for texts. */
+
+@unmanaged
+export class Arg {
+  start: usize;
+  length: u32;
+}
