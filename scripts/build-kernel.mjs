@@ -87,8 +87,8 @@ function placeClasses(source, path) {
 }
 
 /** Reads a file for asc, which tries several paths for an import and expects null for those that do not exist. */
-function readFile(name, folder) {
-  const path = resolvePath(folder, name);
+function readFile(name, directory) {
+  const path = resolvePath(directory, name);
   return existsSync(path) ? placeClasses(spellWords(readFileSync(path, 'utf8'), path), path) : null;
 }
 

@@ -53,9 +53,9 @@ function run(what, script, ...args) {
 }
 
 /** tsc leaves the outputs of deleted sources in place, where an import would still find them. */
-function removeOrphans(folder, builds) {
+function removeOrphans(directory, builds) {
   const alive = new Set(builds.flatMap((build) => outputsOf(root, build)));
-  for (const path of filesUnder(root, folder)) if (!alive.has(path)) rmSync(join(root, path));
+  for (const path of filesUnder(root, directory)) if (!alive.has(path)) rmSync(join(root, path));
 }
 
 /**
@@ -89,7 +89,7 @@ async function compileProgram() {
 /**
  * Compiles the library a second time, into dist/cjs/, for a `require` that cannot load ES modules: that of Jest, and of
  * Node.js before 20.19. `import.meta.url` becomes the URL of the ES module, so both find the same kernel and threads.
- * The program's declarations are copied there, because their folder tells TypeScript that they describe CommonJS.
+ * The program's declarations are copied there, because their directory tells TypeScript that they describe CommonJS.
  */
 async function compileCommonJs() {
   const format = ['--module', 'commonjs', '--moduleResolution', 'bundler', '--verbatimModuleSyntax', 'false'];

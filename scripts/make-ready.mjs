@@ -7,7 +7,7 @@
  * Contents decide what is outdated, never the times of files, because a check-out, a copy or another clock changes
  * those:
  * - Dependencies: node_modules has every package of package-lock.json in the same version (npm keeps a list of what it
- *   installed there), and its folder exists.
+ *   installed there), and its directory exists.
  * - Build: the hashes of all sources and all outputs are those that the last successful build noted.
  *
  * A lock file lets one process work at a time. A process that has waited for it checks again, and then finds nothing to
@@ -23,11 +23,12 @@ import { allBuilds, isBuilt, packageBuilds, runtimeBuilds } from './stamp.mjs';
 const root = fileURLToPath(new URL('..', import.meta.url));
 
 /**
- * npm has just installed this folder, and runs this script as the last step. So it left out on purpose what is missing.
+ * npm has just installed this directory, and runs this script as the last step. So it left out on purpose what is
+ * missing.
  */
 function wasJustInstalled() {
-  const { npm_lifecycle_event: event, npm_config_local_prefix: folder } = process.env;
-  return event === 'prepare' && folder !== undefined && resolve(folder) === resolve(root);
+  const { npm_lifecycle_event: event, npm_config_local_prefix: directory } = process.env;
+  return event === 'prepare' && directory !== undefined && resolve(directory) === resolve(root);
 }
 
 /** npm hides the output of a dependency's scripts, so its user would see only a spinner. */

@@ -97,7 +97,7 @@ it('export writes what import has read', async () => {
 });
 
 it('an embedded node starts on a restored backup, and its reader finds the data', async () => {
-  const [file, dataDir] = [join(cluster.folder, 'backup'), join(cluster.folder, 'restored')];
+  const [file, dataDir] = [join(cluster.directory, 'backup'), join(cluster.directory, 'restored')];
   await database().set('saved', 'yes');
   await distributed(['backup', 'save', file, '--at', cluster.node(2).address]);
   await distributed(['backup', 'restore', file, '--data-dir', dataDir]);

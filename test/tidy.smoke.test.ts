@@ -1,5 +1,5 @@
 /**
- * The rules for sources that matter, as tests: which folder may import which, what the deterministic parts may not
+ * The rules for sources that matter, as tests: which directory may import which, what the deterministic parts may not
  * touch, where kernel memory is seen, what assembly/ may not hold, and what every file owes its reader. Most of them
  * read syntax trees, so that a word in a comment or a string breaks no rule.
  */
@@ -14,7 +14,7 @@ const sources = filesUnder('src', '.ts', '.tsx');
 const tools = filesUnder('tools', '.ts');
 const imports = sources.flatMap(importsOf);
 
-/** What each folder of src may use: itself, `assert`, and these. */
+/** What each directory of src may use: itself, `assert`, and these. */
 const layers: Readonly<Record<string, readonly string[]>> = {
   assert: [],
   env: ['format'],
@@ -78,7 +78,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     'env',
   ],
 };
-/** These folders may also use each other's types. */
+/** These directories may also use each other's types. */
 const seams: Readonly<Record<string, readonly string[]>> = {
   log: ['raft', 'store'],
   store: ['log', 'raft'],
@@ -133,7 +133,7 @@ describe('imports', () => {
     expect([...new Set(values.map(({ path }) => path))]).toEqual(['src/server/main.ts', 'src/server/node.ts']);
   });
 
-  it('have a layer for every folder', () => {
+  it('have a layer for every directory', () => {
     expect([...new Set(sources.map(folderOf))].sort()).toEqual(Object.keys(layers).sort());
   });
 
@@ -146,8 +146,8 @@ describe('imports', () => {
   });
 });
 
-describe('a folder', () => {
-  /** The main file, where it has another name than the folder. */
+describe('a directory', () => {
+  /** The main file, where it has another name than the directory. */
   const mains: Readonly<Record<string, string>> = {
     lua: 'compiler',
     server: 'node',
@@ -192,7 +192,7 @@ describe('the checkers of the simulation', () => {
 });
 
 describe('the deterministic parts', () => {
-  /** The folders that reach the real world. Every other one is deterministic, and so is a new one. */
+  /** The directories that reach the real world. Every other one is deterministic, and so is a new one. */
   const exempt = [
     'archive',
     'bench',
@@ -212,7 +212,7 @@ describe('the deterministic parts', () => {
   ];
   const files = sources.filter((path) => !exempt.includes(folderOf(path)));
 
-  it('are all folders but some that exist', () => {
+  it('are all directories but some that exist', () => {
     expect(exempt.filter((folder) => !(folder in layers))).toEqual([]);
   });
 

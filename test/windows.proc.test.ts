@@ -5,7 +5,7 @@ import { join, win32 } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { Supervisor } from '../src/cli/serve/supervisor.js';
-import { freePort, runProgram, temporaryFolder } from './support/cluster.js';
+import { freePort, runProgram, temporaryDirectory } from './support/cluster.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const script = (name: string) => import(join(root, 'scripts', name));
@@ -34,7 +34,7 @@ it('the build recognizes its outputs among the files of dist/', async () => {
 
 it('scripts start npm without npm.cmd, which needs a shell', async () => {
   const { npmCommand } = await script('packages.mjs');
-  const folder = join(temporaryFolder(), 'Program Files');
+  const folder = join(temporaryDirectory(), 'Program Files');
   const cli = join(folder, 'node_modules/npm/bin/npm-cli.js');
   fs.mkdirSync(join(cli, '..'), { recursive: true });
   fs.writeFileSync(cli, '');
@@ -44,7 +44,7 @@ it('scripts start npm without npm.cmd, which needs a shell', async () => {
 });
 
 it('a checkout with core.autocrlf changes no byte', () => {
-  const cwd = temporaryFolder();
+  const cwd = temporaryDirectory();
   const git = (...args: string[]) => execFileSync('git', ['-c', 'core.autocrlf=true', ...args], { cwd, stdio: 'pipe' });
   const files = Object.entries({ 'start.sh': '#!/bin/sh\nexit\n', 'format.backup': '+OK\r\n' });
   fs.copyFileSync(join(root, '.gitattributes'), join(cwd, '.gitattributes'));
@@ -65,7 +65,7 @@ it('lock refuses before it connects', async () => {
 it('the supervisor refuses to freeze a node, which keeps running', async () => {
   const silent = { logLevel: 'error', ready() {}, log() {}, unavailable() {} } as const;
   const program = join(root, 'dist/cli/main.js');
-  const supervisor = new Supervisor({ ...silent, program, ports: [await freePort()], dataDir: temporaryFolder() });
+  const supervisor = new Supervisor({ ...silent, program, ports: [await freePort()], dataDir: temporaryDirectory() });
   onTestFinished(() => supervisor.stop());
   await supervisor.start();
   runOn('win32');

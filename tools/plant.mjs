@@ -32,7 +32,7 @@ export function build(copy, name) {
   if (status !== 0) throw new Error(`the build '${name}' failed:\n${stderr}`);
 }
 
-/** Undoes `build` in one folder of outputs. A copy takes a fraction of the time of a second build. */
+/** Undoes `build` in one directory of outputs. A copy takes a fraction of the time of a second build. */
 export function restoreOutputs(copy, folder) {
   cpSync(join(root, folder), join(copy, folder), { recursive: true });
 }

@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 /**
- * `node tools/screenshot.mjs`, in a built clone, makes docs/ui.png: it starts a cluster in a temporary folder, and in
- * Chromium starts the demo load and kills the leader. CHROMIUM names the browser if it is not Debian's. The page uses
- * the fonts Inter and JetBrains Mono where they are installed.
+ * `node tools/screenshot.mjs`, in a built clone, makes docs/ui.png: it starts a cluster in a temporary directory, and
+ * in Chromium starts the demo load and kills the leader. CHROMIUM names the browser if it is not Debian's. The page
+ * uses the fonts Inter and JetBrains Mono where they are installed.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

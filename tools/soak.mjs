@@ -12,7 +12,7 @@
  * malformed lines and frames, 5 million operations on both stores, and as many on the index of keys. Threads read the
  * kernel's memory for three minutes on each of its builds.
  *
- * Endurance: there is no election under full load, folders and memory stay small, and writes resume after the death
+ * Endurance: there is no election under full load, directories and memory stay small, and writes resume after the death
  * of a leader.
  *
  * A pass runs three files of test/cluster: durability (no acknowledged write is lost while nodes are killed), bank

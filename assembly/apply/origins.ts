@@ -3,7 +3,7 @@
  * functions take the address of an origin with a sequence behind it, as the payload of a data entry and a round's batch
  * have it.
  *
- *      0  16 B  folder identity        16  u32  start counter        20  u32  nonce        24  u64  sequence
+ *      0  16 B  directory identity        16  u32  start counter        20  u32  nonce        24  u64  sequence
  *
  *     state, at ORIGINS_STATE
  *      0  24 B  this node's own origin        24  the key of an origin's record: 'o', identity
@@ -62,13 +62,15 @@ function keyOf(origin: u32): u32 {
   return KEY;
 }
 
-/** The address of the value in the record of an origin's folder; 0: there is none. */
+/** The address of the value in the record of an origin's directory; 0: there is none. */
 export function stateOfOrigin(origin: u32): u32 {
   const record = findCurrent(keyOf(origin), KEY_BYTES, 1);
   return !record ? 0 : record.value;
 }
 
-/** Whether a sequence is the next of its origin, if the record of the folder has the value at `last`, or none (0). */
+/**
+ * Whether a sequence is the next of its origin, if the record of the directory has the value at `last`, or none (0).
+ */
 export function follows(last: u32, origin: u32): bool {
   const sequence = sequenceOf(origin);
   if (last == 0) return sequence == 1;

@@ -74,19 +74,19 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Servic
   const peers = (peerPorts ?? own).map((port, i) => `${i + 1}=127.0.0.1:${port}`).join(',');
   let access: Partial<Address> = {};
   let leader = 1;
-  const service = await serve(own, async (folder) => {
-    if (tls) access = makeCertificates(folder, own.length);
+  const service = await serve(own, async (directory) => {
+    if (tls) access = makeCertificates(directory, own.length);
     const nodes = await Promise.all(
       own.map((port, i) => {
-        const place = ['--id', `${i + 1}`, '--port', `${port}`, '--data-dir', join(folder, `node-${i + 1}`)];
-        const files = tls ? tlsFlags(folder, `node-${i + 1}`) : [];
+        const place = ['--id', `${i + 1}`, '--port', `${port}`, '--data-dir', join(directory, `node-${i + 1}`)];
+        const files = tls ? tlsFlags(directory, `node-${i + 1}`) : [];
         const relayed = peerPorts ? ['--advertise', `127.0.0.1:${peerPorts[i]}`] : [];
         const args = [main, ...place, ...relayed, '--peers', peers, ...files];
-        return start(process.execPath, args, folder, `node ${i + 1} ready`);
+        return start(process.execPath, args, directory, `node ${i + 1} ready`);
       }),
     );
     leader = await leaderOf(own.map((port) => ({ host: '127.0.0.1', port, ...access })));
-    if (user) access = { ...access, ...addUser(folder, own[0]!) };
+    if (user) access = { ...access, ...addUser(directory, own[0]!) };
     return nodes;
   });
   const targets = service.targets.map((target) => ({ ...target, ...access }));
@@ -97,10 +97,10 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Servic
 export async function startBare(ports: readonly number[], { tls = false } = {}): Promise<Service> {
   const server = fileURLToPath(new URL('./bare-server.js', import.meta.url));
   let access: Partial<Address> = {};
-  const service = await serve(ports, async (folder) => {
-    if (tls) access = makeCertificates(folder, 1);
+  const service = await serve(ports, async (directory) => {
+    if (tls) access = makeCertificates(directory, 1);
     const files = tls ? ['certs/node-1.pem', 'certs/node-1.key'] : [];
-    return [await Program.start(process.execPath, [server, `${ports[0]}`, ...files], folder, 'ready')];
+    return [await Program.start(process.execPath, [server, `${ports[0]}`, ...files], directory, 'ready')];
   });
   return { ...service, targets: service.targets.map((target) => ({ ...target, ...access })) };
 }
@@ -116,22 +116,22 @@ function run(args: readonly string[], input = '', env: Readonly<Record<string, s
 }
 
 /** Returns what a client needs to trust them. */
-function makeCertificates(folder: string, nodes: number): Partial<Address> {
-  const dir = ['--dir', join(folder, 'certs')];
+function makeCertificates(directory: string, nodes: number): Partial<Address> {
+  const dir = ['--dir', join(directory, 'certs')];
   run(['cert', 'ca', ...dir]);
   for (let id = 1; id <= nodes; id++) run(['cert', 'node', `${id}`, '127.0.0.1', ...dir]);
-  return { tls: { ca: readFileSync(join(folder, 'certs', 'ca.pem'), 'utf8') } };
+  return { tls: { ca: readFileSync(join(directory, 'certs', 'ca.pem'), 'utf8') } };
 }
 
-function tlsFlags(folder: string, name: string): string[] {
-  const [cert, key, ca] = [`${name}.pem`, `${name}.key`, 'ca.pem'].map((file) => join(folder, 'certs', file));
+function tlsFlags(directory: string, name: string): string[] {
+  const [cert, key, ca] = [`${name}.pem`, `${name}.key`, 'ca.pem'].map((file) => join(directory, 'certs', file));
   return ['--tls-cert', cert!, '--tls-key', key!, '--tls-ca', ca!];
 }
 
 /** Adds a user as the administrator of this machine. Returns its log-in. */
-function addUser(folder: string, port: number): Partial<Address> {
+function addUser(directory: string, port: number): Partial<Address> {
   const login = { user: 'bench', password: randomBytes(16).toString('base64url') };
-  const dataDir = { DISTRIBUTED_DATA_DIR: join(folder, 'node-1') };
+  const dataDir = { DISTRIBUTED_DATA_DIR: join(directory, 'node-1') };
   const args = ['user', 'add', login.user, '--keys', 'bench:', '--at', `127.0.0.1:${port}`];
   run(args, `${login.password}\n`, dataDir);
   return login;

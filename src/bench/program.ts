@@ -17,11 +17,11 @@ export interface Service {
 
 /** What this process has to kill and to remove at its end. */
 const running = new Set<ChildProcess>();
-const folders = new Set<string>();
-const remove = (folder: string) => rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
+const directories = new Set<string>();
+const remove = (directory: string) => rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
 process.once('exit', () => {
   for (const child of running) child.kill('SIGKILL');
-  for (const folder of folders) remove(folder);
+  for (const directory of directories) remove(directory);
 });
 
 /** Variables that tell where the user's own cluster is, and how to get into it. */
@@ -38,11 +38,11 @@ export class Program {
   /** The end of the output of the program. */
   #output = '';
 
-  private constructor(command: string, args: readonly string[], folder: string) {
+  private constructor(command: string, args: readonly string[], directory: string) {
     this.#name = basename(command);
     // The channel ends programs of this project even if this process is killed.
     this.#child = spawn(command, args, {
-      cwd: folder,
+      cwd: directory,
       env: ownEnvironment(),
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
@@ -51,8 +51,8 @@ export class Program {
   }
 
   /** Starts the program and waits until it prints that it is ready. */
-  static async start(command: string, args: readonly string[], folder: string, ready: string): Promise<Program> {
-    const program = new Program(command, args, folder);
+  static async start(command: string, args: readonly string[], directory: string, ready: string): Promise<Program> {
+    const program = new Program(command, args, directory);
     try {
       await program.#prints(ready);
     } catch (error) {
@@ -95,32 +95,32 @@ export class Program {
   }
 }
 
-function newFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'distributed-bench-'));
-  folders.add(folder);
-  return folder;
+function newDirectory(): string {
+  const directory = mkdtempSync(join(tmpdir(), 'distributed-bench-'));
+  directories.add(directory);
+  return directory;
 }
 
-/** Gives `use` a new folder, which is removed afterwards. */
-export async function withFolder<T>(use: (folder: string) => Promise<T>): Promise<T> {
-  const folder = newFolder();
-  return use(folder).finally(() => remove(folder));
+/** Gives `use` a new directory, which is removed afterwards. */
+export async function withDirectory<T>(use: (directory: string) => Promise<T>): Promise<T> {
+  const directory = newDirectory();
+  return use(directory).finally(() => remove(directory));
 }
 
-/** Starts programs that listen on these ports. They get a new folder, which is removed after their end. */
+/** Starts programs that listen on these ports. They get a new directory, which is removed after their end. */
 export async function serve(
   ports: readonly number[],
-  start: (folder: string) => Promise<readonly Program[]>,
+  start: (directory: string) => Promise<readonly Program[]>,
 ): Promise<Service> {
-  const folder = newFolder();
-  const programs = await start(folder);
+  const directory = newDirectory();
+  const programs = await start(directory);
   return {
     targets: ports.map((port) => ({ host: '127.0.0.1', port })),
     pids: programs.map(({ pid }) => pid),
     stop: async () => {
       await Promise.all(programs.map((program) => program.stop()));
-      folders.delete(folder);
-      remove(folder);
+      directories.delete(directory);
+      remove(directory);
     },
   };
 }

@@ -1,7 +1,7 @@
 /**
- * `node dist/bench/store-builds.js FOLDER [KEYS]`: compares the kernel with that of another checkout, which is built,
- * on the rows of `distributed bench store`, by default with a million keys. Replies and state hashes must be the same.
- * Releases up to 0.6 report wall time, so compare with them only on an idle machine.
+ * `node dist/bench/store-builds.js Directory [KEYS]`: compares the kernel with that of another checkout, which is
+ * built, on the rows of `distributed bench store`, by default with a million keys. Replies and state hashes must be the
+ * same. Releases up to 0.6 report wall time, so compare with them only on an idle machine.
  *
  * The speed of a shared machine changes from second to second. So the two alternate in short rounds, and a row's ratio
  * is the median of the ratios within each round.
@@ -16,10 +16,10 @@ const ROUNDS = 21;
 const ROUND_SECONDS = 0.04;
 const WARM_UP_SECONDS = 0.3;
 
-const [folder, keys = '1000000'] = process.argv.slice(2);
-if (folder === undefined) throw new Error('name the folder of the other build');
+const [directory, keys = '1000000'] = process.argv.slice(2);
+if (directory === undefined) throw new Error('name the folder of the other build');
 if (!/^[1-9]\d*$/.test(keys)) throw new Error(`the number of keys must be a positive integer, not ${keys}`);
-const other = new Worker('wasm', resolve(folder, 'dist/bench/store-child.js'));
+const other = new Worker('wasm', resolve(directory, 'dist/bench/store-child.js'));
 const own = new Worker('wasm');
 
 async function askBoth<T>(request: Request): Promise<{ other: T; own: T }> {

@@ -3,7 +3,7 @@
  * of `up`, in this order.
  *
  * Invariant: a command that has found a cluster in an earlier release finds the same one. There, clients looked for no
- * folder, and `cli` and `status` read no DISTRIBUTED_AT. So these two ways yield to a node on the ports of `up`,
+ * directory, and `cli` and `status` read no DISTRIBUTED_AT. So these two ways yield to a node on the ports of `up`,
  * and a command that ignores the variable warns of that.
  */
 import type { Command } from 'commander';
@@ -12,7 +12,7 @@ import { DATABASE_COUNT } from '../protocol/databases.js';
 import { usualNodes } from '../terminal/call.js';
 import { CliError, tell } from '../terminal/report.js';
 import { option } from './flag.js';
-import { addLogin, chooseFolder, localNodes } from './login.js';
+import { addLogin, chooseDataDir, localNodes } from './login.js';
 import { addTls } from './tls.js';
 import * as values from './values.js';
 
@@ -32,7 +32,7 @@ type Role = 'client' | 'administrator';
 
 interface Target {
   readonly nodes: readonly Address[];
-  readonly usesFolder?: boolean;
+  readonly usesDataDir?: boolean;
 }
 
 export const dbFlag = (help = 'the database, 0 to 15 (default: 0)') =>
@@ -46,14 +46,14 @@ export function addAt(command: Command, role: Role, connects = () => true): Comm
   const at = option('--at <list>', atHelp, values.addressList);
   command.addOption(takesAddresses(command) ? at : at.env('DISTRIBUTED_AT'));
   // Not `flag`: DISTRIBUTED_DATA_DIR adds a place to the usual ones, and this flag replaces them.
-  addTls(command.addOption(option('--data-dir <folder>', dataDirHelp, values.folder)));
+  addTls(command.addOption(option('--data-dir <folder>', dataDirHelp, values.directory)));
   let target: Target;
   command.hook('preAction', async () => {
     if (!connects()) return;
     target = named(command, role) ?? (await found(role));
     command.setOptionValue('at', target.nodes);
   });
-  addLogin(command, () => role === 'administrator' || target.usesFolder === true, connects);
+  addLogin(command, () => role === 'administrator' || target.usesDataDir === true, connects);
   return command;
 }
 
@@ -63,10 +63,10 @@ function named(command: Command, role: Role): Target | undefined {
   const { at = [], dataDir } = command.opts<{ at?: readonly Address[]; dataDir?: string }>();
   const nodes = [...(takesAddresses(command) ? (command.processedArgs[0] as Address[]) : []), ...at];
   if (dataDir === undefined) return nodes.length > 0 ? { nodes } : undefined;
-  chooseFolder(dataDir);
+  chooseDataDir(dataDir);
   // `del --data-dir drill` must not reach the cluster that a variable names.
   const isOverridden = role === 'client' && command.getOptionValueSource('at') === 'env';
-  return { nodes: nodes.length === 0 || isOverridden ? localNodes() : nodes, usesFolder: true };
+  return { nodes: nodes.length === 0 || isOverridden ? localNodes() : nodes, usesDataDir: true };
 }
 
 async function found(role: Role): Promise<Target> {
@@ -84,12 +84,12 @@ async function found(role: Role): Promise<Target> {
   const usual = await (await import('./probe.js')).probe(usualNodes);
   if (!usual) {
     const nodes = fromVariable('DISTRIBUTED_AT', values.addressList);
-    return nodes ? { nodes } : { nodes: local, usesFolder: true };
+    return nodes ? { nodes } : { nodes: local, usesDataDir: true };
   }
   if (process.env.DISTRIBUTED_AT) warnOfIgnoredAt([usual.address], 'a node listens on a default port');
   else if (process.stderr.isTTY && !isIn(local, usual.address))
     tell(`using the node at ${formatAddress(usual.address)}; for another, pass --at or --data-dir`);
-  return { nodes: usualNodes, usesFolder: usual.refuses };
+  return { nodes: usualNodes, usesDataDir: usual.refuses };
 }
 
 /** Also warns a script, which may be about to change the wrong cluster. `used`: nodes of the cluster that it gets. */

@@ -45,7 +45,7 @@ const plainParsers = {
   addresses: values.joinList,
   prefixes: values.cacheList,
   peers: values.peers,
-  folder: values.folder,
+  directory: values.directory,
   file: values.file,
   masterName: values.masterName,
   choice: undefined,

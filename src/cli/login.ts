@@ -2,7 +2,7 @@
  * The user of a command that connects to nodes: that of `--user` or of the environment, whose password is asked for if
  * it is not there either. No flag takes a password, because other users of the machine see arguments; a URL may.
  *
- * Commands need none of that on the machine of a node, if they may read its data folder
+ * Commands need none of that on the machine of a node, if they may read its data directory
  * (src/server/users/local-admin.ts).
  */
 import { createHmac, randomBytes } from 'node:crypto';
@@ -19,7 +19,7 @@ import { decodeText, isMisdecoded, passwordIn, tokenIn } from '../format/secret-
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
 import { CliError, tell } from '../terminal/report.js';
 import { flag } from './flag.js';
-import { usualDataDir } from './serve/folders.js';
+import { usualDataDir } from './serve/data-directories.js';
 import type * as values from './values.js';
 
 /** Adds the flag `--user`. `isLocal`: whether the command may be the administrator of this machine. */
@@ -121,30 +121,30 @@ export function askSecrets(questions: readonly string[]): Promise<readonly strin
 
 // The administrator of this machine
 
-/** A folder of `up`, with one of each node. */
-let folderOfUp: string | undefined;
+/** A directory of `up`, with one of each node. */
+let upDataDir: string | undefined;
 
 /** Lets `up` be the administrator of its own nodes. */
 export function logInToOwn(dataDir: string): void {
-  folderOfUp = dataDir;
+  upDataDir = dataDir;
   useLogin(localLogin);
 }
 
-/** The folder of `--data-dir`. No other folder counts then, because its nodes may belong to another cluster. */
-let chosenFolder: string | undefined;
+/** The directory of `--data-dir`. No other directory counts then, because its nodes may belong to another cluster. */
+let chosenDataDir: string | undefined;
 
-export function chooseFolder(dataDir: string): void {
-  chosenFolder = dataDir;
+export function chooseDataDir(dataDir: string): void {
+  chosenDataDir = dataDir;
   if (localNodes().length > 0) return;
   throw new CliError(
     `no node runs on ${dataDir}, or this user may not read its file '${ADMIN_FILE}'; pass the --data-dir of a running node`,
   );
 }
 
-/** Folders of nodes, and those below the usual places for them. */
-function nodeFolders(): string[] {
-  const usual = [process.env.DISTRIBUTED_DATA_DIR, folderOfUp, usualDataDir, join(usualDataDir, 'up')];
-  return (chosenFolder ? [chosenFolder] : usual).flatMap((place) => (place ? [place, ...nodesBelow(place)] : []));
+/** Directories of nodes, and those below the usual places for them. */
+function nodeDirs(): string[] {
+  const usual = [process.env.DISTRIBUTED_DATA_DIR, upDataDir, usualDataDir, join(usualDataDir, 'up')];
+  return (chosenDataDir ? [chosenDataDir] : usual).flatMap((place) => (place ? [place, ...nodesBelow(place)] : []));
 }
 
 function nodesBelow(place: string): string[] {
@@ -155,8 +155,8 @@ function nodesBelow(place: string): string[] {
   }
 }
 
-function readAdmin(folder: string): (AdminFile & { readonly writtenMs: number })[] {
-  const path = join(folder, ADMIN_FILE);
+function readAdmin(dataDir: string): (AdminFile & { readonly writtenMs: number })[] {
+  const path = join(dataDir, ADMIN_FILE);
   try {
     return [{ ...(JSON.parse(readFileSync(path, 'utf8')) as AdminFile), writtenMs: statSync(path).mtimeMs }];
   } catch {
@@ -166,9 +166,9 @@ function readAdmin(folder: string): (AdminFile & { readonly writtenMs: number })
 
 const isHere = (host: string): boolean => isLoopback(host) || isWildcard(host);
 
-/** Addresses of the nodes whose data folder this process may read. */
+/** Addresses of the nodes whose data directory this process may read. */
 export function localNodes(): readonly Address[] {
-  return nodeFolders()
+  return nodeDirs()
     .flatMap(readAdmin)
     .map(({ address }) => {
       const { host, port } = parseAddress(address);
@@ -181,7 +181,7 @@ export function localNodes(): readonly Address[] {
  * very host comes first. A node that was killed leaves its file, so of several the latest counts.
  */
 function fileOf(host: string, port: number): AdminFile | undefined {
-  const files = nodeFolders()
+  const files = nodeDirs()
     .flatMap(readAdmin)
     .map((file) => ({ file, own: parseAddress(file.address) }))
     .filter(({ own }) => own.port === port && (own.host === host || (isHere(own.host) && isHere(host))));
@@ -189,7 +189,7 @@ function fileOf(host: string, port: number): AdminFile | undefined {
   return files.toSorted((a, b) => isExact(b) - isExact(a) || b.file.writtenMs - a.file.writtenMs)[0]?.file;
 }
 
-/** A node of this machine is known by the certificate that its folder names. */
+/** A node of this machine is known by the certificate that its directory names. */
 function localTls(host: string, port: number): TlsOptions | undefined {
   const fingerprint = fileOf(host, port)?.fingerprint;
   return fingerprint ? { fingerprint } : undefined;

@@ -61,10 +61,10 @@ export function inUnits(size: number): string {
 }
 
 /**
- * A folder. An empty name is an error, although it would mean the current folder: it usually comes from a shell
+ * A directory. An empty name is an error, although it would mean the current directory: it usually comes from a shell
  * variable that is not set.
  */
-export function folder(text: string): string {
+export function directory(text: string): string {
   if (text === '') throw new InvalidArgumentError('It should name a folder; the current one is a dot.');
   return text;
 }

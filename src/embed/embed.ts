@@ -1,10 +1,10 @@
 /**
  * A node inside a Node.js program: `import { startNode } from 'distributed'`.
  *
- * Concept: the node is the one that the command line starts, with the same options, data folder, port and cluster. It
- * runs on a thread of its own, so that a program that is busy deposes no leader. The program talks to it in two ways:
- * with a client, whose connection is a MessagePort instead of a socket, and with readers (src/reader/), which look up
- * committed data in the node's memory from any thread.
+ * Concept: the node is the one that the command line starts, with the same options, data directory, port and cluster.
+ * It runs on a thread of its own, so that a program that is busy deposes no leader. The program talks to it in two
+ * ways: with a client, whose connection is a MessagePort instead of a socket, and with readers (src/reader/), which
+ * look up committed data in the node's memory from any thread.
  *
  * Invariant: a thread that reads has a handle to itself. When the thread closes its reader or ends, the handle's memory
  * is used for the next one.
@@ -238,7 +238,7 @@ export class EmbeddedNode {
     }
   }
 
-  /** A client with all permissions, even if `default` has none: this process owns the data folder. */
+  /** A client with all permissions, even if `default` has none: this process owns the data directory. */
   async #administrator(): Promise<Client> {
     const client = this.client();
     const path = join(this.#dataDir, ADMIN_FILE);
@@ -250,7 +250,7 @@ export class EmbeddedNode {
     return client;
   }
 
-  /** Finishes what is under way, then stops the node and closes its connections. Its data stays in the folder. */
+  /** Finishes what is under way, then stops the node and closes its connections. Its data stays in the directory. */
   async stop(): Promise<void> {
     if (!this.#stopping) this.#tell({ type: 'stop' });
     this.#stopping = true;

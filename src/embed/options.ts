@@ -28,7 +28,7 @@ import type { PlainOptions, ThreadOptions } from './messages.js';
 type LaunchOptions = OptionValues<typeof launchOptionTable, { api: unknown }>;
 
 export interface EmbeddedOptions extends Partial<PlainOptions>, Partial<LaunchOptions> {
-  /** Folder for the node's data. */
+  /** Directory for the node's data. */
   readonly dataDir: string;
 }
 
@@ -80,7 +80,7 @@ const plainChecks = {
     "a list such as [{ id: 1, address: '10.0.0.1:8080' }], with an id and an address of its own for each",
     arePeers,
   ],
-  folder: ["the name of the folder for the node's data", isName],
+  directory: ["the name of the folder for the node's data", isName],
   file: ['the name of a file', isName],
   masterName: [masterNameForm, isMasterName],
   tls: [

@@ -204,7 +204,7 @@ export class DiskError extends Error {
   }
 }
 
-export interface FolderLock {
+export interface DataDirLock {
   release(): void;
   /** For the operator: which processes the lock does not exclude, and why. Undefined if it excludes every process. */
   readonly gap?: string;
@@ -215,9 +215,9 @@ export interface FolderLock {
  * `DiskFile.write`, `read`, `remove` and `lock` are synchronous. Every error is a `DiskError`.
  */
 export interface Disk {
-  /** Creates the folder and its parents durably: syncs the parent of each. */
+  /** Creates the directory and its parents durably: syncs the parent of each. */
   mkdir(path: string): void;
-  /** The names in the folder, sorted. */
+  /** The names in the directory, sorted. */
   list(path: string): string[];
   exists(path: string): boolean;
   open(path: string, options?: OpenOptions): DiskFile;
@@ -227,17 +227,17 @@ export interface Disk {
   unlink(path: string): void;
   /** Like `unlink`, but asynchronous, because the system needs time to free a large file. */
   remove(path: string, done: (error?: DiskError) => void): void;
-  /** Removes an empty folder. */
+  /** Removes an empty directory. */
   rmdir(path: string): void;
-  /** Free bytes for files in this folder; Infinity if the file system does not say. A write may still find less. */
+  /** Free bytes for files in this directory; Infinity if the file system does not say. A write may still find less. */
   free(path: string): number;
-  /** fsync of the folder: makes creations, renames and removals in it durable. */
+  /** fsync of the directory: makes creations, renames and removals in it durable. */
   syncDir(path: string): void;
   /**
-   * Locks the folder exclusively, until `release` or until the process ends in any way. Undefined: another process
+   * Locks the directory exclusively, until `release` or until the process ends in any way. Undefined: another process
    * holds the lock.
    */
-  lock(path: string): Promise<FolderLock | undefined>;
+  lock(path: string): Promise<DataDirLock | undefined>;
 }
 
 /** Functions for passwords and other secrets. */

@@ -6,7 +6,7 @@
  * If a process takes more memory than its control group allows, the system kills it, and again after each restart.
  * `/proc/self/cgroup` names the group of this process in each hierarchy. `/proc/self/mountinfo` says where the
  * hierarchy is mounted, and which group is its root: in a container, this is often the container's own group. The
- * limits of parent groups apply, too, so this file reads every folder from the group up to the mount:
+ * limits of parent groups apply, too, so this file reads every directory from the group up to the mount:
  *
  *     version 2   memory.max               a number, or `max`
  *     version 1   memory.limit_in_bytes    a number; close to 2^63 if there is no limit
@@ -124,7 +124,9 @@ function groupLimits({ read }: MemorySources): number[] {
     const mount = memoryMount(line);
     const group = mount && groupOf(groups, mount.hierarchy);
     if (!mount || group === undefined) return [];
-    return foldersOf(mount, group).map((folder) => Number(read(join(folder, limitFiles[mount.hierarchy])) ?? 'none'));
+    return directoriesOf(mount, group).map((directory) =>
+      Number(read(join(directory, limitFiles[mount.hierarchy])) ?? 'none'),
+    );
   });
 }
 
@@ -154,10 +156,10 @@ function groupOf(groups: string, hierarchy: Hierarchy): string | undefined {
   return pattern.exec(groups)?.[1];
 }
 
-/** The folders from the group up to the mount. If the group is outside the mounted part, only the mount. */
-function foldersOf({ root, path }: Mount, group: string): string[] {
+/** The directories from the group up to the mount. If the group is outside the mounted part, only the mount. */
+function directoriesOf({ root, path }: Mount, group: string): string[] {
   const inside = root === '/' ? group : group.startsWith(`${root}/`) ? group.slice(root.length) : '/';
-  const folders = [join(path, inside)];
-  while (folders.at(-1)!.length > path.length) folders.push(dirname(folders.at(-1)!));
-  return folders;
+  const directories = [join(path, inside)];
+  while (directories.at(-1)!.length > path.length) directories.push(dirname(directories.at(-1)!));
+  return directories;
 }

@@ -7,9 +7,9 @@
  *   an fdatasync follows the write. On macOS Node turns that into F_FULLFSYNC, which alone makes the drive write its
  *   cache.
  * - In any other file: when `syncSync` returns.
- * - Names (creation, rename, removal): when `syncDir` of their folder returns. Windows has no such call.
+ * - Names (creation, rename, removal): when `syncDir` of their directory returns. Windows has no such call.
  *
- * folder-lock.ts explains how a folder is locked.
+ * folder-lock.ts explains how a directory is locked.
  */
 import {
   close,
@@ -36,7 +36,7 @@ import {
 import { dirname, resolve } from 'node:path';
 import { attempt, diskError, diskFailure, errno } from './disk-errors.js';
 import { type Disk, DiskError, type DiskFile, type OpenOptions } from './env.js';
-import { lockFolder } from './locks/folder-lock.js';
+import { lockDataDir } from './locks/directory-lock.js';
 import { withRetries, withRetriesSync } from './sharing-violations.js';
 
 const LINUX = process.platform === 'linux';
@@ -196,14 +196,14 @@ function syncDir(path: string): void {
 }
 
 /**
- * The folder exists already, but its name may not be durable yet: the process that created the folder may have died
- * before it synced the parent.
+ * The directory exists already, but its name may not be durable yet: the process that created the directory may have
+ * died before it synced the parent.
  */
 function syncParent(path: string): void {
   try {
     syncDir(dirname(path));
   } catch (error) {
-    // A parent that this user may not read (EACCES) belongs to another user, who created the folder long ago.
+    // A parent that this user may not read (EACCES) belongs to another user, who created the directory long ago.
     const code = error instanceof DiskError ? errno(error.cause) : undefined;
     if (code !== 'EACCES' && code !== 'EPERM') throw error;
   }
@@ -276,6 +276,6 @@ export function realDisk(): Disk {
     rmdir: (path) => attempt('remove', path, () => withRetriesSync(() => rmdirSync(path))),
     free,
     syncDir,
-    lock: (path) => lockFolder(path),
+    lock: (path) => lockDataDir(path),
   };
 }

@@ -1,12 +1,12 @@
-/** Helpers for all files of the data folder: names, errors, and small files that are replaced atomically. */
+/** Helpers for all files of the data directory: names, errors, and small files that are replaced atomically. */
 import { type Disk, DiskError, type DiskFile } from '../env/env.js';
 import { type Crc32c, LogError } from './types.js';
 
-/** A data folder, with all that it takes to read and write its files. */
-export interface Folder {
+/** A data directory, with all that it takes to read and write its files. */
+export interface DataDir {
   readonly disk: Disk;
   readonly directory: string;
-  /** The identity of the folder, which its files name. */
+  /** The identity of the directory, which its files name. */
   readonly identity: Uint8Array;
   readonly crc32c: Crc32c;
 }
@@ -54,7 +54,7 @@ export function readWhole(disk: Disk, path: string): Uint8Array | undefined {
 }
 
 /**
- * Writes a small file atomically and durably: writes a temporary file, syncs it, renames it, and syncs the folder.
+ * Writes a small file atomically and durably: writes a temporary file, syncs it, renames it, and syncs the directory.
  * After a crash, either the old or the new file is there.
  */
 export function writeWhole(disk: Disk, directory: string, name: string, bytes: Uint8Array): void {

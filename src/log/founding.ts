@@ -1,6 +1,6 @@
 /**
- * The founding record says which cluster the folder belongs to. The file `founding` is written durably once and never
- * changes.
+ * The founding record says which cluster the directory belongs to. The file `founding` is written durably once and
+ * never changes.
  *
  * ```
  *  0  u32   magic 0x31464c44 ("DLF1")
@@ -8,14 +8,14 @@
  *  8  u32   format: 1
  * 12  u32   number of members
  * 16  16 B  cluster id
- * 32  16 B  identity of the folder that the file lies in
+ * 32  16 B  identity of the directory that the file lies in
  * 48  members
  * ```
  *
- * Each member is `u32 id, u32 length of the address, 16 B folder identity`, then the address in UTF-8.
+ * Each member is `u32 id, u32 length of the address, 16 B directory identity`, then the address in UTF-8.
  */
 import { equalBytes, getU32, putU32 } from './bytes.js';
-import { corrupt, type Folder, join, readWhole, writeWhole } from './files.js';
+import { corrupt, type DataDir, join, readWhole, writeWhole } from './files.js';
 import { IDENTITY_BYTES } from './meta.js';
 import type { Crc32c, Founding } from './types.js';
 
@@ -89,7 +89,7 @@ function readMembers(path: string, bytes: Uint8Array, count: number): Member[] {
 }
 
 /** Reads and checks the founding record. Returns undefined if there is none. Throws LogError `corrupt`. */
-export function readFounding({ disk, directory, identity, crc32c }: Folder): Founding | undefined {
+export function readFounding({ disk, directory, identity, crc32c }: DataDir): Founding | undefined {
   const path = join(directory, FOUNDING_FILE);
   const bytes = readWhole(disk, path);
   if (!bytes) return undefined;
@@ -105,6 +105,6 @@ export function readFounding({ disk, directory, identity, crc32c }: Folder): Fou
   };
 }
 
-export function writeFounding({ disk, directory, identity, crc32c }: Folder, founding: Founding): void {
+export function writeFounding({ disk, directory, identity, crc32c }: DataDir, founding: Founding): void {
   writeWhole(disk, directory, FOUNDING_FILE, encodeFounding(founding, identity, crc32c));
 }

@@ -3,8 +3,8 @@
  *
  * ## Concept
  *
- *     meta                                identity of the folder, and its node           meta.ts
- *     founding                            the cluster that the folder belongs to         founding.ts
+ *     meta                                identity of the directory, and its node           meta.ts
+ *     founding                            the cluster that the directory belongs to         founding.ts
  *     vote-1, vote-2                      term, vote and start counter, in two copies    vote.ts
  *     wal-<generation>-<n>.seg            segments of the write-ahead log                segment.ts, sector.ts
  *     snapshot-<generation>-<index>.snap  the state after an entry                       snapshots.ts, snapshot-file.ts
@@ -37,8 +37,8 @@
  * - *A failure is final.* After a failed write it is unknown what the disk holds, because the page cache may hold more.
  *   The log writes and acknowledges nothing any more, and recovery decides after a restart. Only a batch that finds the
  *   disk full is written again.
- * - *Corrupt data is never cut off.* If data that was once written is damaged, the folder does not open and stays
- *   unchanged. If the host can repair it from the other members, the log instead marks the folder, keeps the valid
+ * - *Corrupt data is never cut off.* If data that was once written is damaged, the directory does not open and stays
+ *   unchanged. If the host can repair it from the other members, the log instead marks the directory, keeps the valid
  *   part, and opens it as `damaged` (salvage.ts).
  *
  * ## Caveats
@@ -53,7 +53,7 @@
 import type { Disk } from '../env/env.js';
 import type { Entry } from '../raft/types.js';
 import { DiskLog, type Found, type OpenSettings, type Settings } from './disk-log.js';
-import { asLogError, corrupt, type Folder, isCorrupt, join, TEMPORARY, unlessCorrupt } from './files.js';
+import { asLogError, corrupt, type DataDir, isCorrupt, join, TEMPORARY, unlessCorrupt } from './files.js';
 import { readFounding } from './founding.js';
 import { createMeta, META_FILE, readMeta } from './meta.js';
 import { belongsToIdentity, quarantineAbandoned } from './recovery/abandon.js';
@@ -74,7 +74,7 @@ import {
 import { parseSnapshotName, SnapshotFile } from './snapshots/snapshot-file.js';
 import { type FoundSnapshots, readSnapshots } from './snapshots/snapshots.js';
 import { minFree, spaceOf } from './space/space.js';
-import { type FolderIdentity, LogError, type LogOptions, type Preload } from './types.js';
+import { type DataDirIdentity, LogError, type LogOptions, type Preload } from './types.js';
 import { readVotes, VoteFiles } from './vote.js';
 
 /** An open log. Only `openLog` makes one. */
@@ -105,8 +105,8 @@ function settings(options: LogOptions): Settings {
 }
 
 /**
- * Checks the free space for a new folder. An existing folder opens in any case; its log then reports how much space it
- * has.
+ * Checks the free space for a new directory. An existing directory opens in any case; its log then reports how much
+ * space it has.
  */
 function checkFree(disk: Disk, directory: string, segmentBytes: number): void {
   const [free, needed] = [disk.free(directory), minFree(segmentBytes)];
@@ -118,8 +118,8 @@ function checkFree(disk: Disk, directory: string, segmentBytes: number): void {
   );
 }
 
-/** Reads the identity of the folder. An empty folder gets one, durably, before any other file is created. */
-function identify(options: Settings): FolderIdentity {
+/** Reads the identity of the directory. An empty directory gets one, durably, before any other file is created. */
+function identify(options: Settings): DataDirIdentity {
   const { disk, directory, nodeId, crc32c, segmentBytes, onWarning } = options;
   finishReplacement(disk, directory);
   const quarantine = quarantineAbandoned(disk, directory);
@@ -128,8 +128,8 @@ function identify(options: Settings): FolderIdentity {
       event: 'folder.new-identity',
       path: quarantine,
     });
-  const folder = readMeta(disk, directory, crc32c);
-  if (!folder) {
+  const dataDir = readMeta(disk, directory, crc32c);
+  if (!dataDir) {
     if (disk.exists(stagingOf(directory)))
       throw new LogError(
         'corrupt',
@@ -140,22 +140,22 @@ function identify(options: Settings): FolderIdentity {
     checkFree(disk, directory, segmentBytes);
     return createMeta(options);
   }
-  if (folder.nodeId !== nodeId) {
+  if (dataDir.nodeId !== nodeId) {
     throw new LogError(
       'other-node',
-      `${directory} is the data folder of node ${folder.nodeId}; this is node ${nodeId}: pass --id ${folder.nodeId}, or another folder`,
+      `${directory} is the data folder of node ${dataDir.nodeId}; this is node ${nodeId}: pass --id ${dataDir.nodeId}, or another folder`,
     );
   }
-  return folder;
+  return dataDir;
 }
 
 /** Offers the host the newest snapshot. Returns its path if the host has read, and so verified, all of it. */
-async function offerSnapshot(folder: Folder, preload: Preload | undefined): Promise<string | undefined> {
-  const { disk, directory, identity } = folder;
-  const votes = preload && unlessCorrupt(() => readVotes(folder));
+async function offerSnapshot(dataDir: DataDir, preload: Preload | undefined): Promise<string | undefined> {
+  const { disk, directory, identity } = dataDir;
+  const votes = preload && unlessCorrupt(() => readVotes(dataDir));
   if (!votes) return undefined;
   const name = disk.list(directory).filter(parseSnapshotName).at(-1);
-  const file = name === undefined ? undefined : unlessCorrupt(() => SnapshotFile.open(folder, join(directory, name)));
+  const file = name === undefined ? undefined : unlessCorrupt(() => SnapshotFile.open(dataDir, join(directory, name)));
   try {
     await preload(file, { identity, starts: votes.newest.starts });
   } catch (error) {
@@ -167,7 +167,7 @@ async function offerSnapshot(folder: Folder, preload: Preload | undefined): Prom
   return file?.isVerified ? file.path : undefined;
 }
 
-function read(options: Folder, verified: string | undefined): Found {
+function read(options: DataDir, verified: string | undefined): Found {
   const { disk, directory } = options;
   const votes = readVotes(options);
   const founding = readFounding(options);
@@ -182,8 +182,8 @@ function read(options: Folder, verified: string | undefined): Found {
 }
 
 /**
- * Reads the folder. If it is corrupt and `repair` allows it, marks the folder as damaged, salvages the valid part, and
- * reads it again.
+ * Reads the directory. If it is corrupt and `repair` allows it, marks the directory as damaged, salvages the valid
+ * part, and reads it again.
  */
 async function readOrRepair(options: OpenSettings): Promise<Found> {
   const { disk, directory, onWarning } = options;
@@ -215,7 +215,7 @@ function mayRepair(options: OpenSettings): boolean {
 }
 
 /** Reads the segments. A corrupt snapshot does no harm if the log starts before it and ends after it. */
-function readLog(options: Folder, { newest, bad }: FoundSnapshots): Pick<Found, 'table' | 'scan'> {
+function readLog(options: DataDir, { newest, bad }: FoundSnapshots): Pick<Found, 'table' | 'scan'> {
   const generation = newest?.generation ?? FIRST_GENERATION;
   const lost = bad.find((each) => each.generation > generation);
   if (lost) throw lost.error;
@@ -283,9 +283,9 @@ async function firstSegment(options: OpenSettings): Promise<LogEnd> {
 }
 
 /**
- * Opens the data folder, or creates it, and recovers its content. Rejects with LogError `locked` (another process uses
- * the folder), `other-node`, `format`, `corrupt` (nothing was changed), `full` (too little space for a new folder) or
- * `disk`.
+ * Opens the data directory, or creates it, and recovers its content. Rejects with LogError `locked` (another process
+ * uses the directory), `other-node`, `format`, `corrupt` (nothing was changed), `full` (too little space for a new
+ * directory) or `disk`.
  */
 export async function openLog(options: LogOptions): Promise<Log> {
   const all = settings(options);
@@ -308,17 +308,17 @@ export async function openLog(options: LogOptions): Promise<Log> {
 export type ReadOnlyLog = Awaited<ReturnType<typeof inspectLog>>;
 
 /**
- * Reads a data folder as `openLog` would, but changes nothing. The caller holds the lock, and closes the result. Throws
- * LogError `corrupt` or `format`, or DiskError.
+ * Reads a data directory as `openLog` would, but changes nothing. The caller holds the lock, and closes the result.
+ * Throws LogError `corrupt` or `format`, or DiskError.
  */
 export async function inspectLog(options: Pick<LogOptions, 'disk' | 'directory' | 'crc32c' | 'preload' | 'onScan'>) {
   const { disk, directory, crc32c, preload } = options;
   const meta = readMeta(disk, directory, crc32c);
   if (!meta) throw corrupt(join(directory, META_FILE), 0, 'it is missing');
-  const folder = { ...options, identity: meta.identity };
-  const { founding, snapshots, table } = read(folder, await offerSnapshot(folder, preload));
+  const dataDir = { ...options, identity: meta.identity };
+  const { founding, snapshots, table } = read(dataDir, await offerSnapshot(dataDir, preload));
   const { newest } = snapshots;
-  const reader = new EntryReader(folder, newest?.generation ?? FIRST_GENERATION, table);
+  const reader = new EntryReader(dataDir, newest?.generation ?? FIRST_GENERATION, table);
   return {
     nodeId: meta.nodeId,
     founding,
@@ -326,7 +326,7 @@ export async function inspectLog(options: Pick<LogOptions, 'disk' | 'directory' 
     lastIndex: table.last,
     lastTerm: table.term(table.last),
     term: (index: number) => table.term(index),
-    openSnapshot: () => newest && SnapshotFile.open(folder, newest.path),
+    openSnapshot: () => newest && SnapshotFile.open(dataDir, newest.path),
     /** The entries that the log still holds, from `index` on. */
     *entriesFrom(index: number): Generator<Entry> {
       for (let next = Math.max(index, table.base + 1); next <= table.last; ) {

@@ -1,12 +1,12 @@
 /**
- * The identity of the data folder. The file `meta` is durable before any other file of the folder exists.
+ * The identity of the data directory. The file `meta` is durable before any other file of the directory exists.
  *
  * ```
  *  0  u32   magic 0x314d4c44 ("DLM1")
  *  4  u32   CRC32C of all bytes from 8 on
- *  8  u32   format of the folder: 1
+ *  8  u32   format of the directory: 1
  * 12  u32   node id
- * 16  16 B  folder identity
+ * 16  16 B  directory identity
  * 32  end
  * ```
  *
@@ -15,20 +15,20 @@
 import type { Disk } from '../env/env.js';
 import { getU32, putU32 } from './bytes.js';
 import { corrupt, join, readWhole, writeWhole } from './files.js';
-import { type Crc32c, type FolderIdentity, LogError, type LogOptions } from './types.js';
+import { type Crc32c, type DataDirIdentity, LogError, type LogOptions } from './types.js';
 
 export const META_FILE = 'meta';
 export const META_BYTES = 32;
 export const META_MAGIC = 0x314d4c44;
-/** The folder format that this program writes, and the only one that it reads. */
-const FOLDER_FORMAT = 1;
+/** The directory format that this program writes, and the only one that it reads. */
+const DATA_DIR_FORMAT = 1;
 export const IDENTITY_BYTES = 16;
 
 /** Offsets of the drawing above. */
 export const MetaOffset = { magic: 0, crc: 4, format: 8, nodeId: 12, identity: 16 } as const;
 
 /** Reads and checks `meta`. Returns undefined if there is none. Throws LogError `corrupt` or `format`. */
-export function readMeta(disk: Disk, directory: string, crc32c: Crc32c): FolderIdentity | undefined {
+export function readMeta(disk: Disk, directory: string, crc32c: Crc32c): DataDirIdentity | undefined {
   const path = join(directory, META_FILE);
   const bytes = readWhole(disk, path);
   if (!bytes) return undefined;
@@ -36,10 +36,10 @@ export function readMeta(disk: Disk, directory: string, crc32c: Crc32c): FolderI
   if (getU32(bytes, MetaOffset.magic) !== META_MAGIC) throw corrupt(path, 0, 'it does not begin with DLM1');
   if (crc32c(bytes.subarray(8)) >>> 0 !== getU32(bytes, MetaOffset.crc)) throw corrupt(path, 4, 'wrong CRC');
   const format = getU32(bytes, MetaOffset.format);
-  if (format !== FOLDER_FORMAT) {
+  if (format !== DATA_DIR_FORMAT) {
     throw new LogError(
       'format',
-      `${path}: the folder has format ${format}; this program supports only ${FOLDER_FORMAT}`,
+      `${path}: the folder has format ${format}; this program supports only ${DATA_DIR_FORMAT}`,
     );
   }
   if (bytes.length !== META_BYTES) throw corrupt(path, bytes.length, `it must have ${META_BYTES} bytes`);
@@ -50,15 +50,15 @@ export function readMeta(disk: Disk, directory: string, crc32c: Crc32c): FolderI
   };
 }
 
-/** Gives an empty folder its identity and makes it durable. */
-export function createMeta({ disk, directory, nodeId, random, crc32c }: LogOptions): FolderIdentity {
+/** Gives an empty directory its identity and makes it durable. */
+export function createMeta({ disk, directory, nodeId, random, crc32c }: LogOptions): DataDirIdentity {
   const identity = random.bytes(IDENTITY_BYTES);
   const bytes = new Uint8Array(META_BYTES);
   putU32(bytes, MetaOffset.magic, META_MAGIC);
-  putU32(bytes, MetaOffset.format, FOLDER_FORMAT);
+  putU32(bytes, MetaOffset.format, DATA_DIR_FORMAT);
   putU32(bytes, MetaOffset.nodeId, nodeId);
   bytes.set(identity, MetaOffset.identity);
   putU32(bytes, MetaOffset.crc, crc32c(bytes.subarray(8)));
   writeWhole(disk, directory, META_FILE, bytes);
-  return { format: FOLDER_FORMAT, nodeId, identity };
+  return { format: DATA_DIR_FORMAT, nodeId, identity };
 }

@@ -9,9 +9,9 @@ import type { LogEvent } from '../env/log-event.js';
  */
 export type Crc32c = (bytes: Uint8Array, seed?: number, from?: number, to?: number) => number;
 
-/** The identity of a data folder. It is created once, and is durable before the node greets another one. */
-export interface FolderIdentity {
-  /** Format of the folder. This program writes 1. */
+/** The identity of a data directory. It is created once, and is durable before the node greets another one. */
+export interface DataDirIdentity {
+  /** Format of the directory. This program writes 1. */
   readonly format: number;
   readonly nodeId: number;
   /** 16 random bytes. */
@@ -32,15 +32,15 @@ export interface Founding {
 export interface VoteState {
   readonly term: number;
   readonly vote: number;
-  /** How often a node was started on this folder. Every start increases it, durably. */
+  /** How often a node was started on this directory. Every start increases it, durably. */
   readonly starts: number;
 }
 
 /**
  * - `corrupt`: data on disk is damaged, and the node must not serve.
- * - `locked`, `other-node`, `format`: this process must not use the folder.
+ * - `locked`, `other-node`, `format`: this process must not use the directory.
  * - `disk`: a write or fsync failed, which is fatal.
- * - `full`: there is no space for a new folder, or for a snapshot. The snapshot may be tried again.
+ * - `full`: there is no space for a new directory, or for a snapshot. The snapshot may be tried again.
  * - `superseded`: there is already a newer snapshot, or the log was replaced. Only snapshots fail with this.
  */
 type LogErrorCode = 'corrupt' | 'locked' | 'other-node' | 'format' | 'disk' | 'full' | 'superseded';
@@ -143,7 +143,7 @@ export interface SnapshotReceiver {
  */
 export type Preload = (
   snapshot: SnapshotReader | undefined,
-  folder: Pick<FolderIdentity, 'identity'> & Pick<VoteState, 'starts'>,
+  dataDir: Pick<DataDirIdentity, 'identity'> & Pick<VoteState, 'starts'>,
 ) => Promise<void>;
 
 export interface LogOptions {
@@ -164,12 +164,12 @@ export interface LogOptions {
   /** Bytes of log before the newest snapshot that stay for slow followers. Default 16 MiB. */
   readonly tailBytes?: number;
   /**
-   * Whether to open a corrupt folder as `damaged`, with its valid part, for a host that restores the rest from the
-   * other members. A function receives the founding record, if that is valid. A folder with a corrupt `meta` never
+   * Whether to open a corrupt directory as `damaged`, with its valid part, for a host that restores the rest from the
+   * other members. A function receives the founding record, if that is valid. A directory with a corrupt `meta` never
    * opens. Default: false.
    */
   readonly repair?: boolean | ((founding: Founding | undefined) => boolean);
-  /** Called before recovery reads the snapshots and segments of a folder whose vote is valid. */
+  /** Called before recovery reads the snapshots and segments of a directory whose vote is valid. */
   readonly preload?: Preload;
   /** The type of the entries that `Log.recoveredConfigs` lists, so that the host need not read all entries again. */
   readonly configType?: number;

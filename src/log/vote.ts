@@ -8,7 +8,7 @@
  * 16  u64   term
  * 24  u32   vote
  * 28  u32   start counter
- * 32  16 B  folder identity
+ * 32  16 B  directory identity
  * 48  u32   flags: 1 a founding record exists
  * 52  u32   start nonce: random, drawn when the start counter increases
  * 56  zeros
@@ -19,19 +19,19 @@
  * are: corruption of either one loses nothing. Recovery uses the newest valid copy. It rewrites the other copy first,
  * so that the one it used stays valid until both are.
  *
- * ## Another process on the same folder
+ * ## Another process on the same directory
  *
- * The folder lock lets one process use the folder, unless it does not reach the other process, for example on a volume
- * that two machines share. Each start notes its counter and nonce here. So a process that finds another start than its
- * own in either copy knows that it is not alone, and stops. This also holds for two that start at the same moment and
- * count the same start.
+ * The directory lock lets one process use the directory, unless it does not reach the other process, for example on a
+ * volume that two machines share. Each start notes its counter and nonce here. So a process that finds another start
+ * than its own in either copy knows that it is not alone, and stops. This also holds for two that start at the same
+ * moment and count the same start.
  *
  * Term and vote are written synchronously. Elections are rare, two small writes take less than a millisecond, and no
  * message that depends on them can leave early.
  */
 import { type Disk, DiskError, type DiskFile, type Random } from '../env/env.js';
 import { equalBytes, getU32, getU64, putU32, putU64 } from './bytes.js';
-import { corrupt, type Folder, join, readWhole, writeWhole } from './files.js';
+import { corrupt, type DataDir, join, readWhole, writeWhole } from './files.js';
 import { IDENTITY_BYTES } from './meta.js';
 import { SECTOR } from './segments/sector.js';
 import { type Crc32c, LogError, type VoteState } from './types.js';
@@ -58,7 +58,7 @@ const FLAG_FOUNDED = 1;
 /** The content of a copy. */
 export interface VoteCopy extends VoteState {
   readonly generation: number;
-  /** The folder has a founding record. If its file is missing, it was lost. */
+  /** The directory has a founding record. If its file is missing, it was lost. */
   readonly founded: boolean;
   /** Distinguishes two processes that count the same start. */
   readonly nonce: number;
@@ -78,7 +78,7 @@ export function encodeVote(copy: VoteCopy, identity: Uint8Array, crc32c: Crc32c)
   return bytes;
 }
 
-/** Decodes one file. Returns undefined if it is not a valid copy that belongs to this folder. */
+/** Decodes one file. Returns undefined if it is not a valid copy that belongs to this directory. */
 export function decodeVote(bytes: Uint8Array, identity: Uint8Array, crc32c: Crc32c): VoteCopy | undefined {
   if (bytes.length !== VOTE_BYTES) return undefined;
   if (getU32(bytes, VoteOffset.magic) !== VOTE_MAGIC) return undefined;
@@ -108,7 +108,7 @@ export interface FoundVote {
  * Reads both copies and changes nothing. Returns undefined if neither file exists. Throws LogError `corrupt` if no copy
  * is valid.
  */
-export function readVotes({ disk, directory, identity, crc32c }: Folder): FoundVote | undefined {
+export function readVotes({ disk, directory, identity, crc32c }: DataDir): FoundVote | undefined {
   const found = VOTE_FILES.map((name) => readWhole(disk, join(directory, name)));
   if (found.every((bytes) => bytes === undefined)) return undefined;
   const copies = found.map((bytes) => bytes && decodeVote(bytes, identity, crc32c));
@@ -136,7 +136,7 @@ function takenOver(directory: string, own: number, other: number): LogError {
   );
 }
 
-interface VoteFilesOptions extends Folder {
+interface VoteFilesOptions extends DataDir {
   readonly random: Random;
 }
 
@@ -176,7 +176,7 @@ export class VoteFiles {
     return new VoteFiles(options, files, rewritten);
   }
 
-  /** Throws LogError `locked` if another process uses the folder. Ignores files that it cannot read. */
+  /** Throws LogError `locked` if another process uses the directory. Ignores files that it cannot read. */
   checkAlone(): void {
     for (const name of VOTE_FILES) {
       const error = this.#judge(this.#read(join(this.#options.directory, name)));

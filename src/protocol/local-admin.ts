@@ -1,5 +1,5 @@
 /**
- * How a command on the machine of a node proves that it may read the node's data folder
+ * How a command on the machine of a node proves that it may read the node's data directory
  * (src/server/users/local-admin.ts). It logs in as LOCAL_USER, and the proof stands in the place of the password.
  */
 export const ADMIN_FILE = 'administrator';

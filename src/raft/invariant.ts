@@ -10,7 +10,7 @@ class RaftInvariantError extends InvariantError {
 
 /**
  * The leader counts on entries that this node acknowledged, but its log does not have them. Its disk has lost them, or
- * the folder is an old copy.
+ * the directory is an old copy.
  */
 export class ForgottenError extends RaftInvariantError {}
 

@@ -12,7 +12,7 @@ import type { NodeOptions } from './options.js';
 import type { Replica } from './replica.js';
 import type { LoggedUsers } from './users/users.js';
 
-/** An opened data folder. */
+/** An opened data directory. */
 export interface BaseHost {
   readonly env: Env;
   readonly options: NodeOptions;
@@ -22,7 +22,7 @@ export interface BaseHost {
   readonly address: string;
 }
 
-/** The folder, and the parts that connect it with its cluster. */
+/** The directory, and the parts that connect it with its cluster. */
 export interface ReplicaHost extends BaseHost {
   /** The random part of this node's incarnation. */
   readonly nonce: number;

@@ -55,7 +55,7 @@ interface ValueTypes {
   addresses: readonly string[];
   prefixes: readonly string[];
   peers: readonly PeerAddress[];
-  folder: string;
+  directory: string;
   file: string;
   masterName: string;
   tls: EmbeddedTls;
@@ -177,16 +177,16 @@ export const nodeOptionTable = {
     help: 'host:port that peers and Redis clients are told, if not --host and --port',
     docs: 'the `host:port` that [others dial](../operating/operating.md#addresses), if not `--host` and `--port`',
   },
-  /** The folder for the node's data. */
+  /** The directory for the node's data. */
   dataDir: {
     flag: '--data-dir <folder>',
     group: 'basic',
-    type: 'folder',
+    type: 'directory',
     required: true,
     defaultText: 'data/node-<id>',
     help: 'where the state is kept',
   },
-  /** All members, including this node; undefined for a cluster of one, or to use the members in the data folder. */
+  /** All members, including this node; undefined for a cluster of one, or to use the members in the data directory. */
   peers: {
     flag: '--peers <list>',
     group: 'cluster',

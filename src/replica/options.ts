@@ -57,7 +57,7 @@ export const graceMs = 2_000;
 /**
  * What an error means to the program that started the node:
  *
- * - `no-place`: the cluster has no place for this node with this data folder. Another start ends in the same way.
+ * - `no-place`: the cluster has no place for this node with this data directory. Another start ends in the same way.
  * - `wrong-port`: the cluster knows the node at another port.
  * - `other`: anything else.
  */
@@ -84,15 +84,15 @@ export class WrongPortError extends NodeError {
   }
 }
 
-/** The node founded a cluster by mistake, and has given it up. The caller must start it again on the same folder. */
+/** The node founded a cluster by mistake, and has given it up. The caller must start it again on the same directory. */
 export class StrayError extends NodeError {}
 
 /** The node was removed from its cluster, and has therefore stopped. */
 export class RemovedError extends NodeError {}
 
 /**
- * The error of a node that is no longer a member: it was removed, or another folder has its id (`taken`). `more` names
- * the source.
+ * The error of a node that is no longer a member: it was removed, or another directory has its id (`taken`). `more`
+ * names the source.
  */
 export function outError({ id, dataDir }: Pick<NodeOptions, 'id' | 'dataDir'>, taken: boolean, more = ''): NodeError {
   if (!taken) return new RemovedError(`node ${id} stops: it was removed from the cluster${more}`, 'no-place');

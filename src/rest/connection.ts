@@ -122,7 +122,7 @@ export class HttpConnection extends Duplex {
     if (!this.#isSecuring && !this.#awaitsMemory) this.socket.resume();
   }
 
-  /** All strings of this folder are Latin-1. */
+  /** All strings of this directory are Latin-1. */
   override _write(chunk: string | Buffer, _encoding: string, done: () => void): void {
     if (typeof chunk !== 'string') this.socket.write(chunk);
     else if (chunk !== '') this.socket.writeLatin1(chunk);

@@ -1,5 +1,6 @@
 /**
- * Commands over HTTP (`--rest-port`), in the form of Upstash's REST API. Only a node with that port loads this folder.
+ * Commands over HTTP (`--rest-port`), in the form of Upstash's REST API. Only a node with that port loads this
+ * directory.
  *
  * Concept: the listener is a client of its own node. Each HTTP connection has one link in the process, which bears the
  * client's address and is logged in with its token. So permissions, backpressure, metrics, MONITOR and the slow log

@@ -1,8 +1,8 @@
 /**
- * Starts and stops a node: opens the port and the data folder, fills the store from the disk, and connects the node
+ * Starts and stops a node: opens the port and the data directory, fills the store from the disk, and connects the node
  * with its links and its cluster.
  *
- *     folder.ts                      opens the data folder, and compares it with the flags
+ *     folder.ts                      opens the data directory, and compares it with the flags
  *     membership/cluster-choice.ts   which cluster the node belongs to
  *     links.ts                       the links to the other members
  *     node.ts                        the replica, and the server above it
@@ -14,7 +14,7 @@ import type { Log } from '../log/log.js';
 import type { Crc32c } from '../log/types.js';
 import { formatAddress } from '../protocol/address.js';
 import { ForgottenError } from '../raft/invariant.js';
-import { checkFlags, isInUse, openFolder, ownAddress, whenFree, withJoin } from '../replica/folder.js';
+import { checkFlags, isInUse, openDataDir, ownAddress, whenFree, withJoin } from '../replica/data-directory.js';
 import { arenaBytes, ringBytes, softHeapBytes } from '../replica/health/memory.js';
 import type { ReplicaHost } from '../replica/host.js';
 import { Links } from '../replica/links.js';
@@ -96,7 +96,7 @@ export async function startRuntime(env: Env, options: NodeOptions): Promise<Node
 const keptSockets = 128;
 const keptSocketMs = 10_000;
 
-/** Opens the data folder, and fills a store with its snapshot. */
+/** Opens the data directory, and fills a store with its snapshot. */
 async function openData(env: Env, options: NodeOptions): Promise<Pick<NodeRuntime, 'log' | 'store' | 'nonce'>> {
   const progress = new LoadProgress(env.clock, options.log);
   let made: { readonly first: FirstLoad; readonly starts: number; readonly nonce: number } | undefined;
@@ -117,7 +117,7 @@ async function openData(env: Env, options: NodeOptions): Promise<Pick<NodeRuntim
     checksum = store.crc32c;
     return { first: new FirstLoad(store, env.timers, progress), starts, nonce };
   };
-  const log = await openFolder(env, options, (bytes, seed, from, to) => checksum(bytes, seed, from, to), {
+  const log = await openDataDir(env, options, (bytes, seed, from, to) => checksum(bytes, seed, from, to), {
     preload: async (snapshot, { identity, starts }) => {
       made = await make(identity, starts + 1);
       if (snapshot) await made.first.load(snapshot);
@@ -125,7 +125,7 @@ async function openData(env: Env, options: NodeOptions): Promise<Pick<NodeRuntim
     onScan: (share) => progress.report('log', share),
   });
   try {
-    // A new folder has no start counter before recovery, and one that has lost its vote gets another.
+    // A new directory has no start counter before recovery, and one that has lost its vote gets another.
     if (made?.starts !== log.vote.starts) made = await make(log.folder.identity, log.vote.starts);
     await made.first.finish(log);
     return { log, store: made.first.store, nonce: made.nonce };
@@ -144,7 +144,7 @@ function checkPeers(options: NodeOptions): void {
 }
 
 /**
- * How long a node waits for its port if another process has its data folder too, and so is its predecessor.
+ * How long a node waits for its port if another process has its data directory too, and so is its predecessor.
  * `pm2 reload` signals that process 3 s after it has started the new one, and kills it 1.6 s later.
  */
 const portWaitMs = 6_000;
@@ -155,7 +155,7 @@ async function listen(env: Env, options: NodeOptions, accept: (socket: Socket) =
   try {
     return await open().catch(async (error: unknown) => {
       if (!isTaken(error)) throw error;
-      // A free folder gets one more attempt, because the predecessor may have ended just now.
+      // A free directory gets one more attempt, because the predecessor may have ended just now.
       return (await isInUse(env, options.dataDir)) ? whenFree(env, portWaitMs, open, isTaken) : open();
     });
   } catch (error) {
@@ -282,8 +282,8 @@ export class NodeRuntime implements ReplicaHost {
     }
     const stop = (voters: number): void => this.#end(this.#markOldCopy(error, voters));
     const known = this.roster.members.filter((member) => isVoter(member) || isOutgoing(member)).length;
-    // With more than two voters, marks the folder immediately: if the leader crashes next, the others must not count on
-    // this vote.
+    // With more than two voters, marks the directory immediately: if the leader crashes next, the others must not count
+    // on this vote.
     if (known > 2) stop(known);
     else this.choice.clusterDiscovery.countVoters(stop);
   }
@@ -294,9 +294,10 @@ export class NodeRuntime implements ReplicaHost {
   }
 
   /**
-   * The folder seems to be an old copy, because it lacks entries that this node has acknowledged. The node does no harm
-   * if it does not vote until it has all entries again (`doubt`). With two voters the cluster needs both: this node can
-   * do no harm there, and the cluster cannot go on without its vote. It can rejoin once the other node no longer leads.
+   * The directory seems to be an old copy, because it lacks entries that this node has acknowledged. The node does no
+   * harm if it does not vote until it has all entries again (`doubt`). With two voters the cluster needs both: this
+   * node can do no harm there, and the cluster cannot go on without its vote. It can rejoin once the other node no
+   * longer leads.
    */
   #markOldCopy(error: ForgottenError, voters: number): Error {
     const { id, dataDir } = this.options;

@@ -24,7 +24,7 @@
  *   it exposes a program that trusts what it reads after a failed write.
  * - `fail` makes a later step fail, also a read.
  * - `loseRename`: no sync makes this rename durable.
- * - `lying`: for these files and folders, a sync reports success but makes nothing durable.
+ * - `lying`: for these files and directories, a sync reports success but makes nothing durable.
  * - `latency`: slow writes.
  * - `capacity` can change at any time. With `copies`, an overwrite needs free space, too, as in a file system that
  *   never writes in place. If such a write finds no space, any part of it may be on the medium, as after a failure with
@@ -36,7 +36,7 @@
  * within `write`. The same calls with the same `random` and `schedule` give the same disk.
  */
 import { diskFailure } from '../env/disk-errors.js';
-import { type Disk, DiskError, type DiskFile, type FolderLock, type OpenOptions } from '../env/env.js';
+import { type DataDirLock, type Disk, DiskError, type DiskFile, type OpenOptions } from '../env/env.js';
 
 export const SIM_SECTOR = 512;
 
@@ -95,7 +95,7 @@ interface Fault {
 
 const ZEROS: Sector = new Uint8Array(SIM_SECTOR);
 
-function folderOf(path: string): string {
+function directoryOf(path: string): string {
   const end = path.lastIndexOf('/');
   return end <= 0 ? (end === 0 ? '/' : '.') : path.slice(0, end);
 }
@@ -176,7 +176,7 @@ export class SimDisk implements Disk {
   capacity: number;
   /** Whether an overwrite needs free space for its bytes, until the write has ended. */
   copies = false;
-  /** Selects the files and folders for which syncs, and writes with `dsync`, make nothing durable. */
+  /** Selects the files and directories for which syncs, and writes with `dsync`, make nothing durable. */
   lying: (path: string) => boolean = () => false;
   /** The duration of an asynchronous write to a file, in ms. */
   latency: (path: string) => number = () => 0;
@@ -191,7 +191,7 @@ export class SimDisk implements Disk {
   readonly #after: SimDiskOptions['after'];
   readonly #struck: NonNullable<SimDiskOptions['struck']>;
   #renamesToLose: { remaining: number; readonly path: (path: string) => boolean }[] = [];
-  readonly #folders = new Set<string>(['/', '.']);
+  readonly #directories = new Set<string>(['/', '.']);
   #seenNames = new Map<string, Inode>();
   #durableNames = new Map<string, Inode>();
   /** The changes of names that are not durable, in order. */
@@ -216,19 +216,20 @@ export class SimDisk implements Disk {
   mkdir(path: string): void {
     const whole = plain(path);
     if (this.#seenNames.has(whole)) throw new DiskError('io', `${whole} is not a folder`);
-    for (let folder = whole; !this.#folders.has(folder); folder = folderOf(folder)) this.#folders.add(folder);
+    for (let directory = whole; !this.#directories.has(directory); directory = directoryOf(directory))
+      this.#directories.add(directory);
   }
 
   list(path: string): string[] {
-    const folder = plain(path);
-    this.#checkFolder(folder);
-    const all = [...this.#seenNames.keys(), ...this.#folders];
-    const inside = all.filter((name) => name !== folder && folderOf(name) === folder);
+    const directory = plain(path);
+    this.#checkDirectory(directory);
+    const all = [...this.#seenNames.keys(), ...this.#directories];
+    const inside = all.filter((name) => name !== directory && directoryOf(name) === directory);
     return inside.map((name) => name.slice(name.lastIndexOf('/') + 1)).sort();
   }
 
   exists(path: string): boolean {
-    return this.#seenNames.has(plain(path)) || this.#folders.has(plain(path));
+    return this.#seenNames.has(plain(path)) || this.#directories.has(plain(path));
   }
 
   open(path: string, options: OpenOptions = {}): DiskFile {
@@ -236,7 +237,7 @@ export class SimDisk implements Disk {
     if (inode && options.create && options.exclusive) throw new DiskError('exists', `cannot open ${path}: it exists`);
     if (!inode) {
       if (!options.create) throw new DiskError('missing', `cannot open ${path}: no such file`);
-      this.#checkFolder(folderOf(path));
+      this.#checkDirectory(directoryOf(path));
       this.#step('create', path);
       inode = { seen: { sectors: [], size: 0 }, durable: { sectors: [], size: 0 }, dirty: new Set() };
       this.#seenNames.set(path, inode);
@@ -248,7 +249,7 @@ export class SimDisk implements Disk {
   rename(from: string, to: string): void {
     const inode = this.#seenNames.get(from);
     if (!inode) throw new DiskError('missing', `cannot rename ${from}: no such file`);
-    this.#checkFolder(folderOf(to));
+    this.#checkDirectory(directoryOf(to));
     this.#step('rename', from);
     this.#seenNames.delete(from);
     this.#seenNames.set(to, inode);
@@ -287,38 +288,38 @@ export class SimDisk implements Disk {
   }
 
   rmdir(path: string): void {
-    const folder = plain(path);
-    this.#checkFolder(folder);
-    if (this.list(folder).length > 0) throw new DiskError('io', `cannot remove ${folder}: it is not empty`);
-    this.#folders.delete(folder);
+    const directory = plain(path);
+    this.#checkDirectory(directory);
+    if (this.list(directory).length > 0) throw new DiskError('io', `cannot remove ${directory}: it is not empty`);
+    this.#directories.delete(directory);
   }
 
   free(path: string): number {
-    this.#checkFolder(plain(path));
+    this.#checkDirectory(plain(path));
     if (this.capacity !== Number.POSITIVE_INFINITY) this.#struck('full');
     return Math.max(0, this.capacity - this.#used());
   }
 
   syncDir(path: string): void {
-    const folder = plain(path);
-    this.#checkFolder(folder);
-    this.#step('syncDir', folder);
+    const directory = plain(path);
+    this.#checkDirectory(directory);
+    this.#step('syncDir', directory);
     const rest: NameChange[] = [];
     for (const change of this.#changes) {
-      const durable = folderOf(change.path) === folder && !this.#lies(folder) && !isLost(change);
+      const durable = directoryOf(change.path) === directory && !this.#lies(directory) && !isLost(change);
       if (durable) this.#changeDurable(change);
       else rest.push(change);
     }
     this.#changes = rest;
   }
 
-  lock(path: string): Promise<FolderLock | undefined> {
-    const folder = plain(path);
-    if (this.#locks.has(folder)) return Promise.resolve(undefined);
-    this.#locks.add(folder);
+  lock(path: string): Promise<DataDirLock | undefined> {
+    const directory = plain(path);
+    if (this.#locks.has(directory)) return Promise.resolve(undefined);
+    this.#locks.add(directory);
     const life = this.#life;
     const release = (): void => {
-      if (life === this.#life) this.#locks.delete(folder);
+      if (life === this.#life) this.#locks.delete(directory);
     };
     return Promise.resolve({ release });
   }
@@ -358,7 +359,7 @@ export class SimDisk implements Disk {
       }
       return made;
     };
-    for (const folder of this.#folders) copy.#folders.add(folder);
+    for (const directory of this.#directories) copy.#directories.add(directory);
     for (const [path, inode] of this.#seenNames) copy.#seenNames.set(path, inodeCopy(inode));
     for (const [path, inode] of this.#durableNames) copy.#durableNames.set(path, inodeCopy(inode));
     copy.#changes = this.#changes.map((change) =>
@@ -417,7 +418,7 @@ export class SimDisk implements Disk {
 
   /** Creates a file that is seen and durable at once, as if another machine had written it. */
   plant(path: string, bytes: Uint8Array): void {
-    this.mkdir(folderOf(path));
+    this.mkdir(directoryOf(path));
     const inode = { seen: contentOf(bytes), durable: contentOf(bytes), dirty: new Set<number>() };
     this.#seenNames.set(path, inode);
     this.#durableNames.set(path, inode);
@@ -444,8 +445,8 @@ export class SimDisk implements Disk {
     return inode;
   }
 
-  #checkFolder(path: string): void {
-    if (!this.#folders.has(path)) throw new DiskError('missing', `no folder ${path}`);
+  #checkDirectory(path: string): void {
+    if (!this.#directories.has(path)) throw new DiskError('missing', `no folder ${path}`);
   }
 
   /** Reports a step, and throws if `fail` has selected it. */

@@ -57,9 +57,11 @@ export function noteCluster(addresses: readonly string[]): void {
 export function callOf({ argv0, script, cwd, path, npmScript, exists }: Caller): string {
   const isInstalled = script.includes(`${sep}node_modules${sep}`);
   if (isInstalled || basename(script) === name) {
-    // npx and npm put folders of their own in the path, which the user's shell does not have.
-    const folders = path.split(delimiter).filter((folder) => folder !== '' && !folder.includes('node_modules'));
-    if (folders.some((folder) => exists(join(folder, name)))) return name;
+    // npx and npm put directories of their own in the path, which the user's shell does not have.
+    const directories = path
+      .split(delimiter)
+      .filter((directory) => directory !== '' && !directory.includes('node_modules'));
+    if (directories.some((directory) => exists(join(directory, name)))) return name;
     return isInstalled ? npx : quoted(shortest(script, cwd));
   }
   return npmScript === 'start' ? npx : `${quoted(argv0)} ${quoted(shortest(script, cwd))}`;

@@ -1,8 +1,8 @@
 /**
  * What the program prints on standard error: its log, and one line for each error.
  *
- * This folder has what the commands of the program (src/cli) share with the code that moves data (src/transfer): errors
- * and their exit codes, text that is safe to print, the name by which the user called the program, and signals.
+ * This directory has what the commands of the program (src/cli) share with the code that moves data (src/transfer):
+ * errors and their exit codes, text that is safe to print, the name by which the user called the program, and signals.
  * The client library and a node use none of it.
  */
 import { formatAddress } from '../client/address.js';

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { readIdentities } from '../../src/archive/age-keys.js';
 import { seal, unseal } from '../../src/archive/codec.js';
-import { removeFolder, temporaryFolder } from '../support/cluster.js';
+import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { bytesOf } from './storage-contract.js';
 
-const folder = temporaryFolder();
-afterAll(() => removeFolder(folder));
+const folder = temporaryDirectory();
+afterAll(() => removeDirectory(folder));
 const run = (script: string, input?: Buffer): Buffer =>
   execFileSync('bash', ['-eo', 'pipefail', '-c', script], { cwd: folder, input, stdio: 'pipe' });
 const recipients = ['first', 'second'].map((key) => `${run(`age-keygen -o ${key}; age-keygen -y ${key}`)}`.trim());

@@ -9,7 +9,7 @@ import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { FeedClient } from '../../src/sim/feed-client.js';
 import { piecesAfter } from '../../src/store/rounds.js';
 import { EntryType } from '../../src/store/store.js';
-import { removeFolder, temporaryFolder } from '../support/cluster.js';
+import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { valuesAt } from './states.js';
 
 const keys = 60;
@@ -54,8 +54,8 @@ it('restores no part of a chain', async () => {
   expect(entries.filter(isInterrupted)).toHaveLength(1);
   const chain = entries.find((entry) => piecesAfter(entry) > 0)!;
   const [first, last] = [readHeader(chain).index, readHeader(chain).index + piecesAfter(chain)];
-  const folder = temporaryFolder();
-  onTestFinished(() => removeFolder(folder));
+  const folder = temporaryDirectory();
+  onTestFinished(() => removeDirectory(folder));
   const archive = { storage: await openStorage(folder), keys: {} };
   await putBase(archive, await saver.backup());
   await putSegment(archive, feed.answer!.cluster!, feed.answer!.after!, parts);

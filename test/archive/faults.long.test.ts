@@ -107,7 +107,7 @@ it('restores 20 random moments', async () => {
   const cluster = await Cluster.start({ args: ['--snapshot-log-bytes', '2MiB'] });
   onTestFinished(() => cluster.stop());
   await cluster.leader();
-  const path = (name: string): string => join(cluster.folder, name);
+  const path = (name: string): string => join(cluster.directory, name);
   const mount = (name: string): void => {
     symlinkSync(path(name), path('next'));
     renameSync(path('next'), path('archive'));

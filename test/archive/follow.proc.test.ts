@@ -45,7 +45,7 @@ async function stored(folder: string): Promise<void> {
 }
 
 it('continues after a kill without a gap, and undoes a deletion', async () => {
-  const folder = join(cluster.folder, 'archive');
+  const folder = join(cluster.directory, 'archive');
   const first = follow(folder);
   await stored(folder);
   first.signal('SIGKILL');
@@ -78,7 +78,7 @@ it('continues after a kill without a gap, and undoes a deletion', async () => {
 });
 
 it('deletes what --keep does not need, and no other file or history', async () => {
-  const folder = join(cluster.folder, 'kept');
+  const folder = join(cluster.directory, 'kept');
   // Its indexes and dates lie before everything that the followed cluster keeps.
   const lost = '0'.repeat(32);
   const lostKeys = (['base', 'segment', 'base'] as const).map((kind, dateMs) =>
@@ -102,7 +102,7 @@ it('deletes what --keep does not need, and no other file or history', async () =
 });
 
 it('takes a new base if the archive is moved away under it', async () => {
-  const folder = join(cluster.folder, 'moved');
+  const folder = join(cluster.directory, 'moved');
   const follower = follow(folder);
   await stored(folder);
   renameSync(folder, `${folder}-away`);
@@ -114,7 +114,7 @@ it('takes a new base if the archive is moved away under it', async () => {
 });
 
 it('stores the writes of the last second when it is stopped', async () => {
-  const folder = join(cluster.folder, 'stopped');
+  const folder = join(cluster.directory, 'stopped');
   const follower = follow(folder);
   await stored(folder);
   await client.set('last', 'write');
@@ -125,7 +125,7 @@ it('stores the writes of the last second when it is stopped', async () => {
 });
 
 it('verify fails at a damaged base, although a restore works with an older one', async () => {
-  const folder = join(cluster.folder, 'damaged');
+  const folder = join(cluster.directory, 'damaged');
   const follower = follow(folder);
   await stored(folder);
   follower.signal('SIGTERM');
@@ -160,7 +160,7 @@ it('does not take - for the name of a directory', async () => {
 });
 
 it('ends with one error if it cannot begin', async () => {
-  const file = join(cluster.folder, 'file');
+  const file = join(cluster.directory, 'file');
   writeFileSync(file, '');
   const failed = await runProgram(['backup', 'follow', file, ...at]);
   expect(failed).toMatchObject({ code: 1, stderr: expect.stringMatching(/^distributed: cannot list .*\n$/) });

@@ -10,7 +10,7 @@ it('shows a gap and refuses its dates, and keeps the history of a restored clust
   const cluster = await Cluster.start({ size: 1, args: ['--snapshot-log-bytes', '1MiB'] });
   onTestFinished(() => cluster.stop());
   const node = await cluster.leader();
-  const folder = join(cluster.folder, 'archive');
+  const folder = join(cluster.directory, 'archive');
   const storage = await openStorage(folder);
   const restorable = (count: number) =>
     until(`${count} runs have a base and segments`, hangMs, async () => {
@@ -38,7 +38,7 @@ it('shows a gap and refuses its dates, and keeps the history of a restored clust
   expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('it has a gap') });
 
   await node.kill();
-  const directory = join(cluster.folder, 'restored');
+  const directory = join(cluster.directory, 'restored');
   expect(await runProgram(['backup', 'restore', folder, '--data-dir', directory])).toMatchObject({ code: 0 });
   const restored = new NodePlace({ id: 1, port: node.port, directory });
   onTestFinished(() => restored.kill());

@@ -6,12 +6,12 @@ import { armor, Encrypter, generateIdentity, identityToRecipient } from 'age-enc
 import { afterAll, describe, expect, it } from 'vitest';
 import { readIdentities, recipientsIn } from '../../src/archive/age-keys.js';
 import { seal, unseal } from '../../src/archive/codec.js';
-import { removeFolder, temporaryFolder } from '../support/cluster.js';
+import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { savedForms } from '../support/saved-forms.js';
 import { bytesOf } from './storage-contract.js';
 
-const folder = temporaryFolder();
-afterAll(() => removeFolder(folder));
+const folder = temporaryDirectory();
+afterAll(() => removeDirectory(folder));
 const identity = await generateIdentity();
 const recipient = await identityToRecipient(identity);
 const plain = randomBytes(5_000);

@@ -5,12 +5,12 @@ import { gzipSync } from 'node:zlib';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { seal } from '../../src/archive/codec.js';
-import { freePort, NodePlace, removeFolder, runProgram, temporaryFolder } from '../support/cluster.js';
+import { freePort, NodePlace, removeDirectory, runProgram, temporaryDirectory } from '../support/cluster.js';
 import { bytesOf } from './storage-contract.js';
 
-const folder = temporaryFolder();
+const folder = temporaryDirectory();
 const path = (name: string): string => join(folder, name);
-afterAll(() => removeFolder(folder));
+afterAll(() => removeDirectory(folder));
 
 beforeAll(async () => {
   const port = await freePort();

@@ -9,7 +9,7 @@ import { Permanent } from '../../src/archive/errors.js';
 import { REJECTION_MS } from '../../src/archive/s3/bucket.js';
 import { PATIENCE_MS } from '../../src/archive/s3/retries.js';
 import { openS3 } from '../../src/archive/s3/s3.js';
-import { removeFolder, temporaryFolder } from '../support/cluster.js';
+import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { type Answer, error, reply, serving } from './s3-mock.js';
 import { bytesOf } from './storage-contract.js';
 
@@ -73,8 +73,8 @@ describe('rejected keys', () => {
     [403, 'InvalidAccessKeyId'],
     [403, 'AccessDenied'],
   ])('of a file are read again after %i %s', async (status, code) => {
-    const folder = temporaryFolder();
-    onTestFinished(() => removeFolder(folder));
+    const folder = temporaryDirectory();
+    onTestFinished(() => removeDirectory(folder));
     for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) vi.stubEnv(name, undefined);
     vi.stubEnv('AWS_EC2_METADATA_DISABLED', 'true');
     vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', join(folder, 'credentials'));

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { PART_BYTES } from '../../src/archive/s3/s3.js';
 import { openStorage } from '../../src/archive/storage.js';
-import { removeFolder, temporaryFolder } from '../support/cluster.js';
+import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { startS3 } from './s3-server.js';
 import { all, storageContract } from './storage-contract.js';
 
-const folder = temporaryFolder();
+const folder = temporaryDirectory();
 const manyKeys = Array.from({ length: 1_100 }, (_, at) => `${10_000 + at}`);
 let server: Awaited<ReturnType<typeof startS3>>;
 let cases = 0;
@@ -28,7 +28,7 @@ beforeEach(() => {
 afterAll(async () => {
   vi.unstubAllEnvs();
   await server?.stop();
-  removeFolder(folder);
+  removeDirectory(folder);
 });
 
 const keysIn = async (location: string) => (await all((await openStorage(location)).list(''))).map(({ key }) => key);

@@ -7,7 +7,7 @@ import { parseAddress } from '../../src/client/address.js';
 import { Client } from '../../src/client/client.js';
 import { Monitor } from '../../src/ui/monitor.js';
 import { installProgram, Process, pathWith, shell } from '../deploy/programs.js';
-import { Cluster, hangMs, removeFolder, temporaryFolder, until } from '../support/cluster.js';
+import { Cluster, hangMs, removeDirectory, temporaryDirectory, until } from '../support/cluster.js';
 import { addGuideUser } from '../support/guide-user.js';
 import { read } from '../support/sources.js';
 import { startS3 } from './s3-server.js';
@@ -17,8 +17,8 @@ const blocks = [...read('docs/guides/undo.md').matchAll(/^```sh\n([\s\S]*?)\n```
 it('the guide brings deleted keys back from an encrypted archive in S3', async () => {
   expect(blocks).toHaveLength(5);
   const [makeKeys, follow, find, bringBack, restore] = blocks as [string, string, string, string, string];
-  const folder = temporaryFolder();
-  onTestFinished(() => removeFolder(folder));
+  const folder = temporaryDirectory();
+  onTestFinished(() => removeDirectory(folder));
   const s3 = await startS3(join(folder, 's3'));
   onTestFinished(s3.stop);
   const cluster = await Cluster.start({ size: 1 });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
 import { authority, certificateOf, filesOf } from '../support/certificates.js';
-import { Cluster, freePort, NodePlace, Program, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { Cluster, freePort, NodePlace, Program, runProgram, temporaryDirectory, until } from '../support/cluster.js';
 import { released, unpack } from '../support/released.js';
 import { SmallDisk } from '../support/small-disk.js';
 
@@ -16,7 +16,7 @@ const linesOf = (count: number, bytes: number): string =>
 
 describe('with TLS and users', () => {
   const keys = 4_000;
-  const folder = temporaryFolder();
+  const folder = temporaryDirectory();
   let cluster: Cluster;
   let root: Record<string, string>;
   const run = (args: string[], env = root, input = '') => runProgram(args, { env, input, deadlineMs, cwd: folder });
@@ -122,7 +122,7 @@ describe('with TLS and users', () => {
 });
 
 it('saves from a node whose disk is full', async () => {
-  const [mount, file] = [temporaryFolder(), join(temporaryFolder(), 'backup')];
+  const [mount, file] = [temporaryDirectory(), join(temporaryDirectory(), 'backup')];
   const disk = await SmallDisk.mount(mount, 32 * 1024);
   const node = new NodePlace({ id: 1, port: await freePort(), directory: join(mount, 'node'), within: disk.within });
   const run = (args: string[], input = '') => runProgram([...args, '--at', node.address], { input, deadlineMs });
@@ -141,8 +141,8 @@ it('saves from a node whose disk is full', async () => {
   }
 });
 
-it.each(readdirSync(released))('saves the data folder that %s wrote, once it runs', async (commit) => {
-  const folder = temporaryFolder();
+it.each(readdirSync(released))('saves the data directory that %s wrote, once it runs', async (commit) => {
+  const folder = temporaryDirectory();
   const node = new NodePlace({ id: 1, port: await freePort(), directory: join(folder, 'node') });
   unpack(commit, 'folder', node.directory);
   try {

@@ -2,12 +2,12 @@
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { adviceFor } from '../../src/cli/shell/advice.js';
-import { Program, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { Program, removeDirectory, runProgram, temporaryDirectory, until } from '../support/cluster.js';
 import { networkOf, ownNetwork } from '../support/containers.js';
 
-it('clients find the node of this folder, unless one on port 8080 has served them so far', async () => {
-  const [cwd, elsewhere] = [temporaryFolder(), temporaryFolder()];
-  onTestFinished(() => [cwd, elsewhere].forEach(removeFolder));
+it('clients find the node of this directory, unless one on port 8080 has served them so far', async () => {
+  const [cwd, elsewhere] = [temporaryDirectory(), temporaryDirectory()];
+  onTestFinished(() => [cwd, elsewhere].forEach(removeDirectory));
   const serve = async (...args: ConstructorParameters<typeof Program>): Promise<Program> => {
     const server = new Program(...args);
     onTestFinished(() => server.signal('SIGKILL'));

@@ -5,7 +5,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { freePort, removeFolder, temporaryFolder, until } from '../support/cluster.js';
+import { freePort, removeDirectory, temporaryDirectory, until } from '../support/cluster.js';
 import { exchange } from '../support/line-client.js';
 import { FakeNode } from './fake-node.js';
 import { PseudoTerminal } from './pseudo-terminal.js';
@@ -16,8 +16,8 @@ afterEach(async () => {
 });
 
 function folder(): string {
-  const made = temporaryFolder();
-  ended.push(() => removeFolder(made));
+  const made = temporaryDirectory();
+  ended.push(() => removeDirectory(made));
   return made;
 }
 

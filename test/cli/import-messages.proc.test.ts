@@ -4,10 +4,10 @@ import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
-import { freePort, NodePlace, removeFolder, runProgram, temporaryFolder } from '../support/cluster.js';
+import { freePort, NodePlace, removeDirectory, runProgram, temporaryDirectory } from '../support/cluster.js';
 
-const folder = temporaryFolder();
-afterAll(() => removeFolder(folder));
+const folder = temporaryDirectory();
+afterAll(() => removeDirectory(folder));
 const port = await freePort();
 const run = (...args: string[]) => runProgram([...args, '--at', `127.0.0.1:${port}`]);
 

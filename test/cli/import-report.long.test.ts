@@ -16,15 +16,15 @@ import {
   freePort,
   NodePlace,
   Program,
-  removeFolder,
+  removeDirectory,
   runProgram,
-  temporaryFolder,
+  temporaryDirectory,
   until,
   watchOver,
 } from '../support/cluster.js';
 
 const deadlineMs = 120_000;
-const folder = temporaryFolder();
+const folder = temporaryDirectory();
 const node = new NodePlace({
   id: 1,
   port: await freePort(),
@@ -65,7 +65,7 @@ beforeEach(async () => void (await Promise.all([redis('FLUSHALL'), own('FLUSHALL
 afterAll(async () => {
   server.kill();
   await node.kill();
-  removeFolder(folder);
+  removeDirectory(folder);
 });
 
 /** Resolves with its address. `before` sees each command first, and may answer in place of Redis. */

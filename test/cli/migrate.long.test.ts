@@ -9,10 +9,10 @@ import { type RespValue, respValue } from '../../src/protocol/resp-client.js';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
 import { authority, certificateOf, filesOf } from '../support/certificates.js';
-import { Cluster, freePort, Program, runProgram, temporaryFolder, until, watchOver } from '../support/cluster.js';
+import { Cluster, freePort, Program, runProgram, temporaryDirectory, until, watchOver } from '../support/cluster.js';
 
 const deadlineMs = 120_000;
-const folder = temporaryFolder();
+const folder = temporaryDirectory();
 let cluster: Cluster;
 let client: Client;
 const run = (args: string[], input = '', env = {}) =>

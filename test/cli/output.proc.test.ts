@@ -2,7 +2,7 @@ import { createReadStream, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writable } from 'node:stream';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { runProgram, temporaryFolder } from '../support/cluster.js';
+import { runProgram, temporaryDirectory } from '../support/cluster.js';
 import { fakeNode, ScriptRun } from './script-run.js';
 
 function failing(code: string): Writable {
@@ -10,7 +10,7 @@ function failing(code: string): Writable {
 }
 
 function temporaryFile(text: string): string {
-  const folder = temporaryFolder();
+  const folder = temporaryDirectory();
   onTestFinished(() => rmSync(folder, { recursive: true }));
   writeFileSync(join(folder, 'file'), text);
   return join(folder, 'file');

@@ -8,7 +8,7 @@ import { gzipSync } from 'node:zlib';
 import { afterEach, describe, expect, it } from 'vitest';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
-import { freePort, removeFolder, temporaryFolder, until } from '../support/cluster.js';
+import { freePort, removeDirectory, temporaryDirectory, until } from '../support/cluster.js';
 import { exchange } from '../support/line-client.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -16,15 +16,15 @@ const folders: string[] = [];
 const ended: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
   for (const end of ended.splice(0)) await end();
-  for (const folder of folders.splice(0)) removeFolder(folder);
+  for (const folder of folders.splice(0)) removeDirectory(folder);
 });
 
 function folder(): string {
-  folders.push(temporaryFolder());
+  folders.push(temporaryDirectory());
   return folders.at(-1)!;
 }
 
-/** npm passes its settings on to its scripts, and an npm for another folder must not see them. */
+/** npm passes its settings on to its scripts, and an npm for another directory must not see them. */
 const cleanEnv = (): NodeJS.ProcessEnv =>
   Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !/^(npm_|INIT_CWD$|NODE_ENV$|DISTRIBUTED_)/.test(name)),
@@ -189,7 +189,7 @@ describe('the package', () => {
   it.each([
     ['tarball of a clone', makeTarball, [[], ['node']]],
     ['git repository', makeRepository, [[], ['node']]],
-    // npm only links a folder. So a program that lists the types of Node.js has to install them itself.
+    // npm only links a directory. So a program that lists the types of Node.js has to install them itself.
     ['folder of a clone', makeCloneWithKernel, [[]]],
   ])('runs a node and a program when it is installed from a %s', { timeout: 600_000 }, async (_, make, lists) => {
     const there = folder();

@@ -19,13 +19,13 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { removeFolder, temporaryFolder, until } from '../support/cluster.js';
+import { removeDirectory, temporaryDirectory, until } from '../support/cluster.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const folders: string[] = [];
 afterEach(() => {
   vi.unstubAllEnvs();
-  for (const folder of folders.splice(0)) removeFolder(folder);
+  for (const folder of folders.splice(0)) removeDirectory(folder);
 });
 
 /** Notes the targets of each run, and makes the outputs that asconfig.json names. */
@@ -58,7 +58,7 @@ console.log(answer);
 `;
 
 function project(): string {
-  const folder = temporaryFolder();
+  const folder = temporaryDirectory();
   folders.push(folder);
   for (const path of ['scripts', 'src/cli', 'src/ui/page', 'assembly', 'tools'])
     mkdirSync(join(folder, path), { recursive: true });
@@ -352,7 +352,7 @@ describe('prepare', () => {
 
     const kept = ['node_modules/typescript/package.json', 'dist/cli/main.js', 'build/release.wasm'];
     const times = () => kept.map((path) => statSync(join(folder, path)).ctimeMs);
-    const [before, app] = [times(), temporaryFolder()];
+    const [before, app] = [times(), temporaryDirectory()];
     folders.push(app);
     writeFileSync(join(app, 'package.json'), '{}');
     const onTerminal = ['-qec', `npm install --no-audit --loglevel=notice '${folder}'`, '/dev/null'];
@@ -374,7 +374,7 @@ describe('prepare', () => {
     expect(stdout).toContain('"build/release.wasm"');
   });
 
-  it('installs nothing if npm itself has just installed this folder without the compilers', async () => {
+  it('installs nothing if npm itself has just installed this directory without the compilers', async () => {
     const folder = project();
     rmSync(join(folder, 'node_modules'));
     vi.stubEnv('npm_lifecycle_event', 'prepare');

@@ -151,7 +151,7 @@ describe('a flag can also come from an environment variable', () => {
 
   it('such as DISTRIBUTED_DATA_DIR and DISTRIBUTED_INSECURE', async () => {
     const env = { DISTRIBUTED_DATA_DIR: '/nowhere/at/all', DISTRIBUTED_INSECURE: '1', DISTRIBUTED_HOST: '0.0.0.0' };
-    // The program reads the folder and listens. A node 2 without a cluster then stops.
+    // The program reads the directory and listens. A node 2 without a cluster then stops.
     const { code, stderr } = await distributed('--id 2 --port 0', env);
     expect(code).toBe(1);
     expect(stderr).toMatch(/^distributed: node 2 has no data folder yet \(.*nowhere.at.all\).*--join .*--peers.*\n$/);

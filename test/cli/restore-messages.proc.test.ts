@@ -3,11 +3,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { decodeBackup } from '../../src/replica/backup/transfer.js';
-import { freePort, NodePlace, removeFolder, runProgram, temporaryFolder } from '../support/cluster.js';
+import { freePort, NodePlace, removeDirectory, runProgram, temporaryDirectory } from '../support/cluster.js';
 
 it('restore names the date at which the backup was saved', async () => {
-  const folder = temporaryFolder();
-  onTestFinished(() => removeFolder(folder));
+  const folder = temporaryDirectory();
+  onTestFinished(() => removeDirectory(folder));
   const port = await freePort();
   const node = new NodePlace({ id: 1, port, directory: join(folder, 'node'), args: [] });
   onTestFinished(() => node.kill());
@@ -21,8 +21,8 @@ it('restore names the date at which the backup was saved', async () => {
 });
 
 it('restore says in plain words why it cannot read its file', async () => {
-  const folder = temporaryFolder();
-  onTestFinished(() => removeFolder(folder));
+  const folder = temporaryDirectory();
+  onTestFinished(() => removeDirectory(folder));
   const path = join(folder, 'none');
   const { stderr, code } = await runProgram(['backup', 'restore', path, '--data-dir', join(folder, 'new')]);
   expect(stderr).toBe(`distributed: cannot read ${path}: there is no such file or folder\n`);

@@ -66,7 +66,7 @@ it.each<Record<string, string>>([
 });
 
 it('issues a certificate with a CA whose files are UTF-16', async () => {
-  const dir = join(cluster.folder, 'certs');
+  const dir = join(cluster.directory, 'certs');
   await runProgram(['cert', 'ca', '--dir', dir]);
   for (const path of [join(dir, 'ca.pem'), join(dir, 'ca.key')])
     writeFileSync(path, savedForms['UTF-16LE with a byte-order mark']!(readFileSync(path, 'utf8')));

@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { afterEach, expect, it, vi } from 'vitest';
 import { Spool } from '../../src/transfer/spool.js';
-import { temporaryFolder } from '../support/cluster.js';
+import { temporaryDirectory } from '../support/cluster.js';
 
 afterEach(() => void vi.unstubAllEnvs());
 
@@ -9,15 +9,15 @@ const values = Array.from({ length: 300 }, (_, i) => String.fromCharCode(i % 256
 const fill = (spool: Spool): number[] => values.map((value) => spool.add(Buffer.from(value, 'latin1'), 1));
 
 it('returns more values than its memory holds, and leaves no file', () => {
-  const folder = temporaryFolder();
+  const folder = temporaryDirectory();
   vi.stubEnv('TMPDIR', folder);
   const spool = new Spool(64);
   expect(fill(spool).map((position) => spool.read(position))).toEqual(values);
   expect(readdirSync(folder)).toEqual([]);
 });
 
-it('needs a folder only for much data, and says what it lacks', () => {
-  vi.stubEnv('TMPDIR', `${temporaryFolder()}/missing`);
+it('needs a directory only for much data, and says what it lacks', () => {
+  vi.stubEnv('TMPDIR', `${temporaryDirectory()}/missing`);
   fill(new Spool());
   expect(() => fill(new Spool(64))).toThrow(/set TMPDIR/);
   expect(() => new Spool().add(Buffer.of(), 2 ** 40)).toThrow(/too many collections/);

@@ -1,7 +1,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { removeFolder, temporaryFolder, until } from '../support/cluster.js';
+import { removeDirectory, temporaryDirectory, until } from '../support/cluster.js';
 import { transcript } from '../support/transcript.js';
 import { FakeNode, type FakeState } from './fake-node.js';
 import { PseudoTerminal } from './pseudo-terminal.js';
@@ -12,7 +12,7 @@ const folders: string[] = [];
 afterEach(async () => {
   for (const terminal of terminals.splice(0)) await terminal.kill();
   for (const node of nodes.splice(0)) node.kill();
-  for (const folder of folders.splice(0)) removeFolder(folder);
+  for (const folder of folders.splice(0)) removeDirectory(folder);
 });
 
 async function fakes(count: number): Promise<FakeNode[]> {
@@ -25,7 +25,7 @@ async function fakes(count: number): Promise<FakeNode[]> {
 }
 
 function folder(): string {
-  folders.push(temporaryFolder());
+  folders.push(temporaryDirectory());
   return folders.at(-1)!;
 }
 

@@ -3,9 +3,9 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
-import { Cluster, removeFolder, runProgram, temporaryFolder } from '../support/cluster.js';
+import { Cluster, removeDirectory, runProgram, temporaryDirectory } from '../support/cluster.js';
 
-const folder = temporaryFolder();
+const folder = temporaryDirectory();
 const certs = join(folder, 'certs');
 const at = (file: string): string => join(certs, file);
 const flagsOf = (name: string): string[] => [
@@ -32,7 +32,7 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await cluster?.stop();
-  removeFolder(folder);
+  removeDirectory(folder);
 });
 
 describe('distributed cert', () => {

@@ -7,10 +7,10 @@ import {
   freePort,
   Program,
   program,
-  removeFolder,
+  removeDirectory,
   runProgram,
   type SpawnOptions,
-  temporaryFolder,
+  temporaryDirectory,
   until,
 } from '../support/cluster.js';
 import { exchange } from '../support/line-client.js';
@@ -22,9 +22,9 @@ const ended: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
   for (const end of ended.splice(0)) await end();
   for (const folder of folders.splice(0)) {
-    // The nodes of a supervisor that was killed stop by themselves, and write to the folder until then.
+    // The nodes of a supervisor that was killed stop by themselves, and write to the directory until then.
     await until('its nodes have ended', 20_000, () => nodesIn(join(folder, 'data')).length === 0);
-    removeFolder(folder);
+    removeDirectory(folder);
   }
 });
 
@@ -36,7 +36,7 @@ interface Place {
 
 async function place(): Promise<Place> {
   const ports = [await freePort(), await freePort(), await freePort()];
-  folders.push(temporaryFolder());
+  folders.push(temporaryDirectory());
   const dataDir = join(folders.at(-1)!, 'data');
   return { ports, dataDir, args: ['up', '--ports', ports.join(','), '--data-dir', dataDir] };
 }
@@ -59,7 +59,7 @@ async function ready(up: Program, ports: readonly number[]): Promise<void> {
   ]);
 }
 
-/** The pids of the nodes with data under the folder, or of the one with this id. */
+/** The pids of the nodes with data under the directory, or of the one with this id. */
 function nodesIn(dataDir: string, id?: number): number[] {
   const out = execFileSync('ps', ['-eo', 'pid=,args='], { encoding: 'utf8' });
   return out
@@ -144,9 +144,9 @@ describe('distributed up', () => {
     await stop(again);
 
     // As earlier versions left it.
-    removeFolder(join(cwd, 'data', 'node-1'));
+    removeDirectory(join(cwd, 'data', 'node-1'));
     for (const id of [1, 2, 3]) renameSync(join(cwd, 'data', 'up', `node-${id}`), join(cwd, 'data', `node-${id}`));
-    removeFolder(join(cwd, 'data', 'up'));
+    removeDirectory(join(cwd, 'data', 'up'));
     const old = up();
     await ready(old, here.ports);
     await asks('GET a', '"up"');
@@ -231,7 +231,7 @@ describe('distributed up', () => {
     // A node that has not served yet may have no record of the founding.
     for (const port of here.ports) await serves(port, '"old"');
     await stop(first);
-    removeFolder(folder);
+    removeDirectory(folder);
     const apart = start(['--port', `${here.ports[0]}`, '--data-dir', folder]);
     await until('it serves', 15_000, async () => (await ask(here.ports[0]!, 'COUNT\n')) === '(integer) 0\n');
     await stop(apart);
@@ -244,7 +244,7 @@ describe('distributed up', () => {
     await stop(up);
   });
 
-  it('continues without a node that was removed, and whose folder is gone', async () => {
+  it('continues without a node that was removed, and whose directory is gone', async () => {
     const here = await place();
     const [port] = here.ports as [number, number, number];
     const stop = async (program: Program) => {
@@ -258,7 +258,7 @@ describe('distributed up', () => {
     await ready(all, here.ports);
     expect((await runProgram(['cluster', 'remove', '3', '--at', `127.0.0.1:${port}`])).code).toBe(0);
     await stop(all);
-    removeFolder(join(here.dataDir, 'node-3'));
+    removeDirectory(join(here.dataDir, 'node-3'));
     const up = start(here.args);
     await until('it says so', 30_000, () => up.exit !== undefined || up.stderr.includes('node 3 is not started again'));
     await until('the others serve', 15_000, async () => (await ask(port, 'GET a\n')) === '"1"\n');
@@ -380,7 +380,7 @@ describe('distributed up', () => {
     const here = await place();
     const first = start(here.args);
     await ready(first, here.ports);
-    // Nodes are ready before they have a leader, and until then the folders know no cluster.
+    // Nodes are ready before they have a leader, and until then the directories know no cluster.
     expect(await ask(here.ports[0]!, 'SET a 1\n')).toBe('OK\n');
     first.signal('SIGTERM');
     await first.finish(30_000);
@@ -436,14 +436,14 @@ describe('distributed up', () => {
     await expectNothingLeft(here);
   });
 
-  it('says on a terminal why it does not serve if a majority of the folders is lost', async () => {
+  it('says on a terminal why it does not serve if a majority of the directories is lost', async () => {
     const here = await place();
     const first = start(here.args);
     await ready(first, here.ports);
     await until('it serves', 15_000, async () => (await ask(here.ports[0]!, 'SET a 1\n')) === 'OK\n');
     first.signal('SIGTERM');
     await first.finish(30_000);
-    for (const id of [2, 3]) removeFolder(join(here.dataDir, `node-${id}`));
+    for (const id of [2, 3]) removeDirectory(join(here.dataDir, `node-${id}`));
     const terminal = new PseudoTerminal(here.args, { DISTRIBUTED_HISTORY: '' });
     ended.push(() => terminal.kill());
     await until('it says so', 30_000, () => terminal.output.includes('no leader: 1 of 3 voters are here, and 2 are'));
@@ -475,7 +475,7 @@ describe('a single node', () => {
   it('exits with 0 on SIGTERM and SIGINT, and prints only its ready line on stdout', async () => {
     for (const signal of ['SIGTERM', 'SIGINT'] as const) {
       const port = await freePort();
-      folders.push(temporaryFolder());
+      folders.push(temporaryDirectory());
       const node = start(['--port', `${port}`, '--data-dir', folders.at(-1)!]);
       await until('it is ready', 20_000, () => node.exit !== undefined || node.stdout !== '');
       node.signal(signal);
@@ -486,7 +486,7 @@ describe('a single node', () => {
 
   it('logs plain lines with time and level to stderr, and no others', async () => {
     const port = await freePort();
-    folders.push(temporaryFolder());
+    folders.push(temporaryDirectory());
     const node = start(['--port', `${port}`, '--data-dir', folders.at(-1)!, '--log-level', 'debug']);
     await until('it has logged', 20_000, () => node.stderr.includes('\n'));
     node.signal('SIGTERM');
@@ -500,14 +500,14 @@ describe('a single node', () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
     ended.push(() => new Promise((resolve) => server.close(resolve)));
-    folders.push(temporaryFolder());
+    folders.push(temporaryDirectory());
     const node = start(['--port', `${port}`, '--data-dir', folders.at(-1)!]);
     expect(await node.finish()).toEqual({ code: 1, signal: null });
     expect(node.stderr).toMatch(new RegExp(`^distributed: port ${port} on 127\\.0\\.0\\.1 is in use.*\\n$`));
   });
 
-  it('asks the first node for 10 s if it has another id than 1 and an empty folder, then exits with 1 and names --join', async () => {
-    folders.push(temporaryFolder());
+  it('asks the first node for 10 s if it has another id than 1 and an empty directory, then exits with 1 and names --join', async () => {
+    folders.push(temporaryDirectory());
     const place = ['--id', '2', '--port', `${await freePort()}`, '--data-dir', join(folders.at(-1)!, 'none')];
     const node = start([...place, '--first-node', `127.0.0.1:${await freePort()}`]);
     const began = performance.now();
@@ -525,7 +525,7 @@ describe('a single node', () => {
       child.once('exit', () => process.exit());
     `;
     const port = await freePort();
-    folders.push(temporaryFolder());
+    folders.push(temporaryDirectory());
     const args = [program, '--port', `${port}`, '--data-dir', folders.at(-1)!];
     const parent = spawn(process.execPath, ['-e', script, ...args], { stdio: ['ignore', 'pipe', 'ignore'] });
     nodes.push(parent);

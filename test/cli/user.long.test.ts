@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
 import { askCluster } from '../../src/client/cluster.js';
-import { Cluster, hangMs, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { Cluster, hangMs, removeDirectory, runProgram, temporaryDirectory, until } from '../support/cluster.js';
 import { PseudoTerminal } from './pseudo-terminal.js';
 
-const folder = temporaryFolder();
+const folder = temporaryDirectory();
 const at = (file: string): string => join(folder, file);
 const flagsOf = (name: string): string[] => [
   ...['--tls-cert', at(`${name}.pem`)],
@@ -33,10 +33,10 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await cluster?.stop();
-  removeFolder(folder);
+  removeDirectory(folder);
 });
 
-/** Runs a command on the machine of node 1, whose data folder it may read. */
+/** Runs a command on the machine of node 1, whose data directory it may read. */
 const here = (args: readonly string[], input = '') =>
   runProgram([...args], { input, env: { DISTRIBUTED_DATA_DIR: cluster.nodes[0]!.directory } });
 
@@ -169,7 +169,7 @@ it('are not needed for status and cluster on the machine of a node', async () =>
 it.each([
   ['127.0.0.2', 'runs at another address of this machine, on the same port'],
   ['127.0.0.1', 'was killed, and had this address before'],
-])('of this machine are found beside the folder of a node at %s that %s', async (host) => {
+])('of this machine are found beside the directory of a node at %s that %s', async (host) => {
   const places = at(`beside-${host}`);
   for (const name of ['node-1', 'node-2']) mkdirSync(join(places, name), { recursive: true });
   const other = join(places, 'node-1', 'administrator');
@@ -190,14 +190,14 @@ it('are found by --data-dir, which takes precedence over the environment', async
       expect(stderr).not.toMatch(/unknown option|log in first|TLS/);
       return code === 0;
     });
-  // A mistyped folder must not lead to the nodes of another cluster.
+  // A mistyped directory must not lead to the nodes of another cluster.
   expect(await here(['user', 'list', '--data-dir', at('nowhere')])).toMatchObject({
     code: 1,
     stderr: expect.stringContaining(`no node runs on ${at('nowhere')}`),
   });
 });
 
-it('are found by the data folder also after a certificate was rotated', async () => {
+it('are found by the data directory also after a certificate was rotated', async () => {
   for (const kind of ['pem', 'key']) renameSync(at(`node-1.${kind}`), at(`old-1.${kind}`));
   expect(await runProgram(['cert', 'node', '1', '127.0.0.1', '--dir', folder])).toMatchObject({ code: 0 });
   const { fingerprint256 } = new X509Certificate(readFileSync(at('node-1.pem')));

@@ -24,15 +24,15 @@ function shell(script: string): Promise<string> {
   const env = { ...quickStart(), DISTRIBUTED_AT: cluster.nodes[0]!.address, NODE: process.execPath, MAIN: program };
   const whole = `d() { "$NODE" "$MAIN" "$@"; }; exec 2>&1; ${script}`;
   return new Promise((resolve) =>
-    execFile('sh', ['-c', whole], { env, cwd: cluster.folder }, (_, out) => resolve(out)),
+    execFile('sh', ['-c', whole], { env, cwd: cluster.directory }, (_, out) => resolve(out)),
   );
 }
 
 it.concurrent('set and get keep every byte', async () => {
   const bytes = Buffer.from(Array.from({ length: 257 }, (_, n) => (n < 256 ? n : 10)));
-  writeFileSync(join(cluster.folder, 'in'), bytes);
+  writeFileSync(join(cluster.directory, 'in'), bytes);
   const json = await shell('d set bytes --ttl 1h < in && d get bytes > out && d get bytes --json');
-  expect(readFileSync(join(cluster.folder, 'out'))).toEqual(bytes);
+  expect(readFileSync(join(cluster.directory, 'out'))).toEqual(bytes);
   expect(JSON.parse(json)).toEqual({
     key: 'bytes',
     valueBase64: bytes.toString('base64'),
@@ -116,7 +116,7 @@ it.concurrent.each([
   ['a waiting lock', 'socket', 'lock mode2 -- true', 'mode2'],
   ['another command', 'pipe', 'cli --at $DISTRIBUTED_AT < mode3.commands', 'mode3'],
 ])('%s leaves the %s of the holder blocking', async (_, kind, other, name) => {
-  const path = (end: string) => join(cluster.folder, `${name}.${end}`);
+  const path = (end: string) => join(cluster.directory, `${name}.${end}`);
   execFileSync('mkfifo', [path('held'), path('go')]);
   writeFileSync(path('commands'), `SET ${name}-key 1\nBLPOP ${name}-list 60\n`);
   const output = shell(`{

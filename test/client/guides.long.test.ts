@@ -7,7 +7,15 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.js';
 import { newestVersion } from '../redis/server.js';
-import { Cluster, freePort, Program, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import {
+  Cluster,
+  freePort,
+  Program,
+  removeDirectory,
+  runProgram,
+  temporaryDirectory,
+  until,
+} from '../support/cluster.js';
 import { addGuideUser } from '../support/guide-user.js';
 import { read, root } from '../support/sources.js';
 
@@ -46,8 +54,8 @@ const blockOf = (guide: string, at: number): string =>
   [...read(`docs/guides/${guide}.md`).matchAll(/```js\n(.*?)```/gs)][at]![1]!;
 
 function startCode(code: string, guide: string): Program {
-  const folder = temporaryFolder();
-  onTestFinished(() => removeFolder(folder));
+  const folder = temporaryDirectory();
+  onTestFinished(() => removeDirectory(folder));
   const program = join(folder, 'app.mjs');
   const source = code
     .replace(/(?<=')distributed(\/\w+)/g, (_, name) => String(pathToFileURL(join(root, entries[`.${name}`].default))))
@@ -201,8 +209,8 @@ it('tracing: the program compiles as TypeScript with the changes that the guide 
   const source = `${typeImport}\n${/```js\n(.*?)```/s.exec(page)![1]}`
     .replace('tracingChannel(', `${typedCall}(`)
     .replaceAll('distributed/client', join(root, entries['./client'].default));
-  const cwd = temporaryFolder();
-  onTestFinished(() => removeFolder(cwd));
+  const cwd = temporaryDirectory();
+  onTestFinished(() => removeDirectory(cwd));
   writeFileSync(join(cwd, 'app.mts'), source);
   symlinkSync(join(root, 'test/redis/node_modules'), join(cwd, 'node_modules'));
   const flags = '--strict --noEmit --skipLibCheck --module nodenext --types node --typeRoots'.split(' ');
@@ -268,8 +276,8 @@ it('health: the probe follows a failover and an outage, and the program exits af
   await leader.start();
   await probes(200);
 
-  const folder = temporaryFolder();
-  onTestFinished(() => removeFolder(folder));
+  const folder = temporaryDirectory();
+  onTestFinished(() => removeDirectory(folder));
   const [file, data] = [join(folder, 'backup'), join(folder, 'data')];
   const succeeds = async (...args: string[]) => (await runProgram(['backup', ...args])).code === 0;
   await until('a backup', 60_000, () => succeeds('save', file, '--data-dir', leader.directory));

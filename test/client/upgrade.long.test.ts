@@ -8,11 +8,11 @@ import { Connection } from '../../src/client/connection.js';
 import type { Platform } from '../../src/client/core/platform.js';
 import { realPlatform } from '../../src/client/core/real-platform.js';
 import { Db, startEngine } from '../../src/client/db/db.js';
-import { Cluster, hangMs, type NodePlace, removeFolder, temporaryFolder } from '../support/cluster.js';
+import { Cluster, hangMs, type NodePlace, removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { unpack } from '../support/released.js';
 import { root } from '../support/sources.js';
 
-const folder = temporaryFolder();
+const folder = temporaryDirectory();
 /** In each cluster, node 1 leads and node 2 follows. */
 const clusters = {} as Record<'oldLeader' | 'oldFollower', Cluster>;
 
@@ -29,7 +29,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await Promise.all(Object.values(clusters).map((cluster) => cluster.stop()));
-  removeFolder(folder);
+  removeDirectory(folder);
 });
 
 /** A client that stays with this node. With `losesReply`, its connection breaks at the first refusal of a COMMIT. */

@@ -1,5 +1,5 @@
 /**
- * Much data in real processes: a kill, a backup and its restore, and a member that rejoins with an empty folder.
+ * Much data in real processes: a kill, a backup and its restore, and a member that rejoins with an empty directory.
  *
  * FULL_SIZE=1 takes 10 GiB on one node and 4 GiB on each of three, for which the machine needs about 20 GiB of memory
  * and 45 GB of disk. With it, DATA_MIB sets another size.
@@ -13,7 +13,7 @@ import {
   Cluster,
   cpuMillis,
   type NodePlace,
-  removeFolder,
+  removeDirectory,
   residentBytes,
   runProgram,
   until,
@@ -140,11 +140,11 @@ it('a node keeps much data through a kill, a backup and its restore', { timeout:
   const node = cluster.node(1);
   await node.kill();
   await startAndCheck('started from snapshot and log', node, batches);
-  const file = join(cluster.folder, 'all.backup');
+  const file = join(cluster.directory, 'all.backup');
   await succeeds('backup', 'save', file, '--at', node.address);
   report('read and saved', node, batches);
   await node.kill();
-  removeFolder(node.directory);
+  removeDirectory(node.directory);
   await succeeds('backup', 'restore', file, '--data-dir', node.directory);
   rmSync(file);
   await startAndCheck('started from the restored snapshot', node, batches);
@@ -157,7 +157,7 @@ it('an emptied member rejoins under writes, without an election', { timeout: 3 *
   const emptied = cluster.nodes.findLast((node) => node !== leader)!;
   await until('the leader has a snapshot', deadlineMs, () => leader.run!.stderr.includes('took a snapshot'));
   await emptied.kill();
-  removeFolder(emptied.directory);
+  removeDirectory(emptied.directory);
   let isBack = false;
   function* untilBack(): Generator<number> {
     for (let n = 0; !isBack; n++) yield n % batches;

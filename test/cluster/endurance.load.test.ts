@@ -4,7 +4,7 @@
  */
 import { afterEach, describe, expect, it } from 'vitest';
 import { type LoadOptions, runLoad } from '../../src/bench/load.js';
-import { Cluster, folderBytes, residentBytes } from '../support/cluster.js';
+import { Cluster, directoryBytes, residentBytes } from '../support/cluster.js';
 import { runDurability } from '../support/durability.js';
 import { soak } from '../support/soak.js';
 
@@ -24,7 +24,7 @@ const MB = 1e6;
 
 describe('under full load', () => {
   it(
-    'there is no election, folders stay under 300 MiB, and memory does not grow, over more than five million overwrites',
+    'there is no election, directories stay under 300 MiB, and memory does not grow, over more than five million overwrites',
     async () => {
       cluster = await Cluster.start();
       await load(cluster, { clients: 48, pipeline: 64, seconds: 2 });
@@ -37,7 +37,7 @@ describe('under full load', () => {
         const { sent, errors, firstErrors } = await load(cluster, { clients: 48, pipeline: 64, seconds: 3 });
         expect(errors, firstErrors.join('; ')).toBe(0);
         writes += sent.sets;
-        const folder = Math.max(...cluster.nodes.map(folderBytes));
+        const folder = Math.max(...cluster.nodes.map(directoryBytes));
         const memory = Math.max(...cluster.nodes.map((node) => residentBytes(node.pid)));
         samples.push({ writes, folder, memory });
         soak.log(

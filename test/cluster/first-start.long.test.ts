@@ -9,10 +9,10 @@ import {
   hangMs,
   NodePlace,
   Program,
-  removeFolder,
+  removeDirectory,
   runProgram,
   type Status,
-  temporaryFolder,
+  temporaryDirectory,
   until,
 } from '../support/cluster.js';
 import { exchange } from '../support/line-client.js';
@@ -23,7 +23,7 @@ const folders: string[] = [];
 afterEach(async () => {
   await Promise.all(clusters.splice(0).map((cluster) => cluster.stop()));
   await Promise.all(places.splice(0).map((place) => place.kill()));
-  for (const folder of folders.splice(0)) removeFolder(folder);
+  for (const folder of folders.splice(0)) removeDirectory(folder);
 });
 
 async function idleCluster(): Promise<Cluster> {
@@ -37,7 +37,7 @@ async function startedCluster(env: Record<string, string> = {}): Promise<Cluster
   return cluster;
 }
 function folder(): string {
-  const made = temporaryFolder();
+  const made = temporaryDirectory();
   folders.push(made);
   return made;
 }
@@ -116,7 +116,7 @@ describe('a cluster started with --peers', () => {
     expect(after.map((s) => [s.stateHash, s.keys])).toEqual(before.map((s) => [s.stateHash, s.keys]));
   });
 
-  it('replaces the lost folder of a member by the new one, and says so', async () => {
+  it('replaces the lost directory of a member by the new one, and says so', async () => {
     const cluster = await startedCluster();
     const three = cluster.nodes[2]!;
     expect(await reply(three, 'SET a 1')).toBe('OK\n');
@@ -133,7 +133,8 @@ describe('a cluster started with --peers', () => {
   it('refuses a node of another cluster at a member’s address', async () => {
     const cluster = await startedCluster();
     const three = cluster.nodes[2]!;
-    // While a member of the first cluster is up, an empty node at this address counts as a member that lost its folder.
+    // While a member of the first cluster is up, an empty node at this address counts as a member that lost its
+    // directory.
     await Promise.all(cluster.nodes.map((node) => node.kill()));
     const other = await Cluster.start({ ports: [undefined, undefined, three.port] });
     clusters.push(other);
@@ -205,7 +206,7 @@ describe('--store js', () => {
 });
 
 describe('a node that cannot start says why in one line, and exits', () => {
-  it('with 1 and both ids, if the folder has another id', async () => {
+  it('with 1 and both ids, if the directory has another id', async () => {
     const node = await single();
     await node.start();
     await node.terminate();
@@ -215,7 +216,7 @@ describe('a node that cannot start says why in one line, and exits', () => {
     expectOneLine(run.stderr, /node 1/, /node 2|--id 2/);
   });
 
-  it('with 1 if the folder is in use, and the first process continues', async () => {
+  it('with 1 if the directory is in use, and the first process continues', async () => {
     const node = await single();
     await node.start();
     const args = ['--id', '1', '--port', String(await freePort()), '--data-dir', node.directory];

@@ -3,22 +3,22 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { ClusterClient } from '../../src/cli/shell/cluster-client.js';
 import { parseAddress } from '../../src/client/address.js';
-import { freePort, NodePlace, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { freePort, NodePlace, removeDirectory, runProgram, temporaryDirectory, until } from '../support/cluster.js';
 import { exchange, type LineClient } from '../support/line-client.js';
 
 const places: NodePlace[] = [];
 const folders: string[] = [];
 afterEach(async () => {
   await Promise.all(places.splice(0).map((place) => place.kill()));
-  for (const folder of folders.splice(0)) removeFolder(folder);
+  for (const folder of folders.splice(0)) removeDirectory(folder);
 });
 
 function folder(): string {
-  folders.push(temporaryFolder());
+  folders.push(temporaryDirectory());
   return folders.at(-1)!;
 }
 
-/** Places for nodes 1 … n, which get only id, port and folder. The first node that they try is node 1. */
+/** Places for nodes 1 … n, which get only id, port and directory. The first node that they try is node 1. */
 async function standBy(n: number, args: readonly string[] = []): Promise<NodePlace[]> {
   const parent = folder();
   const ports = await Promise.all(Array.from({ length: n }, () => freePort()));
@@ -180,7 +180,7 @@ describe('nodes that are started one by one', () => {
   });
 });
 
-describe('a member whose folder was deleted', () => {
+describe('a member whose directory was deleted', () => {
   it('returns by itself after a normal start, and counts again', async () => {
     const [one, two, three_] = await three();
     expect(await reply(one, 'SET a 1')).toBe('OK\n');
@@ -210,7 +210,7 @@ describe('a node with --join', () => {
   });
 });
 
-describe('a member whose folder was deleted, on a machine whose default first node belongs to another cluster', () => {
+describe('a member whose directory was deleted, on a machine whose default first node belongs to another cluster', () => {
   it('returns to its own cluster', async () => {
     const [stranger, ...members] = (await standBy(4)) as [NodePlace, NodePlace, NodePlace, NodePlace];
     await stranger.start();
@@ -245,7 +245,7 @@ describe('a member whose folder was deleted, on a machine whose default first no
 });
 
 describe('distributed cluster', () => {
-  it('removes, adds and lists members; a removed id is refused with any folder until it is invited', async () => {
+  it('removes, adds and lists members; a removed id is refused with any directory until it is invited', async () => {
     const [one, two, three_] = await three();
     const leader = await leaderOf([one, two, three_]);
     const gone = three_ === leader ? two : three_;

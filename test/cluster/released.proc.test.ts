@@ -1,14 +1,14 @@
 /**
- * Data folders of released programs. Every later program opens them and goes on with what is in them.
+ * Data directories of released programs. Every later program opens them and goes on with what is in them.
  *
- * Each folder under test/released is named after the commit of the program that wrote it. `folder.tar.br` is the data
- * folder of a cluster of one, as that program left it when it was killed. `expected.json` says what is in it: the
- * number of keys, the state hash, the SHA-1 of values by their key in base64, and a session whose command 1, `INCR
+ * Each directory under test/released is named after the commit of the program that wrote it. `folder.tar.br` is the
+ * data directory of a cluster of one, as that program left it when it was killed. `expected.json` says what is in it:
+ * the number of keys, the state hash, the SHA-1 of values by their key in base64, and a session whose command 1, `INCR
  * once`, had the answer `counted`. Later ones also have a user that `reads` one prefix, and the digest of a stored
  * script that returns the value of its key; and collections, with the SHA-1 of what `redis-cli` prints for `replies`.
- * `functions` has the same form, and `fields` has the replies of HEXPIRETIME at the Unix time `made`.
- * `ruled` names users with rules for single commands. `archive.tar.br` is a continuous backup, which has all of this
- * data at the date `archivedAt`.
+ * `functions` has the same form, and `fields` has the replies of HEXPIRETIME at the Unix time `made`. `ruled` names
+ * users with rules for single commands. `archive.tar.br` is a continuous backup, which has all of this data at the date
+ * `archivedAt`.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -18,7 +18,14 @@ import { Client } from '../../src/client/client.js';
 import { type RespValue, respValue } from '../../src/protocol/resp-client.js';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
-import { freePort, NodePlace, removeFolder, runProgram, type Status, temporaryFolder } from '../support/cluster.js';
+import {
+  freePort,
+  NodePlace,
+  removeDirectory,
+  runProgram,
+  type Status,
+  temporaryDirectory,
+} from '../support/cluster.js';
 import { released, unpack } from '../support/released.js';
 
 interface Expected {
@@ -49,12 +56,12 @@ const expectedOf = (commit: string): Expected =>
   JSON.parse(readFileSync(join(released, commit, 'expected.json'), 'utf8')) as Expected;
 
 /**
- * Starts a node on the folder, and asks for its state as it was written. A node soon raises the version of the log,
+ * Starts a node on the directory, and asks for its state as it was written. A node soon raises the version of the log,
  * which is part of the state. On a busy machine that can come first, and then this begins again.
  */
 async function open(commit: string, store: string, version: number): Promise<{ node: NodePlace; status: Status }> {
   for (;;) {
-    const directory = join(temporaryFolder(), 'node');
+    const directory = join(temporaryDirectory(), 'node');
     unpack(commit, 'folder', directory);
     const node = new NodePlace({ id: 1, port: await freePort(), directory, args: ['--store', store] });
     await node.start();
@@ -65,7 +72,7 @@ async function open(commit: string, store: string, version: number): Promise<{ n
     const status = await node.status();
     if (status.version.active === version) return { node, status };
     await node.kill();
-    removeFolder(directory);
+    removeDirectory(directory);
   }
 }
 
@@ -143,7 +150,7 @@ async function expectCollections({ port }: NodePlace, expected: Expected): Promi
 
 it.each(
   readdirSync(released).flatMap((commit) => ['wasm', 'js'].map((store) => [commit, store] as const)),
-)('a node opens the data folder that %s wrote, finds everything in it, and writes on (store: %s)', async (commit, store) => {
+)('a node opens the data directory that %s wrote, finds everything in it, and writes on (store: %s)', async (commit, store) => {
   const expected = expectedOf(commit);
   const { node, status } = await open(commit, store, expected.version);
   try {
@@ -167,16 +174,16 @@ it.each(
     again.close();
   } finally {
     await node.kill();
-    removeFolder(node.directory);
+    removeDirectory(node.directory);
   }
 });
 
 it.each(
   readdirSync(released).filter((commit) => expectedOf(commit).archivedAt),
 )('restores the archive that %s wrote', async (commit) => {
-  const [expected, folder] = [expectedOf(commit), temporaryFolder()];
+  const [expected, folder] = [expectedOf(commit), temporaryDirectory()];
   const node = new NodePlace({ id: 1, port: await freePort(), directory: join(folder, 'node') });
-  onTestFinished(() => node.kill().then(() => removeFolder(folder)));
+  onTestFinished(() => node.kill().then(() => removeDirectory(folder)));
   unpack(commit, 'archive', join(folder, 'archive'));
   const moment = [join(folder, 'archive'), '--until', expected.archivedAt!];
   const verified = await runProgram(['backup', 'verify', ...moment, '--json']);

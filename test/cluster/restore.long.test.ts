@@ -4,7 +4,15 @@ import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
-import { Cluster, freePort, NodePlace, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import {
+  Cluster,
+  freePort,
+  NodePlace,
+  removeDirectory,
+  runProgram,
+  temporaryDirectory,
+  until,
+} from '../support/cluster.js';
 import type { LineClient } from '../support/line-client.js';
 import { released, unpack } from '../support/released.js';
 
@@ -60,12 +68,12 @@ const statusOf = async (node: NodePlace) =>
 
 async function lose(node: NodePlace): Promise<void> {
   await node.kill();
-  removeFolder(node.directory);
+  removeDirectory(node.directory);
 }
 
 /**
- * Kills the command as soon as it has begun to build the new folder, which is in `watched`. The command's own process
- * watches for that, because a signal from here could come after its end.
+ * Kills the command as soon as it has begun to build the new directory, which is in `watched`. The command's own
+ * process watches for that, because a signal from here could come after its end.
  */
 async function killHalfWay(args: readonly string[], watched: string): Promise<void> {
   const watcher = `import { watch } from 'node:fs';
@@ -89,7 +97,7 @@ async function expectRejoined(cluster: Cluster, old: { cluster: string; revision
   for (const { revision } of statuses) expect(revision).toBeGreaterThan(2 ** 32);
 }
 
-it('a backup under load brings back a cluster that has lost all three folders', async () => {
+it('a backup under load brings back a cluster that has lost all three directories', async () => {
   const cluster = await closedCluster();
   const [first, second] = [cluster.node(1), cluster.node(2)];
   const writer = await logIn(first);
@@ -98,7 +106,7 @@ it('a backup under load brings back a cluster that has lost all three folders', 
     for (;;) acknowledged = Number(/^\(integer\) (\d+)$/.exec(await writer.ask('INCR count'))?.[1] ?? acknowledged);
   })().catch(() => {});
   const before = await until('some writes', deadlineMs, () => acknowledged > 10 && acknowledged);
-  const file = join(cluster.folder, 'backup');
+  const file = join(cluster.directory, 'backup');
   await succeeds(['backup', 'save', file, '--data-dir', second.directory]);
   const old = await statusOf(first);
   const restore = ['backup', 'restore', file, '--data-dir', second.directory, '--id', '2'];
@@ -116,7 +124,7 @@ it('a backup under load brings back a cluster that has lost all three folders', 
   expect(Number(JSON.parse(await answer(first, 'GET count', /^"/)))).toBeGreaterThanOrEqual(before);
 }, 400_000);
 
-it('the last folder brings back a cluster, and a member that returns stops', async () => {
+it('the last directory brings back a cluster, and a member that returns stops', async () => {
   const cluster = await closedCluster();
   const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   const old = await statusOf(third);
@@ -147,13 +155,13 @@ it('the last folder brings back a cluster, and a member that returns stops', asy
 }, 400_000);
 
 it('nodes without flags on loopback join a restored node 2, although node 1 starts first', async () => {
-  const folder = temporaryFolder();
+  const folder = temporaryDirectory();
   const ports = [await freePort(), await freePort(), await freePort()];
   const args = ['--first-node', `127.0.0.1:${ports[0]}`];
   const nodes = ports.map(
     (port, i) => new NodePlace({ id: i + 1, port, directory: join(folder, `node-${i + 1}`), args }),
   );
-  cleanups.push(() => Promise.all(nodes.map((node) => node.kill())).then(() => removeFolder(folder)));
+  cleanups.push(() => Promise.all(nodes.map((node) => node.kill())).then(() => removeDirectory(folder)));
   const [first, second, third] = nodes as [NodePlace, NodePlace, NodePlace];
   await first.start(deadlineMs);
   await succeeds(['cli', first.address], 'SET a 1\n');
@@ -174,13 +182,13 @@ it('nodes without flags on loopback join a restored node 2, although node 1 star
   expect(await succeeds(['cli', third.address], 'GET a\n')).toBe('"1"\n');
 }, 400_000);
 
-it.each(readdirSync(released))('the folder that %s wrote can be recovered', async (commit) => {
+it.each(readdirSync(released))('the directory that %s wrote can be recovered', async (commit) => {
   const expected = JSON.parse(readFileSync(join(released, commit, 'expected.json'), 'utf8'));
-  const directory = join(temporaryFolder(), 'node');
+  const directory = join(temporaryDirectory(), 'node');
   unpack(commit, 'folder', directory);
   await succeeds(['recover', '--data-dir', directory, '--yes']);
   const node = new NodePlace({ id: 1, port: await freePort(), directory });
-  cleanups.push(() => node.kill().then(() => removeFolder(directory)));
+  cleanups.push(() => node.kill().then(() => removeDirectory(directory)));
   await node.start(deadlineMs);
   const client = await Client.connect(node.address);
   const keys = Object.keys(expected.values);

@@ -1,12 +1,12 @@
 import { afterEach, expect, it } from 'vitest';
-import { Cluster, folderBytes, until } from '../support/cluster.js';
+import { Cluster, directoryBytes, until } from '../support/cluster.js';
 
 let cluster: Cluster | undefined;
 afterEach(() => cluster?.stop());
 
 const MiB = 1024 ** 2;
 
-it('a member that was away while the others shortened their logs catches up by a snapshot, and no folder grows', async () => {
+it('a member that was away while the others shortened their logs catches up by a snapshot, and no directory grows', async () => {
   cluster = await Cluster.start({
     args: (id) => ['--snapshot-log-bytes', '1MiB', ...(id === 2 ? ['--store', 'js'] : [])],
   });
@@ -21,12 +21,12 @@ it('a member that was away while the others shortened their logs catches up by a
     const lines = Array.from({ length: 500 }, (_, i) => `SET key${(round * 500 + i) % 300} ${round}-${i}-${value}`);
     const replies = await Promise.all(lines.map((line) => client.ask(line)));
     expect(new Set(replies)).toEqual(new Set(['OK']));
-    sizes.push(...running.map(folderBytes));
+    sizes.push(...running.map(directoryBytes));
   }
   console.log(
     `folders, MB, over ${sizes.length / 2} rounds: ${sizes.map((size) => (size / 1e6).toFixed(1)).join(' ')}`,
   );
-  // 20 MB were written. A folder holds the log, its tail, the spare segment, and two snapshots of 0.3 MB.
+  // 20 MB were written. A directory holds the log, its tail, the spare segment, and two snapshots of 0.3 MB.
   expect(Math.max(...sizes)).toBeLessThan(6 * MiB);
   await away.start();
   const statuses = await cluster.settled();
@@ -44,5 +44,5 @@ it('a member that was away while the others shortened their logs catches up by a
     return now[0]!.applied > statuses[0]!.applied && now;
   });
   expect(new Set(again.map(({ stateHash }) => stateHash))).toEqual(new Set(statuses.map(({ stateHash }) => stateHash)));
-  expect(Math.max(...cluster.nodes.map(folderBytes))).toBeLessThan(6 * MiB);
+  expect(Math.max(...cluster.nodes.map(directoryBytes))).toBeLessThan(6 * MiB);
 });

@@ -17,10 +17,10 @@ import { RespConnection } from '../redis/play.js';
 import {
   Cluster,
   type NodePlace,
-  removeFolder,
+  removeDirectory,
   runProgram,
   type Status,
-  temporaryFolder,
+  temporaryDirectory,
   until,
 } from '../support/cluster.js';
 import { Writer } from '../support/durability.js';
@@ -32,11 +32,11 @@ import { root } from '../support/sources.js';
 let folder: string;
 let cluster: Cluster | undefined;
 beforeEach(() => {
-  folder = temporaryFolder();
+  folder = temporaryDirectory();
 });
 afterEach(async () => {
   await cluster?.stop();
-  removeFolder(folder);
+  removeDirectory(folder);
 });
 
 const numberOf = (status: Status) => (status as unknown as { version: { active: number } }).version.active;

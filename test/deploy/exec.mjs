@@ -1,4 +1,4 @@
-/** `kubectl exec [-i] POD -- COMMAND …` for the pods of kubelet.ts, which describes each in a file in FOLDER. */
+/** `kubectl exec [-i] POD -- COMMAND …` for the pods of kubelet.ts, which describes each in a file in Directory. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

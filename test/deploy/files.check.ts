@@ -3,13 +3,13 @@ import { cpSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { freePort, temporaryFolder, until } from '../support/cluster.js';
+import { freePort, temporaryDirectory, until } from '../support/cluster.js';
 import { read, root } from '../support/sources.js';
 import { startProxy } from './haproxy.js';
 import { documented, find, installProgram, networkOf, Process, pathWith, shell } from './programs.js';
 
 interface Stage {
-  /** The folder that stands for `/`. */
+  /** The directory that stands for `/`. */
   readonly top: string;
   readonly env: Record<string, string>;
   cwd: string;
@@ -17,7 +17,7 @@ interface Stage {
   entrypoint?: readonly string[];
 }
 
-const folder = temporaryFolder();
+const folder = temporaryDirectory();
 const stages = new Map<string, Stage>();
 const containers: Process[] = [];
 let image: Stage;
@@ -35,7 +35,7 @@ function copy(stage: Stage, words: readonly string[]): void {
   }
 }
 
-/** Absolute paths lead into the stage's folder, and the image's user is the one that runs the test. */
+/** Absolute paths lead into the stage's directory, and the image's user is the one that runs the test. */
 async function runStep(stage: Stage, script: string): Promise<void> {
   const { uid, gid } = userInfo();
   // npm needs this machine's settings, but not those of the script that runs the test.
@@ -123,7 +123,7 @@ describe('deploy/', () => {
     expect(await render(value)).toBe(await render(`{${value}}`));
   });
 
-  it('has a Dockerfile whose steps run in an empty folder, and leave no compiler and no root user', async () => {
+  it('has a Dockerfile whose steps run in an empty directory, and leave no compiler and no root user', async () => {
     image = await build(read('deploy/Dockerfile'));
     expect(image.user).toBe('1000:1000');
     const packages = readdirSync(inStage(image, '/opt/distributed/node_modules'));

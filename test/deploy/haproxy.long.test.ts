@@ -20,7 +20,7 @@ beforeAll(async () => {
   await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
   cluster = await Cluster.start({ args: (id) => ['--http-port', String(httpPorts[id - 1])] });
   const backends = cluster.nodes.map(({ address }, at) => ({ address, httpPort: httpPorts[at]! }));
-  proxy = await startProxy(cluster.folder, port, backends);
+  proxy = await startProxy(cluster.directory, port, backends);
 });
 afterAll(async () => {
   await proxy?.kill();
@@ -46,7 +46,7 @@ async function proxyByName(edit: (config: string) => string): Promise<() => Prom
     address: `ipv4@localhost:${node.port}`,
     httpPort: httpPorts[at]!,
   }));
-  const other = await startProxy(cluster.folder, own, backends, edit);
+  const other = await startProxy(cluster.directory, own, backends, edit);
   onTestFinished(async () => void (await other.kill()));
   return () =>
     until('the proxy serves', 30_000, async () => {

@@ -2,9 +2,9 @@
  * Stands in for scheduler, kubelet and DNS. It runs the container of each pod as a process, with the command, arguments
  * and environment that the API server has for it, polls its probes, and reports its state.
  *
- * A volume is a folder, whose path replaces the mount path. Each pod gets a new loopback address, as it would get a new
- * address in a real cluster (network.cjs). A node that exits or fails its liveness probe is not restarted: that is a
- * failure of the test, and is listed in `faults`.
+ * A volume is a directory, whose path replaces the mount path. Each pod gets a new loopback address, as it would get a
+ * new address in a real cluster (network.cjs). A node that exits or fails its liveness probe is not restarted: that is
+ * a failure of the test, and is listed in `faults`.
  */
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -213,7 +213,7 @@ export class Kubelet {
     });
   }
 
-  /** A claim binds on first use. Its folder is named by its uid, so a claim that was deleted comes back empty. */
+  /** A claim binds on first use. Its directory is named by its uid, so a claim that was deleted comes back empty. */
   async #mount(podUid: string, { name, persistentVolumeClaim: claim, secret }: Volume): Promise<string> {
     const path = `${api}/persistentvolumeclaims/${claim?.claimName}`;
     const found = claim && (await this.#plane.call<{ metadata: Metadata }>('GET', path)).metadata;

@@ -26,7 +26,7 @@ export function find(name: keyof typeof installations): string {
   return found;
 }
 
-/** A PATH with these folders first, and this Node.js. */
+/** A PATH with these directories first, and this Node.js. */
 export const pathWith = (...folders: readonly string[]): string =>
   [...folders, dirname(process.execPath), process.env.PATH].join(delimiter);
 

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { Reader, startNode } from '../../dist/embed/embed.js';
-import { freePort, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { freePort, removeDirectory, runProgram, temporaryDirectory, until } from '../support/cluster.js';
 import { LineClient } from '../support/line-client.js';
 import { unpack } from '../support/released.js';
 
@@ -34,7 +34,7 @@ it.each([
   'wasm',
   'js',
 ] as const)('readers, sessions and transactions go on after a recovery (store: %s)', async (store) => {
-  const dataDir = join(temporaryFolder(), 'node');
+  const dataDir = join(temporaryDirectory(), 'node');
   unpack('e44c908', 'folder', dataDir);
   expect(await runProgram(['recover', '--data-dir', dataDir, '--yes'], { deadlineMs: 90_000 })).toMatchObject({
     code: 0,
@@ -58,6 +58,6 @@ it.each([
     await expectLineProtocol(port, store, revision);
   } finally {
     await node.stop();
-    removeFolder(dataDir);
+    removeDirectory(dataDir);
   }
 }, 200_000);

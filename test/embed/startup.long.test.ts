@@ -8,8 +8,8 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { type EmbeddedNode, type EmbeddedOptions, NotReadyError, Reader, startNode } from '../../dist/embed/embed.js';
 import { checkedOptions } from '../../src/embed/options.js';
 import { realEnv } from '../../src/env/real.js';
-import { recoverFolder } from '../../src/replica/restore/from-folder.js';
-import { freePort, removeFolder, temporaryFolder } from '../support/cluster.js';
+import { recoverDataDir } from '../../src/replica/restore/from-directory.js';
+import { freePort, removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { root } from '../support/sources.js';
 
 const nodes: EmbeddedNode[] = [];
@@ -17,11 +17,11 @@ const folders: string[] = [];
 afterEach(async () => {
   vi.restoreAllMocks();
   await Promise.all(nodes.splice(0).map((node) => node.stop()));
-  for (const folder of folders.splice(0)) removeFolder(folder);
+  for (const folder of folders.splice(0)) removeDirectory(folder);
 });
 
 function newFolder(): string {
-  folders.push(temporaryFolder());
+  folders.push(temporaryDirectory());
   return folders.at(-1)!;
 }
 
@@ -131,7 +131,7 @@ it('a recovered node hands out no reader until a majority of its peers has joine
   const old = await start({ dataDir, requestTimeoutMs: 60_000 });
   await old.client().set('a', '1');
   await old.stop();
-  await recoverFolder(realEnv(), { dataDir, confirm: () => {} });
+  await recoverDataDir(realEnv(), { dataDir, confirm: () => {} });
   const ports = [await freePort(), await freePort()] as const;
   const peers = ports.map((port, i) => ({ id: i + 1, address: `127.0.0.1:${port}` }));
   const node = await start({ dataDir, port: ports[0], peers });

@@ -7,13 +7,13 @@ import { promisify } from 'node:util';
 import { compileFunction, createContext } from 'node:vm';
 import { build } from 'vite';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { freePort, removeFolder, temporaryFolder } from '../support/cluster.js';
+import { freePort, removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { read, root } from '../support/sources.js';
 
-const folder = temporaryFolder();
+const folder = temporaryDirectory();
 mkdirSync(join(folder, 'node_modules'));
 symlinkSync(root, join(folder, 'node_modules/distributed'));
-afterAll(() => removeFolder(folder));
+afterAll(() => removeDirectory(folder));
 
 const node = async (...args: readonly string[]): Promise<string> =>
   (await promisify(execFile)(process.execPath, args, { cwd: folder })).stdout;

@@ -27,7 +27,7 @@ export function written(file: DiskFile, content: Uint8Array, position: number): 
   });
 }
 
-/** `make` returns a disk, and a folder on it that does not exist yet. */
+/** `make` returns a disk, and a directory on it that does not exist yet. */
 export function diskContract(name: string, make: () => { disk: Disk; folder: string }): void {
   describe(`${name}, as every disk,`, () => {
     const made = (): { disk: Disk; folder: string } => {
@@ -36,7 +36,7 @@ export function diskContract(name: string, make: () => { disk: Disk; folder: str
       return both;
     };
 
-    it('creates a folder with its parents, also if it exists', () => {
+    it('creates a directory with its parents, also if it exists', () => {
       const { disk, folder } = made();
       disk.mkdir(`${folder}/a/b`);
       disk.mkdir(`${folder}/a/b`);
@@ -189,7 +189,7 @@ export function diskContract(name: string, make: () => { disk: Disk; folder: str
       expect([error?.code, error?.message.includes(`${folder}/none`), content]).toEqual(['missing', true, '']);
     });
 
-    it('removes an empty folder, and no other', () => {
+    it('removes an empty directory, and no other', () => {
       const { disk, folder } = made();
       disk.mkdir(`${folder}/a`);
       disk.open(`${folder}/a/f`, { create: true }).close();
@@ -206,7 +206,7 @@ export function diskContract(name: string, make: () => { disk: Disk; folder: str
       expect(code(() => disk.free(`${folder}/none`))).toBe('missing');
     });
 
-    it('locks a folder once, until it is released', async () => {
+    it('locks a directory once, until it is released', async () => {
       const { disk, folder } = made();
       const lock = await disk.lock(folder);
       expect(lock).toBeDefined();

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { removeFolder, temporaryFolder } from '../support/cluster.js';
+import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { ownNetwork } from '../support/containers.js';
 import { read, root } from '../support/sources.js';
 
@@ -17,8 +17,8 @@ it.each([
   ['IPv4 and IPv6', '', ['127.0.0.1', '[::1]']],
   ['IPv4 if the kernel has no IPv6', withoutIPv6, ['127.0.0.1']],
 ])('a node serves clients and probes over %s', async (_, preload, hosts) => {
-  const cwd = temporaryFolder();
-  onTestFinished(() => removeFolder(cwd));
+  const cwd = temporaryDirectory();
+  onTestFinished(() => removeDirectory(cwd));
   writeFileSync(join(cwd, 'preload.cjs'), preload);
   const program = `import { Client, startNode } from '${root}/dist/embed/embed.js';
     const node = await startNode({ dataDir: 'data', host: '${host}', port: 8080, httpPort: 9091, insecure: true, log() {} });

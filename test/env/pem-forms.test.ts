@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { contextOf, pemTexts } from '../../src/client/tls.js';
 import { readAuthorities, readOwn } from '../../src/env/tls/credentials.js';
-import { removeFolder, temporaryFolder } from '../support/cluster.js';
+import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { savedForms } from '../support/saved-forms.js';
 
-const folder = temporaryFolder();
-afterAll(() => removeFolder(folder));
+const folder = temporaryDirectory();
+afterAll(() => removeDirectory(folder));
 const openssl = (args: string): Buffer => execFileSync('openssl', args.split(' '), { cwd: folder, stdio: 'pipe' });
 openssl('req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=a -keyout key -out cert');
 const [cert, key] = ['cert', 'key'].map((name) => readFileSync(join(folder, name), 'utf8')) as [string, string];

@@ -41,7 +41,7 @@ function* sample(bits: number): Generator<number> {
   }
 }
 
-/** A closed folder whose first segment is full: only space too small for a batch is unwritten. */
+/** A closed directory whose first segment is full: only space too small for a batch is unwritten. */
 async function fullSegment(): Promise<{ disk: SimDisk; all: string; end: number }> {
   const disk = simDisk();
   const log = await open(disk, OPTIONS);
@@ -57,7 +57,7 @@ async function fullSegment(): Promise<{ disk: SimDisk; all: string; end: number 
   return { disk, all, end };
 }
 
-/** A closed folder of 20 entries with a snapshot of 15. After compaction, only the snapshot has the first ones. */
+/** A closed directory of 20 entries with a snapshot of 15. After compaction, only the snapshot has the first ones. */
 async function compacted(): Promise<{ disk: SimDisk; path: string; all: string[]; content: Uint8Array }> {
   const disk = simDisk();
   const log = await open(disk, SMALL);
@@ -75,8 +75,8 @@ async function compacted(): Promise<{ disk: SimDisk; path: string; all: string[]
 }
 
 /**
- * Returns true if the folder opens unchanged, with `same` true of it, and false if it is refused as corrupt. Throws for
- * any other outcome.
+ * Returns true if the directory opens unchanged, with `same` true of it, and false if it is refused as corrupt. Throws
+ * for any other outcome.
  */
 async function opens(disk: SimDisk, options: Partial<LogOptions>, same: (text: string) => boolean): Promise<boolean> {
   try {
@@ -150,7 +150,7 @@ describe(`one flipped bit (of each ${every}, LOG_FLIP_SEED=${seed})`, () => {
 });
 
 describe('a failed read', () => {
-  it('stops the start, does not mark the folder as damaged, and the next start succeeds', async () => {
+  it('stops the start, does not mark the directory as damaged, and the next start succeeds', async () => {
     const { disk, all } = await compacted();
     let failures = 0;
     for (const repair of [false, true]) {

@@ -84,7 +84,7 @@ describe('the log on a full disk', () => {
     expect(reports).toEqual([true, false]);
   });
 
-  it('needs some space for a new folder, and names the amount; an existing folder opens without', async () => {
+  it('needs some space for a new directory, and names the amount; an existing directory opens without', async () => {
     const disk = simDisk();
     disk.mkdir(`${FOLDER}/damaged-1`);
     const file = disk.open(`${FOLDER}/damaged-1/vote-1`, { create: true });
@@ -107,7 +107,7 @@ describe('the log on a full disk', () => {
     expect([again.lastIndex(), again.hasSpace, warnings]).toEqual([1, false, [expect.stringContaining('damaged-1')]]);
   });
 
-  it('fails with a reason if its folder is deleted', async () => {
+  it('fails with a reason if its directory is deleted', async () => {
     const disk = simDisk();
     const log = await open(disk, SMALL);
     const failures: string[] = [];

@@ -1,4 +1,4 @@
-/** A folder of the log on a simulated disk, and entries for it. */
+/** A directory of the log on a simulated disk, and entries for it. */
 
 import { expect } from 'vitest';
 import type { Log } from '../../src/log/log.js';
@@ -117,7 +117,7 @@ export function snapshotContent(log: Log): Uint8Array | undefined {
   return bytes;
 }
 
-/** The contents of all files in the folder, to compare it with an earlier state. */
+/** The contents of all files in the directory, to compare it with an earlier state. */
 export function folderOf(disk: SimDisk): Record<string, string> {
   const files = disk
     .list(FOLDER)

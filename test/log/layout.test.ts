@@ -186,7 +186,7 @@ describe('the drawn layout', () => {
     expect(() => encodeFounding({ clusterId: new Uint8Array(3), members }, identity, crc32c)).toThrow('16 bytes');
   });
 
-  it('of the identity of the folder holds byte for byte', async () => {
+  it('of the identity of the directory holds byte for byte', async () => {
     const disk = simDisk();
     const log = await open(disk, { nodeId: 513 });
     const bytes = disk.content(`${FOLDER}/${META_FILE}`);
@@ -269,7 +269,7 @@ describe('a segment', () => {
     }
   });
 
-  it('has a header with folder, generation, number and size', () => {
+  it('has a header with directory, generation, number and size', () => {
     const file = new Uint8Array(2048);
     file.set(encodeSegmentHeader(place, 2048, crc32c));
     expect(segmentFault(file, place, crc32c)).toBeUndefined();

@@ -333,7 +333,7 @@ describe('term, vote and founding record', () => {
     return found;
   };
 
-  it('show that another process has started on the folder since, and are not written over that one’s', async () => {
+  it('show that another process has started on the directory since, and are not written over that one’s', async () => {
     const disk = sharedDisk();
     const first = await open(disk);
     first.saveVote({ term: 1, vote: 1, starts: 1 });
@@ -506,7 +506,7 @@ describe('a log whose disk fails', () => {
   });
 });
 
-describe('a data folder', () => {
+describe('a data directory', () => {
   it('opens once at a time', async () => {
     const disk = simDisk();
     const log = await open(disk);

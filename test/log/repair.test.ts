@@ -37,8 +37,8 @@ interface Sample {
 }
 
 /**
- * A closed folder with 12 entries, two in each segment, a snapshot of 7, and the whole log or what compaction leaves of
- * it.
+ * A closed directory with 12 entries, two in each segment, a snapshot of 7, and the whole log or what compaction leaves
+ * of it.
  */
 async function sample(compacted: boolean): Promise<Sample> {
   const disk = simDisk();
@@ -95,7 +95,7 @@ async function goesOn(disk: SimDisk, log: Log, { all }: Sample): Promise<void> {
   await again.close();
 }
 
-describe('a folder that is opened for repair', () => {
+describe('a directory that is opened for repair', () => {
   let whole: Sample;
   let compacted: Sample;
   beforeAll(async () => {
@@ -238,7 +238,7 @@ describe('a folder that is opened for repair', () => {
     expect([again.damaged, contents(again)]).toEqual([true, all.slice(0, 4)]);
   });
 
-  it('keeps three folders of evidence', async () => {
+  it('keeps three directories of evidence', async () => {
     const disk = whole.disk.fork(simOptions());
     for (let round = 1; round <= 6; round++) {
       const segment = segmentsOf(disk)[0]!;

@@ -36,8 +36,8 @@ interface Sample {
 }
 
 /**
- * A closed folder with a vote, a founding record, and a segment with 4 KiB of log and some unused space. The second of
- * its three batches replaces entries.
+ * A closed directory with a vote, a founding record, and a segment with 4 KiB of log and some unused space. The second
+ * of its three batches replaces entries.
  */
 async function sample(seed = 1): Promise<Sample> {
   const disk = simDisk(seed);
@@ -65,7 +65,8 @@ async function sample(seed = 1): Promise<Sample> {
 }
 
 /**
- * What a changed copy of the folder opens as: the number of whole batches, or corrupt (then the folder is unchanged).
+ * What a changed copy of the directory opens as: the number of whole batches, or corrupt (then the directory is
+ * unchanged).
  */
 async function opened(from: Sample, change: (disk: SimDisk) => void, thorough = true): Promise<number | 'corrupt'> {
   const disk = from.disk.fork(simOptions());
@@ -256,7 +257,7 @@ describe('a log whose last three batches were written up to any byte', () => {
 });
 
 describe('bytes that do not belong there', () => {
-  it('are refused if they are a segment of another folder, generation or number', async () => {
+  it('are refused if they are a segment of another directory, generation or number', async () => {
     const [made, other] = [await sample(1), await sampleOfAnotherFolder()];
     const foreign = other.disk.content(FIRST_SEGMENT);
     expect(await opened(made, (disk) => disk.plant(FIRST_SEGMENT, foreign))).toBe('corrupt');
@@ -273,7 +274,7 @@ describe('bytes that do not belong there', () => {
     expect(await opened(made, (disk) => disk.plant(SECOND_SEGMENT, shifted))).toBe('corrupt');
   });
 
-  it('are refused if they are a vote of another folder', async () => {
+  it('are refused if they are a vote of another directory', async () => {
     const [made, other] = [await sample(1), await sampleOfAnotherFolder()];
     const foreign = other.disk.content(`${FOLDER}/vote-1`);
     expect(await opened(made, (disk) => disk.plant(`${FOLDER}/vote-1`, foreign))).toBe(3);
@@ -317,7 +318,7 @@ describe('bytes that do not belong there', () => {
     await expect(open(disk, OPTIONS)).rejects.toMatchObject({ code: 'corrupt', message });
   });
 
-  it('are refused if they are a folder of a later format, and the error names the format', async () => {
+  it('are refused if they are a directory of a later format, and the error names the format', async () => {
     const { disk } = await sample();
     const meta = disk.content(`${FOLDER}/${META_FILE}`);
     const view = new DataView(meta.buffer, meta.byteOffset);
@@ -331,7 +332,7 @@ describe('bytes that do not belong there', () => {
   });
 });
 
-/** The same folder from another disk, with another identity. */
+/** The same directory from another disk, with another identity. */
 async function sampleOfAnotherFolder(): Promise<Sample> {
   const disk = simDisk(7);
   const identity = new Uint8Array(16).fill(9);

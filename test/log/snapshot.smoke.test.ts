@@ -335,7 +335,7 @@ describe('compaction', () => {
     expect([again.lastIndex(), again.snapshot?.index]).toEqual([2, 2]);
   });
 
-  it('beyond the snapshot would leave a folder that does not open', async () => {
+  it('beyond the snapshot would leave a directory that does not open', async () => {
     const disk = simDisk();
     const log = await filled(disk, 30);
     await take(log, snapshotOf(log, 3), randomBytes(100));
@@ -601,7 +601,7 @@ describe('a received snapshot', () => {
 });
 
 describe('a damaged snapshot', () => {
-  /** A folder with a snapshot at 20 of 30 entries: `compacted`, or with its whole log. */
+  /** A directory with a snapshot at 20 of 30 entries: `compacted`, or with its whole log. */
   async function sample(compacted: boolean): Promise<{ disk: SimDisk; path: string; all: string[] }> {
     const disk = simDisk();
     const log = await filled(disk, 30);
@@ -624,20 +624,20 @@ describe('a damaged snapshot', () => {
     expect(log.snapshot?.index).toBe(25);
   });
 
-  it('makes the folder corrupt if the log before it is gone', async () => {
+  it('makes the directory corrupt if the log before it is gone', async () => {
     const { disk, path } = await sample(true);
     disk.flipBit(path, 8 * 700);
     const message = expect.stringContaining(path);
     await expect(open(disk, NO_TAIL)).rejects.toMatchObject({ code: 'corrupt', message });
   });
 
-  it('that is missing also makes the folder corrupt if the log before it is gone', async () => {
+  it('that is missing also makes the directory corrupt if the log before it is gone', async () => {
     const { disk, path } = await sample(true);
     disk.unlink(path);
     await expect(open(disk, NO_TAIL)).rejects.toMatchObject({ code: 'corrupt' });
   });
 
-  it('makes the folder corrupt if it was installed, although an older one and its log are there', async () => {
+  it('makes the directory corrupt if it was installed, although an older one and its log are there', async () => {
     const { disk } = await sample(false);
     const log = await open(disk, NO_TAIL);
     const older = disk.fork({ schedule: queueMicrotask, random: Math.random });

@@ -4,14 +4,14 @@ import { once } from 'node:events';
 import { closeSync, existsSync, fstatSync, openSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { temporaryFolder } from '../support/cluster.js';
+import { temporaryDirectory } from '../support/cluster.js';
 import { type Namespace, run } from './namespace.js';
 
 /** EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH. Node.js has no ioctl. */
 const shutDownStdin = 'ioctl(STDIN, 0x8004587D, my $flags = pack("L", 2)) or die "shutdown failed: $!"';
 
 export class LoopDisk {
-  readonly #image = join(temporaryFolder(), 'ext4.img');
+  readonly #image = join(temporaryDirectory(), 'ext4.img');
   readonly #namespace: Namespace;
   readonly #mountPoint: string;
   /** The mount point as seen from outside the namespace. */

@@ -18,7 +18,7 @@ it('no acknowledged write is lost when all nodes lose power under load', { timeo
   const cluster = await Cluster.start({ idle: true, within: namespace.within, args });
   onTestFinished(() => cluster.stop());
   onTestFailed(() => console.log(cluster.nodes.map(({ run }) => run?.stderr.slice(-2_000)).join('\n')));
-  const disk = new LoopDisk(namespace, cluster.folder);
+  const disk = new LoopDisk(namespace, cluster.directory);
   const writers = Array.from({ length: 24 }, (_, i) => new Writer(`c${i}`, cluster, cluster.nodes[i % 3]!));
   const total = (outcome: 'acknowledged' | 'unknown') => writers.reduce((sum, writer) => sum + writer[outcome], 0);
   const boot = () => Promise.all(cluster.nodes.map((node) => node.start())).then(() => cluster.leader(120_000));

@@ -6,7 +6,15 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Question } from '../../src/probes/messages.js';
 import { NodeLink } from '../../src/probes/node-link.js';
 import { ProbeServer } from '../../src/probes/probes.js';
-import { freePort, hangMs, NodePlace, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import {
+  freePort,
+  hangMs,
+  NodePlace,
+  removeDirectory,
+  runProgram,
+  temporaryDirectory,
+  until,
+} from '../support/cluster.js';
 
 async function get(port: number, path: string, method = 'GET'): Promise<[number, string]> {
   const response = await fetch(`http://127.0.0.1:${port}${path}`, { method });
@@ -14,8 +22,8 @@ async function get(port: number, path: string, method = 'GET'): Promise<[number,
 }
 
 function folder(): string {
-  const made = temporaryFolder();
-  onTestFinished(() => removeFolder(made));
+  const made = temporaryDirectory();
+  onTestFinished(() => removeDirectory(made));
   return join(made, 'node');
 }
 

@@ -1,10 +1,18 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { type EmbeddedOptions, startNode } from '../../dist/embed/embed.js';
-import { freePort, hangMs, Program, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import {
+  freePort,
+  hangMs,
+  Program,
+  removeDirectory,
+  runProgram,
+  temporaryDirectory,
+  until,
+} from '../support/cluster.js';
 
 function folder(): string {
-  const made = temporaryFolder();
-  onTestFinished(() => removeFolder(made));
+  const made = temporaryDirectory();
+  onTestFinished(() => removeDirectory(made));
   return made;
 }
 

@@ -7,7 +7,15 @@ import { expect, it, onTestFinished } from 'vitest';
 import { startNode } from '../../dist/embed/embed.js';
 import { metricTable } from '../../src/replica/metrics/table.js';
 import { authority, certificateOf, filesOf } from '../support/certificates.js';
-import { Cluster, freePort, removeFolder, runProgram, temporaryFolder, until, watchOver } from '../support/cluster.js';
+import {
+  Cluster,
+  freePort,
+  removeDirectory,
+  runProgram,
+  temporaryDirectory,
+  until,
+  watchOver,
+} from '../support/cluster.js';
 import { read, root } from '../support/sources.js';
 
 const folder = join(root, 'deploy/monitoring');
@@ -51,7 +59,7 @@ it('Prometheus scrapes three nodes, and every query of the dashboard returns dat
   const tls = ['--tls', 'accept', '--tls-cert', cert, '--tls-key', key, '--tls-ca', ca];
   const cluster = await Cluster.start({ args: (id) => ['--http-port', `${ports[id - 1]}`, ...tls] });
   onTestFinished(() => cluster.stop());
-  const prometheus = await startPrometheus(cluster.folder, ports);
+  const prometheus = await startPrometheus(cluster.directory, ports);
   const clients = await Promise.all(cluster.nodes.map((node) => node.connect(30_000)));
   const valuesOf = async (query: string): Promise<number[]> => {
     await Promise.all(clients.map((client) => client.askAll(['SET a x', 'INCR a']).then(() => client.ask('GET a'))));
@@ -59,7 +67,13 @@ it('Prometheus scrapes three nodes, and every query of the dashboard returns dat
     return data.result.map(({ value }: { value: [number, string] }) => Number(value[1]));
   };
   await until('all are ready', 120_000, async () => (await valuesOf('sum(distributed_ready)'))[0] === 3);
-  const saved = await runProgram(['backup', 'save', join(cluster.folder, 'backup'), '--at', cluster.node(1).address]);
+  const saved = await runProgram([
+    'backup',
+    'save',
+    join(cluster.directory, 'backup'),
+    '--at',
+    cluster.node(1).address,
+  ]);
   expect(saved.code, saved.stderr).toBe(0);
 
   const { panels } = JSON.parse(read('deploy/monitoring/dashboard.json')) as {
@@ -76,9 +90,9 @@ it('Prometheus scrapes three nodes, and every query of the dashboard returns dat
 });
 
 it('an embedded node gives the same figures by metrics(), METRICS and HTTP, and closes its port', async () => {
-  const [dataDir, httpPort] = [temporaryFolder(), await freePort()];
+  const [dataDir, httpPort] = [temporaryDirectory(), await freePort()];
   const node = await startNode({ dataDir, port: 0, httpPort });
-  onTestFinished(() => node.stop().then(() => removeFolder(dataDir)));
+  onTestFinished(() => node.stop().then(() => removeDirectory(dataDir)));
   const client = node.client();
   await client.set('a', '1');
   const metrics = await node.metrics();

@@ -22,7 +22,7 @@ afterAll(() => cluster?.stop());
 /** Runs the line of the docs that matches, against the node. */
 async function runDocumented(line: RegExp, more = ''): Promise<string> {
   const command = line.exec(read('docs/reference/redis.md'))![0].replace('8080', `${cluster.node(1).port}`) + more;
-  return (await promisify(execFile)('sh', ['-c', command], { cwd: cluster.folder })).stdout;
+  return (await promisify(execFile)('sh', ['-c', command], { cwd: cluster.directory })).stdout;
 }
 
 it('a connection that begins with an inline command keeps the replies of the line protocol', async () => {
@@ -30,7 +30,7 @@ it('a connection that begins with an inline command keeps the replies of the lin
 });
 
 it('the documented redis-cli --pipe stores a file of inline commands', async () => {
-  writeFileSync(join(cluster.folder, 'commands.txt'), `SET b "x y"\n${'INCR piped\r\n'.repeat(5_000)}`);
+  writeFileSync(join(cluster.directory, 'commands.txt'), `SET b "x y"\n${'INCR piped\r\n'.repeat(5_000)}`);
   expect(await runDocumented(/^.*\| redis-cli .*--pipe$/m)).toContain('errors: 0, replies: 5001');
   expect((await exchange(cluster.node(1).port, ['MGET b piped\n'])).text).toBe('["x y","5000"]\n');
 });

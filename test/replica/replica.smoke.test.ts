@@ -5,7 +5,7 @@ import type { Env, Socket } from '../../src/env/env.js';
 import { HEADER_BYTES } from '../../src/format/format.js';
 import type { Log } from '../../src/log/log.js';
 import type { Application } from '../../src/replica/application.js';
-import { openFolder } from '../../src/replica/folder.js';
+import { openDataDir } from '../../src/replica/data-directory.js';
 import { Links } from '../../src/replica/links.js';
 import { ClusterChoice } from '../../src/replica/membership/cluster-choice.js';
 import { Moves } from '../../src/replica/membership/moves.js';
@@ -133,7 +133,7 @@ async function start(world: World, id: number): Promise<Member> {
     segmentBytes: 65_536,
     log: nothing,
   };
-  const member = new Member(env, options, await openFolder(env, options, crc32c));
+  const member = new Member(env, options, await openDataDir(env, options, crc32c));
   await env.network.listen(host.name, 8080, (socket: Socket) => member.links.accept(socket, new Uint8Array()));
   return member;
 }

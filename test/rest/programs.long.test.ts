@@ -9,7 +9,7 @@ import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { startNode } from '../../src/embed/embed.js';
 import { startTestServer } from '../../src/test-server/test-server.js';
 import { authority, authorityBelow, certificateOf, filesOf } from '../support/certificates.js';
-import { freePort, Program, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { freePort, Program, runProgram, temporaryDirectory, until } from '../support/cluster.js';
 import { addGuideUser } from '../support/guide-user.js';
 import { read, root } from '../support/sources.js';
 import { run } from '../test-server/support.js';
@@ -61,7 +61,7 @@ it('lets no web page read or write', async () => {
 it("obeys the node's TLS and its limit of connections, and ends with the node", async () => {
   const restPort = await freePort();
   const tls = filesOf(authority, await certificateOf(authority, { names: ['127.0.0.1'] }));
-  const node = await startNode({ dataDir: temporaryFolder(), port: 0, restPort, tls, maxConnections: 4, log() {} });
+  const node = await startNode({ dataDir: temporaryDirectory(), port: 0, restPort, tls, maxConnections: 4, log() {} });
   onTestFinished(() => node.stop());
   const [url, trusting] = [`https://127.0.0.1:${restPort}`, { ca: authority.cert, agent: false }];
   const reusing = { ca: authority.cert };
@@ -80,7 +80,7 @@ it("obeys the node's TLS and its limit of connections, and ends with the node", 
 it('opens the port with `up`, and says when it is taken', async () => {
   const [port, ...ports] = [await freePort(), await freePort(), await freePort(), await freePort()];
   const env = { DISTRIBUTED_REST_PORT: `${port}` };
-  const up = new Program(['up', '--ports', `${ports}`, '--data-dir', temporaryFolder()], { env });
+  const up = new Program(['up', '--ports', `${ports}`, '--data-dir', temporaryDirectory()], { env });
   onTestFinished(async () => {
     up.signal('SIGTERM');
     await up.finish();

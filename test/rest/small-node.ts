@@ -2,14 +2,14 @@ import { onTestFinished, vi } from 'vitest';
 import { realEnv } from '../../src/env/real.js';
 import { RestServer } from '../../src/rest/rest.js';
 import { defaultNodeOptions, startRuntime } from '../../src/server/main.js';
-import { freePort, temporaryFolder, until } from '../support/cluster.js';
+import { freePort, temporaryDirectory, until } from '../support/cluster.js';
 import { call } from './support.js';
 
 /** Starts a node with 512 MiB in the test's own thread, where spies can count its work. */
 export async function smallNode() {
   const [port, restPort] = [await freePort(), await freePort()];
   const limits = { memoryBytes: 512 * 1024 ** 2, memoryLimitBytes: 128 * 1024 ** 2, requestTimeoutMs: 60_000 };
-  const options = { ...defaultNodeOptions, ...limits, dataDir: temporaryFolder(), port, restPort, log() {} };
+  const options = { ...defaultNodeOptions, ...limits, dataDir: temporaryDirectory(), port, restPort, log() {} };
   const node = await startRuntime(realEnv(), options);
   const rest = await RestServer.open(node, false);
   onTestFinished(async () => {

@@ -81,7 +81,7 @@ describe('a cluster of three in a simulated world', () => {
     expect(await cluster.world.play(() => one.failure !== undefined, 5_000)).toBe(true);
   });
 
-  it('gives a previous process some time to release the folder', async () => {
+  it('gives a previous process some time to release the directory', async () => {
     const { cluster, nodes } = three('started again at once');
     const [one] = nodes;
     expect(await cluster.ask(one, 'SET a 1')).toBe('OK');

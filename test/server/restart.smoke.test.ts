@@ -75,7 +75,7 @@ describe('a node whose port is in use', () => {
     expect(await cluster.ask(one, 'GET begun')).toBe('"1"');
   });
 
-  it('fails at once, and makes no folder, if the other process does not have its data folder', async () => {
+  it('fails at once, and makes no directory, if the other process does not have its data directory', async () => {
     const { cluster, one } = await beside({ dataDir: '/other' });
     await cluster.until(() => one.failure !== undefined, 100);
     expect(one.failure).toContain('port 8080 on node1 is in use by another process');

@@ -226,7 +226,7 @@ describe('the simulated disk', () => {
     }
   });
 
-  it('can lie about syncs of files and folders, until the crash', async () => {
+  it('can lie about syncs of files and directories, until the crash', async () => {
     const disk = make();
     const file = durableFile(disk, 1, 8, true);
     disk.lying = (path) => path === 'd/f';

@@ -2,7 +2,7 @@
  * The soak test of applications: three real nodes with little memory serve all workloads at once, under faults. It
  * looks for bugs where features meet. Verdicts rest on counts and generous bounds; pauses and rates are only printed.
  *
- * Each file in workloads/ exports `start`, a `Workload`. A failed run keeps its folder.
+ * Each file in workloads/ exports `start`, a `Workload`. A failed run keeps its directory.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { appendFileSync, readdirSync, renameSync } from 'node:fs';
@@ -23,7 +23,7 @@ function sceneOf(cluster: Cluster, restPorts: readonly number[]): Scene {
   const addresses = cluster.nodes.map(({ address }) => address).join(',');
   const log = (line: string): void => {
     if (scene.phase !== 'over')
-      appendFileSync(join(cluster.folder, 'driver.log'), `${new Date().toISOString()} ${line}\n`);
+      appendFileSync(join(cluster.directory, 'driver.log'), `${new Date().toISOString()} ${line}\n`);
   };
   const scene: Scene = {
     cluster,
@@ -92,7 +92,7 @@ it('applications keep their promises through faults', { timeout: maxRunMs + 300_
   execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
   const restPorts = await Promise.all([1, 2, 3].map(freePort));
   const cluster = await Cluster.start(clusterOptions(restPorts));
-  console.log(`logs and data folders: ${cluster.folder}`);
+  console.log(`logs and data folders: ${cluster.directory}`);
   const driver = new Task('nodes', sceneOf(cluster, restPorts));
   const workloads = new Map<Task, Running>();
   await driver.completes('the run comes to its end', run(driver, workloads), maxRunMs);
@@ -103,8 +103,8 @@ it('applications keep their promises through faults', { timeout: maxRunMs + 300_
   await Promise.all(cluster.nodes.map((node) => node.kill()));
   console.log(tableOf(tasks));
   const violations = tasks.flatMap(violationsOf);
-  const kept = `${cluster.folder}-failed`;
-  if (violations.length > 0) renameSync(cluster.folder, kept);
+  const kept = `${cluster.directory}-failed`;
+  if (violations.length > 0) renameSync(cluster.directory, kept);
   await cluster.stop();
   expect(violations, `logs and data folders are kept in ${kept}`).toEqual([]);
 });

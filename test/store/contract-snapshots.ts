@@ -704,7 +704,7 @@ function runningTests(make: MakeHarness): void {
     expect(h.take(c)).toMatch(/^OK\nERR stopping .*\n$/);
   });
 
-  test('entries of another incarnation of the own folder decide nothing', () => {
+  test('entries of another incarnation of the own directory decide nothing', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\n');

@@ -1,7 +1,7 @@
 /**
- * Drives any `Store` as a node of its own, whose entries are committed at once: what the node's batch loop does, without
- * Raft, sockets and clocks. Each step can also be taken alone (`ingest`, `sealEntry`, `commit`, `applyAll`, `read`), so
- * that a test decides what happens between them.
+ * Drives any `Store` as a node of its own, whose entries are committed at once: what the node's batch loop does,
+ * without Raft, sockets and clocks. Each step can also be taken alone (`ingest`, `sealEntry`, `commit`, `applyAll`,
+ * `read`), so that a test decides what happens between them.
  *
  * Bytes are written as strings of latin1 characters throughout: one character is one byte.
  */
@@ -217,7 +217,7 @@ export class Harness {
   }
 }
 
-/** Options of a store in tests; `n` tells incarnations and folders apart. */
+/** Options of a store in tests; `n` tells incarnations and directories apart. */
 export function testOptions(n = 1): { identity: Uint8Array; starts: number; nonce: number; seed: Uint8Array } {
   const identity = new Uint8Array(16).fill(n);
   return { identity, starts: 1, nonce: 0x1234_0000 + n, seed: new Uint8Array(16).fill(7 * n) };

@@ -15,8 +15,8 @@ import { type Holder, type Issued, issue, makeAuthority } from '../../src/cli/ad
 import { type CredentialFiles, Credentials } from '../../src/env/tls/credentials.js';
 import { RealTls, type TlsPolicy } from '../../src/env/tls/real-tls.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'distributed-certificates-'));
-process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
+const directory = mkdtempSync(join(tmpdir(), 'distributed-certificates-'));
+process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
 let files = 0;
 
 export const authority = await makeAuthority('the authority of the tests', 1);
@@ -61,7 +61,7 @@ export async function customCertificate(signer: Issued | undefined, name: string
 
 /** Writes a certificate, its key and the trusted authorities to files. */
 export function filesOf(trusted: Issued, { cert, key }: Issued): CredentialFiles {
-  const paths = ['cert', 'key', 'ca'].map((kind) => join(folder, `${++files}.${kind}`)) as [string, string, string];
+  const paths = ['cert', 'key', 'ca'].map((kind) => join(directory, `${++files}.${kind}`)) as [string, string, string];
   [cert, key, trusted.cert].forEach((text, at) => {
     writeFileSync(paths[at]!, text);
   });

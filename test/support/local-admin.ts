@@ -1,4 +1,4 @@
-/** Logs in as the administrator of a simulated machine, by the file in the data folder of its node. */
+/** Logs in as the administrator of a simulated machine, by the file in the data directory of its node. */
 import { realSecrets } from '../../src/env/real-secrets.js';
 import { readWhole } from '../../src/log/files.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../../src/protocol/local-admin.js';

@@ -8,7 +8,7 @@ import {
   type EmbeddedOptions,
   startNode,
 } from '../../dist/embed/embed.js';
-import { freePort, removeFolder, temporaryFolder, until } from './cluster.js';
+import { freePort, removeDirectory, temporaryDirectory, until } from './cluster.js';
 import type { Asker } from './recorder.js';
 import { type Reply, think } from './roaming-client.js';
 
@@ -55,7 +55,7 @@ export class LocalCluster {
     const ports = [await freePort(), await freePort(), await freePort()];
     const peers = ports.map((port, i) => ({ id: i + 1, address: `127.0.0.1:${port}` }));
     const places = ports.map(
-      (port, i) => new Place({ id: i + 1, port, peers, dataDir: temporaryFolder(), log: () => {}, ...options }),
+      (port, i) => new Place({ id: i + 1, port, peers, dataDir: temporaryDirectory(), log: () => {}, ...options }),
     );
     for (const place of places) await place.launch();
     await Promise.all(places.map((place) => place.serve()));
@@ -88,7 +88,7 @@ export class LocalCluster {
   async stop(): Promise<void> {
     for (const place of this.places) {
       await place.end(false);
-      removeFolder(place.options.dataDir);
+      removeDirectory(place.options.dataDir);
     }
   }
 }

@@ -1,12 +1,12 @@
 /**
  * Outlives the test process for a moment, and ends what that started: node processes, even stopped ones, and temporary
- * folders. Its standard input is a pipe from the tests, with lines `+pid`, `-pid` and `folder <path>`. When the pipe
- * closes, however the tests ended, it kills and removes everything that is still listed.
+ * directories. Its standard input is a pipe from the tests, with lines `+pid`, `-pid` and `folder <path>`. When the
+ * pipe closes, however the tests ended, it kills and removes everything that is still listed.
  */
 import { rmSync } from 'node:fs';
 
 const pids = new Set();
-const folders = new Set();
+const directories = new Set();
 let text = '';
 
 process.stdin.setEncoding('utf8');
@@ -16,8 +16,8 @@ process.stdin.on('data', (chunk) => {
   for (const line of lines) {
     if (line.startsWith('+')) pids.add(Number(line.slice(1)));
     else if (line.startsWith('-')) pids.delete(Number(line.slice(1)));
-    else if (line.startsWith('folder ')) folders.add(line.slice('folder '.length));
-    else if (line.startsWith('gone ')) folders.delete(line.slice('gone '.length));
+    else if (line.startsWith('folder ')) directories.add(line.slice('folder '.length));
+    else if (line.startsWith('gone ')) directories.delete(line.slice('gone '.length));
   }
 });
 process.stdin.on('end', () => {
@@ -30,7 +30,7 @@ process.stdin.on('end', () => {
   }
   // A killed process may still write for a moment.
   setTimeout(() => {
-    for (const folder of folders) rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+    for (const directory of directories) rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   }, 200);
 });
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => {});

@@ -27,7 +27,7 @@ export async function three(seed: string, options: Partial<NodeOptions> = {}): P
 export const founders = (cluster: SimCluster) => ({ peers: cluster.peers.slice(0, 3) });
 export const joining = (...ids: number[]) => ({ peers: undefined, join: ids.map((id) => `node${id}:8080`) });
 
-/** Deletes the data folder: the machine gets another disk. */
+/** Deletes the data directory: the machine gets another disk. */
 export function wipe(node: SimNode): void {
   node.disk = new SimDisk(node.diskOptions);
 }

@@ -25,7 +25,7 @@ function permitted(): readonly string[] | undefined {
 
 export class SmallDisk {
   readonly #holder: ChildProcess;
-  /** The folder as this process sees it. */
+  /** The directory as this process sees it. */
   readonly directory: string;
   /** A prefix that runs a command with the disk. */
   readonly within: readonly string[];

@@ -4,7 +4,7 @@ import type { NodeOptions } from '../../src/replica/options.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster, type SimNode, type StoreKind } from '../../src/sim/cluster.js';
 
-export const folder = '/data';
+export const directory = '/data';
 
 export async function started(
   seed: string,
@@ -39,13 +39,13 @@ export async function overwrite(cluster: SimCluster, node: SimNode, count: numbe
   client.close();
 }
 
-/** Names of the files in a node's folder. */
+/** Names of the files in a node's directory. */
 export function files(node: SimNode, ending: string): string[] {
-  return node.disk.list(folder).filter((name) => name.endsWith(ending));
+  return node.disk.list(directory).filter((name) => name.endsWith(ending));
 }
 
-export function folderBytes(node: SimNode): number {
-  return files(node, '').reduce((sum, name) => sum + node.disk.content(`${folder}/${name}`).length, 0);
+export function directoryBytes(node: SimNode): number {
+  return files(node, '').reduce((sum, name) => sum + node.disk.content(`${directory}/${name}`).length, 0);
 }
 
 /** Lines of a node's log that contain `text`. */

@@ -9,9 +9,9 @@ export const root = fileURLToPath(new URL('../..', import.meta.url));
 /** Tests compare these paths as text, so they use `/` on every platform. */
 const fromRoot = (path: string): string => relative(root, path).replaceAll(sep, '/');
 
-/** Paths of all files under a folder with one of the endings, relative to the root, without packages. */
-export function filesUnder(folder: string, ...endings: readonly string[]): string[] {
-  const entries = readdirSync(join(root, folder), { withFileTypes: true, recursive: true });
+/** Paths of all files under a directory with one of the endings, relative to the root, without packages. */
+export function filesUnder(directory: string, ...endings: readonly string[]): string[] {
+  const entries = readdirSync(join(root, directory), { withFileTypes: true, recursive: true });
   return entries
     .filter((entry) => entry.isFile() && endings.some((ending) => entry.name.endsWith(ending)))
     .map((entry) => fromRoot(join(entry.parentPath, entry.name)))

@@ -1,15 +1,15 @@
 /** `distributed --ephemeral`, on real processes. */
 import { readdirSync } from 'node:fs';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePort, Program, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { freePort, Program, removeDirectory, runProgram, temporaryDirectory, until } from '../support/cluster.js';
 import { redis } from './support.js';
 
 function launch(args: readonly string[], env = {}) {
-  const cwd = temporaryFolder();
+  const cwd = temporaryDirectory();
   const node = new Program(args, { cwd, env });
   onTestFinished(async () => {
     await node.finish(0);
-    removeFolder(cwd);
+    removeDirectory(cwd);
   });
   return { node, cwd };
 }

@@ -2,12 +2,12 @@
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { removeFolder, runProgram, temporaryFolder } from '../support/cluster.js';
+import { removeDirectory, runProgram, temporaryDirectory } from '../support/cluster.js';
 import { read, root } from '../support/sources.js';
 import { run } from './support.js';
 
-const cwd = temporaryFolder();
-afterAll(() => removeFolder(cwd));
+const cwd = temporaryDirectory();
+afterAll(() => removeDirectory(cwd));
 
 beforeAll(async () => {
   cpSync(join(root, 'test/test-server/project'), cwd, { recursive: true });

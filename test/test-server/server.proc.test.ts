@@ -3,16 +3,16 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { startTestServer } from '../../src/test-server/test-server.js';
-import { removeFolder, temporaryFolder } from '../support/cluster.js';
+import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { root } from '../support/sources.js';
 import { clientOf, redis, run, started } from './support.js';
 
 const imported = `import { startTestServer } from ${JSON.stringify(join(root, 'dist/test-server/test-server.js'))};`;
 
-/** Runs a program in an empty folder, which has to stay empty. Resolves with all that it has printed. */
+/** Runs a program in an empty directory, which has to stay empty. Resolves with all that it has printed. */
 async function outputOf(code: string): Promise<string> {
-  const cwd = temporaryFolder();
-  onTestFinished(() => removeFolder(cwd));
+  const cwd = temporaryDirectory();
+  onTestFinished(() => removeDirectory(cwd));
   const options = { cwd, env: { ...process.env, TMPDIR: cwd, HOME: cwd } };
   const { stdout, stderr } = await run(process.execPath, ['--input-type=module', '-e', imported + code], options);
   expect(readdirSync(cwd)).toEqual([]);

@@ -38,7 +38,7 @@ it.each(faults)('HAProxy, leader %s', async (fault) => {
   const [port, ...httpPorts] = await Promise.all([freePort(), freePort(), freePort(), freePort()]);
   const { cluster, addresses } = await ready({ args: (id) => ['--http-port', `${httpPorts[id - 1]}`] });
   const backends = addresses.map((address, i) => ({ address, httpPort: httpPorts[i]! }));
-  const proxy = await startProxy(cluster.folder, port, backends);
+  const proxy = await startProxy(cluster.directory, port, backends);
   onTestFinished(async () => void (await proxy.kill()));
   const leader = await preferredLeader(cluster, proxy, port);
   const step = started(process.execPath, ['test/redis/failover/proxied.mjs', `${port}`], []);

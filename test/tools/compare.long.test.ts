@@ -7,12 +7,12 @@ import { promisify } from 'node:util';
 import { afterAll, expect, it } from 'vitest';
 import { root } from '../support/sources.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'distributed-compare-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), 'distributed-compare-'));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 const compare = (...args: readonly string[]) =>
-  promisify(execFile)(process.execPath, [join(root, 'build/tools/compare/main.js'), ...args, '--out', folder], {
-    env: { ...process.env, PATH: folder },
+  promisify(execFile)(process.execPath, [join(root, 'build/tools/compare/main.js'), ...args, '--out', directory], {
+    env: { ...process.env, PATH: directory },
   });
 
 it('measures what is there, and says how to get what is missing', async () => {
@@ -21,12 +21,12 @@ it('measures what is there, and says how to get what is missing', async () => {
   expect(stdout).toMatch(/\n {3}Distributed +[\d,]+\/s/);
   expect(stdout).toMatch(/\n {3}etcd, 3 nodes +–\n/);
   expect(stdout).toMatch(/\n {3}a bare Node.js server +[\d,]+\/s/);
-  const [json, html] = ['report.json', 'report.html'].map((name) => readFileSync(join(folder, name), 'utf8'));
+  const [json, html] = ['report.json', 'report.html'].map((name) => readFileSync(join(directory, name), 'utf8'));
   expect(html).toContain('<svg');
   // The report alone gives the same tables.
-  const again = await compare('--from', join(folder, 'report.json'));
+  const again = await compare('--from', join(directory, 'report.json'));
   expect(again.stdout).toBe(stdout);
-  expect(readFileSync(join(folder, 'report.json'), 'utf8')).toBe(json);
+  expect(readFileSync(join(directory, 'report.json'), 'utf8')).toBe(json);
 });
 
 it.each(['--quick', '--rounds=4', '--seconds=1.5'])('puts no figures into the documentation with %s', async (flag) => {

@@ -8,9 +8,9 @@ import {
   freePort,
   hangMs,
   NodePlace,
-  removeFolder,
+  removeDirectory,
   runProgram,
-  temporaryFolder,
+  temporaryDirectory,
   until,
   watchOver,
 } from '../support/cluster.js';
@@ -38,7 +38,7 @@ export async function startRedis(port: number, folder: string, ...args: string[]
 }
 
 export async function useServers() {
-  const folder = temporaryFolder();
+  const folder = temporaryDirectory();
   const node = new NodePlace({ id: 1, port: await freePort(), directory: join(folder, 'node') });
   const port = await freePort();
   const redis: Send = (...lines) => send(port, lines);
@@ -51,7 +51,7 @@ export async function useServers() {
   afterAll(async () => {
     stop();
     await node.kill();
-    removeFolder(folder);
+    removeDirectory(folder);
   });
   const run = (...args: string[]) => runProgram([...args, '--at', node.address]);
   return { folder, node, port, url: `redis://127.0.0.1:${port}`, redis, own, run };

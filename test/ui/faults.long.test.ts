@@ -2,7 +2,15 @@
 import { execFileSync } from 'node:child_process';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
-import { Cluster, freePort, Program, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import {
+  Cluster,
+  freePort,
+  Program,
+  removeDirectory,
+  runProgram,
+  temporaryDirectory,
+  until,
+} from '../support/cluster.js';
 import { Served, slowElections } from './served.js';
 
 const cleanups: (() => unknown)[] = [];
@@ -17,8 +25,8 @@ async function serve(...args: Parameters<typeof Served.start>) {
 }
 
 async function up(options = {}) {
-  const folder = temporaryFolder();
-  cleanups.push(() => removeFolder(folder));
+  const folder = temporaryDirectory();
+  cleanups.push(() => removeDirectory(folder));
   const ports = [await freePort(), await freePort(), await freePort()];
   const { served, events } = await serve(['up', '--ui', '--ports', ports.join(','), '--data-dir', folder], options);
   const { leader } = await events.cluster(({ leader, members }) => leader && members.every(({ status }) => status));
@@ -142,8 +150,8 @@ describe('ui', () => {
   });
 
   it('reads and edits over TLS', async () => {
-    const cwd = temporaryFolder();
-    cleanups.push(() => removeFolder(cwd));
+    const cwd = temporaryDirectory();
+    cleanups.push(() => removeDirectory(cwd));
     for (const words of [['ca'], ['node', '1', '127.0.0.1']])
       expect(await runProgram(['cert', ...words], { cwd })).toMatchObject({ code: 0 });
     const ca = ['--tls-ca', 'certs/ca.pem'];

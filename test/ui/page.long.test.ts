@@ -9,7 +9,7 @@ import { parseAddress } from '../../src/client/address.js';
 import { Client, connect } from '../../src/client/client.js';
 import { Link } from '../../src/ui/link.js';
 import { Queues } from '../../src/ui/queues.js';
-import { Cluster, freePort, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { Cluster, freePort, removeDirectory, runProgram, temporaryDirectory, until } from '../support/cluster.js';
 import { queueWith } from './bullmq.js';
 import { Served, slowElections } from './served.js';
 
@@ -24,7 +24,7 @@ let page: Page;
 let incidents: string[];
 
 beforeAll(async () => {
-  folder = temporaryFolder();
+  folder = temporaryDirectory();
   const ports = [await freePort(), await freePort(), await freePort()];
   at = ports.map((port) => `127.0.0.1:${port}`).join(',');
   served = await Served.start(['up', '--ui', '--ports', ports.join(','), '--data-dir', folder], slowElections);
@@ -36,7 +36,7 @@ afterAll(async () => {
   await browser?.close();
   await db?.close();
   await served?.stop();
-  removeFolder(folder);
+  removeDirectory(folder);
 });
 
 beforeEach(async () => {

@@ -121,12 +121,12 @@ async function startEtcd({ ports, route, start }: Site): Promise<Service> {
   const advertised = await route(peerPorts);
   const url = (port: number) => `http://127.0.0.1:${port}`;
   const members = advertised.map((port, i) => `node${i + 1}=${url(port)}`).join(',');
-  const service = await serve(clientPorts, (folder) =>
+  const service = await serve(clientPorts, (directory) =>
     Promise.all(
       clientPorts.map((port, i) => {
         const options = {
           name: `node${i + 1}`,
-          'data-dir': join(folder, `node${i + 1}`),
+          'data-dir': join(directory, `node${i + 1}`),
           'listen-client-urls': url(port),
           'advertise-client-urls': url(port),
           'listen-peer-urls': url(peerPorts[i]!),
@@ -135,7 +135,7 @@ async function startEtcd({ ports, route, start }: Site): Promise<Service> {
           'quota-backend-bytes': ETCD_QUOTA,
         };
         const args = Object.entries(options).flatMap(([name, value]) => [`--${name}`, value]);
-        return start('etcd', args, folder, 'ready to serve client requests');
+        return start('etcd', args, directory, 'ready to serve client requests');
       }),
     ),
   );
@@ -147,8 +147,8 @@ async function startEtcd({ ports, route, start }: Site): Promise<Service> {
 async function startRedis(site: Site, persistence: readonly string[]): Promise<Service> {
   const ports = await site.ports(1);
   const args = ['--port', `${ports[0]}`, '--bind', '127.0.0.1', '--save', '', '--maxclients', '20000', ...persistence];
-  return serve(ports, async (folder) => [
-    await site.start(pathOf('redis-server'), args, folder, 'Ready to accept connections'),
+  return serve(ports, async (directory) => [
+    await site.start(pathOf('redis-server'), args, directory, 'Ready to accept connections'),
   ]);
 }
 

@@ -15,15 +15,15 @@ function commandOf(name: string, args: readonly string[]): [string, readonly str
 }
 
 export async function startPostgres([primary, ...standbys]: readonly number[]): Promise<Service> {
-  const service = await serve([primary!], async (folder) => {
+  const service = await serve([primary!], async (directory) => {
     const run = (name: string, ...args: readonly string[]) =>
-      execFileSync(...commandOf(name, ['--no-sync', '-U', POSTGRES_USER, ...args]), { cwd: folder, stdio: 'pipe' });
+      execFileSync(...commandOf(name, ['--no-sync', '-U', POSTGRES_USER, ...args]), { cwd: directory, stdio: 'pipe' });
     const start = (port: number) => {
       const settings = ['--synchronous_standby_names=ANY 1 (*)', '--shared_buffers=512MB'];
       const args = ['-D', `${port}`, '-h', '127.0.0.1', '-p', `${port}`, '-k', '', ...settings];
-      return Program.start(...commandOf('postgres', args), folder, 'ready to accept');
+      return Program.start(...commandOf('postgres', args), directory, 'ready to accept');
     };
-    if (isRoot) chownSync(folder, UNPRIVILEGED, UNPRIVILEGED);
+    if (isRoot) chownSync(directory, UNPRIVILEGED, UNPRIVILEGED);
     run('initdb', '-D', `${primary}`, '--auth=trust', '--no-locale', '--encoding=UTF8');
     const programs = [await start(primary!)];
     for (const port of standbys) {

@@ -21,13 +21,13 @@ const debianPostgres = '/usr/lib/postgresql';
 
 /** Of all Redis and Valkey servers on the PATH. */
 function newestRedis(): string | undefined {
-  const folders = (process.env.PATH ?? '').split(delimiter);
-  const paths = folders.flatMap((folder) => [join(folder, 'redis-server'), join(folder, 'valkey-server')]);
+  const directories = (process.env.PATH ?? '').split(delimiter);
+  const paths = directories.flatMap((directory) => [join(directory, 'redis-server'), join(directory, 'valkey-server')]);
   const found = paths.filter(existsSync).map((path) => ({ path, version: versionOf(path) ?? '' }));
   return found.sort((a, b) => b.version.localeCompare(a.version, 'en', { numeric: true }))[0]?.path;
 }
 
-/** Debian keeps the server programs of PostgreSQL off the PATH, in a folder for each version. */
+/** Debian keeps the server programs of PostgreSQL off the PATH, in a directory for each version. */
 export function pathOf(name: string): string {
   if (name === 'redis-server') return newestRedis() ?? name;
   const versions = existsSync(debianPostgres) ? readdirSync(debianPostgres).sort((a, b) => Number(b) - Number(a)) : [];
@@ -59,11 +59,11 @@ export function outputOf(name: ProgramName, args: readonly string[], input = '')
 export const redisCli = ({ host, port }: Address, commands: string): string =>
   outputOf('redis-cli', ['-h', host, '-p', `${port}`], commands);
 
-/** Loads a package from a folder with its own lockfile. `T` declares the part that the caller uses. */
-export function packageOf<T>(folder: string, name: string): T {
+/** Loads a package from a directory with its own lockfile. `T` declares the part that the caller uses. */
+export function packageOf<T>(directory: string, name: string): T {
   try {
-    return createRequire(packageFile(`${folder}/`))(name) as T;
+    return createRequire(packageFile(`${directory}/`))(name) as T;
   } catch {
-    throw new Error(`${name} is not installed (node scripts/packages.mjs ${folder})`);
+    throw new Error(`${name} is not installed (node scripts/packages.mjs ${directory})`);
   }
 }

@@ -70,10 +70,16 @@ export function observerFor(
           const { type, term, to } = message;
           if (type === 'vote' && !message.pre) checker.asked(id, term, at(message.lastIndex), message.lastTerm);
           if (type === 'voteResponse' && message.granted && !message.pre)
-            checker.granted(id, term, stage.folderOf(to), before);
-          // The receiver may have lost its folder since it led this term, so the leader is looked up by the term.
+            checker.granted(id, term, stage.dataDirOf(to), before);
+          // The receiver may have lost its directory since it led this term, so the leader is looked up by the term.
           if (type === 'appendResponse' && message.ok)
-            checker.vouched(id, checker.leaderOf(term) ?? stage.folderOf(to), term, at(message.index), at(raft.commit));
+            checker.vouched(
+              id,
+              checker.leaderOf(term) ?? stage.dataDirOf(to),
+              term,
+              at(message.index),
+              at(raft.commit),
+            );
         }
         if (membership !== decided) {
           decided = membership;

@@ -18,7 +18,7 @@ import type { World } from '../../src/sim/world.js';
 const reviveMs = [200, 1_500] as const;
 const heardOfMs = 6_000;
 /** All ids of members are below this. */
-export const folderNumbers = 100_000;
+export const dataDirNumbers = 100_000;
 
 interface StageOptions {
   readonly cluster: SimCluster;
@@ -57,16 +57,16 @@ export class Stage {
   readonly #excuses = new Map<SimNode, Set<RegExp>>();
   readonly #damaged = new Set<SimNode>();
   readonly #lost = new Set<SimNode>();
-  /** For each id of a member: the number of new folders that it has had. */
-  readonly #folders = new Map<number, number>();
-  /** The members whose new folder has no vote yet, each with a function to call when it has. */
+  /** For each id of a member: the number of new directories that it has had. */
+  readonly #dataDirs = new Map<number, number>();
+  /** The members whose new directory has no vote yet, each with a function to call when it has. */
   readonly #renewing = new Map<SimNode, () => void>();
   /** Observers that replace the checkers for a node that does not act as a member. */
   readonly #observers = new Map<SimNode, NodeObserver>();
   /** For `id life` of a member: the lives of other members to which it has had a link. */
   readonly #met = new Map<string, Set<string>>();
   readonly #awaited = new Set<{ what: string }>();
-  #lastForeignId = folderNumbers;
+  #lastForeignId = dataDirNumbers;
   #over = false;
 
   constructor({ cluster, random, maxDrift, tell, fail }: StageOptions) {
@@ -188,9 +188,11 @@ export class Stage {
     this.#damaged.delete(node);
   }
 
-  /** A member starts with an empty folder. `done` is called when that folder has a vote in a committed membership. */
+  /**
+   * A member starts with an empty directory. `done` is called when that directory has a vote in a committed membership.
+   */
   renew(node: SimNode, done: () => void): void {
-    this.#folders.set(node.id, (this.#folders.get(node.id) ?? 0) + 1);
+    this.#dataDirs.set(node.id, (this.#dataDirs.get(node.id) ?? 0) + 1);
     this.#renewing.set(node, done);
   }
 
@@ -200,16 +202,16 @@ export class Stage {
     this.#renewing.delete(node);
   }
 
-  /** The id by which the checkers know the present folder of a member. A new folder has a new id. */
-  folderOf(id: number): number {
-    return id + folderNumbers * (this.#folders.get(id) ?? 0);
+  /** The id by which the checkers know the present directory of a member. A new directory has a new id. */
+  dataDirOf(id: number): number {
+    return id + dataDirNumbers * (this.#dataDirs.get(id) ?? 0);
   }
 
   /**
    * The id by which the checkers know a node. A node that is no member gets a new id at each start, which has no vote.
    */
   knownAs(node: SimNode): number {
-    return this.nodes.includes(node) ? this.folderOf(node.id) : --this.#lastForeignId;
+    return this.nodes.includes(node) ? this.dataDirOf(node.id) : --this.#lastForeignId;
   }
 
   /** The disk of the node has forgotten acknowledged data, so the node never returns. */

@@ -44,7 +44,7 @@ class S3Storage implements Storage {
         failed(new Error('the server does not answer as S3 does; check AWS_ENDPOINT_URL'));
       for (const [item] of xml.matchAll(/<Contents>.*?<\/Contents>/gs)) {
         const key = textIn(item, 'Key')!.slice(this.#root.length);
-        // Consoles make empty objects that stand for folders.
+        // Consoles make empty objects that stand for directories.
         if (key !== '' && !key.endsWith('/')) yield { key, bytes: Number(textIn(item, 'Size')) };
       }
       token =

@@ -1,4 +1,4 @@
-/** The command `distributed cert`: keeps a cluster's authority in a folder, and certificates beside it. */
+/** The command `distributed cert`: keeps a cluster's authority in a directory, and certificates beside it. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -31,7 +31,7 @@ export function addCert(program: Command): void {
     .summary('make certificates for a cluster')
     .description('Creates a certificate authority for a cluster, and issues certificates.')
     .addHelpText('after', certHelp);
-  const dir = () => option('--dir <folder>', 'where the certificates are', values.folder).default('certs');
+  const dir = () => option('--dir <folder>', 'where the certificates are', values.directory).default('certs');
   const days = () => option('--days <n>', 'how long the certificate is valid', values.integer(1, 3_650)).default(365);
   const make = async ({ dir, days }: CertFlags, request: CertRequest): Promise<void> => {
     process.stdout.write(`${await makeCertificate(dir, days, request)}\n`);
@@ -67,26 +67,26 @@ type CertRequest =
 const authorityDays = 3_650;
 
 /** Makes a certificate and its key. Returns a line for the user. */
-async function makeCertificate(folder: string, days: number, request: CertRequest): Promise<string> {
+async function makeCertificate(directory: string, days: number, request: CertRequest): Promise<string> {
   const { issue, makeAuthority } = await import('./certificates.js');
   if (request.kind === 'ca') {
-    save(folder, 'ca', await makeAuthority('Distributed', authorityDays));
-    return `wrote ${join(folder, 'ca.pem')}, which every node and client needs, and ca.key, which signs: keep it safe`;
+    save(directory, 'ca', await makeAuthority('Distributed', authorityDays));
+    return `wrote ${join(directory, 'ca.pem')}, which every node and client needs, and ca.key, which signs: keep it safe`;
   }
-  const authority = open(folder);
+  const authority = open(directory);
   const [name, holder, names] =
     request.kind === 'node'
       ? [`node-${request.id}`, `node ${request.id}`, [nodeUri(request.id), ...request.hosts]]
       : [request.name, request.name, [clientUri(request.name)]];
-  save(folder, name, await issue(authority, { name: holder, names, days }));
-  const [ca, cert, key] = ['ca.pem', `${name}.pem`, `${name}.key`].map((file) => join(folder, file));
+  save(directory, name, await issue(authority, { name: holder, names, days }));
+  const [ca, cert, key] = ['ca.pem', `${name}.pem`, `${name}.key`].map((file) => join(directory, file));
   return `wrote ${cert} and ${key}; use them with: --tls-ca ${ca} --tls-cert ${cert} --tls-key ${key}`;
 }
 
-function open(folder: string): Issued {
-  const [cert, key] = [join(folder, 'ca.pem'), join(folder, 'ca.key')];
+function open(directory: string): Issued {
+  const [cert, key] = [join(directory, 'ca.pem'), join(directory, 'ca.key')];
   if (!existsSync(cert) || !existsSync(key))
-    throw new CliError(`${folder} has no authority yet; make one with: distributed cert ca --dir ${folder}`);
+    throw new CliError(`${directory} has no authority yet; make one with: distributed cert ca --dir ${directory}`);
   const own = withFiles(() => readOwn({ cert, key }));
   const privateKey = createPrivateKey(own.key);
   if (privateKey.asymmetricKeyDetails?.namedCurve !== 'prime256v1')
@@ -95,13 +95,13 @@ function open(folder: string): Issued {
 }
 
 /** Never replaces a file: a certificate may be in use, and nothing brings back the key of an authority. */
-function save(folder: string, name: string, { cert, key }: Issued): void {
-  const files = [join(folder, `${name}.key`), join(folder, `${name}.pem`)] as const;
+function save(directory: string, name: string, { cert, key }: Issued): void {
+  const files = [join(directory, `${name}.key`), join(directory, `${name}.pem`)] as const;
   const found = files.find((file) => existsSync(file));
-  // In another folder there is no authority that could sign.
+  // In another directory there is no authority that could sign.
   const otherwise = name === 'ca' ? ', or name another folder with --dir' : '';
   if (found) throw new CliError(`${found} exists already; move it away first${otherwise}`);
-  mkdirSync(folder, { recursive: true, mode: 0o700 });
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
   writeFileSync(files[0], key, { flag: 'wx', mode: 0o600 });
   writeFileSync(files[1], cert, { flag: 'wx' });
 }

@@ -1,4 +1,4 @@
-/** Runs `distributed backup restore` and `distributed recover`, which make a new cluster of one in a data folder. */
+/** Runs `distributed backup restore` and `distributed recover`, which make a new cluster of one in a data directory. */
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { type OpenOptions, openBackup } from '../../archive/open.js';
@@ -12,7 +12,7 @@ import { inMiB } from '../../replica/health/memory.js';
 import { launchOptionTable } from '../../replica/option-table.js';
 import type { NodeLog } from '../../replica/options.js';
 import { restoreBackup } from '../../replica/restore/from-backup.js';
-import { type Other, recoverFolder, type Survey } from '../../replica/restore/from-folder.js';
+import { type Other, recoverDataDir, type Survey } from '../../replica/restore/from-directory.js';
 import type { Successor } from '../../replica/restore/successor.js';
 import { crc32c } from '../../store/crc32c.js';
 import { CliError, tell } from '../../terminal/report.js';
@@ -61,7 +61,7 @@ export async function runRestore(file: string, flags: RestoreFlags): Promise<voi
 
 export async function runRecover({ dataDir: given, yes, force }: RecoverFlags, command: Command): Promise<void> {
   const dataDir = resolve(given);
-  // The other members answer only a node, so this process shows the certificate of the folder's node.
+  // The other members answer only a node, so this process shows the certificate of the directory's node.
   const tls = tlsOfNode(readFlags(command, launchOptionTable), '127.0.0.1', false);
   const id = tls && readMeta(realDisk(), dataDir, crc32c)?.nodeId;
   const env = realEnv(tls && id !== undefined ? makeTls(tls, id, () => {}) : undefined);
@@ -69,7 +69,7 @@ export async function runRecover({ dataDir: given, yes, force }: RecoverFlags, c
     print(...describeSurvey(dataDir, survey));
     if (!yes) await askToGoOn();
   };
-  const successor = await recoverFolder(env, { dataDir, force, confirm, log, memoryBytes: memoryOfProcess() });
+  const successor = await recoverDataDir(env, { dataDir, force, confirm, log, memoryBytes: memoryOfProcess() });
   if (successor) print(describe(dataDir, successor), `the old files are in ${successor.kept}`, nextSteps);
   else print(`${dataDir} is recovered already`, nextSteps);
 }

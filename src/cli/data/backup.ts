@@ -68,7 +68,7 @@ function removeLeftovers(target: string): void {
   try {
     for (const name of readdirSync(dirname(target)).filter(isLeftover)) rmSync(join(dirname(target), name));
   } catch {
-    // A folder that this user may write but not list still takes the backup.
+    // A directory that this user may write but not list still takes the backup.
   }
 }
 

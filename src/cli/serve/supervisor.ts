@@ -8,7 +8,7 @@
  * - No node outlives the supervisor, however the supervisor ends: a node stops when its channel to it closes.
  * - A node that the user has killed stays down until it is restarted. A frozen one is continued, so that it can stop.
  * - If a node cannot start the first time, the supervisor prints the reason once and stops all nodes.
- * - If the cluster has no place for a node, or its data folder holds writes that the cluster does not know, the
+ * - If the cluster has no place for a node, or its data directory holds writes that the cluster does not know, the
  *   supervisor does not start that node again. The other nodes continue.
  *
  * The supervisor decides by the reports of the nodes (node-report.ts) and by their exits, never by their texts. Each
@@ -25,13 +25,13 @@ import { toHex } from '../../log/bytes.js';
 import type { LogLevel } from '../../replica/options.js';
 import { CliError, isWarning, toldIn } from '../../terminal/report.js';
 import type { NodeAction, ProcessState } from '../../ui/api.js';
-import { folderOf, foundingOf, hasStrayed, membersBeyond } from './folders.js';
+import { foundingOf, hasStrayed, membersBeyond, nodeDirOf } from './data-directories.js';
 import { type NodeReport, readReport } from './node-report.js';
 
 export interface SupervisorOptions {
   /** The port of each node. The ids of the nodes are 1, 2, 3 and so on. */
   readonly ports: readonly number[];
-  /** Node i keeps its state in the folder `node-<i>` in this one. */
+  /** Node i keeps its state in the directory `node-<i>` in this one. */
   readonly dataDir: string;
   /** The port on which node 1 serves commands over HTTP. */
   readonly restPort?: number | undefined;
@@ -207,7 +207,7 @@ export class Supervisor {
   #spawn(node: SupervisedNode): void {
     const { dataDir, nodeFlags = [], logLevel, program = ownProgram } = this.#options;
     const { id, port } = node;
-    const place = ['--id', `${id}`, '--host', host, '--port', `${port}`, '--data-dir', folderOf(dataDir, id)];
+    const place = ['--id', `${id}`, '--host', host, '--port', `${port}`, '--data-dir', nodeDirOf(dataDir, id)];
     const memory = ['--memory-shares', `${this.#nodes.length}`];
     const rest = [...this.#clusterFlags(id), ...memory, ...nodeFlags, '--log-level', logLevel];
     const restPort = id === 1 ? this.#options.restPort?.toString() : undefined;
@@ -236,13 +236,14 @@ export class Supervisor {
   /**
    * The flags that tell node `id` its cluster. A node asks to join if the cluster has begun without it: because its
    * port was added to `--ports` later, or because other nodes have run alone. All other nodes get the full list of
-   * peers. A founding member whose folder was lost finds its cluster by that list, too.
+   * peers. A founding member whose directory was lost finds its cluster by that list, too.
    */
   #clusterFlags(id: number): string[] {
     const { ports, dataDir } = this.#options;
     const foundings = ports.map((_, i) => foundingOf(dataDir, i + 1));
     const isListed = foundings.some((founding) => founding?.members.some((member) => member.id === id));
-    // A node that once ran alone has a cluster of its own. The cluster that most folders belong to is the right one.
+    // A node that once ran alone has a cluster of its own. The cluster that most directories belong to is the right
+    // one.
     const clusters = foundings.map((founding) => founding && toHex(founding.clusterId));
     const share = (cluster: string | undefined) => clusters.filter((other) => other === cluster).length;
     const known = clusters.filter((cluster) => cluster !== undefined);
@@ -306,7 +307,7 @@ export class Supervisor {
     const failure = `node ${id} cannot start: ${reason}`;
     if (isStray || ending?.code === 'no-place') {
       if (!wasReady) log(failure);
-      const hint = `: to bring it back to the others, stop all, move ${folderOf(dataDir, id)} away, and start all again`;
+      const hint = `: to bring it back to the others, stop all, move ${nodeDirOf(dataDir, id)} away, and start all again`;
       log(`node ${id} is not started again${isStray ? hint : ''}`);
       node.isExcluded = true;
       if (this.#nodes.every((other) => other.isExcluded)) this.#fail(new CliError('no node is left to be started'));

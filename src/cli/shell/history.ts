@@ -13,7 +13,7 @@ const maxLines = 1_000;
 const maxChars = 4_096;
 
 /**
- * The path of the history file: DISTRIBUTED_HISTORY, or a file in the user's state folder (XDG). Undefined if
+ * The path of the history file: DISTRIBUTED_HISTORY, or a file in the user's state directory (XDG). Undefined if
  * DISTRIBUTED_HISTORY is empty: the CLI then keeps no history.
  */
 export function historyPath(env: Readonly<Record<string, string | undefined>> = process.env): string | undefined {

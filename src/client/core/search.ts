@@ -9,7 +9,7 @@ import type { Platform, Timer, Wire } from './platform.js';
 export const greetMs = 2_000;
 
 export interface SearchOptions extends Omit<Greeting, 'login'> {
-  /** A function is asked for each connection, because a node takes the proof of its data folder only once. */
+  /** A function is asked for each connection, because a node takes the proof of its data directory only once. */
   readonly login?: Login | ((address: Address) => Login | undefined) | undefined;
   readonly platform: Platform;
   /** The next address is tried too if one has not answered after this time. Undefined: one at a time. */

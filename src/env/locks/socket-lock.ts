@@ -1,14 +1,14 @@
 /**
- * A lock on a folder that uses unix sockets in it. It serves Linux systems without the program `flock`, such as
+ * A lock on a directory that uses unix sockets in it. It serves Linux systems without the program `flock`, such as
  * container images that hold only Node. Processes that have the program take this lock too, so that the others see
  * them.
  *
  * ## Concept
  *
- * A process in any container can connect to a socket through its name in a shared folder. The socket refuses
+ * A process in any container can connect to a socket through its name in a shared directory. The socket refuses
  * connections once its process is dead, however that happened.
  *
- *     lock-1, lock-2, …    the socket with the highest number owns the folder, as long as it answers
+ *     lock-1, lock-2, …    the socket with the highest number owns the directory, as long as it answers
  *
  * A process that finds the highest socket dead takes the next number with link(2), which only one process can do. Then
  * it looks again. If it was slow and a higher number exists by now, it removes its own and starts over.
@@ -17,12 +17,12 @@
  *
  * - *A refused connection means a dead process*, because a socket listens before it gets its number.
  * - *The highest number is never removed, and no socket is renamed.* So the highest number only grows, and every
- *   process sees it. So two processes can never both own the folder: the later one sees the number of the earlier one,
- *   and that socket answers.
- * - No process waits for another: a process takes a number alone, and then owns the folder unless a higher number
+ *   process sees it. So two processes can never both own the directory: the later one sees the number of the earlier
+ *   one, and that socket answers.
+ * - No process waits for another: a process takes a number alone, and then owns the directory unless a higher number
  *   exists.
  *
- * To release the folder, its owner creates an empty file with the next number. That file refuses connections like a
+ * To release the directory, its owner creates an empty file with the next number. That file refuses connections like a
  * dead socket, but programs can copy it.
  *
  * ## Caveat
@@ -39,9 +39,9 @@ const numbered = /^lock-([1-9]\d{0,14})$/;
 /** The number in the name of a lock. NaN for any other file, which is neither higher nor lower than a number. */
 const numberOf = (name: string): number => Number(numbered.exec(name)?.[1]);
 
-/** The highest number in the folder; 0 if there is none. */
-function highest(folder: string): number {
-  return readdirSync(folder)
+/** The highest number in the directory; 0 if there is none. */
+function highest(directory: string): number {
+  return readdirSync(directory)
     .map(numberOf)
     .reduce((max, number) => (number > max ? number : max), 0);
 }
@@ -57,18 +57,19 @@ function answers(path: string): Promise<boolean> {
   });
 }
 
-/** Locks the folder; undefined: another process holds the lock. Rejects if sockets do not work there. */
+/** Locks the directory; undefined: another process holds the lock. Rejects if sockets do not work there. */
 export async function lockBySocket(path: string): Promise<{ release(): void } | undefined> {
-  // The path of a socket is limited to 107 bytes. The short path also still leads to this folder when it was renamed.
+  // The path of a socket is limited to 107 bytes. The short path also still leads to this directory when it was
+  // renamed.
   const fd = openSync(path, 'r');
-  const folder = `/proc/self/fd/${fd}`;
+  const directory = `/proc/self/fd/${fd}`;
   let server: Server | undefined;
   let number: number | undefined;
   try {
     // After a crash this file may stay. The log removes names with this ending when it is opened.
-    const socketPath = `${folder}/lock-${randomUUID()}.tmp`;
+    const socketPath = `${directory}/lock-${randomUUID()}.tmp`;
     server = await listen(socketPath);
-    number = await takeNumber(folder, socketPath);
+    number = await takeNumber(directory, socketPath);
   } finally {
     if (number === undefined) {
       server?.close();
@@ -79,7 +80,7 @@ export async function lockBySocket(path: string): Promise<{ release(): void } | 
   const [owner, own] = [server, number];
   return {
     release: () => {
-      release(folder, own);
+      release(directory, own);
       owner.close();
       closeSync(fd);
     },
@@ -95,21 +96,21 @@ function listen(path: string): Promise<Server> {
 }
 
 /** Gives the socket at `socketPath` the next number; undefined: another process holds the lock. */
-async function takeNumber(folder: string, socketPath: string): Promise<number | undefined> {
+async function takeNumber(directory: string, socketPath: string): Promise<number | undefined> {
   try {
     for (;;) {
-      const last = highest(folder);
-      if (last > 0 && (await answers(`${folder}/lock-${last}`))) return undefined;
+      const last = highest(directory);
+      if (last > 0 && (await answers(`${directory}/lock-${last}`))) return undefined;
       const own = last + 1;
-      const linked = tryLink(socketPath, `${folder}/lock-${own}`);
-      // Only a process that has locked the folder removes the files of others.
+      const linked = tryLink(socketPath, `${directory}/lock-${own}`);
+      // Only a process that has locked the directory removes the files of others.
       if (linked === 'missing') return undefined;
       if (linked === 'exists') continue;
-      if (highest(folder) === own) {
-        for (const name of readdirSync(folder)) if (numberOf(name) < own) remove(`${folder}/${name}`);
+      if (highest(directory) === own) {
+        for (const name of readdirSync(directory)) if (numberOf(name) < own) remove(`${directory}/${name}`);
         return own;
       }
-      remove(`${folder}/lock-${own}`);
+      remove(`${directory}/lock-${own}`);
     }
   } finally {
     remove(socketPath);
@@ -135,11 +136,11 @@ function remove(path: string): void {
 }
 
 /** Creates the next number before it removes its own, so that the highest number never falls. */
-function release(folder: string, number: number): void {
+function release(directory: string, number: number): void {
   try {
-    writeFileSync(`${folder}/lock-${number + 1}`, '', { flag: 'wx' });
-    remove(`${folder}/lock-${number}`);
+    writeFileSync(`${directory}/lock-${number + 1}`, '', { flag: 'wx' });
+    remove(`${directory}/lock-${number}`);
   } catch {
-    // The disk is full, or the folder was deleted. The dead socket stays, which is harmless.
+    // The disk is full, or the directory was deleted. The dead socket stays, which is harmless.
   }
 }

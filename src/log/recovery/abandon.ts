@@ -1,10 +1,10 @@
 /**
- * Gives a data folder a new identity. This happens when its node founded a cluster by mistake and nothing was written
- * there.
+ * Gives a data directory a new identity. This happens when its node founded a cluster by mistake and nothing was
+ * written there.
  *
  * `abandon` durably renames the file `meta` to `abandoned`. The next start moves all files of the old identity to a
- * folder `abandoned-<n>` before it creates a new one. Nothing is deleted: a node can still be started on the moved
- * folder. After a crash at any point, the folder is either unchanged or marked as abandoned.
+ * directory `abandoned-<n>` before it creates a new one. Nothing is deleted: a node can still be started on the moved
+ * directory. After a crash at any point, the directory is either unchanged or marked as abandoned.
  */
 import type { Disk } from '../../env/env.js';
 import { join } from '../files.js';
@@ -14,7 +14,7 @@ import { parseSnapshotName } from '../snapshots/snapshot-file.js';
 
 const ABANDONED_FILE = 'abandoned';
 
-/** Whether a file with this name belongs to the folder's identity. */
+/** Whether a file with this name belongs to the directory's identity. */
 export function belongsToIdentity(name: string): boolean {
   return (
     /^(vote-|(founding|began|alone)$)/.test(name) ||
@@ -23,15 +23,17 @@ export function belongsToIdentity(name: string): boolean {
   );
 }
 
-/** Marks the folder, so that the next start gives it a new identity. The caller must not need the folder any more. */
+/**
+ * Marks the directory, so that the next start gives it a new identity. The caller must not need the directory any more.
+ */
 export function abandon(disk: Disk, directory: string): void {
   disk.rename(join(directory, META_FILE), join(directory, ABANDONED_FILE));
   disk.syncDir(directory);
 }
 
 /**
- * Moves the files of an abandoned folder to `abandoned-<n>` and returns that path. Returns undefined if the folder is
- * not abandoned.
+ * Moves the files of an abandoned directory to `abandoned-<n>` and returns that path. Returns undefined if the
+ * directory is not abandoned.
  */
 export function quarantineAbandoned(disk: Disk, directory: string): string | undefined {
   if (!disk.exists(join(directory, ABANDONED_FILE))) return undefined;

@@ -1,5 +1,5 @@
 /**
- * Files and folders that a node keeps for the operator and never reads: `abandoned-<n>`, `damaged-<n>`,
+ * Files and directories that a node keeps for the operator and never reads: `abandoned-<n>`, `damaged-<n>`,
  * `before-recovery-<n>`, `diverged-<index>.state`. No program deletes them to free space, so messages about a full disk
  * list them.
  */
@@ -32,8 +32,8 @@ export function readable(bytes: number): string {
 }
 
 function sizeOfAll(disk: Disk, path: string): number {
-  const isFolder = !path.endsWith('.state');
-  if (!isFolder) return sizeOf(disk, path);
+  const isDirectory = !path.endsWith('.state');
+  if (!isDirectory) return sizeOf(disk, path);
   return disk.list(path).reduce((sum, name) => sum + sizeOf(disk, join(path, name)), 0);
 }
 

@@ -16,7 +16,7 @@
  *   else, a sector that was written is lost, which is corruption.
  * - *Anything else* is corruption. So is a batch number out of order, and a record that does not continue the log.
  *
- * The CRC of a header is seeded with folder, generation, segment and offset, so bytes from another place are never a
+ * The CRC of a header is seeded with directory, generation, segment and offset, so bytes from another place are never a
  * valid header.
  *
  * ## Snapshots and generations
@@ -38,11 +38,11 @@
  *
  * ## Making it durable again
  *
- * `scan` changes nothing, so a corrupt log stays as it was found. `settle` runs only after the whole folder has proved
- * valid. It does not trust the page cache, which may hold data that a failed write never brought to the disk:
+ * `scan` changes nothing, so a corrupt log stays as it was found. `settle` runs only after the whole directory has
+ * proved valid. It does not trust the page cache, which may hold data that a failed write never brought to the disk:
  *
  * 1. It removes obsolete segments, and the segments after the last one of the log. It removes the latter from the
- *    highest number down, and syncs the folder after each.
+ *    highest number down, and syncs the directory after each.
  * 2. It durably fills everything after the last valid batch with the pattern. A torn batch only gains sectors of the
  *    pattern, so a crash in between leaves a torn batch or none.
  * 3. It writes the last valid batch again through O_DSYNC, with the same bytes in the same place. If a crash tears this
@@ -50,11 +50,11 @@
  *
  * The log appends nothing before all three steps are done, so another recovery finds the same end of the log.
  *
- * Dropped segments are removed without syncing the folder. A crash may bring any of them back, so recovery takes the
+ * Dropped segments are removed without syncing the directory. A crash may bring any of them back, so recovery takes the
  * newest run without a gap.
  */
 import type { Disk } from '../../env/env.js';
-import { corrupt, type Folder, join, readWhole } from '../files.js';
+import { corrupt, type DataDir, join, readWhole } from '../files.js';
 import { RECORD_HEADER_BYTES, verifyHeader, verifyRecord } from '../record.js';
 import {
   BATCH_HEADER_BYTES,
@@ -114,7 +114,7 @@ export interface Stop {
   readonly offset: number;
 }
 
-interface ScanOptions extends Folder, Pick<LogOptions, 'onScan' | 'configType'> {
+interface ScanOptions extends DataDir, Pick<LogOptions, 'onScan' | 'configType'> {
   readonly generation: number;
   /**
    * The snapshot that the log continues; undefined if there is none. `begins` is true if the generation begins after
@@ -127,7 +127,7 @@ interface ScanOptions extends Folder, Pick<LogOptions, 'onScan' | 'configType'> 
   readonly stop?: Stop | undefined;
 }
 
-/** The segments in the folder. */
+/** The segments in the directory. */
 interface Listed {
   /** Segments of the log: the newest ones of its generation, in order and without a gap. */
   readonly log: readonly Place[];

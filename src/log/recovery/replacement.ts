@@ -1,12 +1,12 @@
 /**
- * Replaces the content of a data folder by one that was built in its subfolder `restoring`. A folder may be a mount
- * point, so it is not renamed itself. Its files move, and two marks make that one step:
+ * Replaces the content of a data directory by one that was built in its subfolder `restoring`. A directory may be a
+ * mount point, so it is not renamed itself. Its files move, and two marks make that one step:
  *
  *     build restoring/ ─▶ mark `replacing` ─▶ old files to a subfolder ─▶ mark `installing` ─▶ new files in
  *
  * Invariants: before the first mark, the old content is untouched and counts. From then on the new content counts, and
- * the next process that locks the folder finishes the moves. No old file is deleted. The old `meta` leaves first and
- * the new one comes last, so an earlier release, which knows no marks, refuses a folder with files of both.
+ * the next process that locks the directory finishes the moves. No old file is deleted. The old `meta` leaves first and
+ * the new one comes last, so an earlier release, which knows no marks, refuses a directory with files of both.
  */
 import { diskFailure } from '../../env/disk-errors.js';
 import type { Disk } from '../../env/env.js';
@@ -14,13 +14,13 @@ import { join, readWhole, TEMPORARY, writeWhole } from '../files.js';
 import { META_FILE } from '../meta.js';
 
 const STAGING = 'restoring';
-/** Holds the name of the folder for the old files. */
+/** Holds the name of the directory for the old files. */
 const REPLACING = 'replacing';
 const INSTALLING = 'installing';
 
 export const stagingOf = (directory: string): string => join(directory, STAGING);
 
-/** What the folder holds, without its locks, what a file system puts there, and an unfinished replacement. */
+/** What the directory holds, without its locks, what a file system puts there, and an unfinished replacement. */
 export function contentOf(disk: Disk, directory: string): string[] {
   const others = [STAGING, REPLACING, REPLACING + TEMPORARY, INSTALLING, 'lost+found'];
   return disk.list(directory).filter((name) => !others.includes(name) && !/^lock(-|$)/.test(name));
@@ -31,7 +31,7 @@ export function isBeingReplaced(disk: Disk, directory: string): boolean {
   return [REPLACING, INSTALLING].some((mark) => disk.exists(join(directory, mark)));
 }
 
-/** Removes the subfolder and all in it. The folder must not be marked. */
+/** Removes the subfolder and all in it. The directory must not be marked. */
 export function clearStaging(disk: Disk, directory: string): void {
   const staging = stagingOf(directory);
   if (!disk.exists(staging)) return;
@@ -49,7 +49,7 @@ export function commitReplacement(disk: Disk, directory: string): string {
   return join(directory, kept);
 }
 
-/** Does the moves that are left, if the folder is marked. The caller holds the lock. */
+/** Does the moves that are left, if the directory is marked. The caller holds the lock. */
 export function finishReplacement(disk: Disk, directory: string): void {
   const kept = readWhole(disk, join(directory, REPLACING));
   if (kept) {

@@ -1,5 +1,5 @@
 /**
- * Makes a damaged folder valid again, so that the host can restore the rest from the other members.
+ * Makes a damaged directory valid again, so that the host can restore the rest from the other members.
  *
  * ## What is kept
  *
@@ -11,23 +11,23 @@
  *   start counter that no real node reaches;
  * - the founding record, if it is valid. Every other member has it too.
  *
- * Salvage never sees a folder without a valid `meta`: openLog rejects it, because nothing proves which node it belongs
- * to.
+ * Salvage never sees a directory without a valid `meta`: openLog rejects it, because nothing proves which node it
+ * belongs to.
  *
  * ## Rules
  *
  * - *The mark comes first.* The file `damaged` is durable before salvage changes anything. It stays until the host
- *   reports that the folder again holds everything that it may have acknowledged (`Log.repaired`). After a crash at any
- *   point, the next start finishes the work.
+ *   reports that the directory again holds everything that it may have acknowledged (`Log.repaired`). After a crash at
+ *   any point, the next start finishes the work.
  * - *No damaged data is deleted at once.* Files that are damaged or of no use any more move to `damaged-<n>/`. If the
- *   start of a segment stays in the log, a copy of the whole segment goes there. The newest three of these folders are
- *   kept, and the operator is told.
- * - The next step reads the result from the start like any other folder, and it must be valid.
+ *   start of a segment stays in the log, a copy of the whole segment goes there. The newest three of these directories
+ *   are kept, and the operator is told.
+ * - The next step reads the result from the start like any other directory, and it must be valid.
  */
 
 import type { Disk } from '../../env/env.js';
 import type { LogEvent } from '../../env/log-event.js';
-import { type Folder, join, readWhole, unlessCorrupt, writeWhole } from '../files.js';
+import { type DataDir, join, readWhole, unlessCorrupt, writeWhole } from '../files.js';
 import { FOUNDING_FILE, readFounding } from '../founding.js';
 import { EntryTable } from '../segments/entry-table.js';
 import {
@@ -45,8 +45,8 @@ import { Scan, type Stop } from './recovery.js';
 
 /** The mark is the existence of this file. Its text is for the operator, except for the prefix `FORGOTTEN`. */
 export const DAMAGED_FILE = 'damaged';
-const KEPT_FOLDERS = 3;
-const FOLDER = /^damaged-(\d+)$/;
+const KEPT_DIRECTORIES = 3;
+const DAMAGED_DIRECTORY = /^damaged-(\d+)$/;
 /**
  * A start counter that no real node reaches. It marks a counter that was lost, and leaves space above for later losses.
  */
@@ -54,7 +54,7 @@ export const LOST_STARTS = 0x4000_0000;
 const STARTS_PER_LOSS = 0x1_0000;
 const COPY_BYTES = 1024 * 1024;
 
-interface SalvageOptions extends Folder {
+interface SalvageOptions extends DataDir {
   readonly segmentBytes: number;
   readonly onWarning: (message: string, event: LogEvent) => void;
 }
@@ -63,7 +63,7 @@ export function isMarked(disk: Disk, directory: string): boolean {
   return disk.exists(join(directory, DAMAGED_FILE));
 }
 
-/** Marks the folder as damaged, durably. */
+/** Marks the directory as damaged, durably. */
 export function markDamaged(disk: Disk, directory: string, why: string): void {
   if (!isMarked(disk, directory)) writeWhole(disk, directory, DAMAGED_FILE, new TextEncoder().encode(`${why}\n`));
 }
@@ -71,7 +71,9 @@ export function markDamaged(disk: Disk, directory: string, why: string): void {
 /** Prefix of the mark's text if the votes were lost too. */
 const FORGOTTEN = 'forgotten: ';
 
-/** Marks a folder that is valid but older than what its node has promised since, as after a restore from a backup. */
+/**
+ * Marks a directory that is valid but older than what its node has promised since, as after a restore from a backup.
+ */
 export function markForgotten(disk: Disk, directory: string, why: string): void {
   writeWhole(disk, directory, DAMAGED_FILE, new TextEncoder().encode(`${FORGOTTEN}${why}\n`));
 }
@@ -88,32 +90,32 @@ export function unmark(disk: Disk, directory: string): void {
   disk.syncDir(directory);
 }
 
-function folderNumbers(disk: Disk, directory: string): number[] {
-  const numbers = disk.list(directory).flatMap((name) => Number(FOLDER.exec(name)?.[1] ?? Number.NaN));
+function directoryNumbers(disk: Disk, directory: string): number[] {
+  const numbers = disk.list(directory).flatMap((name) => Number(DAMAGED_DIRECTORY.exec(name)?.[1] ?? Number.NaN));
   return numbers.filter((number) => !Number.isNaN(number)).sort((a, b) => a - b);
 }
 
-/** The folder for damaged files. It is created when the first file goes there. */
+/** The directory for damaged files. It is created when the first file goes there. */
 export class Evidence {
   readonly #options: Pick<SalvageOptions, 'disk' | 'directory' | 'onWarning'>;
-  #folder: string | undefined;
+  #directory: string | undefined;
 
   constructor(options: Pick<SalvageOptions, 'disk' | 'directory' | 'onWarning'>) {
     this.#options = options;
   }
 
-  /** Number of the folder, which may not exist yet. */
+  /** Number of the directory, which may not exist yet. */
   get number(): number {
-    return (folderNumbers(this.#options.disk, this.#options.directory).at(-1) ?? 0) + (this.#folder ? 0 : 1);
+    return (directoryNumbers(this.#options.disk, this.#options.directory).at(-1) ?? 0) + (this.#directory ? 0 : 1);
   }
 
   /** Moves a file there, durably. Ignores a file that does not exist. */
   move(name: string): void {
     const { disk, directory } = this.#options;
     if (!disk.exists(join(directory, name))) return;
-    const folder = this.#createFolder();
-    disk.rename(join(directory, name), join(folder, name));
-    disk.syncDir(folder);
+    const dir = this.#createDirectory();
+    disk.rename(join(directory, name), join(dir, name));
+    disk.syncDir(dir);
     disk.syncDir(directory);
   }
 
@@ -121,27 +123,27 @@ export class Evidence {
   copy(name: string): void {
     const { disk, directory } = this.#options;
     const bytes = readWhole(disk, join(directory, name));
-    if (bytes) writeWhole(disk, this.#createFolder(), name, bytes);
+    if (bytes) writeWhole(disk, this.#createDirectory(), name, bytes);
   }
 
-  #createFolder(): string {
-    if (this.#folder !== undefined) return this.#folder;
+  #createDirectory(): string {
+    if (this.#directory !== undefined) return this.#directory;
     const { disk, directory, onWarning } = this.#options;
-    const numbers = folderNumbers(disk, directory);
+    const numbers = directoryNumbers(disk, directory);
     const number = (numbers.at(-1) ?? 0) + 1;
-    for (const old of numbers.slice(0, Math.max(0, numbers.length - KEPT_FOLDERS + 1))) {
-      const folder = join(directory, `damaged-${old}`);
-      onWarning(`removing ${folder}: only the newest ${KEPT_FOLDERS} folders of damaged files are kept`, {
+    for (const old of numbers.slice(0, Math.max(0, numbers.length - KEPT_DIRECTORIES + 1))) {
+      const dir = join(directory, `damaged-${old}`);
+      onWarning(`removing ${dir}: only the newest ${KEPT_DIRECTORIES} folders of damaged files are kept`, {
         event: 'quarantine.removed',
-        path: folder,
+        path: dir,
       });
-      for (const name of disk.list(folder)) disk.unlink(join(folder, name));
-      disk.rmdir(folder);
+      for (const name of disk.list(dir)) disk.unlink(join(dir, name));
+      disk.rmdir(dir);
     }
-    this.#folder = join(directory, `damaged-${number}`);
-    disk.mkdir(this.#folder);
-    onWarning(`keeping damaged files in ${this.#folder}`, { event: 'quarantine.created', path: this.#folder });
-    return this.#folder;
+    this.#directory = join(directory, `damaged-${number}`);
+    disk.mkdir(this.#directory);
+    onWarning(`keeping damaged files in ${this.#directory}`, { event: 'quarantine.created', path: this.#directory });
+    return this.#directory;
   }
 }
 
@@ -154,7 +156,7 @@ export class Salvage {
     this.#evidence = new Evidence(options);
   }
 
-  /** Makes the folder valid. The caller has already marked it. Rejects with DiskError. */
+  /** Makes the directory valid. The caller has already marked it. Rejects with DiskError. */
   async run(verified: string | undefined): Promise<void> {
     const snapshots = readSnapshots(this.#options, verified);
     for (const { path } of snapshots.bad) this.#evidence.move(nameOf(path));

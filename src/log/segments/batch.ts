@@ -16,7 +16,7 @@
  * 512 records
  * ```
  *
- * The place is (folder identity, generation, segment, offset of the header).
+ * The place is (directory identity, generation, segment, offset of the header).
  *
  * Invariants: a batch lies in one segment and begins at a sector; batch n + 1 is written only after batch n is durable.
  */

@@ -5,7 +5,7 @@
 import { assert } from '../../assert/assert.js';
 import type { DiskFile } from '../../env/env.js';
 import type { Entry } from '../../raft/types.js';
-import { corrupt, type Folder, join } from '../files.js';
+import { corrupt, type DataDir, join } from '../files.js';
 import { verifyRecord } from '../record.js';
 import type { EntryTable } from './entry-table.js';
 import { segmentName } from './segment.js';
@@ -19,14 +19,14 @@ const OPEN_FILES = 8;
 const GAP = 1024;
 
 export class EntryReader {
-  readonly #folder: Folder;
+  readonly #dataDir: DataDir;
   readonly #generation: number;
   readonly #table: EntryTable;
   /** Open files by segment number, in order of last use. */
   readonly #files = new Map<number, DiskFile>();
 
-  constructor(folder: Folder, generation: number, table: EntryTable) {
-    this.#folder = folder;
+  constructor(dataDir: DataDir, generation: number, table: EntryTable) {
+    this.#dataDir = dataDir;
     this.#generation = generation;
     this.#table = table;
   }
@@ -72,7 +72,7 @@ export class EntryReader {
       const { segment, offset, length } = this.#table.location(index);
       const at = offset - base;
       const record = bytes.subarray(at, at + length);
-      const header = verifyRecord(record, 0, this.#folder.crc32c);
+      const header = verifyRecord(record, 0, this.#dataDir.crc32c);
       const term = this.#table.term(index);
       if (header?.index !== index || header.term !== term) {
         throw corrupt(this.#path(segment), offset, `entry ${index} of term ${term} was written there and has changed`);
@@ -83,11 +83,11 @@ export class EntryReader {
   }
 
   #path(segment: number): string {
-    return join(this.#folder.directory, segmentName(this.#generation, segment));
+    return join(this.#dataDir.directory, segmentName(this.#generation, segment));
   }
 
   #file(segment: number): DiskFile {
-    const file = this.#files.get(segment) ?? this.#folder.disk.open(this.#path(segment));
+    const file = this.#files.get(segment) ?? this.#dataDir.disk.open(this.#path(segment));
     this.#files.delete(segment);
     this.#files.set(segment, file);
     if (this.#files.size > OPEN_FILES) {

@@ -8,14 +8,14 @@
  *  4  u32   generation
  *  8  u32   number of the segment
  * 12  u32   number of the sector in the file
- * 16  16 B  folder identity
+ * 16  16 B  directory identity
  * 32  the same again
  * ```
  *
  * Invariant: a sector that equals the pattern of its own place was not written since its segment was created or
  * refilled.
  *
- * Caveat: a client that knows the folder identity could store a value that holds a pattern at the right offset. If
+ * Caveat: a client that knows the directory identity could store a value that holds a pattern at the right offset. If
  * exactly the last batch were then corrupted, recovery would take it for torn. Members tell the identity only to each
  * other.
  */
@@ -34,7 +34,7 @@ export const PatternOffset = { magic: 0, generation: 4, segment: 8, sector: 12, 
  * valid here.
  */
 export interface Place {
-  /** 16 bytes: the folder's identity. */
+  /** 16 bytes: the directory's identity. */
   readonly identity: Uint8Array;
   readonly generation: number;
   readonly segment: number;

@@ -8,7 +8,7 @@
 import { assert } from '../../assert/assert.js';
 import { diskFailure } from '../../env/disk-errors.js';
 import { DiskError, type DiskFile } from '../../env/env.js';
-import { type Folder, join } from '../files.js';
+import { type DataDir, join } from '../files.js';
 import { batchBytes } from './batch.js';
 import { type Place, SECTOR } from './sector.js';
 import { SEGMENT_HEADER_BYTES, SegmentCreation, segmentName } from './segment.js';
@@ -21,7 +21,7 @@ export interface OpenSegment {
   readonly file: DiskFile;
 }
 
-interface SupplyOptions extends Folder {
+interface SupplyOptions extends DataDir {
   readonly generation: number;
   readonly current: number;
   /** Size in bytes of a segment for a batch that waits, unless the batch needs more. */

@@ -10,18 +10,18 @@
  * 16  u32   number of the segment
  * 20  u32   reserved: 0
  * 24  u64   size of the file, bytes
- * 32  16 B  folder identity
+ * 32  16 B  directory identity
  * 48  zeros
  * 512 batches
  * ```
  *
- * A new segment gets a temporary name until it is durable; then it is renamed and the folder synced. So a file with the
- * name of a segment is complete. The header contains the file size, which reveals a truncated file.
+ * A new segment gets a temporary name until it is durable; then it is renamed and the directory synced. So a file with
+ * the name of a segment is complete. The header contains the file size, which reveals a truncated file.
  */
 import { diskFailure } from '../../env/disk-errors.js';
 import type { Disk, DiskError, DiskFile } from '../../env/env.js';
 import { equalBytes, getU32, getU64, putU32, putU64 } from '../bytes.js';
-import { type Folder, join, TEMPORARY } from '../files.js';
+import { type DataDir, join, TEMPORARY } from '../files.js';
 import type { Crc32c } from '../types.js';
 import { fillPattern, type Place, SECTOR } from './sector.js';
 
@@ -148,7 +148,7 @@ export async function refill(disk: Disk, path: string, place: Place, from: numbe
 }
 
 /** Describes a segment to create. */
-interface SegmentSpec extends Folder {
+interface SegmentSpec extends DataDir {
   readonly place: Place;
   readonly size: number;
   /** True: many small durable writes, which never block the event loop for long. False: one sync at the end. */

@@ -14,7 +14,7 @@
  * 40  u64   state hash
  * 48  u32   flags: 1 the generation begins after this snapshot
  * 52  u32   length of the host's bytes
- * 56  16 B  folder identity
+ * 56  16 B  directory identity
  * 72  the host's bytes, then zeros up to a whole sector
  * ```
  *
@@ -41,14 +41,14 @@
  * 512 end
  * ```
  *
- * "Seeded with the snapshot" means: with the CRC32C of folder identity, u64 index, u64 term, u64 state hash and the u32
- * CRC32C of the host's bytes. So a block of another snapshot is never valid here, not even if both snapshots hold the
- * same state, whose records may be in another order. Every byte of the file is covered by a CRC.
+ * "Seeded with the snapshot" means: with the CRC32C of directory identity, u64 index, u64 term, u64 state hash and the
+ * u32 CRC32C of the host's bytes. So a block of another snapshot is never valid here, not even if both snapshots hold
+ * the same state, whose records may be in another order. Every byte of the file is covered by a CRC.
  */
 import { assert } from '../../assert/assert.js';
 import { DiskError, type DiskFile } from '../../env/env.js';
 import { equalBytes, getHash, getU32, getU64, putHash, putU32, putU64 } from '../bytes.js';
-import { asLogError, corrupt, type Folder, write } from '../files.js';
+import { asLogError, corrupt, type DataDir, write } from '../files.js';
 import { padToSector, SECTOR } from '../segments/sector.js';
 import {
   type Crc32c,
@@ -160,7 +160,7 @@ function headerLength(first: Uint8Array): number | undefined {
   return padToSector(SnapshotOffset.meta + length);
 }
 
-/** Decodes the whole header. Returns a string that says what is wrong if it is not a valid header of this folder. */
+/** Decodes the whole header. Returns a string that says what is wrong if it is not a valid header of this directory. */
 export function decodeSnapshotHeader(bytes: Uint8Array, identity: Uint8Array, crc32c: Crc32c): SnapshotHeader | string {
   if (getU32(bytes, SnapshotOffset.magic) !== SNAPSHOT_MAGIC) return 'it does not begin with DLN1';
   const crc = crc32c(bytes.subarray(SnapshotOffset.format)) >>> 0;
@@ -281,7 +281,7 @@ export function partialIndex(name: string): number | undefined {
  */
 export class SnapshotBody {
   readonly #file: DiskFile;
-  readonly #folder: Folder;
+  readonly #dataDir: DataDir;
   readonly #seed: number;
   /** Offset of the first block. */
   readonly #firstBlock: number;
@@ -297,10 +297,10 @@ export class SnapshotBody {
   #busy = false;
 
   /** `file` is open with O_DSYNC and already holds `done` bytes of content: whole blocks, or all of the content. */
-  constructor(folder: Folder, file: DiskFile, info: NewSnapshot, done = 0) {
+  constructor(dataDir: DataDir, file: DiskFile, info: NewSnapshot, done = 0) {
     this.#file = file;
-    this.#folder = folder;
-    this.#seed = snapshotSeed(folder.identity, info, folder.crc32c);
+    this.#dataDir = dataDir;
+    this.#seed = snapshotSeed(dataDir.identity, info, dataDir.crc32c);
     this.#firstBlock = headerBytes(info.meta);
     this.#number = Math.ceil(done / BLOCK_CONTENT);
     this.size = done;
@@ -327,7 +327,7 @@ export class SnapshotBody {
   end({ count, stateHash }: SnapshotTrailer): Promise<void> {
     return this.#exclusively(async () => {
       if (this.#filled > 0) await this.#flush(this.#seal());
-      const trailer = encodeTrailer({ size: this.size, count, stateHash }, this.#seed, this.#folder.crc32c);
+      const trailer = encodeTrailer({ size: this.size, count, stateHash }, this.#seed, this.#dataDir.crc32c);
       await write(this.#file, trailer, this.#firstBlock + bodyBytes(this.size));
     });
   }
@@ -337,7 +337,7 @@ export class SnapshotBody {
    * snapshot. Rejects with DiskError.
    */
   async head(header: SnapshotHeader): Promise<void> {
-    await write(this.#file, encodeSnapshotHeader(header, this.#folder.identity, this.#folder.crc32c), 0);
+    await write(this.#file, encodeSnapshotHeader(header, this.#dataDir.identity, this.#dataDir.crc32c), 0);
   }
 
   close(): void {
@@ -355,7 +355,7 @@ export class SnapshotBody {
   #seal(): number {
     const start = this.#sealed++ * BLOCK_BYTES;
     const end = start + blockBytes(this.#filled);
-    sealBlock(this.#buffer.subarray(start, end), this.#number++, this.#filled, this.#seed, this.#folder.crc32c);
+    sealBlock(this.#buffer.subarray(start, end), this.#number++, this.#filled, this.#seed, this.#dataDir.crc32c);
     this.#filled = 0;
     return end;
   }
@@ -387,7 +387,9 @@ function readAt(file: DiskFile, position: number, length: number): Uint8Array {
   return bytes.subarray(0, file.readSync(bytes, position));
 }
 
-/** A finished snapshot of this folder. `open` verifies header and trailer; `read` verifies each block that it needs. */
+/**
+ * A finished snapshot of this directory. `open` verifies header and trailer; `read` verifies each block that it needs.
+ */
 export class SnapshotFile implements SnapshotReader {
   readonly info: SnapshotInfo;
   readonly generation: number;
@@ -416,7 +418,7 @@ export class SnapshotFile implements SnapshotReader {
   }
 
   /** Opens a snapshot. Throws LogError `corrupt` (header or trailer) or DiskError. */
-  static open({ disk, identity, crc32c }: Folder, path: string): SnapshotFile {
+  static open({ disk, identity, crc32c }: DataDir, path: string): SnapshotFile {
     const file = disk.open(path);
     try {
       const body = headerLength(readAt(file, 0, SECTOR));

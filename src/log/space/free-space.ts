@@ -8,10 +8,10 @@
  * well: after a write that found the disk full, the disk counts as full until a write succeeds or files are removed.
  *
  * If the disk reported plenty of space at that moment, another program may have filled it for an instant, so the next
- * attempt decides. If that one finds the same, the size of the folder becomes its *limit*, which rises as far as more
- * data turns out to fit. A limit may be wrong nevertheless, or become wrong, because other files under the same quota
- * are removed. So if nothing but the limit prevents the log from accepting client data, the log creates a spare segment
- * beyond the limit once a minute. If there is space for it, the limit is gone.
+ * attempt decides. If that one finds the same, the size of the directory becomes its *limit*, which rises as far as
+ * more data turns out to fit. A limit may be wrong nevertheless, or become wrong, because other files under the same
+ * quota are removed. So if nothing but the limit prevents the log from accepting client data, the log creates a spare
+ * segment beyond the limit once a minute. If there is space for it, the limit is gone.
  *
  * A log that needs space may still get it without help, because a new snapshot makes its older segments obsolete. As
  * long as that is possible, the node accepts writes from clients; they wait in the log, unacknowledged. The node
@@ -34,8 +34,8 @@ const CHECKS_BETWEEN_TRIALS = 60;
 /** A batch that has waited during this many calls of `check` in a row counts as having no space. */
 const MAX_WAITING_CHECKS = 3;
 /**
- * A folder may try to grow to this multiple of its limit. The excess is smaller than the minimum space of a log, so the
- * space for a snapshot stays free nevertheless.
+ * A directory may try to grow to this multiple of its limit. The excess is smaller than the minimum space of a log, so
+ * the space for a snapshot stays free nevertheless.
  */
 const GROWTH = 1.02;
 
@@ -63,8 +63,8 @@ interface SpaceHost {
   lacksSpare(): boolean;
   /** Frees the space of snapshots that were replaced, but are still being read. Returns false if there are none. */
   reclaim(): boolean;
-  /** Called when the free space of the data folder cannot be determined. */
-  onFolderLost(error: DiskError): void;
+  /** Called when the free space of the data directory cannot be determined. */
+  onDataDirLost(error: DiskError): void;
   /** Called when `entryBytes`, `deletionBytes` or `pressed` has changed. */
   onChange(): void;
 }
@@ -78,7 +78,7 @@ export class DiskFreeSpace {
   #free = 0;
   /** The result of the last measurement. */
   space: Space;
-  /** Maximum bytes that the folder can hold, as far as writes have shown. */
+  /** Maximum bytes that the directory can hold, as far as writes have shown. */
   #limit = Number.POSITIVE_INFINITY;
   /** Size in bytes of an announced file that does not fit on the disk; 0 if there is none. */
   #expectedBytes = 0;
@@ -258,7 +258,7 @@ export class DiskFreeSpace {
     if (error) {
       this.#reported = 0;
       this.#free = 0;
-      this.#host.onFolderLost(error);
+      this.#host.onDataDirLost(error);
     }
     return this.#spaceWith(this.#free);
   }

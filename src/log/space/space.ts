@@ -28,7 +28,7 @@ const MIN_SPACE = 2 * 1024 ** 2;
 const MIN_SEGMENTS = 8;
 const MIN_SHARE = 1 / 8;
 
-/** Bytes that must be free for a new folder: enough for a log and for a state of useful size. */
+/** Bytes that must be free for a new directory: enough for a log and for a state of useful size. */
 export function minFree(segmentBytes: number): number {
   return 4 * minSpace(segmentBytes);
 }

@@ -1,6 +1,6 @@
 /**
- * Which cluster the node belongs to. A folder that has a founding record belongs to that cluster. Without one, the node
- * takes the first of these ways that applies:
+ * Which cluster the node belongs to. A directory that has a founding record belongs to that cluster. Without one, the
+ * node takes the first of these ways that applies:
  *
  *     a server for tests                it founds a cluster of one without waiting, and stays alone
  *     a cluster has claimed it before   it asks that cluster to admit it (the note `claim`)
@@ -22,7 +22,7 @@ import type { Founding } from '../../log/types.js';
 import { isAddress } from '../../protocol/address.js';
 import { type Refusal, refuse } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
-import { addressesToAsk } from '../folder.js';
+import { addressesToAsk } from '../data-directory.js';
 import type { ReplicaHost } from '../host.js';
 import { aloneReason, NodeError, type NodeErrorCode, outError, type PeerAddress, StrayError } from '../options.js';
 import { ClusterDiscovery } from './cluster-discovery.js';
@@ -77,13 +77,13 @@ export class ClusterChoice {
 
   /**
    * This node is asking a cluster to admit it. It then adopts only the founding record that it gets as the answer, or
-   * one that lists this folder.
+   * one that lists this directory.
    */
   get joining(): boolean {
     return this.#joining !== undefined;
   }
 
-  /** Begins as a member of the folder's cluster, or looks for one. */
+  /** Begins as a member of the directory's cluster, or looks for one. */
   begin(): void {
     if (this.#host.log.founding) {
       this.#endNewLater();
@@ -178,7 +178,7 @@ export class ClusterChoice {
     this.fail(new NodeError(byDefault ? `${reason}; ${ways}` : reason, code));
   }
 
-  /** The founding record is durable: the folder belongs to a cluster now. */
+  /** The founding record is durable: the directory belongs to a cluster now. */
   founded({ clusterId, members }: Founding): void {
     this.#settle();
     // A node that asks to join may turn out to be a founder.
@@ -221,7 +221,7 @@ export class ClusterChoice {
 
   /**
    * The cluster whose leader is at `address` lists this node, which belongs to another cluster. Most likely it was
-   * started before the others, with another folder than the one they know, and founded a cluster of its own.
+   * started before the others, with another directory than the one they know, and founded a cluster of its own.
    */
   stray(address: string, cluster: string): void {
     const { env, options, log, store, roster, replica } = this.#host;
@@ -268,8 +268,8 @@ export class ClusterChoice {
   }
 
   /**
-   * The cluster has removed this node, or given its place to another folder (`taken`). `source`: the node that reports
-   * it, as text.
+   * The cluster has removed this node, or given its place to another directory (`taken`). `source`: the node that
+   * reports it, as text.
    */
   out(taken: boolean, source: string): void {
     this.fail(outError(this.#host.options, taken, source));

@@ -4,14 +4,14 @@
  *
  * ## Concept
  *
- * - A member of a cluster dials a node that has an empty folder and was given no cluster. That cluster may list the
- *   node: with a folder that it lost, or with this one if it crashed while it was being admitted. The node asks each
+ * - A member of a cluster dials a node that has an empty directory and was given no cluster. That cluster may list the
+ *   node: with a directory that it lost, or with this one if it crashed while it was being admitted. The node asks each
  *   such member until it has a cluster, or asks to join one.
  * - A member of another cluster dials a node that is a cluster of one. The other cluster may list the node: it lost its
- *   folder and was started before the others. It then gives up its own cluster (`stray`).
+ *   directory and was started before the others. It then gives up its own cluster (`stray`).
  * - A member with a newer record of the members dials or refuses the only voter of the same cluster. Only this voter
- *   could have admitted the new members, so its folder is a copy from before that, and writes that it acknowledged now
- *   would be lost. It stops, and refuses to start until an operator decides (notes.ts).
+ *   could have admitted the new members, so its directory is a copy from before that, and writes that it acknowledged
+ *   now would be lost. It stops, and refuses to start until an operator decides (notes.ts).
  * - A member meets a cluster that was restored or recovered from its own (lineage.ts). It stops in the same way,
  *   because the old members could otherwise serve beside that one.
  * - A member refuses another member. The refused one may have been removed without learning of it, because the leader
@@ -129,7 +129,7 @@ export class ClusterDiscovery {
 
   /**
    * The cluster knows this node's id at another address. That may be a second name of this node's own address
-   * (localhost for 127.0.0.1): then this node itself answers there, and has lost its folder. Or another node answers
+   * (localhost for 127.0.0.1): then this node itself answers there, and has lost its directory. Or another node answers
    * there.
    */
   #askWhetherHere(address: string, known: string, goOn: () => void): void {
@@ -166,7 +166,7 @@ export class ClusterDiscovery {
     const { options, address, log } = this.#host;
     const listed = members.find((member) => member.id === options.id && member.address === address);
     if (!cluster || !listed || listed.kind === 'removed') return 'none';
-    // A voter with a damaged folder had the founding record and lost it. That record may be older than the voter and
+    // A voter with a damaged directory had the founding record and lost it. That record may be older than the voter and
     // not list it, so the voter must ask to join.
     return listed.identity === this.#identity && listed.kind === 'voter' && !log.damaged ? 'founder' : 'member';
   }
@@ -258,7 +258,7 @@ export class ClusterDiscovery {
   }
 
   /**
-   * Whether the other nodes list voters that only this node can have admitted, which means that its folder is an old
+   * Whether the other nodes list voters that only this node can have admitted, which means that its directory is an old
    * copy. An uncommitted record may never take effect. But each new voter was a learner first, by a committed entry,
    * so a voter that is missing from this node's record is proof even then, unless that may have dropped former members.
    */

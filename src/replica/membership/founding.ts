@@ -1,15 +1,15 @@
 /**
- * How a node with an empty data folder becomes part of a cluster, and how it judges each peer's hello until then. Once
- * the folder belongs to a cluster, roster.ts decides which peers to accept.
+ * How a node with an empty data directory becomes part of a cluster, and how it judges each peer's hello until then.
+ * Once the directory belongs to a cluster, roster.ts decides which peers to accept.
  *
- * A node makes the identity of its folder durable before it sends its first hello. When all members of `--peers` have
- * said that they are empty, the one with the lowest id makes the founding record durable (cluster id; id, address and
- * folder identity of every member), and from then on sends it in its hellos. An empty node whose identity is in the
- * record adopts it durably before it votes, from any node that has it, at any time.
+ * A node makes the identity of its directory durable before it sends its first hello. When all members of `--peers`
+ * have said that they are empty, the one with the lowest id makes the founding record durable (cluster id; id, address
+ * and directory identity of every member), and from then on sends it in its hellos. An empty node whose identity is in
+ * the record adopts it durably before it votes, from any node that has it, at any time.
  *
- * Invariants: a folder has at most one founding record, which never changes. A node without one neither votes nor
- * acknowledges entries. If a founding record lists a node's address with another folder identity, that node has lost
- * its folder, and with it its votes and acknowledgements. If it simply rejoined, a majority could forget a committed
+ * Invariants: a directory has at most one founding record, which never changes. A node without one neither votes nor
+ * acknowledges entries. If a founding record lists a node's address with another directory identity, that node has lost
+ * its directory, and with it its votes and acknowledgements. If it simply rejoined, a majority could forget a committed
  * write. So it asks to be replaced instead (joining.ts).
  */
 
@@ -34,9 +34,9 @@ interface FoundingActions {
 export class FirstStart {
   readonly #host: ReplicaHost;
   readonly #choice: FoundingActions;
-  /** The newest incarnation of each folder whose hello this node accepted. */
+  /** The newest incarnation of each directory whose hello this node accepted. */
   readonly #incarnations: Pick<Incarnations, 'get' | 'set'>;
-  /** Members that said that they are empty, and the folder identity of each. */
+  /** Members that said that they are empty, and the directory identity of each. */
   readonly #empty = new Map<number, Uint8Array>();
 
   constructor(host: ReplicaHost, choice: FoundingActions, incarnations: Pick<Incarnations, 'get' | 'set'>) {
@@ -58,8 +58,8 @@ export class FirstStart {
   }
 
   #judgeIncarnation(hello: Hello): Refusal | undefined {
-    // `#incarnations` knows a folder from its first accepted hello; the store also knows folders that never linked to
-    // this node.
+    // `#incarnations` knows a directory from its first accepted hello; the store also knows directories that never
+    // linked to this node.
     return (
       this.#isOlder(hello, this.#incarnations.get(toHex(hello.identity))) ??
       this.#isOlder(hello, originIn(this.#host.store, hello.identity))
@@ -92,8 +92,8 @@ export class FirstStart {
   }
 
   /**
-   * The record lists this folder, which never had the record. A folder that had it and lost it may have been removed
-   * since.
+   * The record lists this directory, which never had the record. A directory that had it and lost it may have been
+   * removed since.
    */
   #isFounder({ members }: Founding): boolean {
     const { options, log } = this.#host;
@@ -146,7 +146,7 @@ export class FirstStart {
     );
   }
 
-  /** The link to a member broke. Forgets that it was empty, because it may come back with another folder. */
+  /** The link to a member broke. Forgets that it was empty, because it may come back with another directory. */
   forget(id: number): void {
     this.#empty.delete(id);
   }
@@ -155,7 +155,7 @@ export class FirstStart {
   foundAlone(): void {
     const { options, address, log } = this.#host;
     const { id } = options;
-    // A damaged folder without a founding record has lost it, and already belongs to a cluster.
+    // A damaged directory without a founding record has lost it, and already belongs to a cluster.
     if (this.#host.log.founding || this.#choice.joining || log.damaged) return;
     this.#found([{ id, address, identity: log.folder.identity }]);
   }

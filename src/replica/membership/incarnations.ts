@@ -1,5 +1,5 @@
 /**
- * Remembers the newest incarnation of each data folder that this node has accepted: how often the folder had been
+ * Remembers the newest incarnation of each data directory that this node has accepted: how often the directory had been
  * started, and the random number (nonce) of that start. An old copy of a disk has forgotten the votes and
  * acknowledgements that its node gave since. It shows: the copy has fewer starts, or as many with another nonce.
  *
@@ -17,12 +17,12 @@ import { type Origin, originKey, type Store } from '../../store/store.js';
 import type { BaseHost } from '../host.js';
 
 const FILE = 'seen-incarnations';
-/** Maximum number of folders in the list; the one that was added first is dropped first. */
-const maxFolders = 1_024;
+/** Maximum number of directories in the list; the one that was added first is dropped first. */
+const maxDataDirs = 1_024;
 
 export type Incarnation = Omit<Origin, 'identity'>;
 
-/** The newest incarnation of a folder from which the store has applied an entry. */
+/** The newest incarnation of a directory from which the store has applied an entry. */
 export function originIn(store: Pick<Store, 'system'>, identity: Uint8Array): Incarnation | undefined {
   const record = store.system(originKey(identity));
   if (record === undefined) return undefined;
@@ -48,7 +48,7 @@ export class Incarnations {
   set(identity: string, incarnation: Incarnation): void {
     this.#seen.set(identity, incarnation);
     for (const first of this.#seen.keys()) {
-      if (this.#seen.size <= maxFolders) break;
+      if (this.#seen.size <= maxDataDirs) break;
       this.#seen.delete(first);
     }
     this.#try(() => this.#write());

@@ -1,14 +1,14 @@
 /**
- * A node with an empty folder asks a cluster to admit it: with `--join`, or to replace a folder that was lost.
+ * A node with an empty directory asks a cluster to admit it: with `--join`, or to replace a directory that was lost.
  *
  * It asks one address after another, follows the replies to the leader, and repeats this until it has an answer. The
  * request is idempotent: the leader compares the members with what the node asks for, and does only what is missing.
  * Once a committed entry has made the node a learner, the leader answers with the cluster's founding record, and the
- * node's folder belongs to the cluster.
+ * node's directory belongs to the cluster.
  *
- * A node that replaces a lost folder may join only the cluster that lost it, or one that was restored or recovered from
- * that. A different cluster may have started since at the address of a former member, and would admit the node. So the
- * node first asks each address for its cluster and members.
+ * A node that replaces a lost directory may join only the cluster that lost it, or one that was restored or recovered
+ * from that. A different cluster may have started since at the address of a former member, and would admit the node. So
+ * the node first asks each address for its cluster and members.
  */
 
 import { toHex } from '../../log/bytes.js';

@@ -2,8 +2,9 @@
  * The members of the cluster: the replicated record `members`, and the steps from one record to the next.
  *
  * Raft identifies members by id alone. This record says which node may speak for an id: its address, and the identity
- * of its data folder. Each change of the membership is a config entry with the whole new record (src/store/config.ts).
- * So the newest record in a log is complete by itself, and each snapshot contains the one that was applied last.
+ * of its data directory. Each change of the membership is a config entry with the whole new record
+ * (src/store/config.ts). So the newest record in a log is complete by itself, and each snapshot contains the one that
+ * was applied last.
  *
  * ```
  *  0  u16  format: 1
@@ -13,7 +14,7 @@
  *      2  u8    kind
  *      3  u8    reserved: 0
  *      4  u16   length of the address
- *      6  16 B  folder identity; zeros for an invited node
+ *      6  16 B  directory identity; zeros for an invited node
  *     22  address, UTF-8
  * ```
  *
@@ -23,7 +24,7 @@
  * -  3 `stayingVoter`: a voter before and after the joint change under way.
  * -  4 `learner`: receives the log, has no vote.
  * -  8 `invited`: may join.
- * - 10 `replaced`: like 2, but invited to come back with a new folder.
+ * - 10 `replaced`: like 2, but invited to come back with a new directory.
  * - 16 `removed`: may not join.
  *
  * While a membership is joint, every voter from before the change has kind 2, 3 or 10; otherwise no member has.
@@ -31,7 +32,7 @@
  * Removed members stay listed until the record is full, and then the oldest make space (`fitted`).
  *
  * Invariants: an id occurs once. No two members have the same address, except removed ones. If a member lost its
- * folder, a committed entry removes it before its new folder joins, so two folders never count under one id.
+ * directory, a committed entry removes it before its new directory joins, so two directories never count under one id.
  */
 import { equalBytes } from '../../log/bytes.js';
 import type { Membership } from '../../raft/types.js';
@@ -51,7 +52,7 @@ const kinds: ReadonlySet<number> = new Set(Object.values(Kind));
 
 export interface Member extends PeerAddress {
   readonly kind: Kind;
-  /** Folder identity, 16 bytes. */
+  /** Directory identity, 16 bytes. */
   readonly identity: Uint8Array;
 }
 export type Members = readonly Member[];
@@ -144,8 +145,8 @@ export function membershipOf(members: Members): Membership {
 }
 
 /**
- * The membership for the Raft of the node with this id and folder. If the record lists another folder under its id,
- * that member is a different node, and this one has no vote. Raft needs at least one voter: if no other is left, a
+ * The membership for the Raft of the node with this id and directory. If the record lists another directory under its
+ * id, that member is a different node, and this one has no vote. Raft needs at least one voter: if no other is left, a
  * stand-in id that is not this node's takes its place, so that this node never elects itself.
  */
 export function membershipFor(members: Members, id: number, identity: Uint8Array): Membership {

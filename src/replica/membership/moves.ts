@@ -3,20 +3,20 @@
  *
  * ## Concept
  *
- * A member is its folder, not its address. The hello of a moved node says so. A peer that accepts it dials the new
+ * A member is its directory, not its address. The hello of a moved node says so. A peer that accepts it dials the new
  * address from then on, and the leader records the addresses of all moved nodes that it has reached, in one entry
  * (changes.ts). Neither the record nor the entry has a new format, so older programs follow the record.
  *
- * A copy of a folder has the identity of its original, and the original may still run. So accepting a moved node
+ * A copy of a directory has the identity of its original, and the original may still run. So accepting a moved node
  * *fences* the process at the old address.
  *
  * ## Invariants
  *
  * - No process replaces one that still answers this node, with `--moved` or without.
- * - A node that has accepted a moved member refuses that folder at the address which it left, also after a restart
+ * - A node that has accepted a moved member refuses that directory at the address which it left, also after a restart
  *   (the note `left`), unless it has moved back. Counting starts would not do: a restarted original overtakes its copy.
  * - Only a hello with `--moved` changes a recorded address of a cluster with several members.
- * - A node with `--moved` dials no address merely because its folder had recorded it.
+ * - A node with `--moved` dials no address merely because its directory had recorded it.
  */
 
 import { equalBytes, toHex } from '../../log/bytes.js';
@@ -39,7 +39,7 @@ export const isMoved = ({ movedAt, starts }: Hello): boolean => movedAt === star
 export class Moves {
   readonly #host: ReplicaHost;
   readonly #sightings = new Map<number, Sighting>();
-  /** For the identity of each folder that has moved, the address that it left, and at which of its starts. */
+  /** For the identity of each directory that has moved, the address that it left, and at which of its starts. */
   readonly #left = new Map<string, { readonly address: string; readonly movedAt: number }>();
   readonly #leftNote: RetriedNote;
   /** For this node's hello; 0: it has never moved. */
@@ -51,8 +51,8 @@ export class Moves {
     const { env, options, log } = host;
     this.movedAt = options.moved ? log.vote.starts : Number(readNote(env.disk, options.dataDir, 'moved')[0]) >>> 0;
     for (const line of readNote(env.disk, options.dataDir, 'left')) {
-      const [folder, address = '', movedAt] = line.split(' ');
-      this.#left.set(folder!, { address, movedAt: Number(movedAt) });
+      const [identity, address = '', movedAt] = line.split(' ');
+      this.#left.set(identity!, { address, movedAt: Number(movedAt) });
     }
   }
 
@@ -61,7 +61,7 @@ export class Moves {
     return member && takesPart(member) && equalBytes(member.identity, identity) ? member : undefined;
   }
 
-  /** Refuses a process that has the folder of a member, but is not that member. */
+  /** Refuses a process that has the directory of a member, but is not that member. */
   judge(hello: Hello): Refusal | undefined {
     const { id, address, identity, starts, movedAt = 0 } = hello;
     const member = this.#memberOf(hello);
@@ -92,10 +92,10 @@ export class Moves {
   }
 
   #fence(hello: Hello): void {
-    const folder = toHex(hello.identity);
+    const dataDirId = toHex(hello.identity);
     const recorded = this.#memberOf(hello)?.address ?? hello.address;
-    if (recorded === hello.address || this.#left.get(folder)?.movedAt === hello.starts) return;
-    this.#left.set(folder, { address: recorded, movedAt: hello.starts });
+    if (recorded === hello.address || this.#left.get(dataDirId)?.movedAt === hello.starts) return;
+    this.#left.set(dataDirId, { address: recorded, movedAt: hello.starts });
     const lines = [...this.#left].map(([identity, { address, movedAt }]) => `${identity} ${address} ${movedAt}`);
     this.#leftNote.write(lines);
   }

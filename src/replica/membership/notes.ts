@@ -1,22 +1,22 @@
 /**
- * Notes that a node leaves for its next start: small text files in the data folder.
+ * Notes that a node leaves for its next start: small text files in the data directory.
  *
- * - `claim`, in a folder that belongs to no cluster yet: the id of a cluster that lists this node, then the addresses
- *   of its members, one a line. That cluster may have no majority to admit the node for a long time, so a restarted
- *   node asks these members at once.
+ * - `claim`, in a directory that belongs to no cluster yet: the id of a cluster that lists this node, then the
+ *   addresses of its members, one a line. That cluster may have no majority to admit the node for a long time, so a
+ *   restarted node asks these members at once.
  * - `stray`: why this node stopped. It has data that its own cluster does not know, or lacks data that the cluster has.
- *   The other lines name what it conflicts with: the id of a cluster, or the folder identities of members. The node
+ *   The other lines name what it conflicts with: the id of a cluster, or the directory identities of members. The node
  *   does not serve until an operator decides.
  * - `alone`: the same file, after an operator renamed it to let the node go on. A flag cannot express this, because a
  *   supervisor passes the same flags at every start.
  * - `began`: this node has founded a cluster by itself, and has not yet served for long.
- * - `restored`: this folder was made by a restore or a recovery, and the other nodes are not all back yet. Its lines:
- *   the phase (rejoining.ts), `backup` or `folder`, and the state hash of that source.
- * - `moved`: the number of the start at which this folder last moved, and its new address (arrival.ts).
- * - `left`: for each other member that has moved, its folder identity, the address that it left, and that number.
- * - `others`: the cluster has other members. A node must know whether it can repair a damaged folder from them before
- *   it opens the log, which may have lost the record of the members. After a crash the note may lag behind by one
- *   change. Earlier versions leave it empty.
+ * - `restored`: this directory was made by a restore or a recovery, and the other nodes are not all back yet. Its
+ *   lines: the phase (rejoining.ts), `backup` or `folder`, and the state hash of that source.
+ * - `moved`: the number of the start at which this directory last moved, and its new address (arrival.ts).
+ * - `left`: for each other member that has moved, its directory identity, the address that it left, and that number.
+ * - `others`: the cluster has other members. A node must know whether it can repair a damaged directory from them
+ *   before it opens the log, which may have lost the record of the members. After a crash the note may lag behind by
+ *   one change. Earlier versions leave it empty.
  */
 import { diskFailure } from '../../env/disk-errors.js';
 import type { Disk, Env } from '../../env/env.js';
@@ -83,7 +83,7 @@ export class RetriedNote {
   }
 }
 
-/** The clusters and folders that this node may ignore, as an operator has decided. */
+/** The clusters and directories that this node may ignore, as an operator has decided. */
 export function decided(disk: Disk, directory: string): readonly string[] {
   return readNote(disk, directory, 'alone').slice(1);
 }

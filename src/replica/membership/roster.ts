@@ -2,9 +2,9 @@
  * The members of the cluster as this node knows them, and which peers it connects to and accepts because of that. The
  * newest record of the members in the log is in force, committed or not (dissertation §4.1).
  *
- * Raft identifies a node by its id alone. The roster makes sure that only the data folder in the record can speak for
- * an id: it judges each link, and refuses a pair of id and folder identity that the record does not list. There are two
- * exceptions:
+ * Raft identifies a node by its id alone. The roster makes sure that only the data directory in the record can speak
+ * for an id: it judges each link, and refuses a pair of id and directory identity that the record does not list. There
+ * are two exceptions:
  *
  * - *Strangers* are members of this cluster whose log may have a newer membership than this node's. If a node that was
  *   away while the members changed accepted only those it knows, no leader could ever send it the log. It takes only
@@ -79,7 +79,7 @@ function declaresCaches({ bytes }: Entry): boolean {
   return Boolean(parseSettings(settingsOfConfig(bytes.subarray(HEADER_BYTES))).caches?.length);
 }
 
-/** Whether the record lists a node with this folder as a voter, an outgoing voter or a learner. */
+/** Whether the record lists a node with this directory as a voter, an outgoing voter or a learner. */
 function lists(members: Members, { id, identity }: { readonly id: number; readonly identity: Uint8Array }): boolean {
   const member = findMember(members, id);
   return member !== undefined && takesPart(member) && equalBytes(member.identity, identity);
@@ -168,7 +168,7 @@ export class Roster {
     return this.index > 0 ? this.index : (this.#host.log.snapshot?.index ?? 0);
   }
 
-  /** This node's own member record, if the record in force lists its folder. */
+  /** This node's own member record, if the record in force lists its directory. */
   get own(): Member | undefined {
     return this.#lists(this.members) ? findMember(this.members, this.#host.options.id) : undefined;
   }
@@ -179,7 +179,7 @@ export class Roster {
     return others.length === 0 && voter !== undefined && voter === this.own;
   }
 
-  /** The record in force removes this node, or gives its id to another folder. */
+  /** The record in force removes this node, or gives its id to another directory. */
   get isOut(): boolean {
     const member = findMember(this.members, this.#host.options.id);
     if (this.own) return false;
@@ -187,7 +187,7 @@ export class Roster {
     return this.#wasMember || (member?.kind === Kind.removed && equalBytes(member.identity, identity));
   }
 
-  /** Whether these members include this node with its folder. */
+  /** Whether these members include this node with its directory. */
   #lists(members: Members): boolean {
     const { options, log } = this.#host;
     return lists(members, { id: options.id, identity: log.folder.identity });
@@ -306,8 +306,8 @@ export class Roster {
     }
     if (this.#isLeaving(hello)) return undefined;
     if (founding && this.#mayKnowMore(hello)) {
-      // This folder seems to be an old copy, and Raft would take the newer log for a corrupt one. cluster-discovery.ts
-      // checks it.
+      // This directory seems to be an old copy, and Raft would take the newer log for a corrupt one.
+      // cluster-discovery.ts checks it.
       if (this.isSoleVoter && !this.#host.log.damaged)
         return refuseForNow(
           `node ${this.#host.options.id} has the only vote, as far as it knows, and first checks where the newer members come from`,
@@ -340,7 +340,7 @@ export class Roster {
     return founding !== undefined && isBehind && findMember(this.members, id) === undefined;
   }
 
-  /** Whether the peer was removed a moment ago, and no other folder has taken its id since. */
+  /** Whether the peer was removed a moment ago, and no other directory has taken its id since. */
   #isLeaving({ id, identity }: Hello): boolean {
     const member = findMember(this.members, id);
     if (member && takesPart(member)) return false;

@@ -82,7 +82,7 @@ function errors({ meters }: Replica, { tally }: Sample): Record<string, number> 
   return sums;
 }
 
-/** A folder that has vanished must not take the other figures with it. */
+/** A directory that has vanished must not take the other figures with it. */
 function freeBytes({ env, options }: Replica): number | undefined {
   try {
     return finite(env.disk.free(options.dataDir));

@@ -1,4 +1,4 @@
-/** `backup restore`: makes an empty folder a new cluster of one, with the state in a backup. */
+/** `backup restore`: makes an empty directory a new cluster of one, with the state in a backup. */
 import type { Disk, Env } from '../../env/env.js';
 import { join } from '../../log/files.js';
 import { readMeta } from '../../log/meta.js';
@@ -7,7 +7,7 @@ import { crc32c } from '../../store/crc32c.js';
 import { HEAP_LIMIT_BYTES } from '../../store/resident.js';
 import type { Store } from '../../store/store.js';
 import type { BackupHeader, OpenedBackup } from '../backup/file.js';
-import { isInUse } from '../folder.js';
+import { isInUse } from '../data-directory.js';
 import { arenaBytes, arenaLimit, fittingLimit, heapBytes } from '../health/memory.js';
 import { readNote } from '../membership/notes.js';
 import { NodeError } from '../options.js';
@@ -25,7 +25,7 @@ import {
 } from './successor.js';
 
 export interface RestoreOptions extends SuccessorOptions {
-  /** Called once the folder has proved usable. */
+  /** Called once the directory has proved usable. */
   readonly open: () => Promise<OpenedBackup>;
   readonly id: number;
 }
@@ -38,7 +38,7 @@ export interface Restored {
   readonly successor: Successor | undefined;
 }
 
-/** Rejects with NodeError, or as `open` does. The folder is not touched before the whole backup has proved good. */
+/** Rejects with NodeError, or as `open` does. The directory is not touched before the whole backup has proved good. */
 export async function restoreBackup(env: Env, options: RestoreOptions): Promise<Restored> {
   const { disk } = env;
   const { dataDir, id } = options;
@@ -68,7 +68,7 @@ function checkEmpty(disk: Disk, dataDir: string): void {
     throw new NodeError(`${dataDir} is not empty: it holds ${name}; move it away, or pass another --data-dir`);
 }
 
-/** Whether the folder is a restore of this backup. */
+/** Whether the directory is a restore of this backup. */
 function holds(disk: Disk, { dataDir, id }: RestoreOptions, { state }: BackupHeader): boolean {
   const [, kind, stateHash] = readNote(disk, dataDir, 'restored');
   return kind === 'backup' && stateHash === state.stateHash && readMeta(disk, dataDir, crc32c)?.nodeId === id;

@@ -1,16 +1,16 @@
 /**
  * Makes a new cluster of one from the state in a store: the common part of `backup restore` and `recover`.
  *
- * The new folder has a new identity and cluster id (lineage.ts), and one snapshot, with these changes:
+ * The new directory has a new identity and cluster id (lineage.ts), and one snapshot, with these changes:
  *
- * - *Members.* The only one is this folder, at no address yet. No address of the old cluster is left to dial.
- * - *Origins.* Those of the old folders go. The new folder gets one, because a cluster of one without an origin counts
- *   as never written to, and yields to any cluster that lists its node (cluster-choice.ts).
+ * - *Members.* The only one is this directory, at no address yet. No address of the old cluster is left to dial.
+ * - *Origins.* Those of the old directories go. The new directory gets one, because a cluster of one without an origin
+ *   counts as never written to, and yields to any cluster that lists its node (cluster-choice.ts).
  * - *Revision.* The highest one that the old cluster gave is unknown, and two restores of one file must not give the
  *   same ones. So they go on from the microseconds since 2025, which no cluster catches up with.
  * - *Log time.* It advances by the time since the state's date, so that old locks and sessions do not come back.
  *
- * Invariant: after a crash at any point, the folder has its old content or the whole new one (replacement.ts).
+ * Invariant: after a crash at any point, the directory has its old content or the whole new one (replacement.ts).
  */
 import { dateText } from '../../env/date-text.js';
 import { diskFailure } from '../../env/disk-errors.js';
@@ -68,7 +68,7 @@ interface Start {
   readonly index: number;
   readonly term: number;
   readonly revision: number;
-  /** Of the new folder's origin, for start 0. */
+  /** Of the new directory's origin, for start 0. */
   readonly sequence: number;
   readonly records: readonly AddedRecord[];
   /** The data version that `records` set. */
@@ -80,7 +80,7 @@ export interface Successor {
   readonly cluster: string;
   readonly revision: number;
   readonly keys: number;
-  /** Where the old files of the folder are, if it had any. */
+  /** Where the old files of the directory are, if it had any. */
   readonly kept: string;
 }
 
@@ -103,7 +103,7 @@ export function firstRevision(nowMs: number, revision: number, dateMs: number): 
   throw new NodeError(`the clock of this machine shows ${dateText(nowMs)}, ${why}; set the clock`);
 }
 
-/** Runs `work` with the lock on the folder, which must exist. */
+/** Runs `work` with the lock on the directory, which must exist. */
 export async function withLock<T>({ disk }: Env, dataDir: string, work: () => Promise<T>): Promise<T> {
   const lock = await disk.lock(dataDir);
   if (!lock) throw inUse(dataDir);
@@ -128,7 +128,7 @@ export function asNodeError(error: unknown): unknown {
   return error instanceof LogError || error instanceof DiskError ? new NodeError(error.message) : error;
 }
 
-/** Replaces the content of the folder, whose lock the caller holds. */
+/** Replaces the content of the directory, whose lock the caller holds. */
 export async function makeSuccessor(env: Env, options: SuccessorOptions, source: Source): Promise<Successor> {
   const { disk } = env;
   const { dataDir } = options;

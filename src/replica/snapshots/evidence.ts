@@ -1,10 +1,10 @@
 /**
  * Saves a store's wrong state in a file, for an engineer who looks for the cause.
  *
- * `diverged-<index>.state` in the data folder: a line of JSON with the snapshot's state, then the entries of a snapshot
- * one after another (docs/internals/formats.md, "Snapshot"). The node keeps the newest two files. Nothing depends on
- * them: they are not synced. The node removes none to gain space, so it writes one only if the disk then still has
- * space for the snapshot that repairs the state.
+ * `diverged-<index>.state` in the data directory: a line of JSON with the snapshot's state, then the entries of a
+ * snapshot one after another (docs/internals/formats.md, "Snapshot"). The node keeps the newest two files. Nothing
+ * depends on them: they are not synced. The node removes none to gain space, so it writes one only if the disk then
+ * still has space for the snapshot that repairs the state.
  */
 
 import { diskFailure } from '../../env/disk-errors.js';

@@ -1,5 +1,5 @@
 /**
- * Fills a new store with the snapshot of a data folder, which it reads only once.
+ * Fills a new store with the snapshot of a data directory, which it reads only once.
  *
  * Recovery has to verify every block of the newest snapshot before it changes anything, and the load reads the same
  * blocks. So the load comes first (`LogOptions.preload`), and counts as that verification. If recovery then settles on

@@ -5,7 +5,7 @@
  * ```
  *  0  u32   format: 1
  *  4  u32   reserved: 0
- *  8  16 B  folder identity of the member that made it
+ *  8  16 B  directory identity of the member that made it
  * 24  8 B   nonce: drawn for this snapshot
  * 32  u64   revision
  * 40  u64   users' keys

@@ -18,11 +18,11 @@ import { jsonFormat } from '../../../src/transfer/export-formats.js';
 import { fileOf, recordOf } from '../../commands/rdb/samples.js';
 import { request } from '../../redis/fixtures.js';
 import { RespConnection } from '../../redis/play.js';
-import { freePort, removeFolder, runProgram, temporaryFolder, until, watchOver } from '../../support/cluster.js';
+import { freePort, removeDirectory, runProgram, temporaryDirectory, until, watchOver } from '../../support/cluster.js';
 
 type Words = readonly string[];
 const beside = (name: string) => fileURLToPath(new URL(name, import.meta.url));
-const folder = temporaryFolder();
+const folder = temporaryDirectory();
 const dumpFile = join(folder, 'dump.rdb');
 const lines = (text: string) => text.split(/;\s*/).map((line) => line.split(' '));
 const many = (count: number, make: (i: number) => Words) => Array.from({ length: count }, (_, i) => make(i));
@@ -139,7 +139,7 @@ beforeEach(async () => {
 afterAll(async () => {
   stopRedis();
   await node.stop();
-  removeFolder(folder);
+  removeDirectory(folder);
 });
 
 it('imports from Redis 7.0 through a pipe, and exports a file that it loads', async () => {

@@ -6,7 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { newestVersion } from '../../redis/server.js';
-import { Cluster, freePort, Program, removeFolder, temporaryFolder, until } from '../../support/cluster.js';
+import { Cluster, freePort, Program, removeDirectory, temporaryDirectory, until } from '../../support/cluster.js';
 import { filesUnder, read, root } from '../../support/sources.js';
 
 let cluster: Cluster;
@@ -87,8 +87,8 @@ it('rate limit: two servers allow five requests together', async () => {
 });
 
 it('job queue: a worker does the jobs that were added before and after its start', async () => {
-  const folder = temporaryFolder();
-  onTestFinished(() => removeFolder(folder));
+  const folder = temporaryDirectory();
+  onTestFinished(() => removeDirectory(folder));
   const program = join(folder, 'job-queue.mjs');
   copyFileSync(join(root, 'examples/job-queue.mjs'), program);
   mkdirSync(join(folder, 'node_modules'));
@@ -111,8 +111,8 @@ it('job queue: a worker does the jobs that were added before and after its start
 
 it('the program at the top of docs/reference/coordination.md runs', async () => {
   const shown = /```ts\n([\s\S]*?)```/.exec(read('docs/reference/coordination.md'))![1]!;
-  const folder = temporaryFolder();
-  onTestFinished(() => removeFolder(folder));
+  const folder = temporaryDirectory();
+  onTestFinished(() => removeDirectory(folder));
   const program = join(folder, 'shown.mjs');
   const source = shown
     .replace("'distributed/client'", `'${pathToFileURL(join(root, 'dist/client/client.js'))}'`)
@@ -129,8 +129,8 @@ it('the program at the top of docs/reference/coordination.md runs', async () => 
 });
 
 it('a job that loses its lock in an outage exits without close', async () => {
-  const folder = temporaryFolder();
-  onTestFinished(() => removeFolder(folder));
+  const folder = temporaryDirectory();
+  onTestFinished(() => removeDirectory(folder));
   const program = join(folder, 'job.mjs');
   const source = `
     import { setTimeout as sleep } from 'node:timers/promises';

@@ -103,7 +103,7 @@ describe('collections with pages', () => {
     await expectWhole(cluster, node, contents);
   });
 
-  it('are recovered from a folder while trash is freed', async () => {
+  it('are recovered from a directory while trash is freed', async () => {
     const { cluster, node, contents } = await filled('recover');
     await ask(cluster, node, ['DEL junk']);
     expect(bytesOf(node)).toBeGreaterThan(200_000);

@@ -77,7 +77,7 @@ it('--cache counts at the first start only, and a backup holds the caches', asyn
   await until('the caches', 60_000, async () => (await prefixesAt(node)).length === 2);
   await cli(node, 'cache', 'remove', 'a/');
   await Promise.all(cluster.nodes.map((one) => one.kill().then(() => one.start())));
-  const [file, directory] = [join(cluster.folder, 'backup'), join(cluster.folder, 'restored')];
+  const [file, directory] = [join(cluster.directory, 'backup'), join(cluster.directory, 'restored')];
   await cluster.leader();
   expect(await cli(node, 'backup', 'save', file)).toMatchObject({ code: 0 });
   expect(await runProgram(['backup', 'restore', file, '--data-dir', directory])).toMatchObject({ code: 0 });

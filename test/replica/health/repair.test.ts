@@ -126,7 +126,7 @@ describe('a damaged log', () => {
     expect(one.failure).toMatch(/wal-\S+ is corrupt at offset \d+/);
   });
 
-  it('stops a cluster of one, names the file and the offset, and leaves the folder unchanged, even with --join', async () => {
+  it('stops a cluster of one, names the file and the offset, and leaves the directory unchanged, even with --join', async () => {
     const made = cluster('rot alone', 1);
     const node = made.node(1);
     await write(made, node, 50);

@@ -1,5 +1,5 @@
 /**
- * A false `--moved` under the simulation's faults of network and processes: a clone of a folder runs beside its
+ * A false `--moved` under the simulation's faults of network and processes: a clone of a directory runs beside its
  * original, and both take writes. CLONE_SEEDS sets the number of seeds.
  */
 import { expect, it } from 'vitest';

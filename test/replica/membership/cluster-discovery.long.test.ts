@@ -53,7 +53,7 @@ async function joinedByFour(cluster: SimCluster): Promise<SimNode> {
   return four;
 }
 
-/** Node 1 gets an empty folder, and becomes a member beside nodes 2 and 3 again. */
+/** Node 1 gets an empty directory, and becomes a member beside nodes 2 and 3 again. */
 async function goBack(cluster: SimCluster, one: SimNode): Promise<void> {
   cluster.kill(one);
   wipe(one);
@@ -135,7 +135,7 @@ describe('an empty node that members of a cluster dial', () => {
     expect(one.disk.exists('/data/claim')).toBe(!joins);
   });
 
-  it('still joins if it and the leader die after the old folder has left the cluster', async () => {
+  it('still joins if it and the leader die after the old directory has left the cluster', async () => {
     const { cluster, one } = await joined('invited');
     cluster.kill(one);
     wipe(one);
@@ -323,7 +323,7 @@ describe('a node without a leader', () => {
     expect(told()).toHaveLength(1);
   });
 
-  it('also counts a voter that is about to be replaced: one of two that lost its folder', async () => {
+  it('also counts a voter that is about to be replaced: one of two that lost its directory', async () => {
     const cluster = new SimCluster('leaderless of two', ['wasm', 'js']);
     cluster.startAll();
     const left = await cluster.leader();
@@ -340,7 +340,7 @@ describe('a node without a leader', () => {
   });
 });
 
-describe('a node that lost its folder and started long before the others', () => {
+describe('a node that lost its directory and started long before the others', () => {
   /** Node 1 founds a cluster of its own, and the others return after that. */
   async function strayed(seed: string, meanwhile: (cluster: SimCluster, one: SimNode) => Promise<void>) {
     const cluster = new SimCluster(seed, kinds);
@@ -553,7 +553,7 @@ describe('a member that was removed while it was away', () => {
   });
 });
 
-describe('a copy of a folder from before other nodes joined', () => {
+describe('a copy of a directory from before other nodes joined', () => {
   /**
    * A cluster of nodes 1, 2 and 3, in which node 1 has started `starts` times more since the copy, and gets the copy
    * back. `inSnapshot`: the record of the members is in a snapshot.
@@ -582,7 +582,7 @@ describe('a copy of a folder from before other nodes joined', () => {
   }
 
   it('stops the node with advice, also at every later start', async () => {
-    // The others refuse a copy with fewer starts than the folder that they know, and accept any other.
+    // The others refuse a copy with fewer starts than the directory that they know, and accept any other.
     for (const starts of [0, 1, 3]) {
       const { cluster, one } = await restored(`old copy ${starts}`, starts);
       one.host.restart();
@@ -647,7 +647,7 @@ describe('the only voter of a cluster', () => {
   });
 });
 
-it('an old copy of the folder of one of two voters ignores how many voters another cluster has', async () => {
+it('an old copy of the directory of one of two voters ignores how many voters another cluster has', async () => {
   const cluster = await alone('voters of another cluster');
   const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   cluster.start(two, joining(1));

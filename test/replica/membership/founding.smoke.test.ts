@@ -103,7 +103,7 @@ describe('the first start', () => {
     expect(two.log.founding).toBeUndefined();
   });
 
-  it('adopts the record at any time from any node that has it, if the record lists this folder', () => {
+  it('adopts the record at any time from any node that has it, if the record lists this directory', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
     one.membership.judge(two.hello());
     one.membership.judge(three.hello());
@@ -113,7 +113,7 @@ describe('the first start', () => {
     expect([two.events, three.events]).toEqual([['founded'], ['founded']]);
   });
 
-  it('adopts it even while the node asks to join, unless it lists another folder, or this folder has lost its record', () => {
+  it('adopts it even while the node asks to join, unless it lists another directory, or this directory has lost its record', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
     one.membership.judge(two.hello());
     one.membership.judge(three.hello());
@@ -129,7 +129,7 @@ describe('the first start', () => {
     }
   });
 
-  it('accepts a member that got a new folder before the founding, and founds with that folder', () => {
+  it('accepts a member that got a new directory before the founding, and founds with that directory', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
     one.membership.judge(two.hello({ starts: 4 }));
     one.membership.forget(2);
@@ -178,7 +178,7 @@ describe('the judgement of a hello', () => {
     return nodes;
   };
 
-  it('refuses a member that lost its folder, because it has forgotten its votes', () => {
+  it('refuses a member that lost its directory, because it has forgotten its votes', () => {
     const [one] = founded();
     expect(one.membership.judge(member(2, { folder: 1 }).hello())?.reason).toContain('data folder of node 2');
   });
@@ -240,7 +240,7 @@ describe('the judgement of a hello', () => {
     expect(warnings.join()).toContain('is damaged, and starts again empty');
   });
 
-  it('lets a single node found a cluster, unless a member knows its address with another folder', () => {
+  it('lets a single node found a cluster, unless a member knows its address with another directory', () => {
     const alone = member(1, { peers: undefined });
     alone.membership.foundAlone();
     expect(alone.log.founding?.members).toHaveLength(1);

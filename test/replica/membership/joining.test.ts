@@ -210,7 +210,7 @@ describe('joining', () => {
     const cluster = await three('twin');
     const leader = await cluster.leader();
     const cut = cluster.nodes.find(({ id }) => id !== leader.id && id < 4)!;
-    // This node claims to be the member that is cut off. It runs on another machine and has a folder of its own.
+    // This node claims to be the member that is cut off. It runs on another machine and has a directory of its own.
     cluster.partition(cut);
     const twin = cluster.node(5);
     cluster.start(twin, { ...joining(leader.id), id: cut.id, publicHost: `node${cut.id}` });

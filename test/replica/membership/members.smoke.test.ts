@@ -135,7 +135,7 @@ describe('a step between two records', () => {
     );
   });
 
-  it('removes a lost folder before the new one joins, so that never two count under one id', () => {
+  it('removes a lost directory before the new one joins, so that never two count under one id', () => {
     const joint = without(three, 2, 'invited');
     expect(membershipOf(joint)).toEqual({ voters: [1, 3], outgoing: [1, 2, 3], learners: [] });
     expect(findMember(joint, 2)!.identity).toEqual(identityOf(2));
@@ -148,7 +148,7 @@ describe('a step between two records', () => {
 });
 
 describe('the membership that a node uses', () => {
-  it('is the record, without another folder under its own id', () => {
+  it('is the record, without another directory under its own id', () => {
     const of = (id: number, identity: number) => membershipFor(three, id, identityOf(identity));
     expect(of(2, 2)).toEqual({ voters: [1, 2, 3], outgoing: [], learners: [] });
     expect(of(2, 9)).toEqual({ voters: [1, 3], outgoing: [], learners: [] });

@@ -1,4 +1,4 @@
-/** Members leave, lose their folders, stay away and hand over the leadership. */
+/** Members leave, lose their directories, stay away and hand over the leadership. */
 import { describe, expect, it } from 'vitest';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
 import {
@@ -24,7 +24,7 @@ describe('removal', () => {
     await cluster.until(() => gone.failure !== undefined, 5_000);
     expect(gone.failure).toContain(`node ${gone.id} stops: it was removed from the cluster`);
     await voters(cluster, rest);
-    // After a restart with its old folder, the node is refused, asks why, and stops.
+    // After a restart with its old directory, the node is refused, asks why, and stops.
     gone.host.kill();
     gone.host.restart();
     cluster.start(gone, founders(cluster));
@@ -89,7 +89,7 @@ describe('removal', () => {
   });
 });
 
-describe('a new folder in place of a lost one', () => {
+describe('a new directory in place of a lost one', () => {
   it('is admitted under load, and nothing acknowledged is lost', async () => {
     const cluster = await three('lost');
     const leader = await cluster.leader();
@@ -145,7 +145,7 @@ describe('a new folder in place of a lost one', () => {
     expect(told()).toContain(`the node at node${leader.id}:8080 knows node ${lost.id}`);
   });
 
-  it('is admitted even if the node dies after the old folder has left and before the new one has joined', async () => {
+  it('is admitted even if the node dies after the old directory has left and before the new one has joined', async () => {
     const cluster = await three('dies between');
     const leader = await cluster.leader();
     const lost = cluster.nodes.slice(0, 3).find((node) => node !== leader)!;
@@ -196,7 +196,7 @@ describe('a member that was away', () => {
     const [one, two, away] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     cluster.kill(away);
     await cluster.sleep(1_000);
-    // Node 2 gets a new folder, node 1 is removed, and node 4 joins: node 3 knows none of the folders.
+    // Node 2 gets a new directory, node 1 is removed, and node 4 joins: node 3 knows none of the directories.
     cluster.kill(two);
     wipe(two);
     two.host.restart();
@@ -255,7 +255,7 @@ describe('after the log was shortened', () => {
     await cluster.until(() => node.lines.length > 0 && node.disk.list('/data').some((name) => /\.snap$/.test(name)));
   }
 
-  it('a new node and a new folder start from a snapshot, and know the members', async () => {
+  it('a new node and a new directory start from a snapshot, and know the members', async () => {
     const cluster = await alone('joins by snapshot', options);
     const [one, two, three_, four] = [1, 2, 3, 4].map((id) => cluster.node(id)) as [SimNode, SimNode, SimNode, SimNode];
     for (const node of [two, three_]) cluster.start(node, joining(1));

@@ -1,4 +1,4 @@
-/** `--moved`: members at new addresses, and copies of folders that must not pass for them. */
+/** `--moved`: members at new addresses, and copies of directories that must not pass for them. */
 import { describe, expect, it } from 'vitest';
 import { ForgottenError } from '../../../src/raft/invariant.js';
 import { readNote } from '../../../src/replica/membership/notes.js';
@@ -150,7 +150,7 @@ describe('--moved', () => {
 });
 
 describe('a moved node', () => {
-  it('dials only its hints, so copies of two folders leave the original cluster alone', async () => {
+  it('dials only its hints, so copies of two directories leave the original cluster alone', async () => {
     const cluster = await begun('drill');
     const copies = [1, 2].map((id) => copyOf(cluster, cluster.node(id), `drill${id}`));
     const packets = new Set<string>();
@@ -211,7 +211,7 @@ describe('a moved node', () => {
     expect((await statusOf(cluster, cluster.node(1))).members).toMatchObject(cluster.peers);
   });
 
-  it('founds no cluster on an empty folder', async () => {
+  it('founds no cluster on an empty directory', async () => {
     const cluster = await begun('empty');
     const [one] = relocate(cluster, { 1: 'new1' });
     wipe(one!);
@@ -220,7 +220,7 @@ describe('a moved node', () => {
   });
 });
 
-describe('a copy of a folder', () => {
+describe('a copy of a directory', () => {
   /** Node 3 still has its links, and its vote. */
   async function expectUndisturbed(cluster: SimCluster): Promise<void> {
     expect(hasLogged(cluster.node(3), 'refused by')).toBe(false);

@@ -1,8 +1,8 @@
-/** Moves members of a simulated cluster to other machines, and copies their folders. */
+/** Moves members of a simulated cluster to other machines, and copies their directories. */
 import type { NodeOptions } from '../../../src/replica/options.js';
 import { type SimCluster, SimNode } from '../../../src/sim/cluster.js';
 
-/** A node with a copy of this one's folder, as it is now, on the machine `host`. It has not been started. */
+/** A node with a copy of this one's directory, as it is now, on the machine `host`. It has not been started. */
 export function copyOf(cluster: SimCluster, node: SimNode, host: string): SimNode {
   const copy = new SimNode(node.id, cluster.world.host(host) ?? cluster.world.addHost(host), node.store);
   copy.disk = node.disk.fork(copy.diskOptions);
@@ -10,7 +10,7 @@ export function copyOf(cluster: SimCluster, node: SimNode, host: string): SimNod
   return copy;
 }
 
-/** Kills members, and puts their folders on these machines, by id. They have not been started. */
+/** Kills members, and puts their directories on these machines, by id. They have not been started. */
 export function relocate(cluster: SimCluster, hosts: Readonly<Record<number, string>>): SimNode[] {
   const nodes = Object.keys(hosts).map((id) => cluster.node(Number(id)));
   for (const node of nodes) if (node.host.up) cluster.kill(node);

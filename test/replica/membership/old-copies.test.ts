@@ -1,9 +1,9 @@
-/** Data folders that are older than what their node has acknowledged. */
+/** Data directories that are older than what their node has acknowledged. */
 import { describe, expect, it } from 'vitest';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { alone, founders, joining, three, voters } from '../../support/sim-clusters.js';
 
-describe('an old copy of a data folder', () => {
+describe('an old copy of a data directory', () => {
   it('is refused even after all others have restarted, and nothing acknowledged is lost', async () => {
     const cluster = await three('old disk');
     const [one, two, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
@@ -32,7 +32,7 @@ describe('an old copy of a data folder', () => {
   });
 });
 
-describe('a copy of a data folder that was made while its node ran, and is put back under the same leader', () => {
+describe('a copy of a data directory that was made while its node ran, and is put back under the same leader', () => {
   it('is repaired from the others once the leader counts on an entry that it lacks, even if it is put back twice', async () => {
     const cluster = await three('a copy under the leader');
     const leader = await cluster.leader();
@@ -43,7 +43,7 @@ describe('a copy of a data folder that was made while its node ran, and is put b
       await cluster.sleep(100);
       cluster.kill(third);
       third.disk = old.fork(third.diskOptions);
-      // The others refuse the copy until it was started as often as the folder.
+      // The others refuse the copy until it was started as often as the directory.
       for (let start = 1; start <= 4 && third.failure === undefined; start++) {
         cluster.kill(third);
         third.host.restart();

@@ -201,7 +201,7 @@ describe('the record in force', () => {
     expect([fixture.roster.index, fixture.roster.members]).toEqual([70, without2]);
   });
 
-  it('gives a node no vote if it lists another folder under its id', async () => {
+  it('gives a node no vote if it lists another directory under its id', async () => {
     const { roster } = await new Fixture(2, 7).append(three).start();
     expect(roster.begin().membership).toEqual({ voters: [1, 3], outgoing: [], learners: [] });
     expect([roster.own, roster.isOut]).toEqual([undefined, false]);
@@ -223,7 +223,7 @@ describe('the record in force', () => {
 });
 
 describe('the node accepts', () => {
-  it('members that the record lists, by id and folder, and no other cluster', async () => {
+  it('members that the record lists, by id and directory, and no other cluster', async () => {
     const fixture = await new Fixture(1).append(three).start();
     expect(fixture.judge(2)).toBeUndefined();
     expect(fixture.judge(2, { founding: undefined })).toBeUndefined();
@@ -248,7 +248,7 @@ describe('the node accepts', () => {
     expect(fixture.roster.peers.map(({ id }) => id)).toEqual([3]);
   });
 
-  it('no removed member once another folder has its id', async () => {
+  it('no removed member once another directory has its id', async () => {
     const fixture = await new Fixture(1).append(three).start();
     const out = leftJoint(without(three, 2, 'invited'));
     fixture.change(out);
@@ -261,7 +261,7 @@ describe('the node accepts', () => {
 
   it('only requests from members with a newer record', async () => {
     const fixture = await new Fixture(3).append(three).start();
-    // Node 4 joined and node 2 got another folder while this node was away.
+    // Node 4 joined and node 2 got another directory while this node was away.
     expect(fixture.judge(4, { members: 8 })).toBeUndefined();
     expect(fixture.judge(2, { folder: 1, members: 8 })).toBeUndefined();
     expect(fixture.judge(1, { members: 8 })).toBeUndefined();
@@ -285,7 +285,7 @@ describe('the node accepts', () => {
     expect(fixture.judge(4, { members: 4 })).toBeUndefined();
     fixture.roster.refresh(6, 3);
     expect(fixture.roster.isStranger(4)).toBe(true);
-    // But no node that has at most the committed record, and no folder that the record knows.
+    // But no node that has at most the committed record, and no directory that the record knows.
     expect(fixture.judge(5, { members: 3 })).toContain('no member 5');
     expect(fixture.judge(2, { members: 4 })).toContain('was removed');
     fixture.appliedIndex = 6;

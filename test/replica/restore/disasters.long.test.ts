@@ -1,6 +1,7 @@
 /**
  * Restores and recoveries in the simulation, under load, with crashes, lost power, torn writes and partitions, with old
- * members that come back, and with an operator who restores more than one folder. DISASTERS sets the number of seeds.
+ * members that come back, and with an operator who restores more than one directory. DISASTERS sets the number of
+ * seeds.
  */
 import { describe, expect, it } from 'vitest';
 import { toHex } from '../../../src/log/bytes.js';
@@ -13,7 +14,7 @@ import { backupOf, dataDir, filesIn, lose, observerOf, recover, restore, running
 /** Watches all nodes. It notes the first value of each fact, and a violation if another one follows. */
 class Witness {
   readonly violations: string[] = [];
-  /** The cluster of each node's folder. */
+  /** The cluster of each node's directory. */
   readonly clusterOf = new Map<SimNode, string>();
   readonly #facts = new Map<string, string | number>();
 
@@ -145,7 +146,7 @@ async function play(seed: number): Promise<void> {
   await cluster.sleep(1_000);
   for (const [node, meta] of metas) if (meta) expect(filesIn(node.disk).meta).toBe(meta);
 
-  // The operator keeps the cluster that has served, and empties all other folders.
+  // The operator keeps the cluster that has served, and empties all other directories.
   const served = [...disaster.acknowledged.keys()].filter((id) => id !== old);
   expect(served.length).toBeLessThanOrEqual(1);
   const kept = served[0] ?? witness.clusterOf.get(heirs[0]!);
@@ -165,5 +166,5 @@ async function play(seed: number): Promise<void> {
 }
 
 describe.each(seeds)('seed %i', (seed) => {
-  it('one new cluster serves, with all its data, and no folder is discarded', () => play(seed));
+  it('one new cluster serves, with all its data, and no directory is discarded', () => play(seed));
 });

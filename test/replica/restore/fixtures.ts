@@ -7,7 +7,7 @@ import { decodeBackup } from '../../../src/replica/backup/transfer.js';
 import { versionIn } from '../../../src/replica/membership/versions.js';
 import type { NodeObserver } from '../../../src/replica/observer.js';
 import { type RestoreOptions, restoreBackup } from '../../../src/replica/restore/from-backup.js';
-import { type RecoverOptions, recoverFolder } from '../../../src/replica/restore/from-folder.js';
+import { type RecoverOptions, recoverDataDir } from '../../../src/replica/restore/from-directory.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import type { SimDisk } from '../../../src/sim/disk.js';
 import type { Store } from '../../../src/store/store.js';
@@ -60,7 +60,7 @@ export function stop(cluster: SimCluster, ...nodes: readonly SimNode[]): void {
   }
 }
 
-/** The node is down, and its folder is lost. Returns the disk that it had. */
+/** The node is down, and its directory is lost. Returns the disk that it had. */
 export function lose(cluster: SimCluster, node: SimNode): SimDisk {
   const { disk } = node;
   stop(cluster, node);
@@ -101,10 +101,10 @@ export function restore(cluster: SimCluster, node: SimNode, backup: Uint8Array, 
 }
 
 export function recover(cluster: SimCluster, node: SimNode, options: Partial<RecoverOptions> = {}) {
-  return run(cluster, node, (env) => recoverFolder(env, { ...optionsOf(node), confirm: () => {}, ...options }));
+  return run(cluster, node, (env) => recoverDataDir(env, { ...optionsOf(node), confirm: () => {}, ...options }));
 }
 
-/** The files of a folder that a node's log consists of, with their bytes. */
+/** The files of a directory that a node's log consists of, with their bytes. */
 export function filesIn(disk: SimDisk, folder = dataDir): Record<string, string> {
   const names = disk.list(folder).filter((name) => /^(meta|founding|vote-\d|wal-.*seg|snapshot-.*snap)$/.test(name));
   return Object.fromEntries(

@@ -1,4 +1,4 @@
-/** What `backup restore` and `recover` make of a folder, and what they refuse. */
+/** What `backup restore` and `recover` make of a directory, and what they refuse. */
 import { describe, expect, it } from 'vitest';
 import { writeWhole } from '../../../src/log/files.js';
 import { encodeBackup } from '../../../src/replica/backup/file.js';
@@ -17,7 +17,7 @@ async function savedAndLost(seed: string, ...commands: readonly string[]) {
   return { cluster, backup, old };
 }
 
-/** Node 3 has the only folder that is left. */
+/** Node 3 has the only directory that is left. */
 async function survivor(seed: string): Promise<{ cluster: SimCluster; node: SimNode }> {
   const cluster = await running(seed);
   for (const id of [1, 2]) lose(cluster, cluster.node(id));
@@ -63,7 +63,7 @@ describe('a restore', () => {
     cluster.assertHealthy();
   });
 
-  it('refuses bad input, and leaves no folder', async () => {
+  it('refuses bad input, and leaves no directory', async () => {
     const { cluster, backup } = await savedAndLost('bad input');
     const node = cluster.node(1);
     const damaged = backup.map((byte, at) => (at === backup.length - 30 ? byte ^ 1 : byte));
@@ -165,7 +165,7 @@ describe('a recovery', () => {
     await expect(recover(cluster, behind)).rejects.toThrow(/node 4 .* was recovered or restored already/);
   });
 
-  it.each(['damaged', 'diverged'])('refuses a folder that is marked as %s, even by force', async (mark) => {
+  it.each(['damaged', 'diverged'])('refuses a directory that is marked as %s, even by force', async (mark) => {
     const { cluster, node } = await survivor(mark);
     writeWhole(node.disk, dataDir, mark, Buffer.from('{}'));
     await expect(recover(cluster, node, { force: true })).rejects.toThrow(new RegExp(`^/data (is|has) ${mark}`));

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { BLOCK_BYTES } from '../../../src/log/snapshots/snapshot-file.js';
 import type { NodeRuntime } from '../../../src/server/main.js';
 import type { SimNode, StoreKind } from '../../../src/sim/cluster.js';
-import { agreed, files, folder, started, told } from '../../support/snapshots.js';
+import { agreed, directory, files, started, told } from '../../support/snapshots.js';
 
 const runtimeOf = (node: SimNode) => node.running as NodeRuntime;
 
@@ -40,7 +40,7 @@ it('reads each block of the snapshot once, and of the log no entry again that th
 
 it.each(['wasm', 'js'] as const)('forgets what it has loaded of a damaged snapshot (%s)', async (store) => {
   const { cluster, node } = await killed([store, 'js', 'js']);
-  node.disk.flipBit(`${folder}/${files(node, '.snap')[0]}`, 8 * 7.5 * BLOCK_BYTES);
+  node.disk.flipBit(`${directory}/${files(node, '.snap')[0]}`, 8 * 7.5 * BLOCK_BYTES);
   cluster.partition(node);
   cluster.restart(node);
   await cluster.until(() => node.running !== undefined);
@@ -75,7 +75,7 @@ it('shows the progress of a long load, and keeps few connections waiting for it'
 
 it('hands over the leadership that it wins during a long replay', async () => {
   const { cluster, node } = await killed(['wasm', 'js', 'js']);
-  node.disk.unlink(`${folder}/${files(node, '.snap')[0]}`);
+  node.disk.unlink(`${directory}/${files(node, '.snap')[0]}`);
   const other = await cluster.leader();
   cluster.restart(node);
   await cluster.until(() => node.running !== undefined);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
 import { change } from '../../support/sim-clusters.js';
-import { agreed, all, files, folder, overwrite, started, told } from '../../support/snapshots.js';
+import { agreed, all, directory, files, overwrite, started, told } from '../../support/snapshots.js';
 
 const stores = ['wasm', 'js', 'wasm'] as const;
 /** Slow enough for much to happen while a snapshot is under way. */
@@ -42,7 +42,7 @@ async function fill(cluster: SimCluster, node: SimNode, large: boolean, from = 0
 /** Bytes of the snapshot that a node is receiving. */
 function arrived(node: SimNode): number {
   const [name] = files(node, '.part');
-  return name === undefined ? 0 : node.disk.content(`${folder}/${name}`).length;
+  return name === undefined ? 0 : node.disk.content(`${directory}/${name}`).length;
 }
 
 /** Waits until all nodes have the same state, and checks the cluster. */
@@ -223,8 +223,8 @@ describe('a follower that needs entries which the log no longer has', () => {
   it('gets a new snapshot when the leader’s own is damaged', async () => {
     const { cluster, leader } = await scene('rot');
     const [name] = files(leader, '.snap');
-    const { length } = leader.disk.content(`${folder}/${name}`);
-    leader.disk.flipBit(`${folder}/${name}`, 4 * length);
+    const { length } = leader.disk.content(`${directory}/${name}`);
+    leader.disk.flipBit(`${directory}/${name}`, 4 * length);
     cluster.heal();
     await cluster.until(() => told(leader, 'takes another snapshot').length > 0);
     await allIsWell(cluster);

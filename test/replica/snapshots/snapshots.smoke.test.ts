@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { SnapshotInfo } from '../../../src/log/types.js';
 import { LogTime } from '../../../src/replica/time/log-time.js';
 import type { SimNode } from '../../../src/sim/cluster.js';
-import { agreed, files, folderBytes, overwrite, started } from '../../support/snapshots.js';
+import { agreed, directoryBytes, files, overwrite, started } from '../../support/snapshots.js';
 
 describe('a single node', () => {
   it.each([
@@ -37,14 +37,14 @@ describe('a single node', () => {
     cluster.assertHealthy();
   });
 
-  it('keeps its folder small under endless overwrites', async () => {
+  it('keeps its directory small under endless overwrites', async () => {
     const cluster = await started('endless', ['wasm']);
     const [node] = cluster.nodes as [SimNode];
     const sizes: number[] = [];
     for (let round = 0; round < 10; round++) {
       await overwrite(cluster, node, 300, round * 300);
       await cluster.sleep(1_500);
-      sizes.push(folderBytes(node));
+      sizes.push(directoryBytes(node));
     }
     // The log up to the next check, its tail, the snapshot, and the spare segment.
     expect(Math.max(...sizes)).toBeLessThan(700_000);

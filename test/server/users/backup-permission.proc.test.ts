@@ -1,9 +1,9 @@
 /** Which rules open the administrative requests of a cluster, through the real commands. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Cluster, removeFolder, runProgram, temporaryFolder } from '../../support/cluster.js';
+import { Cluster, removeDirectory, runProgram, temporaryDirectory } from '../../support/cluster.js';
 
-const directory = temporaryFolder();
+const directory = temporaryDirectory();
 let cluster: Cluster;
 
 const asAdministrator = async (...args: string[]) => {
@@ -21,7 +21,7 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await cluster?.stop();
-  removeFolder(directory);
+  removeDirectory(directory);
 });
 
 it('--backup allows backups, but neither keys nor administration', async () => {

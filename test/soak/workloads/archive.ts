@@ -10,7 +10,7 @@ const key = 'archive:counter';
 
 export const start: Workload = async (task) => {
   const { addresses, cluster } = task.scene;
-  const archive = join(cluster.folder, 'archive');
+  const archive = join(cluster.directory, 'archive');
   const follower = new Program(['backup', 'follow', archive, '--at', addresses, '--interval', '2s']);
   const reaches = (dateMs: number) =>
     task.eventually('the archive catches up', async () => {

@@ -8,7 +8,7 @@ const backup = (...args: string[]) => runProgram(['backup', ...args], { deadline
 
 export const start: Workload = async (task) => {
   task.every(30_000, async (n) => {
-    const file = join(task.scene.cluster.folder, `${n}.backup`);
+    const file = join(task.scene.cluster.directory, `${n}.backup`);
     const saved = await backup('save', file, '--at', task.scene.addresses);
     if (saved.code !== 0) throw new Error(`not saved: ${saved.stderr.trim()}`);
     const verified = await backup('verify', file);

@@ -1,14 +1,14 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePort, hangMs, program, temporaryFolder, until, watchOver } from '../../support/cluster.js';
+import { freePort, hangMs, program, temporaryDirectory, until, watchOver } from '../../support/cluster.js';
 import { addGuideUser } from '../../support/guide-user.js';
 import { read } from '../../support/sources.js';
 import { Client, startCluster, startRedis } from './servers.js';
 
 it('the guide follows Redis, compares, switches and goes back', async () => {
   const [cluster, redis, newPort] = await Promise.all([startCluster(1), startRedis(), freePort()]);
-  const [node, cwd] = [await cluster.leader(), temporaryFolder()];
+  const [node, cwd] = [await cluster.leader(), temporaryDirectory()];
   const env = { ...process.env, ...(await addGuideUser('beside-redis', node.address)) };
   const lines = read('docs/guides/beside-redis.md').match(/^(distributed|redis-server) .*/gm)!;
   const startNext = () => {

@@ -14,7 +14,7 @@ import {
   hangMs,
   Program,
   runProgram,
-  temporaryFolder,
+  temporaryDirectory,
   until,
   watchOver,
 } from '../../support/cluster.js';
@@ -74,7 +74,7 @@ const servers = new Map<number, ChildProcess>();
 export async function startRedisAt(port: number, ...args: string[]): Promise<Client> {
   const settings = `--port ${port} --bind 127.0.0.1 --repl-diskless-sync-delay 0 --repl-backlog-size 256mb`;
   const server = spawn(process.env.FOLLOW_REDIS ?? 'redis-server', [...settings.split(' '), '--save', '', ...args], {
-    cwd: temporaryFolder(),
+    cwd: temporaryDirectory(),
     // SORT ALPHA follows the locale in Redis, and compares bytes here.
     env: { ...process.env, LC_ALL: 'C' },
   });

@@ -12,9 +12,9 @@ export interface Delays {
   readonly diskMs: number;
 }
 
-function compiled(name: string, folder: string): string {
+function compiled(name: string, directory: string): string {
   if (process.platform !== 'linux') throw new Error('delays of network and disk need Linux');
-  const path = join(folder, name);
+  const path = join(directory, name);
   if (existsSync(path)) return path;
   const output = outputOf('cc', ['-O2', '-o', path, fileURLToPath(packageFile(`tools/compare/delay/${name}.c`))]);
   if (!existsSync(path)) throw new Error(`${name}.c does not compile: ${output}`);
@@ -23,12 +23,14 @@ function compiled(name: string, folder: string): string {
 
 /** Like `Program.start`, but on a slower disk. */
 export function onSlowDisk({ diskMs }: Delays): typeof Program.start {
-  return (command, args, folder, ready) =>
-    Program.start(compiled('slow-disk', folder), [`${diskMs * 1_000}`, command, ...args], folder, ready);
+  return (command, args, directory, ready) =>
+    Program.start(compiled('slow-disk', directory), [`${diskMs * 1_000}`, command, ...args], directory, ready);
 }
 
 /** Listens on the ports `from`. Each leads to the port at its position in `to`, a round trip away. */
 export function startRelay({ roundTripMs }: Delays, from: readonly number[], to: readonly number[]): Promise<Service> {
   const args = [roundTripMs * 500, ...from.flatMap((port, i) => [port, to[i]])].map(String);
-  return serve(from, async (folder) => [await Program.start(compiled('relay', folder), args, folder, 'relay listens')]);
+  return serve(from, async (directory) => [
+    await Program.start(compiled('relay', directory), args, directory, 'relay listens'),
+  ]);
 }

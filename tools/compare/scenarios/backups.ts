@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { statusOf } from '../../../src/bench/local-cluster.js';
-import { ownEnvironment, withFolder } from '../../../src/bench/program.js';
+import { ownEnvironment, withDirectory } from '../../../src/bench/program.js';
 import { type Address, formatAddress } from '../../../src/client/client.js';
 import { packageFile } from '../../../src/env/package-files.js';
 import { residentMebibytes } from '../cpu.js';
@@ -83,12 +83,12 @@ async function importFromRedis(fleet: Fleet, keys: number, at: readonly string[]
   return seconds;
 }
 
-async function measureIn(folder: string, fleet: Fleet, { backupKeys: keys, stallSeconds }: Settings) {
+async function measureIn(directory: string, fleet: Fleet, { backupKeys: keys, stallSeconds }: Settings) {
   const { targets, pids } = (await fleet.get('three')).service;
   const leader = targets[0]!;
   const pid = pids[(await statusOf(leader)).leader! - 1]!;
   const at = ['--at', formatAddress(leader)];
-  const file = join(folder, 'backup');
+  const file = join(directory, 'backup');
   const importing = await importFromRedis(fleet, keys, at);
   const rows = [
     [`${keys.toLocaleString('en')} keys`, 'time', ''],
@@ -103,7 +103,7 @@ async function measureIn(folder: string, fleet: Fleet, { backupKeys: keys, stall
     writes.stop();
   }
   rows.push(['verify', inSeconds(await timed(['backup', 'verify', file])), inMB(statSync(file).size)]);
-  rows.push(['restore', inSeconds(await timed(['backup', 'restore', file, '--data-dir', join(folder, 'new')])), '']);
+  rows.push(['restore', inSeconds(await timed(['backup', 'restore', file, '--data-dir', join(directory, 'new')])), '']);
   return [rows];
 }
 
@@ -111,5 +111,5 @@ export const backups: Scenario = {
   name: 'backups',
   title: 'Import, backup and restore',
   programs: ['redis-server'],
-  measure: (fleet, settings) => withFolder((folder) => measureIn(folder, fleet, settings)),
+  measure: (fleet, settings) => withDirectory((directory) => measureIn(directory, fleet, settings)),
 };

@@ -10,7 +10,7 @@ import { once } from 'node:events';
 import { readFileSync, readlinkSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type MessagePort, parentPort, receiveMessageOnPort, Worker, workerData } from 'node:worker_threads';
-import { withFolder } from '../../../src/bench/program.js';
+import { withDirectory } from '../../../src/bench/program.js';
 import { type Client, type EmbeddedNode, Reader, type ReaderHandle, startNode } from '../../../src/embed/embed.js';
 import { microsOfStat } from '../cpu.js';
 import { DEFAULT_VALUE } from '../plan.js';
@@ -159,7 +159,7 @@ export const readers: Scenario = {
   title: 'Readers of an embedded node, beside a client that writes',
   programs: [],
   measure: (_fleet, settings) =>
-    withFolder(async (dataDir) => {
+    withDirectory(async (dataDir) => {
       const node = await startNode({ dataDir, port: 0 });
       const rows = [['keys', 'readers', 'reads', 'by CPU time', 'writes', 'by CPU time']];
       try {

@@ -15,9 +15,9 @@
  *   membership, a majority of each group (§6). All that a node has reported as stored, including term and vote, is
  *   there when the node starts again.
  *
- * A node is `forgetful` if its disk is known to have lied, or while it repairs its folder. Its earlier entries need not
- * be there from then on. But its earlier reports still count, because they may reach the leader late. A node that
- * repairs its folder does not vote until it reports that it counts again.
+ * A node is `forgetful` if its disk is known to have lied, or while it repairs its directory. Its earlier entries need
+ * not be there from then on. But its earlier reports still count, because they may reach the leader late. A node that
+ * repairs its directory does not vote until it reports that it counts again.
  */
 import { Violation } from './violation.js';
 

@@ -7,7 +7,7 @@ import type { SeededRandom } from '../../../src/sim/random.js';
 import type { Stage } from '../stage.js';
 import { type FaultKind, type Heal, ofNode } from './fault.js';
 
-const folder = '/data';
+const dataDir = '/data';
 
 /**
  * Makes one of the next steps of this kind fail on one node. For steps that only recovery takes, it restarts the node.
@@ -34,14 +34,14 @@ function failing(name: string, ...steps: readonly DiskStep[]): FaultKind {
 }
 
 function files(node: SimNode, pattern: RegExp): string[] {
-  if (!node.disk.exists(folder)) return [];
+  if (!node.disk.exists(dataDir)) return [];
   return node.disk
-    .list(folder)
+    .list(dataDir)
     .filter((name) => pattern.test(name))
-    .map((name) => `${folder}/${name}`);
+    .map((name) => `${dataDir}/${name}`);
 }
 
-/** The interval at which to check whether a node has repaired its folder. */
+/** The interval at which to check whether a node has repaired its directory. */
 const wholeAgainMs = 200;
 
 function usedBytes(node: SimNode): number {
@@ -123,8 +123,8 @@ function bitFlip(name: string, pattern: RegExp): FaultKind {
 }
 
 /**
- * Calls `stage.repaired` once the node has repaired its folder. Until then the folder counts as damaged, and no other
- * disk may be damaged.
+ * Calls `stage.repaired` once the node has repaired its directory. Until then the directory counts as damaged, and no
+ * other disk may be damaged.
  */
 function whenWhole(stage: Stage, node: SimNode): void {
   if (files(node, /^damaged$/).length === 0) stage.repaired(node);

@@ -117,7 +117,7 @@ function leave(stage: Stage, node: SimNode): Heal {
   };
 }
 
-/** Starts a second process with the id of a member and a data folder of its own. */
+/** Starts a second process with the id of a member and a data directory of its own. */
 function twin(stage: Stage, random: SeededRandom): Heal | undefined {
   if (stage.nodes.length < 2 || stage.world.host('twin')?.up) return undefined;
   const member = random.pick(stage.nodes);

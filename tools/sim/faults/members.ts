@@ -1,4 +1,6 @@
-/** Faults of the membership: lost data folders, members that are removed and return, and transfers of leadership. */
+/**
+ * Faults of the membership: lost data directories, members that are removed and return, and transfers of leadership.
+ */
 import type { SimNode } from '../../../src/sim/cluster.js';
 import { SimDisk } from '../../../src/sim/disk.js';
 import type { SeededRandom } from '../../../src/sim/random.js';
@@ -8,11 +10,11 @@ import { onLine } from './identity.js';
 import { watch } from './snapshots.js';
 
 /**
- * A node loses its data folder while it is down. It starts as before, and the cluster replaces the old folder by the
- * new one, which knows nothing of the old one's promises. There is only one such node at a time: with two out of five,
- * the majority of the remaining members is smaller than the one that the checker of commits requires.
+ * A node loses its data directory while it is down. It starts as before, and the cluster replaces the old directory by
+ * the new one, which knows nothing of the old one's promises. There is only one such node at a time: with two out of
+ * five, the majority of the remaining members is smaller than the one that the checker of commits requires.
  */
-function lostFolder(stage: Stage, random: SeededRandom, node: SimNode): Heal | undefined {
+function lostDataDir(stage: Stage, random: SeededRandom, node: SimNode): Heal | undefined {
   if (stage.nodes.length < 3 || stage.hurt > 0 || !stage.mayDamage(node)) return undefined;
   stage.crash(node, random.chance(0.5) ? 'kill' : 'drop');
   stage.damage(node);
@@ -93,8 +95,8 @@ function killInJoint(stage: Stage, random: SeededRandom): void {
 const jointMs = 10_000;
 
 /**
- * Removes a member, whether it is up or not. It stops, starts again with its old folder, and is refused. Then it is
- * invited, and returns with a new folder. Until it has a vote again, no other disk is damaged, because fewer voters
+ * Removes a member, whether it is up or not. It stops, starts again with its old directory, and is refused. Then it is
+ * invited, and returns with a new directory. Until it has a vote again, no other disk is damaged, because fewer voters
  * hold the committed entries.
  */
 function removed(stage: Stage, random: SeededRandom, node: SimNode): Heal | undefined {
@@ -133,7 +135,7 @@ function removed(stage: Stage, random: SeededRandom, node: SimNode): Heal | unde
 }
 
 export const memberFaults: readonly FaultKind[] = [
-  ofNode('lost folder', lostFolder, { countsItself: true }),
+  ofNode('lost folder', lostDataDir, { countsItself: true }),
   ofNode('member removed', removed, { countsItself: true }),
   { name: 'leadership handed over', countsItself: true, inject: handOver },
 ];

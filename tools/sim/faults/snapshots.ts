@@ -9,7 +9,7 @@ import type { SeededRandom } from '../../../src/sim/random.js';
 import type { Stage } from '../stage.js';
 import { type FaultKind, type Heal, ofNode } from './fault.js';
 
-const folder = '/data';
+const dataDir = '/data';
 /** The longest time for which the node stays down, and for which its return is observed. */
 const awayMs = 10_000;
 const watchedMs = 5_000;
@@ -21,13 +21,13 @@ const much = { bytes: 60_000, keys: Array.from({ length: 12 }, (_, n) => `cache/
 const modes: readonly CrashMode[] = ['kill', 'tear', 'drop'];
 
 function files(node: SimNode, pattern: RegExp): string[] {
-  return node.disk.exists(folder) ? node.disk.list(folder).filter((name) => pattern.test(name)) : [];
+  return node.disk.exists(dataDir) ? node.disk.list(dataDir).filter((name) => pattern.test(name)) : [];
 }
 
 /** The runs in which a node is down for one of these faults. There is only one at a time. */
 const away = new WeakSet<Stage>();
 
-/** The newest generation of log files in the folder of a node. */
+/** The newest generation of log files in the directory of a node. */
 function generation(node: SimNode): number {
   return Math.max(0, ...files(node, /^wal-/).map((name) => Number(name.slice(4, 14))));
 }

@@ -51,7 +51,7 @@ describe('the Raft checker', () => {
     expect(found(() => checker.granted(3, 1, 2, checker.lastOf(3)))).toBe('Election Safety');
   });
 
-  it('counts by the memberships in force, both while they are joint, and by members, not by folders', () => {
+  it('counts by the memberships in force, both while they are joint, and by members, not by directories', () => {
     checker = new RaftChecker(3, (node) => node % 100);
     begin([], [], [], []);
     const joint = [

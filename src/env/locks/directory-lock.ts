@@ -1,13 +1,14 @@
 /**
- * The lock on a data folder. It lets one process at a time use the folder, whichever container that process runs in.
+ * The lock on a data directory. It lets one process at a time use the directory, whichever container that process runs
+ * in.
  *
  * ## Concept
  *
- * The lock is flock(2) on the file `lock` in the folder. The operating system ties such a lock to the open file, not to
- * a name, a process id or a namespace. Therefore
+ * The lock is flock(2) on the file `lock` in the directory. The operating system ties such a lock to the open file, not
+ * to a name, a process id or a namespace. Therefore
  *
- * - it works between containers that share nothing but the folder, and between machines if the file system passes locks
- *   on to its server (NFS 4, SMB);
+ * - it works between containers that share nothing but the directory, and between machines if the file system passes
+ *   locks on to its server (NFS 4, SMB);
  * - it is free as soon as its owner is dead, however that happened, and a frozen owner keeps it;
  * - nothing on disk can be stale. The file's content means nothing, the file stays in place, and it may be copied.
  *
@@ -18,10 +19,10 @@
  *
  * ## The first release
  *
- * The first release locked folders differently, and during an upgrade an operator may start it beside this one. So this
- * code takes the old lock as well:
+ * The first release locked directories differently, and during an upgrade an operator may start it beside this one. So
+ * this code takes the old lock as well:
  *
- * - On Linux, the old lock is a listening unix socket with an abstract name that contains the folder's device and
+ * - On Linux, the old lock is a listening unix socket with an abstract name that contains the directory's device and
  *   inode. Abstract names belong to a network namespace, so neither release sees the other one in another container.
  *   The old lock does not work at all on Node.js before 20.8, which does not support such names properly.
  * - Elsewhere, the old lock is the process id in the file `lock`. This release writes its own id there as well,
@@ -31,8 +32,8 @@
  * ## Without the program `flock`
  *
  * On Linux, a process without that program, or on a file system without locks, has only a lock that uses sockets in the
- * folder: socket-lock.ts. It cannot see an flock lock. So every process on Linux takes the lock by sockets too, after
- * flock: whichever of the two locks another process can use, it meets this one there.
+ * directory: socket-lock.ts. It cannot see an flock lock. So every process on Linux takes the lock by sockets too,
+ * after flock: whichever of the two locks another process can use, it meets this one there.
  *
  * ## Caveats
  *
@@ -45,7 +46,7 @@ import { closeSync, constants, fstatSync, ftruncateSync, openSync, readFileSync,
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { diskError, errno } from '../disk-errors.js';
-import type { FolderLock } from '../env.js';
+import type { DataDirLock } from '../env.js';
 import { lockBySocket } from './socket-lock.js';
 
 const LINUX = process.platform === 'linux';
@@ -62,7 +63,7 @@ const exclusiveFlags: Partial<Record<NodeJS.Platform, number>> = {
 };
 /**
  * Errors that do not mean that a file system has no sockets. Another process may be able to make one there: when the
- * disk has space, or where /proc is mounted (libuv reports a missing folder as EACCES).
+ * disk has space, or where /proc is mounted (libuv reports a missing directory as EACCES).
  */
 const PASSING_ERRORS = ['ENOSPC', 'EDQUOT', 'EACCES'];
 /** Length of an abstract socket name without its leading zero byte. It fills sun_path, so that no runtime pads it. */
@@ -80,11 +81,11 @@ interface LockFile {
 /** Acquires the lock of the first release; undefined: another process holds it. */
 type FirstLock = (path: string, fd: number) => Promise<{ release(): void } | undefined>;
 
-/** Locks the folder; undefined: another process holds the lock. Rejects with a DiskError. */
-export async function lockFolder(
+/** Locks the directory; undefined: another process holds the lock. Rejects with a DiskError. */
+export async function lockDataDir(
   path: string,
   firstLock: FirstLock = LINUX ? lockByName : lockByProcessId,
-): Promise<FolderLock | undefined> {
+): Promise<DataDirLock | undefined> {
   const file = join(path, LOCK_FILE);
   try {
     const locked = LINUX ? await openAndLock(path, file) : openLocked(file);
@@ -132,7 +133,7 @@ function openLocked(file: string): LockFile | undefined {
   }
 }
 
-/** For Linux: locks the file with the program `flock`, then the folder by sockets. */
+/** For Linux: locks the file with the program `flock`, then the directory by sockets. */
 async function openAndLock(path: string, file: string): Promise<LockFile | undefined> {
   const fd = openSync(file, constants.O_RDWR | constants.O_CREAT, 0o600);
   try {
@@ -147,7 +148,7 @@ async function openAndLock(path: string, file: string): Promise<LockFile | undef
   return undefined;
 }
 
-/** Locks the folder by sockets, if they work there. `locked`: whether the file is locked, or why it is not. */
+/** Locks the directory by sockets, if they work there. `locked`: whether the file is locked, or why it is not. */
 async function lockBeside(path: string, locked: true | string): Promise<Omit<LockFile, 'fd'> | undefined> {
   try {
     return await lockBySocket(path);
@@ -199,14 +200,15 @@ function run(program: string, args: readonly string[], fd: number): Promise<{ co
 }
 
 /**
- * Before version 20.8, Node.js either truncates abstract names, so that all folders have the same one, or refuses them.
+ * Before version 20.8, Node.js either truncates abstract names, so that all directories have the same one, or refuses
+ * them.
  */
 function hasAbstractNames(): boolean {
   const [major, minor] = process.versions.node.split('.').map(Number);
   return major! > 20 || (major === 20 && minor! >= 8);
 }
 
-/** The lock of the first release on Linux: listens on the abstract name of the folder. */
+/** The lock of the first release on Linux: listens on the abstract name of the directory. */
 async function lockByName(path: string): Promise<{ release(): void } | undefined> {
   if (!hasAbstractNames()) return { release: () => {} };
   const { dev, ino } = statSync(path, { bigint: true });

@@ -1,15 +1,15 @@
-/** Two nodes on one data folder, each in a container of its own, as a rolling update with one volume starts them. */
+/** Two nodes on one data directory, each in a container of its own, as a rolling update with one volume starts them. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { freePort, NodePlace, removeFolder, temporaryFolder, until } from '../support/cluster.js';
+import { freePort, NodePlace, removeDirectory, temporaryDirectory, until } from '../support/cluster.js';
 import { ownNetwork, withoutFlock } from '../support/containers.js';
 
-const root = temporaryFolder();
+const root = temporaryDirectory();
 const nodes: NodePlace[] = [];
 afterAll(async () => {
   await Promise.all(nodes.map((node) => node.kill()));
-  removeFolder(root);
+  removeDirectory(root);
 });
 
 async function place(directory: string, within = ownNetwork()): Promise<NodePlace> {
@@ -18,7 +18,7 @@ async function place(directory: string, within = ownNetwork()): Promise<NodePlac
   return node;
 }
 
-describe('two nodes in containers that share one data folder', () => {
+describe('two nodes in containers that share one data directory', () => {
   it.each([
     ['with', ownNetwork],
     ['without', withoutFlock],

@@ -1,9 +1,9 @@
 /**
- * The data folder when a node starts: opens it, and compares what it says with the flags.
+ * The data directory when a node starts: opens it, and compares what it says with the flags.
  *
- * A folder that belongs to a cluster says which nodes are members and where this node is one of them; flags that say
- * something else are ignored with a warning, or refused if the others could not reach the node. An empty folder needs
- * flags that lead to a cluster.
+ * A directory that belongs to a cluster says which nodes are members and where this node is one of them; flags that say
+ * something else are ignored with a warning, or refused if the others could not reach the node. An empty directory
+ * needs flags that lead to a cluster.
  */
 import type { Env } from '../env/env.js';
 import { type Log, openLog } from '../log/log.js';
@@ -26,7 +26,7 @@ import {
   WrongPortError,
 } from './options.js';
 
-/** A restarted process waits this long for the previous one to release the lock on the data folder. */
+/** A restarted process waits this long for the previous one to release the lock on the data directory. */
 const lockedMs = 2 * graceMs;
 const retryMs = 50;
 /** After a snapshot, this share of the log stays for followers that are a little behind. */
@@ -36,7 +36,7 @@ const segmentsKept = 4;
 const segmentSizes = [65_536, 16 * 1024 ** 2] as const;
 
 /** Opens the log, and counts this start. Rejects with NodeError. */
-export async function openFolder(
+export async function openDataDir(
   env: Env,
   options: NodeOptions,
   checksum: Crc32c,
@@ -80,7 +80,7 @@ function openWhenFree(env: Env, options: LogOptions): Promise<Log> {
   return whenFree(env, lockedMs, () => openLog(options), isLocked);
 }
 
-/** Whether another process holds the lock on the folder. False if the folder cannot be locked at all. */
+/** Whether another process holds the lock on the directory. False if the directory cannot be locked at all. */
 export async function isInUse({ disk }: Env, dataDir: string): Promise<boolean> {
   try {
     const lock = await disk.lock(dataDir);
@@ -110,9 +110,9 @@ export async function whenFree<T>(
 }
 
 /**
- * Whether a node can repair a damaged folder from other members. A founding record in the folder decides, and takes
- * precedence over --join, which a folder that belongs to a cluster ignores: a cluster of one would otherwise wait for
- * members that it never had. Without that record the flags decide.
+ * Whether a node can repair a damaged directory from other members. A founding record in the directory decides, and
+ * takes precedence over --join, which a directory that belongs to a cluster ignores: a cluster of one would otherwise
+ * wait for members that it never had. Without that record the flags decide.
  */
 function hasOthers({ id, peers, join }: NodeOptions, founding: Founding | undefined): boolean {
   if (join && !founding) return true;
@@ -176,7 +176,9 @@ function knownAddress({ disk }: Env, { dataDir }: NodeOptions, log: Log, roster:
   return isAddress(movedTo) ? movedTo : roster.own?.address;
 }
 
-/** Compares the flags with the folder. Throws NodeError if the node must not start with them, and warns of the rest. */
+/**
+ * Compares the flags with the directory. Throws NodeError if the node must not start with them, and warns of the rest.
+ */
 export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Roster, port: number): void {
   if (!log.founding) {
     checkFirstStart(options);

@@ -16,19 +16,19 @@ import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import ts from 'typescript6';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
-import type { FolderLock } from '../../src/env/env.js';
-import { LOCK_FILE, lockByProcessId, lockFolder } from '../../src/env/locks/folder-lock.js';
-import { quickStart, removeFolder, temporaryFolder, until, watchOver } from '../support/cluster.js';
+import type { DataDirLock } from '../../src/env/env.js';
+import { LOCK_FILE, lockByProcessId, lockDataDir } from '../../src/env/locks/directory-lock.js';
+import { quickStart, removeDirectory, temporaryDirectory, until, watchOver } from '../support/cluster.js';
 import { ownNetwork, ownProcessIds, withoutFlock } from '../support/containers.js';
 
-const root = temporaryFolder();
+const root = temporaryDirectory();
 const children: ChildProcess[] = [];
 const { PATH } = process.env;
 afterEach(() => {
   process.env.PATH = PATH;
   for (const child of children) child.kill('SIGKILL');
 });
-afterAll(() => removeFolder(root));
+afterAll(() => removeDirectory(root));
 let folders = 0;
 function newFolder(): string {
   const folder = join(root, `folder-${++folders}`);
@@ -37,8 +37,8 @@ function newFolder(): string {
 }
 
 /**
- * The sources as a program. It waits for a file, then tries to lock a folder `attempts` times at once, and reports how
- * often it succeeded, and which processes the lock does not exclude.
+ * The sources as a program. It waits for a file, then tries to lock a directory `attempts` times at once, and reports
+ * how often it succeeded, and which processes the lock does not exclude.
  */
 function lockerProgram(): string {
   const build = join(root, 'build');
@@ -143,8 +143,8 @@ function pretend(script: string): void {
   process.env.PATH = `${folder}:${PATH}`;
 }
 
-/** The lock on a folder as the first release takes it on Linux; undefined if that is refused. */
-async function asFirstRelease(folder: string): Promise<FolderLock | undefined> {
+/** The lock on a directory as the first release takes it on Linux; undefined if that is refused. */
+async function asFirstRelease(folder: string): Promise<DataDirLock | undefined> {
   const { dev, ino } = statSync(folder, { bigint: true });
   const server = createServer();
   server.listen({ path: `\0${`distributed-lock-${dev}-${ino}-`.padEnd(107, '.')}` });
@@ -156,7 +156,7 @@ async function asFirstRelease(folder: string): Promise<FolderLock | undefined> {
   }
 }
 
-describe('the lock on a folder', () => {
+describe('the lock on a directory', () => {
   const places: Record<string, () => readonly string[]> = {
     'beside it': () => [],
     'in another network': ownNetwork,
@@ -167,10 +167,10 @@ describe('the lock on a folder', () => {
       const folder = newFolder();
       const owner = locker(folder, { within: within() });
       expect(await answer(owner)).toBe('1 held');
-      expect(await lockFolder(folder)).toBeUndefined();
+      expect(await lockDataDir(folder)).toBeUndefined();
       await kill(owner);
       // In a container the owner dies after the process that was killed.
-      const lock = await until('the folder is free', 10_000, () => lockFolder(folder));
+      const lock = await until('the folder is free', 10_000, () => lockDataDir(folder));
       expect(lock).toEqual({ release: expect.any(Function) });
       expect(await answer(locker(folder, { within: within(), stay: false }))).toBe('0 held');
       lock.release();
@@ -190,7 +190,7 @@ describe('the lock on a folder', () => {
         }
         await kill(owner);
       }
-      (await lockFolder(folder))!.release();
+      (await lockDataDir(folder))!.release();
     });
 
   it('reports which processes it does not exclude if only this process cannot create a socket', async () => {
@@ -206,9 +206,9 @@ describe('the lock on a folder', () => {
     const owner = locker(folder, { within: ownNetwork() });
     expect(await answer(owner)).toBe('1 held');
     owner.child.kill('SIGSTOP');
-    expect(await lockFolder(folder)).toBeUndefined();
+    expect(await lockDataDir(folder)).toBeUndefined();
     await kill(owner);
-    (await lockFolder(folder))!.release();
+    (await lockDataDir(folder))!.release();
   });
 
   const kinds = { flock: [ownNetwork], sockets: [withoutFlock], either: [ownNetwork, withoutFlock] } as const;
@@ -231,7 +231,7 @@ describe('the lock on a folder', () => {
   it('also has one owner at a time by sockets, however slow some processes are', async () => {
     const folder = newFolder();
     const program = join(lockerProgram(), '../contend.js');
-    // Each process creates a file while it has the folder, and fails if there is one.
+    // Each process creates a file while it has the directory, and fails if there is one.
     const runs = Array.from({ length: 4 }, () => promisify(execFile)(process.execPath, [program, folder, '3000']));
     const owned = (await Promise.all(runs)).map(({ stdout }) => Number(stdout));
     expect(owned.reduce((sum, times) => sum + times)).toBeGreaterThan(10);
@@ -240,11 +240,11 @@ describe('the lock on a folder', () => {
   it.each([
     'with',
     'without',
-  ])('leaves no socket in the folder, which some programs cannot copy, %s the program flock', async (kind) => {
+  ])('leaves no socket in the directory, which some programs cannot copy, %s the program flock', async (kind) => {
     if (kind === 'without') process.env.PATH = newFolder();
     const folder = newFolder();
     for (let i = 1; i < 4; i++) {
-      const lock = await lockFolder(folder);
+      const lock = await lockDataDir(folder);
       expect(readdirSync(folder)).toEqual([LOCK_FILE, `lock-${2 * i - 1}`]);
       expect(statSync(join(folder, `lock-${2 * i - 1}`)).isSocket()).toBe(true);
       lock!.release();
@@ -253,13 +253,13 @@ describe('the lock on a folder', () => {
     }
   });
 
-  it('holds for every path to the folder, and after a rename', async () => {
+  it('holds for every path to the directory, and after a rename', async () => {
     const folder = newFolder();
-    const lock = await lockFolder(folder);
+    const lock = await lockDataDir(folder);
     const link = `${folder}-link`;
     symlinkSync(folder, link);
     for (const path of [link, relative('.', folder), `${folder}/../${folder.split('/').at(-1)}/`])
-      expect(await lockFolder(path)).toBeUndefined();
+      expect(await lockDataDir(path)).toBeUndefined();
     const renamed = join(newFolder(), ...Array.from({ length: 3 }, () => 'long'.repeat(40)));
     mkdirSync(join(renamed, '..'), { recursive: true });
     renameSync(folder, renamed);
@@ -268,12 +268,12 @@ describe('the lock on a folder', () => {
     expect(await answer(locker(renamed, { within: ownNetwork(), stay: false }))).toBe('1 held');
   });
 
-  it('leaves alone the lock of a folder that has replaced a renamed one', async () => {
+  it('leaves alone the lock of a directory that has replaced a renamed one', async () => {
     const folder = newFolder();
-    const lock = await lockFolder(folder);
+    const lock = await lockDataDir(folder);
     renameSync(folder, `${folder}-renamed`);
     mkdirSync(folder);
-    const next = await lockFolder(folder);
+    const next = await lockDataDir(folder);
     lock!.release();
     expect(await answer(locker(folder, { within: withoutFlock(), stay: false }))).toBe('0 held');
     next!.release();
@@ -291,10 +291,10 @@ describe('the lock on a folder', () => {
     const file = join(folder, LOCK_FILE);
     for (const script of [`rm '${file}'`, `rm '${file}'; touch '${file}'`]) {
       pretend(script);
-      expect(await lockFolder(folder)).toBeUndefined();
+      expect(await lockDataDir(folder)).toBeUndefined();
     }
     process.env.PATH = PATH;
-    (await lockFolder(folder))!.release();
+    (await lockDataDir(folder))!.release();
   });
 
   it('uses sockets where flock says that it cannot lock, but not where it says that another process has the file', async () => {
@@ -304,25 +304,25 @@ describe('the lock on a folder', () => {
     ]) {
       pretend(script);
       const folder = newFolder();
-      const lock = await lockFolder(folder);
+      const lock = await lockDataDir(folder);
       expect(readdirSync(folder)).toEqual([LOCK_FILE, 'lock-1']);
-      expect(await lockFolder(folder)).toBeUndefined();
+      expect(await lockDataDir(folder)).toBeUndefined();
       lock!.release();
     }
     // A message of the dynamic loader is no answer of flock.
     pretend('echo "ERROR: ld.so: object cannot be preloaded: ignored." >&2; exit 1');
-    expect(await lockFolder(newFolder())).toBeUndefined();
+    expect(await lockDataDir(newFolder())).toBeUndefined();
   });
 
-  it('names the cause if the folder cannot be locked', async () => {
-    await expect(lockFolder(join(root, 'none'))).rejects.toMatchObject({ code: 'missing' });
+  it('names the cause if the directory cannot be locked', async () => {
+    await expect(lockDataDir(join(root, 'none'))).rejects.toMatchObject({ code: 'missing' });
     const folder = newFolder();
     mkdirSync(join(folder, LOCK_FILE));
-    await expect(lockFolder(folder)).rejects.toThrow(`cannot lock ${folder}: EISDIR`);
+    await expect(lockDataDir(folder)).rejects.toThrow(`cannot lock ${folder}: EISDIR`);
   });
 });
 
-it('locks a folder on Windows, where stat and fstat may differ in the number of the volume', async () => {
+it('locks a directory on Windows, where stat and fstat may differ in the number of the volume', async () => {
   const code = `import fs from 'node:fs';
     import { syncBuiltinESMExports } from 'node:module';
     const { statSync, openSync } = fs;
@@ -340,22 +340,22 @@ describe('the lock of the first release', () => {
   it('excludes this program, and the other way round', async () => {
     const folder = newFolder();
     const old = await asFirstRelease(folder);
-    expect(await lockFolder(folder)).toBeUndefined();
+    expect(await lockDataDir(folder)).toBeUndefined();
     old!.release();
-    const lock = await lockFolder(folder);
+    const lock = await lockDataDir(folder);
     expect(lock).toBeDefined();
     expect(await asFirstRelease(folder)).toBeUndefined();
     lock!.release();
     (await asFirstRelease(folder))!.release();
   });
 
-  it('is not taken on a Node.js that gives all abstract sockets one name; each folder can still be locked', async () => {
+  it('is not taken on a Node.js that gives all abstract sockets one name; each directory can still be locked', async () => {
     const { versions } = process;
     Object.defineProperty(process, 'versions', { value: { ...versions, node: '20.7.0' }, configurable: true });
     try {
       const folder = newFolder();
-      const lock = await lockFolder(folder);
-      expect(await lockFolder(folder)).toBeUndefined();
+      const lock = await lockDataDir(folder);
+      expect(await lockDataDir(folder)).toBeUndefined();
       (await asFirstRelease(folder))!.release();
       lock!.release();
     } finally {
@@ -372,15 +372,15 @@ describe('the lock of the first release', () => {
     // process may have the id now.
     for (const left of [`${dead.pid}`, 'nonsense', '', `${process.pid}`, `${process.ppid}\n`]) {
       writeFileSync(file, left);
-      const lock = await lockFolder(folder, lockByProcessId);
+      const lock = await lockDataDir(folder, lockByProcessId);
       // The id as the first release reads it.
       expect(Number(readFileSync(file, 'utf8'))).toBe(process.pid);
-      expect(await lockFolder(folder, lockByProcessId)).toBeUndefined();
+      expect(await lockDataDir(folder, lockByProcessId)).toBeUndefined();
       lock!.release();
       expect(Number(readFileSync(file, 'utf8'))).toBe(0);
     }
     writeFileSync(file, `${process.ppid}`);
-    expect(await lockFolder(folder, lockByProcessId)).toBeUndefined();
+    expect(await lockDataDir(folder, lockByProcessId)).toBeUndefined();
     expect(readFileSync(file, 'utf8')).toBe(`${process.ppid}`);
   });
 });

@@ -1,4 +1,4 @@
-/** Reads the data folders of nodes before the nodes are started. */
+/** Reads the data directories of nodes before the nodes are started. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { realDisk } from '../../env/real-disk.js';
@@ -7,30 +7,30 @@ import { readMeta } from '../../log/meta.js';
 import type { Founding } from '../../log/types.js';
 import { crc32c } from '../../store/crc32c.js';
 
-export const folderOf = (dataDir: string, id: number): string => join(dataDir, `node-${id}`);
+export const nodeDirOf = (dataDir: string, id: number): string => join(dataDir, `node-${id}`);
 
 /**
- * The founding record of the cluster that node `id` belongs to. Undefined if it belongs to none, or if its folder
+ * The founding record of the cluster that node `id` belongs to. Undefined if it belongs to none, or if its directory
  * cannot be read; the node reports that error itself when it starts.
  */
 export function foundingOf(dataDir: string, id: number): Founding | undefined {
-  const folder = folderOf(dataDir, id);
+  const directory = nodeDirOf(dataDir, id);
   try {
     const disk = realDisk();
-    const meta = readMeta(disk, folder, crc32c);
-    return meta && readFounding({ disk, directory: folder, identity: meta.identity, crc32c });
+    const meta = readMeta(disk, directory, crc32c);
+    return meta && readFounding({ disk, directory: directory, identity: meta.identity, crc32c });
   } catch {
     return undefined;
   }
 }
 
 /**
- * Whether the folder of the node holds writes that its cluster does not know. The node does not serve until the
+ * Whether the directory of the node holds writes that its cluster does not know. The node does not serve until the
  * operator has decided what to do with them (src/replica/membership/notes.ts).
  */
-export const hasStrayed = (dataDir: string, id: number): boolean => existsSync(join(folderOf(dataDir, id), 'stray'));
+export const hasStrayed = (dataDir: string, id: number): boolean => existsSync(join(nodeDirOf(dataDir, id), 'stray'));
 
-/** Ids of the nodes that have a folder under `dataDir`. */
+/** Ids of the nodes that have a directory under `dataDir`. */
 function nodesIn(dataDir: string): number[] {
   let names: string[];
   try {
@@ -47,20 +47,20 @@ export function membersBeyond(dataDir: string, count: number): number[] {
   return nodesIn(dataDir).filter((id) => id > count && foundingOf(dataDir, id) !== undefined);
 }
 
-/** The other nodes with a folder under `dataDir` that belong to the cluster of node `id`. */
+/** The other nodes with a directory under `dataDir` that belong to the cluster of node `id`. */
 export function companionsOf(dataDir: string, id: number): number[] {
   const clusterOf = (node: number) => Buffer.from(foundingOf(dataDir, node)?.clusterId ?? []).toString('hex');
   const cluster = clusterOf(id);
   return cluster === '' ? [] : nodesIn(dataDir).filter((other) => other !== id && clusterOf(other) === cluster);
 }
 
-/** A node that is started without --data-dir keeps its state in `node-<id>` under this folder. */
+/** A node that is started without --data-dir keeps its state in `node-<id>` under this directory. */
 export const usualDataDir = 'data';
 
 /**
- * Where `up` keeps its cluster without --data-dir: in a folder of its own. A node that is started alone keeps its state
- * in `data/node-<id>`, and would wait for the others if it found a member of that cluster there. Earlier versions of
- * `up` used `data` too; such a cluster stays where it is.
+ * Where `up` keeps its cluster without --data-dir: in a directory of its own. A node that is started alone keeps its
+ * state in `data/node-<id>`, and would wait for the others if it found a member of that cluster there. Earlier versions
+ * of `up` used `data` too; such a cluster stays where it is.
  */
 export function dataDirOfUp(): string {
   const own = join(usualDataDir, 'up');
