@@ -25,7 +25,7 @@ let readerSlots: ReaderSlots | undefined;
 let node: RunningNode | undefined;
 let probes: ProbeServer | undefined;
 
-/** Begins again while the node finds that it founded a cluster by mistake. Resolves with the reason of its end. */
+/** Begins again while the node finds that it bootstrapped a cluster by mistake. Resolves with the reason of its end. */
 async function serve(): Promise<Error> {
   const log: NodeLog = (level, text, event) => tell({ type: 'log', level, text, event });
   const env = realEnv(tls && makeTls(tls, options.id, log));

@@ -4,7 +4,7 @@
  * ## Concept
  *
  *     meta                                identity of the directory, and its node           meta.ts
- *     founding                            the cluster that the directory belongs to         founding.ts
+ *     founding                            the cluster that the directory belongs to         bootstrap-record.ts
  *     vote-1, vote-2                      term, vote and start counter, in two copies    vote.ts
  *     wal-<generation>-<n>.seg            segments of the write-ahead log                segment.ts, sector.ts
  *     snapshot-<generation>-<index>.snap  the state after an entry                       snapshots.ts, snapshot-file.ts
@@ -52,9 +52,9 @@
  */
 import type { Disk } from '../env/env.js';
 import type { Entry } from '../raft/types.js';
+import { readBootstrap } from './bootstrap-record.js';
 import { DiskLog, type Found, type OpenSettings, type Settings } from './disk-log.js';
 import { asLogError, corrupt, type DataDir, isCorrupt, join, TEMPORARY, unlessCorrupt } from './files.js';
-import { readFounding } from './founding.js';
 import { createMeta, META_FILE, readMeta } from './meta.js';
 import { belongsToIdentity, quarantineAbandoned } from './recovery/abandon.js';
 import { describeKeptFiles, readable } from './recovery/quarantine.js';
@@ -170,15 +170,15 @@ async function offerSnapshot(dataDir: DataDir, preload: Preload | undefined): Pr
 function read(options: DataDir, verified: string | undefined): Found {
   const { disk, directory } = options;
   const votes = readVotes(options);
-  const founding = readFounding(options);
+  const bootstrap = readBootstrap(options);
   const snapshots = readSnapshots(options, verified);
   const { table, scan: scanned } = readLog(options, snapshots);
   if (!votes && scanned.end) throw corrupt(join(directory, 'vote-1'), 0, 'it is missing, but there is a log');
-  if (!founding && votes?.newest.founded) throw corrupt(join(directory, 'founding'), 0, 'it is missing');
+  if (!bootstrap && votes?.newest.bootstrapped) throw corrupt(join(directory, 'founding'), 0, 'it is missing');
   if (!scanned.end && votes && votes.newest.starts > 0) {
     throw corrupt(join(directory, segmentName(FIRST_GENERATION, 1)), 0, 'it is missing');
   }
-  return { founding, votes, snapshots, scan: scanned, table, damaged: isMarked(disk, directory) };
+  return { bootstrap, votes, snapshots, scan: scanned, table, damaged: isMarked(disk, directory) };
 }
 
 /**
@@ -207,7 +207,7 @@ function mayRepair(options: OpenSettings): boolean {
   const { repair } = options;
   if (typeof repair === 'boolean') return repair;
   try {
-    return repair(readFounding(options));
+    return repair(readBootstrap(options));
   } catch (error) {
     if (!(error instanceof LogError)) throw error;
     return repair(undefined);
@@ -316,12 +316,12 @@ export async function inspectLog(options: Pick<LogOptions, 'disk' | 'directory' 
   const meta = readMeta(disk, directory, crc32c);
   if (!meta) throw corrupt(join(directory, META_FILE), 0, 'it is missing');
   const dataDir = { ...options, identity: meta.identity };
-  const { founding, snapshots, table } = read(dataDir, await offerSnapshot(dataDir, preload));
+  const { bootstrap, snapshots, table } = read(dataDir, await offerSnapshot(dataDir, preload));
   const { newest } = snapshots;
   const reader = new EntryReader(dataDir, newest?.generation ?? FIRST_GENERATION, table);
   return {
     nodeId: meta.nodeId,
-    founding,
+    bootstrap,
     snapshot: newest?.info,
     lastIndex: table.last,
     lastTerm: table.term(table.last),

@@ -19,10 +19,10 @@ export interface DataDirIdentity {
 }
 
 /**
- * The founding record of a cluster. The founding member with the lowest id makes it durable, then every other listed
+ * The bootstrap record of a cluster. The bootstrap member with the lowest id makes it durable, then every other listed
  * member adopts it.
  */
-export interface Founding {
+export interface BootstrapRecord {
   /** 16 random bytes. */
   readonly clusterId: Uint8Array;
   readonly members: readonly { readonly id: number; readonly address: string; readonly identity: Uint8Array }[];
@@ -165,10 +165,10 @@ export interface LogOptions {
   readonly tailBytes?: number;
   /**
    * Whether to open a corrupt directory as `damaged`, with its valid part, for a host that restores the rest from the
-   * other members. A function receives the founding record, if that is valid. A directory with a corrupt `meta` never
+   * other members. A function receives the bootstrap record, if that is valid. A directory with a corrupt `meta` never
    * opens. Default: false.
    */
-  readonly repair?: boolean | ((founding: Founding | undefined) => boolean);
+  readonly repair?: boolean | ((bootstrap: BootstrapRecord | undefined) => boolean);
   /** Called before recovery reads the snapshots and segments of a directory whose vote is valid. */
   readonly preload?: Preload;
   /** The type of the entries that `Log.recoveredConfigs` lists, so that the host need not read all entries again. */

@@ -9,7 +9,7 @@
  * 24  u32   vote
  * 28  u32   start counter
  * 32  16 B  directory identity
- * 48  u32   flags: 1 a founding record exists
+ * 48  u32   flags: 1 a bootstrap record exists
  * 52  u32   start nonce: random, drawn when the start counter increases
  * 56  zeros
  * 512 end
@@ -53,13 +53,13 @@ export const VoteOffset = {
   nonce: 52,
   zeros: 56,
 } as const;
-const FLAG_FOUNDED = 1;
+const FLAG_BOOTSTRAPPED = 1;
 
 /** The content of a copy. */
 export interface VoteCopy extends VoteState {
   readonly generation: number;
-  /** The directory has a founding record. If its file is missing, it was lost. */
-  readonly founded: boolean;
+  /** The directory has a bootstrap record. If its file is missing, it was lost. */
+  readonly bootstrapped: boolean;
   /** Distinguishes two processes that count the same start. */
   readonly nonce: number;
 }
@@ -72,7 +72,7 @@ export function encodeVote(copy: VoteCopy, identity: Uint8Array, crc32c: Crc32c)
   putU32(bytes, VoteOffset.vote, copy.vote);
   putU32(bytes, VoteOffset.starts, copy.starts);
   bytes.set(identity, VoteOffset.identity);
-  putU32(bytes, VoteOffset.flags, copy.founded ? FLAG_FOUNDED : 0);
+  putU32(bytes, VoteOffset.flags, copy.bootstrapped ? FLAG_BOOTSTRAPPED : 0);
   putU32(bytes, VoteOffset.nonce, copy.nonce);
   putU32(bytes, VoteOffset.crc, crc32c(bytes.subarray(8)));
   return bytes;
@@ -90,7 +90,7 @@ export function decodeVote(bytes: Uint8Array, identity: Uint8Array, crc32c: Crc3
     term: getU64(bytes, VoteOffset.term),
     vote: getU32(bytes, VoteOffset.vote),
     starts: getU32(bytes, VoteOffset.starts),
-    founded: (getU32(bytes, VoteOffset.flags) & FLAG_FOUNDED) !== 0,
+    bootstrapped: (getU32(bytes, VoteOffset.flags) & FLAG_BOOTSTRAPPED) !== 0,
     nonce: getU32(bytes, VoteOffset.nonce),
   };
 }
@@ -164,7 +164,7 @@ export class VoteFiles {
   /** Writes both copies again through O_DSYNC and keeps the files open. `found` is the result of `readVotes`. */
   static open(options: VoteFilesOptions, found: FoundVote | undefined): VoteFiles {
     const { disk, directory, identity, crc32c } = options;
-    const newest = found?.newest ?? { generation: 0, term: 0, vote: 0, starts: 0, founded: false, nonce: 0 };
+    const newest = found?.newest ?? { generation: 0, term: 0, vote: 0, starts: 0, bootstrapped: false, nonce: 0 };
     const rewritten = { ...newest, generation: newest.generation + 1 };
     const bytes = encodeVote(rewritten, identity, crc32c);
     const files: DiskFile[] = [];
@@ -220,13 +220,13 @@ export class VoteFiles {
   }
 
   /** Makes the state durable in both copies, one after the other. Throws DiskError or LogError `locked`. */
-  save(state: VoteState, founded: boolean): void {
+  save(state: VoteState, bootstrapped: boolean): void {
     // Check before the write: it would overwrite the counter of the other process, and then both would continue.
     this.checkAlone();
     const { identity, crc32c, random } = this.#options;
     const isStart = state.starts > this.#own.starts;
     const nonce = isStart ? getU32(random.bytes(4), 0) : this.#own.nonce;
-    const next = { ...state, founded, nonce, generation: this.state.generation + 1 };
+    const next = { ...state, bootstrapped, nonce, generation: this.state.generation + 1 };
     const bytes = encodeVote(next, identity, crc32c);
     this.#own = next;
     for (const file of this.#files) file.writeSync(bytes, 0);

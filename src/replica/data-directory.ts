@@ -7,11 +7,11 @@
  */
 import type { Env } from '../env/env.js';
 import { type Log, openLog } from '../log/log.js';
-import { type Crc32c, type Founding, LogError, type LogOptions } from '../log/types.js';
+import { type BootstrapRecord, type Crc32c, LogError, type LogOptions } from '../log/types.js';
 import { formatAddress, isAddress, isLoopback, parseAddress } from '../protocol/address.js';
 import { EntryType } from '../store/store.js';
 import { logCacheBytes } from './health/memory.js';
-import { describe, samePeers } from './membership/founding.js';
+import { describe, samePeers } from './membership/bootstrap.js';
 import { pendingAddress, takesPart } from './membership/members.js';
 import { hasNote, readNote } from './membership/notes.js';
 import type { Roster } from './membership/roster.js';
@@ -53,7 +53,7 @@ export async function openDataDir(
       defer: (callback) => env.timers.defer(callback),
       crc32c: checksum,
       directory: dataDir,
-      repair: (founding) => hasNote(env.disk, dataDir, 'others') || hasOthers(options, founding),
+      repair: (bootstrap) => hasNote(env.disk, dataDir, 'others') || hasOthers(options, bootstrap),
       onWarning: (message, event) => options.log('warn', message, event),
       nodeId: id,
       configType: EntryType.config,
@@ -110,13 +110,13 @@ export async function whenFree<T>(
 }
 
 /**
- * Whether a node can repair a damaged directory from other members. A founding record in the directory decides, and
+ * Whether a node can repair a damaged directory from other members. A bootstrap record in the directory decides, and
  * takes precedence over --join, which a directory that belongs to a cluster ignores: a cluster of one would otherwise
  * wait for members that it never had. Without that record the flags decide.
  */
-function hasOthers({ id, peers, join }: NodeOptions, founding: Founding | undefined): boolean {
-  if (join && !founding) return true;
-  const members = founding?.members ?? peers ?? [];
+function hasOthers({ id, peers, join }: NodeOptions, bootstrap: BootstrapRecord | undefined): boolean {
+  if (join && !bootstrap) return true;
+  const members = bootstrap?.members ?? peers ?? [];
   return members.some((member) => member.id !== id);
 }
 
@@ -126,7 +126,7 @@ function segmentBytes(snapshotLogBytes: number): number {
   return Math.min(Math.max(wanted, segmentSizes[0]), segmentSizes[1]);
 }
 
-/** The addresses that an empty node asks to admit it; undefined: none, because it founds a cluster. */
+/** The addresses that an empty node asks to admit it; undefined: none, because it bootstraps a cluster. */
 export function addressesToAsk({ id, host, peers, join, firstNode }: NodeOptions): readonly string[] | undefined {
   if (join || peers || id === 1) return join;
   return isLoopback(host) ? [firstNode] : undefined;
@@ -135,7 +135,7 @@ export function addressesToAsk({ id, host, peers, join, firstNode }: NodeOptions
 /** An empty node that `--peers` does not list joins the nodes that it does, so that all can have the same list. */
 export function withJoin(options: NodeOptions, log: Log): NodeOptions {
   const { id, peers } = options;
-  if (log.founding || !peers || peers.some((peer) => peer.id === id)) return options;
+  if (log.bootstrap || !peers || peers.some((peer) => peer.id === id)) return options;
   return { ...options, peers: undefined, join: peers.map((peer) => peer.address) };
 }
 
@@ -166,7 +166,7 @@ export function ownAddress(env: Env, options: NodeOptions, log: Log, roster: Ros
   const listed = peers?.find((peer) => peer.id === id);
   // A restored node is alone only until the others in --peers have joined.
   const isRestored = [pendingAddress, listed?.address].includes(roster.own?.address);
-  const told = !log.founding || moved || isRestored || peers?.length === 1 ? listed : undefined;
+  const told = !log.bootstrap || moved || isRestored || peers?.length === 1 ? listed : undefined;
   return known ?? advertise ?? told?.address ?? formatAddress({ host: publicHost ?? host, port });
 }
 
@@ -180,7 +180,7 @@ function knownAddress({ disk }: Env, { dataDir }: NodeOptions, log: Log, roster:
  * Compares the flags with the directory. Throws NodeError if the node must not start with them, and warns of the rest.
  */
 export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Roster, port: number): void {
-  if (!log.founding) {
+  if (!log.bootstrap) {
     checkFirstStart(options);
     return;
   }
@@ -194,7 +194,7 @@ export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Ros
     if (peers || join || here.length <= 1) return;
     throw new NodeError('--moved needs --peers or --join with the present addresses of the other members');
   }
-  // With --advertise, all nodes of a cluster that has grown may still have the list of its founders.
+  // With --advertise, all nodes of a cluster that has grown may still have the list of its initial members.
   const named = advertise === undefined ? here : here.filter(({ id }) => peers?.some((peer) => peer.id === id));
   if (peers && !samePeers(peers, named) && Math.max(peers.length, here.length) > 1)
     options.log('warn', `--peers is ignored: the data folder says ${describe(here)}`, { event: 'flag.peers-ignored' });

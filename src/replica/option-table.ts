@@ -312,7 +312,7 @@ export const nodeOptionTable = {
     help: 'memory limit for the data of a new cluster',
     docs: 'memory limit for the data of a new cluster; lower on a node with little memory',
   },
-  /** The prefixes whose keys may be evicted, or `*` for all keys. Only the first start of a founding node counts. */
+  /** The prefixes whose keys may be evicted, or `*` for all keys. Only the first start of a bootstrap node counts. */
   caches: {
     flag: '--cache <prefixes>',
     group: 'memory',

@@ -32,7 +32,7 @@ export interface NodeOptions extends OptionValues<typeof nodeOptionTable> {
   /** The system's limit of open files, if that is the reason for a low `maxConnections`. */
   readonly maxFiles?: number;
   readonly log: NodeLog;
-  /** The node founds a cluster of one at once, and refuses other nodes: it would forget what it promises them. */
+  /** The node bootstraps a cluster of one at once, and refuses other nodes: it would forget what it promises them. */
   readonly staysAlone?: boolean;
   /** Bytes of a log segment; smaller in tests. */
   readonly segmentBytes?: number;
@@ -84,7 +84,10 @@ export class WrongPortError extends NodeError {
   }
 }
 
-/** The node founded a cluster by mistake, and has given it up. The caller must start it again on the same directory. */
+/**
+ * The node bootstrapped a cluster by mistake, and has given it up. The caller must start it again on the same
+ * directory.
+ */
 export class StrayError extends NodeError {}
 
 /** The node was removed from its cluster, and has therefore stopped. */

@@ -19,9 +19,9 @@ import { arenaBytes, ringBytes, softHeapBytes } from '../replica/health/memory.j
 import type { ReplicaHost } from '../replica/host.js';
 import { Links } from '../replica/links.js';
 import { Arrival } from '../replica/membership/arrival.js';
+import { describe } from '../replica/membership/bootstrap.js';
 import { judgeCertificate } from '../replica/membership/certificates.js';
 import { ClusterChoice } from '../replica/membership/cluster-choice.js';
-import { describe } from '../replica/membership/founding.js';
 import { isOutgoing, isVoter } from '../replica/membership/members.js';
 import { Moves } from '../replica/membership/moves.js';
 import { Roster, type Scan, scanMembers } from '../replica/membership/roster.js';

@@ -17,7 +17,7 @@ import { isAddress } from '../protocol/address.js';
 const MAX_CONTROL_BYTES = 65_520;
 /** Size of the buffer that msgpackr encodes into. It asks for 2 KiB more than it needs. */
 const TARGET_BYTES = 16_384;
-/** Maximum depth of nested arrays: fields, founding, members, member. */
+/** Maximum depth of nested arrays: fields, bootstrap, members, member. */
 const MAX_DEPTH = 4;
 
 export type Field = number | boolean | string | Uint8Array | undefined | readonly Field[];

@@ -120,7 +120,7 @@ describe('distributed up', () => {
     await expectNothingLeft(here);
   });
 
-  it('founds a new cluster apart from nodes that are started one by one, and finds an existing one', async () => {
+  it('bootstraps a new cluster apart from nodes that are started one by one, and finds an existing one', async () => {
     const here = await place();
     const cwd = folders.at(-1)!;
     const up = (): Program => start(['up', '--ports', here.ports.join(',')], { cwd });
@@ -195,7 +195,7 @@ describe('distributed up', () => {
       until('it serves', 15_000, async () => (await ask(at, `SET a ${value}\n`)) === 'OK\n');
     const first = start(here.args);
     await ready(first, here.ports);
-    // A node that has not served yet may have no record of the founding.
+    // A node that has not served yet may have no record of the bootstrap.
     for (const at of here.ports) await serves(at, 'old');
     await stop(first);
     renameSync(folder, `${folder}-lost`);
@@ -228,7 +228,7 @@ describe('distributed up', () => {
     const first = start(here.args);
     await ready(first, here.ports);
     await until('it takes writes', 15_000, async () => (await ask(here.ports[0]!, 'SET a old\n')) === 'OK\n');
-    // A node that has not served yet may have no record of the founding.
+    // A node that has not served yet may have no record of the bootstrap.
     for (const port of here.ports) await serves(port, '"old"');
     await stop(first);
     removeDirectory(folder);

@@ -72,7 +72,7 @@ describe('a cluster started with --peers', () => {
     expect(await reply(three, 'GET early')).toMatch(/^(\(nil\)|"1")\n$/);
   });
 
-  it('begins although a member dies and returns during the founding', async () => {
+  it('begins although a member dies and returns during the bootstrap', async () => {
     const cluster = await idleCluster();
     const [one, two, three] = cluster.nodes as [NodePlace, NodePlace, NodePlace];
     await Promise.all([two.start(), three.start()]);
@@ -85,7 +85,7 @@ describe('a cluster started with --peers', () => {
     for (const node of cluster.nodes) expect(await reply(node, 'GET a')).toBe('"1"\n');
   });
 
-  it('lets a member that missed the founding adopt the record later, from any other', async () => {
+  it('lets a member that missed the bootstrap adopt the record later, from any other', async () => {
     const cluster = await idleCluster();
     const [one, two, three] = cluster.nodes as [NodePlace, NodePlace, NodePlace];
     await Promise.all(cluster.nodes.map((node) => node.start()));

@@ -134,7 +134,7 @@ describe('nodes that are started one by one', () => {
     expect(await reply(one, 'SET a 1')).toBe('OK\n');
     await one.kill();
     expect(await reply(three, 'GET a')).toBe('"1"\n');
-    // The founder is away: the others go on, and it returns to them.
+    // The initial member is away: the others go on, and it returns to them.
     expect(await reply(two, 'SET a 2')).toBe('OK\n');
     await one.start();
     await voters([one, two, three], 10_000);

@@ -191,7 +191,7 @@ describe('a peer that sends invalid data', () => {
     identity: new Uint8Array(16),
     starts: 1,
     nonce: 1,
-    founding: {
+    bootstrap: {
       clusterId: new Uint8Array(16).fill(7),
       members: [{ id: 2, address: '127.0.0.1:1', identity: new Uint8Array(16) }],
     },

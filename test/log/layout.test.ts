@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { encodeFounding, FOUNDING_MAGIC, FoundingOffset } from '../../src/log/founding.js';
+import { BOOTSTRAP_MAGIC, BootstrapOffset, encodeBootstrap } from '../../src/log/bootstrap-record.js';
 import { META_BYTES, META_FILE, META_MAGIC, MetaOffset } from '../../src/log/meta.js';
 import {
   BATCH_HEADER_BYTES,
@@ -82,7 +82,7 @@ function spelled(magic: number): string {
 describe('the drawn layout', () => {
   const drawn: [string, string, number, Record<string, number>, number][] = [
     ['meta.ts', 'DLM1', META_MAGIC, MetaOffset, META_BYTES],
-    ['founding.ts', 'DLF1', FOUNDING_MAGIC, FoundingOffset, -1],
+    ['bootstrap-record.ts', 'DLF1', BOOTSTRAP_MAGIC, BootstrapOffset, -1],
     ['vote.ts', 'DLV1', VOTE_MAGIC, VoteOffset, VOTE_BYTES],
     ['segments/segment.ts', 'DLS1', SEGMENT_MAGIC, SegmentOffset, SEGMENT_HEADER_BYTES],
     ['segments/sector.ts', 'DLFP', PATTERN_MAGIC, PatternOffset, PATTERN_BLOCK_BYTES],
@@ -161,7 +161,7 @@ describe('the drawn layout', () => {
   });
 
   it('of a copy of the vote holds byte for byte', () => {
-    const copy = { generation: 2 ** 33 + 1, term: 2 ** 40, vote: 3, starts: 4, founded: true, nonce: 2 ** 32 - 1 };
+    const copy = { generation: 2 ** 33 + 1, term: 2 ** 40, vote: 3, starts: 4, bootstrapped: true, nonce: 2 ** 32 - 1 };
     const bytes = encodeVote(copy, identity, crc32c);
     const view = new DataView(bytes.buffer);
     expect(bytes.length).toBe(512);
@@ -174,16 +174,16 @@ describe('the drawn layout', () => {
     expect(decodeVote(bytes, identity, crc32c)).toEqual(copy);
   });
 
-  it('of the founding record holds byte for byte', () => {
+  it('of the bootstrap record holds byte for byte', () => {
     const clusterId = new Uint8Array(16).fill(7);
     const members = [{ id: 258, address: 'ab:1', identity: new Uint8Array(16).fill(8) }];
-    const bytes = encodeFounding({ clusterId, members }, identity, crc32c);
+    const bytes = encodeBootstrap({ clusterId, members }, identity, crc32c);
     const view = new DataView(bytes.buffer);
     expect([view.getUint32(8, true), view.getUint32(12, true)]).toEqual([1, 1]);
     expect([bytes.subarray(16, 32), bytes.subarray(32, 48)]).toEqual([clusterId, identity]);
     expect([view.getUint32(48, true), view.getUint32(52, true), bytes[56], bytes[71]]).toEqual([258, 4, 8, 8]);
     expect(new TextDecoder().decode(bytes.subarray(72))).toBe('ab:1');
-    expect(() => encodeFounding({ clusterId: new Uint8Array(3), members }, identity, crc32c)).toThrow('16 bytes');
+    expect(() => encodeBootstrap({ clusterId: new Uint8Array(3), members }, identity, crc32c)).toThrow('16 bytes');
   });
 
   it('of the identity of the directory holds byte for byte', async () => {

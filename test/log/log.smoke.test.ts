@@ -29,7 +29,7 @@ describe('the log', () => {
     expect(log.folder).toMatchObject({ format: 1, nodeId: 1 });
     expect(log.folder.identity.length).toBe(16);
     expect(log.vote).toEqual({ term: 0, vote: 0, starts: 0 });
-    expect(log.founding).toBeUndefined();
+    expect(log.bootstrap).toBeUndefined();
     await log.close();
     const again = await open(disk, { random: { float: () => 0, bytes: () => new Uint8Array(16) } });
     expect(again.folder).toEqual(log.folder);
@@ -284,8 +284,8 @@ describe('the log', () => {
   });
 });
 
-describe('term, vote and founding record', () => {
-  const founding = {
+describe('term, vote and bootstrap record', () => {
+  const bootstrap = {
     clusterId: new Uint8Array(16).fill(7),
     members: [
       { id: 1, address: '127.0.0.1:8080', identity: new Uint8Array(16).fill(1) },
@@ -297,13 +297,13 @@ describe('term, vote and founding record', () => {
     const disk = simDisk();
     const log = await open(disk);
     log.saveVote({ term: 3, vote: 2, starts: 1 });
-    log.found(founding);
+    log.found(bootstrap);
     expect(log.vote).toEqual({ term: 3, vote: 2, starts: 1 });
     disk.crash('drop');
     const again = await open(disk);
     expect(again.vote).toEqual({ term: 3, vote: 2, starts: 1 });
-    expect(again.founding).toEqual(founding);
-    expect(() => again.found(founding)).toThrow('already');
+    expect(again.bootstrap).toEqual(bootstrap);
+    expect(() => again.found(bootstrap)).toThrow('already');
   });
 
   it('never go back, nor does a vote change within its term', async () => {

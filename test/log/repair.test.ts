@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import { FOUNDING_FILE } from '../../src/log/founding.js';
+import { BOOTSTRAP_FILE } from '../../src/log/bootstrap-record.js';
 import type { Log } from '../../src/log/log.js';
 import { META_FILE } from '../../src/log/meta.js';
 import { DAMAGED_FILE } from '../../src/log/recovery/salvage.js';
@@ -125,7 +125,7 @@ describe('a directory that is opened for repair', () => {
       expect([log.damaged, log.firstIndex(), log.lastIndex()]).toEqual([true, 1, kept]);
       expect(log.snapshot?.index).toBe(7);
       expect(log.vote).toEqual(VOTE);
-      expect(log.founding).toBeDefined();
+      expect(log.bootstrap).toBeDefined();
       expect(warnings[0]).toContain(segment);
       const quarantined = evidence(disk);
       const name = segment.slice(FOLDER.length + 1);
@@ -190,29 +190,29 @@ describe('a directory that is opened for repair', () => {
       expect(log.vote.starts).toBeGreaterThan(2 ** 30);
       expect(log.votesLost).toBe(true);
       expect([log.damaged, contents(log)]).toEqual([true, whole.all]);
-      expect(log.founding).toBeDefined();
+      expect(log.bootstrap).toBeDefined();
       log.repaired();
       await log.close();
       const again = await open(disk, SMALL);
       expect(again.vote).toEqual(log.vote);
-      expect(again.founding).toBeDefined();
+      expect(again.bootstrap).toBeDefined();
     }
   });
 
-  it('belongs to no cluster if its founding record is damaged or missing, until it gets another one', async () => {
+  it('belongs to no cluster if its bootstrap record is damaged or missing, until it gets another one', async () => {
     for (const change of [
-      (fork: SimDisk) => fork.flipBit(`${FOLDER}/${FOUNDING_FILE}`, 300),
-      (fork: SimDisk) => fork.unlink(`${FOLDER}/${FOUNDING_FILE}`),
+      (fork: SimDisk) => fork.flipBit(`${FOLDER}/${BOOTSTRAP_FILE}`, 300),
+      (fork: SimDisk) => fork.unlink(`${FOLDER}/${BOOTSTRAP_FILE}`),
     ]) {
       const disk = changed(whole, change);
       const log = await open(disk, REPAIR);
-      expect([log.damaged, log.founding, log.vote]).toEqual([true, undefined, VOTE]);
+      expect([log.damaged, log.bootstrap, log.vote]).toEqual([true, undefined, VOTE]);
       const { identity } = log.folder;
       log.found({ clusterId: new Uint8Array(16).fill(1), members: [{ id: 1, address: 'a:1', identity }] });
       log.repaired();
       disk.crash('drop');
       const again = await open(disk, SMALL);
-      expect([again.founding !== undefined, contents(again)]).toEqual([true, whole.all]);
+      expect([again.bootstrap !== undefined, contents(again)]).toEqual([true, whole.all]);
     }
   });
 
@@ -259,7 +259,7 @@ describe('a directory that is opened for repair', () => {
       ['compacted', compacted, (fork) => fork.flipBit(segmentsOf(fork)[0]!, 8 * 700)],
       ['snapshot', compacted, (fork) => fork.flipBit(compacted.snapshot, 8 * 700)],
       ['votes', whole, (fork) => [1, 2].map((n) => fork.flipBit(`${FOLDER}/vote-${n}`, 200))],
-      ['founding', whole, (fork) => fork.flipBit(`${FOLDER}/${FOUNDING_FILE}`, 300)],
+      ['founding', whole, (fork) => fork.flipBit(`${FOLDER}/${BOOTSTRAP_FILE}`, 300)],
     ];
     for (const [what, from, change] of changes) {
       const disk = changed(from, change);

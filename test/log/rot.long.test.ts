@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import { FOUNDING_FILE } from '../../src/log/founding.js';
+import { BOOTSTRAP_FILE } from '../../src/log/bootstrap-record.js';
 import { META_FILE } from '../../src/log/meta.js';
 import { batchBytes, readBatchHeader, writeBatchHeader } from '../../src/log/segments/batch.js';
 import { fillPattern, SECTOR } from '../../src/log/segments/sector.js';
@@ -36,7 +36,7 @@ interface Sample {
 }
 
 /**
- * A closed directory with a vote, a founding record, and a segment with 4 KiB of log and some unused space. The second
+ * A closed directory with a vote, a bootstrap record, and a segment with 4 KiB of log and some unused space. The second
  * of its three batches replaces entries.
  */
 async function sample(seed = 1): Promise<Sample> {
@@ -76,7 +76,7 @@ async function opened(from: Sample, change: (disk: SimDisk) => void, thorough = 
     const log = await open(disk, OPTIONS);
     const found = contents(log).join('\n');
     expect(log.vote).toEqual({ term: 2, vote: 1, starts: 1 });
-    expect(log.founding).toBeDefined();
+    expect(log.bootstrap).toBeDefined();
     const batches = from.states.findIndex((state) => state.join('\n') === found);
     expect(batches).toBeGreaterThanOrEqual(0);
     return batches;
@@ -111,8 +111,8 @@ describe('damage on disk', () => {
     }
   });
 
-  it('in any one bit of meta or the founding record stops the node', async () => {
-    for (const name of [META_FILE, FOUNDING_FILE]) {
+  it('in any one bit of meta or the bootstrap record stops the node', async () => {
+    for (const name of [META_FILE, BOOTSTRAP_FILE]) {
       const bits = made.disk.content(`${FOLDER}/${name}`).length * 8;
       for (let bit = 0; bit < bits; bit++) {
         const came = await opened(made, (disk) => disk.flipBit(`${FOLDER}/${name}`, bit));
@@ -174,7 +174,7 @@ describe('damage on disk', () => {
   });
 
   it('that removes a file stops the node', async () => {
-    for (const name of [META_FILE, FOUNDING_FILE, 'wal-0000000001-0000000001.seg']) {
+    for (const name of [META_FILE, BOOTSTRAP_FILE, 'wal-0000000001-0000000001.seg']) {
       expect(await opened(made, (disk) => disk.unlink(`${FOLDER}/${name}`))).toBe('corrupt');
     }
     const votes = (disk: SimDisk): void => {
@@ -191,7 +191,7 @@ describe('damage on disk', () => {
   });
 
   it('that cuts a file at any byte stops the node', SWEEP, async () => {
-    for (const path of [FIRST_SEGMENT, SECOND_SEGMENT, `${FOLDER}/${META_FILE}`, `${FOLDER}/${FOUNDING_FILE}`]) {
+    for (const path of [FIRST_SEGMENT, SECOND_SEGMENT, `${FOLDER}/${META_FILE}`, `${FOLDER}/${BOOTSTRAP_FILE}`]) {
       const whole = made.disk.content(path);
       for (let length = 0; length < whole.length; length++) {
         const came = await opened(made, (disk) => disk.plant(path, whole.slice(0, length)), length % 64 === 0);
@@ -282,8 +282,8 @@ describe('bytes that do not belong there', () => {
       for (const name of ['vote-1', 'vote-2']) disk.plant(`${FOLDER}/${name}`, foreign);
     };
     expect(await opened(made, both)).toBe('corrupt');
-    const founding = other.disk.content(`${FOLDER}/${FOUNDING_FILE}`);
-    expect(await opened(made, (disk) => disk.plant(`${FOLDER}/${FOUNDING_FILE}`, founding))).toBe('corrupt');
+    const bootstrap = other.disk.content(`${FOLDER}/${BOOTSTRAP_FILE}`);
+    expect(await opened(made, (disk) => disk.plant(`${FOLDER}/${BOOTSTRAP_FILE}`, bootstrap))).toBe('corrupt');
   });
 
   it('are overwritten after the end of the log before an append', async () => {

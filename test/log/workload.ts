@@ -6,7 +6,7 @@
  */
 import { expect } from 'vitest';
 import type { Log } from '../../src/log/log.js';
-import { type Founding, LogError, type LogOptions, type VoteState } from '../../src/log/types.js';
+import { type BootstrapRecord, LogError, type LogOptions, type VoteState } from '../../src/log/types.js';
 import type { Entry } from '../../src/raft/types.js';
 import type { SimDisk } from '../../src/sim/disk.js';
 import { seeded } from '../sim/seeded.js';
@@ -26,7 +26,7 @@ import {
 
 export const SMALL: Partial<LogOptions> = { segmentBytes: 4096, batchBytes: 1800, cacheBytes: 2000, tailBytes: 3000 };
 
-const founding: Founding = {
+const bootstrap: BootstrapRecord = {
   clusterId: new Uint8Array(16).fill(3),
   members: [{ id: 1, address: '127.0.0.1:8080', identity: new Uint8Array(16).fill(1) }],
 };
@@ -39,7 +39,7 @@ export interface Promised {
   /** Votes that the log began to save so far, and how many of these calls have returned. */
   readonly begun: number;
   readonly saved: number;
-  readonly founding: 'none' | 'begun' | 'done';
+  readonly bootstrap: 'none' | 'begun' | 'done';
   /**
    * Snapshots that have begun so far (0: none), and how many of them have finished or were replaced by one that has.
    */
@@ -74,7 +74,7 @@ export class Workload {
     acknowledged: 0,
     begun: 0,
     saved: 0,
-    founding: 'none',
+    bootstrap: 'none',
     snapshots: 0,
     finished: 0,
   };
@@ -110,7 +110,7 @@ export class Workload {
     const state = this.#stateOf(log, found, promised);
     this.#checkSnapshot(log, state, promised);
     expect(this.#votes.slice(promised.saved, promised.begun + 1)).toContainEqual(log.vote);
-    if (promised.founding !== 'begun') expect(log.founding !== undefined).toBe(promised.founding === 'done');
+    if (promised.bootstrap !== 'begun') expect(log.bootstrap !== undefined).toBe(promised.bootstrap === 'done');
     // What recovery has accepted, and what is acknowledged after that, survives the next crash.
     const vote = { ...log.vote, term: log.vote.term + 1, vote: 3 };
     log.saveVote(vote);
@@ -274,9 +274,9 @@ export class Workload {
   }
 
   #found(): void {
-    this.#promised = { ...this.#promised, founding: 'begun' };
-    this.#log!.found(founding);
-    this.#promised = { ...this.#promised, founding: 'done' };
+    this.#promised = { ...this.#promised, bootstrap: 'begun' };
+    this.#log!.found(bootstrap);
+    this.#promised = { ...this.#promised, bootstrap: 'done' };
   }
 
   /** Closes and opens the log. It has lost what was not flushed, and the model goes back to what is on disk. */

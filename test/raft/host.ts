@@ -35,7 +35,7 @@ export interface Watcher {
 }
 
 export type HostOptions = Partial<Omit<RaftConfig, 'log' | 'persisted' | 'changes'>> & {
-  /** The founding membership, if it has only voters; default: 1, 2, 3. */
+  /** The bootstrap membership, if it has only voters; default: 1, 2, 3. */
   readonly voters?: readonly number[];
   /** The snapshot before the log. */
   readonly snapshot?: Snapshot;

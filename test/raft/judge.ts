@@ -31,7 +31,7 @@ export class Judge {
     repairs: 0,
   };
   readonly #hosts: readonly Host[];
-  readonly #founding: Membership;
+  readonly #bootstrap: Membership;
   readonly #seen = new Map<number, Seen>();
   readonly #checker: RaftChecker;
   /** A number for the bytes of each entry, which hosts pass on without a copy. */
@@ -46,10 +46,10 @@ export class Judge {
   readonly #forgotten = new Map<number, Map<number, Uint8Array>>();
 
   /** `hosts`: a list that the caller fills, with every host that will ever exist. */
-  constructor(hosts: readonly Host[], founding: Membership) {
+  constructor(hosts: readonly Host[], bootstrap: Membership) {
     this.#hosts = hosts;
-    this.#founding = founding;
-    this.#checker = new RaftChecker(founding.voters.length);
+    this.#bootstrap = bootstrap;
+    this.#checker = new RaftChecker(bootstrap.voters.length);
   }
 
   get unanswered(): number {
@@ -164,7 +164,7 @@ export class Judge {
   installed(host: Host, { index, term, membership }: Snapshot): void {
     this.#checker.installed(host.id, index, term);
     const last = this.committed.slice(0, index).findLast((entry) => entry.membership !== undefined);
-    const right = JSON.stringify(last?.membership ?? this.#founding);
+    const right = JSON.stringify(last?.membership ?? this.#bootstrap);
     hold(JSON.stringify(membership) === right, () => `the snapshot of ${index} says ${JSON.stringify(membership)}`);
     this.counts.snapshots++;
   }

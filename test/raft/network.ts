@@ -8,7 +8,7 @@ import { Host, members, random, type Snapshot, type Watcher } from './host.js';
 import { Judge } from './judge.js';
 
 export interface Weather {
-  readonly founders: number;
+  readonly initialMembers: number;
   /** Nodes that are no members at first. */
   readonly others: number;
   readonly drop: number;
@@ -39,10 +39,10 @@ export interface Weather {
 /** The faults of a seed: none, few or many, each alone or together with others. */
 function weatherOf(next: () => number): Weather {
   const pick = <T>(...values: readonly T[]): T => values[Math.floor(next() * values.length)]!;
-  const founders = pick(1, 2, 3, 3, 3, 4, 5, 5);
+  const initialMembers = pick(1, 2, 3, 3, 3, 4, 5, 5);
   const others = pick(0, 0, 1, 3);
   return {
-    founders,
+    initialMembers,
     others,
     drop: pick(0, 0, 0.02, 0.1, 0.3),
     duplicate: pick(0, 0, 0.05, 0.2),
@@ -57,7 +57,7 @@ function weatherOf(next: () => number): Weather {
     change: others > 0 ? pick(0.01, 0.05, 0.2) : 0,
     transfer: pick(0, 0, 0.01, 0.05),
     compact: pick(0, 0.02, 0.2),
-    rot: others === 0 && founders > 2 ? pick(0, 0.3) : 0,
+    rot: others === 0 && initialMembers > 2 ? pick(0, 0.3) : 0,
     lease: pick(true, false),
   };
 }
@@ -110,16 +110,16 @@ export class Cluster implements Watcher {
   constructor(seed: number) {
     this.#random = random(seed);
     this.#weather = weatherOf(this.#random);
-    const { founders, others, lease } = this.#weather;
-    const founding = members(Array.from({ length: founders }, (_, i) => i + 1));
+    const { initialMembers, others, lease } = this.#weather;
+    const bootstrap = members(Array.from({ length: initialMembers }, (_, i) => i + 1));
     const hosts: Host[] = [];
-    this.judge = new Judge(hosts, founding);
-    for (let id = 1; id <= founders + others; id++) {
+    this.judge = new Judge(hosts, bootstrap);
+    for (let id = 1; id <= initialMembers + others; id++) {
       const host = new Host(
         {
           id,
-          // A node that joins later gets the founding membership too.
-          membership: founding,
+          // A node that joins later gets the bootstrap membership too.
+          membership: bootstrap,
           random: this.#random,
           heartbeatTicks: HEARTBEAT_TICKS,
           electionTicks: ELECTION_TICKS,

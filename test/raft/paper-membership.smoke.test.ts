@@ -15,10 +15,10 @@ import {
   voteFor,
 } from './lab.js';
 
-/** Hosts, of which those in `founders` founded the cluster. The others know no members. */
-function cluster(founders: readonly number[], others: readonly number[] = []): Host[] {
+/** Hosts, of which those in `initialMembers` bootstrapped the cluster. The others know no members. */
+function cluster(initialMembers: readonly number[], others: readonly number[] = []): Host[] {
   return [
-    ...founders.map((id) => new Host({ id, voters: founders })),
+    ...initialMembers.map((id) => new Host({ id, voters: initialMembers })),
     ...others.map((id) => new Host({ id, voters: [] })),
   ];
 }

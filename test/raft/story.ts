@@ -94,10 +94,10 @@ class Story {
     const learners = numbers(option(words, 'learners'));
     const all = numbers(words[0]);
     const voters = words.includes('voters') ? numbers(option(words, 'voters')) : all;
-    const founding = members(voters, [], learners);
+    const bootstrap = members(voters, [], learners);
     this.#hosts = all.map((id) => {
       const member = voters.includes(id) || learners.includes(id);
-      return new Host({ id, membership: member ? founding : members([]) });
+      return new Host({ id, membership: member ? bootstrap : members([]) });
     });
     for (const host of this.#hosts) this.#told.set(host.id, describe(host));
   }

@@ -1,7 +1,7 @@
 /** What a node logs about its links: no line that is of no use, and the reason for each loss. */
 import { describe, expect, it } from 'vitest';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { founders, kinds, three } from '../support/sim-clusters.js';
+import { initialMembers, kinds, three } from '../support/sim-clusters.js';
 
 const told = (node: SimNode): string[] => node.lines.map((line) => line.replace(/^\S+ /, ''));
 const warnings = (node: SimNode): string[] => told(node).filter((line) => line.startsWith('warn'));
@@ -39,7 +39,7 @@ describe('the log of a node', () => {
 
   it('says that the name of a peer has no address, even before there is a cluster', async () => {
     const cluster = new SimCluster('typo', kinds);
-    const [first, second] = founders(cluster).peers;
+    const [first, second] = initialMembers(cluster).peers;
     const peers = [first!, second!, { id: 3, address: 'nodd3:8080' }];
     for (const id of [1, 2]) cluster.start(cluster.node(id), { peers });
     await cluster.sleep(30_000);

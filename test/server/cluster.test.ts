@@ -73,7 +73,7 @@ describe('a cluster of three in a simulated world', () => {
     expect(packets).toBeLessThan(5_000);
   });
 
-  it('stops a node that cannot make its founding record durable', async () => {
+  it('stops a node that cannot make its bootstrap record durable', async () => {
     const cluster = new SimCluster('founding', ['js', 'js', 'js']);
     const [one] = cluster.nodes as [SimNode, SimNode, SimNode];
     one.disk.fail('rename', 1, 'io', (path) => path.includes('founding'));
@@ -127,7 +127,7 @@ describe('a cluster of three in a simulated world', () => {
     cluster.assertHealthy();
   });
 
-  it('stops a node with a reason when Raft cannot begin after the founding', async () => {
+  it('stops a node with a reason when Raft cannot begin after the bootstrap', async () => {
     const cluster = new SimCluster('begin', ['wasm', 'js', 'wasm']);
     const unreadable = (): never => {
       throw new Error('the log cannot be read');

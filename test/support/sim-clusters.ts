@@ -19,12 +19,12 @@ export async function alone(seed: string, options: Partial<NodeOptions> = {}): P
 /** Nodes 1 to 3 found the cluster; nodes 4 and 5 have not been started. */
 export async function three(seed: string, options: Partial<NodeOptions> = {}): Promise<SimCluster> {
   const cluster = new SimCluster(seed, kinds, options);
-  for (const id of [1, 2, 3]) cluster.start(cluster.node(id), founders(cluster));
+  for (const id of [1, 2, 3]) cluster.start(cluster.node(id), initialMembers(cluster));
   expect(await cluster.ask(cluster.node(1), 'SET begun 1')).toBe('OK');
   return cluster;
 }
 
-export const founders = (cluster: SimCluster) => ({ peers: cluster.peers.slice(0, 3) });
+export const initialMembers = (cluster: SimCluster) => ({ peers: cluster.peers.slice(0, 3) });
 export const joining = (...ids: number[]) => ({ peers: undefined, join: ids.map((id) => `node${id}:8080`) });
 
 /** Deletes the data directory: the machine gets another disk. */

@@ -143,14 +143,14 @@ describe('messages on a link', () => {
   });
 
   it('carry hello and refusal', () => {
-    const founding = {
+    const bootstrap = {
       clusterId: identity(9),
       members: [
         { id: 1, address: 'a:1', identity: identity(1) },
         { id: 65_535, address: '[::1]:65535', identity: identity(2) },
       ],
     };
-    const hellos = [helloOf(1), helloOf(2, { founding, peers: [{ id: 1, address: 'ä:1' }] })];
+    const hellos = [helloOf(1), helloOf(2, { bootstrap, peers: [{ id: 1, address: 'ä:1' }] })];
     const frames = hellos.map((hello) => frame(FrameKind.hello, whole, encodeHello(hello)));
     expect(receive(...frames)).toEqual(hellos.map((hello) => ({ type: 'hello', hello })));
     expect(receive(frame(FrameKind.refusal, whole, encodeRefusal(refuse('no\n\x1b[31mway'))))).toEqual([

@@ -104,7 +104,7 @@ export function helloOf(id: number, fields: Partial<Hello> = {}): Hello {
     identity: identity(id),
     starts: 3,
     nonce: 0xffff_fff0 + id,
-    founding: undefined,
+    bootstrap: undefined,
     peers: [],
     members: 0,
     versions: { oldest: 1, newest: 1 },

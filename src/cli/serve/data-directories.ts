@@ -2,23 +2,23 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { realDisk } from '../../env/real-disk.js';
-import { readFounding } from '../../log/founding.js';
+import { readBootstrap } from '../../log/bootstrap-record.js';
 import { readMeta } from '../../log/meta.js';
-import type { Founding } from '../../log/types.js';
+import type { BootstrapRecord } from '../../log/types.js';
 import { crc32c } from '../../store/crc32c.js';
 
 export const nodeDirOf = (dataDir: string, id: number): string => join(dataDir, `node-${id}`);
 
 /**
- * The founding record of the cluster that node `id` belongs to. Undefined if it belongs to none, or if its directory
+ * The bootstrap record of the cluster that node `id` belongs to. Undefined if it belongs to none, or if its directory
  * cannot be read; the node reports that error itself when it starts.
  */
-export function foundingOf(dataDir: string, id: number): Founding | undefined {
+export function bootstrapOf(dataDir: string, id: number): BootstrapRecord | undefined {
   const directory = nodeDirOf(dataDir, id);
   try {
     const disk = realDisk();
     const meta = readMeta(disk, directory, crc32c);
-    return meta && readFounding({ disk, directory: directory, identity: meta.identity, crc32c });
+    return meta && readBootstrap({ disk, directory: directory, identity: meta.identity, crc32c });
   } catch {
     return undefined;
   }
@@ -44,12 +44,12 @@ function nodesIn(dataDir: string): number[] {
 
 /** Ids above `count` of nodes that belong to a cluster. */
 export function membersBeyond(dataDir: string, count: number): number[] {
-  return nodesIn(dataDir).filter((id) => id > count && foundingOf(dataDir, id) !== undefined);
+  return nodesIn(dataDir).filter((id) => id > count && bootstrapOf(dataDir, id) !== undefined);
 }
 
 /** The other nodes with a directory under `dataDir` that belong to the cluster of node `id`. */
 export function companionsOf(dataDir: string, id: number): number[] {
-  const clusterOf = (node: number) => Buffer.from(foundingOf(dataDir, node)?.clusterId ?? []).toString('hex');
+  const clusterOf = (node: number) => Buffer.from(bootstrapOf(dataDir, node)?.clusterId ?? []).toString('hex');
   const cluster = clusterOf(id);
   return cluster === '' ? [] : nodesIn(dataDir).filter((other) => other !== id && clusterOf(other) === cluster);
 }

@@ -25,7 +25,7 @@ import { toHex } from '../../log/bytes.js';
 import type { LogLevel } from '../../replica/options.js';
 import { CliError, isWarning, toldIn } from '../../terminal/report.js';
 import type { NodeAction, ProcessState } from '../../ui/api.js';
-import { foundingOf, hasStrayed, membersBeyond, nodeDirOf } from './data-directories.js';
+import { bootstrapOf, hasStrayed, membersBeyond, nodeDirOf } from './data-directories.js';
 import { type NodeReport, readReport } from './node-report.js';
 
 export interface SupervisorOptions {
@@ -236,20 +236,20 @@ export class Supervisor {
   /**
    * The flags that tell node `id` its cluster. A node asks to join if the cluster has begun without it: because its
    * port was added to `--ports` later, or because other nodes have run alone. All other nodes get the full list of
-   * peers. A founding member whose directory was lost finds its cluster by that list, too.
+   * peers. A bootstrap member whose directory was lost finds its cluster by that list, too.
    */
   #clusterFlags(id: number): string[] {
     const { ports, dataDir } = this.#options;
-    const foundings = ports.map((_, i) => foundingOf(dataDir, i + 1));
-    const isListed = foundings.some((founding) => founding?.members.some((member) => member.id === id));
+    const bootstrapRecords = ports.map((_, i) => bootstrapOf(dataDir, i + 1));
+    const isListed = bootstrapRecords.some((bootstrap) => bootstrap?.members.some((member) => member.id === id));
     // A node that once ran alone has a cluster of its own. The cluster that most directories belong to is the right
     // one.
-    const clusters = foundings.map((founding) => founding && toHex(founding.clusterId));
+    const clusters = bootstrapRecords.map((bootstrap) => bootstrap && toHex(bootstrap.clusterId));
     const share = (cluster: string | undefined) => clusters.filter((other) => other === cluster).length;
     const known = clusters.filter((cluster) => cluster !== undefined);
     const largest = known.reduce((best, one) => (share(one) > share(best) ? one : best), known[0]);
     const members = this.addresses.filter((_, i) => clusters[i] !== undefined && clusters[i] === largest);
-    if (members.length > 0 && !foundings[id - 1] && !isListed) return ['--join', members.join(',')];
+    if (members.length > 0 && !bootstrapRecords[id - 1] && !isListed) return ['--join', members.join(',')];
     return ['--peers', ports.map((port, i) => `${i + 1}=${host}:${port}`).join(',')];
   }
 

@@ -1,5 +1,5 @@
 /**
- * Gives a data directory a new identity. This happens when its node founded a cluster by mistake and nothing was
+ * Gives a data directory a new identity. This happens when its node bootstrapped a cluster by mistake and nothing was
  * written there.
  *
  * `abandon` durably renames the file `meta` to `abandoned`. The next start moves all files of the old identity to a

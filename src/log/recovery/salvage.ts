@@ -9,7 +9,7 @@
  *   with an empty log; otherwise nothing;
  * - of term and vote, the valid copy. If there is none, it writes the highest term of log and snapshot, no vote, and a
  *   start counter that no real node reaches;
- * - the founding record, if it is valid. Every other member has it too.
+ * - the bootstrap record, if it is valid. Every other member has it too.
  *
  * Salvage never sees a directory without a valid `meta`: openLog rejects it, because nothing proves which node it
  * belongs to.
@@ -27,8 +27,8 @@
 
 import type { Disk } from '../../env/env.js';
 import type { LogEvent } from '../../env/log-event.js';
+import { BOOTSTRAP_FILE, readBootstrap } from '../bootstrap-record.js';
 import { type DataDir, join, readWhole, unlessCorrupt, writeWhole } from '../files.js';
-import { FOUNDING_FILE, readFounding } from '../founding.js';
 import { EntryTable } from '../segments/entry-table.js';
 import {
   FIRST_GENERATION,
@@ -162,9 +162,9 @@ export class Salvage {
     for (const { path } of snapshots.bad) this.#evidence.move(nameOf(path));
     const table = new EntryTable();
     const term = await this.#salvageLog(snapshots, table);
-    const founding = unlessCorrupt(() => readFounding(this.#options));
-    if (!founding) this.#evidence.move(FOUNDING_FILE);
-    this.#salvageVotes(term, founding !== undefined);
+    const bootstrap = unlessCorrupt(() => readBootstrap(this.#options));
+    if (!bootstrap) this.#evidence.move(BOOTSTRAP_FILE);
+    this.#salvageVotes(term, bootstrap !== undefined);
   }
 
   /** Makes the log valid, and returns the highest term in log and snapshot. */
@@ -260,16 +260,16 @@ export class Salvage {
       if (parseSnapshotName(other) && other !== name) disk.unlink(join(directory, other));
   }
 
-  /** Writes valid copies of term and vote, which also say whether there is a founding record. */
-  #salvageVotes(term: number, founded: boolean): void {
+  /** Writes valid copies of term and vote, which also say whether there is a bootstrap record. */
+  #salvageVotes(term: number, bootstrapped: boolean): void {
     const { disk, directory, identity, crc32c, onWarning } = this.#options;
     const found = unlessCorrupt(() => readVotes(this.#options));
-    if (found && found.newest.founded === founded) return;
+    if (found && found.newest.bootstrapped === bootstrapped) return;
     let copy: VoteCopy;
-    if (found) copy = { ...found.newest, generation: found.newest.generation + 1, founded };
+    if (found) copy = { ...found.newest, generation: found.newest.generation + 1, bootstrapped };
     else {
       const starts = LOST_STARTS + this.#evidence.number * STARTS_PER_LOSS;
-      copy = { generation: 1, term, vote: 0, starts, founded, nonce: 0 };
+      copy = { generation: 1, term, vote: 0, starts, bootstrapped, nonce: 0 };
       onWarning(`term and vote are lost; continuing in term ${term}`, { event: 'vote.lost', term });
     }
     const bytes = encodeVote(copy, identity, crc32c);

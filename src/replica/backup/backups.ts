@@ -154,7 +154,7 @@ class Transfer extends Sending {
     // The state has every write that was acknowledged before either date, and none that was sent after the later one.
     // If the state's last entry cannot be read, `dateMs` estimates when it was stamped.
     const savedMs = Math.max(askedMs, Math.min(consensus.logTime.stampedAt(state.applied) ?? dateMs, nowMs));
-    const cluster = toHex(log.founding!.clusterId);
+    const cluster = toHex(log.bootstrap!.clusterId);
     return this.encoder.header({ dataVersion, dateMs, savedMs, cluster, state });
   }
 

@@ -115,7 +115,7 @@ export function fittingLimit(memoryBytes: number | undefined): number | undefine
 }
 
 /** The memory limit of a new cluster: the one in the options, or less if that might not fit into this node's memory. */
-export function foundingLimit({ memoryBytes, memoryLimitBytes, log }: NodeOptions, maxBytes: number): number {
+export function bootstrapLimit({ memoryBytes, memoryLimitBytes, log }: NodeOptions, maxBytes: number): number {
   const fits = fittingLimit(memoryBytes) ?? maxBytes;
   if (fits >= memoryLimitBytes) return memoryLimitBytes;
   const isSmall = memoryBytes !== undefined && arenaLimit(arenaBytes(memoryBytes)) <= fits;

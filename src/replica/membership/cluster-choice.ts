@@ -1,15 +1,15 @@
 /**
- * Which cluster the node belongs to. A directory that has a founding record belongs to that cluster. Without one, the
+ * Which cluster the node belongs to. A directory that has a bootstrap record belongs to that cluster. Without one, the
  * node takes the first of these ways that applies:
  *
- *     a server for tests                it founds a cluster of one without waiting, and stays alone
+ *     a server for tests                it bootstraps a cluster of one without waiting, and stays alone
  *     a cluster has claimed it before   it asks that cluster to admit it (the note `claim`)
  *     --join                            it asks the nodes at these addresses
  *     --peers with other nodes          it waits for all of them, and they found a cluster together
- *     node 1                            it founds a cluster of one
+ *     node 1                            it bootstraps a cluster of one
  *     any other id                      it asks the default first node, as with --join
  *
- * A node that founds a cluster of one, or asks by default, first waits a moment: a member that knows this node's
+ * A node that bootstraps a cluster of one, or asks by default, first waits a moment: a member that knows this node's
  * address may dial it and claim it (cluster-discovery.ts). If another cluster lists the node only after that, the node
  * gives up its own cluster of one, as long as nothing was written to it. Otherwise it keeps the data, and an operator
  * decides.
@@ -18,25 +18,25 @@
 import type { Timer } from '../../env/env.js';
 import { equalBytes, toHex } from '../../log/bytes.js';
 import { abandon } from '../../log/recovery/abandon.js';
-import type { Founding } from '../../log/types.js';
+import type { BootstrapRecord } from '../../log/types.js';
 import { isAddress } from '../../protocol/address.js';
 import { type Refusal, refuse } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
 import { addressesToAsk } from '../data-directory.js';
 import type { ReplicaHost } from '../host.js';
 import { aloneReason, NodeError, type NodeErrorCode, outError, type PeerAddress, StrayError } from '../options.js';
+import { describe, FirstStart } from './bootstrap.js';
 import { ClusterDiscovery } from './cluster-discovery.js';
-import { describe, FirstStart } from './founding.js';
 import { Incarnations, originIn } from './incarnations.js';
 import { Joining } from './joining.js';
 import { decided, RetriedNote, writeStray } from './notes.js';
 import { Rejoining } from './rejoining.js';
 
-/** How long a new node waits for members that know its address before it founds a cluster of one. */
+/** How long a new node waits for members that know its address before it bootstraps a cluster of one. */
 const foundAloneAfterMs = 1_000;
 /**
- * A node that founded a cluster of one is new for this long. While it is new, it stops if another cluster lists it, so
- * that clients do not write more data where no one expects it.
+ * A node that bootstrapped a cluster of one is new for this long. While it is new, it stops if another cluster lists
+ * it, so that clients do not write more data where no one expects it.
  */
 const newForMs = 600_000;
 /**
@@ -76,7 +76,7 @@ export class ClusterChoice {
   }
 
   /**
-   * This node is asking a cluster to admit it. It then adopts only the founding record that it gets as the answer, or
+   * This node is asking a cluster to admit it. It then adopts only the bootstrap record that it gets as the answer, or
    * one that lists this directory.
    */
   get joining(): boolean {
@@ -85,7 +85,7 @@ export class ClusterChoice {
 
   /** Begins as a member of the directory's cluster, or looks for one. */
   begin(): void {
-    if (this.#host.log.founding) {
+    if (this.#host.log.bootstrap) {
       this.#endNewLater();
       this.#settle();
       this.#host.replica.begin();
@@ -112,14 +112,14 @@ export class ClusterChoice {
       this.#host.env.timers.after(implicitJoinAfterMs, () =>
         this.clusterDiscovery.unlessClaimed(() => this.#joinByDefault(asked)),
       );
-    else if (peers && peers.length > 1) this.#waitForFounders(peers);
+    else if (peers && peers.length > 1) this.#waitForInitialMembers(peers);
     else
       this.#host.env.timers.after(foundAloneAfterMs, () =>
         this.clusterDiscovery.unlessClaimed(() => this.#foundAlone()),
       );
   }
 
-  #waitForFounders(peers: readonly PeerAddress[]): void {
+  #waitForInitialMembers(peers: readonly PeerAddress[]): void {
     const { id, log } = this.#host.options;
     const others = peers.filter((peer) => peer.id !== id);
     if (peers.length === 2)
@@ -131,7 +131,7 @@ export class ClusterChoice {
     log('info', `waits for all of ${describe(others)} before the cluster begins; ${how}`, {
       event: 'cluster.awaiting-founders',
     });
-    this.#host.links.dialFounders(others);
+    this.#host.links.dialInitialMembers(others);
   }
 
   #foundAlone(): void {
@@ -160,15 +160,15 @@ export class ClusterChoice {
       addresses,
       cluster,
       giveUpMs,
-      joined: (founding, members) => this.#joined(founding, members),
+      joined: (bootstrap, members) => this.#joined(bootstrap, members),
       refused: (reason, code) => this.#refusedToJoin(reason, code, giveUpMs !== undefined),
     });
   }
 
-  #joined(founding: Founding, members: readonly PeerAddress[]): void {
+  #joined(bootstrap: BootstrapRecord, members: readonly PeerAddress[]): void {
     this.#joining = undefined;
     this.#host.links.joined(members);
-    this.firstStart.joined(founding);
+    this.firstStart.joined(bootstrap);
   }
 
   #refusedToJoin(reason: string, code: NodeErrorCode, byDefault: boolean): void {
@@ -178,10 +178,10 @@ export class ClusterChoice {
     this.fail(new NodeError(byDefault ? `${reason}; ${ways}` : reason, code));
   }
 
-  /** The founding record is durable: the directory belongs to a cluster now. */
-  founded({ clusterId, members }: Founding): void {
+  /** The bootstrap record is durable: the directory belongs to a cluster now. */
+  bootstrapped({ clusterId, members }: BootstrapRecord): void {
     this.#settle();
-    // A node that asks to join may turn out to be a founder.
+    // A node that asks to join may turn out to be an initial member.
     this.#joining?.stop();
     this.#joining = undefined;
     this.claim.write([]);
@@ -206,8 +206,8 @@ export class ClusterChoice {
     if (this.#host.options.staysAlone) return refuse(aloneReason);
     const refusal = this.firstStart.judge(hello);
     this.clusterDiscovery.greeted(hello);
-    const own = this.#host.log.founding;
-    if (own && hello.founding && !equalBytes(hello.founding.clusterId, own.clusterId))
+    const own = this.#host.log.bootstrap;
+    if (own && hello.bootstrap && !equalBytes(hello.bootstrap.clusterId, own.clusterId))
       this.rejoining.calledBy(hello.address);
     return refusal;
   }
@@ -221,7 +221,7 @@ export class ClusterChoice {
 
   /**
    * The cluster whose leader is at `address` lists this node, which belongs to another cluster. Most likely it was
-   * started before the others, with another directory than the one they know, and founded a cluster of its own.
+   * started before the others, with another directory than the one they know, and bootstrapped a cluster of its own.
    */
   stray(address: string, cluster: string): void {
     const { env, options, log, store, roster, replica } = this.#host;
@@ -245,7 +245,7 @@ export class ClusterChoice {
       const reason = `${known}. What was written since this one began alone is in ${dataDir}: ${back}`;
       this.fail(new NodeError(writeStray(env.disk, dataDir, [cluster], reason, 'to keep this one,')));
     } else if (!this.#warnedOfStray) {
-      const own = toHex(log.founding!.clusterId);
+      const own = toHex(log.bootstrap!.clusterId);
       const advice = 'Find out which of the two is meant before anything is deleted';
       options.log('warn', `${known}; this one (${own}) goes on with ${dataDir}. ${advice}`, {
         event: 'cluster.other-found',

@@ -19,7 +19,7 @@
  *
  * ## Invariants
  *
- * - A node founds no cluster, and joins none by default, until every node that dialled it has said that it does not
+ * - A node bootstraps no cluster, and joins none by default, until every node that dialled it has said that it does not
  *   know it. Otherwise it could acknowledge writes that its own cluster never sees.
  * - Nor does it do so after a cluster has claimed it, even after a restart (notes.ts): that cluster may have no
  *   majority to admit it yet.
@@ -77,7 +77,7 @@ export class ClusterDiscovery {
   /** This node has no cluster yet, and is not asking to join one. */
   get #hasNoCluster(): boolean {
     const { log, stopping } = this.#host;
-    return !log.founding && !this.#choice.joining && !stopping;
+    return !log.bootstrap && !this.#choice.joining && !stopping;
   }
 
   get #identity(): string {
@@ -159,15 +159,15 @@ export class ClusterDiscovery {
   }
 
   /**
-   * `founder`: the other members are about to send this node the founding record, and may need its vote to admit
+   * `founder`: the other members are about to send this node the bootstrap record, and may need its vote to admit
    * anyone.
    */
   #claimOf({ cluster, members }: ClusterStatus): 'none' | 'founder' | 'member' {
     const { options, address, log } = this.#host;
     const listed = members.find((member) => member.id === options.id && member.address === address);
     if (!cluster || !listed || listed.kind === 'removed') return 'none';
-    // A voter with a damaged directory had the founding record and lost it. That record may be older than the voter and
-    // not list it, so the voter must ask to join.
+    // A voter with a damaged directory had the bootstrap record and lost it. That record may be older than the voter
+    // and not list it, so the voter must ask to join.
     return listed.identity === this.#identity && listed.kind === 'voter' && !log.damaged ? 'founder' : 'member';
   }
 
@@ -202,13 +202,13 @@ export class ClusterDiscovery {
   /** A member has refused this node. */
   refused(address: string): void {
     this.heardOf(address);
-    if (this.#host.log.founding) this.#askWhyOnce(address);
+    if (this.#host.log.bootstrap) this.#askWhyOnce(address);
   }
 
   /** A peer's hello may show a newer record of the members, which only this node could have written. */
-  greeted({ address, founding, members }: Pick<Hello, 'address' | 'founding' | 'members'>): void {
+  greeted({ address, bootstrap, members }: Pick<Hello, 'address' | 'bootstrap' | 'members'>): void {
     const { log, roster } = this.#host;
-    const isOurs = founding && log.founding && equalBytes(founding.clusterId, log.founding.clusterId);
+    const isOurs = bootstrap && log.bootstrap && equalBytes(bootstrap.clusterId, log.bootstrap.clusterId);
     if (isOurs && members > roster.asOf && roster.isSoleVoter) this.#askWhyOnce(address);
   }
 
@@ -223,7 +223,7 @@ export class ClusterDiscovery {
     this.#ask(address, (status) => {
       if (this.#host.stopping) return;
       const { log, roster, env } = this.#host;
-      const isOther = status?.cluster && status.cluster !== toHex(log.founding!.clusterId);
+      const isOther = status?.cluster && status.cluster !== toHex(log.bootstrap!.clusterId);
       if (status && this.#stopsForSuccessor(address, status)) return;
       if (status && !isOther && this.#isOldCopy(status)) {
         this.#stopOldCopy(address, status.members);
@@ -245,7 +245,7 @@ export class ClusterDiscovery {
   #stopsForSuccessor(address: string, { id: other, cluster, members, tentative }: ClusterStatus): boolean {
     const { env, options, log } = this.#host;
     const { id, dataDir } = options;
-    if (!cluster || !succeeds(cluster, toHex(log.founding!.clusterId))) return false;
+    if (!cluster || !succeeds(cluster, toHex(log.bootstrap!.clusterId))) return false;
     // A learner does not know whether its cluster is still tentative.
     if (tentative || !members.some((member) => member.id === other && member.kind === 'voter')) return false;
     if (decided(env.disk, dataDir).includes(cluster)) return false;
@@ -308,7 +308,7 @@ export class ClusterDiscovery {
   countVoters(done: (voters: number) => void): void {
     const { roster, log, moves } = this.#host;
     const peers = moves.locate(roster.peers);
-    const cluster = toHex(log.founding!.clusterId);
+    const cluster = toHex(log.bootstrap!.clusterId);
     let unanswered = peers.length;
     let newest: ClusterStatus | undefined;
     if (unanswered === 0) done(0);

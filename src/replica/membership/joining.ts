@@ -3,7 +3,7 @@
  *
  * It asks one address after another, follows the replies to the leader, and repeats this until it has an answer. The
  * request is idempotent: the leader compares the members with what the node asks for, and does only what is missing.
- * Once a committed entry has made the node a learner, the leader answers with the cluster's founding record, and the
+ * Once a committed entry has made the node a learner, the leader answers with the cluster's bootstrap record, and the
  * node's directory belongs to the cluster.
  *
  * A node that replaces a lost directory may join only the cluster that lost it, or one that was restored or recovered
@@ -12,7 +12,7 @@
  */
 
 import { toHex } from '../../log/bytes.js';
-import type { Founding } from '../../log/types.js';
+import type { BootstrapRecord } from '../../log/types.js';
 import { type ClusterStatus, type Fields, type JoinAnswer, readJoinAnswer } from '../../protocol/cluster.js';
 import type { BaseHost } from '../host.js';
 import type { NodeErrorCode, PeerAddress } from '../options.js';
@@ -36,7 +36,7 @@ interface JoinOrder {
   /** The node gives up when no node has answered for this long; undefined: never. */
   readonly giveUpMs: number | undefined;
   /** The cluster has admitted this node. `members`: its present members. */
-  joined(founding: Founding, members: readonly PeerAddress[]): void;
+  joined(bootstrap: BootstrapRecord, members: readonly PeerAddress[]): void;
   /** The cluster refuses this node for good (`no-place`), or no node answers (`other`). */
   refused(reason: string, code: NodeErrorCode): void;
 }

@@ -82,7 +82,7 @@ export function takesPart(member: Member): boolean {
 }
 
 /** The first members of a cluster: all are voters. */
-export function foundingMembers(members: readonly (PeerAddress & { readonly identity: Uint8Array })[]): Members {
+export function toInitialMembers(members: readonly (PeerAddress & { readonly identity: Uint8Array })[]): Members {
   return sorted(members.map(({ id, address, identity }) => ({ id, address, identity, kind: Kind.voter })));
 }
 

@@ -9,7 +9,7 @@
  *   does not serve until an operator decides.
  * - `alone`: the same file, after an operator renamed it to let the node go on. A flag cannot express this, because a
  *   supervisor passes the same flags at every start.
- * - `began`: this node has founded a cluster by itself, and has not yet served for long.
+ * - `began`: this node has bootstrapped a cluster by itself, and has not yet served for long.
  * - `restored`: this directory was made by a restore or a recovery, and the other nodes are not all back yet. Its
  *   lines: the phase (rejoining.ts), `backup` or `folder`, and the state hash of that source.
  * - `moved`: the number of the start at which this directory last moved, and its new address (arrival.ts).

@@ -13,7 +13,7 @@
  * - *Leavers* are members that were removed a moment ago, and still have to receive the entry that says so.
  *
  * Invariant: the record in force is the one at `raft.membership.index`. If that entry is not in the log, it is the
- * store's record, or else the founding record.
+ * store's record, or else the bootstrap record.
  */
 
 import type { Timer } from '../../env/env.js';
@@ -21,7 +21,7 @@ import { HEADER_BYTES } from '../../format/format.js';
 import { equalBytes } from '../../log/bytes.js';
 import type { Log } from '../../log/log.js';
 import { RecordOffset } from '../../log/record.js';
-import type { Founding } from '../../log/types.js';
+import type { BootstrapRecord } from '../../log/types.js';
 import type { Entry, Membership, MembershipAt, NodeId } from '../../raft/types.js';
 import { MEMBERS_KEY, membersOfConfig, settingsOfConfig, usersOfConfig } from '../../store/config.js';
 import { EntryType, type Store } from '../../store/store.js';
@@ -33,7 +33,6 @@ import { parseSettings } from '../settings.js';
 import {
   describeMembers,
   findMember,
-  foundingMembers,
   isOutgoing,
   isVoter,
   Kind,
@@ -43,6 +42,7 @@ import {
   parseMembers,
   pendingAddress,
   takesPart,
+  toInitialMembers,
 } from './members.js';
 
 /** Whether this node accepts the message from a stranger. */
@@ -62,7 +62,7 @@ interface Setting {
   readonly members: Members;
 }
 
-/** The members that an entry sets; undefined if it sets none. Entry 1 repeats the founding record. */
+/** The members that an entry sets; undefined if it sets none. Entry 1 repeats the bootstrap record. */
 function membersOf(entry: Entry): Members | undefined {
   if (entry.bytes[RecordOffset.type] !== EntryType.config || entry.index === 1) return undefined;
   const value = membersOfConfig(entry.bytes.subarray(HEADER_BYTES));
@@ -150,14 +150,14 @@ export class Roster {
     this.#wasMember = [this.applied, ...settings.map(({ members }) => members)].some((members) => this.#lists(members));
   }
 
-  get #founding(): Founding | undefined {
-    return this.#host.log.founding;
+  get #bootstrap(): BootstrapRecord | undefined {
+    return this.#host.log.bootstrap;
   }
 
-  /** The members as of the last applied entry; before that, those of the founding record. */
+  /** The members as of the last applied entry; before that, those of the bootstrap record. */
   get applied(): Members {
     const { store, log } = this.#host;
-    return membersIn(store) ?? foundingMembers(log.founding?.members ?? []);
+    return membersIn(store) ?? toInitialMembers(log.bootstrap?.members ?? []);
   }
 
   /**
@@ -199,7 +199,7 @@ export class Roster {
     return this.#membershipOf(members);
   }
 
-  /** The membership that Raft starts with. The founding record may have become durable after the constructor ran. */
+  /** The membership that Raft starts with. The bootstrap record may have become durable after the constructor ran. */
   begin(): { readonly membership: Membership; readonly changes: readonly MembershipAt[] } {
     this.#take(this.index, this.index === 0 ? this.applied : this.members);
     const changes = this.#settings.map(({ index, members }) => ({ index, membership: this.#membershipOf(members) }));
@@ -296,8 +296,8 @@ export class Roster {
 
   /** Returns undefined to accept the peer, or the refusal to send it. This node belongs to a cluster. */
   judge(hello: Hello): Refusal | undefined {
-    const { id, founding } = hello;
-    if (founding && this.#founding && !equalBytes(founding.clusterId, this.#founding.clusterId))
+    const { id, bootstrap } = hello;
+    if (bootstrap && this.#bootstrap && !equalBytes(bootstrap.clusterId, this.#bootstrap.clusterId))
       return refuse(`node ${id} at ${hello.address} belongs to another cluster`);
     if (lists(this.members, hello)) {
       this.#strangers.delete(id);
@@ -305,7 +305,7 @@ export class Roster {
       return undefined;
     }
     if (this.#isLeaving(hello)) return undefined;
-    if (founding && this.#mayKnowMore(hello)) {
+    if (bootstrap && this.#mayKnowMore(hello)) {
       // This directory seems to be an old copy, and Raft would take the newer log for a corrupt one.
       // cluster-discovery.ts checks it.
       if (this.isSoleVoter && !this.#host.log.damaged)
@@ -335,9 +335,9 @@ export class Roster {
    * Whether the cluster may have admitted the peer a moment ago, by an entry that this node does not have yet. So it is
    * with nodes that join at the same moment: at least one of them has received no log yet, or only part of it.
    */
-  #mayBeNew({ id, founding, members }: Hello): boolean {
+  #mayBeNew({ id, bootstrap, members }: Hello): boolean {
     const isBehind = members === 0 || this.own === undefined || this.own.kind === Kind.learner;
-    return founding !== undefined && isBehind && findMember(this.members, id) === undefined;
+    return bootstrap !== undefined && isBehind && findMember(this.members, id) === undefined;
   }
 
   /** Whether the peer was removed a moment ago, and no other directory has taken its id since. */

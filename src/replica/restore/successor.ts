@@ -24,7 +24,7 @@ import { originKey, type Store, type StoreOptions } from '../../store/store.js';
 import { WasmStore } from '../../store/wasm-store.js';
 import { arenaBytes, heapBytes, inMiB } from '../health/memory.js';
 import { successorId } from '../membership/lineage.js';
-import { formatMembers, foundingMembers, pendingAddress } from '../membership/members.js';
+import { formatMembers, pendingAddress, toInitialMembers } from '../membership/members.js';
 import { versionIn } from '../membership/versions.js';
 import { NodeError, type NodeLog } from '../options.js';
 import { LoadProgress } from '../snapshots/progress.js';
@@ -152,8 +152,8 @@ async function build(env: Env, options: SuccessorOptions, source: Source) {
   const log = await openLog({ ...settings, ...(segmentBytes ? { segmentBytes } : {}) });
   try {
     const cluster = successorId(source.cluster, random);
-    const founder = { id, address: pendingAddress, identity: log.folder.identity };
-    log.found({ clusterId: Buffer.from(cluster, 'hex'), members: [founder] });
+    const initialMember = { id, address: pendingAddress, identity: log.folder.identity };
+    log.found({ clusterId: Buffer.from(cluster, 'hex'), members: [initialMember] });
     log.saveVote({ term: source.start?.term ?? FIRST_TERM, vote: 0, starts: 0 });
     const { revision, keys } = await writeSnapshot(env, log, source, new LoadProgress(env.clock, options.log));
     writeWhole(disk, directory, 'restored', Buffer.from(['new', kind, store.stats().stateHash].join('\n')));
@@ -166,7 +166,7 @@ async function build(env: Env, options: SuccessorOptions, source: Source) {
 async function writeSnapshot({ clock, random }: Env, log: Log, source: Source, progress: LoadProgress) {
   const { store, dateMs, limitBytes, start } = source;
   const { identity } = log.folder;
-  const members = foundingMembers(log.founding!.members);
+  const members = toInitialMembers(log.bootstrap!.members);
   const old = store.stats();
   const nowMs = clock.wall();
   const limit = limitBytes ?? old.limitBytes;

@@ -136,7 +136,9 @@ export class Users {
   /** Before a node on a network knows its cluster, it does not know whether that is open to everybody. */
   get #isUnknown(): boolean {
     const { env, store, log } = this.#replica;
-    return this.#value === undefined && env.network.tls?.asksClients === true && (!log.founding || store.applied === 0);
+    return (
+      this.#value === undefined && env.network.tls?.asksClients === true && (!log.bootstrap || store.applied === 0)
+    );
   }
 
   find(name: string): User | undefined {

@@ -1,11 +1,11 @@
 /** Members whose memory holds less than that of the others, or less than the cluster's limit. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { foundingLimit, heapBytes } from '../../../src/replica/health/memory.js';
+import { bootstrapLimit, heapBytes } from '../../../src/replica/health/memory.js';
 import { defaultNodeOptions, type NodeOptions } from '../../../src/replica/options.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
-import { change, founders, statusOf } from '../../support/sim-clusters.js';
+import { change, initialMembers, statusOf } from '../../support/sim-clusters.js';
 
 const MiB = 1024 ** 2;
 const GiB = 1024 ** 3;
@@ -32,7 +32,7 @@ describe('a member that has too little memory for the limit', () => {
     const small = cluster.node(3);
     for (const node of cluster.nodes) {
       const makeStore: Partial<NodeOptions> = node === small ? { makeStore: (options) => new SmallStore(options) } : {};
-      cluster.start(node, { ...founders(cluster), ...makeStore });
+      cluster.start(node, { ...initialMembers(cluster), ...makeStore });
     }
     await cluster.leader();
     expect(await change(cluster, { request: 'transfer', to: first })).toEqual({ leader: first });
@@ -71,22 +71,25 @@ describe('a member that has too little memory for the limit', () => {
 
 describe('the memory limit of a new cluster', () => {
   const lines: string[] = [];
-  const founded = (memoryBytes: number | undefined, memoryLimitBytes: number = defaultNodeOptions.memoryLimitBytes) => {
+  const bootstrapped = (
+    memoryBytes: number | undefined,
+    memoryLimitBytes: number = defaultNodeOptions.memoryLimitBytes,
+  ) => {
     const log = (_: string, text: string) => lines.push(text);
     const options = { ...defaultNodeOptions, dataDir: '/data', log, memoryLimitBytes };
-    return foundingLimit(memoryBytes === undefined ? options : { ...options, memoryBytes }, 3_072 * MiB);
+    return bootstrapLimit(memoryBytes === undefined ? options : { ...options, memoryBytes }, 3_072 * MiB);
   };
 
   it('is the one in the options if the process has enough memory', () => {
-    expect(founded(undefined)).toBe(2 * GiB);
-    expect(founded(16 * GiB)).toBe(2 * GiB);
-    expect(founded(16 * GiB, 3 * GiB)).toBe(3 * GiB);
-    expect(founded(GiB, 100 * MiB)).toBe(100 * MiB);
+    expect(bootstrapped(undefined)).toBe(2 * GiB);
+    expect(bootstrapped(16 * GiB)).toBe(2 * GiB);
+    expect(bootstrapped(16 * GiB, 3 * GiB)).toBe(3 * GiB);
+    expect(bootstrapped(GiB, 100 * MiB)).toBe(100 * MiB);
     expect(lines).toEqual([]);
   });
 
   it('is otherwise what safely fits into that memory, and the log says so', () => {
-    const limit = founded(GiB);
+    const limit = bootstrapped(GiB);
     expect(limit).toBeGreaterThan(350 * MiB);
     expect(limit).toBeLessThan(heapBytes(GiB)! / 1.9);
     expect(lines).toEqual([
@@ -104,7 +107,7 @@ describe('the memory limit of a new cluster', () => {
       bytes(limit!, limitUnit!),
     ]);
     expect(stated).toHaveLength(6);
-    for (const [memory, limit] of stated) expect(founded(memory)).toBe(limit);
+    for (const [memory, limit] of stated) expect(bootstrapped(memory)).toBe(limit);
   });
 
   it('leaves some memory to the process itself', () => {

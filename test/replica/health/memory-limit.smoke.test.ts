@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { change, founders, joining, statusOf, three, voters } from '../../support/sim-clusters.js';
+import { change, initialMembers, joining, statusOf, three, voters } from '../../support/sim-clusters.js';
 
 const MiB = 1024 ** 2;
 const value = 'v'.repeat(30_000);
@@ -37,7 +37,7 @@ describe('the memory limit of a running cluster', () => {
     for (const id of [1, 2, 3]) cluster.powerOff(cluster.node(id));
     for (const id of [1, 2, 3]) {
       cluster.node(id).host.restart();
-      cluster.start(cluster.node(id), founders(cluster));
+      cluster.start(cluster.node(id), initialMembers(cluster));
     }
     cluster.start(cluster.node(4), joining(1, 2, 3));
     await voters(cluster, [1, 2, 3, 4]);

@@ -76,7 +76,7 @@ describe('a damaged log', () => {
   it.each([
     [false],
     [true],
-  ])('of the node that founded the cluster alone is repaired from the later members (founding record lost: %s)', async (lost) => {
+  ])('of the node that bootstrapped the cluster alone is repaired from the later members (bootstrap record lost: %s)', async (lost) => {
     const made = new SimCluster(`rot of the first ${lost}`, ['wasm', 'js', 'wasm'], {
       ...{ segmentBytes: 65_536, peers: undefined },
     });

@@ -1,11 +1,11 @@
 /** `--advertise`: the address that others are told, and one list of `--peers` for all nodes. */
 import { describe, expect, it } from 'vitest';
 import { SimCluster } from '../../../src/sim/cluster.js';
-import { founders, kinds, voters } from '../../support/sim-clusters.js';
+import { initialMembers, kinds, voters } from '../../support/sim-clusters.js';
 
 function sameFlags(seed: string): SimCluster {
   const cluster = new SimCluster(seed, kinds);
-  cluster.optionsOf = ({ id }) => ({ ...founders(cluster), host: '0.0.0.0', advertise: `node${id}:8080` });
+  cluster.optionsOf = ({ id }) => ({ ...initialMembers(cluster), host: '0.0.0.0', advertise: `node${id}:8080` });
   return cluster;
 }
 

@@ -7,7 +7,7 @@ import {
   aloneOptions,
   change,
   exchange,
-  founders,
+  initialMembers,
   joining,
   kinds,
   statusOf,
@@ -45,7 +45,7 @@ function startAgain(cluster: SimCluster, one: SimNode): void {
   cluster.start(one, aloneOptions);
 }
 
-/** Node 4 joins the cluster that node 1 has founded. */
+/** Node 4 joins the cluster that node 1 has bootstrapped. */
 async function joinedByFour(cluster: SimCluster): Promise<SimNode> {
   const four = cluster.node(4);
   cluster.start(four, joining(1));
@@ -69,7 +69,7 @@ function goOnAlone(cluster: SimCluster, one: SimNode): void {
 }
 
 describe('an empty node that members of a cluster dial', () => {
-  it('founds no cluster while it asks them whether they know it, however slow the network is', async () => {
+  it('bootstraps no cluster while it asks them whether they know it, however slow the network is', async () => {
     const { cluster, one } = await joined('slow claim');
     cluster.kill(one);
     wipe(one);
@@ -83,7 +83,7 @@ describe('an empty node that members of a cluster dial', () => {
     cluster.assertHealthy();
   });
 
-  it('founds no cluster if it cannot ask them; it says so once, and joins when it can', async () => {
+  it('bootstraps no cluster if it cannot ask them; it says so once, and joins when it can', async () => {
     const { cluster, one } = await joined('cannot ask');
     cluster.kill(one);
     wipe(one);
@@ -104,7 +104,7 @@ describe('an empty node that members of a cluster dial', () => {
     await voters(cluster, [1, 2, 3, 4]);
   });
 
-  it('founds no cluster after a restart either, once a cluster has claimed it, and joins when that has a majority', async () => {
+  it('bootstraps no cluster after a restart either, once a cluster has claimed it, and joins when that has a majority', async () => {
     const { cluster, one } = await joined('claimed before');
     const others = [2, 3, 4].map((id) => cluster.node(id));
     cluster.kill(one);
@@ -172,7 +172,7 @@ describe('an empty node that members of a cluster dial', () => {
     }
   });
 
-  it('joins again if its founding record is damaged, and the record of the others does not list it', async () => {
+  it('joins again if its bootstrap record is damaged, and the record of the others does not list it', async () => {
     const { cluster, one } = await joined('rotten founding');
     expect(await cluster.ask(one, 'SET a 1')).toBe('OK');
     cluster.kill(one);
@@ -182,7 +182,7 @@ describe('an empty node that members of a cluster dial', () => {
     expect(await cluster.ask(one, 'GET a')).toBe('"1"');
   });
 
-  it('founds a cluster at an address where the others know another id', async () => {
+  it('bootstraps a cluster at an address where the others know another id', async () => {
     const { cluster, node } = await elsewhere('strangers');
     cluster.start(node, { ...aloneOptions, id: 1 });
     expect(await cluster.ask(node, 'SET a 1')).toBe('OK');
@@ -221,19 +221,19 @@ describe('an empty node that members of a cluster dial', () => {
       await cluster.sleep(cluster.random.between(0, 1_000));
       cluster.kill(two);
       wipe(two);
-      // The others dial it before it has dialled them, and tell it all founders.
+      // The others dial it before it has dialled them, and tell it all initial members.
       cluster.world.network.between(two.host, cluster.node(3).host, { ...calm, delayMs: [250, 300] });
       two.host.restart();
-      cluster.start(two, founders(cluster));
+      cluster.start(two, initialMembers(cluster));
       await voters(cluster, [2, 3, 4], 30_000);
       expect(await cluster.ask(two, 'GET unrelated')).toBe('(nil)');
     }
   });
 
-  it('becomes a founder despite --join if all nodes died just after the founding', async () => {
+  it('becomes an initial member despite --join if all nodes died just after the bootstrap', async () => {
     const cluster = new SimCluster('founder joins', kinds);
     const [one, ...others] = [1, 2, 3].map((id) => cluster.node(id)) as [SimNode, SimNode, SimNode];
-    for (const node of [one, ...others]) cluster.start(node, founders(cluster));
+    for (const node of [one, ...others]) cluster.start(node, initialMembers(cluster));
     await cluster.until(() => one.disk.exists('/data/founding'));
     for (const node of [one, ...others]) cluster.kill(node);
     for (const node of others) {
@@ -247,7 +247,7 @@ describe('an empty node that members of a cluster dial', () => {
     cluster.assertHealthy();
   });
 
-  it('founds a cluster at the address of a former member, although the cluster there knows its id elsewhere', async () => {
+  it('bootstraps a cluster at the address of a former member, although the cluster there knows its id elsewhere', async () => {
     const cluster = await three('an address used again');
     const node = cluster.node(3);
     cluster.kill(node);
@@ -341,7 +341,7 @@ describe('a node without a leader', () => {
 });
 
 describe('a node that lost its directory and started long before the others', () => {
-  /** Node 1 founds a cluster of its own, and the others return after that. */
+  /** Node 1 bootstraps a cluster of its own, and the others return after that. */
   async function strayed(seed: string, meanwhile: (cluster: SimCluster, one: SimNode) => Promise<void>) {
     const cluster = new SimCluster(seed, kinds);
     const one = cluster.node(1);
@@ -402,7 +402,7 @@ describe('a node that lost its directory and started long before the others', ()
         its.kill(node);
       });
       one.host.restart();
-      cluster.start(one, founders(cluster));
+      cluster.start(one, initialMembers(cluster));
       if (written) await cluster.until(() => one.failure?.includes('knows node 1 at node1:8080') === true);
       else await voters(cluster, [1, 2, 3], 15_000);
     }
@@ -491,7 +491,7 @@ describe('a node that lost its directory and started long before the others', ()
     expect(one.failure).not.toContain('rename');
   });
 
-  it('counts its own cluster as new although its disk was full at the founding', async () => {
+  it('counts its own cluster as new although its disk was full at the bootstrap', async () => {
     const cluster = new SimCluster('new on a full disk', kinds);
     const one = cluster.node(1);
     const freeSpace = refuseNotes([one], 'began');
@@ -546,7 +546,7 @@ describe('a member that was removed while it was away', () => {
     for (const node of others) cluster.kill(node);
     for (const node of [gone, ...others]) {
       node.host.restart();
-      cluster.start(node, founders(cluster));
+      cluster.start(node, initialMembers(cluster));
     }
     await cluster.until(() => gone.failure !== undefined);
     expect(gone.failure).toContain('it was removed from the cluster');

@@ -7,7 +7,7 @@ import {
   aloneOptions,
   change,
   exchange,
-  founders,
+  initialMembers,
   joining,
   kinds,
   Load,
@@ -54,7 +54,7 @@ describe('joining', () => {
     expect(lines.filter((line) => line.includes(' warn '))).toEqual([]);
   });
 
-  it('nodes join a cluster of one that has moved to another address than its founding record has', async () => {
+  it('nodes join a cluster of one that has moved to another address than its bootstrap record has', async () => {
     const cluster = await alone('moved before others join');
     const [old, moved] = [cluster.node(1), cluster.node(4)];
     cluster.kill(old);
@@ -89,7 +89,7 @@ describe('joining', () => {
   it('a node that waits with --peers for a cluster that has already begun is told to use --join', async () => {
     const cluster = await alone('late for the beginning');
     const two = cluster.node(2);
-    cluster.start(two, founders(cluster));
+    cluster.start(two, initialMembers(cluster));
     const told = /the cluster has no member 2; to let it in, start it with --join node1:8080 instead of --peers/;
     for (const node of [cluster.node(1), two]) await cluster.until(() => node.lines.some((line) => told.test(line)));
     cluster.kill(two);
@@ -98,15 +98,15 @@ describe('joining', () => {
     await voters(cluster, [1, 2]);
   });
 
-  it('a founder is not told to use --join, whenever it learns that the cluster has begun', async () => {
+  it('an initial member is not told to use --join, whenever it learns that the cluster has begun', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const cluster = new SimCluster(`beginning ${seed}`, kinds);
-      const founding = [1, 2, 3].map((id) => cluster.node(id));
-      for (const from of founding)
-        for (const to of founding)
+      const bootstrap = [1, 2, 3].map((id) => cluster.node(id));
+      for (const from of bootstrap)
+        for (const to of bootstrap)
           if (from !== to) cluster.world.network.between(from.host, to.host, { ...calm, delayMs: [0, 0] });
-      for (const node of founding) cluster.start(node, founders(cluster));
-      expect(await cluster.ask(founding[0]!, 'SET a 1')).toBe('OK');
+      for (const node of bootstrap) cluster.start(node, initialMembers(cluster));
+      expect(await cluster.ask(bootstrap[0]!, 'SET a 1')).toBe('OK');
       const told = cluster.nodes.flatMap(({ lines }) => lines.filter((line) => line.includes('instead of --peers')));
       expect(told, `seed ${seed}`).toEqual([]);
     }
@@ -116,7 +116,7 @@ describe('joining', () => {
     const cluster = new SimCluster('each waits for the other', kinds);
     const one = cluster.node(1);
     const others = [2, 3].map((id) => cluster.node(id));
-    cluster.start(one, founders(cluster));
+    cluster.start(one, initialMembers(cluster));
     for (const node of others) cluster.start(node, joining(1));
     await cluster.sleep(10_000);
     expect(await cluster.ask(one, 'SET a 1')).toMatch(/^ERR no-leader/);
@@ -126,12 +126,12 @@ describe('joining', () => {
     for (const node of others) {
       cluster.kill(node);
       node.host.restart();
-      cluster.start(node, founders(cluster));
+      cluster.start(node, initialMembers(cluster));
     }
     await voters(cluster, [1, 2, 3]);
   });
 
-  it('later members repair the damaged log of the node that founded the cluster alone, although the rest of that log names none', async () => {
+  it('later members repair the damaged log of the node that bootstrapped the cluster alone, although the rest of that log names none', async () => {
     const cluster = await alone('rot of the founder');
     cluster.start(cluster.node(2), joining(1));
     cluster.start(cluster.node(3), joining(1));
@@ -181,7 +181,7 @@ describe('joining', () => {
       await cluster.sleep(afterMs);
       cluster.powerOff(leader);
       leader.host.restart();
-      cluster.start(leader, founders(cluster));
+      cluster.start(leader, initialMembers(cluster));
       await voters(cluster, [1, 2, 3, 4], 20_000);
       cluster.assertHealthy();
     }

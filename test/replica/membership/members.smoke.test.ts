@@ -10,7 +10,6 @@ import {
   describeMembers,
   findMember,
   formatMembers,
-  foundingMembers,
   Kind,
   leftJoint,
   MemberOffset,
@@ -20,6 +19,7 @@ import {
   membershipOf,
   parseMembers,
   promoted,
+  toInitialMembers,
   withInvited,
   withLearner,
   without,
@@ -28,7 +28,7 @@ import type { Store } from '../../../src/store/store.js';
 import { drawing } from '../../log/drawing.js';
 
 const identityOf = (n: number) => new Uint8Array(16).fill(n);
-const three = foundingMembers([3, 1, 2].map((id) => ({ id, address: `host${id}:80`, identity: identityOf(id) })));
+const three = toInitialMembers([3, 1, 2].map((id) => ({ id, address: `host${id}:80`, identity: identityOf(id) })));
 const ids = (members: Members) => members.map(({ id, kind }) => [id, kind]);
 
 /** Raft on node 1, which leads, and what it knows of the others. */
@@ -107,7 +107,7 @@ describe('a step between two records', () => {
     return settle(to, leftJoint(to));
   }
 
-  it('leads from founders through learners and voters to removed members, and Raft accepts each one', () => {
+  it('leads from initial members through learners and voters to removed members, and Raft accepts each one', () => {
     const learners = settle(three, withLearner(three, 4, 'host4:80', identityOf(4)));
     expect(membershipOf(learners)).toEqual({ voters: [1, 2, 3], outgoing: [], learners: [4] });
     const joint = promoted(learners, [4]);
@@ -153,7 +153,7 @@ describe('the membership that a node uses', () => {
     expect(of(2, 2)).toEqual({ voters: [1, 2, 3], outgoing: [], learners: [] });
     expect(of(2, 9)).toEqual({ voters: [1, 3], outgoing: [], learners: [] });
     expect(of(4, 4)).toEqual({ voters: [1, 2, 3], outgoing: [], learners: [] });
-    const alone = foundingMembers([{ id: 1, address: 'a:1', identity: identityOf(1) }]);
+    const alone = toInitialMembers([{ id: 1, address: 'a:1', identity: identityOf(1) }]);
     const others = { voters: [2], outgoing: [], learners: [] };
     expect(membershipFor(withLearner(alone, 2, 'b:1', identityOf(2)), 1, identityOf(9))).toEqual(others);
     expect(membershipFor(alone, 1, identityOf(9))).toEqual(others);

@@ -5,7 +5,7 @@ import {
   alone,
   aloneOptions,
   change,
-  founders,
+  initialMembers,
   joining,
   Load,
   statusOf,
@@ -27,7 +27,7 @@ describe('removal', () => {
     // After a restart with its old directory, the node is refused, asks why, and stops.
     gone.host.kill();
     gone.host.restart();
-    cluster.start(gone, founders(cluster));
+    cluster.start(gone, initialMembers(cluster));
     await cluster.until(() => gone.failure !== undefined, 10_000);
     expect(gone.failure).toContain('it was removed from the cluster');
     const add = { request: 'add', id: gone.id, address: `node${gone.id}:8080` } as const;
@@ -65,7 +65,7 @@ describe('removal', () => {
     expect(await change(cluster, { request: 'remove', id: gone.id })).toEqual({ done: true });
     await cluster.sleep(5_000);
     gone.host.restart();
-    cluster.start(gone, founders(cluster));
+    cluster.start(gone, initialMembers(cluster));
     await cluster.until(() => gone.failure !== undefined, 10_000);
     expect(gone.failure).toContain('it was removed from the cluster');
   });
@@ -99,7 +99,7 @@ describe('a new directory in place of a lost one', () => {
     cluster.kill(lost);
     wipe(lost);
     lost.host.restart();
-    cluster.start(lost, founders(cluster));
+    cluster.start(lost, initialMembers(cluster));
     await cluster.until(() => lost.lines.some((line) => line.includes('is a voter now')), 10_000);
     await voters(cluster, [1, 2, 3]);
     await cluster.sleep(300);
@@ -120,12 +120,12 @@ describe('a new directory in place of a lost one', () => {
     for (const node of [other, lost]) cluster.kill(node);
     wipe(lost);
     lost.host.restart();
-    cluster.start(lost, founders(cluster));
+    cluster.start(lost, initialMembers(cluster));
     await cluster.sleep(5_000);
     expect(lost.failure).toBeUndefined();
     expect(await cluster.ask(leader, 'GET begun')).toMatch(/^ERR (no-leader|timeout)/);
     other.host.restart();
-    cluster.start(other, founders(cluster));
+    cluster.start(other, initialMembers(cluster));
     await voters(cluster, [1, 2, 3], 20_000);
     expect(await cluster.ask(lost, 'GET begun')).toBe('"1"');
   });
@@ -152,7 +152,7 @@ describe('a new directory in place of a lost one', () => {
     cluster.kill(lost);
     wipe(lost);
     lost.host.restart();
-    cluster.start(lost, founders(cluster));
+    cluster.start(lost, initialMembers(cluster));
     const isOut = (line: string) => line.includes('members: ') && !line.includes(`${lost.id}=`);
     await cluster.until(() => leader.lines.some(isOut), 10_000);
     cluster.kill(lost);
@@ -160,10 +160,10 @@ describe('a new directory in place of a lost one', () => {
     // With the leader, the cluster forgets the request, and no member dials the node any more.
     cluster.kill(leader);
     leader.host.restart();
-    cluster.start(leader, founders(cluster));
+    cluster.start(leader, initialMembers(cluster));
     await cluster.sleep(10_000);
     lost.host.restart();
-    cluster.start(lost, founders(cluster));
+    cluster.start(lost, initialMembers(cluster));
     await voters(cluster, [1, 2, 3], 20_000);
     expect(await cluster.ask(lost, 'GET begun')).toBe('"1"');
   });
@@ -173,7 +173,7 @@ describe('a new directory in place of a lost one', () => {
     for (const id of [2, 3]) cluster.start(cluster.node(id), joining(1));
     await voters(cluster, [1, 2, 3]);
     const one = cluster.node(1);
-    // The founder does not name a node to ask; the members know its address.
+    // The initial member does not name a node to ask; the members know its address.
     cluster.kill(one);
     wipe(one);
     one.host.restart();
@@ -201,8 +201,8 @@ describe('a member that was away', () => {
     wipe(two);
     two.host.restart();
     away.host.restart();
-    cluster.start(away, founders(cluster));
-    cluster.start(two, founders(cluster));
+    cluster.start(away, initialMembers(cluster));
+    cluster.start(two, initialMembers(cluster));
     await voters(cluster, [1, 2, 3], 20_000);
     cluster.kill(away);
     cluster.start(cluster.node(4), joining(1, 2));
@@ -215,7 +215,7 @@ describe('a member that was away', () => {
     await cluster.until(() => one.failure !== undefined, 10_000);
     expect(await cluster.ask(two, 'SET while away')).toBe('OK');
     away.host.restart();
-    cluster.start(away, founders(cluster));
+    cluster.start(away, initialMembers(cluster));
     await voters(cluster, [2, 3, 4], 20_000);
     expect(await cluster.ask(away, 'GET while')).toBe('"away"');
   });
@@ -242,7 +242,7 @@ describe('a member that was away', () => {
     expect(await change(cluster, { request: 'transfer', to: 4 })).toEqual({ leader: 4 });
     expect((await statusOf(cluster, cluster.node(4))).asOf).toBeLessThanOrEqual(stale);
     away.host.restart();
-    cluster.start(away, founders(cluster));
+    cluster.start(away, initialMembers(cluster));
     await voters(cluster, [1, 2, 3, 4]);
   });
 });
@@ -293,14 +293,14 @@ describe('after the log was shortened', () => {
     await fill(cluster, leader);
     await fill(cluster, other);
     away.host.restart();
-    cluster.start(away, founders(cluster));
+    cluster.start(away, initialMembers(cluster));
     await voters(cluster, [1, 2, 3, 4], 20_000);
     cluster.kill(away);
     expect(await change(cluster, { request: 'remove', id: away.id })).toEqual({ done: true });
     await fill(cluster, leader);
     await cluster.sleep(5_000);
     away.host.restart();
-    cluster.start(away, founders(cluster));
+    cluster.start(away, initialMembers(cluster));
     await cluster.until(() => away.failure !== undefined, 10_000);
     expect(away.failure).toContain('it was removed from the cluster');
   });

@@ -211,7 +211,7 @@ describe('a moved node', () => {
     expect((await statusOf(cluster, cluster.node(1))).members).toMatchObject(cluster.peers);
   });
 
-  it('founds no cluster on an empty directory', async () => {
+  it('bootstraps no cluster on an empty directory', async () => {
     const cluster = await begun('empty');
     const [one] = relocate(cluster, { 1: 'new1' });
     wipe(one!);

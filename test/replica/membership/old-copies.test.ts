@@ -1,7 +1,7 @@
 /** Data directories that are older than what their node has acknowledged. */
 import { describe, expect, it } from 'vitest';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { alone, founders, joining, three, voters } from '../../support/sim-clusters.js';
+import { alone, initialMembers, joining, three, voters } from '../../support/sim-clusters.js';
 
 describe('an old copy of a data directory', () => {
   it('is refused even after all others have restarted, and nothing acknowledged is lost', async () => {
@@ -11,7 +11,7 @@ describe('an old copy of a data directory', () => {
     old.crash('drop');
     cluster.kill(third);
     third.host.restart();
-    cluster.start(third, founders(cluster));
+    cluster.start(third, initialMembers(cluster));
     expect(await cluster.ask(third, 'SET seen 1')).toBe('OK');
     await cluster.sleep(500);
     cluster.partition(two);
@@ -21,12 +21,12 @@ describe('an old copy of a data directory', () => {
     third.disk = old;
     for (const node of [two, third]) {
       node.host.restart();
-      cluster.start(node, founders(cluster));
+      cluster.start(node, initialMembers(cluster));
     }
     expect(await cluster.ask(two, 'GET precious')).toMatch(/^ERR no-leader /);
     expect(third.lines.join('\n')).toMatch(/refused by node 2 .*an old copy of its folder/);
     one.host.restart();
-    cluster.start(one, founders(cluster));
+    cluster.start(one, initialMembers(cluster));
     expect(await cluster.ask(two, 'GET precious')).toBe('"1"');
     cluster.assertHealthy();
   });
@@ -47,13 +47,13 @@ describe('a copy of a data directory that was made while its node ran, and is pu
       for (let start = 1; start <= 4 && third.failure === undefined; start++) {
         cluster.kill(third);
         third.host.restart();
-        cluster.start(third, founders(cluster));
+        cluster.start(third, initialMembers(cluster));
         await cluster.sleep(500);
       }
       expect(third.failure).toContain('/data lacks entries that node');
       cluster.kill(third);
       third.host.restart();
-      cluster.start(third, founders(cluster));
+      cluster.start(third, initialMembers(cluster));
       expect(await cluster.ask(third, 'GET key4')).toBe(`"${time}"`);
       await cluster.until(() => !third.disk.exists('/data/damaged'));
     }

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import type { Log } from '../../../src/log/log.js';
 import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../../src/log/record.js';
-import type { Founding } from '../../../src/log/types.js';
+import type { BootstrapRecord } from '../../../src/log/types.js';
 import type { Entry } from '../../../src/raft/types.js';
 import {
   formatMembers,
-  foundingMembers,
   leftJoint,
   type Members,
+  toInitialMembers,
   withInvited,
   withLearner,
   without,
@@ -22,11 +22,11 @@ import { fake } from '../../support/fake.js';
 
 const identityOf = (id: number, folder = 0) => new Uint8Array(16).fill(id * 16 + folder);
 const addressOf = (id: number) => `host${id}:80`;
-const founding: Founding = {
+const bootstrap: BootstrapRecord = {
   clusterId: new Uint8Array(16).fill(5),
   members: [1, 2, 3].map((id) => ({ id, address: addressOf(id), identity: identityOf(id) })),
 };
-const three = foundingMembers(founding.members);
+const three = toInitialMembers(bootstrap.members);
 
 function entryOf(index: number, members: Members | undefined): Entry {
   const record = members ? encodeConfig({ members: formatMembers(members) }) : new Uint8Array(RECORD_HEADER_BYTES);
@@ -56,7 +56,7 @@ class Fixture {
   get log(): Log {
     const log = {
       folder: { format: 1, nodeId: this.id, identity: identityOf(this.id, this.folder) },
-      founding,
+      bootstrap,
       snapshot: this.snapshotIndex === undefined ? undefined : { index: this.snapshotIndex },
       recoveredConfigs: this.entries.map(({ index }) => index),
       firstIndex: () => this.first,
@@ -117,7 +117,7 @@ class Fixture {
       identity: identityOf(id, folder),
       starts: 1,
       nonce: 1,
-      founding,
+      bootstrap,
       peers: [],
       members: 0,
       versions: { oldest: 1, newest: 1 },
@@ -226,10 +226,10 @@ describe('the node accepts', () => {
   it('members that the record lists, by id and directory, and no other cluster', async () => {
     const fixture = await new Fixture(1).append(three).start();
     expect(fixture.judge(2)).toBeUndefined();
-    expect(fixture.judge(2, { founding: undefined })).toBeUndefined();
+    expect(fixture.judge(2, { bootstrap: undefined })).toBeUndefined();
     expect(fixture.judge(2, { folder: 1 })).toContain('the data folder of node 2');
     expect(fixture.judge(4)).toContain('no member 4');
-    expect(fixture.judge(2, { founding: { ...founding, clusterId: identityOf(9) } })).toContain('another cluster');
+    expect(fixture.judge(2, { bootstrap: { ...bootstrap, clusterId: identityOf(9) } })).toContain('another cluster');
   });
 
   it('a removed member for a moment, so that it learns of its removal, and refuses it after that', async () => {
@@ -268,7 +268,7 @@ describe('the node accepts', () => {
     expect([1, 2, 3, 4].filter((id) => fixture.roster.isStranger(id))).toEqual([2, 4]);
     expect(fixture.roster.peers.map(({ id }) => id).sort()).toEqual([1, 2, 4]);
     // But no node without a cluster, and none whose record is not newer.
-    expect(fixture.judge(5, { members: 8, founding: undefined })).toContain('no member 5');
+    expect(fixture.judge(5, { members: 8, bootstrap: undefined })).toContain('no member 5');
     expect(fixture.judge(5, { members: 0 })).toContain('no member 5');
     for (let i = 2; i <= 7; i++) fixture.append();
     const now = withLearner(withLearner(three, 2, addressOf(2), identityOf(2, 1)), 4, addressOf(4), identityOf(4));

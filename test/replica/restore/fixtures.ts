@@ -27,7 +27,7 @@ export const observerOf = (node: SimNode): NodeObserver => ({
   applied: (store) => void stores.set(node, store),
 });
 
-/** Founded with --peers, unless `prepare` gives other flags. It has the key `begun`. */
+/** Bootstrapped with --peers, unless `prepare` gives other flags. It has the key `begun`. */
 export async function running(seed: string, size = 3, prepare = (_: SimCluster) => {}): Promise<SimCluster> {
   const cluster = new SimCluster(seed, kinds.slice(0, size), { segmentBytes: 65_536 });
   cluster.observe = observerOf;

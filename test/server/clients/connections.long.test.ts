@@ -66,7 +66,7 @@ function setUp(tls?: Tls, sized: { memoryBytes?: number } = {}) {
     fake({
       env: { network: {}, secrets: realSecrets },
       store,
-      log: { founding: undefined, firstIndex: () => 1, lastIndex: () => 0, term: () => 0 },
+      log: { bootstrap: undefined, firstIndex: () => 1, lastIndex: () => 0, term: () => 0 },
       application: { connections: { judgeAll() {} } },
     }),
     undefined,

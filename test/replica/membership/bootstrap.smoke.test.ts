@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Log } from '../../../src/log/log.js';
-import type { Founding } from '../../../src/log/types.js';
-import { FirstStart } from '../../../src/replica/membership/founding.js';
+import type { BootstrapRecord } from '../../../src/log/types.js';
+import { FirstStart } from '../../../src/replica/membership/bootstrap.js';
 import { Incarnations } from '../../../src/replica/membership/incarnations.js';
 import { Roster } from '../../../src/replica/membership/roster.js';
 import { SimDisk } from '../../../src/sim/disk.js';
@@ -27,11 +27,11 @@ function member(id: number, options: MemberOptions = {}) {
   const own = 'peers' in options ? options.peers : peers;
   const log = {
     folder: { format: 1, nodeId: id, identity: identityOf(id, options.folder) },
-    founding: undefined as Founding | undefined,
+    bootstrap: undefined as BootstrapRecord | undefined,
     damaged: options.damaged ?? false,
-    found(founding: Founding): void {
-      if (log.founding) throw new Error('founded twice');
-      log.founding = founding;
+    found(bootstrap: BootstrapRecord): void {
+      if (log.bootstrap) throw new Error('founded twice');
+      log.bootstrap = bootstrap;
     },
   };
   const events: string[] = [];
@@ -58,7 +58,7 @@ function member(id: number, options: MemberOptions = {}) {
     {
       joining,
       heardOf: (address) => events.push(`heard of ${address}`),
-      founded: () => {
+      bootstrapped: () => {
         events.push('founded');
         roster.begin();
       },
@@ -77,7 +77,7 @@ function member(id: number, options: MemberOptions = {}) {
     identity: log.folder.identity,
     starts: 1,
     nonce: id,
-    founding: log.founding,
+    bootstrap: log.bootstrap,
     peers: own ?? [],
     members: 0,
     versions: { oldest: 1, newest: 1 },
@@ -87,20 +87,20 @@ function member(id: number, options: MemberOptions = {}) {
 }
 
 describe('the first start', () => {
-  it('founds the cluster on the node with the lowest id once all members have said that they are empty', () => {
+  it('bootstraps the cluster on the node with the lowest id once all members have said that they are empty', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
     expect(one.membership.judge(two.hello())).toBeUndefined();
-    expect(one.log.founding).toBeUndefined();
+    expect(one.log.bootstrap).toBeUndefined();
     expect(one.membership.judge(three.hello())).toBeUndefined();
     expect(one.events).toEqual(['founded']);
-    expect(one.log.founding?.members).toEqual(peers.map((p) => ({ ...p, identity: identityOf(p.id) })));
+    expect(one.log.bootstrap?.members).toEqual(peers.map((p) => ({ ...p, identity: identityOf(p.id) })));
   });
 
-  it('founds no cluster on any other node', () => {
+  it('bootstraps no cluster on any other node', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
     two.membership.judge(one.hello());
     two.membership.judge(three.hello());
-    expect(two.log.founding).toBeUndefined();
+    expect(two.log.bootstrap).toBeUndefined();
   });
 
   it('adopts the record at any time from any node that has it, if the record lists this directory', () => {
@@ -109,7 +109,7 @@ describe('the first start', () => {
     one.membership.judge(three.hello());
     expect(two.membership.judge(one.hello())).toBeUndefined();
     expect(three.membership.judge(two.hello())).toBeUndefined();
-    expect(three.log.founding).toEqual(one.log.founding);
+    expect(three.log.bootstrap).toEqual(one.log.bootstrap);
     expect([two.events, three.events]).toEqual([['founded'], ['founded']]);
   });
 
@@ -119,24 +119,24 @@ describe('the first start', () => {
     one.membership.judge(three.hello());
     const asks = member(2, { joining: true });
     expect(asks.membership.judge(one.hello())).toBeUndefined();
-    expect(asks.log.founding).toEqual(one.log.founding);
+    expect(asks.log.bootstrap).toEqual(one.log.bootstrap);
     for (const options of [{ folder: 1 }, { damaged: true }]) {
       const other = member(2, { joining: true, ...options });
       const refusal = other.membership.judge(one.hello());
       expect(refusal?.reason).toContain('has asked to join the cluster');
       expect(refusal?.isTemporary).toBe(true);
-      expect(other.log.founding).toBeUndefined();
+      expect(other.log.bootstrap).toBeUndefined();
     }
   });
 
-  it('accepts a member that got a new directory before the founding, and founds with that directory', () => {
+  it('accepts a member that got a new directory before the bootstrap, and bootstraps with that directory', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
     one.membership.judge(two.hello({ starts: 4 }));
     one.membership.forget(2);
     one.membership.judge(three.hello());
-    expect(one.log.founding).toBeUndefined();
+    expect(one.log.bootstrap).toBeUndefined();
     expect(one.membership.judge(member(2, { folder: 1 }).hello())).toBeUndefined();
-    expect(one.log.founding?.members[1]?.identity).toEqual(identityOf(2, 1));
+    expect(one.log.bootstrap?.members[1]?.identity).toEqual(identityOf(2, 1));
   });
 
   it('stops the node when it cannot make the record durable', () => {
@@ -155,21 +155,21 @@ describe('the first start', () => {
     expect(refusal?.reason).toContain('3=127.0.0.1:8082');
   });
 
-  it('founds no cluster when a member already belongs to one', () => {
+  it('bootstraps no cluster when a member already belongs to one', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
     one.membership.judge(two.hello());
     one.membership.judge(three.hello());
     const again = member(1, { folder: 1 });
     again.membership.judge(two.hello());
-    const refusal = again.membership.judge(three.hello({ founding: one.log.founding }));
+    const refusal = again.membership.judge(three.hello({ bootstrap: one.log.bootstrap }));
     expect(refusal?.reason).toContain('not a member');
-    expect(again.log.founding).toBeUndefined();
+    expect(again.log.bootstrap).toBeUndefined();
     expect(again.events[0]).toContain('asks 127.0.0.1:8082,');
   });
 });
 
 describe('the judgement of a hello', () => {
-  const founded = () => {
+  const bootstrapped = () => {
     const nodes = [member(1), member(2), member(3)] as const;
     nodes[0].membership.judge(nodes[1].hello());
     nodes[0].membership.judge(nodes[2].hello());
@@ -179,25 +179,25 @@ describe('the judgement of a hello', () => {
   };
 
   it('refuses a member that lost its directory, because it has forgotten its votes', () => {
-    const [one] = founded();
+    const [one] = bootstrapped();
     expect(one.membership.judge(member(2, { folder: 1 }).hello())?.reason).toContain('data folder of node 2');
   });
 
   it('accepts a listed member that has not adopted the record yet', () => {
-    const [one] = founded();
+    const [one] = bootstrapped();
     expect(one.membership.judge(member(3).hello())).toBeUndefined();
   });
 
   it('refuses another cluster and an unknown id', () => {
-    const [one, two] = founded();
-    const other: Founding = { ...one.log.founding!, clusterId: new Uint8Array(16).fill(9) };
-    expect(one.membership.judge(two.hello({ founding: other }))?.reason).toContain('another cluster');
+    const [one, two] = bootstrapped();
+    const other: BootstrapRecord = { ...one.log.bootstrap!, clusterId: new Uint8Array(16).fill(9) };
+    expect(one.membership.judge(two.hello({ bootstrap: other }))?.reason).toContain('another cluster');
     // It may have joined a moment ago.
     expect(one.membership.judge(two.hello({ id: 9 }))).toEqual(refuseForNow('the cluster has no member 9'));
   });
 
   it('refuses an older incarnation, and a second process of the present one', () => {
-    const [one, two] = founded();
+    const [one, two] = bootstrapped();
     expect(one.membership.judge(two.hello({ starts: 5, nonce: 1 }))).toBeUndefined();
     expect(one.membership.judge(two.hello({ starts: 5, nonce: 1 }))).toBeUndefined();
     expect(one.membership.judge(two.hello({ starts: 4, nonce: 1 }))?.reason).toContain('old copy');
@@ -208,7 +208,7 @@ describe('the judgement of a hello', () => {
   it('refuses an older incarnation that it knows only from applied entries', () => {
     const origins = new Map([[originKey(identityOf(2)), Uint8Array.of(5, 0, 0, 0, 1, 0, 0, 0)]]);
     const one = member(1, { origins });
-    const [, two] = founded();
+    const [, two] = bootstrapped();
     one.membership.judge(two.hello());
     const judge = (fields: Partial<Hello>) => one.membership.judge(two.hello(fields));
     expect(judge({ starts: 4, nonce: 1 })?.reason).toContain('old copy');
@@ -243,9 +243,9 @@ describe('the judgement of a hello', () => {
   it('lets a single node found a cluster, unless a member knows its address with another directory', () => {
     const alone = member(1, { peers: undefined });
     alone.membership.foundAlone();
-    expect(alone.log.founding?.members).toHaveLength(1);
+    expect(alone.log.bootstrap?.members).toHaveLength(1);
     const lost = member(1, { peers: undefined, folder: 1 });
-    const [, two] = founded();
+    const [, two] = bootstrapped();
     lost.membership.judge(two.hello());
     expect(lost.events[0]).toContain('claimed by 127.0.0.1:8081');
   });

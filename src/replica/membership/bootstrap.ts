@@ -3,18 +3,18 @@
  * Once the directory belongs to a cluster, roster.ts decides which peers to accept.
  *
  * A node makes the identity of its directory durable before it sends its first hello. When all members of `--peers`
- * have said that they are empty, the one with the lowest id makes the founding record durable (cluster id; id, address
+ * have said that they are empty, the one with the lowest id makes the bootstrap record durable (cluster id; id, address
  * and directory identity of every member), and from then on sends it in its hellos. An empty node whose identity is in
  * the record adopts it durably before it votes, from any node that has it, at any time.
  *
- * Invariants: a directory has at most one founding record, which never changes. A node without one neither votes nor
- * acknowledges entries. If a founding record lists a node's address with another directory identity, that node has lost
- * its directory, and with it its votes and acknowledgements. If it simply rejoined, a majority could forget a committed
- * write. So it asks to be replaced instead (joining.ts).
+ * Invariants: a directory has at most one bootstrap record, which never changes. A node without one neither votes nor
+ * acknowledges entries. If a bootstrap record lists a node's address with another directory identity, that node has
+ * lost its directory, and with it its votes and acknowledgements. If it simply rejoined, a majority could forget a
+ * committed write. So it asks to be replaced instead (joining.ts).
  */
 
 import { equalBytes, toHex } from '../../log/bytes.js';
-import type { Founding } from '../../log/types.js';
+import type { BootstrapRecord } from '../../log/types.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
 import type { ReplicaHost } from '../host.js';
@@ -23,23 +23,23 @@ import type { ClusterDiscovery } from './cluster-discovery.js';
 import { type Incarnation, type Incarnations, originIn } from './incarnations.js';
 
 /** What the node does with what it learns. */
-interface FoundingActions {
+interface BootstrapActions {
   readonly joining: boolean;
   readonly clusterDiscovery: Pick<ClusterDiscovery, 'foreign' | 'claimed'>;
   heardOf(address: string): void;
-  founded(founding: Founding): void;
+  bootstrapped(bootstrap: BootstrapRecord): void;
   fail(error: Error): void;
 }
 
 export class FirstStart {
   readonly #host: ReplicaHost;
-  readonly #choice: FoundingActions;
+  readonly #choice: BootstrapActions;
   /** The newest incarnation of each directory whose hello this node accepted. */
   readonly #incarnations: Pick<Incarnations, 'get' | 'set'>;
   /** Members that said that they are empty, and the directory identity of each. */
   readonly #empty = new Map<number, Uint8Array>();
 
-  constructor(host: ReplicaHost, choice: FoundingActions, incarnations: Pick<Incarnations, 'get' | 'set'>) {
+  constructor(host: ReplicaHost, choice: BootstrapActions, incarnations: Pick<Incarnations, 'get' | 'set'>) {
     this.#host = host;
     this.#choice = choice;
     this.#incarnations = incarnations;
@@ -76,18 +76,19 @@ export class FirstStart {
   }
 
   #judgeMembership(hello: Hello): Refusal | undefined {
-    if (this.#host.log.founding) {
-      const isForeign = hello.founding && !equalBytes(hello.founding.clusterId, this.#host.log.founding.clusterId);
+    if (this.#host.log.bootstrap) {
+      const isForeign = hello.bootstrap && !equalBytes(hello.bootstrap.clusterId, this.#host.log.bootstrap.clusterId);
       if (isForeign) this.#choice.clusterDiscovery.foreign(hello.address);
       return this.#host.roster.judge(hello);
     }
     if (this.#choice.joining) {
-      // This node may be a founder that crashed before it had the record. The others may need its vote to admit nodes.
-      if (hello.founding && this.#isFounder(hello.founding)) return this.#adopt(hello.founding, hello);
-      if (hello.founding) this.#choice.heardOf(hello.address);
+      // This node may be an initial member that crashed before it had the record. The others may need its vote to admit
+      // nodes.
+      if (hello.bootstrap && this.#isInitialMember(hello.bootstrap)) return this.#adopt(hello.bootstrap, hello);
+      if (hello.bootstrap) this.#choice.heardOf(hello.address);
       return refuseForNow(`node ${this.#host.options.id} has asked to join the cluster, and waits for the answer`);
     }
-    if (hello.founding) return this.#adopt(hello.founding, hello);
+    if (hello.bootstrap) return this.#adopt(hello.bootstrap, hello);
     return this.#noteEmpty(hello);
   }
 
@@ -95,27 +96,27 @@ export class FirstStart {
    * The record lists this directory, which never had the record. A directory that had it and lost it may have been
    * removed since.
    */
-  #isFounder({ members }: Founding): boolean {
+  #isInitialMember({ members }: BootstrapRecord): boolean {
     const { options, log } = this.#host;
     return (
       !log.damaged && members.some((one) => one.id === options.id && equalBytes(one.identity, log.folder.identity))
     );
   }
 
-  /** This node is empty, and a member of a cluster has sent it the founding record. */
-  #adopt(founding: Founding, hello: Hello): Refusal | undefined {
+  /** This node is empty, and a member of a cluster has sent it the bootstrap record. */
+  #adopt(bootstrap: BootstrapRecord, hello: Hello): Refusal | undefined {
     const { options, address, log } = this.#host;
     const { id } = options;
-    const ids = new Set(founding.members.map((m) => m.id));
-    if (ids.size !== founding.members.length || ids.has(0))
-      return refuse(`the founding record of node ${hello.id} lists ids twice, or 0: ${describe(founding.members)}`);
-    const listed = founding.members.find((m) => m.id === id);
+    const ids = new Set(bootstrap.members.map((m) => m.id));
+    if (ids.size !== bootstrap.members.length || ids.has(0))
+      return refuse(`the founding record of node ${hello.id} lists ids twice, or 0: ${describe(bootstrap.members)}`);
+    const listed = bootstrap.members.find((m) => m.id === id);
     if (listed && equalBytes(listed.identity, log.folder.identity)) {
-      return this.#makeDurable(founding) ? undefined : refuse(`node ${id} could not write the founding record`);
+      return this.#makeDurable(bootstrap) ? undefined : refuse(`node ${id} could not write the founding record`);
     }
-    if (listed?.address === address || founding.members.some((m) => m.address === address)) {
-      const members = [hello.address, ...founding.members.map((m) => m.address)];
-      this.#choice.clusterDiscovery.claimed(hello.address, members, toHex(founding.clusterId));
+    if (listed?.address === address || bootstrap.members.some((m) => m.address === address)) {
+      const members = [hello.address, ...bootstrap.members.map((m) => m.address)];
+      this.#choice.clusterDiscovery.claimed(hello.address, members, toHex(bootstrap.clusterId));
     } else this.#choice.heardOf(hello.address);
     return refuseForNow(`node ${id} is not a member of the cluster of node ${hello.id}, as far as it knows`);
   }
@@ -151,36 +152,36 @@ export class FirstStart {
     this.#empty.delete(id);
   }
 
-  /** Founds a cluster of one, unless this node has learned in the meantime that it belongs to another cluster. */
+  /** Bootstraps a cluster of one, unless this node has learned in the meantime that it belongs to another cluster. */
   foundAlone(): void {
     const { options, address, log } = this.#host;
     const { id } = options;
-    // A damaged directory without a founding record has lost it, and already belongs to a cluster.
-    if (this.#host.log.founding || this.#choice.joining || log.damaged) return;
+    // A damaged directory without a bootstrap record has lost it, and already belongs to a cluster.
+    if (this.#host.log.bootstrap || this.#choice.joining || log.damaged) return;
     this.#found([{ id, address, identity: log.folder.identity }]);
   }
 
-  #found(members: Founding['members']): void {
-    const founding: Founding = {
+  #found(members: BootstrapRecord['members']): void {
+    const bootstrap: BootstrapRecord = {
       clusterId: this.#host.env.random.bytes(16),
       members: [...members].sort((a, b) => a.id - b.id),
     };
-    this.#makeDurable(founding);
+    this.#makeDurable(bootstrap);
   }
 
   /** The cluster has admitted this node. */
-  joined(founding: Founding): void {
-    if (!this.#host.log.founding) this.#makeDurable(founding);
+  joined(bootstrap: BootstrapRecord): void {
+    if (!this.#host.log.bootstrap) this.#makeDurable(bootstrap);
   }
 
-  #makeDurable(founding: Founding): boolean {
+  #makeDurable(bootstrap: BootstrapRecord): boolean {
     try {
-      this.#host.log.found(founding);
+      this.#host.log.found(bootstrap);
     } catch (error) {
       this.#choice.fail(error as Error);
       return false;
     }
-    this.#choice.founded(founding);
+    this.#choice.bootstrapped(bootstrap);
     return true;
   }
 }
