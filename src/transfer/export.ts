@@ -11,7 +11,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { stringAt } from '../commands/collections/large-strings.js';
-import { dueCount, pendingCount } from '../commands/fields/deadlines.js';
+import { expiredCount, pendingCount } from '../commands/fields/deadlines.js';
 import { openHash } from '../commands/fields/hash.js';
 import { Keyspace, type Source } from '../commands/keyspace.js';
 import { maxLimits } from '../commands/limits.js';
@@ -155,7 +155,7 @@ export class Exporter {
       };
       if (type === ValueType.hash) {
         const hash = openHash(open(), about.key.toString('latin1'));
-        if (dueCount(hash, times.logTime) === hash.main.size) continue;
+        if (expiredCount(hash, times.logTime) === hash.main.size) continue;
         this.expiringFields += pendingCount(hash, times.logTime);
       }
       if (type !== ValueType.string && type !== ValueType.largeString) yield* this.#format.collection(about, open);

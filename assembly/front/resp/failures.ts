@@ -46,7 +46,7 @@ function addCommand(c: Connection, command: u32): void {
 }
 
 /** The command that the connection's next reply answers. */
-function commandDue(c: Connection): u32 {
+function commandAwaitingReply(c: Connection): u32 {
   if (connIdle(c)) return notedCommand();
   if (c.commands == 0) return lastCommand(connSlot(c));
   return load<u16>(listEnd(c.commands) - min(c.unanswered << 1, listBytes(c.commandsHolder)));
@@ -55,6 +55,6 @@ function commandDue(c: Connection): u32 {
 /** As `tallied`, for a message that is written next. An error that is the whole reply also counts for its command. */
 export function talliedReply(message: u32): u32 {
   const isFailure = load<u8>(respText(message)) == ascii('-') && replyBytes() == 0 && replySlot() != NO_SLOT;
-  if (isFailure) failed(commandDue(conn(replySlot())), message);
+  if (isFailure) failed(commandAwaitingReply(conn(replySlot())), message);
   return tallied(message);
 }

@@ -53,13 +53,14 @@ export function setDeadline(hash: Contents, field: string, deadline: number): nu
 export const earliestDeadline = (hash: Contents): number =>
   hasDeadlines(hash) ? timeAt(hash.side.at(0).key, 1) : Number.POSITIVE_INFINITY;
 
-export const dueCount = (hash: Contents, logTime: number): number =>
+export const expiredCount = (hash: Contents, logTime: number): number =>
   hasDeadlines(hash) ? hash.side.rank(byTime(logTime + 1, '')) : 0;
 
 /** The number of fields whose deadlines are still to come. */
-export const pendingCount = (hash: Contents, logTime: number): number => hash.side.size / 2 - dueCount(hash, logTime);
+export const pendingCount = (hash: Contents, logTime: number): number =>
+  hash.side.size / 2 - expiredCount(hash, logTime);
 
-export function isDue(hash: Contents, field: string, logTime: number): boolean {
+export function isExpired(hash: Contents, field: string, logTime: number): boolean {
   const deadline = deadlineOfField(hash, field);
   return deadline !== 0 && deadline <= logTime;
 }

@@ -15,7 +15,7 @@ import { type Collection, open } from '../collections/collection.js';
 import { ReplyLimit } from '../elements.js';
 import type { Keyspace } from '../keyspace.js';
 import type { Reply } from '../replies/reply.js';
-import { dueCount, hasDeadlines, isDue, setDeadline, takeEarliest } from './deadlines.js';
+import { expiredCount, hasDeadlines, isExpired, setDeadline, takeEarliest } from './deadlines.js';
 
 export const maxOrdered = 128;
 /** Due fields go in groups, which share the edits of their leaves. */
@@ -45,9 +45,9 @@ export function openWhole(keyspace: Keyspace, key: string): Collection {
 export function expireAmong(keyspace: Keyspace, hash: Collection, fields: readonly string[]): number {
   if (!hasDeadlines(hash)) return 0;
   // One search instead of one for each field.
-  if (fields.length > 1 && dueCount(hash, keyspace.logTime) === 0) return 0;
+  if (fields.length > 1 && expiredCount(hash, keyspace.logTime) === 0) return 0;
   let count = 0;
-  for (const field of fields) if (isDue(hash, field, keyspace.logTime) && remove(hash, field)) count++;
+  for (const field of fields) if (isExpired(hash, field, keyspace.logTime) && remove(hash, field)) count++;
   if (count > 0) keyspace.noteExpiredFields(hash.key);
   hash.save('hexpired');
   return count;
@@ -55,17 +55,17 @@ export function expireAmong(keyspace: Keyspace, hash: Collection, fields: readon
 
 /** Deletes due fields until about `maxPages` pages have changed, and returns their number. It closes the hash. */
 export function expireEarliest(keyspace: Keyspace, hash: Collection, maxPages = Number.POSITIVE_INFINITY): number {
-  const due = dueCount(hash, keyspace.logTime);
-  if (due === 0) return 0;
+  const expired = expiredCount(hash, keyspace.logTime);
+  if (expired === 0) return 0;
   keyspace.noteExpiredFields(hash.key);
-  if (due === hash.main.size) {
+  if (expired === hash.main.size) {
     hash.drop('hexpired');
-    return due;
+    return expired;
   }
   let count = 0;
   // A group counts as pages too, which bounds the work on fields that are dense or long.
-  for (let work = 0; count < due && work + hash.pages.changedCount < maxPages; ) {
-    const fields = takeEarliest(hash, Math.min(due - count, groupFields, Math.ceil(maxPages / 4)), groupBytes);
+  for (let work = 0; count < expired && work + hash.pages.changedCount < maxPages; ) {
+    const fields = takeEarliest(hash, Math.min(expired - count, groupFields, Math.ceil(maxPages / 4)), groupBytes);
     if (hash.meta === '') hash.main.deleteAll(fields, false);
     else for (const field of fields) remove(hash, field);
     count += fields.length;

@@ -4,7 +4,7 @@ import { ValueType } from '../../store/collections.js';
 import { Contents } from '../collections/collection.js';
 import { lengthOf, sliceOf } from '../collections/large-strings.js';
 import type { TreeItem } from '../collections/tree.js';
-import { dateOfDeadline, deadlineOfField, dueCount, earliestDeadline, pendingCount } from '../fields/deadlines.js';
+import { dateOfDeadline, deadlineOfField, earliestDeadline, expiredCount, pendingCount } from '../fields/deadlines.js';
 import type { Item, Keyspace } from '../keyspace.js';
 import { SCORE_BYTES, scoreIn } from '../numbers/scores.js';
 import { chunkBytes } from '../replies/chunks.js';
@@ -59,7 +59,7 @@ export function encodeValue(keyspace: Keyspace, key: string, item: Item, dialect
 /** Without its due fields. */
 function encodeHash(keyspace: Keyspace, hash: Contents, dialect: Dialect): EncodedValue {
   const { logTime } = keyspace;
-  const count = rdbLength(hash.main.size - dueCount(hash, logTime));
+  const count = rdbLength(hash.main.size - expiredCount(hash, logTime));
   const each = (head: string, show: (pair: string, date: number | undefined) => string) => {
     const showLive = ({ key, value }: TreeItem): string => {
       const deadline = deadlineOfField(hash, key);

@@ -8,7 +8,7 @@
  */
 
 /** A record with a deadline. `system` says in which of the two key spaces its key is. */
-export interface Due {
+export interface KeyDeadline {
   readonly deadline: number;
   readonly revision: number;
   readonly key: string;
@@ -17,7 +17,7 @@ export interface Due {
 
 const CHUNK_LENGTH = 512;
 
-function before(a: Due, b: Due): boolean {
+function before(a: KeyDeadline, b: KeyDeadline): boolean {
   if (a.deadline !== b.deadline) return a.deadline < b.deadline;
   if (a.revision !== b.revision) return a.revision < b.revision;
   return a.key === b.key ? !a.system && b.system : a.key < b.key;
@@ -37,44 +37,44 @@ function countBefore<T>(sorted: readonly T[], isBefore: (element: T) => boolean)
 
 export class ExpiryIndex {
   /** No chunk is empty. */
-  private readonly chunks: Due[][] = [];
+  private readonly chunks: KeyDeadline[][] = [];
   /** Number of system records in the index. */
   private systems = 0;
 
-  /** Returns the index of the first chunk that does not end before `due`, or of the last chunk. */
-  private chunkFor(due: Due): number {
-    const at = countBefore(this.chunks, (chunk) => before(chunk[chunk.length - 1]!, due));
+  /** Returns the index of the first chunk that does not end before `expiring`, or of the last chunk. */
+  private chunkFor(expiring: KeyDeadline): number {
+    const at = countBefore(this.chunks, (chunk) => before(chunk[chunk.length - 1]!, expiring));
     return Math.min(at, this.chunks.length - 1);
   }
 
-  add(due: Due): void {
-    if (due.system) this.systems++;
-    const at = this.chunkFor(due);
+  add(expiring: KeyDeadline): void {
+    if (expiring.system) this.systems++;
+    const at = this.chunkFor(expiring);
     const chunk = this.chunks[at];
     if (chunk === undefined) {
-      this.chunks.push([due]);
+      this.chunks.push([expiring]);
       return;
     }
-    const place = countBefore(chunk, (other) => before(other, due));
-    if (chunk.length < CHUNK_LENGTH) chunk.splice(place, 0, due);
-    else if (place === CHUNK_LENGTH) this.chunks.splice(at + 1, 0, [due]);
+    const place = countBefore(chunk, (other) => before(other, expiring));
+    if (chunk.length < CHUNK_LENGTH) chunk.splice(place, 0, expiring);
+    else if (place === CHUNK_LENGTH) this.chunks.splice(at + 1, 0, [expiring]);
     else {
       const upper = chunk.splice(CHUNK_LENGTH / 2);
-      if (place <= CHUNK_LENGTH / 2) chunk.splice(place, 0, due);
-      else upper.splice(place - CHUNK_LENGTH / 2, 0, due);
+      if (place <= CHUNK_LENGTH / 2) chunk.splice(place, 0, expiring);
+      else upper.splice(place - CHUNK_LENGTH / 2, 0, expiring);
       this.chunks.splice(at + 1, 0, upper);
     }
   }
 
-  /** Removes the element that equals `due`. */
-  remove(due: Due): void {
-    const at = this.chunkFor(due);
+  /** Removes the element that equals `expiring`. */
+  remove(expiring: KeyDeadline): void {
+    const at = this.chunkFor(expiring);
     const chunk = this.chunks[at];
-    const place = chunk === undefined ? 0 : countBefore(chunk, (other) => before(other, due));
+    const place = chunk === undefined ? 0 : countBefore(chunk, (other) => before(other, expiring));
     const found = chunk?.[place];
-    if (found === undefined || before(due, found))
+    if (found === undefined || before(expiring, found))
       throw new Error('table: a record has a deadline, but is not in the index of deadlines');
-    if (due.system) this.systems--;
+    if (expiring.system) this.systems--;
     chunk!.splice(place, 1);
     if (chunk!.length === 0) this.chunks.splice(at, 1);
   }
@@ -84,7 +84,7 @@ export class ExpiryIndex {
     this.systems = 0;
   }
 
-  get first(): Due | undefined {
+  get first(): KeyDeadline | undefined {
     return this.chunks[0]?.[0];
   }
 
@@ -97,7 +97,7 @@ export class ExpiryIndex {
   expiredUsers(time: number): number {
     const whole = countBefore(this.chunks, (chunk) => chunk[chunk.length - 1]!.deadline <= time);
     const last = this.chunks[whole];
-    let count = last === undefined ? 0 : countBefore(last, (due) => due.deadline <= time);
+    let count = last === undefined ? 0 : countBefore(last, (expiring) => expiring.deadline <= time);
     for (let i = 0; i < whole; i++) count += this.chunks[i]!.length;
     return count - (this.systems === 0 ? 0 : this.expiredSystems(time));
   }
@@ -106,7 +106,7 @@ export class ExpiryIndex {
     let count = 0;
     for (const chunk of this.chunks) {
       if (chunk[0]!.deadline > time) break;
-      for (const due of chunk) if (due.system && due.deadline <= time) count++;
+      for (const expiring of chunk) if (expiring.system && expiring.deadline <= time) count++;
     }
     return count;
   }

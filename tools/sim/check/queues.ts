@@ -69,8 +69,8 @@ function model(state: State, call: QueueCall): [State, QueueAnswer] {
     case 'expire':
       return value ? [{ ...state, [key]: { ...value, deadline: call.deadline } }, 1] : [state, 0];
     case 'pass': {
-      const due = Object.keys(state).filter((each) => state[each]?.deadline === call.deadline);
-      return [due.reduce((rest, each) => withElements(rest, each, []), state), 'OK'];
+      const expired = Object.keys(state).filter((each) => state[each]?.deadline === call.deadline);
+      return [expired.reduce((rest, each) => withElements(rest, each, []), state), 'OK'];
     }
     default: {
       const elements = elementsOf(state, key);
