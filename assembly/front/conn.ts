@@ -24,7 +24,7 @@ import { FAIL_CONNECTION, front } from './front';
 import { F_CONN, F_WATCHERS, OWN } from '../layout';
 import { check } from '../memory/memory';
 import { EVENT_CLOSE, EVENT_HOLD, EVENT_UNHOLD, emit, outputIdle } from './output';
-import { setLastCommand } from './tally';
+import { setLastCommand } from './command-stats';
 import { Transaction } from './txn/structures';
 import { PartialRequest } from './resp/request';
 

@@ -13,7 +13,7 @@ import { Connection, connSlot } from './conn';
 import { front } from './front';
 import { heapAllocate, heapFree } from './heap';
 import { unmapKeys, argAt, argCount } from './input/arg-list';
-import { notedCommand } from './tally';
+import { notedCommand } from './command-stats';
 import { pad4 } from '../memory/memory';
 
 /** As `monitoredSize` in src/store/excerpts.ts. */

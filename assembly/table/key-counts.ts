@@ -1,4 +1,6 @@
-/** Hits, misses and expired keys, which the host reads in place (src/store/tally.ts). They are not replicated. */
+/**
+ * Hits, misses and expired keys, which the host reads in place (src/store/command-stats.ts). They are not replicated.
+ */
 import { KEY_COUNTS_STATE } from '../layout';
 
 @unmanaged

@@ -4,13 +4,13 @@ import type { Socket } from 'node:net';
 import { type Address, formatAddress } from '../client/address.js';
 import { encodeLine } from '../client/line-codec.js';
 import { dial } from '../client/tls.js';
+import type { LoadStats, Round } from './load-stats.js';
 import type { OpenLoop, Sender } from './open-loop.js';
 import { type LoadProtocol, talkOf } from './protocols/protocol.js';
 import type { Talk } from './protocols/talk.js';
-import type { Round, Tally } from './tally.js';
 
 export class Connection implements Sender {
-  readonly #tally: Tally;
+  readonly #stats: LoadStats;
   readonly #protocol: LoadProtocol;
   #socket: Socket | undefined;
   #talk: Talk | undefined;
@@ -23,8 +23,8 @@ export class Connection implements Sender {
   #since = 0;
   #closed = false;
 
-  constructor(tally: Tally, protocol: LoadProtocol = 'line') {
-    this.#tally = tally;
+  constructor(stats: LoadStats, protocol: LoadProtocol = 'line') {
+    this.#stats = stats;
     this.#protocol = protocol;
   }
 
@@ -44,7 +44,7 @@ export class Connection implements Sender {
       socket.once(opens, () => {
         this.#talk = talkOf(this.#protocol, {
           write: (bytes) => socket.write(bytes),
-          error: (text) => this.#tally.error(text),
+          error: (text) => this.#stats.error(text),
         });
         resolve(this.#logIn(target));
       });
@@ -60,8 +60,8 @@ export class Connection implements Sender {
     if (user === undefined || password === undefined) return;
     const rounds = [{ bytes: encodeLine(['AUTH', user, password]), count: 1, gets: 0 }];
     await this.run(() => rounds.pop());
-    this.#tally.sets--;
-    const [refusal] = this.#tally.firstErrors;
+    this.#stats.sets--;
+    const [refusal] = this.#stats.firstErrors;
     if (refusal) throw new Error(refusal);
   }
 
@@ -87,7 +87,7 @@ export class Connection implements Sender {
   }
 
   sendDue(due: number): void {
-    if (this.#closed) this.#tally.error('the connection ended before the request');
+    if (this.#closed) this.#stats.error('the connection ended before the request');
     else this.#send(due);
   }
 
@@ -116,11 +116,11 @@ export class Connection implements Sender {
   #receive(bytes: Buffer, length: number): void {
     const talk = this.#talk!;
     const good = talk.receive(bytes, length);
-    if (good > 0) this.#tally.replied(good, this.#since);
+    if (good > 0) this.#stats.replied(good, this.#since);
     if (good + talk.failed === 0) return;
     this.#pendingReplies -= good + talk.failed;
     if (this.#pendingReplies > 0) return;
-    this.#tally.answered(this.#round!);
+    this.#stats.answered(this.#round!);
     this.#then();
   }
 
@@ -128,7 +128,7 @@ export class Connection implements Sender {
     if (this.#closed) return;
     this.#closed = true;
     if (this.#round) {
-      for (let i = 0; i < this.#pendingReplies; i++) this.#tally.error('the connection ended before the reply');
+      for (let i = 0; i < this.#pendingReplies; i++) this.#stats.error('the connection ended before the reply');
     }
     this.#done();
   }

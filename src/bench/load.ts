@@ -12,11 +12,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Address } from '../client/address.js';
 import { respRequest } from '../protocol/resp-client.js';
 import { Connection } from './connection.js';
+import { LoadStats, type Round } from './load-stats.js';
 import { OpenLoop, pace } from './open-loop.js';
 import { type LoadProtocol, requestOf } from './protocols/protocol.js';
 import { type LoadScript, scriptLoad, scriptRequest } from './scripts.js';
 import { type Histogram, Xorshift32 } from './statistics.js';
-import { type Round, Tally } from './tally.js';
 import { Values } from './workload.js';
 
 export interface LoadOptions {
@@ -102,9 +102,9 @@ async function preload(connection: Connection, options: LoadOptions, signal?: Ab
   });
 }
 
-async function openConnections(options: LoadOptions, tally: Tally): Promise<Connection[]> {
+async function openConnections(options: LoadOptions, stats: LoadStats): Promise<Connection[]> {
   const buffer = Buffer.allocUnsafeSlow(READ_BUFFER_BYTES);
-  const connections = Array.from({ length: options.clients }, () => new Connection(tally, options.protocol));
+  const connections = Array.from({ length: options.clients }, () => new Connection(stats, options.protocol));
   for (let i = 0; i < connections.length; i += OPEN_TOGETHER) {
     const some = connections.slice(i, i + OPEN_TOGETHER);
     await Promise.all(some.map((c, j) => c.open(options.targets[(i + j) % options.targets.length]!, buffer)));
@@ -121,8 +121,8 @@ export async function runLoad(
   ready?: () => Promise<void>,
   signal?: AbortSignal,
 ): Promise<LoadResult> {
-  const tally = new Tally();
-  const connections = await openConnections(options, tally);
+  const stats = new LoadStats();
+  const connections = await openConnections(options, stats);
   if (options.preload) await preload(connections[0]!, options, signal);
   if (options.script) {
     const loads = [{ bytes: scriptLoad(options.script), count: 1, gets: 0 }];
@@ -135,9 +135,9 @@ export async function runLoad(
     return () => rounds[at++ % rounds.length]!;
   });
   const load: typeof closedLoad = options.rate === undefined ? closedLoad : openLoad;
-  const usage = await load(options, tally, connections, sources, signal);
+  const usage = await load(options, stats, connections, sources, signal);
   for (const connection of connections) connection.close();
-  return resultOf(tally, usage);
+  return resultOf(stats, usage);
 }
 
 interface Usage {
@@ -147,7 +147,7 @@ interface Usage {
 
 async function closedLoad(
   { warmupSeconds, seconds }: LoadOptions,
-  tally: Tally,
+  stats: LoadStats,
   connections: readonly Connection[],
   sources: readonly (() => Round)[],
   signal?: AbortSignal,
@@ -155,9 +155,9 @@ async function closedLoad(
   let stopping = false;
   const running = connections.map((connection, i) => connection.run(() => (stopping ? undefined : sources[i]!())));
   await sleep(warmupSeconds, signal);
-  tally.measuring = true;
+  stats.measuring = true;
   const usage = await usageFor(seconds, signal);
-  tally.measuring = false;
+  stats.measuring = false;
   stopping = true;
   await Promise.all(running);
   return usage;
@@ -165,15 +165,15 @@ async function closedLoad(
 
 async function openLoad(
   { rate = 1, warmupSeconds, seconds }: LoadOptions,
-  tally: Tally,
+  stats: LoadStats,
   connections: readonly Connection[],
   sources: readonly (() => Round)[],
 ): Promise<Usage> {
   const start = performance.now();
   const end = start + (warmupSeconds + seconds) * 1000;
   const loop = new OpenLoop(rate, start, end);
-  tally.measuring = true;
-  tally.from = start + warmupSeconds * 1000;
+  stats.measuring = true;
+  stats.from = start + warmupSeconds * 1000;
   connections.forEach((connection, i) => {
     connection.follow(loop, sources[i]!);
   });
@@ -183,10 +183,10 @@ async function openLoad(
   const isAnswered = () => loop.nextDue > end && connections.every(({ waitingSince }) => waitingSince === undefined);
   while (!isAnswered() && performance.now() < end + DRAIN_MS) await sleep(0.005);
   stop();
-  for (const { waitingSince } of connections) if (waitingSince !== undefined) tally.unanswered(waitingSince);
-  for (let due = loop.giveUp(end); due !== undefined; due = loop.giveUp(end)) tally.unanswered(due);
+  for (const { waitingSince } of connections) if (waitingSince !== undefined) stats.unanswered(waitingSince);
+  for (let due = loop.giveUp(end); due !== undefined; due = loop.giveUp(end)) stats.unanswered(due);
   // Servers that fall behind get no credit for what they answered later.
-  return { seconds: Math.max(seconds, (tally.last - tally.from) / 1000), cpu };
+  return { seconds: Math.max(seconds, (stats.last - stats.from) / 1000), cpu };
 }
 
 /** Returns a function that tells the CPU use of this process from now on. */
@@ -222,25 +222,25 @@ export function microsOf(histogram: Histogram) {
   };
 }
 
-export function resultOf(tally: Tally, { seconds, cpu }: Usage) {
-  const { histogram } = tally;
+export function resultOf(stats: LoadStats, { seconds, cpu }: Usage) {
+  const { histogram } = stats;
   return {
     /** Successful replies during the measurement. */
-    operations: tally.operations,
+    operations: stats.operations,
     seconds,
     /**
      * Number of ERR and UNKNOWN replies, and of replies lost with a connection. It includes the time before and after
      * the measurement.
      */
-    errors: tally.errors,
+    errors: stats.errors,
     /** The first three different errors. */
-    firstErrors: [...tally.firstErrors],
+    firstErrors: [...stats.firstErrors],
     micros: microsOf(histogram),
     /** All latencies in microseconds. */
     latencies: histogram.buckets,
     /** CPU time of the load generator during the measurement, as a fraction of one core. */
     cpu,
     /** All requests that were answered, including warm-up and preload. */
-    sent: { sets: tally.sets, gets: tally.gets },
+    sent: { sets: stats.sets, gets: stats.gets },
   };
 }

@@ -6,10 +6,10 @@
 import { sameCounters } from '../commands/hyperloglog.js';
 import { Failure, type RespValue } from '../protocol/resp-client.js';
 import { type Ask, type FieldLifetimes, lengthCommands, partsOf, skippedFor } from './collections.js';
+import { shown } from './import-stats.js';
 import { MAX_LIFETIME_MS, SHIFT_MS, shiftedAfter } from './position.js';
 import { type Args, isCollectionType, type Part, type Row, reasons, type Section } from './source.js';
 import { StreamIds } from './stream-ids.js';
-import { shown } from './tally.js';
 
 /** What one side has where the two differ: a text, or a date in ms. */
 export type Seen = string | number;

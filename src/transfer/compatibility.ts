@@ -6,10 +6,10 @@ import { newUser } from '../replica/users/record.js';
 import { applyRules } from '../replica/users/rules.js';
 import { asCalled } from '../terminal/call.js';
 import { printable } from '../terminal/report.js';
+import { shown } from './import-stats.js';
 import { Redis } from './redis.js';
 import type { Args } from './source.js';
 import { counted } from './streams.js';
-import { shown } from './tally.js';
 
 /** Only replicas and the nodes of a Redis Cluster send these. */
 const internalCommands = /^(psync|sync|replconf|restore-asking)$/;

@@ -1,8 +1,8 @@
 /** Loads the function libraries that an import has found. They replace those of the same names if keys do. */
 import type { Address } from '../client/address.js';
 import { printable, tell } from '../terminal/report.js';
+import { shown } from './import-stats.js';
 import { writeLarge } from './large-writes.js';
-import { shown } from './tally.js';
 
 /** The keys are of use without a library, so one that is refused is only reported. */
 export async function loadLibraries(

@@ -15,6 +15,7 @@ import { type CollectionFormat, collectionFormat } from '../commands/rdb/values.
 import { isDatabase } from '../protocol/databases.js';
 import { CliError } from '../terminal/report.js';
 import { bytesIn, partBytes, partRows } from './collections.js';
+import { shown } from './import-stats.js';
 import {
   type Findings,
   type Item,
@@ -27,7 +28,6 @@ import {
   scopeFields,
 } from './source.js';
 import { BadGzip } from './streams.js';
-import { shown } from './tally.js';
 
 type Found = Item | Part | Skip;
 

@@ -168,11 +168,11 @@ describe('the quorum', () => {
     fc.assert(
       fc.property(set, set, answers, (voters, outgoing, given) => {
         const votes = new Map(Object.entries(given).map(([id, granted]) => [Number(id), granted]));
-        const tallies = [
+        const counters = [
           new Quorum(members(voters)).voteResult(votes),
           new Quorum(members(outgoing)).voteResult(votes),
         ];
-        const expected = tallies.includes('lost') ? 'lost' : tallies.includes('open') ? 'open' : 'won';
+        const expected = counters.includes('lost') ? 'lost' : counters.includes('open') ? 'open' : 'won';
         expect(new Quorum(members(voters, outgoing)).voteResult(votes)).toBe(expected);
       }),
     );
@@ -189,11 +189,11 @@ describe('the quorum', () => {
 
   test('an election is lost when the open answers cannot win it any more', () => {
     const quorum = new Quorum(members([1, 2, 3, 4]));
-    const tally = (...votes: [number, boolean][]): string => quorum.voteResult(new Map(votes));
-    expect(tally([1, true], [2, true])).toBe('open');
-    expect(tally([1, true], [2, true], [3, true])).toBe('won');
-    expect(tally([1, true], [2, false])).toBe('open');
-    expect(tally([1, true], [2, false], [3, false])).toBe('lost');
+    const stats = (...votes: [number, boolean][]): string => quorum.voteResult(new Map(votes));
+    expect(stats([1, true], [2, true])).toBe('open');
+    expect(stats([1, true], [2, true], [3, true])).toBe('won');
+    expect(stats([1, true], [2, false])).toBe('open');
+    expect(stats([1, true], [2, false], [3, false])).toBe('lost');
   });
 });
 

@@ -2,7 +2,7 @@
 
 import { Connection } from '../../src/bench/connection.js';
 import { type LoadOptions, type LoadResult, resultOf, startUsage } from '../../src/bench/load.js';
-import { Tally } from '../../src/bench/tally.js';
+import { LoadStats } from '../../src/bench/load-stats.js';
 import { POSTGRES_USER } from './postgres.js';
 import { packageOf } from './programs.js';
 
@@ -108,7 +108,7 @@ async function measure(options: QueueOptions, ready: () => Promise<void>): Promi
 export async function runLoad(options: QueueOptions, ready: () => Promise<void>) {
   const result = await measure(options, ready);
   if (options.isPostgres) return query(options, 'DROP SCHEMA jobs CASCADE').then(() => result);
-  const connection = new Connection(new Tally(), 'resp');
+  const connection = new Connection(new LoadStats(), 'resp');
   await connection.open(options.targets[0]!, Buffer.alloc(1_024));
   const requests = [{ bytes: Buffer.from('*1\r\n$8\r\nFLUSHALL\r\n'), count: 1, gets: 0 }];
   await connection.run(() => requests.pop());
@@ -119,7 +119,7 @@ export async function runLoad(options: QueueOptions, ready: () => Promise<void>)
 class Meter {
   isOver = false;
   readonly result: Promise<LoadResult>;
-  readonly #tally = new Tally();
+  readonly #stats = new LoadStats();
   readonly #options: LoadOptions;
   readonly #maxJobs: number;
   #since = 0;
@@ -136,17 +136,17 @@ class Meter {
 
   count(jobs: number, since: number): void {
     if (this.isOver) return;
-    const tally = this.#tally;
+    const stats = this.#stats;
     // A worker takes its first jobs one by one, and completes none meanwhile.
-    if (tally.sets === 0) this.#since = performance.now();
-    tally.sets += jobs;
-    tally.replied(jobs, since);
+    if (stats.sets === 0) this.#since = performance.now();
+    stats.sets += jobs;
+    stats.replied(jobs, since);
     const seconds = (performance.now() - this.#since) / 1000;
-    if (tally.measuring) {
-      this.isOver = seconds >= this.#options.seconds || tally.sets >= this.#maxJobs;
-      if (this.isOver) this.#resolve(resultOf(tally, this.#usage()));
-    } else if (seconds >= this.#options.warmupSeconds || tally.sets >= this.#maxJobs / 2) {
-      tally.measuring = true;
+    if (stats.measuring) {
+      this.isOver = seconds >= this.#options.seconds || stats.sets >= this.#maxJobs;
+      if (this.isOver) this.#resolve(resultOf(stats, this.#usage()));
+    } else if (seconds >= this.#options.warmupSeconds || stats.sets >= this.#maxJobs / 2) {
+      stats.measuring = true;
       this.#since = performance.now();
       this.#usage = startUsage();
     }

@@ -33,7 +33,7 @@ import { Msg } from '../messages';
 import { monitorCommand } from '../monitor';
 import { outputBytes } from '../output';
 import { runCommand } from '../commands';
-import { noteCommand, notedCommand, setLastCommand, tallyNoted } from '../tally';
+import { noteCommand, notedCommand, setLastCommand, countNotedCommand } from '../command-stats';
 import { replyWith } from '../place';
 import { txnUsed } from '../txn/txn';
 import { blockedCause, waitOrRefuse } from './admission';
@@ -242,7 +242,7 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
       return p;
     }
     front.parsed++;
-    tallyNoted();
+    countNotedCommand();
     setLastCommand(connSlot(c), notedCommand());
     p = (c.flags & Flag.CONTROL) == 0 ? newline + 1 : extendRun(c, newline + 1, end);
   }

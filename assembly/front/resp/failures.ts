@@ -7,7 +7,7 @@ import { conn, Connection, connIdle, connSlot, dropCommands } from '../conn';
 import { argCount } from '../input/arg-list';
 import { listAdvance, listBytes, listReserve } from '../lists';
 import { NO_SLOT, replyBytes, replySlot } from '../output';
-import { lastCommand, notedCommand, setLastCommand, tallied } from '../tally';
+import { lastCommand, notedCommand, setLastCommand, countError } from '../command-stats';
 import { respText } from './texts';
 import { asList, LIST_HEADER, listEnd } from '../../apply/requests';
 
@@ -52,9 +52,11 @@ function commandAwaitingReply(c: Connection): u32 {
   return load<u16>(listEnd(c.commands) - min(c.unanswered << 1, listBytes(c.commandsHolder)));
 }
 
-/** As `tallied`, for a message that is written next. An error that is the whole reply also counts for its command. */
-export function talliedReply(message: u32): u32 {
+/**
+ * As `countError`, for a message that is written next. An error that is the whole reply also counts for its command.
+ */
+export function countErrorReply(message: u32): u32 {
   const isFailure = load<u8>(respText(message)) == ascii('-') && replyBytes() == 0 && replySlot() != NO_SLOT;
   if (isFailure) failed(commandAwaitingReply(conn(replySlot())), message);
-  return tallied(message);
+  return countError(message);
 }

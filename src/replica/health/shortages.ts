@@ -49,7 +49,7 @@ export class Shortages {
   measure(): { memory: MemoryLevel; disk: { full: boolean; majorityFull: boolean } } {
     const { env, store, meters, log, freeSpace } = this.#replica;
     const now = env.clock.monotonic();
-    const errors = store.tally?.().errors;
+    const errors = store.commandStats?.().errors;
     const count = (kind: string): number => (errors?.[kind] ?? 0) + (meters.errors.get(kind) ?? 0);
     const { bytes, limitBytes } = nearerLimit(store.stats());
     const { entryBytes } = freeSpace.accepted;

@@ -1,10 +1,10 @@
 /**
  * What a node counts only for its metrics (table.ts). Durations are taken once for a batch or a tick, never for a
- * command; the kernel counts commands (assembly/front/tally.ts).
+ * command; the kernel counts commands (assembly/front/command-stats.ts).
  */
 import type { Clock } from '../../env/env.js';
 import type { NodeId } from '../../raft/types.js';
-import { errorCode, errorKind } from '../../store/tally.js';
+import { errorCode, errorKind } from '../../store/command-stats.js';
 
 /** The durations of a histogram, in seconds. */
 export interface Distribution {

@@ -10,8 +10,8 @@
 
 import { clientKey, databaseOf } from '../../protocol/databases.js';
 import { memberIds } from '../../raft/membership.js';
+import type { CommandStats } from '../../store/command-stats.js';
 import type { StoreStats } from '../../store/store.js';
-import type { Tally } from '../../store/tally.js';
 import type { Cache } from '../application.js';
 import type { Replica } from '../replica.js';
 import type { Distribution } from './meters.js';
@@ -24,7 +24,7 @@ export type Metrics = Readonly<Record<string, Figure>>;
 /** What several rows share, and is computed once. */
 interface Sample {
   readonly stats: StoreStats;
-  readonly tally: Tally | undefined;
+  readonly commandStats: CommandStats | undefined;
 }
 
 type Read<T> = (node: Replica, sample: Sample) => T | undefined;
@@ -76,8 +76,8 @@ function peersUp({ raft, id, links }: Replica): Record<string, number> {
   return Object.fromEntries(peers.map((peer) => [peer, Number(links.isUp(peer))]));
 }
 
-function errors({ meters }: Replica, { tally }: Sample): Record<string, number> {
-  const sums = { ...tally?.errors };
+function errors({ meters }: Replica, { commandStats }: Sample): Record<string, number> {
+  const sums = { ...commandStats?.errors };
   for (const [kind, count] of meters.errors) sums[kind] = (sums[kind] ?? 0) + count;
   return sums;
 }
@@ -119,7 +119,12 @@ export const metricTable: readonly MetricRow[] = [
   histogram('disk_write', 'Durable writes to the log.', ({ meters }) => meters.diskWrites.read()),
   histogram('event_loop_delay', "How late the timer for Raft's ticks fires.", ({ meters }) => meters.loopDelays.read()),
 
-  labelled('commands_total', 'command', 'Commands of clients, in both protocols.', (_, { tally }) => tally?.commands),
+  labelled(
+    'commands_total',
+    'command',
+    'Commands of clients, in both protocols.',
+    (_, { commandStats }) => commandStats?.commands,
+  ),
   labelled('errors_total', 'kind', 'Errors in replies.', errors),
   metric(
     'internal_errors_total',
@@ -167,14 +172,18 @@ export const metricTable: readonly MetricRow[] = [
   metric(
     'keyspace_hits_total',
     "Keys that reads of this node's clients have found.",
-    ({ meters }, { tally }) => tally && tally.hits + meters.hits,
+    ({ meters }, { commandStats }) => commandStats && commandStats.hits + meters.hits,
   ),
   metric(
     'keyspace_misses_total',
     "Keys that reads of this node's clients have not found.",
-    ({ meters }, { tally }) => tally && tally.misses + meters.misses,
+    ({ meters }, { commandStats }) => commandStats && commandStats.misses + meters.misses,
   ),
-  metric('expired_keys_total', 'Keys that have expired, in the whole cluster.', (_, { tally }) => tally?.expired),
+  metric(
+    'expired_keys_total',
+    'Keys that have expired, in the whole cluster.',
+    (_, { commandStats }) => commandStats?.expired,
+  ),
 
   metric('keys', 'Keys.', (_, { stats }) => stats.keys),
   metric('expiring_keys', 'Keys with a TTL.', (_, { stats }) => stats.expiringKeys),
@@ -254,7 +263,7 @@ export const metricTable: readonly MetricRow[] = [
 ];
 
 export function readMetrics(node: Replica): Metrics {
-  const sample = { stats: node.store.stats(), tally: node.store.tally?.() };
+  const sample = { stats: node.store.stats(), commandStats: node.store.commandStats?.() };
   const figures = metricTable.map(({ name, read }) => [name, read(node, sample)] as const);
   return Object.fromEntries(figures.flatMap(([name, figure]) => (figure === undefined ? [] : [[name, figure]])));
 }

@@ -11,7 +11,7 @@ const againMs = 600_000;
 const inMiB = (bytes: number): string => `${Math.ceil(bytes / 1_048_576)} MiB`;
 
 /** Counts clients with the same problem. */
-class Tally {
+class EventCounter {
   #clients = 0;
   #reportedAt = Number.NEGATIVE_INFINITY;
 
@@ -35,9 +35,9 @@ export class ConnectionLimiter {
   /** Clients turned away since the start. */
   rejected = 0;
   readonly #options: Pick<NodeOptions, 'maxFiles' | 'memoryBytes' | 'log'>;
-  readonly #turnedAway = new Tally();
-  readonly #cutOff = new Tally();
-  readonly #subscribersCutOff = new Tally();
+  readonly #turnedAway = new EventCounter();
+  readonly #cutOff = new EventCounter();
+  readonly #subscribersCutOff = new EventCounter();
 
   constructor(options: Pick<NodeOptions, 'maxConnections' | 'maxFiles' | 'memoryBytes' | 'log'>) {
     this.maxConnections = options.maxConnections;

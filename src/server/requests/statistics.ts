@@ -20,9 +20,9 @@ const sumOf = (counts: Counts): number => Object.values(counts).reduce((sum, cou
 
 function countersOf({ replica: { store, meters }, connections, caches }: Node): Counters {
   // Only the kernel hands INFO over.
-  const tally = store.tally!();
-  const { invalid: _, ...commands } = tally.commands;
-  const errors = { ...tally.errorCodes };
+  const commandStats = store.commandStats!();
+  const { invalid: _, ...commands } = commandStats.commands;
+  const errors = { ...commandStats.errorCodes };
   for (const [code, count] of meters.errorCodes) errors[code] = (errors[code] ?? 0) + count;
   const stats = {
     total_connections_received: connections.totals.clients,
@@ -30,10 +30,10 @@ function countersOf({ replica: { store, meters }, connections, caches }: Node): 
     total_net_input_bytes: connections.totals.inputBytes,
     total_net_output_bytes: connections.totals.outputBytes,
     rejected_connections: connections.limiter.rejected,
-    expired_keys: tally.expired,
+    expired_keys: commandStats.expired,
     evicted_keys: caches.evictions,
-    keyspace_hits: tally.hits + meters.hits,
-    keyspace_misses: tally.misses + meters.misses,
+    keyspace_hits: commandStats.hits + meters.hits,
+    keyspace_misses: commandStats.misses + meters.misses,
     total_error_replies: sumOf(errors),
   };
   const { rejected, failed } = store.failedCalls!;

@@ -15,9 +15,9 @@
 import { type Address, formatAddress } from '../../client/address.js';
 import { CliError, tell } from '../../terminal/report.js';
 import { type Consent, confirmDeletion } from '../consent.js';
+import type { ImportStats } from '../import-stats.js';
 import { Unreachable } from '../redis.js';
 import { counted, print, withProgress } from '../streams.js';
-import type { Tally } from '../tally.js';
 import { Copy } from './copy.js';
 import { copyAgain, ifRedisIsGone, keepCopy, Stop, Unrecoverable } from './errors.js';
 import { distrust, distrustForScan, untrusted } from './identity.js';
@@ -98,7 +98,7 @@ export async function rehearse(
   addresses: readonly Address[],
   url: Address,
   options: FollowOptions,
-  count: () => Promise<Tally>,
+  count: () => Promise<ImportStats>,
 ): Promise<void> {
   const copy = new Copy(addresses, false);
   const earlier = await copy.peek();

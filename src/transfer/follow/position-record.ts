@@ -1,6 +1,6 @@
 /** The value of the position key: how far an import has come, and from which source. */
 import { printable } from '../../terminal/report.js';
-import { shown } from '../tally.js';
+import { shown } from '../import-stats.js';
 import type { Place } from './batches.js';
 import { copyAgain, keepCopy, saveCopy } from './errors.js';
 import type { Notes } from './rewrite.js';

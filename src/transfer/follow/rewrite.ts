@@ -1,11 +1,11 @@
 /** Turns the keys and commands of the source into commands for the cluster, with shifted dates (position.ts). */
 import { Encoding, Opcode } from '../../commands/rdb/format.js';
 import { commandsOf } from '../collections.js';
+import { shown } from '../import-stats.js';
 import { type DateSpan, MAX_LIFETIME_MS, shifted } from '../position.js';
 import { rdbKeys } from '../rdb.js';
 import { type Args, type Item, type Part, reasons, type Skip } from '../source.js';
 import { StreamIds } from '../stream-ids.js';
-import { shown } from '../tally.js';
 import { Stop, Unrecoverable } from './errors.js';
 
 /** What `--finish` must know. The position keeps it. */

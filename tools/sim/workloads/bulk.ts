@@ -7,7 +7,7 @@ import type { SimClient } from '../../../src/sim/client.js';
 import type { Store, StoreOptions } from '../../../src/store/store.js';
 import { WasmStore } from '../../../src/store/wasm-store.js';
 import { Violation } from '../check/violation.js';
-import { tally, type Works, work } from './worker.js';
+import { countReply, type Works, work } from './worker.js';
 
 const keys = Array.from({ length: 1_500 }, (_, n) => `bulk-${n}`);
 const maxCycles = 2;
@@ -51,7 +51,7 @@ export class Bulk {
   #cycle(client: SimClient, done: () => void): void {
     const { random, counts } = this.#works;
     client.send(this.#cycles++ < maxCycles ? onAll(create) : 'PING', (reply) => {
-      tally(counts, reply);
+      countReply(counts, reply);
       if (reply !== '(nil)') done();
       else client.send(random.pick([`DEL ${keys.join(' ')}`, onAll(overwrite), 'PING']), done);
     });
@@ -61,7 +61,7 @@ export class Bulk {
     const some = keys.filter((_, n) => n % 100 === 99 || n === 0);
     client.send(`EXISTS ${some.join(' ')}`, (reply) => {
       const isWhole = reply === '(integer) 0' || reply === `(integer) ${some.length}`;
-      if (tally(this.#works.counts, reply) === 'acknowledged' && !isWhole)
+      if (countReply(this.#works.counts, reply) === 'acknowledged' && !isWhole)
         this.#works.stage.fail(new Violation('replies', `of ${some.length} keys that change together, ${reply} exist`));
       done();
     });

@@ -8,7 +8,7 @@ import { encodeRequest } from '../../../src/protocol/cluster.js';
 import type { SimClient } from '../../../src/sim/client.js';
 import { WriteOnceChecker } from '../check/counters.js';
 import { Violation } from '../check/violation.js';
-import { countdown, tally, type Works, work } from './worker.js';
+import { countdown, countReply, type Works, work } from './worker.js';
 
 /** Several times the data of the other workloads. */
 export const cacheLimitBytes = 1024 ** 2;
@@ -68,21 +68,21 @@ export class Caches {
       const value = key.padEnd(random.pick(lengths), 'v');
       const [write, read] = random.chance(0.6) ? [`SET ${key}`, `GET ${key}`] : [`HSET ${key} f`, `HGET ${key} f`];
       client.send(`${write} ${value}`, (reply) => {
-        if (this.#tally(reply) === 'acknowledged') this.#written.push({ read, value, isEvicted: false });
+        if (this.#countReply(reply) === 'acknowledged') this.#written.push({ read, value, isEvicted: false });
         one();
       });
     }
     const n = this.#number;
     const durable = random.pick([`cache.${n}`, `cache0${n}`, `"${prefix}${n}\\u0000lock:${'0'.repeat(24)}"`]);
     client.send(`SET ${durable} ${n}`, (reply) => {
-      this.#durable.written(durable, String(n), this.#tally(reply));
+      this.#durable.written(durable, String(n), this.#countReply(reply));
       one();
     });
   }
 
-  #tally(reply: string | undefined) {
+  #countReply(reply: string | undefined) {
     if (reply?.startsWith('ERR out-of-memory')) throw new Violation('caches', `a write was answered ${reply}`);
-    return tally(this.#works.counts, reply);
+    return countReply(this.#works.counts, reply);
   }
 
   #read(client: SimClient, done: () => void): void {

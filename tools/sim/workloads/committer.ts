@@ -5,7 +5,7 @@
 import type { SimClient } from '../../../src/sim/client.js';
 import type { Transaction } from '../check/serializability.js';
 import { Violation } from '../check/violation.js';
-import { outcomeOf, tally, undecided, type Works } from './worker.js';
+import { countReply, outcomeOf, undecided, type Works } from './worker.js';
 
 /** The probabilities that a COMMIT has a sequence, that its reply is lost, and that it is repeated after its reply. */
 const [sequenceChance, lossChance, againChance] = [0.75, 0.15, 0.15];
@@ -71,7 +71,7 @@ export class Committer {
       return;
     }
     client.send(line, (reply) => {
-      tally(counts, reply);
+      countReply(counts, reply);
       decided(decisionOf(reply, false));
       done();
     });
@@ -82,7 +82,7 @@ export class Committer {
     const isRetry = commit.sendings++ > 0;
     client.send(commit.line, (reply = 'UNKNOWN') => {
       // The refusal of a repeated COMMIT says nothing about the earlier sendings.
-      const isDefinite = tally(counts, reply) !== 'unknown' && !(isRetry && undecided.test(reply));
+      const isDefinite = countReply(counts, reply) !== 'unknown' && !(isRetry && undecided.test(reply));
       if (isDefinite) this.#answered(commit, reply, isRetry);
       if (commit.reply !== undefined && !random.chance(againChance)) this.#pending = undefined;
       // Another node has to know the outcome too.

@@ -8,7 +8,7 @@
 import { encodeRequest } from '../../../src/protocol/cluster.js';
 import type { SimClient } from '../../../src/sim/client.js';
 import { Violation } from '../check/violation.js';
-import { outcomeOf, tally, textOf, type Works, work } from './worker.js';
+import { countReply, outcomeOf, textOf, type Works, work } from './worker.js';
 
 const mark = '\\udcff'.repeat(7);
 const names = ['db/k', `"${mark}\\u0001db/k"`, `"${mark}"`];
@@ -66,11 +66,11 @@ export class Databases {
       if (text !== undefined && text !== tag && (text !== null || isKept)) fail(`a read of ${name}`, reply);
     });
     client.send(`${random.pick(['SET', 'GETSET'])} ${name} ${tag}`, (reply) => {
-      if (tally(counts, reply) === 'acknowledged' && database < 2) this.#kept.add(`${database}${name}`);
+      if (countReply(counts, reply) === 'acknowledged' && database < 2) this.#kept.add(`${database}${name}`);
     });
     const change = this.#change(database);
     client.send(change, (reply) => {
-      if (tally(counts, reply) === 'acknowledged' && change === 'FLUSHDB') this.counts['flushed databases']++;
+      if (countReply(counts, reply) === 'acknowledged' && change === 'FLUSHDB') this.counts['flushed databases']++;
     });
     const listing = database === 0 ? 'KEYS "\\udcff"' : 'KEYS';
     client.send(listing, (reply) => {

@@ -6,7 +6,7 @@
  * replicas remove a key at the same entry.
  */
 import { Violation } from '../check/violation.js';
-import { countdown, tally, type Works, work } from './worker.js';
+import { countdown, countReply, type Works, work } from './worker.js';
 
 /** The highest speed of a leader's clock relative to the clock of the world. The fault "clock drifts" goes as far. */
 export const fastest = 1.2;
@@ -47,7 +47,8 @@ export class Deadlines {
       const name = `short-${++this.#written}`;
       const sentAt = world.now;
       client.send(`SET ${name} ${livesMs} PX ${livesMs}`, (reply) => {
-        if (tally(counts, reply) === 'acknowledged') keys.push({ name, sentAt, livesMs, gone: false, left: livesMs });
+        if (countReply(counts, reply) === 'acknowledged')
+          keys.push({ name, sentAt, livesMs, gone: false, left: livesMs });
         if (keys.length > 20) keys.shift();
         one();
       });
@@ -55,7 +56,7 @@ export class Deadlines {
       const read = random.pick(reads);
       const before = key?.left ?? 0;
       client.send(key === undefined ? 'PING' : `${read} ${key.name}`, (reply) => {
-        if (tally(counts, reply) === 'acknowledged' && key !== undefined) {
+        if (countReply(counts, reply) === 'acknowledged' && key !== undefined) {
           if (read === 'GET') this.#judge(key, reply !== '(nil)', reply!, world.now);
           else this.#judgeTime(key, reply!, read === 'TTL' ? 1_000 : 1, before);
         }

@@ -9,7 +9,7 @@
 import { type RespValue, respRequest, respValue } from '../../../src/protocol/resp-client.js';
 import type { SimClient } from '../../../src/sim/client.js';
 import { Violation } from '../check/violation.js';
-import { tally, type Works, work } from './worker.js';
+import { countReply, type Works, work } from './worker.js';
 
 const setup = ['CONFIG SET notify-keyspace-events KA', 'ACL SETUSER listener on nopass ~ev/open/* &* +@all'];
 const script = `local n = redis.call('incr', 'ev/open/n') local key = 'ev/open/' .. n .. '/' .. ARGV[1]
@@ -61,7 +61,7 @@ export class Events {
     const kind = random.chance(0.03) ? 'long' : random.chance(0.1) ? 'undone' : 'short';
     const token = `${kind}${++this.#sent}`;
     client.send(`EVAL "${script} ${endings[kind]} return n" 0 ${token}`, (reply) => {
-      if (tally(counts, reply) !== 'acknowledged') return done();
+      if (countReply(counts, reply) !== 'acknowledged') return done();
       const number = Number(reply!.slice('(integer) '.length));
       this.#agree(number, token);
       this.#acknowledged = Math.max(this.#acknowledged, number);

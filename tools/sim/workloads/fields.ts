@@ -7,7 +7,7 @@
  */
 import type { SimClient } from '../../../src/sim/client.js';
 import { Violation } from '../check/violation.js';
-import { tally, type Works, work } from './worker.js';
+import { countReply, type Works, work } from './worker.js';
 
 // A date, because in a long request the lifetime of a key would count from the commit.
 const script = `redis.call('hsetex', KEYS[1], 'PX', ARGV[1], 'FIELDS', 1, KEYS[2], 'v')
@@ -74,7 +74,7 @@ export class Fields {
     let left = lines.length;
     for (const line of lines)
       client.send(line, (reply) => {
-        if (tally(this.#works.counts, reply) === 'acknowledged') replies.push(reply!);
+        if (countReply(this.#works.counts, reply) === 'acknowledged') replies.push(reply!);
         if (--left === 0) answered(replies.length === lines.length ? replies : undefined);
       });
   }

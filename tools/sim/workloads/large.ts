@@ -9,7 +9,7 @@
  */
 import type { SimClient } from '../../../src/sim/client.js';
 import { Violation } from '../check/violation.js';
-import { refusal, tally, textOf, type Works, work } from './worker.js';
+import { countReply, refusal, textOf, type Works, work } from './worker.js';
 
 const names = ['large-a', 'large-b'];
 const text = Array.from({ length: 150 }, (_, n) => n).join('.');
@@ -54,7 +54,7 @@ export class Large {
   /** Calls `use` with a reply that acknowledges the command, and `done` in place of that for any other. */
   #send(client: SimClient, line: string, done: () => void, use: (reply: string) => void): void {
     client.send(line, (reply) => {
-      const outcome = tally(this.#works.counts, reply);
+      const outcome = countReply(this.#works.counts, reply);
       if (outcome === 'refused' && !refusal.test(reply!)) throw new Violation('replies', `${line}: ${reply}`);
       if (outcome === 'acknowledged') use(reply!);
       else done();

@@ -7,7 +7,7 @@
 import type { SimClient } from '../../../src/sim/client.js';
 import { checkSerializable, type Step, type Transaction } from '../check/serializability.js';
 import { Violation } from '../check/violation.js';
-import { outcomeOf, tally, textOf, type Works, work } from './worker.js';
+import { countReply, outcomeOf, textOf, type Works, work } from './worker.js';
 
 const keysAtOnce = 4;
 /** The approximate length at which another list takes the place of a list. */
@@ -101,7 +101,7 @@ export class Lists {
     };
     client.send('BEGIN', (reply) => {
       if (reply !== 'OK') {
-        tally(this.#works.counts, reply);
+        countReply(this.#works.counts, reply);
         this.#leave(under);
         return;
       }
@@ -186,7 +186,7 @@ export class Lists {
    */
   #abandon(under: Under, reply: string | undefined): void {
     if (outcomeOf(reply) === 'acknowledged') throw new Violation('replies', `in a transaction: ${reply}`);
-    tally(this.#works.counts, reply);
+    countReply(this.#works.counts, reply);
     this.#record(under.id, under.invoked, under.began, under.steps, 'aborted');
     this.#leave(under);
   }
@@ -207,7 +207,7 @@ export class Lists {
         under.done();
         return;
       }
-      const outcome = tally(counts, reply);
+      const outcome = countReply(counts, reply);
       if (outcome === 'acknowledged') this.outcomes.commits++;
       const known = outcome === 'acknowledged' ? 'committed' : outcome === 'refused' ? 'aborted' : 'unknown';
       this.#record(under.id, under.invoked, under.began, under.steps, known);
@@ -235,7 +235,7 @@ export class Lists {
       });
     }
     client.send('COMMIT', (reply) => {
-      const outcome = tally(this.#works.counts, reply);
+      const outcome = countReply(this.#works.counts, reply);
       if (outcome === 'acknowledged' && steps.length < keys.length)
         throw new Violation('replies', `COMMIT was answered ${reply}, and not all reads before it`);
       if (steps.length > 0) {
@@ -252,7 +252,7 @@ export class Lists {
     const key = this.key();
     const invoked = this.#now;
     client.send(`GET ${key}`, (reply) => {
-      tally(this.#works.counts, reply);
+      countReply(this.#works.counts, reply);
       const text = textOf(reply);
       if (text !== undefined)
         this.#record(id, invoked, this.#now, [{ kind: 'read', key, list: parse(text) }], 'committed');
@@ -266,7 +266,7 @@ export class Lists {
     client.send(`GET ${key}`, (reply) => {
       const text = textOf(reply);
       if (text === undefined) {
-        tally(this.#works.counts, reply);
+        countReply(this.#works.counts, reply);
         done();
         return;
       }
@@ -279,7 +279,7 @@ export class Lists {
         { kind: 'append', key, value },
       ];
       client.send(text === null ? `SET ${key} ${next} NX` : `CAS ${key} ${text} ${next}`, (answer) => {
-        const isUnknown = tally(this.#works.counts, answer) === 'unknown';
+        const isUnknown = countReply(this.#works.counts, answer) === 'unknown';
         const outcome = answer === 'OK' ? 'committed' : isUnknown ? 'unknown' : 'aborted';
         this.#record(id, invoked, Number.POSITIVE_INFINITY, outcome === 'aborted' ? steps.slice(1) : steps, outcome);
         done();

@@ -12,7 +12,7 @@ import { Violation } from '../check/violation.js';
 import { Committer, type Decision } from './committer.js';
 import { type Commands, type DataType, encodings, lookUp, readAll, readLength, type Target } from './encodings.js';
 import { type Lists, parse } from './lists.js';
-import { countdown, outcomeOf, tally, textOf, type Works, work } from './worker.js';
+import { countdown, countReply, outcomeOf, textOf, type Works, work } from './worker.js';
 
 const clients = 3;
 /** Above the numbers that other clients have in the history. */
@@ -144,7 +144,7 @@ export class Mixed {
       committer.commit(client, line, (decision) => this.#decided(attempt, decision), done);
     };
     client.send('BEGIN', (reply) => {
-      if (tally(counts, reply) !== 'acknowledged') return abandon();
+      if (countReply(counts, reply) !== 'acknowledged') return abandon();
       attempt.began = this.#now;
       const ended = countdown(attempt.uses.length, () => {
         const contested = attempt.uses.find(({ key }) => key === this.#slots[0] && !key.type);
@@ -164,7 +164,7 @@ export class Mixed {
     const steps: Step[] = [{ kind: 'append', key: key.name, value }];
     const request = { id, steps, invoked: this.#now, began: Number.POSITIVE_INFINITY };
     rival.send(`SET ${key.name} ${value} NX`, (reply) => {
-      const isUnknown = tally(counts, reply) === 'unknown';
+      const isUnknown = countReply(counts, reply) === 'unknown';
       if (reply === 'OK') key.type ??= 'string';
       this.#record(request, reply === 'OK' ? 'committed' : isUnknown ? 'unknown' : 'aborted');
       rival.close();
@@ -208,7 +208,7 @@ export class Mixed {
         throw new Violation('replies', `${use.key.name} is a ${use.type}, and ${line} was answered ${reply}`);
       // With tiny thresholds, even a short string is too large for APPEND in a transaction.
       const isSkipped = wrongType.test(reply) || (line.startsWith('APPEND ') && reply.startsWith('ERR too-large '));
-      tally(this.#works.counts, reply);
+      countReply(this.#works.counts, reply);
       if (!isSkipped) client.close();
       done();
     });

@@ -11,7 +11,7 @@ import type { SimNode } from '../../../src/sim/cluster.js';
 import { checkQueues, type End, type QueueAnswer, type QueueCall, type QueueOperation } from '../check/queues.js';
 import { Violation } from '../check/violation.js';
 import { fastest } from './deadlines.js';
-import { countdown, refusal, tally, textOf, type Works, work } from './worker.js';
+import { countdown, countReply, refusal, textOf, type Works, work } from './worker.js';
 
 const clients = 3;
 const maxSleepers = 3;
@@ -198,7 +198,7 @@ export class Queues {
     for (const { line, call, livesMs = 0 } of commands)
       client.send(line, (reply) => {
         answer = undefined;
-        const isUnknown = tally(counts, reply) === 'unknown';
+        const isUnknown = countReply(counts, reply) === 'unknown';
         if (refusal.test(reply ?? '')) return answered();
         if (!isUnknown) {
           answer = answerOf(reply!);

@@ -3,7 +3,7 @@
 import type { SimClient } from '../../../src/sim/client.js';
 import { type Answer, checkLinearizable, type Invocation, type Operation } from '../check/linearizability.js';
 import { Violation } from '../check/violation.js';
-import { countdown, tally, type Works, work } from './worker.js';
+import { countdown, countReply, type Works, work } from './worker.js';
 
 const keysAtOnce = 4;
 /**
@@ -73,7 +73,7 @@ export class Registers {
 
   /** An INCR on text is refused, but the refusal is evidence for the value, so it counts as acknowledged. */
   #outcome(reply: string | undefined): 'acknowledged' | 'refused' | 'unknown' {
-    return reply?.startsWith('ERR not-an-integer') ? 'acknowledged' : tally(this.#works.counts, reply);
+    return reply?.startsWith('ERR not-an-integer') ? 'acknowledged' : countReply(this.#works.counts, reply);
   }
 
   /**
@@ -91,7 +91,7 @@ export class Registers {
     client.send('BEGIN', (began) => {
       if (began !== 'OK') {
         client.close();
-        tally(counts, began);
+        countReply(counts, began);
         record(began, 'refused');
         return;
       }
@@ -104,7 +104,7 @@ export class Registers {
           client.send('COMMIT', (reply) => {
             client.close();
             if (reply === 'OK') record(answer, this.#outcome(answer));
-            else record(answer, reply?.startsWith('ERR conflict') ? 'refused' : tally(counts, reply));
+            else record(answer, reply?.startsWith('ERR conflict') ? 'refused' : countReply(counts, reply));
           });
         if (random.chance(0.5)) this.#rival(id, key, commit);
         else commit();

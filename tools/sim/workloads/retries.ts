@@ -6,7 +6,7 @@
 import type { SimClient } from '../../../src/sim/client.js';
 import { RetryChecker } from '../check/retries.js';
 import { Violation } from '../check/violation.js';
-import { tally, undecided, type Works, work } from './worker.js';
+import { countReply, undecided, type Works, work } from './worker.js';
 
 /** The probability that an answered command is sent again. */
 const againChance = 0.2;
@@ -106,7 +106,7 @@ class Retrier {
     for (const command of commands) {
       const line = command.kind === 'COMMIT' ? 'COMMIT' : `INCR ${command.key}`;
       client.send(`SEQ ${command.sequence} FROM ${this.#sequence} ${line}`, (reply) => {
-        tally(this.#works.counts, reply);
+        countReply(this.#works.counts, reply);
         if (reply === undefined || undecided.test(reply)) this.#outcomes['sequences sent again']++;
         else {
           command.answered = true;

@@ -10,7 +10,7 @@ import type { SimClient } from '../../../src/sim/client.js';
 import type { Step, Transaction } from '../check/serializability.js';
 import { Violation } from '../check/violation.js';
 import { format, type Lists, parse } from './lists.js';
-import { countdown, outcomeOf, tally, textOf, type Works, work } from './worker.js';
+import { countdown, countReply, outcomeOf, textOf, type Works, work } from './worker.js';
 
 const pipeliningClients = 2;
 const maxPipeline = 5;
@@ -191,7 +191,7 @@ export class Scripts {
       const common = { client: id, invoked: this.#now, began: Number.POSITIVE_INFINITY };
       for (const line of request.lines.slice(0, -1)) client.send(line, () => {});
       client.send(request.lines.at(-1)!, (reply) => {
-        const outcome = tally(counts, reply);
+        const outcome = countReply(counts, reply);
         const { history } = this.#lists;
         if (reply === '(nil)') this.counts['watch conflicts']++;
         if (outcome === 'unknown')
@@ -223,7 +223,7 @@ export class Scripts {
     client.send(`GET ${to}`, (reply) => {
       const second = textOf(reply);
       if (first === undefined || second === undefined) {
-        tally(this.#works.counts, reply);
+        countReply(this.#works.counts, reply);
         client.close();
         done();
         return;
@@ -283,7 +283,7 @@ export class Scripts {
   }
 
   #noteReply(script: Sequenced, reply: string | undefined): void {
-    const outcome = tally(this.#works.counts, reply);
+    const outcome = countReply(this.#works.counts, reply);
     if (outcome === 'unknown') script.isUnknown = true;
     if (outcome !== 'acknowledged') return;
     const first = script.answer?.reply;

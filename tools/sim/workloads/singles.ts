@@ -4,7 +4,7 @@
  */
 import { CounterChecker, WriteOnceChecker } from '../check/counters.js';
 import { Violation } from '../check/violation.js';
-import { countdown, tally, type Works, work } from './worker.js';
+import { countdown, countReply, type Works, work } from './worker.js';
 
 /** The number of uses after which another counter takes the place of a counter. */
 const usesOfCounter = 60;
@@ -32,7 +32,7 @@ export class Singles {
       const one = countdown(count, done);
       for (let n = count; n > 1; n--) {
         client.send(`INCR ${key}`, (reply) => {
-          const outcome = tally(counts, reply);
+          const outcome = countReply(counts, reply);
           const value = /^\(integer\) (\d+)$/.exec(reply ?? '')?.[1];
           if (outcome === 'unknown') this.#counters.unknown(key);
           else if (value !== undefined) this.#counters.answered(key, Number(value));
@@ -43,7 +43,7 @@ export class Singles {
       const once = `once-${++this.#written}`;
       const value = `v${this.#written}`;
       client.send(`SET ${once} ${value}`, (reply) => {
-        const outcome = tally(counts, reply);
+        const outcome = countReply(counts, reply);
         if (outcome === 'acknowledged' && reply !== 'OK') throw new Violation('replies', `SET was answered ${reply}`);
         this.#once.written(once, value, outcome);
         one();

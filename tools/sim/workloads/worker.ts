@@ -77,7 +77,7 @@ export function countdown(count: number, done: () => void): () => void {
 }
 
 /** Counts a reply by its outcome, and returns the outcome. */
-export function tally(counts: Counts, reply: string | undefined): 'acknowledged' | 'refused' | 'unknown' {
+export function countReply(counts: Counts, reply: string | undefined): 'acknowledged' | 'refused' | 'unknown' {
   const outcome = outcomeOf(reply);
   counts[outcome]++;
   return outcome;

@@ -1,4 +1,4 @@
-/** Names the counts of assembly/front/tally.ts, by the tables of commands and messages. */
+/** Names the counts of assembly/front/command-stats.ts, by the tables of commands and messages. */
 import { commands, messageNames, messages } from '../protocol/commands.js';
 import { redisCommands } from '../protocol/redis-commands.js';
 import { FIRST_RESP_MESSAGE, respMessageNames, respMessages, respTexts } from '../protocol/resp.js';
@@ -6,7 +6,7 @@ import { FIRST_RESP_MESSAGE, respMessageNames, respMessages, respTexts } from '.
 /** As in assembly/front/permissions.ts. */
 export const RESP_BASE = 256;
 
-export interface Tally {
+export interface CommandStats {
   /** By the name in lower case, for both protocols together. Commands that no client has sent are left out. */
   readonly commands: Readonly<Record<string, number>>;
   /** By kind; every kind is there. */
@@ -98,7 +98,11 @@ function sumByName(names: Names, counts: Float64Array): Record<string, number> {
   return sums;
 }
 
-export function readTally(commandCounts: Float64Array, errorCounts: Float64Array, keyCounts: Uint32Array): Tally {
+export function readCommandStats(
+  commandCounts: Float64Array,
+  errorCounts: Float64Array,
+  keyCounts: Uint32Array,
+): CommandStats {
   const sent = Object.entries(sumByName(commandNames, commandCounts)).filter(([, count]) => count > 0);
   // assembly/table/key-counts.ts
   const u64 = (at: number): number => keyCounts[2 * at]! + keyCounts[2 * at + 1]! * 2 ** 32;

@@ -8,7 +8,7 @@ export interface Round {
   readonly gets: number;
 }
 
-export class Tally {
+export class LoadStats {
   /** Latencies in microseconds. */
   readonly histogram = new Histogram();
   readonly firstErrors = new Set<string>();
