@@ -84,7 +84,7 @@ export function requestSlot(request: usize): u32 {
 
 /**
  * Whether the outcome of a read depends on log time: it shows the remaining time to live or a deadline, or it fixes the
- * log time of a transaction. ENTRY and RANGE show lifetimes too, but clients that wait for a lock read with them, and
+ * log time of a transaction. ENTRY and RANGE show TTLs too, but clients that wait for a lock read with them, and
  * must not cause log entries. They go by the time of the last one.
  */
 export function showsTime(kind: u32): bool {

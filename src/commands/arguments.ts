@@ -52,8 +52,8 @@ export const timeUnits = {
 
 export const maxInteger = 2n ** 63n - 1n;
 export const minInteger = -(2n ** 63n);
-/** Redis adds the date to a lifetime, and refuses a sum that overflows. */
-const maxLifetime = maxInteger - 1_700_000_000_000n;
+/** Redis adds the date to a TTL, and refuses a sum that overflows. */
+const maxTtl = maxInteger - 1_700_000_000_000n;
 
 /** The deadline that an argument of the command `name` gives. `isPositive`: the time must be. */
 export function deadlineOf(
@@ -66,7 +66,7 @@ export function deadlineOf(
   const time = integerOf(text);
   if (time === undefined) return notInteger;
   const ms = typeof time === 'number' ? time * unit.ms : time * BigInt(unit.ms);
-  const overflows = typeof ms === 'bigint' && (ms > (unit.isDate ? maxInteger : maxLifetime) || ms < minInteger);
+  const overflows = typeof ms === 'bigint' && (ms > (unit.isDate ? maxInteger : maxTtl) || ms < minInteger);
   if (overflows || (isPositive && time <= 0))
     return new Failure(`ERR invalid expire time in '${name.toLowerCase()}' command`);
   const bounded = Math.min(Number(ms), Number.MAX_SAFE_INTEGER);

@@ -1,4 +1,4 @@
-/** The commands on hashes. fields/ has how a hash is stored, and the commands on the lifetimes of its fields. */
+/** The commands on hashes. fields/ has how a hash is stored, and the commands on the TTLs of its fields. */
 import { addCost, read } from '../lua/deferred-cost.js';
 import { type Family, integerOf, notInteger } from './arguments.js';
 import type { Collection } from './collections/collection.js';

@@ -72,7 +72,7 @@ export const HEAD_BYTES = 12;
 export const Condition = { none: 0, absent: 1, present: 2, equal: 3, different: 4, revision: 5 } as const;
 export const DeadlineCondition = { none: 0, unset: 1, set: 2, later: 3, earlier: 4, setEarlier: 5 } as const;
 export const Effect = { keep: 0, put: 1, delete: 2, add: 3, splice: 4, wipe: 5, stamp: 6 } as const;
-export const DeadlineEffect = { keep: 0, clear: 1, lifetime: 2, moment: 3, logTime: 4, firstLifetime: 5 } as const;
+export const DeadlineEffect = { keep: 0, clear: 1, ttl: 2, moment: 3, logTime: 4, firstTtl: 5 } as const;
 export const Outcome = { status: 0, count: 1, integer: 2, length: 3, value: 4, timeLeft: 5, date: 6 } as const;
 
 /** The types of users' records. The record of a large string is a head. */

@@ -40,7 +40,7 @@ export async function stopGracefully({ replica, executor, connections }: Node): 
   connections.destroy();
 }
 
-/** A node that still leads commits the time, from which lifetimes go on after its restart. */
+/** A node that still leads commits the time, from which TTLs go on after its restart. */
 async function recordTime(replica: Replica): Promise<void> {
   let index = 0;
   replica.guard(() => {

@@ -124,7 +124,7 @@ export class TestCluster {
     const wallShiftMs = this.#wallShiftMs + ms;
     await this.#commit(({ replica: { consensus, raft } }) => {
       target ??= consensus.logTime.now(raft!.term) + ms;
-      // A long request may hold log time. Both clocks move at once, or a date would become a wrong lifetime.
+      // A long request may hold log time. Both clocks move at once, or a date would become a wrong TTL.
       if (!consensus.logTime.skipTo(raft!.term, target)) return false;
       this.#wallShiftMs = wallShiftMs;
       return true;

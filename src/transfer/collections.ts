@@ -12,7 +12,7 @@ import { type Args, isExpiring, type Part, type Row, reasons, type Section, type
 export type Ask = (args: Args) => Promise<RespValue>;
 
 /** Resolves as HPEXPIRETIME does: for each field its date, -1 or -2. Undefined: the server cannot tell. */
-export type FieldLifetimes = (key: string, fields: Args) => Promise<readonly number[] | undefined>;
+export type FieldTtls = (key: string, fields: Args) => Promise<readonly number[] | undefined>;
 
 type Rows = readonly [section: Section, rows: readonly Row[]];
 
@@ -60,9 +60,9 @@ export function skippedFor(reply: unknown): string | undefined {
 export async function* partsOf(
   ask: Ask,
   about: Pick<Part, 'key' | 'type' | 'expiresMs'>,
-  fieldLifetimes?: FieldLifetimes,
+  fieldTtls?: FieldTtls,
 ): AsyncGenerator<Part | Skip, void> {
-  const reader = new CollectionReader(ask, about.key, fieldLifetimes);
+  const reader = new CollectionReader(ask, about.key, fieldTtls);
   let held: Omit<Part, 'isLast'> | undefined;
   let skipped: string | undefined;
   try {
@@ -108,16 +108,16 @@ class CollectionReader {
   hasChanged = false;
   readonly #ask: Ask;
   readonly #key: string;
-  readonly #fieldLifetimes: FieldLifetimes | undefined;
+  readonly #fieldTtls: FieldTtls | undefined;
   /** Of the elements to ask for; and of those that the last page was asked for. */
   #count = firstCount;
   #asked = 0;
   #hasFieldTtls = false;
 
-  constructor(ask: Ask, key: string, fieldLifetimes: FieldLifetimes | undefined) {
+  constructor(ask: Ask, key: string, fieldTtls: FieldTtls | undefined) {
     this.#ask = ask;
     this.#key = key;
-    this.#fieldLifetimes = fieldLifetimes;
+    this.#fieldTtls = fieldTtls;
   }
 
   /**
@@ -183,7 +183,7 @@ class CollectionReader {
   async *#hash(): AsyncGenerator<Rows> {
     for await (const [section, rows] of this.#scan('HSCAN', 2)) {
       const fields = rows.map(([field]) => field!);
-      const dates = (fields.length > 0 && (await this.#fieldLifetimes?.(this.#key, fields))) || [];
+      const dates = (fields.length > 0 && (await this.#fieldTtls?.(this.#key, fields))) || [];
       this.#hasFieldTtls ||= dates.some((date) => date !== -1);
       const dated = rows.map((row, i) => ((dates[i] ?? -1) < 0 ? row : [...row, `${dates[i]}`]));
       yield [section, dated.filter((_, i) => dates[i] !== -2)];

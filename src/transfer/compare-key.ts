@@ -5,9 +5,9 @@
  */
 import { sameCounters } from '../commands/hyperloglog.js';
 import { Failure, type RespValue } from '../protocol/resp-client.js';
-import { type Ask, type FieldLifetimes, lengthCommands, partsOf, skippedFor } from './collections.js';
+import { type Ask, type FieldTtls, lengthCommands, partsOf, skippedFor } from './collections.js';
 import { shown } from './import-stats.js';
-import { MAX_LIFETIME_MS, SHIFT_MS, shiftedAfter } from './position.js';
+import { MAX_TTL_MS, SHIFT_MS, shiftedAfter } from './position.js';
 import { type Args, isCollectionType, type Part, type Row, reasons, type Section } from './source.js';
 import { StreamIds } from './stream-ids.js';
 
@@ -38,7 +38,7 @@ export interface Allowances {
 export interface Pair {
   readonly source: Ask;
   readonly copy: Ask;
-  readonly fieldLifetimes: FieldLifetimes;
+  readonly fieldTtls: FieldTtls;
   /** Dates of the copy may be shifted (position.ts). */
   readonly isShifted: boolean;
   readonly toleranceMs: number;
@@ -49,8 +49,8 @@ const chunkBytes = 256 * 1024;
 /** A millimetre, if the unit is km. It is absolute, because geohashes and timestamps that differ by 1 are different. */
 const maxRounding = 1e-6;
 const never = Number.POSITIVE_INFINITY;
-/** Imports cut the longest lifetimes, so all above this count as equal. */
-const longestMs = 0.95 * MAX_LIFETIME_MS;
+/** Imports cut the longest TTLs, so all above this count as equal. */
+const longestMs = 0.95 * MAX_TTL_MS;
 /** The key was deleted or replaced between two commands. */
 const changed = new Failure('ERR no such key');
 
@@ -121,7 +121,7 @@ async function compareStrings(pair: Pair, key: string): Promise<Mismatch | undef
   }
 }
 
-async function* partsIn(ask: Ask, key: string, type: Part['type'], dates?: FieldLifetimes): AsyncGenerator<Part> {
+async function* partsIn(ask: Ask, key: string, type: Part['type'], dates?: FieldTtls): AsyncGenerator<Part> {
   for await (const part of partsOf(ask, { key, type, expiresMs: undefined }, dates)) {
     if ('skipped' in part) throw part.skipped === reasons.denied ? new Failure(`NOPERM for ${shown(key)}`) : changed;
     yield part;
@@ -130,7 +130,7 @@ async function* partsIn(ask: Ask, key: string, type: Part['type'], dates?: Field
 
 async function lookUpAll(pair: Pair, key: string, type: 'hash' | 'set' | 'zset'): Promise<Mismatch | undefined> {
   const lookUp = { hash: lookUpFields, set: lookUpMembers, zset: lookUpScores }[type];
-  for await (const { rows } of partsIn(pair.source, key, type, pair.fieldLifetimes)) {
+  for await (const { rows } of partsIn(pair.source, key, type, pair.fieldTtls)) {
     const mismatch = await lookUp(pair, key, rows);
     if (mismatch) return mismatch;
   }

@@ -16,7 +16,7 @@ import { Failure, respValue } from '../protocol/resp-client.js';
 import { typeNames } from '../store/collections.js';
 import { defaultLimits } from '../store/store.js';
 import { CliError, printable } from '../terminal/report.js';
-import { type Ask, type FieldLifetimes, partsOf } from './collections.js';
+import { type Ask, type FieldTtls, partsOf } from './collections.js';
 import { isExpiring, type Part, type Row, scopeFields } from './source.js';
 
 export interface ExportedKey {
@@ -93,7 +93,7 @@ export const jsonFormat: ExportFormat = {
     const type = typeNames[open().get(key)!.type] as Part['type'];
     const ask: Ask = async (args) => respValue(encode(callCommand(open(), args, true), false))!.value;
     const unreadable = (why: string) => new CliError(`cannot export ${arg(key)}: ${why}`);
-    const dates: FieldLifetimes = async (_, fields) =>
+    const dates: FieldTtls = async (_, fields) =>
       hasDeadlines(openHash(open(), key))
         ? ((await ask(['HPEXPIRETIME', key, 'FIELDS', `${fields.length}`, ...fields])) as number[])
         : undefined;

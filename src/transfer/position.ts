@@ -3,7 +3,7 @@
  * shifted dates.
  *
  * Only the source may expire a key. Otherwise a session that is renewed while the import lags would be lost. So each
- * date of a key or a hash field lies 95 years later here. Lifetimes are cut to 40 years before that, so that a shifted
+ * date of a key or a hash field lies 95 years later here. TTLs are cut to 40 years before that, so that a shifted
  * date cannot be taken for a real one.
  */
 
@@ -14,11 +14,10 @@ export const isPositionKey = (database: number, key: string): boolean => databas
 
 const yearMs = 365 * 24 * 3_600_000;
 export const SHIFT_MS = 95 * yearMs;
-export const MAX_LIFETIME_MS = 40 * yearMs;
+export const MAX_TTL_MS = 40 * yearMs;
 
 /** The date in the cluster for a date of the source. */
-export const shifted = (dateMs: number, nowMs = Date.now()): number =>
-  Math.min(dateMs, nowMs + MAX_LIFETIME_MS) + SHIFT_MS;
+export const shifted = (dateMs: number, nowMs = Date.now()): number => Math.min(dateMs, nowMs + MAX_TTL_MS) + SHIFT_MS;
 
 /** An earlier date is not a shifted one. The real date may have passed years ago, if the import was abandoned. */
 export const shiftedAfter = (nowMs = Date.now()): number => nowMs + SHIFT_MS - 5 * yearMs;
@@ -34,6 +33,6 @@ const driftMs = yearMs / 2;
  * to mean "never", so the range is as narrow as possible. A position of 0.7 has no span.
  */
 export function shiftedRange(span: DateSpan | undefined, nowMs = Date.now()): readonly [after: number, before: number] {
-  if (!span) return [shiftedAfter(nowMs), nowMs + MAX_LIFETIME_MS + SHIFT_MS + driftMs];
+  if (!span) return [shiftedAfter(nowMs), nowMs + MAX_TTL_MS + SHIFT_MS + driftMs];
   return span.length === 0 ? [0, 0] : [span[0] - driftMs, span[1] + driftMs];
 }

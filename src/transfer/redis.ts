@@ -1,5 +1,5 @@
 /**
- * Reads the keys of a running Redis by SCAN, with their lifetimes. It only reads. The strings of a page of keys take
+ * Reads the keys of a running Redis by SCAN, with their TTLs. It only reads. The strings of a page of keys take
  * two or three round trips: lengths first, so that values are fetched in groups of bounded size, and too long ones not
  * at all. Collections are read in groups too, whose first pages share their round trips.
  */
@@ -110,7 +110,7 @@ export class Redis {
   readonly #socket: Socket;
   readonly #read: Read;
   readonly #decoder = new ReplyDecoder();
-  #tellsFieldLifetimes = true;
+  #tellsFieldTtls = true;
   readonly askOne = gathering((commands) => this.ask(commands));
 
   private constructor(name: string, socket: Socket) {
@@ -173,16 +173,16 @@ export class Redis {
     return replies;
   }
 
-  /** See `FieldLifetimes`. A server without HPTTL has no such lifetimes. */
-  async fieldLifetimes(key: string, fields: Args): Promise<readonly number[] | undefined> {
-    if (!this.#tellsFieldLifetimes) return undefined;
+  /** See `FieldTtls`. A server without HPTTL has no such TTLs. */
+  async fieldTtls(key: string, fields: Args): Promise<readonly number[] | undefined> {
+    if (!this.#tellsFieldTtls) return undefined;
     const askedMs = Date.now();
     const reply = await this.askOne(['HPTTL', key, 'FIELDS', `${fields.length}`, ...fields]);
     if (!(reply instanceof Failure)) return (reply as number[] | null)?.map((ms) => (ms < 0 ? ms : askedMs + ms));
     if (skippedFor(reply)) throw reply;
-    if (this.#tellsFieldLifetimes && !/^ERR unknown command/i.test(reply.text))
+    if (this.#tellsFieldTtls && !/^ERR unknown command/i.test(reply.text))
       tell(`cannot copy the lifetimes of hash fields, which needs HPTTL: ${reply.text}`);
-    this.#tellsFieldLifetimes = false;
+    this.#tellsFieldTtls = false;
     return undefined;
   }
 
@@ -335,13 +335,13 @@ async function sortOut(redis: Redis, keys: Args): Promise<Sorted> {
 /** Reads the first parts of all together, and then the rest of each. */
 async function* fetchCollections(redis: Redis, collections: readonly Typed[]): Source {
   const askedMs = Date.now();
-  const lifetimes = await redis.ask(collections.map(({ key }) => ['PTTL', key]));
+  const ttls = await redis.ask(collections.map(({ key }) => ['PTTL', key]));
   const readers = collections.map(async function* ({ key, type }, i): AsyncGenerator<Part | Skip, void> {
-    const skipped = skippedFor(lifetimes[i]);
+    const skipped = skippedFor(ttls[i]);
     if (skipped) return yield { key, skipped };
-    const ttlMs = Number(redis.expect(lifetimes[i]));
+    const ttlMs = Number(redis.expect(ttls[i]));
     const about = { key, type, expiresMs: ttlMs === -1 ? undefined : askedMs + ttlMs };
-    yield* partsOf(redis.askOne, about, redis.fieldLifetimes.bind(redis));
+    yield* partsOf(redis.askOne, about, redis.fieldTtls.bind(redis));
   });
   try {
     const firsts = await Promise.all(readers.map((reader) => reader.next()));
@@ -366,7 +366,7 @@ async function* fetchCollections(redis: Redis, collections: readonly Typed[]): S
  */
 async function fetchGroup(redis: Redis, keys: Args, singly: boolean): Promise<(Item | Skip)[]> {
   const reads = singly ? keys.map((key) => ['MGET', key]) : [['MGET', ...keys]];
-  // Lifetimes count from the request, so that none becomes longer.
+  // TTLs count from the request, so that none becomes longer.
   const askedMs = Date.now();
   const replies = await redis.ask([...reads, ...keys.map((key) => ['PTTL', key])]);
   if (!singly && replies[0] instanceof Failure) return fetchGroup(redis, keys, true);

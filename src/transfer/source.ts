@@ -14,7 +14,7 @@ export type Args = readonly string[];
 /** An element of a collection, or another fact about a stream (docs/reference/json-lines.md, "Collections"). */
 export type Row = Args;
 
-/** A field of a hash that has a lifetime has a third word: its date, as `expiresMs`. */
+/** A field of a hash that has a TTL has a third word: its date, as `expiresMs`. */
 export const isExpiring = (row: Row): boolean => row.length > 2;
 
 const collectionTypes = ['hash', 'list', 'set', 'zset', 'stream'] as const;

@@ -155,7 +155,7 @@ export interface ListedKey extends KeyRow {
 export interface Element {
   readonly name: Bytes;
   readonly value: Bytes;
-  /** Of a field of a hash that has a lifetime. */
+  /** Of a field of a hash that has a TTL. */
   readonly ttlMs?: number;
   /** Name or value has been cut to 4,096 characters, so the element cannot be edited. */
   readonly isCut?: true;

@@ -12,7 +12,7 @@ import { loginFor } from '../client/login.js';
 import { dial } from '../client/tls.js';
 import { Failure, type RespValue, respRequest, respValue } from '../protocol/resp-client.js';
 import type { Bytes, Edit, KeyType } from './api.js';
-import { readFieldLifetimes } from './keys.js';
+import { readFieldTtls } from './keys.js';
 import { type Args, type ChangePage, type Link, toBuffer } from './link.js';
 import { isReply, mayHaveHappened, messageOf, sentence, UiError } from './problem.js';
 
@@ -31,7 +31,7 @@ export async function applyEdit(link: Link, key: Bytes, revision: number, edit: 
   else await runIfUnchanged(link, key, revision, commands);
 }
 
-/** The words are an effect of ATOMIC. For a deletion or a lifetime they are a command too. */
+/** The words are an effect of ATOMIC. For a deletion or a TTL they are a command too. */
 function effectOf(key: Bytes, edit: Edit): Args {
   if (edit.action === 'delete') return ['DEL', key];
   if (edit.action === 'expire') return edit.ttlMs === null ? ['PERSIST', key] : ['PEXPIRE', key, edit.ttlMs];
@@ -56,8 +56,8 @@ async function commandsOf(link: Link, type: Exclude<KeyType, 'string'>, key: Byt
   }
   if (type === 'stream') throw new UiError('invalid', 'An entry of a stream cannot be changed. XADD adds one.');
   if (type === 'set') return [['SADD', key, name]];
-  // HSET would remove the lifetime of the field.
-  if (type === 'hash' && (await readFieldLifetimes(link, key, [name]))[0] !== undefined)
+  // HSET would remove the TTL of the field.
+  if (type === 'hash' && (await readFieldTtls(link, key, [name]))[0] !== undefined)
     return [['HSETEX', key, 'KEEPTTL', 'FIELDS', 1, name, edit.value]];
   return [
     type === 'zset' ? ['ZADD', key, edit.value, name] : [type === 'hash' ? 'HSET' : 'LSET', key, name, edit.value],

@@ -113,7 +113,7 @@ const fills = {
   stream: () => redis('EVAL', "for i = 1, 700 do redis.call('XADD', KEYS[1], i, 'f', 'v') end", '1', 'big'),
 };
 
-describe('hash fields with a lifetime', () => {
+describe('hash fields with a TTL', () => {
   it('keep it, and are left out if they expire while they are read', async () => {
     await fills.hash();
     await redis('HSET', 'small', 'token', 'a', 'expired', 'b', 'name', 'c');

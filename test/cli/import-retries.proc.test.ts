@@ -57,12 +57,12 @@ it('waits for the reply to a large write while the node tells of a reservation, 
   expect(await outcome).toContain(`UNKNOWN ${node.address}: no answer for 30 s`);
 });
 
-it('sends the lifetime that is left at each sending', async () => {
+it('sends the TTL that is left at each sending', async () => {
   let refusals = 5;
   const node = await start((line) => (line.startsWith('SET "a"') && refusals-- > 0 ? messages.noLeader : undefined));
   expect(await run(node.address)).toMatchObject({ code: 0 });
-  const lifetimes = setsOf(node).flatMap(([, key, , , ms]) => (key === '"a"' ? [Number(ms)] : []));
-  expect(lifetimes.at(-1)).toBeLessThan(lifetimes[0]!);
+  const ttls = setsOf(node).flatMap(([, key, , , ms]) => (key === '"a"' ? [Number(ms)] : []));
+  expect(ttls.at(-1)).toBeLessThan(ttls[0]!);
 });
 
 it('repeats nothing after a full disk, and counts the other keys', async () => {

@@ -38,7 +38,7 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-it('exports what it has imported: any bytes, and lifetimes', async () => {
+it('exports what it has imported: any bytes, and TTLs', async () => {
   const bytes = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
   const objects = [
     { key: 'trip:empty', value: '' },
@@ -189,7 +189,7 @@ describe('from Redis', () => {
     expect(await run(['cli'], 'SELECT 2\nFLUSHDB\nSELECT 5\nFLUSHDB\n')).toMatchObject({ code: 0 });
   });
 
-  it('copies keys with their lifetimes, and counts the rest, also with TLS and a user', async () => {
+  it('copies keys with their TTLs, and counts the rest, also with TLS and a user', async () => {
     const plain = await run(['import', `redis://:p%40ss@127.0.0.1:${port}/2`]);
     const url = `rediss://reader@127.0.0.1:${tlsPort}/2`;
     for (const { stdout } of [plain, await run(['import', url, '--redis-ca', ca], '', { REDISCLI_AUTH: 'read' })])

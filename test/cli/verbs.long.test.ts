@@ -87,7 +87,7 @@ it.concurrent('lock does not run a command from which it has taken flags', async
   expect(output).toMatch(/^distributed: put -- before the command.*\n2\nb\n$/);
 });
 
-it.concurrent('a lifetime or a wait needs a unit', async () => {
+it.concurrent('a TTL or a wait needs a unit', async () => {
   const output = await shell('d set unit 1 --ttl 30; echo $?; d lock unit --wait 30 -- true; echo $?');
   expect(output).toMatch(/^(distributed: .*It needs a unit, such as 30s.*\n2\n){2}$/);
 });

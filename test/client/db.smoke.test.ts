@@ -31,7 +31,7 @@ describe('plain calls', () => {
       { store },
     ));
 
-  it('keep lifetimes and revisions', () =>
+  it('keep TTLs and revisions', () =>
     withDb(async (db, cluster) => {
       await db.set('a', '1', { ttlMs: 1_000 });
       await db.increment('n', 1, { ttlMs: 1_000 });

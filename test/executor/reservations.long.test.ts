@@ -148,7 +148,7 @@ it.each([
   cluster.assertHealthy();
 });
 
-it.each([200, 2_000])('equal lifetimes of %i keys begin together, after the last piece has arrived', async (count) => {
+it.each([200, 2_000])('equal TTLs of %i keys begin together, after the last piece has arrived', async (count) => {
   const { cluster, holder, ask } = await started('lifetimes');
   const { upload } = Holder.prototype;
   let uploadedAt = 0;

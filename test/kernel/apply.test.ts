@@ -486,7 +486,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
   });
 
   describe('the pages made sure of before an entry begins are enough', () => {
-    const expire: StepFields = { deadline: { lifetime: 1_000_000 } };
+    const expire: StepFields = { deadline: { ttl: 1_000_000 } };
     // Records of a little more than a page take two.
     const value = 'v'.repeat(65_500);
     const splice: StepFields = { does: { splice: value } };

@@ -82,9 +82,9 @@ class Run {
       return del(key);
     }
     const value = 'v'.repeat(this.dice.below(size));
-    const lifetime = this.dice.below(5) === 0 ? 1 + this.dice.below(30_000) : 0;
-    this.keys.set(key, lifetime === 0 ? 0 : this.logTime + lifetime);
-    return lifetime === 0 ? set(key, value) : setFor(key, value, lifetime);
+    const ttl = this.dice.below(5) === 0 ? 1 + this.dice.below(30_000) : 0;
+    this.keys.set(key, ttl === 0 ? 0 : this.logTime + ttl);
+    return ttl === 0 ? set(key, value) : setFor(key, value, ttl);
   }
 
   /** An entry, in a phase in which so many of ten operations add a key, with values of up to `size` bytes. */

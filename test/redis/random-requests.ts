@@ -1,6 +1,6 @@
 /**
  * Random commands, valid and not, as a seed decides: here those on strings and keys, in generators/ the other families.
- * Left out is what differs on purpose (docs/reference/differences.md) or by chance: short lifetimes, sizes
+ * Left out is what differs on purpose (docs/reference/differences.md) or by chance: short TTLs, sizes
  * beyond the limits, and commands that one of both does not have.
  */
 import type { Dice } from '../store/dice.js';

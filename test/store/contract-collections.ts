@@ -189,7 +189,7 @@ function trash(make: MakeHarness): void {
     const h = make();
     play(h, [], [head('a', one), head('b', two)]);
     const drop = (key: string) => step(key, { does: 'delete' });
-    command(h, list([], step('a', { deadline: { lifetime: 9 } }), drop('b'), drop('a'), drop('b')));
+    command(h, list([], step('a', { deadline: { ttl: 9 } }), drop('b'), drop('a'), drop('b')));
     expect(trashOf(h)).toEqual([two, one]);
   });
 }

@@ -24,7 +24,7 @@ function apply(h: Harness, ...commands: readonly Uint8Array[]): number {
 }
 
 const many = (make: (n: number) => Uint8Array, count = 1_000) => Array.from({ length: count }, (_, n) => make(n));
-const lock = (n: number) => atomic([`lock${n}`, { does: { stamp: 'v'.repeat(300) }, deadline: { lifetime: 1e6 } }]);
+const lock = (n: number) => atomic([`lock${n}`, { does: { stamp: 'v'.repeat(300) }, deadline: { ttl: 1e6 } }]);
 
 /** A store whose limit is just what it holds: a collection with pages, and an origin. */
 function full(make: MakeHarness, version: number): { h: Harness; used: number } {
@@ -139,11 +139,8 @@ function reserveTests(make: MakeHarness): void {
 
   test.each([
     ['a stamp without a deadline', atomic(['k', { does: { stamp: '' } }])],
-    ['a put with a deadline', atomic(['k', { does: { put: '' }, deadline: { lifetime: 9 } }])],
-    [
-      'a put beside a lock',
-      atomic(['k', { does: { put: '' } }], ['l', { does: { stamp: '' }, deadline: { lifetime: 9 } }]),
-    ],
+    ['a put with a deadline', atomic(['k', { does: { put: '' }, deadline: { ttl: 9 } }])],
+    ['a put beside a lock', atomic(['k', { does: { put: '' } }], ['l', { does: { stamp: '' }, deadline: { ttl: 9 } }])],
   ])('is not for %s', (_, command) => {
     const { h, used } = full(make, 7);
     expect(apply(h, command)).toBe(used);
@@ -214,8 +211,8 @@ function trashTests(make: MakeHarness): void {
   });
 
   test.each([
-    ['a STEP', step('h', { deadline: { lifetime: 1e6 } })],
-    ['a list', list([], step('h', { deadline: { lifetime: 1e6 } }))],
+    ['a STEP', step('h', { deadline: { ttl: 1e6 } })],
+    ['a list', list([], step('h', { deadline: { ttl: 1e6 } }))],
     ['a transaction', commit([], joinAll([operation(1, 'h', 'id......'.padEnd(LIMIT, '#'), 32 | 8), u64(9n)]))],
   ])('%s may give a collection a deadline', (_, command) => {
     const { h } = full(make, 7);

@@ -95,7 +95,7 @@ function conditionTests(make: MakeHarness): void {
   ])('on the deadline: %s', (condition, ...expected) => {
     const h = make();
     run(h, set('none', '1'), setFor('early', '1', 50), setFor('same', '1', 100), setFor('late', '1', 200));
-    const expire = (key: string) => step(key, { ifDeadline: condition, deadline: { lifetime: 100 }, gives: 'count' });
+    const expire = (key: string) => step(key, { ifDeadline: condition, deadline: { ttl: 100 }, gives: 'count' });
     expect(run(h, ...['none', 'early', 'same', 'late', 'absent'].map(expire))).toEqual(
       [...expected, 0].map((n) => `(integer) ${n}`),
     );
@@ -146,7 +146,7 @@ function effectTests(make: MakeHarness): void {
     ]);
   });
 
-  test('deadlines: kept, cleared, by a lifetime, a log time, or a lifetime for a key that begins', () => {
+  test('deadlines: kept, cleared, by a TTL, a log time, or a TTL for a key that begins', () => {
     const h = make();
     const does = { put: 'v' };
     run(h, setFor('a', '1', 100));
@@ -157,12 +157,12 @@ function effectTests(make: MakeHarness): void {
     expect(state(h, 'a')).toEqual(['"v"', '(integer) -1']);
     run(h, step('a', { deadline: { logTime: h.store.logTime + 70 } }));
     expect(state(h, 'a')).toEqual(['"v"', '(integer) 70']);
-    run(h, step('a', { does: { put: 'w' }, deadline: { firstLifetime: 5 } }));
+    run(h, step('a', { does: { put: 'w' }, deadline: { firstTtl: 5 } }));
     expect(state(h, 'a')).toEqual(['"w"', '(integer) 70']);
     run(
       h,
-      step('n', { does: { add: 3n }, deadline: { firstLifetime: 5 } }),
-      step('n', { does: { add: 3n }, deadline: { firstLifetime: 50 } }),
+      step('n', { does: { add: 3n }, deadline: { firstTtl: 5 } }),
+      step('n', { does: { add: 3n }, deadline: { firstTtl: 50 } }),
     );
     expect(state(h, 'n')).toEqual(['"6"', '(integer) 5']);
     expect(state(h, 'absent')).toEqual(['(nil)', '(integer) -2']);
@@ -172,9 +172,9 @@ function effectTests(make: MakeHarness): void {
     const h = make();
     setVersion(h, 2);
     for (const deadline of [
-      { lifetime: 0 },
-      { lifetime: -1 },
-      { lifetime: 1 - 2 ** 53 },
+      { ttl: 0 },
+      { ttl: -1 },
+      { ttl: 1 - 2 ** 53 },
       { logTime: 1 },
       { moment: -5 },
     ]) {
@@ -202,7 +202,7 @@ function effectTests(make: MakeHarness): void {
       [set('a', '5'), step('a', { does: { put: '5' }, deadline: 'clear' })],
       [set('a', '6', 1), step('a', { if: 'absent', does: { put: '6' }, deadline: 'clear' })],
       [set('a', '7', 2), step('a', { if: 'present', does: { put: '7' }, deadline: 'clear' })],
-      [setFor('b', '1', 90), step('b', { does: { put: '1' }, deadline: { lifetime: 90 } })],
+      [setFor('b', '1', 90), step('b', { does: { put: '1' }, deadline: { ttl: 90 } })],
       [set('b', '2', 16), step('b', { does: { put: '2' } })],
       [incr('b', 40n), step('b', { does: { add: 40n }, gives: 'integer' })],
       [persist('b'), step('b', { deadline: 'clear', gives: 'count' })],
@@ -437,13 +437,10 @@ function entryTests(make: MakeHarness): void {
     ['an unknown effect on the deadline', changed(join(plain, u64(1n)), [1, 8], [3, 0x61])],
     ['a time without a use', changed(join(plain, u64(1n)), [1, 8])],
     ['no time where there must be one', changed(plain, [3, 0x21])],
-    ['a time of 2^53', step('a', { deadline: { lifetime: 2 ** 53 } })],
+    ['a time of 2^53', step('a', { deadline: { ttl: 2 ** 53 } })],
     ['a time of -2^53', step('a', { deadline: { moment: -(2 ** 53) } })],
     ['a later deadline without a new one', step('a', { ifDeadline: 'later', deadline: 'clear' })],
-    [
-      'an earlier one with a lifetime for the first',
-      step('a', { ifDeadline: 'earlier', deadline: { firstLifetime: 1 } }),
-    ],
+    ['an earlier one with a lifetime for the first', step('a', { ifDeadline: 'earlier', deadline: { firstTtl: 1 } })],
     ['a deletion with a deadline', step('a', { does: 'delete', deadline: 'clear' })],
     ['an integer without an add', step('a', { does: { put: '1' }, gives: 'integer' })],
     ['a value where none is needed', changed(plain, [3, 0])],
@@ -480,11 +477,7 @@ function entryTests(make: MakeHarness): void {
       true,
     );
     expect(
-      takesEffect(
-        2,
-        step('a', { deadline: { lifetime: 2 ** 53 - 1 } }),
-        step('a', { deadline: { moment: 1 - 2 ** 53 } }),
-      ),
+      takesEffect(2, step('a', { deadline: { ttl: 2 ** 53 - 1 } }), step('a', { deadline: { moment: 1 - 2 ** 53 } })),
     ).toBe(true);
   });
 
@@ -531,7 +524,7 @@ function entryTests(make: MakeHarness): void {
     const h = make();
     setVersion(h, 2);
     const million = 'x'.repeat(1_048_576);
-    const expire = step('a', { deadline: { lifetime: 1_000_000 }, gives: 'count' });
+    const expire = step('a', { deadline: { ttl: 1_000_000 }, gives: 'count' });
     const append = step('a', { does: { splice: 'y', longest: 2 ** 32 - 1 }, gives: 'length' });
     expect(run(h, set('a', million), ...Array.from({ length: 17 }, () => expire)).slice(15)).toEqual([
       '(integer) 1',

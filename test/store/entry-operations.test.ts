@@ -43,7 +43,7 @@ it.each([
   ['DELEX', step('a', { if: { equal: 'me' }, does: 'delete' }), true],
   ['an ATOMIC that checks and deletes', atomic(['a', { if: { revision: 1 } }], ['b', { does: 'delete' }]), true],
   ['an ATOMIC that also puts', atomic(['b', { does: 'delete' }], ['a', { does: { put: '' } }]), false],
-  ['an ATOMIC that renews', atomic(['a', { deadline: { lifetime: 5 } }]), false],
+  ['an ATOMIC that renews', atomic(['a', { deadline: { ttl: 5 } }]), false],
   ['a guarded COMMIT that deletes', guarded(guard, commit(checks, del('a'))), true],
   ['a guarded COMMIT that sets', guarded(guard, commit(checks, set('a', '1'))), false],
 ])('%s', (_, operation, is) => {

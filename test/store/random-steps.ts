@@ -80,7 +80,7 @@ export class RandomSteps {
     const does = this.effect(joined);
     const timed = this.timed();
     const compares = does !== 'delete' && dice.once(4);
-    const deadline = compares ? timed : dice.of(undefined, 'clear' as const, timed, { firstLifetime: this.time(0) });
+    const deadline = compares ? timed : dice.of(undefined, 'clear' as const, timed, { firstTtl: this.time(0) });
     return step(this.key(), {
       if: this.condition(),
       ifDeadline: dice.once(2) ? 'none' : dice.of(...deadlineConditions.slice(0, compares ? 6 : 3)),
@@ -117,7 +117,7 @@ export class RandomSteps {
   private timed(): DeadlineEffect {
     const { dice } = this;
     if (dice.once(3)) return { moment: this.time(this.wallMs) };
-    return dice.once(2) ? { logTime: this.time(this.logTime) } : { lifetime: this.time(0) };
+    return dice.once(2) ? { logTime: this.time(this.logTime) } : { ttl: this.time(0) };
   }
 }
 

@@ -84,7 +84,9 @@ class Play {
     return payloads.join(payloads.seq(this.session, number, this.dice.once(3) ? number : 0), this.command(true));
   }
 
-  /** Whether the entry is well-formed: then it takes effect, and at least the record of its origin has a new revision. */
+  /**
+   * Whether the entry is well-formed: then it takes effect, and at least the record of its origin has a new revision.
+   */
   private takesEffect(...commands: readonly Uint8Array[]): boolean {
     const payload = payloads.dataPayload(payloads.peer, this.sequence + 1, commands.length, ...commands);
     const before = this.pair.stores[0]!.system(origin);
@@ -150,7 +152,7 @@ describe('a step that does the same as an older command', () => {
       () => [payloads.set(key, value, 1), step(key, { if: 'absent', does: { put: value }, deadline: 'clear' })],
       () => [payloads.set(key, value, 2), step(key, { if: 'present', does: { put: value }, deadline: 'clear' })],
       () => [payloads.set(key, value, 16), step(key, { does: { put: value } })],
-      () => [payloads.setFor(key, value, ms), step(key, { does: { put: value }, deadline: { lifetime: ms } })],
+      () => [payloads.setFor(key, value, ms), step(key, { does: { put: value }, deadline: { ttl: ms } })],
       () => [payloads.cas(key, old, value), step(key, { if: { equal: old }, does: { put: value } })],
       () => [payloads.incr(key, by), step(key, { does: { add: by }, gives: 'integer' })],
       () => [payloads.del(key), step(key, { does: 'delete', gives: 'count' })],

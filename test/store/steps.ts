@@ -30,10 +30,10 @@ export type Effect =
 /** What a STEP makes of the deadline; undefined: it keeps it. Times are in ms. */
 export type DeadlineEffect =
   | 'clear'
-  | { readonly lifetime: number }
+  | { readonly ttl: number }
   | { readonly moment: number }
   | { readonly logTime: number }
-  | { readonly firstLifetime: number };
+  | { readonly firstTtl: number };
 
 export interface StepFields {
   readonly if?: Condition;
@@ -47,7 +47,7 @@ export interface StepFields {
 
 const conditions = ['absent', 'present', 'equal', 'different', 'revision'];
 const effects = ['put', 'delete', 'add', 'splice', 'wipe', 'stamp'];
-const deadlineEffects = ['clear', 'lifetime', 'moment', 'logTime', 'firstLifetime'];
+const deadlineEffects = ['clear', 'ttl', 'moment', 'logTime', 'firstTtl'];
 
 /** The number of a code in its table, from 1; 0 for undefined. */
 function code(names: readonly string[], chosen: string | object | undefined): number {

@@ -30,8 +30,8 @@ const keys = times(8_000, (n) => `h${String(n).padStart(4, '0')}`);
 const isLast = (n: number) => n === keys.length - 1;
 
 /**
- * Heads that just fill their blocks, so their trash needs blocks of another class. Strings of the same size stand between
- * them, so deleting heads empties no page.
+ * Heads that just fill their blocks, so their trash needs blocks of another class. Strings of the same size stand
+ * between them, so deleting heads empties no page.
  */
 function fill(h: Harness, build: Build, strings = 4_000): Harness {
   const length = build === 'debug' ? 959 : 979;
@@ -92,7 +92,7 @@ const requests: [string, (h: Harness) => void][] = [
       const value = h.store.read(gaps[0]!, 0)!.value.slice(16);
       play(h, [], gaps.map(remove));
       const writes = gaps.map((key, n) =>
-        step(key, { does: { put: value }, deadline: { lifetime: 1e6 }, more: n + 1 < gaps.length }),
+        step(key, { does: { put: value }, deadline: { ttl: 1e6 }, more: n + 1 < gaps.length }),
       );
       command(h, 1, atomicOf(joinAll([...keys.map((key) => step(key, { does: 'delete', more: true })), ...writes])));
     },

@@ -29,7 +29,7 @@ it('leaves no older copy in a cache when it or reset() resolves', async () => {
   }
 });
 
-it('moves lifetimes, dates and TIME of one server, until reset()', async () => {
+it('moves TTLs, dates and TIME of one server, until reset()', async () => {
   const [server, other] = [await started(), await started()];
   const date = String(Math.floor((Date.now() + 5 * hourMs) / 1000));
   const hoursLeft = async () => Math.round(Number(await ask(server, 'PTTL', 'dated')) / hourMs);

@@ -106,8 +106,14 @@ it('compares the TTLs of fields, also shifted ones', async () => {
   await own('SELECT 1', ...['same', 'shifted', 'later', 'lost'].map((key) => hash(key, date)));
   await own(hash('same', date), hash('shifted', date + SHIFT_MS), hash('later', date + 500_000), hash('lost'));
   const [from, to] = [await Redis.open({ ...cluster!, database: 1 }), await Redis.open(cluster!)];
-  const fieldLifetimes = from.fieldLifetimes.bind(from);
-  const pair = { source: from.askOne, copy: to.askOne, fieldLifetimes, isShifted: true, toleranceMs: 100_000 };
+  const fieldTtls = from.fieldTtls.bind(from);
+  const pair = {
+    source: from.askOne,
+    copy: to.askOne,
+    fieldTtls,
+    isShifted: true,
+    toleranceMs: 100_000,
+  };
   const results = await Promise.all(['same', 'shifted', 'later', 'lost'].map((key) => compareKey(pair, key)));
   for (const one of [from, to]) one.close();
   const ofField = expect.stringMatching(/^the TTL of the field "f"/);

@@ -234,7 +234,7 @@ describe('Keys', () => {
     await run('GET bytes/a', '"b\\udcff\\r\\n"');
   });
 
-  it('shows a page at a time, and follows writes, deletions and lifetimes', async () => {
+  it('shows a page at a time, and follows writes, deletions and TTLs', async () => {
     await Promise.all(Array.from({ length: 60 }, (_, i) => db.set(`many/${100 + i}`, '{"n":[1]}')));
     await browse('many/');
     const keys = () => region('Keys').locator('tbody button').allInnerTexts();
@@ -276,7 +276,7 @@ describe('Keys', () => {
     await region('Delete by prefix').waitFor({ state: 'hidden' });
   });
 
-  it('opens a stream at its newest entry, and shows the lifetimes of fields, which an edit keeps', async () => {
+  it('opens a stream at its newest entry, and shows the TTLs of fields, which an edit keeps', async () => {
     await send('XADD new/s 1-1 a old', 'XADD new/s 2-1 a new', 'HSET new/h a 1 b 2', 'HEXPIRE new/h 37800 FIELDS 1 b');
     await page.goto(`${served.url}#keys?prefix=new/&key=new/s`);
     await shows(region('Key'), /2-1\s+a new.*1-1\s+a old/s);

@@ -51,7 +51,7 @@ it('has a visible spelling of every key, which an input reads back', () => {
   expect(quoted('\x9b\u202e\udcff😀')).toBe('"\\u009b\\u202e\\udcff😀"');
 });
 
-it('shows sizes and lifetimes in a fitting unit', () => {
+it('shows sizes and TTLs in a fitting unit', () => {
   expect([0, 1023, 1536, 3 * 2 ** 30].map(size)).toEqual(['0 B', '1,023 B', '1.5 KiB', '3 GiB']);
   expect([-5, 1, 119_000, 600_000, 864e5, 864e6].map(duration)).toEqual([
     '0 s',

@@ -130,7 +130,7 @@ describe('keys', () => {
     expect((await read(prefix)).elements).toContainEqual({ name: text, value: text });
   });
 
-  it('are edited only at the revision that was read, and keep their lifetime', async () => {
+  it('are edited only at the revision that was read, and keep their TTL', async () => {
     await write('text', 0, { action: 'set', text: 'one', ttlMs: 900_000 });
     const { revision } = await read('text');
     await write('text', revision, { action: 'set', text: 'two' });

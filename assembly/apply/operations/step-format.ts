@@ -105,11 +105,11 @@ function codesFit(at: u32): bool {
   const flags = <u32>asOperation(at).flags & 15;
   if ((flags & ~(OpFlag.MORE | OpFlag.TTL)) != 0 || outcomeOf(at) > Outcome.DATE) return false;
   if (valueCondition(at) > Condition.REVISION || deadlineCondition(at) > DeadlineCondition.SET_EARLIER) return false;
-  if (valueEffect(at) > Effect.STAMP || deadlineEffect(at) > DeadlineEffect.FIRST_LIFETIME) return false;
-  const timed = deadlineEffect(at) >= DeadlineEffect.LIFETIME;
+  if (valueEffect(at) > Effect.STAMP || deadlineEffect(at) > DeadlineEffect.FIRST_TTL) return false;
+  const timed = deadlineEffect(at) >= DeadlineEffect.TTL;
   if (timed != ((flags & OpFlag.TTL) != 0)) return false;
   if (deadlineCondition(at) >= DeadlineCondition.LATER &&
-    (!timed || deadlineEffect(at) == DeadlineEffect.FIRST_LIFETIME)) return false;
+    (!timed || deadlineEffect(at) == DeadlineEffect.FIRST_TTL)) return false;
   if (valueEffect(at) == Effect.DELETE && deadlineEffect(at) != DeadlineEffect.KEEP) return false;
   return outcomeOf(at) != Outcome.INTEGER || valueEffect(at) == Effect.ADD;
 }

@@ -8,7 +8,7 @@
  * Caveat: Node.js tells the id of a child only after the child has begun to run. If the guard is killed between that
  * and its report, no process knows the group.
  *
- * Invariants, in parts of the lifetime since the last successful renewal was sent:
+ * Invariants, in parts of the TTL since the last successful renewal was sent:
  *
  *     0.33 renewal    0.65 SIGTERM    0.85 SIGKILL    0.9 `held` becomes false    1 the lock may expire
  *
@@ -29,7 +29,7 @@ import type { LockFlags } from './flags.js';
 import { exitCodeOfSignal, type GuardOrder, type GuardReport, monotonicMs, signalGroup } from './process-group.js';
 
 const exitCodes = { lockLost: 123, lockTaken: 124, cannotRun: 126, notFound: 127 } as const;
-/** Parts of the lifetime: from SIGTERM to SIGKILL, from then until `held` ends, and between orders to the guard. */
+/** Parts of the TTL: from SIGTERM to SIGKILL, from then until `held` ends, and between orders to the guard. */
 const grace = 0.2;
 const margin = 0.05;
 const orderInterval = 0.02;

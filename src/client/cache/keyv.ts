@@ -24,7 +24,7 @@ export class KeyvDistributed extends EventEmitter {
   #cache!: Cache<unknown>;
   #decode!: (stored: Buffer) => unknown;
 
-  /** Takes the arguments of `db.cache`. An entry without a lifetime of Keyv's gets `options.ttlMs`. */
+  /** Takes the arguments of `db.cache`. An entry without a TTL of Keyv's gets `options.ttlMs`. */
   constructor(db: Db, prefix: string, options: CacheOptions) {
     super();
     if (typeof db?.cache !== 'function') throw wrong('db', 'the result of connect()', db);
@@ -68,7 +68,7 @@ export class KeyvDistributed extends EventEmitter {
     return Promise.all(keys.map((key) => this.has(key)));
   }
 
-  /** Keyv passes on any number as a lifetime, such as one with random jitter. */
+  /** Keyv passes on any number as a TTL, such as one with random jitter. */
   async set(key: string, value: unknown, ttl?: number): Promise<boolean> {
     const ttlMs = ttl && Number.isFinite(ttl) ? Math.min(Math.max(Math.ceil(ttl), 1), maxTtlMs) : undefined;
     await this.#cache.set(key, value, { ttlMs });

@@ -4,7 +4,7 @@ import { checkInteger, checkNames, checkOptions, checkString } from '../db/argum
 import { naming } from '../db/keys.js';
 import type { Place } from './lock.js';
 
-/** The longest lifetime that a node accepts. */
+/** The longest TTL that a node accepts. */
 const maxWindowMs = 1e13;
 
 export interface LimitOptions extends CallOptions {

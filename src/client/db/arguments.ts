@@ -6,7 +6,7 @@ import { isMap, isUint8Array } from 'node:util/types';
 import { databaseForm, isDatabase } from '../../protocol/databases.js';
 import type { CallOptions, Fence } from '../core/core.js';
 
-/** The longest lifetime that a node accepts. */
+/** The longest TTL that a node accepts. */
 export const maxTtlMs = 1e13;
 
 /** It shows no string, which may be a secret. */

@@ -19,7 +19,7 @@ export function countedFields(args: Args): Args {
   return args.slice(4);
 }
 
-/** Negative: it has passed. In a long request a lifetime counts from the run, since a commit cannot edit pages. */
+/** Negative: it has passed. In a long request a TTL counts from the run, since a commit cannot edit pages. */
 export function deadlineIn({ logTime, wallTime }: Keyspace, [name]: Args, arg: string, unit: TimeUnit): number {
   const time = integer(arg);
   if (time < 0) throw new Failure('ERR invalid expire time, must be >= 0');

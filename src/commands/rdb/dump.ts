@@ -9,7 +9,7 @@ import { deadlineOf, type Family, syntaxError, timeUnits } from '../arguments.js
 import { putString } from '../collections/large-strings.js';
 import { integer } from '../elements.js';
 import { openWhole } from '../fields/hash.js';
-import { restoreDates } from '../fields/lifetimes.js';
+import { restoreDates } from '../fields/ttls.js';
 import { hashCommands } from '../hashes.js';
 import type { Keyspace } from '../keyspace.js';
 import { valueTooLarge } from '../limits.js';

@@ -17,7 +17,7 @@ export const MAX_REDIS_VERSION = 15;
 /** That of Valkey 9. Earlier releases write version 11. */
 export const VALKEY_VERSION = 80;
 
-/** What can be written, by the oldest server that reads it. No encoding of fields' lifetimes suits Redis and Valkey. */
+/** What can be written, by the oldest server that reads it. No encoding of fields' TTLs suits Redis and Valkey. */
 export const writtenVersions = { 'redis-7.0': WRITTEN_VERSION, 'redis-7.4': 12, 'valkey-9': VALKEY_VERSION } as const;
 export type Dialect = keyof typeof writtenVersions;
 

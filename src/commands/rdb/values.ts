@@ -62,7 +62,7 @@ function* listNode(input: Input): ReturnType<Read> {
   yield* read(input);
 }
 
-// Hashes whose fields have lifetimes. Those of Redis begin with the earliest deadline.
+// Hashes whose fields have TTLs. Those of Redis begin with the earliest deadline.
 
 function* expiringHash(input: Input): ReturnType<Read> {
   const earliestMs = yield* input.time();

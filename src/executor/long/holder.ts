@@ -123,9 +123,7 @@ export class Holder {
     for (let number = 0; pieces.length + inFlight.length > 0; ) {
       const piece = inFlight.length < piecesInFlight ? pieces.shift() : undefined;
       if (piece)
-        inFlight.push(
-          this.#ask(this.#leader, 'piece', `${number++}`, `${runTime}`, piece.lifetimes, textOf(piece.record)),
-        );
+        inFlight.push(this.#ask(this.#leader, 'piece', `${number++}`, `${runTime}`, piece.ttls, textOf(piece.record)));
       else if (!this.#accepts(await inFlight.shift()!)) return false;
     }
     return true;

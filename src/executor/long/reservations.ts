@@ -256,12 +256,12 @@ export class Reservations {
   }
 
   /** Piece 0 begins a new chain. */
-  #addPiece(current: Reservation, [number, runTime, lifetimes, text]: ReserveVerbs['piece']): number {
+  #addPiece(current: Reservation, [number, runTime, ttls, text]: ReserveVerbs['piece']): number {
     const { store, consensus } = this.#replica;
     if (number === '0') current.upload = new Upload(store.crc32c, Number(runTime));
     const record = Buffer.from(text, 'latin1');
     if (!consensus.leading() || current.upload?.count !== Number(number) || !isWellFormed(record)) return refused;
-    current.upload.add({ record, lifetimes });
+    current.upload.add({ record, ttls });
     return 0;
   }
 }

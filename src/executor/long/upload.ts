@@ -8,7 +8,7 @@ import { HEADER_BYTES } from '../../format/format.js';
 import type { Proposal } from '../../raft/types.js';
 import { readRound } from '../../store/rounds.js';
 import type { Store } from '../../store/store.js';
-import { delayLifetimes, type Piece } from './commit.js';
+import { delayTtls, type Piece } from './commit.js';
 
 /** A round sets the deadlines and checksums of so many pieces: tens of milliseconds. */
 const piecesInRound = 32;
@@ -19,7 +19,7 @@ export class Upload {
   readonly #runTime: number;
   readonly #entries: { readonly record: Uint8Array; payloadCrc: number }[] = [];
   /** The entries whose times to live have yet to begin. They have no checksum. */
-  readonly #pending: { readonly number: number; readonly lifetimes: string }[] = [];
+  readonly #pending: { readonly number: number; readonly ttls: string }[] = [];
   #startTime: number | undefined;
 
   constructor(crc32c: Store['crc32c'], runTime: number) {
@@ -31,17 +31,17 @@ export class Upload {
     return this.#entries.length;
   }
 
-  add({ record, lifetimes }: Piece): void {
+  add({ record, ttls }: Piece): void {
     const number = this.#entries.push({ record, payloadCrc: 0 }) - 1;
-    if (lifetimes.includes('1')) this.#pending.push({ number, lifetimes });
+    if (ttls.includes('1')) this.#pending.push({ number, ttls });
     else this.#seal(number);
   }
 
   /** The entries for a round at `logTime`. Undefined: a later round has to finish them. */
   entriesAt(logTime: number): readonly Proposal[] | undefined {
     this.#startTime ??= logTime;
-    for (const { number, lifetimes } of this.#pending.splice(0, piecesInRound)) {
-      delayLifetimes(readRound(this.#entries[number]!.record)!.effects, lifetimes, this.#startTime - this.#runTime);
+    for (const { number, ttls } of this.#pending.splice(0, piecesInRound)) {
+      delayTtls(readRound(this.#entries[number]!.record)!.effects, ttls, this.#startTime - this.#runTime);
       this.#seal(number);
     }
     return this.#pending.length === 0 ? this.#entries : undefined;

@@ -7,7 +7,7 @@
  * entry is older than `maxAgeMs`, the read waits for an empty entry. This node asks its leader for one, by forwarding
  * an entry without a payload.
  *
- * A node that restarts knows only the time of its last entry, so the time since then would be added to all lifetimes.
+ * A node that restarts knows only the time of its last entry, so the time since then would be added to all TTLs.
  * While keys or fields have deadlines, the leader therefore records the time every few seconds, and before it stops or
  * hands over.
  *
@@ -21,7 +21,7 @@ import type { Replica } from '../replica.js';
 const maxAgeMs = 100;
 /** While the disks are full, the log keeps its remaining space for more important entries. */
 const maxAgeOnFullDisksMs = 10_000;
-/** With one tick a second, a crash prolongs lifetimes by at most 4 s. */
+/** With one tick a second, a crash prolongs TTLs by at most 4 s. */
 const recordEveryMs = 3_000;
 
 export class PassingTime {
@@ -55,7 +55,7 @@ export class PassingTime {
     this.record(recordEveryMs);
   }
 
-  /** Appends the time if lifetimes depend on it, and the last entry is older than `ageMs`. Returns the new index. */
+  /** Appends the time if TTLs depend on it, and the last entry is older than `ageMs`. Returns the new index. */
   record(ageMs = maxAgeMs): number | undefined {
     const { consensus, store, freeSpace, rejoining, application } = this.#replica;
     if (!this.#isOlderThan(ageMs) || freeSpace.refuses || rejoining.refusesClients || store.loading) return undefined;

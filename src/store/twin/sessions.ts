@@ -25,7 +25,7 @@ import type { Texts } from '../texts.js';
 import type { SystemRecords } from './system.js';
 import type { Table } from './table.js';
 
-/** A session's lifetime after its last write, in ms of log time. */
+/** A session's TTL after its last write, in ms of log time. */
 const SESSION_MS = 3_600_000;
 
 /** The logical size of a newly registered session. */
@@ -63,7 +63,7 @@ export class Sessions {
     return this.value(number) !== undefined;
   }
 
-  /** Renews the session's lifetime, at the revision that the caller has taken for it. */
+  /** Renews the session's TTL, at the revision that the caller has taken for it. */
   renew(number: number): void {
     this.write(sessionKey(number), this.value(number)!);
   }

@@ -321,7 +321,7 @@ function keepsDeadline({ deadlineEffect }: Step, found: Found | undefined): bool
   if (deadlineEffect === DeadlineEffect.keep) return true;
   if (found === undefined) return false;
   if (deadlineEffect === DeadlineEffect.clear) return found.deadline === 0;
-  return deadlineEffect === DeadlineEffect.firstLifetime;
+  return deadlineEffect === DeadlineEffect.firstTtl;
 }
 
 function readStep({ bytes, words }: EntryView, start: number): Step {

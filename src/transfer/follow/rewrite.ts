@@ -2,7 +2,7 @@
 import { Encoding, Opcode } from '../../commands/rdb/format.js';
 import { commandsOf } from '../collections.js';
 import { shown } from '../import-stats.js';
-import { type DateSpan, MAX_LIFETIME_MS, shifted } from '../position.js';
+import { type DateSpan, MAX_TTL_MS, shifted } from '../position.js';
 import { rdbKeys } from '../rdb.js';
 import { type Args, type Item, type Part, reasons, type Skip } from '../source.js';
 import { StreamIds } from '../stream-ids.js';
@@ -146,7 +146,7 @@ export class Rewriter {
   /** A date long ago would not look shifted, and yesterday has the same effect. */
   #shift(dateMs: number): string {
     const nowMs = Date.now();
-    const isCut = dateMs > nowMs + MAX_LIFETIME_MS;
+    const isCut = dateMs > nowMs + MAX_TTL_MS;
     if (isCut) this.notes.cutLifetimes = (this.notes.cutLifetimes ?? 0) + 1;
     const date = shifted(Math.max(dateMs, nowMs - 86_400_000), nowMs);
     const note = isCut ? 'cutDates' : 'dates';

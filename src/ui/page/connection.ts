@@ -65,7 +65,7 @@ type Query =
 interface Answer<Reply> {
   /** The last reply, which stays while a later attempt fails. */
   readonly reply?: Reply;
-  /** When the reply arrived. Lifetimes count down from then. */
+  /** When the reply arrived. TTLs count down from then. */
   readonly time: number;
   readonly failure?: Failure;
 }

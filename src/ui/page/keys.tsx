@@ -6,7 +6,7 @@ import { cachedValue } from './cached.js';
 import { type ChangeListeners, type Changes, failureOf, request, useQuery } from './connection.js';
 import { NewKey } from './editor.js';
 import { fromInput, size, toInput } from './format.js';
-import { Empty, Lifetime, Loading, Notice, Pager, PrefixInput, Shortened, Text, verbatim } from './parts.js';
+import { Empty, Loading, Notice, Pager, PrefixInput, Shortened, Text, Ttl, verbatim } from './parts.js';
 import { DeletePrefix, Memory, totalOf, useUsage } from './prefix.js';
 import { KeyPane, sizeOf } from './value.js';
 
@@ -284,7 +284,7 @@ function Preview({ row, isInCache }: { readonly row: ListedKey; readonly isInCac
 }
 
 function KeyTable({ rows, time, recent, selected, isCached, open }: TableProps) {
-  const hasLifetimes = rows.some(({ ttlMs }) => ttlMs !== null);
+  const hasTtls = rows.some(({ ttlMs }) => ttlMs !== null);
   const revisions = new Map(recent.toReversed().map(({ key, revision }) => [key, revision]));
   return (
     <div class="scroll">
@@ -295,7 +295,7 @@ function KeyTable({ rows, time, recent, selected, isCached, open }: TableProps) 
             <th class="type">Type</th>
             <th class={rows.some(({ preview }) => preview.length > shortPreview) ? 'wide previews' : 'wide'}>Value</th>
             <th class="number">Memory</th>
-            {hasLifetimes && <th class="number">TTL</th>}
+            {hasTtls && <th class="number">TTL</th>}
           </tr>
         </thead>
         <tbody>
@@ -318,8 +318,8 @@ function KeyTable({ rows, time, recent, selected, isCached, open }: TableProps) 
                 <Preview row={row} isInCache={isCached(row.key)} />
               </td>
               <td class="number muted">{size(row.bytes)}</td>
-              {hasLifetimes && (
-                <td class="number muted">{row.ttlMs === null ? '–' : <Lifetime ttlMs={row.ttlMs} time={time} />}</td>
+              {hasTtls && (
+                <td class="number muted">{row.ttlMs === null ? '–' : <Ttl ttlMs={row.ttlMs} time={time} />}</td>
               )}
             </tr>
           ))}

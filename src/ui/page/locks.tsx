@@ -3,7 +3,7 @@ import type { Lock, LockAttempt } from '../api.js';
 import type { ViewProps } from './address.js';
 import { useQuery } from './connection.js';
 import { count, fromInput } from './format.js';
-import { Empty, Lifetime, Loading, Notice, PrefixInput, Text } from './parts.js';
+import { Empty, Loading, Notice, PrefixInput, Text, Ttl } from './parts.js';
 
 export function LocksView({ isShown, place: { typed }, go }: ViewProps) {
   const options = { isActive: isShown, intervalMs: 1000 };
@@ -54,7 +54,7 @@ function LockRow({ lock, time }: { readonly lock: Lock; readonly time: number })
           'no TTL'
         ) : (
           <>
-            expires in <Lifetime ttlMs={ttlMs} time={time} />
+            expires in <Ttl ttlMs={ttlMs} time={time} />
           </>
         )}
       </span>

@@ -63,8 +63,8 @@ export function Block({ bytes }: { readonly bytes: Bytes }) {
   );
 }
 
-/** The time left of a lifetime that was `ttlMs` at `time`. */
-export function Lifetime({ ttlMs, time }: { readonly ttlMs: number; readonly time: number }) {
+/** The time left of a TTL that was `ttlMs` at `time`. */
+export function Ttl({ ttlMs, time }: { readonly ttlMs: number; readonly time: number }) {
   const [, setTick] = useState(0);
   useEffect(() => {
     const timer = setInterval(() => setTick((tick) => tick + 1), 1000);

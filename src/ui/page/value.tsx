@@ -5,7 +5,7 @@ import { cachedValue } from './cached.js';
 import { type ChangeListeners, type Changes, useQuery } from './connection.js';
 import { columns, type Draft, Editor } from './editor.js';
 import { counted, size } from './format.js';
-import { Block, Empty, Figure, Lifetime, Loading, Notice, Pager, Text } from './parts.js';
+import { Block, Empty, Figure, Loading, Notice, Pager, Text, Ttl } from './parts.js';
 
 const units = { hash: 'field', list: 'element', set: 'member', zset: 'member' } as const;
 
@@ -71,9 +71,7 @@ export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrit
         <dl>
           <Figure label="Type">{value.type}</Figure>
           <Figure label="Size">{sizeOf(value)}</Figure>
-          <Figure label="TTL">
-            {value.ttlMs === null ? 'unlimited' : <Lifetime ttlMs={value.ttlMs} time={time} />}
-          </Figure>
+          <Figure label="TTL">{value.ttlMs === null ? 'unlimited' : <Ttl ttlMs={value.ttlMs} time={time} />}</Figure>
           {value.type === 'string' && <Figure label="Revision">{value.revision}</Figure>}
           {cached && <Figure label="Cache format">{cached.format}</Figure>}
         </dl>
@@ -134,7 +132,7 @@ function ElementValue({ type, element: { value, isCut } }: { readonly type: KeyT
 }
 
 function Elements({ value: { type, elements = [] }, time, begin }: { value: Value; time: number; begin?: Begin }) {
-  const hasLifetimes = elements.some(({ ttlMs }) => ttlMs !== undefined);
+  const hasTtls = elements.some(({ ttlMs }) => ttlMs !== undefined);
   const [first, second] = columns[type];
   return (
     <table class={`elements of-${type}`}>
@@ -142,7 +140,7 @@ function Elements({ value: { type, elements = [] }, time, begin }: { value: Valu
         <tr>
           <th>{type === 'stream' ? `${first}, newest first` : first}</th>
           {second && <th>{second}</th>}
-          {hasLifetimes && <th class="lifetime">TTL</th>}
+          {hasTtls && <th class="lifetime">TTL</th>}
           <th>
             <span class="hidden">Actions</span>
           </th>
@@ -159,9 +157,9 @@ function Elements({ value: { type, elements = [] }, time, begin }: { value: Valu
                 <ElementValue type={type} element={element} />
               </td>
             )}
-            {hasLifetimes && (
+            {hasTtls && (
               <td class="lifetime muted">
-                {element.ttlMs === undefined ? '–' : <Lifetime ttlMs={element.ttlMs} time={time} />}
+                {element.ttlMs === undefined ? '–' : <Ttl ttlMs={element.ttlMs} time={time} />}
               </td>
             )}
             <td>

@@ -146,7 +146,7 @@ describe('a lock', () => {
       expect(await lock.release()).toBe(false);
     }, one));
 
-  it('counts its lifetime from the sending, not from the reply', () =>
+  it('counts its TTL from the sending, not from the reply', () =>
     inCluster(async (cluster) => {
       const { db, host, sent } = tapped(cluster);
       const getting = db.lock('a', { ttlMs: 1_000 });
@@ -288,7 +288,7 @@ it('a limit allows its maximum in each window, in one round trip and one log ent
     for (const key of ['k', 'forever']) expect((await db.limit(key, options)).remaining).toBe(2);
   }, one));
 
-it('a lease whose reply comes after its lifetime is not returned', () =>
+it('a lease whose reply comes after its TTL is not returned', () =>
   inCluster(async (cluster) => {
     const { db, host, sent } = tapped(cluster);
     const leasing = track(db.lease('k', 'v', { ttlMs: 500 }));

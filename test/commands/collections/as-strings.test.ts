@@ -78,7 +78,7 @@ describe.each([
 });
 
 it('has the same outcomes of steps, and the same trash, in kernel and twin', () => {
-  const later = { deadline: { lifetime: 5_000 } } as const;
+  const later = { deadline: { ttl: 5_000 } } as const;
   const operations = [
     step('h', { gives: 'value', does: 'delete' }),
     step('h', { if: 'absent', does: { splice: 'x' } }),

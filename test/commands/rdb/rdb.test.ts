@@ -22,7 +22,7 @@ describe('a file', () => {
       await expect(readFile(file.slice(0, end))).rejects.toThrow(/offset \d+.*cut short/);
   });
 
-  it('gives a lifetime to one key, and a database to all that follow', async () => {
+  it('gives a TTL to one key, and a database to all that follow', async () => {
     expect(await readFile(fileOf(`\xfe\x03\xf4\0\0\0\xfd\x02\0\0\0\xf8\x01\xf9\xff${record}${record}`))).toEqual([
       { database: 3, key: 'k', value: 'v', expiresMs: 2_000 },
       { database: 3, key: 'k', value: 'v' },

@@ -2,7 +2,7 @@ import { blocking } from './blocking.js';
 import { bits, hyperLogLogs, sorting, subsequences } from './computed.js';
 import { databases } from './databases.js';
 import { dumps } from './dumps.js';
-import { fieldLifetimes } from './field-lifetimes.js';
+import { fieldTtls } from './field-ttls.js';
 import type { Generator } from './generator.js';
 import { geo } from './geo.js';
 import { hashes } from './hashes.js';
@@ -33,5 +33,5 @@ export const families: Readonly<Record<string, Generator>> = {
   'newer-streams': newerStreams,
   'newer-consumers': newerConsumers,
   'newer-scores': newerScores,
-  'newer-fields': fieldLifetimes,
+  'newer-fields': fieldTtls,
 };

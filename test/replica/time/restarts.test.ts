@@ -1,4 +1,4 @@
-/** A restart does not give back the lifetime that has passed since the last write. */
+/** A restart does not give back the TTL that has passed since the last write. */
 import { expect, it } from 'vitest';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 
@@ -17,7 +17,7 @@ async function stop(cluster: SimCluster, node: SimNode): Promise<void> {
   cluster.kill(node);
 }
 
-/** The longest time by which `restart` prolongs a lifetime, at any phase of the leader's records. */
+/** The longest time by which `restart` prolongs a TTL, at any phase of the leader's records. */
 async function addedMs(size: number, restart: (cluster: SimCluster) => Promise<void>): Promise<number> {
   const cluster = await started(size);
   let longest = 0;

@@ -1,4 +1,4 @@
-/** Sessions of connect-redis over node-redis, whose lifetimes are compared with the driver's clock. */
+/** Sessions of connect-redis over node-redis, whose TTLs are compared with the driver's clock. */
 import { nodeRedisOptions } from '../../../src/client/client.js';
 import { until } from '../../support/cluster.js';
 import { load } from '../packages.js';

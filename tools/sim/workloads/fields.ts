@@ -1,5 +1,5 @@
 /**
- * Workload: fields of a few hashes with lifetimes. Each has a *witness*, a key with the same deadline in log time.
+ * Workload: fields of a few hashes with TTLs. Each has a *witness*, a key with the same deadline in log time.
  *
  * Checked: a transaction finds both or neither; a plain read finds the field only if the witness was there before it,
  * and misses it only if the witness is gone after it; and a transaction that watches the hash sees what its client has
@@ -9,7 +9,7 @@ import type { SimClient } from '../../../src/sim/client.js';
 import { Violation } from '../check/violation.js';
 import { countReply, type Works, work } from './worker.js';
 
-// A date, because in a long request the lifetime of a key would count from the commit.
+// A date, because in a long request the TTL of a key would count from the commit.
 const script = `redis.call('hsetex', KEYS[1], 'PX', ARGV[1], 'FIELDS', 1, KEYS[2], 'v')
   return redis.call('set', KEYS[2], 'v', 'PXAT', redis.call('hpexpiretime', KEYS[1], 'FIELDS', 1, KEYS[2])[1])`.replace(
   '\n',

@@ -1,4 +1,4 @@
-/** The lifetimes of hash fields, which need Redis 8. None ends during a case, unless it has passed when it is set. */
+/** The TTLs of hash fields, which need Redis 8. None ends during a case, unless it has passed when it is set. */
 import type { Dice } from '../../store/dice.js';
 import { elementsOf } from '../replies.js';
 import {
@@ -61,7 +61,7 @@ const within =
 const copying = `local payload = redis.call('dump', KEYS[1])
 return payload and redis.call('restore', KEYS[2], 0, payload, 'replace')`;
 
-export const fieldLifetimes: Generator = {
+export const fieldTtls: Generator = {
   fill: (dice) => [
     ...filled(dice, 'hset', (n) => [nth(n), integer(dice)]),
     ...keys.map((one) => {
