@@ -14,8 +14,8 @@ export const RESP_BASE: u32 = 256;
 
 /** The host returns one of the `Refusal`s of src/protocol/permissions.ts; 0: allowed. */
 // @ts-ignore: decorator
-@external("env", "judge")
-declare function judge(slot: u32, command: u32, args: Arg, count: u32): u32;
+@external("env", "authorize")
+declare function authorize(slot: u32, command: u32, args: Arg, count: u32): u32;
 
 /** Tells the host that the client gets the last refusal. A command may be checked several times before that. */
 // @ts-ignore: decorator
@@ -37,12 +37,12 @@ const NOT_SUBCOMMAND: u32 = 6;
  * RESP_BASE.
  */
 export function refusalOf(c: Connection, command: u32): u32 {
-  return (c.flags & Flag.GUARDED) == 0 ? 0 : judge(connSlot(c), command, argAt(0), argCount());
+  return (c.flags & Flag.GUARDED) == 0 ? 0 : authorize(connSlot(c), command, argAt(0), argCount());
 }
 
 /** Whether the user may watch the prefixes in the words after the first. If not, the caller must refuse the poll. */
 export function mayReadAll(c: Connection, args: Arg, count: u32): bool {
-  if ((c.flags & Flag.GUARDED) == 0 || judge(connSlot(c), WATCHED_PREFIXES, args, count) == 0) return true;
+  if ((c.flags & Flag.GUARDED) == 0 || authorize(connSlot(c), WATCHED_PREFIXES, args, count) == 0) return true;
   denied(connSlot(c), false);
   return false;
 }

@@ -41,7 +41,7 @@ import { recHash, RecordHeader } from '../table/record';
 import { snapshotReleases } from '../table/snapshot';
 import { sweep } from '../table/sweep';
 import { locateRecord, slotRecord, tableBytes } from '../table/table';
-import { allJudged, moveKept, moveRecord, nextEpoch, openGate, removeDeletions } from '../table/version';
+import { allReclaimed, moveKept, moveRecord, nextEpoch, openGate, removeDeletions } from '../table/version';
 import { snapshotRunning } from '../table/snapshot-state';
 
 @unmanaged
@@ -126,7 +126,7 @@ function freeSome(need: u32): u32 {
   if (!compacting() && spillOwed()) return MORE;
   if (!compacting() && reserve(need)) return endSearch(DONE);
   if (anyReaders()) nextEpoch();
-  if (!allJudged()) return MORE;
+  if (!allReclaimed()) return MORE;
   if (compacting()) return emptySome(need);
   return snapshotReleases() ? endSearch(MORE) : NO_MEMORY;
 }

@@ -138,7 +138,7 @@ export interface Network {
 }
 
 /** Returns why a peer that has learnt this of the node would refuse it; undefined: it would not. */
-export type PeerJudge = (seen: Encryption) => string | undefined;
+export type PeerValidator = (seen: Encryption) => string | undefined;
 
 export interface Tls {
   /** Whether this node dials others with TLS. */
@@ -154,7 +154,7 @@ export interface Tls {
   /** The holder of that certificate, if it is an authority's and not the node's own. */
   readonly expiringAuthority?: string | undefined;
   /** Checks this node's certificate as a peer would, now and whenever its files change, and logs what is wrong. */
-  checkOwn?(judge: PeerJudge): void;
+  checkOwn?(validatePeer: PeerValidator): void;
   /** Is called with each connection that `accept` has encrypted. The node sets it. */
   onAccept?: ((socket: Socket) => void) | undefined;
   /**

@@ -179,7 +179,7 @@ export class VoteFiles {
   /** Throws LogError `locked` if another process uses the directory. Ignores files that it cannot read. */
   checkAlone(): void {
     for (const name of VOTE_FILES) {
-      const error = this.#judge(this.#read(join(this.#options.directory, name)));
+      const error = this.#checkSoleWriter(this.#read(join(this.#options.directory, name)));
       if (error) throw error;
     }
   }
@@ -194,14 +194,14 @@ export class VoteFiles {
       this.#reading++;
       disk.read(join(directory, name), (failed, bytes) => {
         this.#reading--;
-        const error = failed || this.#closed ? undefined : this.#judge(bytes);
+        const error = failed || this.#closed ? undefined : this.#checkSoleWriter(bytes);
         if (error) found(error);
       });
     }
   }
 
   /** Returns the error if a copy was written by another process that counted a start of its own. */
-  #judge(bytes: Uint8Array): LogError | undefined {
+  #checkSoleWriter(bytes: Uint8Array): LogError | undefined {
     const { directory, identity, crc32c } = this.#options;
     const copy = decodeVote(bytes, identity, crc32c);
     const { starts, nonce } = this.#own;

@@ -20,7 +20,7 @@ import type { ReplicaHost } from '../replica/host.js';
 import { Links } from '../replica/links.js';
 import { Arrival } from '../replica/membership/arrival.js';
 import { describe } from '../replica/membership/bootstrap.js';
-import { judgeCertificate } from '../replica/membership/certificates.js';
+import { validateCertificate } from '../replica/membership/certificates.js';
 import { ClusterChoice } from '../replica/membership/cluster-choice.js';
 import { isOutgoing, isVoter } from '../replica/membership/members.js';
 import { Moves } from '../replica/membership/moves.js';
@@ -215,7 +215,7 @@ export class NodeRuntime implements ReplicaHost {
     });
     checkFlags(env, options, log, this.roster, listener.port);
     const { tls } = env.network;
-    tls?.checkOwn?.((seen) => judgeCertificate(tls, seen, options.id, this.address)?.reason);
+    tls?.checkOwn?.((seen) => validateCertificate(tls, seen, options.id, this.address)?.reason);
     this.choice = new ClusterChoice(this);
     this.moves = new Moves(this);
     this.links = new Links(this);

@@ -75,7 +75,7 @@ export class Inbound {
   /** Judges the peer's hello again, because the node may refuse that peer by now. */
   review(): void {
     if (this.#over || this.#hello === undefined) return;
-    const refusal = this.#shared.handlers.judge(this.#hello, this.#wire.encryption);
+    const refusal = this.#shared.handlers.validateHello(this.#hello, this.#wire.encryption);
     if (refusal === undefined) return;
     const text = `refused node ${this.peer}: ${refusal.reason}`;
     this.#shared.complaints.about(`node ${this.peer} at ${this.#address}`, text, refusal.isTemporary);
@@ -86,8 +86,8 @@ export class Inbound {
   #greeted(hello: Hello): void {
     const { handlers, complaints } = this.#shared;
     const name = `node ${hello.id} at ${hello.address}`;
-    const refusal = this.#judge(hello);
-    // `judge` may have closed this transport: the node can found its cluster in there.
+    const refusal = this.#validateHello(hello);
+    // `validateHello` may have closed this transport: the node can found its cluster in there.
     if (this.#over) return;
     this.#timer.cancel();
     if (refusal !== undefined) {
@@ -104,11 +104,11 @@ export class Inbound {
     if (!this.#over) this.#events.up(this);
   }
 
-  #judge(hello: Hello): Refusal | undefined {
+  #validateHello(hello: Hello): Refusal | undefined {
     if (hello.protocol !== PROTOCOL_VERSION) return refuse(`it speaks version ${hello.protocol} of the peer protocol`);
     if (hello.id === this.#shared.id)
       return refuse(`it has the id of the node that it dialled, ${hello.id}; ids must differ`);
-    return this.#shared.handlers.judge(hello, this.#wire.encryption);
+    return this.#shared.handlers.validateHello(hello, this.#wire.encryption);
   }
 
   #refused(refusal: Refusal): void {

@@ -1,11 +1,11 @@
 /**
  * A cluster of cores on a network. One seed decides how disks and clocks fail, when members join and leave, when
- * leaders hand over, compact their logs and send snapshots, and which disks lose the end of a log. judge.ts checks the
- * result.
+ * leaders hand over, compact their logs and send snapshots, and which disks lose the end of a log. safety-checker.ts
+ * checks the result.
  */
 import type { Entry, Membership, Message, Ready } from '../../src/raft/types.js';
 import { Host, members, random, type Snapshot, type Watcher } from './host.js';
-import { Judge } from './judge.js';
+import { SafetyChecker } from './safety-checker.js';
 
 export interface Weather {
   readonly initialMembers: number;
@@ -93,7 +93,7 @@ const ELECTION_TICKS = [10, 20] as const;
 
 export class Cluster implements Watcher {
   readonly members: Member[] = [];
-  readonly judge: Judge;
+  readonly checker: SafetyChecker;
   /** Counts of the faults that occurred. */
   readonly faults = { crashes: 0, lost: 0, doubled: 0, overtaken: 0 };
   #weather: Weather;
@@ -113,7 +113,7 @@ export class Cluster implements Watcher {
     const { initialMembers, others, lease } = this.#weather;
     const bootstrap = members(Array.from({ length: initialMembers }, (_, i) => i + 1));
     const hosts: Host[] = [];
-    this.judge = new Judge(hosts, bootstrap);
+    this.checker = new SafetyChecker(hosts, bootstrap);
     for (let id = 1; id <= initialMembers + others; id++) {
       const host = new Host(
         {
@@ -184,7 +184,7 @@ export class Cluster implements Watcher {
       host.orders = [];
       host.leaveJoint = undefined;
       host.restart();
-      this.judge.restarted(host);
+      this.checker.restarted(host);
     }
     if (!this.#chance(0.05)) host.raft.tick(this.#chance(0.05));
     this.#disk(member);
@@ -238,7 +238,7 @@ export class Cluster implements Watcher {
   ask(member: Member): void {
     const { host } = member;
     const id = ++member.reads;
-    this.judge.asked(host, id);
+    this.checker.asked(host, id);
     host.raft.readIndex(id);
   }
 
@@ -283,13 +283,13 @@ export class Cluster implements Watcher {
     member.crashed = true;
     member.asleep = this.#now + 1 + this.#int(40);
     this.faults.crashes++;
-    this.judge.crashed(member.host);
+    this.checker.crashed(member.host);
     if (this.#chance(this.#weather.rot) && !this.members.some(({ host }) => host.repairing)) this.#rot(member.host);
   }
 
   /** The end of a log is lost, and the node notices that when it starts again. */
   #rot(host: Host): void {
-    this.judge.rots(host, host.disk.splice(this.#int(host.disk.length + 1)));
+    this.checker.rots(host, host.disk.splice(this.#int(host.disk.length + 1)));
     host.repairing = true;
   }
 
@@ -321,34 +321,34 @@ export class Cluster implements Watcher {
     if (member.crashed) return;
     const { host } = member;
     host.iterate();
-    this.judge.look(host);
+    this.checker.look(host);
     if (host.leaveJoint === undefined) return;
     host.change(host.leaveJoint);
     host.leaveJoint = undefined;
     host.iterate();
-    this.judge.look(host);
+    this.checker.look(host);
   }
 
   // What hosts send and report
 
   ready(host: Host, ready: Ready): void {
-    this.judge.ready(host, ready);
+    this.checker.ready(host, ready);
   }
 
   appended(host: Host, entries: readonly Entry[]): void {
-    this.judge.appended(host, entries);
+    this.checker.appended(host, entries);
   }
 
   read(host: Host, id: number, index: number): void {
-    this.judge.read(host, id, index);
+    this.checker.read(host, id, index);
   }
 
   installed(host: Host, snapshot: Snapshot): void {
-    this.judge.installed(host, snapshot);
+    this.checker.installed(host, snapshot);
   }
 
   message(host: Host, message: Message): void {
-    this.judge.message(host, message);
+    this.checker.message(host, message);
     const times = this.#chance(this.#weather.drop) ? 0 : this.#chance(this.#weather.duplicate) ? 2 : 1;
     if (times === 0) this.faults.lost++;
     if (times === 2) this.faults.doubled++;
@@ -376,7 +376,8 @@ export class Cluster implements Watcher {
   /** Whether all members agree on a leader, have committed `index`, and have an answer to each read. */
   settled(index: number): boolean {
     const { leader } = this;
-    if (leader === undefined || this.judge.unanswered > 0 || this.members.some(({ crashed }) => crashed)) return false;
+    if (leader === undefined || this.checker.unanswered > 0 || this.members.some(({ crashed }) => crashed))
+      return false;
     const { membership, committed } = leader.raft.membership;
     const { voters, outgoing, learners } = membership;
     if (!committed || outgoing.length > 0 || !voters.includes(leader.id)) return false;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Cluster } from './network.js';
 
-type Counts = Cluster['judge']['counts'] & Cluster['faults'];
+type Counts = Cluster['checker']['counts'] & Cluster['faults'];
 
 /** Runs one seed: ticks with faults, then ticks without, in which everything must complete. Returns the cluster. */
 function run(seed: number, ticks: number): Cluster {
@@ -16,7 +16,7 @@ function run(seed: number, ticks: number): Cluster {
       cluster.tick();
     }
   };
-  until(() => cluster.settled(cluster.judge.committed.length), 'no agreement on a leader and on what is committed');
+  until(() => cluster.settled(cluster.checker.committed.length), 'no agreement on a leader and on what is committed');
   let index: number | undefined;
   const proposes = (): boolean => {
     index = cluster.leader?.propose(new Uint8Array(1));
@@ -30,11 +30,11 @@ function run(seed: number, ticks: number): Cluster {
 
 function runAll(first: number, count: number, ticks: number): Counts {
   const none = new Cluster(0);
-  const total: Counts = { ...none.judge.counts, ...none.faults };
+  const total: Counts = { ...none.checker.counts, ...none.faults };
   for (let seed = first; seed < first + count; seed++) {
     try {
-      const { judge, faults } = run(seed, ticks);
-      const counts: Counts = { ...judge.counts, ...faults };
+      const { checker, faults } = run(seed, ticks);
+      const counts: Counts = { ...checker.counts, ...faults };
       for (const key of Object.keys(total) as (keyof Counts)[]) total[key] += counts[key];
     } catch (error) {
       throw new Error(`seed ${seed}, ${ticks} ticks: ${error instanceof Error ? error.message : error}`, {

@@ -78,7 +78,7 @@ class Member {
         hasSpace: () => true,
         memory: { report: () => ({}) },
         hold: nothing,
-        judgeAll: nothing,
+        authorizeAll: nothing,
       },
       forwarder: { canSeal: false, waitingRuns: 0, fillsRound: false, seal: () => 0, refuse: nothing },
       rounds: { isWaiting: false, canProceed: false, expectBatch: nothing, wants: no, add: nothing, proceed: nothing },

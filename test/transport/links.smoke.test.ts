@@ -24,7 +24,7 @@ class Peer {
   refusals: string[] = [];
   warnings: string[] = [];
   debug: string[] = [];
-  judge: (hello: Hello) => Refusal | undefined = () => undefined;
+  check: (hello: Hello) => Refusal | undefined = () => undefined;
   onMessage: (message: PeerMessage) => void = () => {};
   fields: Partial<Hello> = {};
 
@@ -38,7 +38,7 @@ class Peer {
     this.env = this.host.env({} as Disk);
     const handlers: TransportHandlers = {
       hello: () => helloOf(this.id, this.fields),
-      judge: (hello) => this.judge(hello),
+      validateHello: (hello) => this.check(hello),
       refused: (peer, address, { reason }) => this.refusals.push(`${peer} ${address} ${reason}`),
       linked: ({ id }) => this.links.push(`${id} up`),
       lost: ({ id }, why) => {
@@ -134,7 +134,7 @@ describe('a link', () => {
     one.transport.review();
     one.send(heartbeat(1, 2, 1), heartbeat(1, 3, 1));
     until(() => two.messages.length === 1 && three.messages.length === 1);
-    one.judge = (hello) => (hello.id === 2 ? refuse('it was removed') : undefined);
+    one.check = (hello) => (hello.id === 2 ? refuse('it was removed') : undefined);
     one.transport.review();
     expect(one.transport.isUp(2)).toBe(false);
     expect(one.links).toEqual(['2 up', '3 up', '2 down']);
@@ -146,7 +146,7 @@ describe('a link', () => {
     expect(one.messages).toEqual([]);
     expect(one.transport.isUp(2)).toBe(false);
     expect(one.transport.isUp(3)).toBe(true);
-    one.judge = () => undefined;
+    one.check = () => undefined;
     until(() => one.transport.isUp(2) && two.transport.isUp(1));
   });
 
@@ -171,7 +171,7 @@ describe('a link', () => {
   });
 
   it('is not up on the side that the other one has not accepted', () => {
-    two.judge = () => refuse('no');
+    two.check = () => refuse('no');
     one.connect(two);
     world.run(5000);
     expect([one.links, two.links]).toEqual([[], []]);
@@ -208,13 +208,13 @@ describe('a lost link', () => {
       how();
       until(() => one.links.at(-1) === '2 down');
       world.network.heal();
-      two.judge = () => undefined;
+      two.check = () => undefined;
       until(() => one.transport.isUp(2) && two.transport.isUp(1));
     };
     lose(() => world.network.breakConnections(one.host, two.host));
     lose(() => world.network.cut(two.host, one.host));
     lose(() => {
-      two.judge = () => refuse('it was removed');
+      two.check = () => refuse('it was removed');
       two.transport.review();
     });
     lose(() => {
@@ -324,7 +324,7 @@ describe('a lost link', () => {
 
 describe('a refused peer', () => {
   it('learns why, and the accepting side logs one line, however often the peer comes', () => {
-    two.judge = () => refuse('node 1 belongs to another cluster');
+    two.check = () => refuse('node 1 belongs to another cluster');
     one.connect(two);
     world.run(5000);
     expect(two.warnings).toEqual(['refused node 1 at node1:8080: node 1 belongs to another cluster']);
@@ -334,24 +334,24 @@ describe('a refused peer', () => {
   });
 
   it('learns and causes a new line when the reason changes, and is accepted when there is none any more', () => {
-    two.judge = () => refuse('first');
+    two.check = () => refuse('first');
     one.connect(two);
     world.run(1000);
-    two.judge = () => refuse('second');
+    two.check = () => refuse('second');
     world.run(1000);
     expect(one.refusals.map((text) => text.split(' ').at(-1))).toEqual(['first', 'second']);
     expect(two.warnings).toHaveLength(2);
-    two.judge = () => undefined;
+    two.check = () => undefined;
     until(() => one.transport.isUp(2));
     world.run(1000);
-    two.judge = () => refuse('second');
+    two.check = () => refuse('second');
     world.network.breakConnections(one.host, two.host);
     world.run(1000);
     expect([one.refusals.length, two.warnings.length]).toEqual([3, 3]);
   });
 
   it('causes no warning while the refusal is temporary, whatever its text', () => {
-    two.judge = () => refuseForNow('node 2 is busy');
+    two.check = () => refuseForNow('node 2 is busy');
     one.connect(two);
     until(() => one.refusals.length > 0);
     expect(one.refusals).toEqual(['2 node2:8080 node 2 is busy']);
@@ -360,7 +360,7 @@ describe('a refused peer', () => {
   });
 
   it('learns the reason also from the side that dialled', () => {
-    one.judge = () => refuse('your folder is not the one I know');
+    one.check = () => refuse('your folder is not the one I know');
     one.connect(two);
     world.run(2000);
     expect(one.warnings).toEqual(['refused node 2 at node2:8080: your folder is not the one I know']);
@@ -400,7 +400,7 @@ describe('a second link from the same peer', () => {
       crc32c: plainCrc32c,
       handlers: {
         hello: () => helloOf(1),
-        judge: () => undefined,
+        validateHello: () => undefined,
         refused: () => {},
         linked: () => {},
         lost: () => {},
@@ -500,7 +500,7 @@ describe('invalid input on a link', () => {
   });
 
   it('does not make the node wait for ever for a refused peer to close', () => {
-    two.judge = () => refuse('no');
+    two.check = () => refuse('no');
     const hand = new Hand();
     hand.socket.on({ data: () => {}, end: () => {}, drain: () => {}, close: () => (hand.closed = true) });
     hand.hello();
@@ -533,7 +533,7 @@ describe('a failing handler', () => {
   });
 
   it('keeps the link down if it was judge or hello', () => {
-    two.judge = () => {
+    two.check = () => {
       throw new Error('cannot judge');
     };
     one.connect(two);
@@ -556,7 +556,7 @@ describe('a failing handler', () => {
     until(() => one.links.includes('2 down'));
     expect([two.messages.length, two.warnings]).toEqual([1, []]);
     const three = new Peer(world, 3);
-    three.judge = () => {
+    three.check = () => {
       three.transport.close();
       return undefined;
     };

@@ -23,7 +23,7 @@ async function node(id: number, received: PeerMessage[]): Promise<{ transport: T
     crc32c: plainCrc32c,
     handlers: {
       hello: () => helloOf(id),
-      judge: () => undefined,
+      validateHello: () => undefined,
       refused: () => {},
       linked: () => {},
       lost: () => {},

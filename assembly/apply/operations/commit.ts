@@ -154,7 +154,7 @@ export function stepsAhead(): u32 {
 }
 
 /** Whether a COMMIT is judging its steps. Meanwhile no record may move. */
-export function isJudgingSteps(): bool {
+export function isValidatingSteps(): bool {
   return state.pass == STEPS_PASS && !list.isWriting();
 }
 

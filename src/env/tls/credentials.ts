@@ -10,7 +10,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { otherFormOf, pemText } from '../../format/secret-text.js';
 import { dateText } from '../date-text.js';
-import type { PeerJudge } from '../env.js';
+import type { PeerValidator } from '../env.js';
 import { holderOf, isIssuedBy, secureOptions, seenByPeers } from './peer-certificate.js';
 
 export interface CredentialFiles {
@@ -51,7 +51,7 @@ export class Credentials {
   readonly #files: CredentialFiles;
   readonly #warn: (text: string) => void;
   readonly #inform: (text: string) => void;
-  #judge: PeerJudge = ({ fault }) => fault && `the certificate ${fault}`;
+  #validatePeer: PeerValidator = ({ fault }) => fault && `the certificate ${fault}`;
   #loaded: Loaded;
   /** Fingerprint of the files, to detect a change. */
   #stamp: string;
@@ -89,8 +89,8 @@ export class Credentials {
   }
 
   /** Sets the rule by which peers judge this node, and warns if the files in use fail it. */
-  async checkWith(judge: PeerJudge): Promise<void> {
-    this.#judge = judge;
+  async checkWith(validatePeer: PeerValidator): Promise<void> {
+    this.#validatePeer = validatePeer;
     this.#warnOf(await this.#faultsOf(this.#loaded));
   }
 
@@ -119,7 +119,7 @@ export class Credentials {
 
   /** Why a peer would refuse these files, for each end of a connection. */
   async #faultsOf(loaded: Loaded): Promise<(string | undefined)[]> {
-    return (await seenByPeers(loaded)).map(this.#judge);
+    return (await seenByPeers(loaded)).map(this.#validatePeer);
   }
 
   #warnOf(faults: readonly (string | undefined)[]): void {

@@ -6,7 +6,7 @@
  */
 import { isIP, type Socket as NetSocket, type TcpNetConnectOpts } from 'node:net';
 import { connect, createServer, type Server, type TLSSocket } from 'node:tls';
-import type { Encryption, PeerJudge, Socket, Tls } from '../env.js';
+import type { Encryption, PeerValidator, Socket, Tls } from '../env.js';
 import { RealSocket } from '../real-socket.js';
 import type { Credentials } from './credentials.js';
 import { encryptionOf, secureOptions, serverOptions } from './peer-certificate.js';
@@ -71,8 +71,8 @@ export class RealTls implements Tls {
     return this.#credentials.current.expiringAuthority;
   }
 
-  checkOwn(judge: PeerJudge): void {
-    void this.#credentials.checkWith(judge);
+  checkOwn(validatePeer: PeerValidator): void {
+    void this.#credentials.checkWith(validatePeer);
   }
 
   accept(socket: Socket, first: Uint8Array, ready: (socket: Socket) => void, failed: (why: string) => void): void {

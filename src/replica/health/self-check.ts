@@ -57,7 +57,7 @@ export class SelfCheck {
     const differed = this.#differs(hashes);
     hashes.set(from, hash);
     if (!differed && this.#differs(hashes)) this.#replica.meters.hashMismatches++;
-    this.#judge(index, hashes);
+    this.#compareHashes(index, hashes);
   }
 
   /** This node has loaded another state, so its earlier hashes say nothing about it. */
@@ -75,7 +75,7 @@ export class SelfCheck {
     this.#reported.delete(index);
   }
 
-  #judge(index: number, hashes: Map<NodeId, string>): void {
+  #compareHashes(index: number, hashes: Map<NodeId, string>): void {
     const voters = this.#replica.consensus.membership?.voters ?? [];
     const own = hashes.get(this.#replica.id);
     // A node in a wrong state applies nothing and has no newer hash. The others' hashes tell it which members to ask.

@@ -46,8 +46,8 @@ export class FirstStart {
   }
 
   /** Returns undefined to accept the peer, or the refusal to send it. */
-  judge(hello: Hello): Refusal | undefined {
-    const refusal = this.#judgeIncarnation(hello) ?? this.#judgeMembership(hello);
+  validateHello(hello: Hello): Refusal | undefined {
+    const refusal = this.#validateIncarnation(hello) ?? this.#validateMembership(hello);
     if (refusal === undefined) this.#note(hello);
     return refusal;
   }
@@ -57,7 +57,7 @@ export class FirstStart {
     if (seen?.starts !== starts || seen.nonce !== nonce) this.#incarnations.set(toHex(identity), { starts, nonce });
   }
 
-  #judgeIncarnation(hello: Hello): Refusal | undefined {
+  #validateIncarnation(hello: Hello): Refusal | undefined {
     // `#incarnations` knows a directory from its first accepted hello; the store also knows directories that never
     // linked to this node.
     return (
@@ -75,11 +75,11 @@ export class FirstStart {
     );
   }
 
-  #judgeMembership(hello: Hello): Refusal | undefined {
+  #validateMembership(hello: Hello): Refusal | undefined {
     if (this.#host.log.bootstrap) {
       const isForeign = hello.bootstrap && !equalBytes(hello.bootstrap.clusterId, this.#host.log.bootstrap.clusterId);
       if (isForeign) this.#choice.clusterDiscovery.foreign(hello.address);
-      return this.#host.roster.judge(hello);
+      return this.#host.roster.validateHello(hello);
     }
     if (this.#choice.joining) {
       // This node may be an initial member that crashed before it had the record. The others may need its vote to admit

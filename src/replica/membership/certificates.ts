@@ -12,7 +12,7 @@ import type { NodeId } from '../../raft/types.js';
 import { type Refusal, refuse } from '../../transport/refusal.js';
 
 /** Returns why the node refuses a peer that says it is node `id`. `address`: where the cluster knows that node. */
-export function judgeCertificate(
+export function validateCertificate(
   tls: Tls | undefined,
   encryption: Encryption | undefined,
   id: NodeId,

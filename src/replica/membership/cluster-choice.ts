@@ -202,9 +202,9 @@ export class ClusterChoice {
   }
 
   /** Judges a peer's hello. Returns undefined to accept the peer, or the refusal to send it. */
-  judge(hello: Hello): Refusal | undefined {
+  validateHello(hello: Hello): Refusal | undefined {
     if (this.#host.options.staysAlone) return refuse(aloneReason);
-    const refusal = this.firstStart.judge(hello);
+    const refusal = this.firstStart.validateHello(hello);
     this.clusterDiscovery.greeted(hello);
     const own = this.#host.log.bootstrap;
     if (own && hello.bootstrap && !equalBytes(hello.bootstrap.clusterId, own.clusterId))

@@ -62,7 +62,7 @@ export class Moves {
   }
 
   /** Refuses a process that has the directory of a member, but is not that member. */
-  judge(hello: Hello): Refusal | undefined {
+  validateHello(hello: Hello): Refusal | undefined {
     const { id, address, identity, starts, movedAt = 0 } = hello;
     const member = this.#memberOf(hello);
     if (member === undefined || member.address === pendingAddress) return undefined;

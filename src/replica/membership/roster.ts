@@ -295,7 +295,7 @@ export class Roster {
   }
 
   /** Returns undefined to accept the peer, or the refusal to send it. This node belongs to a cluster. */
-  judge(hello: Hello): Refusal | undefined {
+  validateHello(hello: Hello): Refusal | undefined {
     const { id, bootstrap } = hello;
     if (bootstrap && this.#bootstrap && !equalBytes(bootstrap.clusterId, this.#bootstrap.clusterId))
       return refuse(`node ${id} at ${hello.address} belongs to another cluster`);

@@ -83,7 +83,7 @@ export class Users {
     if (this.#isStale || this.#hasPassedLogged) this.refresh();
     if (this.#wasUnknown && !this.#isUnknown) {
       this.#wasUnknown = false;
-      this.#replica.application.connections.judgeAll();
+      this.#replica.application.connections.authorizeAll();
     }
     if (this.#waiting.length === 0) return;
     const { applied } = this.#replica.store;
@@ -101,7 +101,7 @@ export class Users {
   /** The store's state may have been replaced. */
   refresh(): void {
     this.#isStale = false;
-    if (this.#read()) this.#replica.application.connections.judgeAll();
+    if (this.#read()) this.#replica.application.connections.authorizeAll();
   }
 
   /** The logged entry is applied, or never will be: terms do not go down along a log. */

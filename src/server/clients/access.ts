@@ -21,7 +21,7 @@ export class Access {
   }
 
   /** Lets the store know what the client may do now. Ends a connection whose user may not log in any more. */
-  judge(connection: Connection): void {
+  authorize(connection: Connection): void {
     const { client, slot } = connection;
     if (connection.isEnded) return;
     const { users } = this.#node.replica;

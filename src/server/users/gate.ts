@@ -94,11 +94,11 @@ export async function answerClient(
     });
     answer(JSON.stringify({ error: refusal, leader: null, again: false }));
   };
-  const judge = (): string | undefined => {
+  const authorize = (): string | undefined => {
     if (needsNoUser()) return undefined;
     return typeof identity === 'string' ? identity : refusalOf(node.replica.users, identity, plain);
   };
-  const refusal = judge();
+  const refusal = authorize();
   if (refusal !== undefined) return refuse(refusal);
   if (isQuery(plain)) return node.answerRequest(line, answer);
   const { user } = typeof identity === 'string' ? stranger : identity;
@@ -111,7 +111,7 @@ export async function answerClient(
   });
   if (!takesConnection(plain)) return answer(await askLeader(node, plain));
   if (!release()) return;
-  const receiver = { socket, client, refusal: judge };
+  const receiver = { socket, client, refusal: authorize };
   if (plain.request === 'log') node.replica.backups.feed(receiver, plain);
   else node.replica.backups.serve(receiver);
 }

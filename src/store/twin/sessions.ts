@@ -91,7 +91,7 @@ export class Sessions {
    * Judges a command with a sequence. Its answer will have at most `maxData` bytes after the outcome. `from` is the
    * lowest sequence still unanswered; 0: not stated.
    */
-  judge(number: number, sequence: number, from: number, maxData: number, isOrdered: boolean): Verdict {
+  validate(number: number, sequence: number, from: number, maxData: number, isOrdered: boolean): Verdict {
     const record = parseSession(this.value(number));
     const command = { session: number, sequence, lowest: from, ordered: isOrdered };
     const reply = repliedTo(record, command, this.texts);

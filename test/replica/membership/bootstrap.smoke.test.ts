@@ -89,40 +89,40 @@ function member(id: number, options: MemberOptions = {}) {
 describe('the first start', () => {
   it('bootstraps the cluster on the node with the lowest id once all members have said that they are empty', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
-    expect(one.membership.judge(two.hello())).toBeUndefined();
+    expect(one.membership.validateHello(two.hello())).toBeUndefined();
     expect(one.log.bootstrap).toBeUndefined();
-    expect(one.membership.judge(three.hello())).toBeUndefined();
+    expect(one.membership.validateHello(three.hello())).toBeUndefined();
     expect(one.events).toEqual(['founded']);
     expect(one.log.bootstrap?.members).toEqual(peers.map((p) => ({ ...p, identity: identityOf(p.id) })));
   });
 
   it('bootstraps no cluster on any other node', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
-    two.membership.judge(one.hello());
-    two.membership.judge(three.hello());
+    two.membership.validateHello(one.hello());
+    two.membership.validateHello(three.hello());
     expect(two.log.bootstrap).toBeUndefined();
   });
 
   it('adopts the record at any time from any node that has it, if the record lists this directory', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
-    one.membership.judge(two.hello());
-    one.membership.judge(three.hello());
-    expect(two.membership.judge(one.hello())).toBeUndefined();
-    expect(three.membership.judge(two.hello())).toBeUndefined();
+    one.membership.validateHello(two.hello());
+    one.membership.validateHello(three.hello());
+    expect(two.membership.validateHello(one.hello())).toBeUndefined();
+    expect(three.membership.validateHello(two.hello())).toBeUndefined();
     expect(three.log.bootstrap).toEqual(one.log.bootstrap);
     expect([two.events, three.events]).toEqual([['founded'], ['founded']]);
   });
 
   it('adopts it even while the node asks to join, unless it lists another directory, or this directory has lost its record', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
-    one.membership.judge(two.hello());
-    one.membership.judge(three.hello());
+    one.membership.validateHello(two.hello());
+    one.membership.validateHello(three.hello());
     const asks = member(2, { joining: true });
-    expect(asks.membership.judge(one.hello())).toBeUndefined();
+    expect(asks.membership.validateHello(one.hello())).toBeUndefined();
     expect(asks.log.bootstrap).toEqual(one.log.bootstrap);
     for (const options of [{ folder: 1 }, { damaged: true }]) {
       const other = member(2, { joining: true, ...options });
-      const refusal = other.membership.judge(one.hello());
+      const refusal = other.membership.validateHello(one.hello());
       expect(refusal?.reason).toContain('has asked to join the cluster');
       expect(refusal?.isTemporary).toBe(true);
       expect(other.log.bootstrap).toBeUndefined();
@@ -131,11 +131,11 @@ describe('the first start', () => {
 
   it('accepts a member that got a new directory before the bootstrap, and bootstraps with that directory', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
-    one.membership.judge(two.hello({ starts: 4 }));
+    one.membership.validateHello(two.hello({ starts: 4 }));
     one.membership.forget(2);
-    one.membership.judge(three.hello());
+    one.membership.validateHello(three.hello());
     expect(one.log.bootstrap).toBeUndefined();
-    expect(one.membership.judge(member(2, { folder: 1 }).hello())).toBeUndefined();
+    expect(one.membership.validateHello(member(2, { folder: 1 }).hello())).toBeUndefined();
     expect(one.log.bootstrap?.members[1]?.identity).toEqual(identityOf(2, 1));
   });
 
@@ -144,24 +144,24 @@ describe('the first start', () => {
     one.log.found = () => {
       throw new Error('disk');
     };
-    one.membership.judge(two.hello());
-    one.membership.judge(three.hello());
+    one.membership.validateHello(two.hello());
+    one.membership.validateHello(three.hello());
     expect(one.events).toEqual(['failed: disk']);
   });
 
   it('refuses a member with other --peers, and names both lists', () => {
-    const refusal = member(1).membership.judge(member(2, { peers: peers.slice(0, 2) }).hello());
+    const refusal = member(1).membership.validateHello(member(2, { peers: peers.slice(0, 2) }).hello());
     expect(refusal?.reason).toContain('2=127.0.0.1:8081)');
     expect(refusal?.reason).toContain('3=127.0.0.1:8082');
   });
 
   it('bootstraps no cluster when a member already belongs to one', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
-    one.membership.judge(two.hello());
-    one.membership.judge(three.hello());
+    one.membership.validateHello(two.hello());
+    one.membership.validateHello(three.hello());
     const again = member(1, { folder: 1 });
-    again.membership.judge(two.hello());
-    const refusal = again.membership.judge(three.hello({ bootstrap: one.log.bootstrap }));
+    again.membership.validateHello(two.hello());
+    const refusal = again.membership.validateHello(three.hello({ bootstrap: one.log.bootstrap }));
     expect(refusal?.reason).toContain('not a member');
     expect(again.log.bootstrap).toBeUndefined();
     expect(again.events[0]).toContain('asks 127.0.0.1:8082,');
@@ -171,49 +171,49 @@ describe('the first start', () => {
 describe('the judgement of a hello', () => {
   const bootstrapped = () => {
     const nodes = [member(1), member(2), member(3)] as const;
-    nodes[0].membership.judge(nodes[1].hello());
-    nodes[0].membership.judge(nodes[2].hello());
-    nodes[1].membership.judge(nodes[0].hello());
-    nodes[2].membership.judge(nodes[0].hello());
+    nodes[0].membership.validateHello(nodes[1].hello());
+    nodes[0].membership.validateHello(nodes[2].hello());
+    nodes[1].membership.validateHello(nodes[0].hello());
+    nodes[2].membership.validateHello(nodes[0].hello());
     return nodes;
   };
 
   it('refuses a member that lost its directory, because it has forgotten its votes', () => {
     const [one] = bootstrapped();
-    expect(one.membership.judge(member(2, { folder: 1 }).hello())?.reason).toContain('data folder of node 2');
+    expect(one.membership.validateHello(member(2, { folder: 1 }).hello())?.reason).toContain('data folder of node 2');
   });
 
   it('accepts a listed member that has not adopted the record yet', () => {
     const [one] = bootstrapped();
-    expect(one.membership.judge(member(3).hello())).toBeUndefined();
+    expect(one.membership.validateHello(member(3).hello())).toBeUndefined();
   });
 
   it('refuses another cluster and an unknown id', () => {
     const [one, two] = bootstrapped();
     const other: BootstrapRecord = { ...one.log.bootstrap!, clusterId: new Uint8Array(16).fill(9) };
-    expect(one.membership.judge(two.hello({ bootstrap: other }))?.reason).toContain('another cluster');
+    expect(one.membership.validateHello(two.hello({ bootstrap: other }))?.reason).toContain('another cluster');
     // It may have joined a moment ago.
-    expect(one.membership.judge(two.hello({ id: 9 }))).toEqual(refuseForNow('the cluster has no member 9'));
+    expect(one.membership.validateHello(two.hello({ id: 9 }))).toEqual(refuseForNow('the cluster has no member 9'));
   });
 
   it('refuses an older incarnation, and a second process of the present one', () => {
     const [one, two] = bootstrapped();
-    expect(one.membership.judge(two.hello({ starts: 5, nonce: 1 }))).toBeUndefined();
-    expect(one.membership.judge(two.hello({ starts: 5, nonce: 1 }))).toBeUndefined();
-    expect(one.membership.judge(two.hello({ starts: 4, nonce: 1 }))?.reason).toContain('old copy');
-    expect(one.membership.judge(two.hello({ starts: 5, nonce: 2 }))?.reason).toContain('second process');
-    expect(one.membership.judge(two.hello({ starts: 6, nonce: 2 }))).toBeUndefined();
+    expect(one.membership.validateHello(two.hello({ starts: 5, nonce: 1 }))).toBeUndefined();
+    expect(one.membership.validateHello(two.hello({ starts: 5, nonce: 1 }))).toBeUndefined();
+    expect(one.membership.validateHello(two.hello({ starts: 4, nonce: 1 }))?.reason).toContain('old copy');
+    expect(one.membership.validateHello(two.hello({ starts: 5, nonce: 2 }))?.reason).toContain('second process');
+    expect(one.membership.validateHello(two.hello({ starts: 6, nonce: 2 }))).toBeUndefined();
   });
 
   it('refuses an older incarnation that it knows only from applied entries', () => {
     const origins = new Map([[originKey(identityOf(2)), Uint8Array.of(5, 0, 0, 0, 1, 0, 0, 0)]]);
     const one = member(1, { origins });
     const [, two] = bootstrapped();
-    one.membership.judge(two.hello());
-    const judge = (fields: Partial<Hello>) => one.membership.judge(two.hello(fields));
-    expect(judge({ starts: 4, nonce: 1 })?.reason).toContain('old copy');
-    expect(judge({ starts: 5, nonce: 2 })?.reason).toContain('second process');
-    expect(judge({ starts: 6, nonce: 2 })?.reason ?? '').not.toContain('old copy');
+    one.membership.validateHello(two.hello());
+    const check = (fields: Partial<Hello>) => one.membership.validateHello(two.hello(fields));
+    expect(check({ starts: 4, nonce: 1 })?.reason).toContain('old copy');
+    expect(check({ starts: 5, nonce: 2 })?.reason).toContain('second process');
+    expect(check({ starts: 6, nonce: 2 })?.reason ?? '').not.toContain('old copy');
   });
 
   it('remembers accepted incarnations over a restart and a power failure, and starts again without a damaged file', () => {
@@ -246,7 +246,7 @@ describe('the judgement of a hello', () => {
     expect(alone.log.bootstrap?.members).toHaveLength(1);
     const lost = member(1, { peers: undefined, folder: 1 });
     const [, two] = bootstrapped();
-    lost.membership.judge(two.hello());
+    lost.membership.validateHello(two.hello());
     expect(lost.events[0]).toContain('claimed by 127.0.0.1:8081');
   });
 });

@@ -104,13 +104,13 @@ class Fixture {
     this.roster.refresh(this.entries.length);
   }
 
-  judge(id: number, fields: Partial<Hello> & { folder?: number } = {}): string | undefined {
+  check(id: number, fields: Partial<Hello> & { folder?: number } = {}): string | undefined {
     return this.refusal(id, fields)?.reason;
   }
 
   refusal(id: number, fields: Partial<Hello> & { folder?: number } = {}): Refusal | undefined {
     const { folder = 0, ...rest } = fields;
-    return this.roster.judge({
+    return this.roster.validateHello({
       protocol: 1,
       id,
       address: addressOf(id),
@@ -186,10 +186,10 @@ describe('the record in force', () => {
     // A node with an earlier record of its own is out for good. One without any may have joined a moment ago.
     expect(fixture.refusal(4, { members: 98 })).toEqual(refuse('the cluster has no member 4'));
     expect(fixture.refusal(4)).toEqual(refuseForNow('the cluster has no member 4'));
-    expect(fixture.judge(4, { members: 100 })).toBeUndefined();
+    expect(fixture.check(4, { members: 100 })).toBeUndefined();
     const bare = await new Fixture(1).append(three).start();
     expect([bare.roster.index, bare.roster.asOf]).toEqual([0, 0]);
-    expect(bare.judge(4, { members: 98 })).toBeUndefined();
+    expect(bare.check(4, { members: 98 })).toBeUndefined();
   });
 
   it('is the one that came with a snapshot which the store has not loaded yet', async () => {
@@ -225,26 +225,26 @@ describe('the record in force', () => {
 describe('the node accepts', () => {
   it('members that the record lists, by id and directory, and no other cluster', async () => {
     const fixture = await new Fixture(1).append(three).start();
-    expect(fixture.judge(2)).toBeUndefined();
-    expect(fixture.judge(2, { bootstrap: undefined })).toBeUndefined();
-    expect(fixture.judge(2, { folder: 1 })).toContain('the data folder of node 2');
-    expect(fixture.judge(4)).toContain('no member 4');
-    expect(fixture.judge(2, { bootstrap: { ...bootstrap, clusterId: identityOf(9) } })).toContain('another cluster');
+    expect(fixture.check(2)).toBeUndefined();
+    expect(fixture.check(2, { bootstrap: undefined })).toBeUndefined();
+    expect(fixture.check(2, { folder: 1 })).toContain('the data folder of node 2');
+    expect(fixture.check(4)).toContain('no member 4');
+    expect(fixture.check(2, { bootstrap: { ...bootstrap, clusterId: identityOf(9) } })).toContain('another cluster');
   });
 
   it('a removed member for a moment, so that it learns of its removal, and refuses it after that', async () => {
     const fixture = await new Fixture(1).append(three).start();
     fixture.change(without(three, 2, 'removed'));
-    expect(fixture.judge(2)).toBeUndefined();
+    expect(fixture.check(2)).toBeUndefined();
     fixture.events.length = 0;
     fixture.change(without2);
     expect(fixture.events).toEqual(['review', 'changed']);
-    expect(fixture.judge(2)).toBeUndefined();
+    expect(fixture.check(2)).toBeUndefined();
     expect(fixture.roster.peers.map(({ id }) => id).sort()).toEqual([2, 3]);
     fixture.events.length = 0;
     for (const timer of fixture.timers) timer();
     expect(fixture.events).toEqual(['review', 'changed']);
-    expect(fixture.judge(2)).toBe('node 2 was removed from the cluster');
+    expect(fixture.check(2)).toBe('node 2 was removed from the cluster');
     expect(fixture.roster.peers.map(({ id }) => id)).toEqual([3]);
   });
 
@@ -252,50 +252,50 @@ describe('the node accepts', () => {
     const fixture = await new Fixture(1).append(three).start();
     const out = leftJoint(without(three, 2, 'invited'));
     fixture.change(out);
-    expect(fixture.judge(2, { folder: 1 })).toContain('invited');
-    expect(fixture.judge(2)).toBeUndefined();
+    expect(fixture.check(2, { folder: 1 })).toContain('invited');
+    expect(fixture.check(2)).toBeUndefined();
     fixture.change(withLearner(out, 2, addressOf(2), identityOf(2, 1)));
-    expect(fixture.judge(2)).toContain('data folder');
-    expect(fixture.judge(2, { folder: 1 })).toBeUndefined();
+    expect(fixture.check(2)).toContain('data folder');
+    expect(fixture.check(2, { folder: 1 })).toBeUndefined();
   });
 
   it('only requests from members with a newer record', async () => {
     const fixture = await new Fixture(3).append(three).start();
     // Node 4 joined and node 2 got another directory while this node was away.
-    expect(fixture.judge(4, { members: 8 })).toBeUndefined();
-    expect(fixture.judge(2, { folder: 1, members: 8 })).toBeUndefined();
-    expect(fixture.judge(1, { members: 8 })).toBeUndefined();
+    expect(fixture.check(4, { members: 8 })).toBeUndefined();
+    expect(fixture.check(2, { folder: 1, members: 8 })).toBeUndefined();
+    expect(fixture.check(1, { members: 8 })).toBeUndefined();
     expect([1, 2, 3, 4].filter((id) => fixture.roster.isStranger(id))).toEqual([2, 4]);
     expect(fixture.roster.peers.map(({ id }) => id).sort()).toEqual([1, 2, 4]);
     // But no node without a cluster, and none whose record is not newer.
-    expect(fixture.judge(5, { members: 8, bootstrap: undefined })).toContain('no member 5');
-    expect(fixture.judge(5, { members: 0 })).toContain('no member 5');
+    expect(fixture.check(5, { members: 8, bootstrap: undefined })).toContain('no member 5');
+    expect(fixture.check(5, { members: 0 })).toContain('no member 5');
     for (let i = 2; i <= 7; i++) fixture.append();
     const now = withLearner(withLearner(three, 2, addressOf(2), identityOf(2, 1)), 4, addressOf(4), identityOf(4));
     fixture.change(now);
     expect(fixture.roster.index).toBe(8);
     expect([2, 4].filter((id) => fixture.roster.isStranger(id))).toEqual([]);
-    expect(fixture.judge(2, { members: 8 })).toContain('data folder');
-    expect(fixture.judge(2, { folder: 1, members: 8 })).toBeUndefined();
+    expect(fixture.check(2, { members: 8 })).toContain('data folder');
+    expect(fixture.check(2, { folder: 1, members: 8 })).toBeUndefined();
   });
 
   it('requests from members with an earlier record, while a leader may take back the record in force', async () => {
     const fixture = new Fixture(1).append(three).append().append(without2).append().append().append(without2);
     await fixture.start();
-    expect(fixture.judge(4, { members: 4 })).toBeUndefined();
+    expect(fixture.check(4, { members: 4 })).toBeUndefined();
     fixture.roster.refresh(6, 3);
     expect(fixture.roster.isStranger(4)).toBe(true);
     // But no node that has at most the committed record, and no directory that the record knows.
-    expect(fixture.judge(5, { members: 3 })).toContain('no member 5');
-    expect(fixture.judge(2, { members: 4 })).toContain('was removed');
+    expect(fixture.check(5, { members: 3 })).toContain('no member 5');
+    expect(fixture.check(2, { members: 4 })).toContain('was removed');
     fixture.appliedIndex = 6;
-    expect(fixture.judge(5, { members: 4 })).toContain('no member 5');
+    expect(fixture.check(5, { members: 4 })).toContain('no member 5');
   });
 
   it('no node that is only invited', async () => {
     const fixture = await new Fixture(1).append(three).start();
     fixture.change(withInvited(three, 4, addressOf(4)));
-    expect(fixture.judge(4)).toContain('node 4 is invited');
+    expect(fixture.check(4)).toContain('node 4 is invited');
     expect(fixture.roster.peers.map(({ id }) => id)).toEqual([2, 3]);
   });
 });

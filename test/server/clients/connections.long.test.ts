@@ -67,7 +67,7 @@ function setUp(tls?: Tls, sized: { memoryBytes?: number } = {}) {
       env: { network: {}, secrets: realSecrets },
       store,
       log: { bootstrap: undefined, firstIndex: () => 1, lastIndex: () => 0, term: () => 0 },
-      application: { connections: { judgeAll() {} } },
+      application: { connections: { authorizeAll() {} } },
     }),
     undefined,
   );

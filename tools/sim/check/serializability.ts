@@ -87,14 +87,14 @@ export function checkSerializable(
   history: readonly Transaction[],
   final: ReadonlyMap<string, readonly number[]>,
 ): void {
-  const judge = new Judge(history, final);
-  judge.run();
+  const check = new Checker(history, final);
+  check.run();
 }
 
 const mayNotHaveBegun = ({ outcome, began }: Transaction): boolean =>
   outcome === 'unknown' && began === Number.POSITIVE_INFINITY;
 
-class Judge {
+class Checker {
   readonly #history: readonly Transaction[];
   readonly #final: ReadonlyMap<string, readonly number[]>;
   /** For `key value`: the transaction that appended it. */
@@ -115,14 +115,14 @@ class Judge {
     for (const transaction of this.#history) this.#addVertex(transaction);
     this.#findOrders();
     for (const vertex of this.#vertices.values()) this.#resolveCounts(vertex);
-    for (const vertex of this.#vertices.values()) for (const read of vertex.reads) this.#judgeRead(vertex, read);
-    this.#judgeFinal();
+    for (const vertex of this.#vertices.values()) for (const read of vertex.reads) this.#checkRead(vertex, read);
+    this.#checkFinal();
     this.#dropUnseen();
     this.#addDependencies();
     this.#addRealTime();
     for (const later of this.#vertices.keys())
       if (later.follows) this.#link(later.follows, later, 'rt', 'was sent before the next one, on its connection');
-    for (const component of components([...this.#vertices.values()])) this.#judgeComponent(component);
+    for (const component of components([...this.#vertices.values()])) this.#checkComponent(component);
   }
 
   #collectWriters(): void {
@@ -187,7 +187,7 @@ class Judge {
     }
   }
 
-  #judgeRead(vertex: Vertex, { key, list }: Vertex['reads'][number]): void {
+  #checkRead(vertex: Vertex, { key, list }: Vertex['reads'][number]): void {
     const order = this.#orders.get(key) ?? [];
     if (!equal(order.slice(0, list.length), list))
       fail('incompatible-order', `${describe(vertex.transaction)}\nread ${key} as [${list}], others as [${order}]`);
@@ -211,7 +211,7 @@ class Judge {
   }
 
   /** Checks that the final lists have all acknowledged appends and nothing else. */
-  #judgeFinal(): void {
+  #checkFinal(): void {
     for (const [key, list] of this.#final) {
       if (list.length < (this.#orders.get(key)?.length ?? 0))
         fail('lost-append', `${key} ends as [${list}], but was read as [${this.#orders.get(key)}]`);
@@ -298,7 +298,7 @@ class Judge {
     }
   }
 
-  #judgeComponent(component: readonly Vertex[]): void {
+  #checkComponent(component: readonly Vertex[]): void {
     const number = component[0]!.component;
     const within = (kinds: readonly Kind[]) => (edge: Edge) =>
       edge.to.component === number && kinds.includes(edge.kind);

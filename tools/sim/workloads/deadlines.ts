@@ -57,8 +57,8 @@ export class Deadlines {
       const before = key?.left ?? 0;
       client.send(key === undefined ? 'PING' : `${read} ${key.name}`, (reply) => {
         if (countReply(counts, reply) === 'acknowledged' && key !== undefined) {
-          if (read === 'GET') this.#judge(key, reply !== '(nil)', reply!, world.now);
-          else this.#judgeTime(key, reply!, read === 'TTL' ? 1_000 : 1, before);
+          if (read === 'GET') this.#check(key, reply !== '(nil)', reply!, world.now);
+          else this.#checkTime(key, reply!, read === 'TTL' ? 1_000 : 1, before);
         }
         one();
       });
@@ -66,10 +66,10 @@ export class Deadlines {
   }
 
   /** Checks a reported remaining time. `before`: the lowest one that was known when the command was sent. */
-  #judgeTime(key: Key, reply: string, unitMs: number, before: number): void {
+  #checkTime(key: Key, reply: string, unitMs: number, before: number): void {
     const shown = Number(/^\(integer\) (-2|\d+)$/.exec(reply)?.[1]);
     if (Number.isNaN(shown)) throw new Violation('replies', `the time to live of ${key.name} is ${reply}`);
-    this.#judge(key, shown !== -2, reply, this.#works.stage.world.now);
+    this.#check(key, shown !== -2, reply, this.#works.stage.world.now);
     if (shown === -2) return;
     // Seconds are rounded up.
     const left = (shown - 1) * unitMs + 1;
@@ -82,7 +82,7 @@ export class Deadlines {
     this.counts['times to live shown']++;
   }
 
-  #judge(key: Key, isThere: boolean, reply: string, now: number): void {
+  #check(key: Key, isThere: boolean, reply: string, now: number): void {
     const age = (now - key.sentAt) * fastest;
     if (isThere) {
       if (key.gone) throw new Violation('expiry', `${key.name} was gone, and reads ${reply} now`);

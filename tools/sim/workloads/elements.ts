@@ -32,7 +32,7 @@ export class Elements {
     this.#run(longShare).catch(this.#works.stage.fail);
   }
 
-  judge(reply: string | undefined): void {
+  check(reply: string | undefined): void {
     if (!reply?.startsWith('[')) throw new Violation('liveness', `${this.finalRead} was answered ${reply}`);
     this.#checker.remaining((JSON.parse(reply) as string[]).map(Number));
   }

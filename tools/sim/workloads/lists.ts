@@ -288,7 +288,7 @@ export class Lists {
   }
 
   /** `others`: the final lists of the other keys in the history. */
-  judge(final: ReadonlyMap<string, string | null>, others: ReadonlyMap<string, number[]> = new Map()): void {
+  check(final: ReadonlyMap<string, string | null>, others: ReadonlyMap<string, number[]> = new Map()): void {
     const lists = [...final].map(([key, text]) => [key, parse(text)] as const);
     checkSerializable(this.history, new Map([...lists, ...others]));
   }

@@ -149,7 +149,7 @@ export class Registers {
     this.history.push({ client: -1, key, call: { kind: 'get' }, invoked: now, returned: now, answer: value });
   }
 
-  judge(): void {
+  check(): void {
     const verdict = checkLinearizable(this.history);
     if (!verdict.linearizable) throw new Violation('linearizability', verdict.story);
   }

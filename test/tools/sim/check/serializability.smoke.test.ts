@@ -205,13 +205,13 @@ describe('random histories of a real serial map', () => {
     for (let seed = 1; seed <= 40; seed++) {
       const { history, final } = serial(seed, 60);
       // A transaction that only reads is judged by its own interval.
-      const judged = history.map((one) => ({ ...one, began: one.returned! }));
-      expect(anomaly(judged, final), `seed ${seed}`).toBe('none');
-      const victim = judged.findLastIndex((one) => one.steps.some((s) => s.kind === 'read' && s.list.length > 12));
-      const steps = judged[victim]!.steps.map((s) =>
+      const checked = history.map((one) => ({ ...one, began: one.returned! }));
+      expect(anomaly(checked, final), `seed ${seed}`).toBe('none');
+      const victim = checked.findLastIndex((one) => one.steps.some((s) => s.kind === 'read' && s.list.length > 12));
+      const steps = checked[victim]!.steps.map((s) =>
         s.kind === 'read' && s.list.length > 12 ? read(s.key, ...s.list.slice(0, -12)) : s,
       );
-      const bad = judged.map((one, i) => (i === victim ? { ...one, steps } : one));
+      const bad = checked.map((one, i) => (i === victim ? { ...one, steps } : one));
       if (anomaly(bad, final) !== 'none') found++;
     }
     expect(found).toBe(40);

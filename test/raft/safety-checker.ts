@@ -17,7 +17,7 @@ interface Seen {
 
 const unseen = (): Seen => ({ term: 0, leading: false, end: 0, commit: 0 });
 
-export class Judge {
+export class SafetyChecker {
   readonly committed: Entry[] = [];
   readonly counts = {
     elections: 0,
