@@ -8,7 +8,7 @@ import { type Accepted, askNodes, Refused } from '../transfer/download.js';
 import { jsonIn, type Marked } from './objects.js';
 
 /** A node sends a mark each second, or gives up by itself. */
-const silenceMs = 10_000;
+const replyTimeoutMs = 10_000;
 
 export interface Position {
   readonly cluster: string;
@@ -26,7 +26,7 @@ export interface LogFeed extends Position {
 
 /** Without a position, the feed begins at the present. */
 export function openFeed(addresses: readonly Address[], from?: Position): Promise<LogFeed> {
-  return askNodes(addresses, { request: 'log', ...from }, silenceMs, async (accepted) => {
+  return askNodes(addresses, { request: 'log', ...from }, replyTimeoutMs, async (accepted) => {
     const { address, socket, line } = accepted;
     const { cluster, after } = JSON.parse(line) as Position;
     const report = (dateMs: number): void => void socket.write(storedLine(dateMs));

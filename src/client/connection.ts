@@ -39,17 +39,17 @@ export class ConnectionError extends Error {
   /** The node's error reply, if that is the reason. */
   readonly refusal: ErrorReply | undefined;
   /** Whether the node has accepted the connection, and then has not answered in time. */
-  readonly isSilent: boolean;
+  readonly isUnresponsive: boolean;
 
   constructor(
     address: Address,
     reason: string,
-    details: { cause?: unknown; refusal?: ErrorReply | undefined; isSilent?: true } = {},
+    details: { cause?: unknown; refusal?: ErrorReply | undefined; isUnresponsive?: true } = {},
   ) {
     super(`${formatAddress(address)}: ${reason}`, 'cause' in details ? { cause: details.cause } : undefined);
     this.reason = reason;
     this.refusal = details.refusal;
-    this.isSilent = details.isSilent ?? false;
+    this.isUnresponsive = details.isUnresponsive ?? false;
   }
 }
 
@@ -166,7 +166,7 @@ export class Connection {
     let timer: NodeJS.Timeout | undefined;
     try {
       return await new Promise((resolve, reject) => {
-        const late = new ConnectionError(this.address, `no answer within ${timeoutMs} ms`, { isSilent: true });
+        const late = new ConnectionError(this.address, `no answer within ${timeoutMs} ms`, { isUnresponsive: true });
         timer = setTimeout(() => reject(late), Math.min(timeoutMs, longestTimerMs));
         this.on({
           reply: (line) => {

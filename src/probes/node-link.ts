@@ -41,8 +41,10 @@ export class NodeLink {
   /** Answers at once, from the questions that earlier calls have left open. */
   alive(): Answer {
     if (this.#isStarting) return {};
-    const silentMs = this.#env.clock.monotonic() - this.#pose('alive').since;
-    return silentMs < hungMs ? {} : { obstacle: `this node has not answered for ${Math.floor(silentMs / 1000)} s` };
+    const unresponsiveMs = this.#env.clock.monotonic() - this.#pose('alive').since;
+    return unresponsiveMs < hungMs
+      ? {}
+      : { obstacle: `this node has not answered for ${Math.floor(unresponsiveMs / 1000)} s` };
   }
 
   ask(question: Question): Promise<Answer> {

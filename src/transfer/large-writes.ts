@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress } from '../client/address.js';
 import { loginFor } from '../client/login.js';
-import { watchSilence } from '../client/silence.js';
+import { watchReplyTimeout } from '../client/reply-timeout.js';
 import { dial } from '../client/tls.js';
 import { maxLimits } from '../commands/limits.js';
 import { whyClosed } from '../env/reasons.js';
@@ -49,7 +49,7 @@ async function askAny(addresses: readonly Address[], args: Args): Promise<RespVa
 async function ask(address: Address, args: Args): Promise<RespValue> {
   const { socket, opens } = dial(address);
   const pieces: AsyncIterator<Buffer, undefined> = socket[Symbol.asyncIterator]();
-  const watch = watchSilence({
+  const watch = watchReplyTimeout({
     connection: { address, heardMs: 0 },
     isWaiting: () => true,
     giveUp: (limitMs) => socket.destroy(new Error(`no answer for ${limitMs / 1_000} s`)),

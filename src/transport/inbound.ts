@@ -7,7 +7,7 @@ import type { NodeId } from '../raft/types.js';
 import { FrameKind, PROTOCOL_VERSION } from './frame.js';
 import { type Refusal, refuse } from './refusal.js';
 import type { Hello } from './types.js';
-import { attempt, describe, GREETING_TIMEOUT_MS, refusalFor, type Shared, SILENT, Wire } from './wire.js';
+import { attempt, describe, GREETING_TIMEOUT_MS, PING_TIMEOUT_REASON, refusalFor, type Shared, Wire } from './wire.js';
 
 interface InboundEvents {
   /** This node has accepted the peer's hello. The transport then drops an older link from the same peer. */
@@ -50,7 +50,7 @@ export class Inbound {
 
   /** Called once per ping interval. */
   tick(): void {
-    if (this.peer !== 0 && this.#wire.silent()) this.drop(SILENT);
+    if (this.peer !== 0 && this.#wire.isUnresponsive()) this.drop(PING_TIMEOUT_REASON);
   }
 
   drop(why: string): void {

@@ -16,7 +16,7 @@ import { readFieldTtls } from './keys.js';
 import { type Args, type ChangePage, type Link, toBuffer } from './link.js';
 import { isReply, mayHaveHappened, messageOf, sentence, UiError } from './problem.js';
 
-const silentMs = 15_000;
+const replyTimeoutMs = 15_000;
 
 const conflict = (): UiError => new UiError('conflict', 'The key has changed since it was read. Nothing was written.');
 
@@ -113,7 +113,9 @@ function expectSuccess(replies: readonly RespValue[]): void {
 
 function openResp(address: Address) {
   const { socket } = dial(address, { noDelay: true });
-  socket.setEncoding('latin1').setTimeout(silentMs, () => socket.destroy(new Error(`no reply in ${silentMs} ms`)));
+  socket
+    .setEncoding('latin1')
+    .setTimeout(replyTimeoutMs, () => socket.destroy(new Error(`no reply in ${replyTimeoutMs} ms`)));
   const chunks = on(socket, 'data', { close: ['close'] });
   const ask = async (commands: readonly Args[]): Promise<RespValue[]> => {
     const requests = commands.map((args) => respRequest(args.map((arg) => toBuffer(`${arg}`).toString('latin1'))));

@@ -76,7 +76,7 @@ export class Monitor {
   /** A silent node may only be busy, so it stays chosen while no other one answers. */
   #choose(): void {
     const answering = this.#answering();
-    this.#chosen = leaderOf(answering) ?? answering[0] ?? (this.#chosen?.isSilent ? this.#chosen : undefined);
+    this.#chosen = leaderOf(answering) ?? answering[0] ?? (this.#chosen?.isUnresponsive ? this.#chosen : undefined);
   }
 
   #poll(): Promise<unknown> {

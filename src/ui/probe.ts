@@ -6,7 +6,7 @@ import { Link } from './link.js';
 import { messageOf, UiError } from './problem.js';
 
 /** A node that owes its status for this many polls is silent. By the clock, a pause of this process would count too. */
-const silentPolls = 4;
+const unansweredPolls = 4;
 /** The pause after a refused log-in, whose check is expensive for a node. */
 const deniedMs = 5_000;
 
@@ -47,14 +47,14 @@ export class Probe {
   }
 
   /** The node has neither answered nor failed. */
-  get isSilent(): boolean {
-    return (this.#missedPolls ?? 0) >= silentPolls;
+  get isUnresponsive(): boolean {
+    return (this.#missedPolls ?? 0) >= unansweredPolls;
   }
 
   /** Resolves when the node has answered, or at once if a request is under way already. */
   async poll(): Promise<void> {
     if (this.#missedPolls !== undefined) this.#missedPolls++;
-    if (this.isSilent)
+    if (this.isUnresponsive)
       this.#lose(new UiError('unreachable', 'The node does not answer: it is frozen, overloaded or cut off.'));
     if (this.#missedPolls !== undefined || performance.now() < this.#notBeforeMs) return;
     this.#missedPolls = 0;

@@ -10,7 +10,7 @@ import { ConnectionLost, type LineClient } from './line-client.js';
 export type Reply = string | undefined;
 
 /** No reply may take longer: the nodes' request time-out is 5 s, and a stopped node continues within that time. */
-const SILENCE_MS = 20_000;
+const REPLY_TIMEOUT_MS = 20_000;
 
 export class RoamingClient {
   readonly #cluster: Cluster;
@@ -45,7 +45,10 @@ export class RoamingClient {
   async #known(reply: Promise<string>): Promise<Reply> {
     let timer: NodeJS.Timeout | undefined;
     const silence = new Promise<never>((_, reject) => {
-      timer = setTimeout(() => reject(new Error(`node ${this.#at?.id}: no reply in ${SILENCE_MS} ms`)), SILENCE_MS);
+      timer = setTimeout(
+        () => reject(new Error(`node ${this.#at?.id}: no reply in ${REPLY_TIMEOUT_MS} ms`)),
+        REPLY_TIMEOUT_MS,
+      );
     });
     try {
       const line = await Promise.race([reply, silence]);

@@ -10,7 +10,7 @@ import { noFailures, Retries } from './retries.js';
 /** A compatible server may reject good keys while it starts. */
 export const REJECTION_MS = 60_000;
 /** How long the server may send nothing while this program waits for it. */
-const silenceMs = 30_000;
+const replyTimeoutMs = 30_000;
 /** An upload gets more time, as for a link of 100 kB/s. */
 const bytesPerMs = 100;
 
@@ -67,7 +67,7 @@ export class Bucket {
       signal?.addEventListener('abort', cancel);
       // A slow consumer is not the server's silence, so only the waits are timed.
       const timed = <T>(wait: Promise<T>): Promise<T> => {
-        const timer = setTimeout(() => control.abort(new DOMException('', 'TimeoutError')), silenceMs);
+        const timer = setTimeout(() => control.abort(new DOMException('', 'TimeoutError')), replyTimeoutMs);
         return wait.finally(() => clearTimeout(timer));
       };
       try {
@@ -142,4 +142,4 @@ export class Bucket {
 
 const timeoutOf = ({ method, body }: S3Request): number =>
   // Joining the parts of an upload can take minutes.
-  method === 'POST' && body ? 20 * silenceMs : silenceMs + Math.ceil((body?.length ?? 0) / bytesPerMs);
+  method === 'POST' && body ? 20 * replyTimeoutMs : replyTimeoutMs + Math.ceil((body?.length ?? 0) / bytesPerMs);

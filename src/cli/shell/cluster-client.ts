@@ -68,8 +68,8 @@ import { Members, type MembersOptions } from '../../client/core/members.js';
 import { realPlatform } from '../../client/core/real-platform.js';
 import { isFound } from '../../client/core/search.js';
 import { type ErrorReply, isErrorReply, parseError } from '../../client/error-reply.js';
+import { limitFor, watchReplyTimeout } from '../../client/reply-timeout.js';
 import { saysNothingOfEarlier } from '../../client/sequences.js';
-import { limitFor, watchSilence } from '../../client/silence.js';
 import { messages } from '../../protocol/commands.js';
 import { reasonOf } from '../../terminal/report.js';
 import { execAborted, multiNote, resolveAlias } from './multi.js';
@@ -175,7 +175,7 @@ export class ClusterClient {
   #isHalfClosed = false;
   /** Whether any line got a reply, on this connection or an earlier one. */
   #hasReplied = false;
-  #silenceTimer: NodeJS.Timeout | undefined;
+  #replyTimer: NodeJS.Timeout | undefined;
   readonly #sequencer = new Sequencer();
   /** The time of the last search that found no leader. */
   #noLeaderSinceMs = Number.NEGATIVE_INFINITY;
@@ -574,7 +574,7 @@ export class ClusterClient {
     const giveUp = (limitMs: number) => this.#lost(wire.address, `no answer for ${limitMs + blockMs()} ms`);
     const leastMs = limitFor(requestTimeoutMs, usualTimeoutMs);
     const watched = { connection: wire, leastMs, maxCheckMs, isWaiting, blockMs, giveUp };
-    this.#silenceTimer = watchSilence(watched, this.#options.timeoutMs);
+    this.#replyTimer = watchReplyTimeout(watched, this.#options.timeoutMs);
     const onConnected = this.#onConnected;
     this.#onConnected = undefined;
     onConnected?.();
@@ -582,7 +582,7 @@ export class ClusterClient {
   }
 
   #leave(): void {
-    clearInterval(this.#silenceTimer);
+    clearInterval(this.#replyTimer);
     this.#isHalfClosed = false;
     this.#link.leave();
   }

@@ -76,7 +76,7 @@ export class Search {
   async #try(address: Address, position: number): Promise<void> {
     const { platform } = this.#options;
     const wire = await platform.open(address, greetMs).catch((error: Error) => {
-      const details = error instanceof ConnectionError && { refusal: error.refusal, isUnready: error.isSilent };
+      const details = error instanceof ConnectionError && { refusal: error.refusal, isUnready: error.isUnresponsive };
       const code = isOfTls(error.cause) ? 'tls' : undefined;
       this.#failed({ address, text: error.message, code, ...details }, position);
     });

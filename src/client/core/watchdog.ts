@@ -77,37 +77,37 @@ export class Watchdog {
     this.#timer = undefined;
     if (!wire) return;
     const nowMs = this.#members.options.platform.now();
-    const silentMs = nowMs - Math.max(this.#sinceMs, wire.heardMs);
+    const unresponsiveMs = nowMs - Math.max(this.#sinceMs, wire.heardMs);
     const { limitMs } = this.#host;
-    const silenceMs = limitMs ?? probeMs;
+    const replyTimeoutMs = limitMs ?? probeMs;
     // Timers may fire a little early.
-    if (silentMs < silenceMs - 2) {
-      this.#checkIn(silenceMs - silentMs);
+    if (unresponsiveMs < replyTimeoutMs - 2) {
+      this.#checkIn(replyTimeoutMs - unresponsiveMs);
       return;
     }
-    this.#checkIn(silenceMs);
-    if (limitMs !== undefined) this.#leaveUnlessHeld(wire, silentMs, limitMs);
-    else if (!this.#host.nudge()) this.#probe(wire, silentMs);
+    this.#checkIn(replyTimeoutMs);
+    if (limitMs !== undefined) this.#leaveUnlessHeld(wire, unresponsiveMs, limitMs);
+    else if (!this.#host.nudge()) this.#probe(wire, unresponsiveMs);
   }
 
   /** Whether one reservation has lasted throughout the silence. Between two, the node would have answered. */
-  #isHeld({ reservedMs }: Found, silentMs: number): boolean {
-    return reservedMs !== undefined && reservedMs + reservationLagMs >= silentMs && this.#host.held();
+  #isHeld({ reservedMs }: Found, unresponsiveMs: number): boolean {
+    return reservedMs !== undefined && reservedMs + reservationLagMs >= unresponsiveMs && this.#host.held();
   }
 
-  #leaveUnlessHeld(wire: Wire, silentMs: number, limitMs: number): void {
+  #leaveUnlessHeld(wire: Wire, unresponsiveMs: number, limitMs: number): void {
     const { address, heardMs } = wire;
     this.#link.probe([address], (found) => {
       if (isFound(found)) found.wire.close();
-      if (wire.heardMs !== heardMs || (isFound(found) && this.#isHeld(found, silentMs))) return;
+      if (wire.heardMs !== heardMs || (isFound(found) && this.#isHeld(found, unresponsiveMs))) return;
       this.#host.leave(`no answer within ${limitMs / 1_000} s`);
     });
   }
 
-  #probe(wire: Wire, silentMs: number): void {
+  #probe(wire: Wire, unresponsiveMs: number): void {
     const { address, heardMs } = wire;
     const nowMs = this.#members.options.platform.now();
-    const isOverdue = Math.min(silentMs, nowMs - this.#heldMs) >= this.#patienceMs;
+    const isOverdue = Math.min(unresponsiveMs, nowMs - this.#heldMs) >= this.#patienceMs;
     const others = this.#members.others(address);
     this.#link.probe(isOverdue ? [...others, address] : [address, ...others], (found) => {
       if (!isFound(found)) {
@@ -116,7 +116,7 @@ export class Watchdog {
         return;
       }
       if (wire.heardMs !== heardMs || (found.wire.address === address && !isOverdue)) {
-        if (wire.heardMs === heardMs && this.#isHeld(found, silentMs)) this.#heldMs = nowMs;
+        if (wire.heardMs === heardMs && this.#isHeld(found, unresponsiveMs)) this.#heldMs = nowMs;
         found.wire.close();
         return;
       }

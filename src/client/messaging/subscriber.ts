@@ -23,7 +23,7 @@ const pollMs = 1_000;
 const retryMs = 100;
 /** A node is left after this many polls without a leader, and a connection after this many without a byte. */
 const maxLeaderlessPolls = 3;
-const maxSilentPolls = 5;
+const maxUnansweredPolls = 5;
 
 export interface Listener {
   readonly isPattern: boolean;
@@ -55,7 +55,7 @@ export class Subscriber {
   readonly #confirmed = new Set<Listener>();
   #wire: Wire | undefined;
   readonly #requests = new Fifo<Request>();
-  #silentPolls = 0;
+  #unansweredPolls = 0;
   /** Aborts when the last listener leaves. Undefined: nothing runs. */
   #use: AbortController | undefined;
   #wake = (): void => {};
@@ -124,7 +124,7 @@ export class Subscriber {
   async #follow(address: Address | undefined, signal: AbortSignal): Promise<void> {
     const wire = this.#wire;
     const isThere = wire && address && formatAddress(wire.address) === formatAddress(address);
-    if (isThere && ++this.#silentPolls < maxSilentPolls) return this.#send(['PING'], { replies: 1 });
+    if (isThere && ++this.#unansweredPolls < maxUnansweredPolls) return this.#send(['PING'], { replies: 1 });
     this.#disconnect();
     const opened = address && (await this.#core.openWire(address).catch(() => undefined));
     if (signal.aborted) opened?.wire.close();
@@ -134,10 +134,10 @@ export class Subscriber {
   #connected({ wire, login, clientName }: Awaited<ReturnType<Core['openWire']>>): void {
     const frames = new FrameReader((frame) => this.#receive(frame));
     this.#wire = wire;
-    this.#silentPolls = 0;
+    this.#unansweredPolls = 0;
     wire.on({
       reply: (line) => {
-        this.#silentPolls = 0;
+        this.#unansweredPolls = 0;
         frames.add(line);
       },
       closed: () => this.#disconnect(),

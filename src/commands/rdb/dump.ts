@@ -92,7 +92,9 @@ function restore(keyspace: Keyspace, args: readonly string[]): Reply {
   if (deadline instanceof Failure) return deadline;
   const deletes = deadline < 0 && keyspace.has(key);
   try {
-    keyspace.silently(() => keyspace.atomically(() => load(keyspace, key, payload.subarray(0, -footerBytes), version)));
+    keyspace.withoutEvents(() =>
+      keyspace.atomically(() => load(keyspace, key, payload.subarray(0, -footerBytes), version)),
+    );
   } catch (error) {
     throw error instanceof BadRdb ? badFormat : error;
   }

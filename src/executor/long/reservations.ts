@@ -35,7 +35,7 @@ import { Upload } from './upload.js';
 export const refused = -1;
 /** A holder repeats `take` and `keep` at this interval. */
 export const renewMs = 500;
-const maxSilenceMs = 6 * renewMs;
+const renewalTimeoutMs = 6 * renewMs;
 /** The pause after a reservation is half as long as that has lasted, within these bounds. */
 const minPauseMs = 5;
 const maxPauseMs = 250;
@@ -125,10 +125,10 @@ export class Reservations {
 
   /** Ends what belongs to an earlier term or to a silent holder. */
   tick(): void {
-    const silentSince = this.#replica.now() - maxSilenceMs;
-    this.#queue = this.#leads ? this.#queue.filter(({ heardAt }) => heardAt > silentSince) : [];
+    const renewalCutoff = this.#replica.now() - renewalTimeoutMs;
+    this.#queue = this.#leads ? this.#queue.filter(({ heardAt }) => heardAt > renewalCutoff) : [];
     const current = this.#current;
-    if (current && (current.heardAt <= silentSince || current.term !== this.#replica.raft?.term)) this.end();
+    if (current && (current.heardAt <= renewalCutoff || current.term !== this.#replica.raft?.term)) this.end();
   }
 
   stop(): void {

@@ -16,13 +16,13 @@ import {
 import { faultOfNode } from './certificates.js';
 
 /**
- * The outcome: what the node answered, or `unreachable` with the reason why there is no answer. `isSilent`: nothing at
- * all came back, not even a refusal.
+ * The outcome: what the node answered, or `unreachable` with the reason why there is no answer. `isUnresponsive`:
+ * nothing at all came back, not even a refusal.
  */
 export type Answer =
   | { readonly kind: 'answer'; readonly fields: Fields }
   | { readonly kind: 'error'; readonly error: ClusterError }
-  | { readonly kind: 'unreachable'; readonly reason: string; readonly isSilent?: boolean };
+  | { readonly kind: 'unreachable'; readonly reason: string; readonly isUnresponsive?: boolean };
 
 /**
  * Calls `done` once, and never before this function returns. The function that it returns cancels the question; `done`
@@ -49,8 +49,8 @@ export function askNode(
     close();
     done(answer);
   };
-  const fail = (reason: string, isSilent = false): void =>
-    finish({ kind: 'unreachable', reason: `${address}: ${reason}`, isSilent });
+  const fail = (reason: string, isUnresponsive = false): void =>
+    finish({ kind: 'unreachable', reason: `${address}: ${reason}`, isUnresponsive });
   const timer = env.timers.after(timeoutMs, () => fail(`no answer within ${timeoutMs / 1000} s`, true));
   const socket: Socket = env.network.dial(host, port, () => {
     const fault = faultOfNode(socket.encryption, address);
@@ -78,11 +78,11 @@ export function askStatus(
   env: Pick<Env, 'network' | 'timers'>,
   address: string,
   timeoutMs: number,
-  done: (status: ClusterStatus | undefined, failure: string, isSilent: boolean) => void,
+  done: (status: ClusterStatus | undefined, failure: string, isUnresponsive: boolean) => void,
 ): () => void {
   return askNode(env, address, { request: 'status' }, timeoutMs, (answer) => {
     const status = answer.kind === 'answer' ? tryStatus(answer.fields) : undefined;
-    if (answer.kind === 'unreachable') done(status, answer.reason, answer.isSilent === true);
+    if (answer.kind === 'unreachable') done(status, answer.reason, answer.isUnresponsive === true);
     else done(status, `${address}: no list of members`, false);
   });
 }

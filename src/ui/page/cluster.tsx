@@ -59,7 +59,7 @@ function MemberRow({ member, cluster }: { readonly member: Member; readonly clus
       {label}
     </button>
   );
-  const silence = {
+  const unresponsiveText = {
     killed: 'The process has ended. Its data stays on disk.',
     frozen: 'The process is stopped, but its connections stay open.',
     running: member.problem,
@@ -91,7 +91,7 @@ function MemberRow({ member, cluster }: { readonly member: Member; readonly clus
           <Figure label="Release">{status.release}</Figure>
         </dl>
       ) : (
-        <p class="silence">{silence[process ?? 'running']}</p>
+        <p class="silence">{unresponsiveText[process ?? 'running']}</p>
       )}
       <Notice>{failure?.message}</Notice>
     </li>

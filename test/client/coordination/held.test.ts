@@ -75,7 +75,7 @@ it('a pipeline with a fixed limit of silence, as that of import, stays with a no
     const members = new Members({ platform, addresses: [{ host: host.name, port: 8080 }] });
     const setbacks: unknown[] = [];
     const giveUp = (setback: unknown) => void setbacks.push(setback);
-    const pipeline = new Pipeline({ members, ...patient, silenceMs: 1_000, giveUp });
+    const pipeline = new Pipeline({ members, ...patient, replyTimeoutMs: 1_000, giveUp });
     await reserve(cluster, 3);
     const since = cluster.now;
     await pipeline.call('idempotent', ['SET', 'hot', '5']);

@@ -39,27 +39,27 @@ interface Watched {
 }
 
 /** Calls `giveUp` after a time-out; `chosenMs` is the one of the application. Runs until the timer is cleared. */
-export function watchSilence(watched: Watched, chosenMs?: number): NodeJS.Timeout {
+export function watchReplyTimeout(watched: Watched, chosenMs?: number): NodeJS.Timeout {
   const { connection, leastMs = usualMs, maxCheckMs = longestTimerMs, isWaiting, blockMs, giveUp } = watched;
   let limitMs = chosenMs ?? leastMs;
   const checkMs = Math.min(limitMs / checksPerTimeout, maxCheckMs);
   let heardMs = 0;
-  let silentChecks = 0;
+  let unansweredChecks = 0;
   const askNode = async (): Promise<void> => {
     const status = await statusOf(connection.address).catch(() => '');
     limitMs = limitFor(Number(/"requestTimeoutMs":(\d+)/.exec(status)?.[1] ?? 0), leastMs);
-    if (/"longRequests":[1-9]|"reservedMs":\d/.test(status)) silentChecks = 0;
+    if (/"longRequests":[1-9]|"reservedMs":\d/.test(status)) unansweredChecks = 0;
   };
   const check = () => {
-    const isSilent = isWaiting() && connection.heardMs === heardMs;
+    const isUnresponsive = isWaiting() && connection.heardMs === heardMs;
     heardMs = connection.heardMs;
-    silentChecks = isSilent ? silentChecks + 1 : 0;
-    if (!isSilent) return;
+    unansweredChecks = isUnresponsive ? unansweredChecks + 1 : 0;
+    if (!isUnresponsive) return;
     const blockedMs = blockMs?.() ?? 0;
     const askingCheck = Math.ceil((askingShare * limitMs + blockedMs) / checkMs);
-    if (chosenMs === undefined && silentChecks === askingCheck) void askNode();
+    if (chosenMs === undefined && unansweredChecks === askingCheck) void askNode();
     // The first check may have come right after the request, so it does not count.
-    if ((silentChecks - 1) * checkMs >= limitMs + blockedMs) giveUp(limitMs);
+    if ((unansweredChecks - 1) * checkMs >= limitMs + blockedMs) giveUp(limitMs);
   };
   // Check only after the event loop has delivered what has arrived.
   const timer = setInterval(() => setImmediate(check), checkMs);
