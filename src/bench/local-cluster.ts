@@ -128,7 +128,7 @@ function tlsFlags(directory: string, name: string): string[] {
   return ['--tls-cert', cert!, '--tls-key', key!, '--tls-ca', ca!];
 }
 
-/** Adds a user as the administrator of this machine. Returns its log-in. */
+/** Adds a user as the administrator of this machine. Returns its login. */
 function addUser(directory: string, port: number): Partial<Address> {
   const login = { user: 'bench', password: randomBytes(16).toString('base64url') };
   const dataDir = { DISTRIBUTED_DATA_DIR: join(directory, 'node-1') };

@@ -5,7 +5,7 @@ import { Members } from '../client/core/members.js';
 import { realPlatform } from '../client/core/real-platform.js';
 import { isFound, type Outcome } from '../client/core/search.js';
 
-/** The first node at these addresses, and whether it refuses a client without a log-in. Silence may be a busy node. */
+/** The first node at these addresses, and whether it refuses a client without a login. Silence may be a busy node. */
 export async function probe(
   addresses: readonly Address[],
 ): Promise<{ address: Address; refuses: boolean } | undefined> {

@@ -18,16 +18,16 @@ const pauseMs = 200;
 /**
  * Sends a request to the leader and returns the fields of its answer.
  *
- * It asks the given addresses in turn, and follows what the nodes say about the leader. For `patienceMs`, it repeats
+ * It asks the given addresses in turn, and follows what the nodes say about the leader. For `timeoutMs`, it repeats
  * requests that failed for a reason that may pass, such as an election. Rejects with an Error that says why the leader
  * refused, or why no node answered. After a change that got no reply, the Error says that the outcome is unknown.
  */
 export async function askCluster(
   addresses: readonly Address[],
   request: ClusterRequest,
-  patienceMs: number,
+  timeoutMs: number,
 ): Promise<Fields> {
-  const deadline = performance.now() + patienceMs;
+  const deadline = performance.now() + timeoutMs;
   let isUnknown = false;
   const onNoReply = () => {
     isUnknown = request.request !== 'status';

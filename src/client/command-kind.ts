@@ -115,14 +115,14 @@ export function waitMsOf(line: Uint8Array): number {
   return wait ? Number(wait[1]) : blockMsOf(line);
 }
 
-/** Where blocking commands have their time-outs, and how many ms the unit has. */
+/** Where blocking commands have their timeouts, and how many ms the unit has. */
 const blockingTimeouts: readonly (readonly [name: RegExp, timeout: RegExp, unitMs: number])[] = [
   [/^(B[LR]POP|BZPOPM(IN|AX)|BLMOVE|BRPOPLPUSH)$/, /[\s"]([^\s"]{1,64})"?\s{0,64}$/, 1_000],
   [/^B[LZ]MPOP$/, /MPOP"?\s+"?([^\s"]+)/i, 1_000],
   [/^XREAD(GROUP)?$/, /[\s"]BLOCK"?\s+"?(\d+)/i, 1],
 ];
 
-/** How long a line may block; Infinity for a time-out of 0. */
+/** How long a line may block; Infinity for a timeout of 0. */
 export function blockMsOf(line: Uint8Array): number {
   let name = nameOf(line) ?? '';
   if (name === 'SEQ') name = firstArgs(line, 6).find((arg) => !/^(SEQ|FROM|ORDERED|\d+)$/.test(arg)) ?? '';

@@ -32,7 +32,7 @@ interface ConnectionHandlers {
   closed(reason: string): void;
 }
 
-/** A node could not be reached, has refused the log-in, or has not answered. The message begins with its address. */
+/** A node could not be reached, has refused the login, or has not answered. The message begins with its address. */
 export class ConnectionError extends Error {
   /** The message without the address. */
   readonly reason: string;

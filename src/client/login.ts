@@ -15,10 +15,10 @@ export function useLogin(find: (address: Address) => Login | undefined): void {
   usual = find;
 }
 
-/** Undefined: the connection needs no log-in. Throws TypeError for an address with only a part of one. */
+/** Undefined: the connection needs no login. Throws TypeError for an address with only a part of one. */
 export const loginFor = (address: Address): Login | undefined => loginOf(address, 'the address') ?? usual(address);
 
-/** The log-in that these fields name. `owner`: what has them, for the message of a TypeError. */
+/** The login that these fields name. `owner`: what has them, for the message of a TypeError. */
 export function loginOf(fields: Pick<Address, 'user' | 'password' | 'token'>, owner: string): Login | undefined {
   const { user, password, token } = fields;
   if (token !== undefined) {
@@ -32,5 +32,5 @@ export function loginOf(fields: Pick<Address, 'user' | 'password' | 'token'>, ow
   throw new TypeError(`${owner} has no ${user === undefined ? 'user' : 'password'}`);
 }
 
-/** How long a client waits for a log-in: the check of a password is slow by design, and more so on a busy node. */
+/** How long a client waits for a login: the check of a password is slow by design, and more so on a busy node. */
 export const loginMs = 10_000;

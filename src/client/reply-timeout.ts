@@ -1,12 +1,12 @@
 /**
  * Notices when a node does not answer any more, although its connection is open: it is frozen, or its machine has
- * vanished. Then it owes a reply, and sends nothing for a time-out.
+ * vanished. Then it owes a reply, and sends nothing for a timeout.
  *
  * Every byte that the node sends restarts that time. So a request does not time out while earlier replies arrive. It
  * does not time out either because the application kept the event loop busy: the reply may have arrived meanwhile.
  *
  * A healthy node may take its whole `--request-timeout` for a reply, and longer while it runs a long script or holds
- * writes back for one. If the application has not chosen a time-out, the client asks the silent node about both on a
+ * writes back for one. If the application has not chosen a timeout, the client asks the silent node about both on a
  * second connection. A node that is frozen does not answer there, and one of an earlier version does not tell.
  */
 import { setImmediate } from 'node:timers';
@@ -14,31 +14,31 @@ import type { Address } from './address.js';
 import { Connection, longestTimerMs } from './connection.js';
 
 const usualMs = 30_000;
-/** Added to the request time-out of the node, for the way of its reply. */
+/** Added to the request timeout of the node, for the way of its reply. */
 const marginMs = 5_000;
 const askMs = 5_000;
-/** Number of checks during one time-out. A busy event loop delays one of them, not all. */
+/** Number of checks during one timeout. A busy event loop delays one of them, not all. */
 const checksPerTimeout = 10;
-/** The part of the time-out after which the client asks the node, so that the answer is there before its end. */
+/** The part of the timeout after which the client asks the node, so that the answer is there before its end. */
 const askingShare = 0.8;
 
-/** The time-out for a node with this time-out of requests: `leastMs`, or more if the node needs it. */
+/** The timeout for a node with this timeout of requests: `leastMs`, or more if the node needs it. */
 export const limitFor = (requestMs: number, leastMs: number): number => Math.max(leastMs, requestMs + marginMs);
 
 interface Watched {
   readonly connection: Pick<Connection, 'address' | 'heardMs'>;
-  /** The time-out if the application has not chosen one, and the node does not need longer. */
+  /** The timeout if the application has not chosen one, and the node does not need longer. */
   readonly leastMs?: number;
-  /** The longest pause between two checks. The time-out ends at most two such pauses late. */
+  /** The longest pause between two checks. The timeout ends at most two such pauses late. */
   readonly maxCheckMs?: number;
   /** Whether the node owes a reply. */
   isWaiting(): boolean;
-  /** How long the command that is next may block. The time-out follows that. */
+  /** How long the command that is next may block. The timeout follows that. */
   blockMs?(): number;
   giveUp(limitMs: number): void;
 }
 
-/** Calls `giveUp` after a time-out; `chosenMs` is the one of the application. Runs until the timer is cleared. */
+/** Calls `giveUp` after a timeout; `chosenMs` is the one of the application. Runs until the timer is cleared. */
 export function watchReplyTimeout(watched: Watched, chosenMs?: number): NodeJS.Timeout {
   const { connection, leastMs = usualMs, maxCheckMs = longestTimerMs, isWaiting, blockMs, giveUp } = watched;
   let limitMs = chosenMs ?? leastMs;

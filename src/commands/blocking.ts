@@ -16,7 +16,7 @@ type CommandCaller = (keyspace: Keyspace, args: Args) => Reply;
 const notTimeout = new Failure('ERR timeout is not a float or out of range');
 const negativeTimeout = new Failure('ERR timeout is negative');
 
-/** A time-out in seconds, as whole ms. Redis takes one beyond 64 bits for negative. */
+/** A timeout in seconds, as whole ms. Redis takes one beyond 64 bits for negative. */
 function timeoutOf(text: string): number | Failure {
   const seconds = parse(text);
   if (seconds === undefined) return notTimeout;
@@ -44,7 +44,7 @@ export function blockingCommands(call: CommandCaller): Family {
       return popped instanceof Failure ? popped : [key, ...(Array.isArray(popped) ? popped : [popped])];
     };
 
-  /** The plain command has the same words, without the time-out at `at`. It waits for its first `sources` keys. */
+  /** The plain command has the same words, without the timeout at `at`. It waits for its first `sources` keys. */
   const withTimeout =
     (name: string, at: 1 | -1, sources?: number): Command =>
     (keyspace, args) => {

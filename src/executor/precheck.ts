@@ -1,6 +1,6 @@
 /**
  * A commit or an EXEC may have a million checks, which would hold the leader's thread for longer than an election
- * time-out. So the leader looks them up in slices before the round. No entry of a client is appended meanwhile.
+ * timeout. So the leader looks them up in slices before the round. No entry of a client is appended meanwhile.
  *
  * Invariant: a precheck only saves the round lookups whose result is certain. The round makes all others itself: after
  * any write, after `validMs`, and from the first check on that has failed or whose key expires by then.

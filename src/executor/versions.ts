@@ -26,7 +26,7 @@ export function refusalAt(versions: Versions, { program }: Call): Failure | unde
 /** Released clients tell this error from a script's own by its beginning. */
 const unsupported = 'ERR unsupported a member of the cluster runs an older program or is down; this request';
 
-/** Waits for a version until the request time-out. Then rejects with a Failure that begins with `subject`. */
+/** Waits for a version until the request timeout. Then rejects with a Failure that begins with `subject`. */
 export async function awaitVersion(
   { replica, reservations }: Executor,
   version: number,

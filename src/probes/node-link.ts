@@ -3,7 +3,7 @@ import type { Clock, Timers } from '../env/env.js';
 import type { Answer, Question, ToListener } from './messages.js';
 
 /** A request waits this long for the node. */
-const patienceMs = 3_000;
+const timeoutMs = 3_000;
 /** A started node that leaves a question open for this long hangs. No step of its loop takes nearly as long. */
 const hungMs = 60_000;
 
@@ -56,8 +56,8 @@ export class NodeLink {
         waiting.delete(end);
         resolve(answer);
       };
-      const obstacle = `this node has not answered for ${patienceMs / 1000} s`;
-      const timer = this.#env.timers.after(patienceMs, () => end({ obstacle }));
+      const obstacle = `this node has not answered for ${timeoutMs / 1000} s`;
+      const timer = this.#env.timers.after(timeoutMs, () => end({ obstacle }));
       waiting.add(end);
     });
   }

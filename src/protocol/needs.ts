@@ -22,7 +22,7 @@ export const EVERY_CATEGORY = 255;
 export const Access = { read: 1, write: 2, channel: 4 } as const;
 
 export interface Demand {
-  /** 0: the command works before a log-in. */
+  /** 0: the command works before a login. */
   readonly category: number;
   /** The access to the keys of its first key specification, its second and so on; the last one stands for the rest. */
   readonly access: readonly number[];

@@ -1,7 +1,7 @@
 /**
  * Decides whether a learner keeps up, by measuring rounds of replication (dissertation §4.2.1). A round ends when the
  * learner has everything that the leader's log held when the round began. If the learner is fast enough, each round has
- * less to transfer than the one before. Once a round takes less than an election time-out, the learner would delay
+ * less to transfer than the one before. Once a round takes less than an election timeout, the learner would delay
  * commits as a voter for no longer than a change of leader does.
  */
 export class CatchUp {
@@ -9,7 +9,7 @@ export class CatchUp {
   #target: number;
   /** Tick at which the round began. */
   #roundStart: number;
-  /** Whether the last complete round took less than an election time-out. */
+  /** Whether the last complete round took less than an election timeout. */
   #lastRoundWasShort = false;
 
   constructor(target: number, now: number) {

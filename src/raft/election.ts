@@ -100,7 +100,7 @@ export class Election {
   }
 
   /**
-   * Whether this node heard a leader within the shortest election time-out. It then ignores requests for votes, so that
+   * Whether this node heard a leader within the shortest election timeout. It then ignores requests for votes, so that
    * a node that missed heartbeats does not disturb the others (dissertation §4.2.3). A leader counts as hearing itself.
    * With leases, the leader of an earlier term also counts until its lease has ended.
    */
@@ -211,7 +211,7 @@ class ElectionTimer {
   #skippedLateTick = false;
   /**
    * Only with leases: the ticks for which this node still may not vote for another candidate. A restarted node may have
-   * answered a leader just before it stopped, so it begins with a full election time-out.
+   * answered a leader just before it stopped, so it begins with a full election timeout.
    */
   #leaseTicks: number;
 
@@ -234,7 +234,7 @@ class ElectionTimer {
   }
 
   /**
-   * This node has heard the leader. With leases, the leader may answer reads for an election time-out because of this
+   * This node has heard the leader. With leases, the leader may answer reads for an election timeout because of this
    * node's answer, so the promise holds even if the node learns of a higher term.
    */
   heard(): void {
@@ -260,7 +260,7 @@ class ElectionTimer {
   }
 
   /**
-   * Whether less than the shortest election time-out has passed. If there was a leader, a majority probably still hears
+   * Whether less than the shortest election timeout has passed. If there was a leader, a majority probably still hears
    * it (dissertation §4.2.3).
    */
   get heardRecently(): boolean {

@@ -3,7 +3,7 @@ import type { NodeId } from './types.js';
 /**
  * A transfer of leadership to another voter (dissertation §3.10). The leader stops accepting proposals, brings the
  * other node up to date, and then tells it to campaign without waiting. That node wins at once unless it fails or
- * messages are lost. After an election time-out the leader accepts proposals again.
+ * messages are lost. After an election timeout the leader accepts proposals again.
  *
  * The transfer cannot be taken back completely. A node that was told to campaign may do so at any later time in this
  * term, and the others vote for it even though they hear this leader. That is safe, but it breaks leases: a leader that

@@ -292,7 +292,7 @@ export const nodeOptionTable = {
     default: 100,
     help: "pause between a leader's heartbeats",
   },
-  /** Election time-outs are drawn from this range, which begins at twice `heartbeatMs` or more. */
+  /** Election timeouts are drawn from this range, which begins at twice `heartbeatMs` or more. */
   electionMs: {
     flag: '--election <range>',
     group: 'timing',

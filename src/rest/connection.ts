@@ -8,7 +8,7 @@ import { type Holder, Lease } from '../server/clients/memory/pool.js';
 import { HttpError, keepAliveSeconds, minBytesPerSecond, transferSeconds } from './limits.js';
 import type { Session } from './session.js';
 
-/** The seconds that each phase may take. The node's own time-outs bound a running request. */
+/** The seconds that each phase may take. The node's own timeouts bound a running request. */
 const phases = {
   idle: keepAliveSeconds + transferSeconds,
   receiving: transferSeconds,

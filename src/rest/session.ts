@@ -31,7 +31,7 @@ export class Session {
   readonly #node: Node;
   readonly #socket: Socket;
   readonly #headers: IncomingHttpHeaders;
-  /** Undefined: the user is `default`, without a log-in. */
+  /** Undefined: the user is `default`, without a login. */
   #login: { readonly user: string; readonly digest: string } | undefined;
 
   constructor(runtime: NodeRuntime, socket: Socket, headers: IncomingHttpHeaders) {

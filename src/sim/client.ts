@@ -29,7 +29,7 @@ export class SimClient {
   #rest = '';
   #watching = false;
   closed = false;
-  /** Longer than the request time-out of a node, so only a dead connection or a blocking command reaches it. */
+  /** Longer than the request timeout of a node, so only a dead connection or a blocking command reaches it. */
   patienceMs = 7_000;
 
   constructor(env: Env, play: Play, host: string, port = 8080, protocol: Protocol = 'line') {

@@ -45,7 +45,7 @@ export function noNode(failures: readonly Pick<Failure, 'text' | 'refusal'>[]): 
   return `${isRefused ? 'no node serves this user' : 'no node answers'}: ${reasons}`;
 }
 
-/** Like `noNode`, with the remedy for a missing log-in. */
+/** Like `noNode`, with the remedy for a missing login. */
 export const reasonOf = (failures: readonly Failure[]): string =>
   noNode(
     failures.map((one) =>

@@ -60,7 +60,7 @@ export class TestCluster {
       await this.#until(() =>
         this.#running.every(({ replica, links }) => replica.raft && links.up.length === nodes - 1),
       );
-      // Saves the first election time-out.
+      // Saves the first election timeout.
       const { replica } = this.#running[0]!;
       if (replica.raft!.term === 0) replica.consensus.raftForInput()!.campaign();
       replica.wake();
@@ -117,7 +117,7 @@ export class TestCluster {
     if (reply !== '+OK\r\n') throw new Error(`the test server could not delete its keys: ${reply.slice(1).trim()}`);
   }
 
-  /** Raft's ticks and all time-outs follow the monotonic clock, so only log time and the wall clock move. */
+  /** Raft's ticks and all timeouts follow the monotonic clock, so only log time and the wall clock move. */
   async advanceTime(ms: number): Promise<void> {
     // A new leader repeats the jump to the same time, whether or not it has the entry of the old one.
     let target: number | undefined;

@@ -6,7 +6,7 @@ import { CliError, logInFirst, noNode } from '../terminal/report.js';
 import { gathering, Redis } from './redis.js';
 import type { Args } from './source.js';
 
-const patienceMs = 30_000;
+const timeoutMs = 30_000;
 const pauseMs = 200;
 
 const isTransient = (reply: RespValue): reply is Failure =>
@@ -48,7 +48,7 @@ export class ClusterReader {
 
   async #ask(commands: readonly Args[]): Promise<RespValue[]> {
     const reasons = new Map<string, { text: string }>();
-    for (const deadline = performance.now() + patienceMs; ; this.#failures++) {
+    for (const deadline = performance.now() + timeoutMs; ; this.#failures++) {
       const address = this.#addresses[this.#failures % this.#addresses.length]!;
       try {
         this.#node ??= await Redis.openNode({ ...address, database: this.#database });

@@ -17,7 +17,7 @@ import { ReplyDecoder } from './replies.js';
 import type { Args } from './source.js';
 
 /** From the first refusal, which may come after a long wait for a reservation. */
-const patienceMs = 30_000;
+const timeoutMs = 30_000;
 const pauseMs = 200;
 
 /** The longest value of the cluster. A user who may not ask has to try. */
@@ -39,7 +39,7 @@ async function askAny(addresses: readonly Address[], args: Args): Promise<RespVa
   for (let tries = 0; ; tries++) {
     const reply = await ask(addresses[tries % addresses.length]!, args);
     const isRefused = reply instanceof Failure && /^(TRYAGAIN|CLUSTERDOWN)$/.test(reply.code);
-    deadline ??= performance.now() + patienceMs;
+    deadline ??= performance.now() + timeoutMs;
     if (!isRefused || performance.now() > deadline) return reply;
     await sleep(pauseMs);
   }

@@ -136,14 +136,14 @@ export class Redis {
       [answer] = await ask([['AUTH', ...login.map(asBytes)]]);
       if (!(answer instanceof Failure)) break;
     }
-    // A failed log-in ends the import even if the default user may read, because that user may see other keys.
+    // A failed login ends the import even if the default user may read, because that user may see other keys.
     redis.expect(answer);
     const select = url.database ? [['SELECT', String(url.database)]] : [];
     for (const reply of await ask([...select, ['SCAN', '0', 'COUNT', '1']])) redis.expect(reply);
     return redis;
   }
 
-  /** Connects to a node of the cluster, with the TLS and the log-in of this program. */
+  /** Connects to a node of the cluster, with the TLS and the login of this program. */
   static async openNode(address: Address): Promise<Redis> {
     const { socket, opens } = dial(address, { noDelay: true });
     const node = new Redis(formatAddress(address), socket);

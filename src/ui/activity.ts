@@ -23,7 +23,7 @@ export class ActivityReader {
   readonly #subjects = new Subjects();
   readonly #readings = new WeakMap<Link, Reading[]>();
   /** SLOWLOG RUNNING waits for silent members, and SCRIPT SHOW for a leader, so they have their own connection. */
-  #patient: Link | undefined;
+  #longTimeoutLink: Link | undefined;
 
   constructor(monitor: Monitor) {
     this.#monitor = monitor;
@@ -44,27 +44,27 @@ export class ActivityReader {
   }
 
   async running(): Promise<LongRequest[]> {
-    const requests = await this.#patientLink().read<LongRequest[]>('SLOWLOG', 'RUNNING');
+    const requests = await this.#getLongTimeoutLink().read<LongRequest[]>('SLOWLOG', 'RUNNING');
     return requests.sort((a, b) => b['holds-reservation'] - a['holds-reservation']);
   }
 
   close(): void {
-    this.#patient?.close();
+    this.#longTimeoutLink?.close();
   }
 
-  #patientLink(): Link {
+  #getLongTimeoutLink(): Link {
     const { address } = this.#monitor.link();
-    if (this.#patient?.address !== address) {
-      this.#patient?.close();
-      this.#patient = new Link(address);
+    if (this.#longTimeoutLink?.address !== address) {
+      this.#longTimeoutLink?.close();
+      this.#longTimeoutLink = new Link(address);
     }
-    return this.#patient;
+    return this.#longTimeoutLink;
   }
 
   async #readNode(node: number, link: Link) {
     const entries = await link.read<SlowEntry[]>('SLOWLOG', 'GET', maxSlow);
     const slow = entries.map(([id, seconds, micros, args, address, name]): SlowRequest => {
-      this.#subjects.learn(this.#patientLink(), args);
+      this.#subjects.learn(this.#getLongTimeoutLink(), args);
       const [subject, client] = [this.#subjects.of(args), `${address} ${name}`.trim()];
       return { subject, node, id, time: 1_000 * seconds, ms: micros / 1_000, args, client };
     });

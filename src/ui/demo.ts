@@ -1,6 +1,6 @@
 /**
  * A small load that checks the cluster's promise: it writes new keys, and reads each acknowledged one back some seconds
- * later. So the writes just before a fail-over are read from the next leader.
+ * later. So the writes just before a failover are read from the next leader.
  *
  * Invariant: a write counts as lost only if the cluster lacks it before it can have expired.
  */

@@ -75,7 +75,7 @@ export class Feed {
       this.#link = new Link(address);
     }
     const link = this.#link;
-    // A frozen node would hold the feed until the link's time-out.
+    // A frozen node would hold the feed until the link's timeout.
     const timer = setInterval(() => this.#chosenAddress() === address || link.close(), pauseMs);
     try {
       return await link.read<ChangePage>('CHANGES', 'AFTER', after, 'WAIT', waitMs, this.#prefix);

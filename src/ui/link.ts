@@ -11,7 +11,7 @@ import { errorOf, mayHaveHappened, messageOf, sentence, UiError } from './proble
 export type Args = readonly (Bytes | number)[];
 
 const connectMs = 5_000;
-/** Longer than the usual request time-out of a node, whose own error says more. */
+/** Longer than the usual request timeout of a node, whose own error says more. */
 const replyMs = 12_000;
 
 export class Link {

@@ -159,7 +159,7 @@ export class Monitor {
   #noteLeader(): void {
     const leader = leaderOf(this.#answering());
     if (!leader) return;
-    // Commands that wait for a silent node would wait for their time-out, although another node serves.
+    // Commands that wait for a silent node would wait for their timeout, although another node serves.
     for (const probe of this.#probes.values()) if (!probe.status) probe.data.close();
     const { id, term } = leader.status;
     const last = this.elections.at(-1);

@@ -7,7 +7,7 @@ import { messageOf, UiError } from './problem.js';
 
 /** A node that owes its status for this many polls is silent. By the clock, a pause of this process would count too. */
 const unansweredPolls = 4;
-/** The pause after a refused log-in, whose check is expensive for a node. */
+/** The pause after a refused login, whose check is expensive for a node. */
 const deniedMs = 5_000;
 
 interface Histogram {

@@ -1,7 +1,7 @@
 /**
  * The server of the web page (page/), which shows a cluster, its keys, locks, queues, clients and activity.
  *
- * Concept: the server is an ordinary client, with the TLS and the log-in of its process, so it can do nothing that its
+ * Concept: the server is an ordinary client, with the TLS and the login of its process, so it can do nothing that its
  * user cannot. One monitor polls the nodes for all tabs. api.ts has the requests and events, http.ts the access checks.
  *
  * Invariants: no failure of the cluster ends the server. Each is a sentence in a reply or an event, and the next

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Permanent } from '../../src/archive/errors.js';
 import { REJECTION_MS } from '../../src/archive/s3/bucket.js';
-import { PATIENCE_MS } from '../../src/archive/s3/retries.js';
+import { RETRY_PERIOD_MS } from '../../src/archive/s3/retries.js';
 import { openS3 } from '../../src/archive/s3/s3.js';
 import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { type Answer, error, reply, serving } from './s3-mock.js';
@@ -49,8 +49,8 @@ describe('a request', () => {
   it('fails after two minutes', async () => {
     const { storage } = await serving(...repeated(slowDown));
     await expect(storage.put('k', [])).rejects.toThrow('(SlowDown)');
-    expect(clock.ms).toBeGreaterThanOrEqual(PATIENCE_MS);
-    expect(clock.ms).toBeLessThan(PATIENCE_MS + 15_000);
+    expect(clock.ms).toBeGreaterThanOrEqual(RETRY_PERIOD_MS);
+    expect(clock.ms).toBeLessThan(RETRY_PERIOD_MS + 15_000);
   });
 
   it('fails soon if the server has never answered', async () => {

@@ -81,7 +81,7 @@ it('waits for a node that has no cluster yet, but not for an address at which no
   expect(await run(address)).toMatchObject({ code: 1, stderr });
 });
 
-it('asks for a user if the node wants a log-in', async () => {
+it('asks for a user if the node wants a login', async () => {
   const node = await start((line) => (line === 'MEMBERS' ? messages.notLoggedIn : undefined));
   expect((await run(node.address)).stderr).toBe(
     `distributed: no node serves this user: ${node.address}: log in first: pass --user and the name of a user\n`,

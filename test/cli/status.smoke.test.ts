@@ -109,7 +109,7 @@ describe('distributed status', () => {
     });
   });
 
-  it('waits longer for the log-in at its first node than for a status', async () => {
+  it('waits longer for the login at its first node than for a status', async () => {
     const [node] = await cluster([status(1)]);
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     onTestFinished(() => void vi.useRealTimers());

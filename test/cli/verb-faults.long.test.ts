@@ -97,7 +97,7 @@ describe('lock', () => {
     await until('the group is gone', 5_000, () => !pids.some(isRunning));
   });
 
-  it('keeps the lock beyond its TTL and through a fail-over, and passes on signals', async () => {
+  it('keeps the lock beyond its TTL and through a failover, and passes on signals', async () => {
     const { run } = await hold('kept', 'trap "echo USR1" USR1; echo $$; while :; do sleep 0.1 & wait; done', '10s');
     const leader = await cluster.leader();
     await leader.kill();

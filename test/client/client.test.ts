@@ -128,7 +128,7 @@ describe('Client.connect', () => {
     expect(node.connections).toBe(0);
   });
 
-  it('refuses wrong time-outs', async () => {
+  it('refuses wrong timeouts', async () => {
     const { address } = await startFake();
     await expect(Client.connect(address, { timeoutMs: 1 } as unknown as number)).rejects.toThrow(
       'the time-out of the connection is a number',
@@ -162,7 +162,7 @@ class SlowNode extends FakeNode {
 }
 
 describe.each(ways)('a node that does not answer a client $way', ({ connect }) => {
-  it('loses its connection after the time-out, and all requests on it fail', async () => {
+  it('loses its connection after the timeout, and all requests on it fail', async () => {
     const node = await startFake();
     node.script = () => 'silent';
     const client = await connect(node, 200);

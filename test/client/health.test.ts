@@ -71,7 +71,7 @@ it('sends heartbeats only between the first question and its end, and trusts no 
   });
 });
 
-it('reports a refused log-in at once, and recovers; once and off remove listeners', async () => {
+it('reports a refused login at once, and recovers; once and off remove listeners', async () => {
   await simulate({ nodes: 1 }, async (cluster) => {
     const admin = cluster.db();
     await admin.set('a', '1');

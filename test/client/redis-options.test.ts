@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { ioredisOptions, nodeRedisOptions } from '../../src/client/client.js';
 
-it('gives addresses, name, TLS and log-in to the connections with sentinels and with the leader', () => {
+it('gives addresses, name, TLS and login to the connections with sentinels and with the leader', () => {
   const given = ['a:1, [::1]:2', { token: 'app:x:y', tls: { serverName: 'db' }, masterName: 'shop' }] as const;
   const nodes = [
     { host: 'a', port: 1 },
@@ -26,7 +26,7 @@ it('gives addresses, name, TLS and log-in to the connections with sentinels and 
   });
 });
 
-it("sets no time-out, which would abandon a BLPOP, and lets ioredis resend only a queue's commands", () => {
+it("sets no timeout, which would abandon a BLPOP, and lets ioredis resend only a queue's commands", () => {
   const [plain, queue] = [ioredisOptions('a:1'), ioredisOptions('a:1', { queue: true })];
   for (const options of [plain, queue]) expect(options).not.toHaveProperty('commandTimeout');
   expect([queue.autoResendUnfulfilledCommands, queue.maxRetriesPerRequest]).toEqual([undefined, null]);

@@ -116,7 +116,7 @@ function report(what: string, { pid }: NodePlace, batches: number): void {
 
 async function filled(size: number, fullMiB: number) {
   const mib = isFull ? Number(process.env.DATA_MIB ?? fullMiB) : 6;
-  // The usual election time-out is part of the full test. Beside other tests, the machine itself causes elections.
+  // The usual election timeout is part of the full test. Beside other tests, the machine itself causes elections.
   const cluster = await Cluster.start({ size, args, steady: size > 1 && !isFull });
   onTestFinished(() => cluster.stop(), deadlineMs);
   const leader = await cluster.leader();

@@ -292,7 +292,7 @@ describe('a cluster without a quorum', () => {
   it('fails reads, writes and BEGIN, answers STATUS, and serves again later', async () => {
     const cluster = await startedCluster({ DISTRIBUTED_REQUEST_TIMEOUT: '1500ms' });
     const [one, two, three] = cluster.nodes as [NodePlace, NodePlace, NodePlace];
-    // A busy machine may take longer than this request time-out.
+    // A busy machine may take longer than this request timeout.
     await until('a write is served', hangMs, async () => (await reply(one, 'SET a 1')) === 'OK\n');
     const client = await one.connect();
     await Promise.all([two.kill(), three.kill()]);

@@ -145,7 +145,7 @@ describe('nodes that are started one by one', () => {
   });
 
   it('accept a fourth under load, lose one, and change leaders: nothing is lost, and no request fails', async () => {
-    // A transfer ends after the shortest election time-out, which must outlast a node that stands still. If the last
+    // A transfer ends after the shortest election timeout, which must outlast a node that stands still. If the last
     // handover fails for that reason, requests must outlast an election.
     const [one, two, three_, four] = await three(['--election', '4000-6000', '--request-timeout', '30s']);
     const leaving = await leaderOf([one, two, three_]);

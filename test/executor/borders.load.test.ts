@@ -62,7 +62,7 @@ it('a purge by pattern holds up no other write, and no lock is lost', async () =
 });
 
 it('scripts that take nearly a whole round each cause no election', async () => {
-  // Each script waits for the 19 others, which takes a slow machine longer than the default time-out allows.
+  // Each script waits for the 19 others, which takes a slow machine longer than the default timeout allows.
   const { cluster, leader } = await started({ args: ['--request-timeout', '60s'] });
   const { term } = await leader.status();
   const spin = "for i = 1, 24e5 do end return redis.call('incr', 'n')";

@@ -17,7 +17,7 @@ import { createHosts, drop, type Host, heal } from './network.js';
 
 const args = ['--insecure', '--election', '1500-3000', '--request-timeout', '2s'];
 const writesPerNode = 300;
-const patienceMs = 120_000;
+const timeoutMs = 120_000;
 
 const cuts: Record<string, (leader: Host[], followers: Host[]) => unknown> = {
   'the leader is isolated': (leader, followers) => [drop(leader, followers), drop(followers, leader)],
@@ -32,20 +32,20 @@ async function cutInTurn(cluster: Cluster, hosts: Host[], writers: Writer[], rec
   const serve = (when: string, nodes: readonly NodePlace[]) => {
     const goals = writers.map(({ acknowledged }) => acknowledged + writesPerNode);
     const hasServed = ({ id }: NodePlace) => writers[id - 1]!.acknowledged >= goals[id - 1]!;
-    return until(`writes succeed ${when}`, patienceMs, () => nodes.every(hasServed));
+    return until(`writes succeed ${when}`, timeoutMs, () => nodes.every(hasServed));
   };
   await serve('at the start', cluster.nodes);
   for (const [name, cut] of Object.entries(cuts)) {
-    const leader = await cluster.leader(patienceMs);
+    const leader = await cluster.leader(timeoutMs);
     const followers = cluster.nodes.filter((node) => node !== leader);
     cut(hostsOf([leader]), hostsOf(followers));
     await serve(`while ${name}`, followers);
     // The majority has moved on, so these are the requests that could get stale replies.
     const goal = recorder.byNode[leader.id - 1]! + 10;
-    await until('the old leader replies', patienceMs, () => recorder.byNode[leader.id - 1]! >= goal);
+    await until('the old leader replies', timeoutMs, () => recorder.byNode[leader.id - 1]! >= goal);
     await gate.shut();
     expect(Math.max(...hosts.map(heal)), `packets dropped while ${name}`).toBeGreaterThan(0);
-    await cluster.settled(patienceMs);
+    await cluster.settled(timeoutMs);
     await verifyAll(cluster, writers);
     gate.open();
     await serve(`after ${name}`, cluster.nodes);

@@ -505,7 +505,7 @@ describe('roles', () => {
     expect(host.iterate()).toMatchObject([{ type: 'vote', to: 2, pre: false, term: 1 }]);
   });
 
-  test('a candidate that a majority refuses waits for its next time-out as a follower', () => {
+  test('a candidate that a majority refuses waits for its next timeout as a follower', () => {
     const host = new Host();
     host.raft.campaign();
     host.step(voteFor(host, 2, true, false));

@@ -14,7 +14,7 @@ import {
   voteFor,
 } from './lab.js';
 
-/** A clock that the test sets. A tick is 10 of its units, and the shortest election time-out is 10 ticks. */
+/** A clock that the test sets. A tick is 10 of its units, and the shortest election timeout is 10 ticks. */
 class Clock {
   time = 0;
   readonly lease = { now: () => this.time, length: 80 };
@@ -187,7 +187,7 @@ describe('leases', () => {
     expect(ask(host, 3)).toBeUndefined();
   });
 
-  test('dissertation §6.4.1 bind a voter after a restart: it votes for no node for an election time-out', () => {
+  test('dissertation §6.4.1 bind a voter after a restart: it votes for no node for an election timeout', () => {
     const clock = new Clock();
     const host = new Host({ lease: clock.lease });
     host.step(append(host, 2, 1, { entries: entriesOf([1]) }));

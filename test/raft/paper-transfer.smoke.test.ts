@@ -218,7 +218,7 @@ describe('no disturbance', () => {
     expect(host.step(...votes)).toMatchObject([{ type: 'voteResponse', pre: true, granted: false }]);
   });
 
-  test('a vote that a node gives, and an append that it gets, start its time-out again', () => {
+  test('a vote that a node gives, and an append that it gets, start its timeout again', () => {
     const host = new Host({ electionTicks: [10, 10] });
     host.tick(9);
     host.step(append(host, 2, 1, { entries: entriesOf([1]) }));

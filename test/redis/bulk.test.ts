@@ -140,7 +140,7 @@ describe('a request with very many words', () => {
     expect(counts.most).toBeLessThan(many / 4);
   });
 
-  it('blocks until its time-out, an element, or the end of its connection', async () => {
+  it('blocks until its timeout, an element, or the end of its connection', async () => {
     const cluster = await Queues.start('blocks');
     expect(await lastReply(cluster, [`BLPOP ${keys(many)} 0.1`])).toBe('(nil)');
     const [left, served] = [

@@ -1,5 +1,5 @@
 /**
- * Programs written for Redis log in to a cluster with TLS, where connections without a log-in may do nothing: clients
+ * Programs written for Redis log in to a cluster with TLS, where connections without a login may do nothing: clients
  * from npm (test/redis/package.json), `redis-cli`, and `openssl s_client` for the line protocol.
  */
 import { execFile, spawn } from 'node:child_process';

@@ -188,7 +188,7 @@ describe('the outbox', () => {
     expect(refusedAt(1_100)).toBe('-1400 overloaded');
     expect(refusedAt(3_500)).toBe('1000 overloaded');
     expect(refusedAt(3_500, false)).toBe('1000 no-leader');
-    // The last entry was decided half a time-out ago.
+    // The last entry was decided half a timeout ago.
     expect(refusedAt(3_600)).toBe('1100 timeout');
   });
 

@@ -131,7 +131,7 @@ describe('the read barrier', () => {
     expect([barrier.evaluate(0), barrier.evaluate(0), barrier.evaluate(0)]).toEqual([true, true, false]);
   });
 
-  it('counts the time-out of a batch from its first read, even while another batch is stuck', () => {
+  it('counts the timeout of a batch from its first read, even while another batch is stuck', () => {
     const { store, barrier } = setUp();
     store.gathered = 1;
     barrier.start(0);

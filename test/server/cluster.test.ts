@@ -115,7 +115,7 @@ describe('a cluster of three in a simulated world', () => {
     const bytes = 4_000_000;
     expect(await client.ask('BEGIN')).toBe('OK');
     for (let n = 0; n < 4; n++) expect(await client.ask(`SET large${n} ${'x'.repeat(bytes / 4)}`)).toBe('OK');
-    // A heartbeat waits behind half a mebibyte of the entry: for less than the shortest election time-out.
+    // A heartbeat waits behind half a mebibyte of the entry: for less than the shortest election timeout.
     const bytesPerMs = 2_000;
     for (const { host: from } of nodes)
       for (const { host: to } of nodes)
@@ -236,7 +236,7 @@ describe('a cluster of three in a simulated world', () => {
     }
   });
 
-  it('reports a lost quorum within the request time-out: UNKNOWN for a write that had left, ERR for the rest', async () => {
+  it('reports a lost quorum within the request timeout: UNKNOWN for a write that had left, ERR for the rest', async () => {
     const { cluster } = three('quorum');
     const last = await leader(cluster);
     expect(await cluster.ask(last, 'SET a 1')).toBe('OK');

@@ -9,7 +9,7 @@ const faults: readonly (readonly [string, number, (cluster: SimCluster, leader: 
   ['is killed', 2_000, (cluster, leader) => cluster.kill(leader)],
   ['is frozen', 2_000, (_, leader) => leader.host.pause()],
   ['is cut off', 2_000, (cluster, leader) => cluster.partition(leader)],
-  // Less than the shortest election time-out: the leader hands over.
+  // Less than the shortest election timeout: the leader hands over.
   ['is stopped', 300, (_, leader) => leader.running!.stop()],
 ];
 

@@ -8,7 +8,7 @@ import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { Dice } from '../store/dice.js';
 
-/** Longer than the request time-out. */
+/** Longer than the request timeout. */
 const late = 6_000;
 
 async function start(seed: string): Promise<{ cluster: SimCluster; leader: SimNode; follower: SimNode }> {

@@ -5,7 +5,7 @@ import { parseAddress } from '../../src/client/address.js';
 import { askCluster } from '../../src/client/cluster.js';
 import type { NodePlace } from '../support/cluster.js';
 import { limitsMiB, type Nodes } from './nodes.js';
-import { type Fault, MIB, patienceMs, pick, slowdown, type Task } from './task.js';
+import { type Fault, MIB, pick, slowdown, type Task, timeoutMs } from './task.js';
 
 /** A fault window lasts this long after all nodes serve again, because clients back off before they reconnect. */
 const reconnectMs = 4_000;
@@ -33,13 +33,13 @@ function faultsOf({ scene }: Task, nodes: Nodes): { repeated: Fault[]; once: Fau
   };
   const changeLimit = ({ address }: NodePlace) => {
     const bytes = limitsMiB[++limitChanges % limitsMiB.length]! * MIB;
-    return askCluster([parseAddress(address)], { request: 'limit', bytes }, patienceMs);
+    return askCluster([parseAddress(address)], { request: 'limit', bytes }, timeoutMs);
   };
   // With the leader last, no process that has seen the quiet time is left to lead.
   const rollQuietly = async () => {
     scene.phase = 'quiet';
     await sleep(30_000);
-    await roll(await scene.cluster.leader(patienceMs));
+    await roll(await scene.cluster.leader(timeoutMs));
     scene.phase = 'busy';
   };
   const repeated: Fault[] = [
@@ -71,7 +71,7 @@ export async function causeFaults(task: Task, nodes: Nodes, bursts: readonly Fau
   const due = [...repeated, once];
   for (const end = performance.now() + ms; due.length > 0 || performance.now() < end; ) {
     await requireService(task, () => sleep(pick([5_000, 8_000])));
-    const leader = await cluster.leader(patienceMs);
+    const leader = await cluster.leader(timeoutMs);
     const victim = due.length > 0 ? leader : pick([leader, ...cluster.nodes]);
     const next = due.shift() ?? pick(repeated);
     const [name, cause] = next;

@@ -3,7 +3,7 @@ import { appendFileSync, readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ClusterOptions, type NodePlace, unbundledProgram, until } from '../support/cluster.js';
-import { MIB, patienceMs, type Task } from './task.js';
+import { MIB, type Task, timeoutMs } from './task.js';
 
 const memoryMiB = 512;
 const container = `data:text/javascript,${encodeURIComponent(`process.constrainedMemory = () => ${memoryMiB * MIB}`)}`;
@@ -54,7 +54,7 @@ export class Nodes {
     this.#task.scene.restarts.push(performance.now());
     node.up = false;
     if (how === 'kill') return node.kill();
-    const exit = await node.terminate(patienceMs);
+    const exit = await node.terminate(timeoutMs);
     this.#task.expect('a clean stop exits with 0', exit.code === 0, { id: node.id, ...exit });
   }
 
@@ -67,7 +67,7 @@ export class Nodes {
   /** Resolves when the cluster can bear the next fault. */
   async healthy(): Promise<void> {
     for (const node of this.#all)
-      await until(`node ${node.id} serves, and knows three voters`, patienceMs, async () => {
+      await until(`node ${node.id} serves, and knows three voters`, timeoutMs, async () => {
         await sleep(100);
         if (!(await read(node))) return false;
         const { role, members } = await node.status();
@@ -94,7 +94,7 @@ export class Nodes {
   async check(): Promise<void> {
     await this.#task.completes('each answers at the end', this.healthy());
     for (const node of this.#all) this.#checkMemory(node);
-    const statuses = await this.#task.scene.cluster.settled(patienceMs);
+    const statuses = await this.#task.scene.cluster.settled(timeoutMs);
     const hashes = statuses.map(({ stateHash }) => stateHash);
     this.#task.expect('replicas agree', new Set(hashes).size === 1, hashes);
     this.#task.count('entries', statuses[0]!.applied);

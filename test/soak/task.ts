@@ -5,7 +5,7 @@ import { type Cluster, type NodePlace, until } from '../support/cluster.js';
 
 export const MIB = 1024 ** 2;
 /** How long anything may take on a healthy cluster. It ends a hang, and does not judge speed. */
-export const patienceMs = 180_000;
+export const timeoutMs = 180_000;
 export const pick = <T>(list: readonly T[]): T => list[Math.floor(Math.random() * list.length)]!;
 
 /** What all tasks share. Times are those of `performance.now()`. */
@@ -82,13 +82,13 @@ export class Task {
   }
 
   /** Expects that work neither fails nor hangs. */
-  async completes(rule: string, work: Promise<unknown>, ms = 2 * patienceMs): Promise<void> {
+  async completes(rule: string, work: Promise<unknown>, ms = 2 * timeoutMs): Promise<void> {
     const failure = await Promise.race([work.then(() => '', String), sleep(ms, 'it hangs', { ref: false })]);
     this.expect(rule, failure === '', failure);
   }
 
   eventually(rule: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-    return this.completes(rule, until(rule, patienceMs, holds));
+    return this.completes(rule, until(rule, timeoutMs, holds));
   }
 
   readonly failed = (error: Error): void => {

@@ -9,7 +9,7 @@ import { ConnectionLost, type LineClient } from './line-client.js';
 /** A reply; undefined: the outcome is unknown. */
 export type Reply = string | undefined;
 
-/** No reply may take longer: the nodes' request time-out is 5 s, and a stopped node continues within that time. */
+/** No reply may take longer: the nodes' request timeout is 5 s, and a stopped node continues within that time. */
 const REPLY_TIMEOUT_MS = 20_000;
 
 export class RoamingClient {

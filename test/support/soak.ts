@@ -16,7 +16,7 @@ export const soak = {
   /** Least duration of full load. */
   loadSeconds: Number(SOAK_LOAD_SECONDS ?? 0),
   applicationMinutes: Number(process.env.SOAK_APPLICATION_MINUTES ?? 2),
-  /** Time-out of one test. */
+  /** Timeout of one test. */
   timeoutMs: soaking ? 24 * 3_600_000 : 600_000,
   /** Prints progress. */
   log: soaking ? (text: string) => console.log(text) : () => {},

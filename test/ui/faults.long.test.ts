@@ -42,7 +42,7 @@ describe('up --ui', () => {
   it.each([
     ['kill', 'killed', 'restart'],
     ['freeze', 'frozen', 'continue'],
-  ] as const)('shows a fail-over after a %s, and the load loses no write', async (fault, process, remedy) => {
+  ] as const)('shows a failover after a %s, and the load loses no write', async (fault, process, remedy) => {
     const { served, events, leader } = await up(slowElections);
     await served.post('watch', { tab: events.tab, prefix: 'demo/' });
     await served.post('demo', { run: true });

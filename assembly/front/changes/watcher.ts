@@ -9,7 +9,7 @@
  * A poll is one unanswered request of its connection. At any time it is in one place:
  *
  * - among the deferred reads, where it scans the ring and gets its reply (poll.ts);
- * - *parked*, in no list of requests, so that no time-out applies (waits.ts);
+ * - *parked*, in no list of requests, so that no timeout applies (waits.ts);
  * - in a batch of reads, when it has nothing to report and its wait is over.
  *
  * A watcher *listens* from when its scan has reached the published revision until its next scan. Meanwhile the front

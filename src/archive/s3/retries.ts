@@ -7,7 +7,7 @@ import { S3Error } from './replies.js';
 /** Every transient failure gets so many attempts, which take about a second. */
 const quickAttempts = 4;
 /** S3 answers SlowDown while it adds capacity for a prefix, and a compatible server may be restarting. */
-export const PATIENCE_MS = 120_000;
+export const RETRY_PERIOD_MS = 120_000;
 const firstPauseMs = 200;
 const maxPauseMs = 10_000;
 
@@ -41,10 +41,11 @@ export class Retries {
     const pauseMs = Math.min(firstPauseMs * 2 ** (failures.count - 1), maxPauseMs) * (0.75 + Math.random() / 2);
     if (failures.count < quickAttempts) return await sleep(pauseMs);
     const failure = networkError ?? error;
-    if (!this.hasAnswered || stopping?.aborted || performance.now() - failures.sinceMs >= PATIENCE_MS) throw failure;
-    if (performance.now() - this.#warnedAt >= PATIENCE_MS) {
+    if (!this.hasAnswered || stopping?.aborted || performance.now() - failures.sinceMs >= RETRY_PERIOD_MS)
+      throw failure;
+    if (performance.now() - this.#warnedAt >= RETRY_PERIOD_MS) {
       this.#warnedAt = performance.now();
-      warn?.(`a request to S3 has failed: ${failure.message}; trying again for up to ${PATIENCE_MS / 1_000} s`);
+      warn?.(`a request to S3 has failed: ${failure.message}; trying again for up to ${RETRY_PERIOD_MS / 1_000} s`);
     }
     await sleep(pauseMs, undefined, { signal: stopping }).catch(() => {});
   }

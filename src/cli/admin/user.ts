@@ -22,7 +22,7 @@ function refusal(reply: string): string {
  * Sends a command to the first of the nodes that answers. Rejects with a CliError that says what is wrong.
  *
  * A change does no harm if it is sent twice. But if its first reply is lost, only a success of the second sending tells
- * the outcome: the first one may be the reason why the user is gone, or why the log-in fails.
+ * the outcome: the first one may be the reason why the user is gone, or why the login fails.
  */
 export async function sendAcl(addresses: readonly Address[], ...args: readonly string[]): Promise<RespValue> {
   const isChange = args[0] === 'SETUSER' || args[0] === 'DELUSER';

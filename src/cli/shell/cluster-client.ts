@@ -32,7 +32,7 @@
  *
  * ## Refusals of a node without a leader
  *
- * A member that is cut off from the others refuses every command that needs a leader, after a time-out. The client
+ * A member that is cut off from the others refuses every command that needs a leader, after a timeout. The client
  * holds such a refusal back until the node has answered all lines that were sent. If the node carried out none of them,
  * and another member knows a leader, the client sends them all there again, in their order. Otherwise it gives the
  * replies as they came. It never sends a refused write again after a later write that was, or may have been, carried
@@ -82,7 +82,7 @@ export interface ClusterClientOptions {
   readonly database?: number | undefined;
   /**
    * The client leaves a node that owes a reply and sends nothing for this long. Undefined: 15 s, or more if the node's
-   * own time-out of requests is longer or a long script is running. The WAIT of a CHANGES, or the time-out of a
+   * own timeout of requests is longer or a long script is running. The WAIT of a CHANGES, or the timeout of a
    * blocking command, is added.
    */
   readonly timeoutMs: number | undefined;

@@ -38,7 +38,7 @@ export class History {
     this.#last = this.lines[0];
   }
 
-  /** Adds a line, unless it is blank, too long, a log-in, or equal to the last one. */
+  /** Adds a line, unless it is blank, too long, a login, or equal to the last one. */
   add(line: string): void {
     const path = this.#path;
     if (path === undefined || !worthKeeping(line) || line === this.#last) return;

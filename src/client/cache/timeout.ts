@@ -9,7 +9,7 @@ import type { CallOptions, Core } from '../core/core.js';
 import { DistributedError, hasCode, replyOf, withUnknownOutcome } from '../core/errors.js';
 import type { Timer } from '../core/platform.js';
 
-/** A request ends after this many time-outs despite other replies, or an overload would queue without bound. */
+/** A request ends after this many timeouts despite other replies, or an overload would queue without bound. */
 const maxTimeouts = 10;
 const minSteps = 5;
 const maxStepMs = 100;

@@ -27,7 +27,7 @@ interface WatchdogHost {
 }
 
 const probeMs = 1_000;
-const minPatienceMs = 3_000;
+const minTimeoutMs = 3_000;
 /** A reservation may reach a node this much later than a write that it holds. */
 const reservationLagMs = 500;
 
@@ -42,7 +42,7 @@ export class Watchdog {
   #heldMs = Number.NEGATIVE_INFINITY;
   /** The time of the next check. It outlasts `stop`, or calls with short deadlines would never lead to a probe. */
   #dueMs = 0;
-  #patienceMs = minPatienceMs;
+  #timeoutMs = minTimeoutMs;
 
   constructor(members: Members, link: Link, host: WatchdogHost) {
     this.#members = members;
@@ -63,7 +63,7 @@ export class Watchdog {
   }
 
   progressed(): void {
-    this.#patienceMs = minPatienceMs;
+    this.#timeoutMs = minTimeoutMs;
   }
 
   #checkIn(ms: number): void {
@@ -107,7 +107,7 @@ export class Watchdog {
   #probe(wire: Wire, unresponsiveMs: number): void {
     const { address, heardMs } = wire;
     const nowMs = this.#members.options.platform.now();
-    const isOverdue = Math.min(unresponsiveMs, nowMs - this.#heldMs) >= this.#patienceMs;
+    const isOverdue = Math.min(unresponsiveMs, nowMs - this.#heldMs) >= this.#timeoutMs;
     const others = this.#members.others(address);
     this.#link.probe(isOverdue ? [...others, address] : [address, ...others], (found) => {
       if (!isFound(found)) {
@@ -120,7 +120,7 @@ export class Watchdog {
         found.wire.close();
         return;
       }
-      if (isOverdue) this.#patienceMs *= 2;
+      if (isOverdue) this.#timeoutMs *= 2;
       this.#link.leave();
       this.#link.adopt(found);
     });

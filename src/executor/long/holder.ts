@@ -21,7 +21,7 @@ const hashesInPart = 131_072;
 /** So many pieces are on their way, and so before other clients' writes on the link. */
 const piecesInFlight = 4;
 /** A follower may take twice as long as the leader to get a footprint, and this much more. */
-const followerPatienceMs = 300;
+const followerTimeoutMs = 300;
 const retryMs = 20;
 
 const textOf = (view: ArrayBufferView): string =>
@@ -77,7 +77,7 @@ export class Holder {
     if (!this.#accepts(index)) return false;
     this.footprints.add(footprint);
     this.#trace.reserved(footprint.hashes.length);
-    const patienceMs = 2 * (replica.now() - began) + followerPatienceMs;
+    const timeoutMs = 2 * (replica.now() - began) + followerTimeoutMs;
     let pending = 0;
     for (const member of this.#members.filter((id) => id !== this.#leader)) {
       pending++;
@@ -86,7 +86,7 @@ export class Holder {
         if (--pending === 0) replica.wake();
       });
     }
-    await replica.conditions.until(() => pending === 0, patienceMs);
+    await replica.conditions.until(() => pending === 0, timeoutMs);
     const isApplied = () => replica.store.applied >= index || this.isLost;
     await replica.conditions.until(isApplied, replica.options.requestTimeoutMs);
     return true;

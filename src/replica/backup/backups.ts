@@ -37,7 +37,7 @@ export const maxTransfers = 8;
 /** While a snapshot is being written, the saving side gets a sign of life this often. */
 const aliveMs = 1_000;
 /** A snapshot may take any time, but not this long for one step. */
-const snapshotPatienceMs = 120_000;
+const snapshotTimeoutMs = 120_000;
 
 export class Backups {
   readonly #replica: Replica;
@@ -137,11 +137,10 @@ class Transfer extends Sending {
         snapshots.take();
         hasTried = snapshots.isTaking;
       }
-      const isStuck = snapshots.stalledMs > snapshotPatienceMs;
+      const isStuck = snapshots.stalledMs > snapshotTimeoutMs;
       if (!snapshots.isTaking || isStuck) this.#pinned = snapshots.pin();
       if (this.#pinned) return;
-      if (isStuck)
-        throw new NodeError(`its disk has written nothing of a snapshot for ${snapshotPatienceMs / 1_000} s`);
+      if (isStuck) throw new NodeError(`its disk has written nothing of a snapshot for ${snapshotTimeoutMs / 1_000} s`);
       yield replica.now() - this.movedAt >= aliveMs ? this.encoder.frame(FrameKind.alive) : undefined;
     }
   }

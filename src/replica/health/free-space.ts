@@ -10,7 +10,7 @@
  *
  * A member with a full disk continues as long as it can store what the leader sends. After that it is *cut off*: it
  * receives nothing new until it has free space. So it immediately refuses writes, and reads that need entries that it
- * lacks, instead of letting each wait for its time-out.
+ * lacks, instead of letting each wait for its timeout.
  *
  * Nodes send both reports when they change, when a link comes up, and every second while there is less free space than
  * the largest entry takes, because a message may be lost. A member also reports to each new leader, which answers with

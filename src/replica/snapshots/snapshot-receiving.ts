@@ -31,7 +31,7 @@ const windowBytes = 4 * chunkBytes;
 const firstPauseMs = 500;
 const longestPauseMs = 4_000;
 /** After this time without a chunk the follower stops, until the leader offers the snapshot again. */
-const patienceMs = 10_000;
+const timeoutMs = 10_000;
 
 /** What the node does when a snapshot takes the place of its log. */
 interface Owner {
@@ -219,7 +219,7 @@ export class SnapshotReceiving {
   tick(now: number): void {
     const incoming = this.#incoming;
     if (!incoming?.receiver || this.installing || incoming.writing) return;
-    if (now - incoming.heardAt >= patienceMs) this.stop();
+    if (now - incoming.heardAt >= timeoutMs) this.stop();
     else if (now >= incoming.askAgainAt) this.#askAgain(incoming, now);
   }
 

@@ -33,7 +33,7 @@ export const chunkBytes = BLOCK_CONTENT;
 const firstPauseMs = 200;
 const longestPauseMs = 2_000;
 /** An order fails after this time without progress. */
-const patienceMs = 10_000;
+const timeoutMs = 10_000;
 /**
  * After a transfer the log keeps the entries after the snapshot for this long, so that the member can continue from
  * there. The time begins again whenever the member has got more of them.
@@ -150,7 +150,7 @@ export class SnapshotSending {
 
   #proceed(sending: Sending, now: number): void {
     if (!sending.what && this.#snapshots.isTaking) sending.movedAt = now;
-    if (now - sending.movedAt >= patienceMs) {
+    if (now - sending.movedAt >= timeoutMs) {
       this.#replica.options.log('warn', `gave up sending node ${sending.to} a snapshot: no progress`, {
         event: 'snapshot.sending-stalled',
         peer: sending.to,

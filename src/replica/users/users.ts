@@ -149,7 +149,7 @@ export class Users {
     return allUsers(this.#list);
   }
 
-  /** What a connection may do; `none`: nothing before a log-in. */
+  /** What a connection may do; `none`: nothing before a login. */
   permissionsOf({ user: name, isProved }: Identity): Permissions | 'all' | 'none' {
     if (name === LOCAL_USER) return 'all';
     const user = this.find(name);
@@ -168,7 +168,7 @@ export class Users {
     return Number(digest.readBigUInt64LE() % 2n ** 52n) + 1;
   }
 
-  /** Whether a connection without a log-in may do everything, as on a cluster without users. */
+  /** Whether a connection without a login may do everything, as on a cluster without users. */
   get isOpen(): boolean {
     return this.permissionsOf(stranger) === 'all';
   }

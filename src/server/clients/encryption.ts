@@ -10,7 +10,7 @@ export function faultOfHello({ encryption }: Socket, tls: Tls | undefined): stri
   return encryption && 'ERR protocol TLS inside TLS is not spoken here';
 }
 
-/** A client that is about to be served. `isOpen`: it may do everything without a log-in, so it needs a certificate. */
+/** A client that is about to be served. `isOpen`: it may do everything without a login, so it needs a certificate. */
 export function faultOfClient({ encryption }: Socket, tls: Tls | undefined, isOpen: boolean): string | undefined {
   if (encryption === undefined)
     return tls?.isRequired

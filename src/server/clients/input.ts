@@ -2,7 +2,7 @@
  * Flow control of clients' input: when the node reads a socket, and when the store gets what was read.
  *
  * While the store holds a connection's slot, the node still reads a little from it, so that it knows when a command
- * arrived. The command's time-out counts from then.
+ * arrived. The command's timeout counts from then.
  *
  * A connection with too much unread output (output.ts) is *clogged*: the store executes none of its commands. The node
  * keeps reading its requests into a backlog (backlog.ts), and feeds them to the store when the output has drained. It

@@ -126,7 +126,7 @@ export class Notifications {
   }
 
   /**
-   * Resolves with true once clients are told all that was committed before, and with false at the time-out. Unless it
+   * Resolves with true once clients are told all that was committed before, and with false at the timeout. Unless it
    * is `forSubscriber`, a node with `--read stale` only checks that it has a leader.
    */
   async #catchUp(forSubscriber = true): Promise<boolean> {

@@ -1,4 +1,4 @@
-/** Log-ins, and the commands about users: AUTH and ACL. */
+/** Logins, and the commands about users: AUTH and ACL. */
 
 import { Failure, Fields, ok, type Reply, Status } from '../../commands/replies/reply.js';
 import { integerIn, subcommandSyntaxError } from '../../commands/table/lookup.js';

@@ -210,7 +210,7 @@ export const sentinelCommands: Subcommands = {
  */
 const announceAfterMs = 500;
 
-/** Publishes Sentinel's events of a fail-over to the subscribers of this node when it learns of another leader. */
+/** Publishes Sentinel's events of a failover to the subscribers of this node when it learns of another leader. */
 export class LeaderAnnouncer {
   readonly #node: Node;
   /** The last leader that this node has known. */

@@ -5,7 +5,7 @@ import type { NodeId } from '../../raft/types.js';
 import type { Node } from '../node.js';
 
 /** How long a node looks for a leader that answers. */
-const patienceMs = 10_000;
+const defaultTimeoutMs = 10_000;
 const pauseMs = 50;
 
 /** Registers the requests that another member asks for an administrator. */
@@ -28,9 +28,9 @@ interface Answer {
 }
 
 /** Sends a request of the cluster exchange to the leader, whichever node that is. Resolves with its answer, a line. */
-export async function askLeader(node: Node, request: ClusterRequest, patience = patienceMs): Promise<string> {
+export async function askLeader(node: Node, request: ClusterRequest, timeoutMs = defaultTimeoutMs): Promise<string> {
   const line = encodeRequest(request).trimEnd();
-  const deadline = node.replica.now() + patience;
+  const deadline = node.replica.now() + timeoutMs;
   for (;;) {
     const answer = await askOnce(node, line);
     const { error, again } = JSON.parse(answer) as Answer;

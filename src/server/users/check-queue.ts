@@ -13,7 +13,7 @@ const maxAtOnce = 2;
 const restFactor = 4;
 /** An address is doubted from this many wrong passwords on, until it sends a right one. */
 const manyWrong = 3;
-/** Maximum number of entries of a table of log-ins. The oldest goes first. */
+/** Maximum number of entries of a table of logins. The oldest goes first. */
 const maxKept = 10_000;
 
 type Check = () => Promise<void>;

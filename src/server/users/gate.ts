@@ -1,9 +1,9 @@
 /**
- * The user of a connection before a log-in, and the permission to send requests of the cluster exchange
+ * The user of a connection before a login, and the permission to send requests of the cluster exchange
  * (src/protocol/cluster.ts).
  *
  * Other nodes may ask for the status, and to join: by their certificate, or by nothing where nodes need none. All else
- * needs the permission to administer, which any client proves in the same way: by its certificate, by a log-in in the
+ * needs the permission to administer, which any client proves in the same way: by its certificate, by a login in the
  * request, or because `default` has it.
  */
 
@@ -48,7 +48,7 @@ function mayBeNode(node: Node, encryption: Encryption | undefined, { request }: 
   );
 }
 
-/** The user of a request, or why its log-in has failed. */
+/** The user of a request, or why its login has failed. */
 async function identify(node: Node, socket: Socket, login: Login | undefined): Promise<Identity | string> {
   if (!login) return identityOf(socket, node.replica.users);
   // The node reads no more from this connection, so it would not notice its end.

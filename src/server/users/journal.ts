@@ -1,5 +1,5 @@
 /**
- * What the node's log says of users: log-ins, and what is refused. A line names the user and the host of the client,
+ * What the node's log says of users: logins, and what is refused. A line names the user and the host of the client,
  * and for a denial the command and its key, but never a password or a value.
  *
  * Clients reconnect in bursts, and some try passwords. So the same line comes once a minute at most, with the number of
@@ -42,7 +42,7 @@ export class Journal {
     this.#write('warn', line, { event: 'user.denied', user: name, remote: host, command, [reason]: text }, detail);
   }
 
-  /** A log-in names no user of the cluster. The name stays out: with swapped arguments, it is the password. */
+  /** A login names no user of the cluster. The name stays out: with swapped arguments, it is the password. */
   noteUnknown(host: string): void {
     this.#write('warn', `a client at ${host} was refused: no such user`, { event: 'user.unknown', remote: host });
   }

@@ -1,6 +1,6 @@
 /**
  * The administrator of this machine: any program that can read a file in the node's data directory. So commands on the
- * machine itself need no log-in, a new cluster gets its first users, and a lost password can be replaced.
+ * machine itself need no login, a new cluster gets its first users, and a lost password can be replaced.
  *
  * The file has a secret of this start, which is never sent. A command proves that it knows it (`proofOf`), and the node
  * takes each proof once, for a short time, and only from an address of this machine.

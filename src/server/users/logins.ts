@@ -1,6 +1,6 @@
 /**
  * Checks passwords. A chosen password takes scrypt, some tenths of a second on one of the few threads that also write
- * the log. So checks have an order (check-queue.ts), and equal log-ins share one: a thousand clients of a few users are
+ * the log. So checks have an order (check-queue.ts), and equal logins share one: a thousand clients of a few users are
  * back at once after a restart, also while others try passwords.
  *
  * One user from one address can try one password at a time. After a wrong one the next has to wait, longer each time.

@@ -479,7 +479,7 @@ describe('in trouble', () => {
   );
 
   it(
-    'reads go on after one time-out, writes reject, and the cache recovers',
+    'reads go on after one timeout, writes reject, and the cache recovers',
     withTwo(async (cluster, { cache, host }) => {
       await cache.set('k', 'stored');
       await cache.get('k');
@@ -499,7 +499,7 @@ describe('in trouble', () => {
     }),
   );
 
-  it('a burst that outlasts the time-out is stored', () =>
+  it('a burst that outlasts the timeout is stored', () =>
     inCluster(async (cluster) => {
       const { db, cache } = app(cluster);
       const { write } = Engine.prototype;

@@ -83,7 +83,7 @@ it('a pipeline with a fixed limit of silence, as that of import, stays with a no
   });
 });
 
-it('the engine of import waits past its time-out for a reservation, and not for a node that is gone', async () => {
+it('the engine of import waits past its timeout for a reservation, and not for a node that is gone', async () => {
   await inCluster(async (cluster) => {
     const { host, disk } = cluster.node(2);
     const env = cluster.clients.env(disk);

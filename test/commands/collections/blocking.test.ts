@@ -81,7 +81,7 @@ describe('a blocked client', () => {
     expect(await cluster.repliesOf(list)).toEqual([array('k', 'b')]);
   });
 
-  it('gets nil at its time-out, which may be 1 ms or longer than the request time-out', async () => {
+  it('gets nil at its timeout, which may be 1 ms or longer than the request timeout', async () => {
     const cluster = await Queues.start('time-outs');
     const client = cluster.client(cluster.node(1), 'resp');
     client.patienceMs = 60_000;
@@ -135,7 +135,7 @@ describe('a blocked client', () => {
     expect(await cluster.repliesOf(blocked)).toEqual([array('jobs', 'a')]);
   });
 
-  it('gets UNKNOWN, not nil, if its attempt is undecided at the time-out', async () => {
+  it('gets UNKNOWN, not nil, if its attempt is undecided at the timeout', async () => {
     const cluster = await Queues.start('undecided');
     const blocked = await cluster.block(2, 'BLPOP jobs 1');
     const { submit } = Forwarder.prototype;
@@ -239,7 +239,7 @@ describe('readers of a stream', () => {
 });
 
 describe('on the line protocol', () => {
-  it('a sequence is used by the element or the time-out, not by an attempt that finds nothing', async () => {
+  it('a sequence is used by the element or the timeout, not by an attempt that finds nothing', async () => {
     const cluster = await Queues.start('sessions');
     const other = cluster.client(cluster.node(3));
     const session = `SESSION ${(await other.ask('SESSION'))!.split(' ')[1]}`;

@@ -1,4 +1,4 @@
-/** Commands on large collections in a cluster: those that leave the node's thread, and scans through a fail-over. */
+/** Commands on large collections in a cluster: those that leave the node's thread, and scans through a failover. */
 import { expect, it, onTestFinished } from 'vitest';
 import { SimCluster } from '../../../src/sim/cluster.js';
 import { versions } from '../../../src/store/store.js';

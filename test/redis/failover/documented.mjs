@@ -17,7 +17,7 @@ console.log = console.error;
 
 const [fault, group, ...ports] = process.argv.slice(2);
 const { CA: ca, PASSWORD: password } = process.env;
-const patienceMs = 120_000;
+const timeoutMs = 120_000;
 const ignore = () => {};
 
 // A probe uses what `make` returns. Its `write` adds one to its `count`, if it has one. `hasSeen` says whether an idle
@@ -150,14 +150,14 @@ async function surely(attempt) {
     try {
       return await attempt();
     } catch (error) {
-      if (error instanceof ReferenceError || performance.now() - since > patienceMs) throw error;
+      if (error instanceof ReferenceError || performance.now() - since > timeoutMs) throw error;
     }
   }
 }
 
 const clients = [];
 
-/** One after the other, because a busy process would miss the time-outs of their handshakes. */
+/** One after the other, because a busy process would miss the timeouts of their handshakes. */
 async function start() {
   for (const { open, ...rest } of files.flatMap((file) => statementsOf(file).flatMap((one) => casesOf(file, one))))
     clients.push({ ...rest, ...(await surely(open)), sent: 0, acknowledged: 0 });
@@ -184,7 +184,7 @@ async function wentOn(client) {
     return Math.round(performance.now() - since);
   };
   const failure = () => `${isWritten ? 'not seen' : 'not written'}; last error: ${lastError}`;
-  return Promise.race([keepWriting(), sleep(patienceMs).then(failure)]);
+  return Promise.race([keepWriting(), sleep(timeoutMs).then(failure)]);
 }
 
 /** Whether the counter has each acknowledged write, and none twice. */

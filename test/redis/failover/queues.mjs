@@ -16,7 +16,7 @@ const connection = await documented('connection');
 const defaultJobOptions = { attempts: 100 };
 const lockMs = 4_000;
 /** For each step. */
-const patienceMs = 60_000;
+const timeoutMs = 60_000;
 const maxBacklog = 100;
 
 /** How often each feature was seen to work. A resent command may cause errors, which are counted by their text. */
@@ -166,7 +166,7 @@ const packages = {
 async function inTime(what, step) {
   const timer = setTimeout(() => {
     throw new Error(`${name} has waited too long for ${what}: ${JSON.stringify({ seen, errors })}`);
-  }, patienceMs);
+  }, timeoutMs);
   return step().finally(() => clearTimeout(timer));
 }
 
@@ -196,7 +196,7 @@ isAdding = false;
 await producing;
 let open = acknowledged.map((id) => ({ id }));
 const lookUp = async ({ id }) => ({ id, hasRun: ran.has(id), state: (await stateOf(id).catch(String)) ?? 'absent' });
-for (const until = Date.now() + patienceMs; open.length > 0 && Date.now() < until; await sleep(200))
+for (const until = Date.now() + timeoutMs; open.length > 0 && Date.now() < until; await sleep(200))
   open = (await Promise.all(open.map(lookUp))).filter(({ hasRun, state }) => !hasRun || state !== 'completed');
 console.log(JSON.stringify({ acknowledged: acknowledged.length, open, seen, errors }));
 process.exit(0);

@@ -67,7 +67,7 @@ const AsyncFunction = (async () => {}).constructor;
  * Runs a snippet, and resolves with its variable.
  *
  * `ports` replace 8080, 8081 and 8082. `version` is a package that replaces the one of its name, as `ioredis-5` does.
- * `edit` changes the code. `ca` and `password` are for TLS and the user `app`. Time-outs that allow for scripts of a
+ * `edit` changes the code. `ca` and `password` are for TLS and the user `app`. Timeouts that allow for scripts of a
  * minute become 10 s, so that no test waits minutes for a command that was lost.
  */
 export async function run(file, name, { ports, version = '', edit = (code) => code, ca, password }) {

@@ -3,7 +3,7 @@ import { type Generator, type Make, nth, perhaps, type Words } from './generator
 
 const timeouts = ['0.001', '1e-3', '0.0001', '-1', 'x', '', 'inf', 'nan', '1e30', ' 1', '0x1p-10'];
 const timeout = (dice: Dice): string => (dice.once(5) ? dice.of(...timeouts) : '0.001');
-/** Redis notices a time-out after up to 100 ms, so few commands find nothing. */
+/** Redis notices a timeout after up to 100 ms, so few commands find nothing. */
 const key = (dice: Dice, usual: string): string => (dice.once(25) ? dice.of('none', 'text', 'a', 'b') : usual);
 const keys = (dice: Dice, usual: string): Words => [...perhaps(dice, () => ['none']), key(dice, usual)];
 const end = (dice: Dice): string => (dice.once(20) ? 'x' : dice.of('LEFT', 'right'));
@@ -37,6 +37,6 @@ export const blocking: Generator = {
     blmpop: multiPop('a', 'LEFT', 'right'),
     bzmpop: multiPop('b', 'MIN', 'max'),
   },
-  // A word too many or too few must not make a long time-out.
+  // A word too many or too few must not make a long timeout.
   admits: (words) => !/^b/i.test(words[0]!) || timeouts.includes(words.at(/mpop$/i.test(words[0]!) ? 1 : -1)!),
 };

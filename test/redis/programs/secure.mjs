@@ -10,7 +10,7 @@ const ports = addresses.map((address) => address.split(':')[1]);
 const documented = (name, password, edit) =>
   run('docs/reference/redis.md', name, { ports, version, ca, password, edit });
 
-/** On a busy machine, the handshake and the check of the password outlast the short time-outs of the page. */
+/** On a busy machine, the handshake and the check of the password outlast the short timeouts of the page. */
 const patient = (code) =>
   code
     .replace(/(sentinelCommandTimeout|socketTimeout): \w+/g, '$1: 60_000')

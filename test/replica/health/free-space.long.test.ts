@@ -262,7 +262,7 @@ describe('a full disk', () => {
       expect(await cluster.ask(node, `GET key${taken - 1}`)).toBe(`"${value}"`);
       expect(await cluster.ask(node, 'GET b')).toBe('(nil)');
     }
-    // Far longer than the time-out of a request: the cluster stays as it is.
+    // Far longer than the timeout of a request: the cluster stays as it is.
     await cluster.sleep(30_000);
     expect(await cluster.ask(nodes[1], 'SET b 1')).toMatch(/^ERR disk-full /);
     nodes.forEach(free);

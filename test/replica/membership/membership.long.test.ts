@@ -337,7 +337,7 @@ describe('leadership is handed over', () => {
     await cluster.sleep(500);
     await load.stop();
     expect(load.failed).toBe(0);
-    // Shorter than any election time-out.
+    // Shorter than any election timeout.
     expect(load.longestMs).toBeLessThan(400);
     await load.check(rest);
   });

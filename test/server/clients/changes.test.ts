@@ -1,4 +1,4 @@
-/** CHANGES in a simulated cluster: waits beside time-outs, lagging and cut-off nodes, snapshots and permissions. */
+/** CHANGES in a simulated cluster: waits beside timeouts, lagging and cut-off nodes, snapshots and permissions. */
 import { describe, expect, it } from 'vitest';
 import type { NodeOptions } from '../../../src/replica/options.js';
 import type { SimClient } from '../../../src/sim/client.js';
@@ -33,7 +33,7 @@ async function started(options: Partial<NodeOptions> = {}) {
 }
 
 describe('CHANGES', () => {
-  it('waits for its time, beyond the request time-out, and for no longer', async () => {
+  it('waits for its time, beyond the request timeout, and for no longer', async () => {
     const { follower, now, poll } = await started();
     const polls = [3_030, 130].map((ms) => ({ ms, sent: poll(follower, `NOW WAIT ${ms} k`) }));
     for (const { ms, sent } of polls) {

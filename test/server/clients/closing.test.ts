@@ -36,7 +36,7 @@ describe('a connection that has to log in', () => {
     await expectClosedIn(5_000, cluster, client);
   });
 
-  it('may stay silent for as long as no log-in is needed', async () => {
+  it('may stay silent for as long as no login is needed', async () => {
     const cluster = new SimCluster('open', ['wasm']);
     const admin = await started(cluster);
     const client = cluster.client(cluster.node(1));

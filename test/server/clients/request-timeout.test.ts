@@ -47,7 +47,7 @@ const slowest = (answers: Answer[][]) => Math.max(...answers.flat().map(({ ms })
 
 describe('a command that waits for earlier ones of its connection', () => {
   for (const kind of ['leader', 'follower'] as const) {
-    it(`gets its answer within the time-out when there is no majority, at a ${kind}`, async () => {
+    it(`gets its answer within the timeout when there is no majority, at a ${kind}`, async () => {
       const { cluster, leader, others } = await start(`alone ${kind}`);
       const node = kind === 'leader' ? leader : others[0]!;
       for (const other of cluster.nodes) if (other !== node) cluster.kill(other);
@@ -86,7 +86,7 @@ describe('a command that waits for earlier ones of its connection', () => {
   }
 });
 
-it('long writes get their answer within the time-out when long messages do not get through to the leader', async () => {
+it('long writes get their answer within the timeout when long messages do not get through to the leader', async () => {
   for (const kind of ['leader', 'follower'] as const) {
     const { cluster, leader, others } = await start(`long ${kind}`);
     const { network } = cluster.world;
@@ -150,7 +150,7 @@ it('an overload refuses commands that have not been placed in an entry, not thos
   expect(counts.OK).toBeGreaterThan(150);
 });
 
-it('commands get their outcome although a write to the disk takes nearly half the time-out', async () => {
+it('commands get their outcome although a write to the disk takes nearly half the timeout', async () => {
   const { cluster, leader } = await start('slow disks', { requestTimeoutMs: 2_000 });
   for (const node of cluster.nodes) node.diskDelayMs = [800, 950];
   const replies: (string | undefined)[] = [];

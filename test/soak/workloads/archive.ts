@@ -4,7 +4,7 @@ import { openStorage } from '../../../src/archive/storage.js';
 import { connect } from '../../../src/client/client.js';
 import { listObjects } from '../../archive/list-objects.js';
 import { Program, runProgram } from '../../support/cluster.js';
-import { patienceMs, type Workload } from '../task.js';
+import { timeoutMs, type Workload } from '../task.js';
 
 const key = 'archive:counter';
 
@@ -32,7 +32,7 @@ export const start: Workload = async (task) => {
     task.expect('the follower keeps running', follower.exit === undefined, follower.stderr);
     for (const { value, dateMs } of [moments[0]!, moments[moments.length >> 1]!, moments.at(-1)!]) {
       const args = ['export', key, '--from', archive, '--until', new Date(dateMs).toISOString()];
-      const exported = await runProgram(args, { deadlineMs: patienceMs });
+      const exported = await runProgram(args, { deadlineMs: timeoutMs });
       task.expect('each moment is restored', exported.stdout.includes(`"value":"${value}"`), { value, exported });
     }
   };

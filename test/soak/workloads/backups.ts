@@ -2,9 +2,9 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { runProgram } from '../../support/cluster.js';
-import { patienceMs, type Workload } from '../task.js';
+import { timeoutMs, type Workload } from '../task.js';
 
-const backup = (...args: string[]) => runProgram(['backup', ...args], { deadlineMs: patienceMs });
+const backup = (...args: string[]) => runProgram(['backup', ...args], { deadlineMs: timeoutMs });
 
 export const start: Workload = async (task) => {
   task.every(30_000, async (n) => {

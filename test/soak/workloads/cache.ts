@@ -2,7 +2,7 @@
 import { until } from '../../support/cluster.js';
 import { limitsMiB } from '../nodes.js';
 import { ioredis } from '../packages.js';
-import { patienceMs, pick, type Workload } from '../task.js';
+import { pick, timeoutMs, type Workload } from '../task.js';
 
 /** `value` 0: absent. A write whose outcome is unknown may take effect at any time, once. */
 const ledger = (prefix: string, length: number) =>
@@ -33,7 +33,7 @@ export const start: Workload = async (task) => {
   }
 
   const filling = cached.slice(0, 2 * limitsMiB[0]);
-  for (const entry of filling) await until('the cache fills', patienceMs, () => write(entry, 520_000));
+  for (const entry of filling) await until('the cache fills', timeoutMs, () => write(entry, 520_000));
   task.every(100, async (n) => {
     await write(pick(cached), n % 100 === 0 ? 3_000_000 : pick([1_000, 20_000, 200_000]));
     await Promise.all([read(pick(cached)), read(pick(kept))]);
@@ -41,7 +41,7 @@ export const start: Workload = async (task) => {
   });
   return {
     async check() {
-      for (const entry of [...kept, ...filling]) await until('a read', patienceMs, () => read(entry).then(() => true));
+      for (const entry of [...kept, ...filling]) await until('a read', timeoutMs, () => read(entry).then(() => true));
       task.expect('the cache was full', task.counts.has('found evicted'), 'no eviction');
     },
     stop: () => redis.disconnect(),

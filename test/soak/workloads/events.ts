@@ -3,14 +3,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../support/cluster.js';
 import { eventClasses } from '../nodes.js';
 import { ioredis } from '../packages.js';
-import { patienceMs, type Workload } from '../task.js';
+import { timeoutMs, type Workload } from '../task.js';
 
 const script = `local n = redis.call('incr', 'events/last')
   redis.call('sadd', 'events/' .. n, 1) redis.call('spop', 'events/' .. n) return n`;
 
 export const start: Workload = async (task) => {
   const redis = ioredis(task);
-  await until('events are on', patienceMs, () => redis.config('SET', 'notify-keyspace-events', eventClasses));
+  await until('events are on', timeoutMs, () => redis.config('SET', 'notify-keyspace-events', eventClasses));
   const subscribers = task.scene.cluster.nodes.map(({ id, port }) => {
     const client = ioredis(task, { host: '127.0.0.1', port, retryStrategy: () => 20, maxRetriesPerRequest: null });
     const subscriber = { client, last: 0, isNew: true };

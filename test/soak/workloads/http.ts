@@ -1,7 +1,7 @@
 /** HTTP clients with tokens: a permanent user who may use one prefix, and guests whose tokens are revoked. */
 import { until } from '../../support/cluster.js';
 import { ioredis, ioredisAt, neverReconnect } from '../packages.js';
-import { patienceMs, pick, type Workload } from '../task.js';
+import { pick, timeoutMs, type Workload } from '../task.js';
 
 async function addUser(admin: ReturnType<typeof ioredis>, name: string): Promise<string> {
   const secret = await admin.acl('GENPASS');
@@ -24,7 +24,7 @@ async function post(port: number, token: string, path: string, args: unknown[], 
 export const start: Workload = async (task) => {
   const { restPorts, cluster } = task.scene;
   const redis = ioredis(task);
-  const token = await until('the user exists', patienceMs, () => addUser(redis, 'web'));
+  const token = await until('the user exists', timeoutMs, () => addUser(redis, 'web'));
   redis.disconnect();
   task.every(200, async (n) => {
     const [key, value] = [`web/${n}`, `${n}`.padEnd(pick([10, 1_000, 100_000]), 'é')];

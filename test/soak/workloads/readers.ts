@@ -4,13 +4,13 @@ import { connect, type Socket } from 'node:net';
 import { respRequest } from '../../../src/protocol/resp-client.js';
 import { until } from '../../support/cluster.js';
 import { ioredis } from '../packages.js';
-import { MIB, patienceMs, pick, type Workload } from '../task.js';
+import { MIB, pick, timeoutMs, type Workload } from '../task.js';
 
 export const start: Workload = async (task) => {
   const value = randomBytes(9 * MIB);
   const reply = Buffer.concat([Buffer.from(`$${value.length}\r\n`), value, Buffer.from('\r\n')]);
   const redis = ioredis(task);
-  await until('the large value is set', patienceMs, () => redis.set('large', value));
+  await until('the large value is set', timeoutMs, () => redis.set('large', value));
   redis.disconnect();
 
   /** Resolves once the node has accepted the connection, or it has failed. */
@@ -33,7 +33,7 @@ export const start: Workload = async (task) => {
       else task.expect('each gets the value', isRight, { offset });
       socket.destroy();
     });
-    setTimeout(() => socket.destroy(), patienceMs).unref();
+    setTimeout(() => socket.destroy(), timeoutMs).unref();
     socket.write(respRequest(['GET', 'large']));
     return new Promise((resolve) => socket.on('close', () => resolve(offset === reply.length)));
   }

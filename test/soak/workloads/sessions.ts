@@ -2,7 +2,7 @@
 import { nodeRedisOptions } from '../../../src/client/client.js';
 import { until } from '../../support/cluster.js';
 import { load } from '../packages.js';
-import { patienceMs, type Scene, type Workload } from '../task.js';
+import { type Scene, timeoutMs, type Workload } from '../task.js';
 
 /** By how much the cluster's time may have fallen behind since then: the outages, 1 s a restart, and 7 s. */
 function allowanceMs({ outages, restarts, servedAt }: Scene, since: number): number {
@@ -13,7 +13,7 @@ function allowanceMs({ outages, restarts, servedAt }: Scene, since: number): num
 
 export const start: Workload = async (task) => {
   const client = load('redis').createSentinel(nodeRedisOptions(task.scene.addresses)).on('error', task.failed);
-  await until('node-redis connects', patienceMs, () => client.connect());
+  await until('node-redis connects', timeoutMs, () => client.connect());
   // This package has no entry for `require`.
   const { RedisStore } = await import(load.resolve('./node_modules/connect-redis/dist/connect-redis.js'));
   const store = new RedisStore({ client, ttl: ({ lifeMs }: { lifeMs: number }) => lifeMs / 1_000 });

@@ -3,11 +3,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../support/cluster.js';
 import { eventClasses } from '../nodes.js';
 import { ioredis } from '../packages.js';
-import { patienceMs, pick, type Workload } from '../task.js';
+import { pick, timeoutMs, type Workload } from '../task.js';
 
 export const start: Workload = async (task) => {
   const redis = ioredis(task);
-  await until('events are on', patienceMs, () => redis.config('SET', 'notify-keyspace-events', eventClasses));
+  await until('events are on', timeoutMs, () => redis.config('SET', 'notify-keyspace-events', eventClasses));
   const subscribers = task.scene.cluster.nodes.map(({ id, port }) => {
     const client = ioredis(task, { host: '127.0.0.1', port, retryStrategy: () => 20, maxRetriesPerRequest: null });
     const heard = new Set<string>();

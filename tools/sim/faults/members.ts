@@ -62,11 +62,11 @@ function request(stage: Stage, what: object, done: () => void): void {
   };
   client.send(`@cluster ${JSON.stringify(what)}`, (reply) => finish(reply?.startsWith('{"done"') ? done : again));
   // The node may never reply, because it is cut off or has stopped.
-  stage.world.schedule(patienceMs, undefined, 'ask again', () => finish(again));
+  stage.world.schedule(timeoutMs, undefined, 'ask again', () => finish(again));
 }
 
 /** A request without a reply after this time is sent again. The change may have happened already. */
-const patienceMs = 5_000;
+const timeoutMs = 5_000;
 
 /** Kills the leader while the membership is joint. The next leader needs a majority of both memberships. */
 function killInJoint(stage: Stage, random: SeededRandom): void {

@@ -23,7 +23,7 @@ const [waiting, moved, stream, effects] = [
 const [group, channel] = ['workers', 'numbers'];
 /** After the last fault, entries must be processed and messages accounted for within this time. */
 const settleMs = 20_000;
-const patient = { timeoutMs: Number.POSITIVE_INFINITY };
+const noTimeout = { timeoutMs: Number.POSITIVE_INFINITY };
 
 /** Returns undefined after the errors that faults and deadlines explain. */
 function tolerate(error: unknown): undefined {
@@ -137,7 +137,7 @@ export class Messaging {
       take((db, options) => db.blmove(waiting, moved, 'left', 'right', options)),
     ]);
     const read = (db: Db) => db.transaction((tx) => Promise.all([tx.lrange(waiting), tx.lrange(moved)]));
-    const [left, arrived] = await this.#withDb(read, patient);
+    const [left, arrived] = await this.#withDb(read, noTimeout);
     requireDistinct('blocking pops', 'the element', [...popped, ...left, ...arrived]);
     requireDistinct('blocking pops', 'the moved element', movedByCalls);
     const accounted = new Set([...popped, ...left, ...arrived, ...mayBeRemoved]);
@@ -160,7 +160,7 @@ export class Messaging {
         const missing = added.find((value) => !done.includes(value.trim()));
         return missing && `the entry ${missing.trim()} has had no effect`;
       });
-    await this.#withDb(check, patient);
+    await this.#withDb(check, noTimeout);
     stop.abort();
     await Promise.all(workers);
   }
@@ -200,7 +200,7 @@ export class Messaging {
           }
         }
       };
-      listen(await db.subscribe([channel], patient)).catch(this.#works.stage.fail);
+      listen(await db.subscribe([channel], noTimeout)).catch(this.#works.stage.fail);
       for (; !this.#works.over; await this.#sleep(this.#random.between(0, 3 * this.#works.restMs)))
         await publisher.burst(this.#padding);
       await publisher.close();

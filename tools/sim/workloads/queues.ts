@@ -2,7 +2,7 @@
  * Workload: producers and consumers of lists and sorted sets, on any node, some of them blocked.
  *
  * Clients work on a *pair* of keys of one type, and soon move on to a new pair, which keeps each history short
- * (../check/queues.ts). A *sleeper* waits without a time-out, on a connection of its own. It stays behind when the
+ * (../check/queues.ts). A *sleeper* waits without a timeout, on a connection of its own. It stays behind when the
  * others move on, so no later write makes up for a wake-up that it has missed.
  */
 import { BackupClient } from '../../../src/sim/backup-client.js';
