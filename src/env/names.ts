@@ -76,8 +76,8 @@ export class Names {
 
   /** Starts the system's look-up of a name, or joins the one that has begun. Look-ups run one after another. */
   #lookUp(name: string): Promise<Addresses> {
-    const underWay = this.#lookups.get(name);
-    if (underWay) return underWay;
+    const inProgress = this.#lookups.get(name);
+    if (inProgress) return inProgress;
     const bySystem = this.#lastLookup
       .then(() => this.#service.system(name))
       .then((addresses) => {

@@ -17,7 +17,7 @@ import { descriptorOf, inFlightOf, isFullRead, readDirectly, setReading, writeDi
 
 const NOTHING = Buffer.alloc(0);
 /** Bytes that an encrypted socket may have under way without counting as queued. */
-const UNDER_WAY = 16_384;
+const MAX_BYTES_IN_FLIGHT = 16_384;
 /** All sockets of a thread encode short texts here, one after the other. */
 const shortText = Buffer.allocUnsafeSlow(16_384);
 
@@ -80,7 +80,7 @@ export class RealSocket implements Socket {
 
   get queued(): number {
     const waiting = this.#socket.writableLength;
-    return this.encryption && waiting <= UNDER_WAY ? 0 : waiting;
+    return this.encryption && waiting <= MAX_BYTES_IN_FLIGHT ? 0 : waiting;
   }
 
   get inFlight(): number | undefined {
@@ -114,7 +114,7 @@ export class RealSocket implements Socket {
     if (bytes.length === 0) return;
     const waiting = this.#socket.writableLength;
     const given = waiting > 0 || this.#awaitsDrain ? Buffer.from(bytes) : bytes;
-    if (this.#awaitsDrain || waiting + bytes.length <= UNDER_WAY) {
+    if (this.#awaitsDrain || waiting + bytes.length <= MAX_BYTES_IN_FLIGHT) {
       this.#socket.write(given);
       return;
     }

@@ -7,12 +7,12 @@ import { OpenLoop, type Sender } from '../../src/bench/open-loop.js';
  */
 function run(loop: OpenLoop, connections: number, [stallFrom, stallTo]: readonly [number, number], end: number) {
   const latencies = new Map<number, number>();
-  const underWay = new Map<Sender, { due: number; readyAt: number }>();
+  const inFlight = new Map<Sender, { due: number; readyAt: number }>();
   let now = 0;
   const senders = Array.from({ length: connections }, () => {
     const sender: Sender = {
       sendDue: (due) => {
-        underWay.set(sender, { due, readyAt: now + 1 });
+        inFlight.set(sender, { due, readyAt: now + 1 });
       },
     };
     return sender;
@@ -20,9 +20,9 @@ function run(loop: OpenLoop, connections: number, [stallFrom, stallTo]: readonly
   for (const sender of senders) loop.free(sender, now);
   for (; now <= end; now++) {
     const isStalled = now >= stallFrom && now < stallTo;
-    for (const [sender, { due, readyAt }] of [...underWay]) {
+    for (const [sender, { due, readyAt }] of [...inFlight]) {
       if (isStalled || readyAt > now) continue;
-      underWay.delete(sender);
+      inFlight.delete(sender);
       latencies.set(due, now - due);
       loop.free(sender, now);
     }

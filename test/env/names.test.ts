@@ -30,7 +30,7 @@ class Slow implements NameService {
     return address === undefined ? Promise.reject(unknown(name)) : Promise.resolve(at(address));
   }
 
-  get underWay(): string[] {
+  get inFlight(): string[] {
     return [...this.#open.keys()];
   }
 
@@ -68,7 +68,7 @@ describe('the look-up of a name', () => {
     expect(await first).toEqual(at('127.0.0.2'));
     const slow = names.find('slow');
     expect(await names.find('a')).toEqual(at('127.0.0.2'));
-    expect(service.underWay).toEqual(['slow']);
+    expect(service.inFlight).toEqual(['slow']);
     await service.answer('slow', at('127.0.0.1'));
     await slow;
   });
@@ -121,7 +121,7 @@ describe('a dial', () => {
     for (const socket of slow) socket.on(quiet);
     service.served.set('peer', '127.0.0.1');
     await new Promise<void>((resolve) => network.dial('peer', port, resolve).on(quiet));
-    expect(service.underWay).toEqual(['x']);
+    expect(service.inFlight).toEqual(['x']);
     for (const socket of slow) socket.destroy();
   });
 });

@@ -16,7 +16,7 @@ import { asOperation } from './step-format';
 /** The digest of the keys compared so far, and where to go on. */
 @unmanaged
 class RangeState extends Digest {
-  underWay: u32; // 1: some are compared
+  inProgress: u32; // 1: some are compared
   lastLength: u32; // length of the last one, a copy of which is at RANGE_KEY
 }
 export const RANGE_STATE: usize = COMMIT_STATE + 48;
@@ -40,13 +40,13 @@ export function compareRange(at: u32): u32 {
   let key = at + HEAD;
   let length = asOperation(at).keyLength;
   let start = FROM;
-  if (state.underWay == 0) memory.fill(RANGE_STATE, 0, offsetof<Digest>());
+  if (state.inProgress == 0) memory.fill(RANGE_STATE, 0, offsetof<Digest>());
   else {
     key = RANGE_KEY;
     length = state.lastLength;
     start = AFTER;
   }
-  state.underWay = 0;
+  state.inProgress = 0;
   // The keys that earlier commands of the entry have added belong to the state too.
   addWaiting();
   while (true) {
@@ -59,7 +59,7 @@ export function compareRange(at: u32): u32 {
     // A longer key than usual has no free space there, so the walk goes on to the next one.
     if (length <= RANGE_KEY_SIZE) break;
   }
-  state.underWay = 1;
+  state.inProgress = 1;
   state.lastLength = length;
   copy(RANGE_KEY, key, length);
   return RANGE_GOES_ON;

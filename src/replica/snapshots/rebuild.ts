@@ -54,13 +54,13 @@ export class Rebuild {
   }
 
   /** The state is known to be wrong. */
-  get underWay(): boolean {
+  get inProgress(): boolean {
     return this.#majority !== undefined;
   }
 
   /** The wrong state is not saved as evidence yet, so nothing may replace it. */
   get keeps(): boolean {
-    return this.underWay && this.#evidence !== 'saved';
+    return this.inProgress && this.#evidence !== 'saved';
   }
 
   /** Continues after a restart. Returns true if the state was wrong when the node stopped. */

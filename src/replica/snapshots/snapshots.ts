@@ -73,7 +73,7 @@ export class Snapshots {
 
   /** This node's state is known to be wrong. */
   get wrong(): boolean {
-    return this.#rebuild.underWay;
+    return this.#rebuild.inProgress;
   }
 
   #distrust(): void {
@@ -103,7 +103,7 @@ export class Snapshots {
   }
 
   get isTaking(): boolean {
-    return this.#taking.isUnderWay;
+    return this.#taking.isInProgress;
   }
 
   /** For how long the snapshot under way has waited for the disk; 0 if there is none. */
@@ -128,7 +128,7 @@ export class Snapshots {
 
   /** The node must not apply new entries, parse commands or read. */
   get loading(): boolean {
-    return this.isBeingLoaded || this.#rebuild.underWay;
+    return this.isBeingLoaded || this.#rebuild.inProgress;
   }
 
   /**
@@ -212,7 +212,7 @@ export class Snapshots {
   }
 
   notInstalled(): void {
-    if (!this.#rebuild.underWay) this.#taking.resume();
+    if (!this.#rebuild.inProgress) this.#taking.resume();
   }
 
   /** The snapshot is durable. Raft continues after it at once; the store loads it when it can. */
@@ -222,7 +222,7 @@ export class Snapshots {
     options.observer?.installed(index, term);
     this.#replica.meters.snapshotsInstalled++;
     consensus.raftForInput()?.installed(index, term, roster.installed(index, members));
-    this.isBeingLoaded = this.#rebuild.underWay || log.firstIndex() > applier.staged + 1;
+    this.isBeingLoaded = this.#rebuild.inProgress || log.firstIndex() > applier.staged + 1;
     options.log('info', `has the snapshot of entry ${index} in place of its log`, {
       event: 'snapshot.installed',
       index,

@@ -15,7 +15,7 @@ const longestMs = 3_600_000;
 
 export class ExpiryClock {
   readonly #replica: Replica;
-  #underWay: { readonly term: number; readonly index: number } | undefined;
+  #inFlight: { readonly term: number; readonly index: number } | undefined;
   #timer: { readonly handle: Timer; readonly deadline: number } | undefined;
 
   constructor(replica: Replica) {
@@ -36,9 +36,9 @@ export class ExpiryClock {
       return;
     }
     const { term } = leading;
-    if (this.#underWay?.term === term && store.applied < this.#underWay.index) return;
+    if (this.#inFlight?.term === term && store.applied < this.#inFlight.index) return;
     const index = consensus.proposeEmpty();
-    this.#underWay = index === undefined ? undefined : { term, index };
+    this.#inFlight = index === undefined ? undefined : { term, index };
   }
 
   /** A timer for an earlier deadline stays: when it ends, `tick` sets the next one. */

@@ -169,8 +169,8 @@ export class Logins {
   #isOf(secret: string, password: Uint8Array): Promise<boolean> {
     const mark = this.#mark(secret, password);
     if (this.#known.has(mark)) return Promise.resolve(true);
-    const underWay = this.#checks.get(mark);
-    if (underWay) return underWay;
+    const inProgress = this.#checks.get(mark);
+    if (inProgress) return inProgress;
     const check = isOf(this.#node.env.secrets, secret, password).then((isRight) => {
       this.#checks.delete(mark);
       if (isRight) keep(this.#known, mark, true);

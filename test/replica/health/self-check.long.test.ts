@@ -280,7 +280,7 @@ describe('loading a new state', () => {
     }
     expect(() => rebuild.begin(4_096, [1, 2], 4)).toThrow('for the 4th time in an hour');
     const next = made();
-    expect([next.resume(5), next.underWay, next.keeps]).toEqual([true, true, true]);
+    expect([next.resume(5), next.inProgress, next.keeps]).toEqual([true, true, true]);
   });
 });
 

@@ -82,10 +82,10 @@ it.each([
   const { taking, log } = started(5);
   [log.logBytes, log.freeSpace.logBytes] = [logBytes, diskBytes];
   taking.tick();
-  expect(taking.isUnderWay).toBe(false);
+  expect(taking.isInProgress).toBe(false);
   log.logBytes++;
   taking.tick();
-  expect(taking.isUnderWay).toBe(true);
+  expect(taking.isInProgress).toBe(true);
 });
 
 it('a snapshot advances four times as fast as the log', () => {
@@ -100,11 +100,11 @@ it.each(['the rest is truncated', 'the disk is full'])('no snapshot begins durin
   const { taking, log } = started(1_000);
   log.logBytes++;
   taking.tick();
-  expect(taking.isUnderWay).toBe(false);
+  expect(taking.isInProgress).toBe(false);
   if (event === 'the disk is full') log.freeSpace.pressed = true;
   else log.lastIndex = () => 5;
   taking.tick();
-  expect(taking.isUnderWay).toBe(true);
+  expect(taking.isInProgress).toBe(true);
 });
 
 describe('On a disk with little free space', () => {

@@ -21,7 +21,7 @@ class Retrying {
   private session: string | undefined;
   private connection: SimClient | undefined;
   /** Lines without an answer on this connection. */
-  private readonly underWay = new Set<number>();
+  private readonly inFlight = new Set<number>();
 
   constructor(cluster: SimCluster, lines: readonly string[], window: number) {
     this.cluster = cluster;
@@ -49,7 +49,7 @@ class Retrying {
     }
     const connection = cluster.client(node);
     this.connection = connection;
-    this.underWay.clear();
+    this.inFlight.clear();
     connection.send(this.session === undefined ? 'SESSION' : `SESSION ${this.session}`, (reply) => {
       const registered = /^\(integer\) (\d+)$/.exec(reply ?? '')?.[1];
       if (registered !== undefined) this.session = registered;
@@ -71,9 +71,9 @@ class Retrying {
   }
 
   private fill(connection: SimClient): void {
-    for (let i = this.lowest; i >= 0 && i < this.lines.length && this.underWay.size < this.window; i++) {
-      if (this.answers[i] !== undefined || this.underWay.has(i)) continue;
-      this.underWay.add(i);
+    for (let i = this.lowest; i >= 0 && i < this.lines.length && this.inFlight.size < this.window; i++) {
+      if (this.answers[i] !== undefined || this.inFlight.has(i)) continue;
+      this.inFlight.add(i);
       this.sent++;
       connection.send(`SEQ ${i + 1} FROM ${this.lowest + 1} ${this.lines[i]}`, (reply) => {
         if (this.connection !== connection) return;
@@ -81,7 +81,7 @@ class Retrying {
           this.lost(connection);
           return;
         }
-        this.underWay.delete(i);
+        this.inFlight.delete(i);
         if (/^ERR session /.test(reply)) this.wrong = reply;
         this.answers[i] = reply;
         this.fill(connection);
