@@ -142,14 +142,14 @@ export class Exporter {
     const { header } = this.#backup;
     const times = { logTime: header.state.logTimeMs, wallTime: header.dateMs };
     const limits = { ...maxLimits, databases: this.#hasDatabases ? 'on' : 'off' } as const;
-    const surroundings = { ...times, random: { float: Math.random }, cursors: new Cursors(), limits };
+    const context = { ...times, random: { float: Math.random }, cursors: new Cursors(), limits };
     // One element may exceed the limit of a short reply.
     limitReply(maxLimits, true);
     for (const [stored, { type, deadline }] of this.#kept.heads) {
       const about = this.#ifWanted(Buffer.from(stored, 'latin1'), deadline);
       if (!about) continue;
       const open = (): Keyspace => {
-        const keyspace = new Keyspace(this.#kept, surroundings);
+        const keyspace = new Keyspace(this.#kept, context);
         keyspace.select(about.database);
         return keyspace;
       };

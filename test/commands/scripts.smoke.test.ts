@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { describe, expect, it } from 'vitest';
 import type { Keyspace } from '../../src/commands/keyspace.js';
 import { Recent } from '../../src/executor/scripts/recent.js';
-import { MapSource, scriptOf, smallLimits, surroundings } from '../support/keyspace.js';
+import { context, MapSource, scriptOf, smallLimits } from '../support/keyspace.js';
 
 // Node.js loads these itself. Under Vitest an import is undefined if the stack overflows while it is read.
 const built = createRequire(new URL('../../dist/', import.meta.url));
@@ -13,7 +13,7 @@ const executor = built('./commands/keyspace.js') as typeof import('../../src/com
 const { runRequest } = built('./executor/run-request.js') as typeof import('../../src/executor/run-request.js');
 
 const newKeyspace = (): Keyspace =>
-  new executor.Keyspace(new MapSource({ k: 'old' }), surroundings({ limits: smallLimits }));
+  new executor.Keyspace(new MapSource({ k: 'old' }), context({ limits: smallLimits }));
 const threadBudget = () => new Budget(5_000_000, { depth: 1_000, mayGoOn: () => true });
 
 /** The reply, or the kind of another outcome. */
@@ -68,7 +68,7 @@ describe('a run sees nothing of an earlier one', () => {
       select(2, pcall(loadstring('error("x")', '=second'))), type(string.len), type(rawget(_G, 'x')), type(redis.x)}`;
   const probed = () => {
     const budget = threadBudget();
-    const keyspace = new executor.Keyspace(new MapSource(), surroundings({ random: { float: () => 0.25 } }));
+    const keyspace = new executor.Keyspace(new MapSource(), context({ random: { float: () => 0.25 } }));
     return [reply(probe, keyspace, budget), budget.steps];
   };
 

@@ -1,6 +1,6 @@
 /** A Keyspace without a store. */
 
-import { Keyspace, type Source, type Stored, type Surroundings } from '../../src/commands/keyspace.js';
+import { type ExecutionContext, Keyspace, type Source, type Stored } from '../../src/commands/keyspace.js';
 import { maxLimits } from '../../src/commands/limits.js';
 import { Cursors } from '../../src/commands/listing/cursors.js';
 import { limitReply } from '../../src/commands/replies/limit.js';
@@ -48,13 +48,13 @@ export class MapSource implements Source {
 export const smallLimits = { ...maxLimits, commitBytes: 16 * 1024 ** 2, replyBytes: 8 * 1024 ** 2 };
 
 /** Log time is far from the wall clock, as in a cluster that has been stopped. */
-export function surroundings(given: Partial<Surroundings> = {}): Surroundings {
+export function context(given: Partial<ExecutionContext> = {}): ExecutionContext {
   const random = { float: Math.random };
   return { logTime: 1_000, wallTime: Date.now(), random, cursors: new Cursors(), limits: maxLimits, ...given };
 }
 
-export const keyspaceOver = (source: Source = new MapSource(), given: Partial<Surroundings> = {}): Keyspace =>
-  new Keyspace(source, surroundings(given));
+export const keyspaceOver = (source: Source = new MapSource(), given: Partial<ExecutionContext> = {}): Keyspace =>
+  new Keyspace(source, context(given));
 
 export const scriptOf = (source: string, ...keys: string[]): Script => ({ source, keys, args: [], isReadOnly: false });
 

@@ -11,7 +11,7 @@
 
 import { assert } from '../../assert/assert.js';
 import { lengthOf, partKey } from '../../commands/collections/large-strings.js';
-import { type Item, Keyspace, type Stored, type Surroundings } from '../../commands/keyspace.js';
+import { type ExecutionContext, type Item, Keyspace, type Stored } from '../../commands/keyspace.js';
 import { limitReply, replyFits, replyTooLong } from '../../commands/replies/limit.js';
 import { encode, Failure, shortReplyBytes } from '../../commands/replies/reply.js';
 import { ScriptEnd } from '../../lua/values.js';
@@ -85,7 +85,7 @@ class Stream {
   }
 
   /** False: the state of the reply is gone. Throws a Failure only before the first byte. */
-  turn(now: Surroundings): boolean {
+  turn(now: ExecutionContext): boolean {
     const isMeasured = (): boolean => this.#revisions.length === this.#keys.length;
     if (!this.#pin?.isHeld()) {
       // Only the kernel hands requests to the executor.
@@ -211,7 +211,7 @@ export class StreamedReads {
   async #serve(stream: Stream, client: Client, leave: () => void): Promise<void> {
     const { replica, reading, server } = this.#executor;
     const { connections } = server;
-    const turn = (now: Surroundings): boolean => {
+    const turn = (now: ExecutionContext): boolean => {
       const began = replica.now();
       const goesOn = !connections.isGone(client) && stream.turn(now);
       stream.cost.micros += Math.round(1_000 * (replica.now() - began));

@@ -14,7 +14,7 @@ import type { Effect } from '../../../src/store/rounds.js';
 import { EntryType, logicalSize, type Store } from '../../../src/store/store.js';
 import { Harness } from '../../store/harness.js';
 import { roundOf, withRounds } from '../../store/rounds.js';
-import { surroundings } from '../../support/keyspace.js';
+import { context } from '../../support/keyspace.js';
 import { type Loaded, load } from './loader.js';
 
 export interface CallResult {
@@ -49,10 +49,7 @@ export class RoundsOnStore {
   /** For the next round. */
   keyspace(source: Source = this.store): Keyspace {
     const logTime = this.#harness.logTime + 1;
-    return new Keyspace(
-      source,
-      surroundings({ logTime, wallTime: logTime, random: this.#random, limits: this.#limits }),
-    );
+    return new Keyspace(source, context({ logTime, wallTime: logTime, random: this.#random, limits: this.#limits }));
   }
 
   call(...words: readonly (string | number)[]): CallResult {
