@@ -152,7 +152,7 @@ export interface Tls {
   /** When the first certificate of this node's chain expires, in milliseconds since the Unix epoch. */
   readonly expires: number;
   /** The holder of that certificate, if it is an authority's and not the node's own. */
-  readonly expiringAuthority?: string | undefined;
+  readonly expiringCa?: string | undefined;
   /** Checks this node's certificate as a peer would, now and whenever its files change, and logs what is wrong. */
   checkOwn?(validatePeer: PeerValidator): void;
   /** Is called with each connection that `accept` has encrypted. The node sets it. */

@@ -37,7 +37,7 @@ const faults: Readonly<Record<string, string>> = {
 export const faultOfCertificate = (code: string): string | undefined => faults[code];
 
 /** Whether the error means that the authority of a certificate, or its root, is not among the trusted ones. */
-export const lacksAuthority = ({ code = '' }: NodeJS.ErrnoException): boolean =>
+export const lacksCa = ({ code = '' }: NodeJS.ErrnoException): boolean =>
   faults[code] === foreign || code === 'UNABLE_TO_GET_ISSUER_CERT';
 
 /** `error`: the error with which the socket was closed. */

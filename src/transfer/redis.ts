@@ -12,7 +12,7 @@ import { loginFor } from '../client/login.js';
 import { dial, type TlsOptions } from '../client/tls.js';
 import { readUrl } from '../client/url.js';
 import { maxLimits } from '../commands/limits.js';
-import { lacksAuthority, whyClosed } from '../env/reasons.js';
+import { lacksCa, whyClosed } from '../env/reasons.js';
 import { passwordsIn } from '../format/secret-text.js';
 import { DATABASE_COUNT, isDatabase } from '../protocol/databases.js';
 import { Failure, type RespValue, respRequest } from '../protocol/resp-client.js';
@@ -123,7 +123,7 @@ export class Redis {
     const { socket, opens } = dialSource(url);
     const redis = new Redis(`Redis at ${formatAddress(url)}`, socket.setNoDelay());
     await opened(socket, opens).catch((error: Error) => {
-      if (lacksAuthority(error)) throw redis.#failed(`${whyClosed(error)}; pass --redis-ca`);
+      if (lacksCa(error)) throw redis.#failed(`${whyClosed(error)}; pass --redis-ca`);
       throw redis.#failed(whyClosed(error), Unreachable);
     });
     const ask = (commands: readonly Args[]) =>

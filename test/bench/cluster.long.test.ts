@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { LoadResult } from '../../src/bench/load.js';
-import { authority, filesOf } from '../support/certificates.js';
+import { filesOf, issuer } from '../support/certificates.js';
 import { Cluster, freePort, hangMs, Program, runProgram, until } from '../support/cluster.js';
 
 /**
@@ -34,7 +34,7 @@ describe('distributed bench cluster without addresses', () => {
   it('measures a cluster with TLS and a user beside one without, whatever the environment says of another', async () => {
     const args = ['bench', 'cluster', '--clients', '10', '--seconds', '0.5', '--read-ratio', '0.5', '--secure'];
     const env = {
-      DISTRIBUTED_TLS_CA: filesOf(authority, authority).ca,
+      DISTRIBUTED_TLS_CA: filesOf(issuer, issuer).ca,
       DISTRIBUTED_TOKEN: 'app:secret',
       DISTRIBUTED_JOIN: `127.0.0.1:${await freePort()}`,
     };

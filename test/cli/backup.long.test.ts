@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, wat
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
-import { authority, certificateOf, filesOf } from '../support/certificates.js';
+import { certificateOf, filesOf, issuer } from '../support/certificates.js';
 import { Cluster, freePort, NodePlace, Program, runProgram, temporaryDirectory, until } from '../support/cluster.js';
 import { released, unpack } from '../support/released.js';
 import { SmallDisk } from '../support/small-disk.js';
@@ -22,7 +22,7 @@ describe('with TLS and users', () => {
   const run = (args: string[], env = root, input = '') => runProgram(args, { env, input, deadlineMs, cwd: folder });
 
   beforeAll(async () => {
-    const { cert, key, ca } = filesOf(authority, await certificateOf(authority, { names: ['127.0.0.1'] }));
+    const { cert, key, ca } = filesOf(issuer, await certificateOf(issuer, { names: ['127.0.0.1'] }));
     const tls = ['--tls-cert', cert, '--tls-key', key, '--tls-ca', ca];
     cluster = await Cluster.start({ idle: true, args: (id) => [...tls, '--store', id === 3 ? 'js' : 'wasm'] });
     await Promise.all(cluster.nodes.map((node) => node.start()));
@@ -39,7 +39,7 @@ describe('with TLS and users', () => {
 
   it('saves from every node under load, with all that was acknowledged before', async () => {
     const { port } = cluster.node(1);
-    const login = { host: '127.0.0.1', port, tls: { ca: authority.cert }, user: 'app', password: 'secret' };
+    const login = { host: '127.0.0.1', port, tls: { ca: issuer.cert }, user: 'app', password: 'secret' };
     const client = await Client.connect(login);
     let written = 0;
     let isOver = false;

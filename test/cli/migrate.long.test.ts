@@ -8,7 +8,7 @@ import { Client } from '../../src/client/client.js';
 import { type RespValue, respValue } from '../../src/protocol/resp-client.js';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
-import { authority, certificateOf, filesOf } from '../support/certificates.js';
+import { certificateOf, filesOf, issuer } from '../support/certificates.js';
 import { Cluster, freePort, Program, runProgram, temporaryDirectory, until, watchOver } from '../support/cluster.js';
 
 const deadlineMs = 120_000;
@@ -152,7 +152,7 @@ describe('from Redis', () => {
 
   beforeAll(async () => {
     [port, tlsPort] = [await freePort(), await freePort()];
-    const files = filesOf(authority, await certificateOf(authority, { names: ['127.0.0.1'] }));
+    const files = filesOf(issuer, await certificateOf(issuer, { names: ['127.0.0.1'] }));
     ca = files.ca;
     const tls = `--tls-port ${tlsPort} --tls-cert-file ${files.cert} --tls-key-file ${files.key} --tls-auth-clients no`;
     const args = [...`--bind 127.0.0.1 --port ${port} --requirepass p@ss ${tls}`.split(' '), '--save', ''];

@@ -81,11 +81,11 @@ describe('a cluster with TLS', () => {
   it('tells a client which of its files is wrong', async () => {
     const { address } = cluster.nodes[0]!;
     const run = (...args: string[]) => runProgram(['status', address, ...args]);
-    const [noAuthority, noPair] = await Promise.all([
+    const [noCa, noPair] = await Promise.all([
       run('--tls-ca', at('app.key')),
       run('--tls-ca', at('ca.pem'), '--tls-cert', at('app.pem'), '--tls-key', at('ca.key')),
     ]);
-    expect(noAuthority.stderr).toContain('app.key does not hold certificates of authorities in PEM format');
+    expect(noCa.stderr).toContain('app.key does not hold certificates of authorities in PEM format');
     expect(noPair.stderr).toMatch(/ca\.key is not the key of the certificate in .*app\.pem/);
   });
 

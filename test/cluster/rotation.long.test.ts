@@ -5,11 +5,11 @@
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:tls';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type Issued, makeAuthority } from '../../src/cli/admin/certificates.js';
+import { type Issued, makeCa } from '../../src/cli/admin/certificates.js';
 import { sendAcl } from '../../src/cli/admin/user.js';
 import type { CredentialFiles } from '../../src/env/tls/credentials.js';
 import { nodeUri } from '../../src/protocol/certificate-names.js';
-import { authority, certificateOf, filesOf } from '../support/certificates.js';
+import { certificateOf, filesOf, issuer } from '../support/certificates.js';
 import { Cluster, type NodePlace, until } from '../support/cluster.js';
 import { LineClient } from '../support/line-client.js';
 
@@ -66,13 +66,13 @@ const admin = () => [
 ];
 
 beforeAll(async () => {
-  own = filesOf(authority, await certificateOf(authority, { name: 'clients' }));
+  own = filesOf(issuer, await certificateOf(issuer, { name: 'clients' }));
   Object.assign(process.env, {
     DISTRIBUTED_TLS_CERT: own.cert,
     DISTRIBUTED_TLS_KEY: own.key,
     DISTRIBUTED_TLS_CA: own.ca,
   });
-  for (const id of [1, 2, 3]) nodeFiles.push(filesOf(authority, await ofNode(authority, id)));
+  for (const id of [1, 2, 3]) nodeFiles.push(filesOf(issuer, await ofNode(issuer, id)));
   cluster = await Cluster.start({
     args: (id) => {
       const { cert, key, ca } = nodeFiles[id - 1]!;
@@ -123,7 +123,7 @@ async function restartEach(): Promise<void> {
 }
 
 it('an authority, and with it the certificates of all nodes and clients', async () => {
-  const next = await makeAuthority('the next authority', 1);
+  const next = await makeCa('the next authority', 1);
   for (const { ca } of [...nodeFiles, own]) appendFileSync(ca, next.cert);
   await goOn();
   for (const [at, files] of nodeFiles.entries()) {

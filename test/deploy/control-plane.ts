@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { issue, makeAuthority } from '../../src/cli/admin/certificates.js';
+import { issue, makeCa } from '../../src/cli/admin/certificates.js';
 import { freePort, until } from '../support/cluster.js';
 import { find, Process } from './programs.js';
 
@@ -68,9 +68,9 @@ export class ControlPlane {
   }
 
   async #writeCredentials(): Promise<void> {
-    const authority = await makeAuthority('Kubernetes', 1);
-    const { cert, key } = await issue(authority, { name: 'API server', names: ['127.0.0.1'], days: 1 });
-    this.#ca = authority.cert;
+    const ca = await makeCa('Kubernetes', 1);
+    const { cert, key } = await issue(ca, { name: 'API server', names: ['127.0.0.1'], days: 1 });
+    this.#ca = ca.cert;
     const config = {
       apiVersion: 'v1',
       kind: 'Config',

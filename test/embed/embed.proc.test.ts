@@ -28,7 +28,7 @@ import { parseAddress } from '../../src/client/address.js';
 import { ADMIN_FILE } from '../../src/protocol/local-admin.js';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
-import { authority, certificateOf, filesOf } from '../support/certificates.js';
+import { certificateOf, filesOf, issuer } from '../support/certificates.js';
 import { until } from '../support/cluster.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -172,20 +172,20 @@ describe('an embedded node', () => {
 
   test('has TLS, which its own program does not need', async () => {
     const names = ['127.0.0.1'];
-    const { cert, key, ca } = filesOf(authority, await certificateOf(authority, { names }));
+    const { cert, key, ca } = filesOf(issuer, await certificateOf(issuer, { names }));
     const node = await start({ tls: { cert, key, ca } });
     const client = node.client();
     await client.set('a', 'one');
     expect(await node.revision()).toBeGreaterThan(0);
     const { host, port } = parseAddress(node.address);
-    const other = await Client.connect({ host, port, tls: { ca: authority.cert } });
+    const other = await Client.connect({ host, port, tls: { ca: issuer.cert } });
     expect(String(await other.get('a'))).toBe('one');
     other.close();
     const plain = new RespConnection(port);
     plain.send(request('PING'));
     expect(await plain.reply()).toMatch(/TLS only/);
     plain.close();
-    const another = { cert, key: filesOf(authority, await certificateOf(authority, { names })).key, ca };
+    const another = { cert, key: filesOf(issuer, await certificateOf(issuer, { names })).key, ca };
     await expect(start({ tls: another })).rejects.toThrow(/is not the key of the certificate/);
     await expect(start({ tls: { cert, key } as EmbeddedTls })).rejects.toThrow(
       /'tls' of startNode is the names of files/,
@@ -193,10 +193,10 @@ describe('an embedded node', () => {
   });
 
   test('serves its own program where it has TLS and `default` is off', async () => {
-    const node = await start({ tls: filesOf(authority, await certificateOf(authority, { names: ['127.0.0.1'] })) });
+    const node = await start({ tls: filesOf(issuer, await certificateOf(issuer, { names: ['127.0.0.1'] })) });
     const early = node.client();
     await early.set('a', 'one');
-    const redis = connect({ ...parseAddress(node.address), ca: authority.cert }).setEncoding('latin1');
+    const redis = connect({ ...parseAddress(node.address), ca: issuer.cert }).setEncoding('latin1');
     for (const rules of ['app on >secret ~* +@all', 'default off']) {
       redis.write(request('ACL', 'SETUSER', ...rules.split(' ')));
       expect(await once(redis, 'data')).toEqual(['+OK\r\n']);
@@ -210,7 +210,7 @@ describe('an embedded node', () => {
   });
 
   test('does not show a private key that it gets in place of the name of its file', async () => {
-    const files = filesOf(authority, await certificateOf(authority, { names: ['127.0.0.1'] }));
+    const files = filesOf(issuer, await certificateOf(issuer, { names: ['127.0.0.1'] }));
     for (const key of [readFileSync(files.key), readFileSync(files.key, 'utf8')]) {
       const starting = start({ tls: { ...files, key: key as string } });
       await expect(starting).rejects.toThrow(/^[^\d]*the names of (the )?files[^\d]*$/);

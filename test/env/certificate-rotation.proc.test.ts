@@ -10,15 +10,15 @@ import {
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { Issued } from '../../src/cli/admin/certificates.js';
 import { Credentials } from '../../src/env/tls/credentials.js';
-import { authority, authorityBelow, certificateOf, customCertificate, filesOf } from '../support/certificates.js';
+import { caBelow, certificateOf, customCertificate, filesOf, issuer } from '../support/certificates.js';
 import { Cluster, until } from '../support/cluster.js';
 
 const dayMs = 86_400_000;
-const own = await certificateOf(authority, { names: ['distributed://node/1'] });
-const root = await authorityBelow(undefined, 'a root');
+const own = await certificateOf(issuer, { names: ['distributed://node/1'] });
+const root = await caBelow(undefined, 'a root');
 const serverAuth = new ExtendedKeyUsageExtension([ExtendedKeyUsage.serverAuth]);
 const clientAuth = new ExtendedKeyUsageExtension([ExtendedKeyUsage.clientAuth]);
-const leaf = (options: Parameters<typeof customCertificate>[2], signer = authority) =>
+const leaf = (options: Parameters<typeof customCertificate>[2], signer = issuer) =>
   customCertificate(signer, 'leaf', options);
 const chained = (first: Issued, ...rest: Issued[]): Issued => ({
   key: first.key,
@@ -28,7 +28,7 @@ const expiryOf = ({ cert }: Issued): number => new X509Certificate(cert).notAfte
 
 afterEach(() => void vi.restoreAllMocks());
 
-function open(first: Issued, trusted = authority) {
+function open(first: Issued, trusted = issuer) {
   const files = filesOf(trusted, first);
   const lines: string[] = [];
   const log = (level: string) => (text: string) => void lines.push(`${level} ${text}`);
@@ -63,11 +63,11 @@ describe('a new certificate', () => {
   });
 
   const belowServerOnly = async (): Promise<Issued> => {
-    const between = await authorityBelow(root, 'for servers', { extensions: [serverAuth] });
+    const between = await caBelow(root, 'for servers', { extensions: [serverAuth] });
     return chained(await leaf({}, between), between);
   };
   const belowPathLimit = async (): Promise<Issued> => {
-    const between = await authorityBelow(authority, 'too deep');
+    const between = await caBelow(issuer, 'too deep');
     return chained(await leaf({}, between), between);
   };
 
@@ -76,19 +76,19 @@ describe('a new certificate', () => {
     ['lacks serverAuth', () => leaf({ extensions: [clientAuth] }), 'serverAuth'],
     ['has an authority that lacks clientAuth', belowServerOnly, 'clientAuth'],
     ['may not sign', () => leaf({ extensions: [new KeyUsagesExtension(KeyUsageFlags.cRLSign)] }), 'key usage'],
-    ['has expired', () => certificateOf(authority, { days: -0.001 }), 'has expired'],
+    ['has expired', () => certificateOf(issuer, { days: -0.001 }), 'has expired'],
     ['is not valid yet', () => leaf({ notBefore: new Date(Date.now() + dayMs) }), 'is not valid yet'],
-    ['lacks its intermediate', async () => leaf({}, await authorityBelow(root, 'between')), 'not trusted here'],
+    ['lacks its intermediate', async () => leaf({}, await caBelow(root, 'between')), 'not trusted here'],
     ['has a longer chain than its root allows', belowPathLimit, 'PATH_LENGTH_EXCEEDED'],
   ])('is not used if it %s', async (_, make, reason) => {
-    const { rotate, look } = open(own, chained(authority, root));
+    const { rotate, look } = open(own, chained(issuer, root));
     const line = new RegExp(`^warn other nodes would refuse .*${reason}.*; the certificate read before stays in use$`);
     expect(await rotate(await make())).toEqual([expect.stringMatching(line)]);
     expect(look()).toBe(own.cert);
   });
 
   it('is not used if --tls-ca holds its intermediate without the root, and the warning says so', async () => {
-    const between = await authorityBelow(root, 'between');
+    const between = await caBelow(root, 'between');
     const { rotate } = open(own);
     const next = await leaf({}, between);
     for (const sent of [next, chained(next, between)])
@@ -114,7 +114,7 @@ describe('a new certificate', () => {
       expect.stringMatching(/^info reloaded/),
       expect.stringContaining('clientAuth'),
     ]);
-    expect(await rotate(await certificateOf(authority, { days: -0.001 }))).toEqual([expect.stringMatching(/^warn/)]);
+    expect(await rotate(await certificateOf(issuer, { days: -0.001 }))).toEqual([expect.stringMatching(/^warn/)]);
     expect(look()).toBe(next.cert);
   });
 });
@@ -126,19 +126,19 @@ describe('the expiry of a certificate', () => {
     ['root', 2, 3, 4],
     ['between', 3, 2, 4],
     [undefined, 3, 4, 2],
-  ])('is the first in its chain: that of %s', async (expiringAuthority, ...days) => {
-    const top = await authorityBelow(undefined, 'root', inDays(days[0]));
-    const between = await authorityBelow(top, 'between', inDays(days[1]));
+  ])('is the first in its chain: that of %s', async (expiringCa, ...days) => {
+    const top = await caBelow(undefined, 'root', inDays(days[0]));
+    const between = await caBelow(top, 'between', inDays(days[1]));
     const last = await leaf(inDays(days[2]), between);
-    const unrelated = await authorityBelow(undefined, 'root', inDays(1));
+    const unrelated = await caBelow(undefined, 'root', inDays(1));
     const { credentials } = open(chained(last, between), chained(unrelated, top));
     const expires = Math.min(...[top, between, last].map(expiryOf));
-    expect(credentials.current).toMatchObject({ expires, expiringAuthority });
+    expect(credentials.current).toMatchObject({ expires, expiringCa });
   });
 });
 
 it('a node warns of its first certificate, and refuses a new one that names another node or host', async () => {
-  const between = await authorityBelow(root, 'between');
+  const between = await caBelow(root, 'between');
   const files = filesOf(between, await certificateOf(between, { names: ['127.0.0.1'] }));
   const args = ['--tls-cert', files.cert, '--tls-key', files.key, '--tls-ca', files.ca];
   const cluster = await Cluster.start({ size: 1, idle: true, args });

@@ -6,7 +6,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { Names, systemNames } from '../../src/env/names.js';
 import { realNetwork } from '../../src/env/real-network.js';
 import { RealSocket } from '../../src/env/real-socket.js';
-import { authority, certificateOf, tlsOf } from '../support/certificates.js';
+import { certificateOf, issuer, tlsOf } from '../support/certificates.js';
 import { describeNetwork, onlyTls } from './network-contract.js';
 
 const DEADLINE_MS = 10_000;
@@ -26,7 +26,7 @@ async function settle(): Promise<void> {
 
 describeNetwork('real', () => ({ network: realNetwork(), host: '127.0.0.1', until, settle }));
 
-const tls = tlsOf(authority, await certificateOf(authority, { names: ['127.0.0.1'] }));
+const tls = tlsOf(issuer, await certificateOf(issuer, { names: ['127.0.0.1'] }));
 describeNetwork('encrypted', () => {
   const network = onlyTls(realNetwork(systemNames, tls));
   return { network, host: '127.0.0.1', until, settle };

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { contextOf, pemTexts } from '../../src/client/tls.js';
-import { readAuthorities, readOwn } from '../../src/env/tls/credentials.js';
+import { readCaCertificates, readOwn } from '../../src/env/tls/credentials.js';
 import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { savedForms } from '../support/saved-forms.js';
 
@@ -24,7 +24,7 @@ const indented = (text: string): Buffer => Buffer.from(text.replace(/^(?=.)/gm, 
 it.each(Object.entries({ ...savedForms, indented }))('reads PEM files that are %s', (_, save) => {
   const own = readOwn({ cert: saved('c', save(cert)), key: saved('k', save(key)) });
   const ofClient = pemTexts({ ca: save(cert), key: save(key) });
-  const texts = [own.cert, own.key, readAuthorities(join(folder, 'c')), ofClient.ca!, ofClient.key!];
+  const texts = [own.cert, own.key, readCaCertificates(join(folder, 'c')), ofClient.ca!, ofClient.key!];
   expect(texts.map((text) => text.trim())).toEqual([cert, key, cert, cert, key].map((text) => text.trim()));
 });
 

@@ -7,7 +7,7 @@ import { Duplex } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, createServer as createTlsServer, TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { type Issued, makeAuthority } from '../../src/cli/admin/certificates.js';
+import { type Issued, makeCa } from '../../src/cli/admin/certificates.js';
 import { Client } from '../../src/client/client.js';
 import { Connection } from '../../src/client/connection.js';
 import { dial as dialAsClient } from '../../src/client/tls.js';
@@ -19,9 +19,9 @@ import { whyClosed } from '../../src/env/reasons.js';
 import { CredentialError, type CredentialFiles, Credentials } from '../../src/env/tls/credentials.js';
 import { urisIn } from '../../src/env/tls/peer-certificate.js';
 import { RealTls } from '../../src/env/tls/real-tls.js';
-import { authority, authorityBelow, certificateOf, everything, filesOf, tlsOf } from '../support/certificates.js';
+import { caBelow, certificateOf, everything, filesOf, issuer, tlsOf } from '../support/certificates.js';
 
-const own = await certificateOf(authority, { name: 'server', names: ['127.0.0.1', 'distributed://node/1'] });
+const own = await certificateOf(issuer, { name: 'server', names: ['127.0.0.1', 'distributed://node/1'] });
 const closing: (() => void)[] = [];
 afterEach(() => {
   for (const close of closing.splice(0)) close();
@@ -46,7 +46,7 @@ async function listen(tls: RealTls) {
 }
 
 function dial(port: number, from?: Issued): NetSocket {
-  const socket = connect({ port, host: '127.0.0.1', ca: authority.cert, ...from });
+  const socket = connect({ port, host: '127.0.0.1', ca: issuer.cert, ...from });
   socket.on('error', () => {});
   closing.push(() => socket.destroy());
   return socket;
@@ -63,7 +63,7 @@ async function until<T>(read: () => T | undefined): Promise<T> {
 
 /** What the server learns of a client with this certificate. */
 async function seenOf(from?: Issued): Promise<Encryption> {
-  const { port, ready } = await listen(tlsOf(authority, own));
+  const { port, ready } = await listen(tlsOf(issuer, own));
   dial(port, from);
   return (await until(() => ready[0])).encryption!;
 }
@@ -71,7 +71,7 @@ async function seenOf(from?: Issued): Promise<Encryption> {
 describe('the certificate of a client', () => {
   it('is known by its names once an authority has signed it', async () => {
     const names = ['distributed://node/2', 'db.example.com', '10.0.0.2'];
-    const { certificate, fault } = await seenOf(await certificateOf(authority, { name: 'node 2', names }));
+    const { certificate, fault } = await seenOf(await certificateOf(issuer, { name: 'node 2', names }));
     expect([certificate!.holder, certificate!.uris, fault]).toEqual(['node 2', ['distributed://node/2'], undefined]);
     expect([certificate!.begins <= Date.now(), certificate!.expires > Date.now()]).toEqual([true, true]);
     const hosts = ['db.example.com', '10.0.0.2', 'example.com', '10.0.0.3', 'node 2'];
@@ -79,10 +79,10 @@ describe('the certificate of a client', () => {
   });
 
   it('is not that of a node if another authority signs those', async () => {
-    const nodes = await makeAuthority('nodes', 1);
-    const files = { ...filesOf(authority, own), peerCa: filesOf(nodes, own).ca };
+    const nodes = await makeCa('nodes', 1);
+    const files = { ...filesOf(issuer, own), peerCa: filesOf(nodes, own).ca };
     const { port, ready } = await listen(new RealTls(new Credentials(files, () => {}), everything));
-    for (const signer of [authority, nodes]) dial(port, await certificateOf(signer, {}));
+    for (const signer of [issuer, nodes]) dial(port, await certificateOf(signer, {}));
     await until(() => ready[1]);
     const seen = ready.map(({ encryption }) => [encryption!.fault, encryption!.certificate?.isOfNodes]);
     expect(seen.toSorted()).toEqual([
@@ -92,10 +92,10 @@ describe('the certificate of a client', () => {
   });
 
   it('is that of a node only if each certificate on the way to their authority has signed the one before', async () => {
-    const nodes = await authorityBelow(undefined, 'nodes');
-    const upper = await authorityBelow(nodes, 'upper');
-    const lower = await authorityBelow(upper, 'lower');
-    const files = { ...filesOf(authority, own), peerCa: filesOf(nodes, own).ca };
+    const nodes = await caBelow(undefined, 'nodes');
+    const upper = await caBelow(nodes, 'upper');
+    const lower = await caBelow(upper, 'lower');
+    const files = { ...filesOf(issuer, own), peerCa: filesOf(nodes, own).ca };
     const { port, ready } = await listen(new RealTls(new Credentials(files, () => {}), everything));
     const isOfNodes = async (signer: Issued, ...chain: readonly Issued[]) => {
       const { cert, key } = await certificateOf(signer, {});
@@ -105,21 +105,21 @@ describe('the certificate of a client', () => {
     expect(await isOfNodes(upper, upper)).toBe(true);
     expect(await isOfNodes(lower, lower, upper, nodes)).toBe(true);
     expect(await isOfNodes(lower, upper, lower)).toBe(true);
-    expect(await isOfNodes(authority, nodes)).toBe(false);
-    expect(await isOfNodes(authority, await certificateOf(nodes, {}))).toBe(false);
-    expect(await isOfNodes(authority, authority, lower, upper)).toBe(false);
+    expect(await isOfNodes(issuer, nodes)).toBe(false);
+    expect(await isOfNodes(issuer, await certificateOf(nodes, {}))).toBe(false);
+    expect(await isOfNodes(issuer, issuer, lower, upper)).toBe(false);
   });
 
   it('is read without the call that leaks its chain in Node.js 20 and 22', async () => {
     const leaking = vi.spyOn(TLSSocket.prototype, 'getPeerX509Certificate');
     closing.push(() => leaking.mockRestore());
     await seenOf(own);
-    const root = await authorityBelow(undefined, 'root');
-    const upper = await authorityBelow(root, 'upper');
-    const lower = await authorityBelow(upper, 'lower');
+    const root = await caBelow(undefined, 'root');
+    const upper = await caBelow(root, 'upper');
+    const lower = await caBelow(upper, 'lower');
     const { cert, key } = await certificateOf(lower, {});
     expect((await seenOf({ key, cert: cert + lower.cert + upper.cert })).fault).toContain('not trusted');
-    const files = { ...filesOf(root, own), peerCa: filesOf(authority, own).ca };
+    const files = { ...filesOf(root, own), peerCa: filesOf(issuer, own).ca };
     const { port, ready } = await listen(new RealTls(new Credentials(files, () => {}), everything));
     dial(port, { key, cert: cert + lower.cert + upper.cert });
     await until(() => ready[0]);
@@ -136,9 +136,9 @@ describe('the certificate of a client', () => {
   });
 
   it('is faulty if it has expired, or if another authority signed it', async () => {
-    const expired = await certificateOf(authority, { days: -0.001 });
+    const expired = await certificateOf(issuer, { days: -0.001 });
     expect(await seenOf(expired)).toEqual({ certificate: undefined, fault: 'has expired' });
-    const foreign = await certificateOf(await makeAuthority('the authority of the tests', 1), {});
+    const foreign = await certificateOf(await makeCa('the authority of the tests', 1), {});
     const fault = 'comes from an authority that is not trusted here';
     expect(await seenOf(foreign)).toEqual({ certificate: undefined, fault });
   });
@@ -147,8 +147,8 @@ describe('the certificate of a client', () => {
     'TLSv1.2',
     'TLSv1.3',
   ] as const)('is checked again when its client comes back with %s', async (maxVersion) => {
-    const { port, ready } = await listen(tlsOf(authority, own));
-    const options = { port, host: '127.0.0.1', ca: authority.cert, maxVersion };
+    const { port, ready } = await listen(tlsOf(issuer, own));
+    const options = { port, host: '127.0.0.1', ca: issuer.cert, maxVersion };
     let session: Buffer | undefined;
     const first = connect(options).on('session', (given) => {
       session = given;
@@ -164,7 +164,7 @@ describe('the certificate of a client', () => {
   });
 
   it('is accepted from an old and a new authority of the same name', async () => {
-    const [old, next] = [await makeAuthority('same', 1), await makeAuthority('same', 1)];
+    const [old, next] = [await makeCa('same', 1), await makeCa('same', 1)];
     const { port, ready } = await listen(tlsOf({ ...old, cert: old.cert + next.cert }, own));
     dial(port, await certificateOf(old, {}));
     dial(port, await certificateOf(next, {}));
@@ -180,7 +180,7 @@ describe('the certificate of a client', () => {
 
 describe('a handshake', () => {
   it('that ends early is reported with its reason', async () => {
-    const credentials = new Credentials(filesOf(authority, own), () => {});
+    const credentials = new Credentials(filesOf(issuer, own), () => {});
     const { port, failures } = await listen(new RealTls(credentials, everything, 100));
     const hello = Buffer.from([0x16, 3, 1, 0, 5, 1, 2, 3, 4, 5]);
     connectPlain(port, '127.0.0.1', function (this: NetSocket) {
@@ -194,9 +194,7 @@ describe('a handshake', () => {
   });
 
   it('is over as soon as the client ends its side', async () => {
-    const { port, failures } = await listen(
-      new RealTls(new Credentials(filesOf(authority, own), () => {}), everything),
-    );
+    const { port, failures } = await listen(new RealTls(new Credentials(filesOf(issuer, own), () => {}), everything));
     connectPlain(port, '127.0.0.1', function (this: NetSocket) {
       this.on('error', () => {}).end(Buffer.from([0x16, 3, 1, 2, 0, 1]));
     });
@@ -204,7 +202,7 @@ describe('a handshake', () => {
   });
 
   it('does not wait for others that never end', async () => {
-    const { port, ready } = await listen(tlsOf(authority, own));
+    const { port, ready } = await listen(tlsOf(issuer, own));
     const stuck = Array.from({ length: 200 }, () => connectPlain(port, '127.0.0.1').on('error', () => {}));
     for (const socket of stuck) socket.write(Buffer.from([0x16, 3, 1, 2, 0, 1]));
     closing.push(() => {
@@ -215,7 +213,7 @@ describe('a handshake', () => {
   });
 
   it('is reported once for each client, also for those that were gone before it began', async () => {
-    const credentials = new Credentials(filesOf(authority, own), () => {});
+    const credentials = new Credentials(filesOf(issuer, own), () => {});
     const { port, failures } = await listen(new RealTls(credentials, everything, 100));
     // While this process waits for the other one, the system accepts the connections.
     const program = `for (let i = 0; i < 9; i++) {
@@ -235,9 +233,9 @@ describe('after the handshake', () => {
   const ignore = (): void => {};
 
   it('a damaged record closes the connection at a node', async () => {
-    const { port, ready } = await listen(tlsOf(authority, own));
+    const { port, ready } = await listen(tlsOf(issuer, own));
     const raw = connectPlain({ port, host: '127.0.0.1', allowHalfOpen: true });
-    const client = connect({ socket: raw, host: '127.0.0.1', ca: authority.cert }).on('error', ignore);
+    const client = connect({ socket: raw, host: '127.0.0.1', ca: issuer.cert }).on('error', ignore);
     closing.push(() => client.destroy());
     let reason: Error | undefined;
     const close = (error?: Error): void => {
@@ -257,13 +255,13 @@ describe('after the handshake', () => {
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     closing.push(() => server.close());
     const { port } = server.address() as { port: number };
-    const connection = await Connection.open({ host: '127.0.0.1', port, tls: { ca: authority.cert } }, 20_000);
+    const connection = await Connection.open({ host: '127.0.0.1', port, tls: { ca: issuer.cert } }, 20_000);
     await expect(connection.exchange(Buffer.from('PING\n'), 20_000)).rejects.toThrow(/bad record mac/);
   });
 
   it('a client cannot renegotiate', async () => {
-    const { port, ready } = await listen(tlsOf(authority, own));
-    const client = connect({ port, host: '127.0.0.1', ca: authority.cert, maxVersion: 'TLSv1.2' }).resume();
+    const { port, ready } = await listen(tlsOf(issuer, own));
+    const client = connect({ port, host: '127.0.0.1', ca: issuer.cert, maxVersion: 'TLSv1.2' }).resume();
     closing.push(() => client.destroy());
     await once(client, 'secureConnect');
     (await until(() => ready[0])).on({ data: ignore, end: ignore, drain: ignore, close: ignore });
@@ -272,7 +270,7 @@ describe('after the handshake', () => {
   });
 
   it('a socket shows that its client reads, also in the middle of one long write', async () => {
-    const { port, ready } = await listen(tlsOf(authority, own));
+    const { port, ready } = await listen(tlsOf(issuer, own));
     const client = dial(port);
     const socket = await until(() => ready[0]);
     closing.push(() => socket.destroy());
@@ -307,12 +305,12 @@ it('an encrypted socket has copied a write when it returns, also behind an empty
 
 describe('a node that dials', () => {
   it('learns what is wrong at the other end', async () => {
-    const foreign = await makeAuthority('foreign', 1);
+    const foreign = await makeCa('foreign', 1);
     const { port } = await listen(tlsOf(foreign, await certificateOf(foreign, {})));
     const plain = createServer((socket) => socket.on('error', () => {}).end('ERR protocol\n'));
     await new Promise<void>((resolve) => plain.listen(0, '127.0.0.1', resolve));
     closing.push(() => plain.close());
-    const network = realNetwork(systemNames, tlsOf(authority, own));
+    const network = realNetwork(systemNames, tlsOf(issuer, own));
     const reasonAt = (there: number): Promise<string> =>
       new Promise((resolve) => {
         const close = (error?: Error): void => resolve(whyClosed(error));
@@ -331,7 +329,7 @@ describe('a name with several addresses', () => {
   const names = new Names({ system: async () => addresses, servers: async () => addresses });
 
   it('is dialled at the next one if the first refuses', async () => {
-    const tls = tlsOf(authority, own);
+    const tls = tlsOf(issuer, own);
     const { port } = await listen(tls);
     const dialled = await new Promise<Socket>((resolve, reject) => {
       const socket = realNetwork(names, tls).dial('several.test', port, () => resolve(socket));
@@ -342,8 +340,8 @@ describe('a name with several addresses', () => {
   });
 
   it('is dialled so by clients too', async () => {
-    const { port } = await listen(tlsOf(authority, own));
-    const tls = { ca: authority.cert, serverName: '127.0.0.1' };
+    const { port } = await listen(tlsOf(issuer, own));
+    const tls = { ca: issuer.cert, serverName: '127.0.0.1' };
     const { socket, opens } = dialAsClient({ host: 'several.test', port, tls }, { lookup: names.lookup });
     closing.push(() => socket.destroy());
     await new Promise((resolve, reject) => socket.once(opens, resolve).once('error', reject));
@@ -352,8 +350,8 @@ describe('a name with several addresses', () => {
 
 describe('a client', () => {
   it('that trusts an intermediate without its root is told so', async () => {
-    const root = await authorityBelow(undefined, 'root');
-    const between = await authorityBelow(root, 'between');
+    const root = await caBelow(undefined, 'root');
+    const between = await caBelow(root, 'between');
     const { port } = await listen(tlsOf(root, await certificateOf(between, { names: ['127.0.0.1'] })));
     const connecting = Client.connect({ host: '127.0.0.1', port, tls: { ca: between.cert } });
     await expect(connecting).rejects.toThrow('add the root to --tls-ca');
@@ -365,7 +363,7 @@ describe('a client', () => {
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     closing.push(() => server.close());
     const { port } = server.address() as { port: number };
-    const tls = { ca: authority.cert, cert: own.cert, key: authority.key };
+    const tls = { ca: issuer.cert, cert: own.cert, key: issuer.key };
     await expect(Client.connect({ host: '127.0.0.1', port, tls })).rejects.toThrow();
     await delay(50);
     expect(connections).toBe(0);
@@ -389,12 +387,12 @@ describe('the files of a certificate', () => {
   }
 
   it('are read again when they change, and stay in use while the new ones are wrong', async () => {
-    const files = filesOf(authority, own);
+    const files = filesOf(issuer, own);
     const warnings: string[] = [];
     const credentials = new Credentials(files, (text) => warnings.push(text));
     const { port } = await listen(new RealTls(credentials, everything));
     expect(await shownAt(port)).toBe('server');
-    const next = await certificateOf(authority, { name: 'next' });
+    const next = await certificateOf(issuer, { name: 'next' });
     const now = vi.spyOn(performance, 'now');
     let later = 0;
     const look = (): Promise<string | undefined> => {
@@ -414,7 +412,7 @@ describe('the files of a certificate', () => {
   });
 
   it('are read again if the time of the last write is an old one', async () => {
-    const files = filesOf(authority, own);
+    const files = filesOf(issuer, own);
     utimesSync(files.cert, 1, 1);
     const credentials = new Credentials(files, () => {});
     await delay(20);
@@ -427,7 +425,7 @@ describe('the files of a certificate', () => {
   });
 
   it('stay in use while the way to them is barred, with one warning', async () => {
-    const files = filesOf(authority, own);
+    const files = filesOf(issuer, own);
     const warnings: string[] = [];
     const credentials = new Credentials(files, (text) => warnings.push(text));
     const now = vi.spyOn(performance, 'now');
@@ -452,12 +450,12 @@ describe('the files of a certificate', () => {
     ['key', 'empty', '', 'does not hold a private key'],
     ['key', 'of another type', otherType, 'is not the key of the certificate'],
     ['cert', 'empty', '', 'does not hold a certificate'],
-    ['cert', 'cut off in its chain', own.cert + authority.cert.slice(0, 200), 'does not hold a certificate'],
+    ['cert', 'cut off in its chain', own.cert + issuer.cert.slice(0, 200), 'does not hold a certificate'],
     ['ca', 'empty', '', 'does not hold certificates of authorities'],
-    ['ca', 'cut off', authority.cert.slice(0, 200), 'does not hold certificates of authorities'],
-    ['ca', 'cut off in its second', own.cert + authority.cert.slice(0, 200), 'does not hold certificates'],
+    ['ca', 'cut off', issuer.cert.slice(0, 200), 'does not hold certificates of authorities'],
+    ['ca', 'cut off in its second', own.cert + issuer.cert.slice(0, 200), 'does not hold certificates'],
   ] as const)('are not taken if the %s file is %s', (kind, _, text, message) => {
-    const files = filesOf(authority, own);
+    const files = filesOf(issuer, own);
     const warnings: string[] = [];
     const credentials = new Credentials(files, (warning) => warnings.push(warning));
     const before = credentials.current;
@@ -470,18 +468,18 @@ describe('the files of a certificate', () => {
   });
 
   it('may hold a byte order mark, CRLF, and an authority that is commented out', async () => {
-    const old = await makeAuthority('an old authority', 1);
-    const ca = `\ufeff${authority.cert}${old.cert.replace(/^(?=.)/gm, '# ')}`.replaceAll('\n', '\r\n');
-    const files = filesOf({ ...authority, cert: ca }, own);
+    const old = await makeCa('an old authority', 1);
+    const ca = `\ufeff${issuer.cert}${old.cert.replace(/^(?=.)/gm, '# ')}`.replaceAll('\n', '\r\n');
+    const files = filesOf({ ...issuer, cert: ca }, own);
     const { ofNodes } = new Credentials({ ...files, peerCa: files.ca }, () => {}).current;
-    expect(ofNodes!.map((one) => one.toString().trim())).toEqual([authority.cert.trim()]);
+    expect(ofNodes!.map((one) => one.toString().trim())).toEqual([issuer.cert.trim()]);
   });
 
   it('may hold several authorities without a newline between them', async () => {
-    const other = await makeAuthority('another authority', 1);
-    const both = { ...other, cert: other.cert.trimEnd() + authority.cert.trimEnd() };
+    const other = await makeCa('another authority', 1);
+    const both = { ...other, cert: other.cert.trimEnd() + issuer.cert.trimEnd() };
     const { port, ready } = await listen(tlsOf(both, own));
-    dial(port, await certificateOf(authority, { name: 'client' }));
+    dial(port, await certificateOf(issuer, { name: 'client' }));
     expect((await until(() => ready[0])).encryption?.certificate?.holder).toBe('client');
     const client = dialAsClient({ host: '127.0.0.1', port, tls: { ca: both.cert } });
     closing.push(() => client.socket.destroy());
@@ -506,7 +504,7 @@ describe('the files of a certificate', () => {
       /does not hold certificates of authorities/,
     ],
   ])('are refused if %s', async (_, change, message) => {
-    const files = change(filesOf(authority, own));
+    const files = change(filesOf(issuer, own));
     const open = (): Credentials => new Credentials(files, () => {});
     expect(open).toThrow(CredentialError);
     expect(open).toThrow(message);

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { startNode } from '../../dist/embed/embed.js';
 import { metricTable } from '../../src/replica/metrics/table.js';
-import { authority, certificateOf, filesOf } from '../support/certificates.js';
+import { certificateOf, filesOf, issuer } from '../support/certificates.js';
 import {
   Cluster,
   freePort,
@@ -55,7 +55,7 @@ async function startPrometheus(directory: string, targets: readonly number[]): P
 
 it('Prometheus scrapes three nodes, and every query of the dashboard returns data', async () => {
   const ports = [await freePort(), await freePort(), await freePort()];
-  const { cert, key, ca } = filesOf(authority, await certificateOf(authority, { names: ['127.0.0.1'] }));
+  const { cert, key, ca } = filesOf(issuer, await certificateOf(issuer, { names: ['127.0.0.1'] }));
   const tls = ['--tls', 'accept', '--tls-cert', cert, '--tls-key', key, '--tls-ca', ca];
   const cluster = await Cluster.start({ args: (id) => ['--http-port', `${ports[id - 1]}`, ...tls] });
   onTestFinished(() => cluster.stop());

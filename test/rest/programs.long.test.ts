@@ -8,7 +8,7 @@ import { chromium } from 'playwright-core';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { startNode } from '../../src/embed/embed.js';
 import { startTestServer } from '../../src/test-server/test-server.js';
-import { authority, authorityBelow, certificateOf, filesOf } from '../support/certificates.js';
+import { caBelow, certificateOf, filesOf, issuer } from '../support/certificates.js';
 import { freePort, Program, runProgram, temporaryDirectory, until } from '../support/cluster.js';
 import { addGuideUser } from '../support/guide-user.js';
 import { read, root } from '../support/sources.js';
@@ -60,15 +60,15 @@ it('lets no web page read or write', async () => {
 
 it("obeys the node's TLS and its limit of connections, and ends with the node", async () => {
   const restPort = await freePort();
-  const tls = filesOf(authority, await certificateOf(authority, { names: ['127.0.0.1'] }));
+  const tls = filesOf(issuer, await certificateOf(issuer, { names: ['127.0.0.1'] }));
   const node = await startNode({ dataDir: temporaryDirectory(), port: 0, restPort, tls, maxConnections: 4, log() {} });
   onTestFinished(() => node.stop());
-  const [url, trusting] = [`https://127.0.0.1:${restPort}`, { ca: authority.cert, agent: false }];
-  const reusing = { ca: authority.cert };
+  const [url, trusting] = [`https://127.0.0.1:${restPort}`, { ca: issuer.cert, agent: false }];
+  const reusing = { ca: issuer.cert };
   await until('a write', 120_000, async () => (await call(`${url}/set/a/1`, '', reusing)).status === 200);
   const stream = await open(`${url}/subscribe/a`, '', reusing);
   expect(await call(url.replace('https', 'http'), ['PING'])).toEqual(failure(403, /TLS only/));
-  const { cert, key } = await certificateOf(await authorityBelow(undefined, 'another'), {});
+  const { cert, key } = await certificateOf(await caBelow(undefined, 'another'), {});
   expect(await call(url, ['PING'], { ...trusting, cert, key })).toEqual(failure(403, /certificate/));
   const statuses: unknown[] = [];
   for (let i = 0; i < 4; i++) statuses.push((await open(`${url}/subscribe/a`, '', trusting)).resume().statusCode);

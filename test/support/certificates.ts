@@ -11,7 +11,7 @@ import {
   X509Certificate,
   X509CertificateGenerator,
 } from '@peculiar/x509';
-import { type Holder, type Issued, issue, makeAuthority } from '../../src/cli/admin/certificates.js';
+import { type Holder, type Issued, issue, makeCa } from '../../src/cli/admin/certificates.js';
 import { type CredentialFiles, Credentials } from '../../src/env/tls/credentials.js';
 import { RealTls, type TlsPolicy } from '../../src/env/tls/real-tls.js';
 
@@ -19,7 +19,7 @@ const directory = mkdtempSync(join(tmpdir(), 'distributed-certificates-'));
 process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
 let files = 0;
 
-export const authority = await makeAuthority('the authority of the tests', 1);
+export const issuer = await makeCa('the authority of the tests', 1);
 
 export const certificateOf = (
   signer: Issued,
@@ -33,7 +33,7 @@ interface Custom {
 }
 
 /** An authority that may sign others, as the ones of companies do. `signer`: undefined for a root. */
-export function authorityBelow(signer: Issued | undefined, name: string, custom: Custom = {}): Promise<Issued> {
+export function caBelow(signer: Issued | undefined, name: string, custom: Custom = {}): Promise<Issued> {
   const extensions = [new BasicConstraintsExtension(true, undefined, true), ...(custom.extensions ?? [])];
   return customCertificate(signer, name, { ...custom, extensions });
 }

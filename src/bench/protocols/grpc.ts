@@ -51,11 +51,11 @@ const headers = { put: headersOf('/etcdserverpb.KV/Put'), range: headersOf('/etc
 function headersOf(path: string): Buffer {
   const text = (value: string) => Buffer.concat([Buffer.from([value.length]), Buffer.from(value)]);
   // The numbers are those of the static table (RFC 7541, appendix A).
-  const [methodPost, schemeHttp, authority, pathName, contentType] = [0x83, 0x86, 0x01, 0x04, [0x0f, 0x10]];
+  const [methodPost, schemeHttp, ca, pathName, contentType] = [0x83, 0x86, 0x01, 0x04, [0x0f, 0x10]];
   const fields = [
     Buffer.from([methodPost, schemeHttp, pathName]),
     text(path),
-    Buffer.from([authority]),
+    Buffer.from([ca]),
     text('etcd'),
     Buffer.from(contentType),
     text('application/grpc'),

@@ -64,21 +64,21 @@ type CertRequest =
   | { readonly kind: 'client'; readonly name: string };
 
 /** The authority outlives what it signs. */
-const authorityDays = 3_650;
+const caDays = 3_650;
 
 /** Makes a certificate and its key. Returns a line for the user. */
 async function makeCertificate(directory: string, days: number, request: CertRequest): Promise<string> {
-  const { issue, makeAuthority } = await import('./certificates.js');
+  const { issue, makeCa } = await import('./certificates.js');
   if (request.kind === 'ca') {
-    save(directory, 'ca', await makeAuthority('Distributed', authorityDays));
+    save(directory, 'ca', await makeCa('Distributed', caDays));
     return `wrote ${join(directory, 'ca.pem')}, which every node and client needs, and ca.key, which signs: keep it safe`;
   }
-  const authority = open(directory);
+  const issuer = open(directory);
   const [name, holder, names] =
     request.kind === 'node'
       ? [`node-${request.id}`, `node ${request.id}`, [nodeUri(request.id), ...request.hosts]]
       : [request.name, request.name, [clientUri(request.name)]];
-  save(directory, name, await issue(authority, { name: holder, names, days }));
+  save(directory, name, await issue(issuer, { name: holder, names, days }));
   const [ca, cert, key] = ['ca.pem', `${name}.pem`, `${name}.key`].map((file) => join(directory, file));
   return `wrote ${cert} and ${key}; use them with: --tls-ca ${ca} --tls-cert ${cert} --tls-key ${key}`;
 }

@@ -55,7 +55,7 @@ async function keyText(key: webcrypto.CryptoKey): Promise<string> {
 
 const named = (name: string) => [{ CN: [name] }];
 
-export async function makeAuthority(name: string, days: number): Promise<Issued> {
+export async function makeCa(name: string, days: number): Promise<Issued> {
   const keys = await newKeys();
   const certificate = await X509CertificateGenerator.createSelfSigned({
     name: named(name),
@@ -71,10 +71,10 @@ export async function makeAuthority(name: string, days: number): Promise<Issued>
   return { cert: `${certificate.toString('pem')}\n`, key: await keyText(keys.privateKey) };
 }
 
-/** Makes a key, and a certificate for it that `authority` signs. It serves for both ends of a connection. */
-export async function issue(authority: Issued, { name, names, days }: Holder): Promise<Issued> {
-  const signer = new X509Certificate(authority.cert);
-  const der = PemConverter.decodeFirst(authority.key);
+/** Makes a key, and a certificate for it that `ca` signs. It serves for both ends of a connection. */
+export async function issue(ca: Issued, { name, names, days }: Holder): Promise<Issued> {
+  const signer = new X509Certificate(ca.cert);
+  const der = PemConverter.decodeFirst(ca.key);
   const keys = await newKeys();
   const certificate = await X509CertificateGenerator.create({
     subject: named(name),

@@ -38,7 +38,7 @@ export interface Loaded {
   readonly begins: number;
   readonly expires: number;
   /** The authority whose certificate expires then; undefined: the node's own does. */
-  readonly expiringAuthority: string | undefined;
+  readonly expiringCa: string | undefined;
 }
 
 /** A file is missing, or is not what it should be. The message names it. */
@@ -152,8 +152,8 @@ const beginnings = /^-----BEGIN CERTIFICATE-----/gm;
 const certificates = new RegExp(`${beginnings.source}[\\s\\S]+?-----END CERTIFICATE-----`, 'gm');
 
 function read(paths: CredentialFiles): Loaded {
-  const peerCa = paths.peerCa === undefined ? undefined : readAuthorities(paths.peerCa);
-  const files = { ...readOwn(paths), ca: `${readAuthorities(paths.ca)}\n${peerCa ?? ''}` };
+  const peerCa = paths.peerCa === undefined ? undefined : readCaCertificates(paths.peerCa);
+  const files = { ...readOwn(paths), ca: `${readCaCertificates(paths.ca)}\n${peerCa ?? ''}` };
   const own = new X509Certificate(files.cert);
   const chain = chainOf(own, certificatesIn(files.ca), certificatesIn(files.cert));
   const first = chain.reduce((a, b) => (expiryOf(b) < expiryOf(a) ? b : a));
@@ -164,7 +164,7 @@ function read(paths: CredentialFiles): Loaded {
     fingerprint: own.fingerprint256,
     begins: Math.max(...chain.map(({ validFrom }) => Date.parse(validFrom))),
     expires: expiryOf(first),
-    expiringAuthority: first === own ? undefined : holderOf(first),
+    expiringCa: first === own ? undefined : holderOf(first),
   };
 }
 
@@ -208,7 +208,7 @@ export function readOwn(paths: Pick<CredentialFiles, 'cert' | 'key'>): Pick<Load
 }
 
 /** Reads the certificates of authorities. Throws a CredentialError if there are none, or one is damaged. */
-export function readAuthorities(path: string): string {
+export function readCaCertificates(path: string): string {
   const file = readPem(path);
   const ca = file.text;
   checkPart(file, 'certificates of authorities', () => {

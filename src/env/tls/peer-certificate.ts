@@ -53,19 +53,19 @@ const outOfOrder = new WeakMap<readonly X509Certificate[], Map<string, boolean>>
  * only in part. Only the leaking call shows the rest, so that call is made once for each such certificate.
  */
 function comesFrom(
-  authorities: readonly X509Certificate[],
+  caCertificates: readonly X509Certificate[],
   found: X509Certificate,
   listed: readonly DetailedPeerCertificate[],
   socket: TLSSocket,
 ): boolean {
   const parsed = listed.slice(0, MAX_SENT).map(({ raw }) => new X509Certificate(raw));
-  if (isSignedBy(authorities, found, parsed)) return true;
+  if (isSignedBy(caCertificates, found, parsed)) return true;
   if (listed.at(-1)?.issuerCertificate) return false;
-  const verdicts = outOfOrder.get(authorities) ?? new Map<string, boolean>();
+  const verdicts = outOfOrder.get(caCertificates) ?? new Map<string, boolean>();
   const verdict =
     verdicts.get(found.fingerprint256) ??
-    isSignedBy(authorities, found, issuersOf(socket.getPeerX509Certificate()).slice(0, MAX_SENT));
-  outOfOrder.set(authorities, verdicts.set(found.fingerprint256, verdict));
+    isSignedBy(caCertificates, found, issuersOf(socket.getPeerX509Certificate()).slice(0, MAX_SENT));
+  outOfOrder.set(caCertificates, verdicts.set(found.fingerprint256, verdict));
   return verdict;
 }
 
@@ -81,7 +81,7 @@ export const holderOf = ({ subject, subjectAltName }: X509Certificate): string =
  * `sent` any certificates, so each step needs a signature of an authority.
  */
 function isSignedBy(
-  authorities: readonly X509Certificate[],
+  caCertificates: readonly X509Certificate[],
   certificate: X509Certificate,
   sent: readonly X509Certificate[],
 ): boolean {
@@ -89,7 +89,7 @@ function isSignedBy(
   const reached = new Set([certificate]);
   for (const signed of reached) {
     const signs = (signer: X509Certificate) => isIssuedBy(signed, signer);
-    if (authorities.some(signs)) return true;
+    if (caCertificates.some(signs)) return true;
     for (const signer of sent) if (signer.ca && signs(signer)) reached.add(signer);
   }
   return false;

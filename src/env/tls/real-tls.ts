@@ -67,8 +67,8 @@ export class RealTls implements Tls {
     return this.#credentials.current.expires;
   }
 
-  get expiringAuthority(): string | undefined {
-    return this.#credentials.current.expiringAuthority;
+  get expiringCa(): string | undefined {
+    return this.#credentials.current.expiringCa;
   }
 
   checkOwn(validatePeer: PeerValidator): void {

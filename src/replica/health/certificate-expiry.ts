@@ -21,12 +21,12 @@ export class CertificateExpiry {
   tick(): void {
     const { clock, network } = this.#env;
     if (!network.tls) return;
-    const { expires, expiringAuthority } = network.tls;
+    const { expires, expiringCa } = network.tls;
     const left = expires - clock.wall();
     if (left > earlyMs || clock.monotonic() - this.#warnedMs < dayMs) return;
     this.#warnedMs = clock.monotonic();
     const when = `${left > 0 ? 'expires' : 'expired'} on ${dateText(expires)}`;
-    const holder = expiringAuthority === undefined ? 'this node' : `${expiringAuthority}, an authority of this node,`;
+    const holder = expiringCa === undefined ? 'this node' : `${expiringCa}, an authority of this node,`;
     this.#log('warn', `the certificate of ${holder} ${when}; replace its files, which the node reads again by itself`, {
       event: 'certificate.expiring',
       expires: dateText(expires),

@@ -1,15 +1,12 @@
 import { expect, it } from 'vitest';
 import { POSITION_KEY, SHIFT_MS } from '../../../src/transfer/position.js';
-import { authority, certificateOf, filesOf } from '../../support/certificates.js';
+import { certificateOf, filesOf, issuer } from '../../support/certificates.js';
 import { freePort, hangMs, runProgram, until } from '../../support/cluster.js';
 import { differences } from './contents.js';
 import { Migration, refusal, start, startRedis, withEvents } from './servers.js';
 
 it('follows with TLS and a password, and status warns until the import is finished', async () => {
-  const [port, files] = [
-    await freePort(),
-    filesOf(authority, await certificateOf(authority, { names: ['localhost'] })),
-  ];
+  const [port, files] = [await freePort(), filesOf(issuer, await certificateOf(issuer, { names: ['localhost'] }))];
   const tls = `--tls-port ${port} --tls-cert-file ${files.cert} --tls-key-file ${files.key} --tls-auth-clients no`;
   const { cluster, redis, target } = await start(...tls.split(' '), '--repl-diskless-sync', 'no');
   await redis.call(
