@@ -44,7 +44,7 @@ export async function publishFor(
   await publishInOrder(executor, commands, async (args) => {
     // The front has checked the permissions, but an earlier command may have blocked for any time since.
     const isRevoked = denialOfProgram(args, replica.users.permissionsOf(client.identity));
-    replies.set(args, isRevoked ? revoked : ((await server.carryOut(client, args)) as number | Failure));
+    replies.set(args, isRevoked ? revoked : ((await server.executeRequest(client, args)) as number | Failure));
   });
   return replies;
 }

@@ -68,7 +68,7 @@ async function withOwnAnswers(
   places: readonly Place[],
   replies: Replies,
 ): Promise<Bytes> {
-  const answer = (args: Args) => executor.server.carryOut(client, args);
+  const answer = (args: Args) => executor.server.executeRequest(client, args);
   let { bytes } = replies;
   let inRow = 0;
   const { replyBytes } = executor.limits;

@@ -501,7 +501,7 @@ export class SimDisk implements Disk {
   }
 
   /** Carries out a write. A failed one is seen and counts as written, but is only partly on the medium. */
-  #carryOut(inode: Inode, bytes: Uint8Array, position: number, dsync: boolean, error: DiskError | undefined): void {
+  #execute(inode: Inode, bytes: Uint8Array, position: number, dsync: boolean, error: DiskError | undefined): void {
     const isNew = position + bytes.length > inode.seen.size;
     if (error && error.code !== 'io' && (error.code !== 'full' || isNew)) return;
     for (const number of this.#see(inode, bytes, position)) {
@@ -563,7 +563,7 @@ export class SimDisk implements Disk {
       writeSync: (bytes, position) => {
         check();
         const error = this.#begin(path, inode, position, position + bytes.length);
-        this.#carryOut(inode, bytes.slice(), position, dsync && !this.#lies(path), error);
+        this.#execute(inode, bytes.slice(), position, dsync && !this.#lies(path), error);
         if (error) throw error;
       },
       readSync: (bytes, position) => {
@@ -624,7 +624,7 @@ export class SimDisk implements Disk {
       const late = this.#fault('complete', path) ?? error;
       this.#unfinished.delete(flight);
       const durable = dsync && !this.#lies(path);
-      this.#carryOut(inode, bytes, position, durable, late);
+      this.#execute(inode, bytes, position, durable, late);
       if (!late && durable) this.#note(path, position, bytes.length);
       done(late);
     };

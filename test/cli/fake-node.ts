@@ -90,16 +90,16 @@ export class FakeNode {
         if (silent || stream.destroyed) return;
         if (line !== 'MEMBERS' && line !== 'STATUS') this.received.push(line);
         const scripted = this.script(line);
-        if (scripted === 'late') this.#carryOut(line, own);
+        if (scripted === 'late') this.#execute(line, own);
         if (scripted === 'die' || scripted === 'late') {
           // Replies from before its death have been sent.
           silent = true;
           stream.end(() => this.kill());
         } else if (scripted === 'silent') silent = true;
         else if (scripted === 'undecided') {
-          this.#carryOut(line, own);
+          this.#execute(line, own);
           stream.write('UNKNOWN timeout no majority answered\n');
-        } else stream.write(`${scripted ?? this.#carryOut(line, own)}\n`, 'latin1');
+        } else stream.write(`${scripted ?? this.#execute(line, own)}\n`, 'latin1');
         if (line.toUpperCase() === 'QUIT') stream.end();
       }
     });
@@ -110,7 +110,7 @@ export class FakeNode {
     if (own.answers === undefined) return 'ERR session SEQ needs a session';
     const fenced = command.toUpperCase() === 'COMMIT' && own.transaction === undefined;
     const reply =
-      own.answers.get(sequence) ?? (fenced ? 'ERR aborted the transaction was gone' : this.#carryOut(command, own));
+      own.answers.get(sequence) ?? (fenced ? 'ERR aborted the transaction was gone' : this.#execute(command, own));
     own.answers.set(sequence, reply);
     return reply;
   }
@@ -129,7 +129,7 @@ export class FakeNode {
     return own.answers ? 'OK' : `ERR session number ${number} is unknown or has expired`;
   }
 
-  #carryOut(line: string, own: Own): string {
+  #execute(line: string, own: Own): string {
     const [name = '', key = '', value = ''] = line.split(' ');
     const { map, sessions } = this.#state;
     if (sessions && name === 'SEQ') return this.#sequenced(line, own);

@@ -180,11 +180,11 @@ export class Host implements LogReader {
   /** Carries out every Ready there is. Returns the messages that were sent. */
   iterate(): Message[] {
     const from = this.sent.length;
-    for (let ready = this.raft.ready(); ready !== undefined; ready = this.raft.ready()) this.#carryOut(ready);
+    for (let ready = this.raft.ready(); ready !== undefined; ready = this.raft.ready()) this.#execute(ready);
     return this.sent.slice(from);
   }
 
-  #carryOut(ready: Ready): void {
+  #execute(ready: Ready): void {
     if (ready.hardState !== undefined) this.hard = ready.hardState;
     if (ready.entries.length > 0) this.#append(ready.entries);
     this.#watcher.ready?.(this, ready);

@@ -183,7 +183,7 @@ export class Snapshots {
   }
 
   /** Carries out what Raft asks of the snapshots. */
-  carryOut(raft: Raft, { changed, snapshots }: Ready): void {
+  handleReady(raft: Raft, { changed, snapshots }: Ready): void {
     if (changed) {
       this.#sending.lead(raft.role === 'leader' ? raft.term : 0);
       this.#receiving.follow(raft.leader);

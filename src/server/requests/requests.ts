@@ -81,7 +81,7 @@ export function redisReply(node: Node, client: Client, args: readonly string[]):
   if (name === 'auth' && client.protocol === 'line') return lineLogin(node, client, args);
   // From any other client, MULTI comes as a request of the kernel, followed by a command that is being queued.
   const refused = isSubscriber(client) ? toSubscriber(request) : undefined;
-  const reply = refused ?? (name === 'multi' ? queued(request) : carryOut(request));
+  const reply = refused ?? (name === 'multi' ? queued(request) : execute(request));
   const finish = (known: Reply): string | Promise<string> => {
     const called = name === 'multi' && !refused ? args[1]! : name;
     if (known instanceof Failure) node.replica.store.failedCalls?.addReply(called, encodeFor(client, known));
@@ -105,7 +105,7 @@ export function answerMembers(node: Node): void {
 }
 
 /** Answers a command that is not about keys. */
-export function carryOut(request: Request): Reply | Promise<Reply> {
+export function execute(request: Request): Reply | Promise<Reply> {
   const name = request.args[0]!.toLowerCase();
   if (Object.hasOwn(tables, name)) request.client.subcommand = subcommandNamed(request.args)?.name ?? '';
   if (asksForHelp(request.args)) return helpOf(name);
