@@ -126,7 +126,7 @@ async function openData(env: Env, options: NodeOptions): Promise<Pick<NodeRuntim
   });
   try {
     // A new directory has no start counter before recovery, and one that has lost its vote gets another.
-    if (made?.starts !== log.vote.starts) made = await make(log.folder.identity, log.vote.starts);
+    if (made?.starts !== log.vote.starts) made = await make(log.dataDir.identity, log.vote.starts);
     await made.first.finish(log);
     return { log, store: made.first.store, nonce: made.nonce };
   } catch (error) {

@@ -79,7 +79,7 @@ describe('a torn batch at the start of its segment', () => {
     for (const each of entries) await persist(log, [each]);
     await persist(log, [entry(3, 1, 1600)]);
     await settle();
-    const { identity } = log.folder;
+    const { identity } = log.dataDir;
     await log.close();
     expect(disk.list(FOLDER).filter((name) => name.endsWith('.seg')).length).toBe(3);
     const file = disk.content(SECOND_SEGMENT);

@@ -197,7 +197,7 @@ describe('the drawn layout', () => {
       crc32c(bytes.subarray(8)),
     ]);
     expect([view.getUint32(8, true), view.getUint32(12, true)]).toEqual([1, 513]);
-    expect(bytes.subarray(16)).toEqual(log.folder.identity);
+    expect(bytes.subarray(16)).toEqual(log.dataDir.identity);
   });
 
   it('of a batch holds byte for byte', () => {

@@ -26,13 +26,13 @@ describe('the log', () => {
     const disk = simDisk();
     const log = await open(disk);
     expect([log.lastIndex(), log.term(0)]).toEqual([0, 0]);
-    expect(log.folder).toMatchObject({ format: 1, nodeId: 1 });
-    expect(log.folder.identity.length).toBe(16);
+    expect(log.dataDir).toMatchObject({ format: 1, nodeId: 1 });
+    expect(log.dataDir.identity.length).toBe(16);
     expect(log.vote).toEqual({ term: 0, vote: 0, starts: 0 });
     expect(log.bootstrap).toBeUndefined();
     await log.close();
     const again = await open(disk, { random: { float: () => 0, bytes: () => new Uint8Array(16) } });
-    expect(again.folder).toEqual(log.folder);
+    expect(again.dataDir).toEqual(log.dataDir);
   });
 
   it('has after a restart what was persisted', async () => {

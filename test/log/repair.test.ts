@@ -44,7 +44,7 @@ async function sample(compacted: boolean): Promise<Sample> {
   const disk = simDisk();
   const log = await open(disk, SMALL);
   log.saveVote(VOTE);
-  const { identity } = log.folder;
+  const { identity } = log.dataDir;
   log.found({ clusterId: new Uint8Array(16).fill(1), members: [{ id: 1, address: 'a:1', identity }] });
   for (let index = 1; index <= 12; index++) await persist(log, [entry(index, index < 9 ? 1 : 3, 700)]);
   const all = contents(log);
@@ -207,7 +207,7 @@ describe('a directory that is opened for repair', () => {
       const disk = changed(whole, change);
       const log = await open(disk, REPAIR);
       expect([log.damaged, log.bootstrap, log.vote]).toEqual([true, undefined, VOTE]);
-      const { identity } = log.folder;
+      const { identity } = log.dataDir;
       log.found({ clusterId: new Uint8Array(16).fill(1), members: [{ id: 1, address: 'a:1', identity }] });
       log.repaired();
       disk.crash('drop');

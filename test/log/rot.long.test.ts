@@ -43,7 +43,7 @@ async function sample(seed = 1): Promise<Sample> {
   const disk = simDisk(seed);
   const log = await open(disk, { ...OPTIONS });
   log.saveVote({ term: 2, vote: 1, starts: 1 });
-  const { identity } = log.folder;
+  const { identity } = log.dataDir;
   log.found({ clusterId: new Uint8Array(16).fill(1), members: [{ id: 1, address: 'a:1', identity }] });
   const batches = [[entry(1), entry(2), entry(3)], [entry(3, 2, 300)], [entry(4, 2, 20), entry(5, 2, 400)]];
   const states: string[][] = [[]];
@@ -164,7 +164,7 @@ describe('damage on disk', () => {
     const end = SECTOR + batchBytes(164);
     await persist(log, [entry(2, 1, 2000)]);
     await persist(log, [entry(2, 2, 2000)]);
-    const { identity } = log.folder;
+    const { identity } = log.dataDir;
     await log.close();
     const file = disk.content(FIRST_SEGMENT);
     fillPattern({ identity, generation: 1, segment: 1 }, end, file.subarray(end));
@@ -213,7 +213,7 @@ describe('damage on disk', () => {
   it.each([40, 20_000])('of a record of %d bytes is found, even if its batch is valid', async (bytes) => {
     const disk = simDisk();
     const log = await open(disk, { segmentBytes: 65_536 });
-    const { identity } = log.folder;
+    const { identity } = log.dataDir;
     await persist(log, [entry(1, 1, bytes), entry(2, 1, bytes)]);
     await settle();
     await log.close();

@@ -668,7 +668,7 @@ describe('a damaged snapshot', () => {
     log.saveVote({ term: 1, vote: 1, starts: 1 });
     for (const index of [1, 2]) await persist(log, [entry(index, 1, 100)]);
     await take(log, snapshotOf(log, 2), randomBytes(10));
-    const { identity } = log.folder;
+    const { identity } = log.dataDir;
     await log.close();
     const file = disk.content(FIRST_SEGMENT);
     fillPattern({ identity, generation: 1, segment: 1 }, 1536, file.subarray(1536));

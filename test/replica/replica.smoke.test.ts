@@ -48,7 +48,7 @@ class Member {
     this.options = options;
     this.log = log;
     this.address = peers[options.id - 1]!.address;
-    const { identity } = log.folder;
+    const { identity } = log.dataDir;
     const now = () => env.clock.monotonic();
     this.store = new JsStore({ identity, starts: log.vote.starts, nonce: 1, seed: new Uint8Array(16), now });
     this.roster = new Roster(this, []);

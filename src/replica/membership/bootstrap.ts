@@ -99,7 +99,7 @@ export class FirstStart {
   #isInitialMember({ members }: BootstrapRecord): boolean {
     const { options, log } = this.#host;
     return (
-      !log.damaged && members.some((one) => one.id === options.id && equalBytes(one.identity, log.folder.identity))
+      !log.damaged && members.some((one) => one.id === options.id && equalBytes(one.identity, log.dataDir.identity))
     );
   }
 
@@ -111,7 +111,7 @@ export class FirstStart {
     if (ids.size !== bootstrap.members.length || ids.has(0))
       return refuse(`the founding record of node ${hello.id} lists ids twice, or 0: ${describe(bootstrap.members)}`);
     const listed = bootstrap.members.find((m) => m.id === id);
-    if (listed && equalBytes(listed.identity, log.folder.identity)) {
+    if (listed && equalBytes(listed.identity, log.dataDir.identity)) {
       return this.#makeDurable(bootstrap) ? undefined : refuse(`node ${id} could not write the founding record`);
     }
     if (listed?.address === address || bootstrap.members.some((m) => m.address === address)) {
@@ -142,7 +142,7 @@ export class FirstStart {
       peers.map((p) => ({
         id: p.id,
         address: p.address,
-        identity: p.id === id ? log.folder.identity : this.#empty.get(p.id)!,
+        identity: p.id === id ? log.dataDir.identity : this.#empty.get(p.id)!,
       })),
     );
   }
@@ -158,7 +158,7 @@ export class FirstStart {
     const { id } = options;
     // A damaged directory without a bootstrap record has lost it, and already belongs to a cluster.
     if (this.#host.log.bootstrap || this.#choice.joining || log.damaged) return;
-    this.#found([{ id, address, identity: log.folder.identity }]);
+    this.#found([{ id, address, identity: log.dataDir.identity }]);
   }
 
   #found(members: BootstrapRecord['members']): void {

@@ -234,7 +234,7 @@ export class ClusterChoice {
     if (!isReady || log.damaged || this.rejoining.refusesClients) return;
     const known = `the cluster of the node at ${address} (${cluster}) knows node ${id} at ${this.#host.address} with another data folder`;
     const isMeant = decided(env.disk, dataDir).includes(cluster);
-    if (isAlone && !isMeant && !originIn(store, log.folder.identity)) {
+    if (isAlone && !isMeant && !originIn(store, log.dataDir.identity)) {
       this.#giveUpOwnCluster(known, address, cluster);
       return;
     }

@@ -81,7 +81,7 @@ export class ClusterDiscovery {
   }
 
   get #identity(): string {
-    return toHex(this.#host.log.folder.identity);
+    return toHex(this.#host.log.dataDir.identity);
   }
 
   /** Calls `goOn` once every member that dialled this node has said that it does not know it. */

@@ -148,7 +148,7 @@ export class Joining {
 
   #askToJoin(address: string): void {
     const { env, options, address: own, log } = this.#host;
-    const request = { request: 'join', id: options.id, address: own, identity: toHex(log.folder.identity) } as const;
+    const request = { request: 'join', id: options.id, address: own, identity: toHex(log.dataDir.identity) } as const;
     this.#cancel = askNode(env, address, request, answerMs, (answer) => this.#heard(answer));
   }
 

@@ -183,14 +183,14 @@ export class Roster {
   get isOut(): boolean {
     const member = findMember(this.members, this.#host.options.id);
     if (this.own) return false;
-    const { identity } = this.#host.log.folder;
+    const { identity } = this.#host.log.dataDir;
     return this.#wasMember || (member?.kind === Kind.removed && equalBytes(member.identity, identity));
   }
 
   /** Whether these members include this node with its directory. */
   #lists(members: Members): boolean {
     const { options, log } = this.#host;
-    return lists(members, { id: options.id, identity: log.folder.identity });
+    return lists(members, { id: options.id, identity: log.dataDir.identity });
   }
 
   /** A snapshot from another member replaces the log up to `index`. Returns the membership that Raft must use. */
@@ -207,7 +207,7 @@ export class Roster {
   }
 
   #membershipOf(members: Members): Membership {
-    return membershipFor(members, this.#host.options.id, this.#host.log.folder.identity);
+    return membershipFor(members, this.#host.options.id, this.#host.log.dataDir.identity);
   }
 
   /** Adds the membership for Raft to those entries of a peer that set the members. */

@@ -152,7 +152,7 @@ async function build(env: Env, options: SuccessorOptions, source: Source) {
   const log = await openLog({ ...settings, ...(segmentBytes ? { segmentBytes } : {}) });
   try {
     const cluster = successorId(source.cluster, random);
-    const initialMember = { id, address: pendingAddress, identity: log.folder.identity };
+    const initialMember = { id, address: pendingAddress, identity: log.dataDir.identity };
     log.found({ clusterId: Buffer.from(cluster, 'hex'), members: [initialMember] });
     log.saveVote({ term: source.start?.term ?? FIRST_TERM, vote: 0, starts: 0 });
     const { revision, keys } = await writeSnapshot(env, log, source, new LoadProgress(env.clock, options.log));
@@ -165,7 +165,7 @@ async function build(env: Env, options: SuccessorOptions, source: Source) {
 
 async function writeSnapshot({ clock, random }: Env, log: Log, source: Source, progress: LoadProgress) {
   const { store, dateMs, limitBytes, start } = source;
-  const { identity } = log.folder;
+  const { identity } = log.dataDir;
   const members = toInitialMembers(log.bootstrap!.members);
   const old = store.stats();
   const nowMs = clock.wall();

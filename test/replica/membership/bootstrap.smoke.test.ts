@@ -26,7 +26,7 @@ function member(id: number, options: MemberOptions = {}) {
   const { joining = false } = options;
   const own = 'peers' in options ? options.peers : peers;
   const log = {
-    folder: { format: 1, nodeId: id, identity: identityOf(id, options.folder) },
+    dataDir: { format: 1, nodeId: id, identity: identityOf(id, options.folder) },
     bootstrap: undefined as BootstrapRecord | undefined,
     damaged: options.damaged ?? false,
     found(bootstrap: BootstrapRecord): void {
@@ -74,7 +74,7 @@ function member(id: number, options: MemberOptions = {}) {
     protocol: 1,
     id,
     address,
-    identity: log.folder.identity,
+    identity: log.dataDir.identity,
     starts: 1,
     nonce: id,
     bootstrap: log.bootstrap,

@@ -55,7 +55,7 @@ class Fixture {
 
   get log(): Log {
     const log = {
-      folder: { format: 1, nodeId: this.id, identity: identityOf(this.id, this.folder) },
+      dataDir: { format: 1, nodeId: this.id, identity: identityOf(this.id, this.folder) },
       bootstrap,
       snapshot: this.snapshotIndex === undefined ? undefined : { index: this.snapshotIndex },
       recoveredConfigs: this.entries.map(({ index }) => index),

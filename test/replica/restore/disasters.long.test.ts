@@ -30,7 +30,7 @@ class Witness {
     return {
       ...plain,
       began: (_, log) => {
-        [cluster, folder] = [toHex((log as Log).bootstrap!.clusterId), toHex((log as Log).folder.identity)];
+        [cluster, folder] = [toHex((log as Log).bootstrap!.clusterId), toHex((log as Log).dataDir.identity)];
         this.clusterOf.set(node, cluster);
         this.once(`the cluster of folder ${folder}`, cluster);
       },

@@ -43,7 +43,7 @@ function started(lastIndex: number) {
   vi.spyOn(store, 'snapshotNext').mockImplementation((bytes) => new Uint8Array(Math.min(bytes, LARGEST_CHUNK)));
   const write = vi.fn((_: Uint8Array, done: () => void) => done());
   const log = {
-    folder: { identity: new Uint8Array(16) },
+    dataDir: { identity: new Uint8Array(16) },
     snapshot: { index: 1, size: 1_000_000 },
     logBytes: 2_000_000,
     freeSpace: { logBytes: 1e9, pressed: false },
@@ -125,7 +125,7 @@ describe('On a disk with little free space', () => {
     store.stats = () => ({ ...JsStore.prototype.stats.call(store), logicalBytes: 1_000 });
     Object.defineProperty(store, 'applied', { value: 5 });
     const log = {
-      folder: { identity: new Uint8Array(16) },
+      dataDir: { identity: new Uint8Array(16) },
       snapshot: undefined,
       lastIndex: () => 5,
       term: () => 1,

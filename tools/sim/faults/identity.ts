@@ -174,7 +174,7 @@ async function foundElsewhere(
   });
   const members = peers.map((peer) => ({
     ...peer,
-    identity: peer.id === node.id ? log.folder.identity : random.bytes(16),
+    identity: peer.id === node.id ? log.dataDir.identity : random.bytes(16),
   }));
   log.found({ clusterId: random.bytes(16), members });
   await log.close();
