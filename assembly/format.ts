@@ -1,6 +1,6 @@
 /**
  * The codes and flags of operations (`Op`, `OpFlag`) and the codes in a STEP (`Condition`, `DeadlineCondition`,
  * `Effect`, `DeadlineEffect`, `Outcome`); types and pages (`ValueType`, `PageFormat`). scripts/numbers.mjs generates
- * them from src/format/format.ts, which explains them, and the data versions from src/protocol/data-versions.ts.
+ * them from src/base/format.ts, which explains them, and the data versions from src/protocol/data-versions.ts.
  */
 export * from '../build/numbers/format';

@@ -1,5 +1,5 @@
 /**
- * Generates the kernel's numbers of commands, messages and operations from the tables in src/protocol and src/format,
+ * Generates the kernel's numbers of commands, messages and operations from the tables in src/protocol and src/base,
  * into build/numbers/.
  *
  * Node.js 20 cannot import TypeScript, and dist/ is built at the same time as the kernel. So tsc first compiles the

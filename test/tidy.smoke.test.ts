@@ -14,39 +14,39 @@ const sources = filesUnder('src', '.ts', '.tsx');
 const tools = filesUnder('tools', '.ts');
 const imports = sources.flatMap(importsOf);
 
-/** What each directory of src may use: itself, `assert`, and these. */
+/** What each directory of src may use: itself, `base`, and these. */
 const layers: Readonly<Record<string, readonly string[]>> = {
-  assert: [],
-  env: ['format'],
-  format: [],
+  base: [],
+  env: [],
+  config: ['protocol'],
   protocol: [],
   kernel: ['env', 'protocol'],
   raft: [],
   log: ['kernel', 'env'],
-  store: ['format', 'kernel', 'env', 'protocol'],
-  transport: ['format', 'kernel', 'env', 'protocol', 'log'],
+  store: ['kernel', 'env', 'protocol'],
+  transport: ['kernel', 'env', 'protocol', 'log'],
   lua: ['env'],
-  replica: ['format', 'protocol', 'transport', 'raft', 'log', 'store', 'env'],
-  commands: ['format', 'lua', 'protocol', 'store', 'env'],
-  executor: ['commands', 'replica', 'format', 'lua', 'protocol', 'store', 'env'],
-  server: ['format', 'executor', 'commands', 'replica', 'protocol', 'transport', 'raft', 'log', 'store', 'env'],
-  client: ['format', 'protocol'],
-  reader: ['format', 'kernel', 'protocol'],
-  probes: ['server', 'replica', 'env'],
-  rest: ['server', 'commands', 'replica', 'protocol', 'env'],
-  embed: ['rest', 'probes', 'reader', 'client', 'server', 'replica', 'protocol', 'store', 'kernel', 'env'],
-  sim: ['format', 'client', 'server', 'replica', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
-  bench: ['format', 'server', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env', 'client'],
-  'test-server': ['rest', 'sim', 'server', 'executor', 'replica', 'protocol', 'env'],
+  replica: ['config', 'protocol', 'transport', 'raft', 'log', 'store', 'env'],
+  commands: ['lua', 'protocol', 'store', 'env'],
+  executor: ['commands', 'replica', 'config', 'lua', 'protocol', 'store', 'env'],
+  server: ['executor', 'commands', 'replica', 'config', 'protocol', 'transport', 'raft', 'log', 'store', 'env'],
+  client: ['protocol'],
+  reader: ['kernel', 'protocol'],
+  probes: ['server', 'replica', 'config', 'env'],
+  rest: ['server', 'commands', 'replica', 'config', 'protocol', 'env'],
+  embed: ['rest', 'probes', 'reader', 'client', 'server', 'replica', 'config', 'protocol', 'store', 'kernel', 'env'],
+  sim: ['client', 'server', 'replica', 'config', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
+  bench: ['server', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env', 'client'],
+  'test-server': ['rest', 'sim', 'server', 'executor', 'replica', 'config', 'protocol', 'env'],
   ui: ['client', 'protocol'],
-  terminal: ['format', 'client', 'replica', 'env'],
-  transfer: ['terminal', 'client', 'replica', 'commands', 'protocol', 'store', 'format', 'env'],
+  terminal: ['client', 'config', 'env'],
+  transfer: ['terminal', 'client', 'replica', 'config', 'commands', 'protocol', 'store', 'env'],
   archive: [
-    'format',
     'transfer',
     'terminal',
     'client',
     'replica',
+    'config',
     'protocol',
     'transport',
     'raft',
@@ -58,7 +58,6 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     'archive',
     'transfer',
     'terminal',
-    'format',
     'ui',
     'test-server',
     'probes',
@@ -68,6 +67,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     'client',
     'server',
     'replica',
+    'config',
     'commands',
     'protocol',
     'transport',
@@ -80,6 +80,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
 };
 /** These directories may also use each other's types. */
 const seams: Readonly<Record<string, readonly string[]>> = {
+  config: ['env', 'raft', 'store'],
   log: ['raft', 'store'],
   store: ['log', 'raft'],
   transport: ['raft', 'store'],
@@ -95,7 +96,7 @@ describe('imports', () => {
     const wrong = imports.filter(({ path, from, typeOnly }) => {
       if (!from.startsWith('.') || from === nodeVersion) return false;
       const [here, there] = [folderOf(path), folderOf(fileOf({ path, from, typeOnly }))];
-      const allowed = [here, 'assert', ...(layers[here] ?? []), ...(typeOnly ? (seams[here] ?? []) : [])];
+      const allowed = [here, 'base', ...(layers[here] ?? []), ...(typeOnly ? (seams[here] ?? []) : [])];
       return !allowed.includes(there);
     });
     expect(wrong).toEqual([]);
@@ -149,6 +150,8 @@ describe('imports', () => {
 describe('a directory', () => {
   /** The main file, where it has another name than the directory. */
   const mains: Readonly<Record<string, string>> = {
+    base: 'assert',
+    config: 'option-table',
     lua: 'compiler',
     server: 'node',
     protocol: 'commands',

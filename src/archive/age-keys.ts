@@ -1,6 +1,6 @@
 /** Reads the keys of age, as its tools and people save them. No error shows a key, or a path, which may be a key. */
 import { readFileSync } from 'node:fs';
-import { decodeText } from '../format/secret-text.js';
+import { decodeText } from '../base/secret-text.js';
 import { CliError } from '../terminal/report.js';
 import { whyNoFile } from '../transfer/streams.js';
 

@@ -1,5 +1,5 @@
 /** Reads the ASCII armor of `age --armor`: base64 between two lines, in any encoding that a shell has given it. */
-import { decodeText } from '../format/secret-text.js';
+import { decodeText } from '../base/secret-text.js';
 import { Utf8 } from '../terminal/utf8.js';
 import { Damaged } from './errors.js';
 

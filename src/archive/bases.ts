@@ -1,6 +1,6 @@
 /** Takes the bases for `backup follow` when they are due, and deletes what they replace. */
 import type { Address } from '../client/address.js';
-import type { NodeLog } from '../replica/options.js';
+import type { NodeLog } from '../config/options.js';
 import { download } from '../transfer/download.js';
 import { counted } from '../transfer/streams.js';
 import type { Run } from './catalog.js';

@@ -5,10 +5,11 @@
  * ends last, but the operator wants the one before it. So the latest history is taken without `--cluster` only if no
  * earlier one is far larger, except for those that it was restored or recovered from.
  */
+
+import { formatBytes } from '../base/sizes.js';
+import { NodeError } from '../config/options.js';
 import { dateText } from '../env/date-text.js';
-import { formatBytes } from '../protocol/shortage.js';
 import { succeeds } from '../replica/membership/lineage.js';
-import { NodeError } from '../replica/options.js';
 import type { SnapshotState } from '../store/snapshot.js';
 import { CliError } from '../terminal/report.js';
 import { counted } from '../transfer/streams.js';

@@ -4,8 +4,9 @@
  * Invariant: it deletes only objects of the cluster that is being followed. The history of another cluster may be the
  * only copy of lost data.
  */
+
+import type { NodeLog } from '../config/options.js';
 import { dateText } from '../env/date-text.js';
-import type { NodeLog } from '../replica/options.js';
 import { counted } from '../transfer/streams.js';
 import { inLogOrder, objectsIn, type Stored } from './names.js';
 import type { Storage } from './storage.js';

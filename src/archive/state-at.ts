@@ -8,6 +8,8 @@
  * - A chain is applied whole or not at all.
  * - The state hash is compared at every mark.
  */
+
+import { NodeError } from '../config/options.js';
 import { dateText } from '../env/date-text.js';
 import { memoryOfProcess } from '../env/memory.js';
 import { realEnv } from '../env/real.js';
@@ -16,7 +18,6 @@ import type { Entry } from '../raft/types.js';
 import type { Mark } from '../replica/backup/feed.js';
 import type { Backup } from '../replica/backup/file.js';
 import { versionIn } from '../replica/membership/versions.js';
-import { NodeError } from '../replica/options.js';
 import { applyStaged, stageEntry } from '../replica/restore/replay.js';
 import { emptyStore, tooLarge } from '../replica/restore/successor.js';
 import { piecesAfter } from '../store/rounds.js';

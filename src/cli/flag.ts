@@ -1,7 +1,7 @@
-/** Makes commander's options, among them those for the rows of src/replica/option-table.ts, and reads their values. */
+/** Makes commander's options, among them those for the rows of src/config/option-table.ts, and reads their values. */
 import { type Command, Option } from 'commander';
 import { formatAddress } from '../client/address.js';
-import { type OptionRow, type OptionTable, type OptionValues, optionGroups } from '../replica/option-table.js';
+import { type OptionRow, type OptionTable, type OptionValues, optionGroups } from '../config/option-table.js';
 import { CliError } from '../terminal/report.js';
 import * as values from './values.js';
 

@@ -3,7 +3,7 @@
  *
  * ## Parts
  *
- * program.ts defines the command line; flag.ts derives a node's flags from src/replica/option-table.ts. serve/ runs a
+ * program.ts defines the command line; flag.ts derives a node's flags from src/config/option-table.ts. serve/ runs a
  * node (node.ts) or a supervised cluster on this machine (up.ts). shell/ is `distributed cli` (terminal.ts or pipe.ts,
  * over cluster-client.ts). verbs/ has the commands for shell scripts. display/ lays out text for a terminal. admin/
  * shows and changes a cluster, its users and certificates. Benchmarks are in src/bench.

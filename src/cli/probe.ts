@@ -1,9 +1,9 @@
 /** Tells a node from a closed port, and from another program, such as a web server on port 8080. */
 import type { Address } from '../client/address.js';
 import { Connection } from '../client/connection.js';
+import { isFound, type Outcome } from '../client/core/discovery.js';
 import { Members } from '../client/core/members.js';
 import { realPlatform } from '../client/core/real-platform.js';
-import { isFound, type Outcome } from '../client/core/search.js';
 
 /** The first node at these addresses, and whether it refuses a client without a login. Silence may be a busy node. */
 export async function probe(

@@ -2,10 +2,10 @@
 import type { Command, Option } from 'commander';
 import { isLoopback } from '../client/address.js';
 import { useTls } from '../client/tls.js';
+import type { launchOptionTable, OptionValues } from '../config/option-table.js';
+import { NodeError, type NodeLog } from '../config/options.js';
 import { CredentialError, readCaCertificates, readOwn } from '../env/tls/credentials.js';
 import type { RealTls } from '../env/tls/real-tls.js';
-import type { launchOptionTable, OptionValues } from '../replica/option-table.js';
-import { NodeError, type NodeLog } from '../replica/options.js';
 import { makeTls as makeNodeTls, type NodeTls, policyOf } from '../server/tls.js';
 import { CliError } from '../terminal/report.js';
 import { flag } from './flag.js';

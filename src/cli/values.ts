@@ -6,10 +6,10 @@ import { isIPv6 } from 'node:net';
 import { InvalidArgumentError } from 'commander';
 import { type Address, AddressError, formatAddress, isGroup, isWildcard, parseAddress } from '../client/address.js';
 import { isUrl, parseUrl } from '../client/url.js';
+import type { PeerAddress } from '../config/options.js';
 import { cacheListForm, isCacheList } from '../protocol/cluster.js';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import { bytesByUnit, parseSize } from '../protocol/size.js';
-import type { PeerAddress } from '../replica/options.js';
 
 /** A whole number in a range. */
 export function integer(min: number, max: number): (text: string) => number {

@@ -7,7 +7,7 @@ import {
   createSecureContext,
   type SecureContext,
 } from 'node:tls';
-import { otherFormOf, pemText } from '../format/secret-text.js';
+import { otherFormOf, pemText } from '../base/secret-text.js';
 
 /** Texts or bytes of PEM files. */
 export interface TlsOptions {

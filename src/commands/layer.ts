@@ -1,6 +1,6 @@
 /** One layer of the write buffer (keyspace.ts), and the sums of its effects. */
 
-import type { Rope } from '../format/rope.js';
+import type { Rope } from '../base/rope.js';
 import { addCost } from '../lua/deferred-cost.js';
 import { PAGE_KEY_BYTES, pageBytesOf, type ValueType } from '../store/collections.js';
 import { residentSize } from '../store/resident.js';

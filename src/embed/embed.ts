@@ -20,24 +20,24 @@ import { Connection } from '../client/connection.js';
 import { DistributedError } from '../client/core/errors.js';
 import { realPlatform } from '../client/core/real-platform.js';
 import { Db, type DbOptions, startEngine } from '../client/db/db.js';
+import { type LogLevel, NodeError, type NodeLog } from '../config/options.js';
 import { packageFile } from '../env/package-files.js';
 import type { SharedKernel } from '../kernel/kernel.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
 import type { ReaderHandle } from '../reader/reader.js';
 import type { Metrics } from '../replica/metrics/table.js';
-import { type LogLevel, NodeError, type NodeLog } from '../replica/options.js';
 import type { FromNode, ThreadOptions, ToNode } from './messages.js';
 import { checkEach, checkedOptions, type EmbeddedOptions, withOptions } from './options.js';
 import { PortStream } from './port-stream.js';
 import { maxReaderSlots } from './reader-slots.js';
 
 export { Client, ConnectionLost, type Db, type DbOptions, DistributedError, ServerError } from '../client/client.js';
+export type { EmbeddedTls } from '../config/option-table.js';
+export { NodeError } from '../config/options.js';
 export type { LogEvent } from '../env/log-event.js';
 export { NotReadyError, Reader, type ReaderHandle, type ReaderOptions, WrongTypeError } from '../reader/reader.js';
 export type { Distribution } from '../replica/metrics/meters.js';
 export type { Metrics } from '../replica/metrics/table.js';
-export type { EmbeddedTls } from '../replica/option-table.js';
-export { NodeError } from '../replica/options.js';
 export type { EmbeddedOptions } from './options.js';
 
 /** Each is called with the id of a thread that this one has started, when that thread has ended. */

@@ -1,10 +1,10 @@
 /** What the thread of an embedded node and its owner tell each other. */
 
 import type { MessagePort } from 'node:worker_threads';
+import type { LogLevel, NodeOptions } from '../config/options.js';
 import type { LogEvent } from '../env/log-event.js';
 import type { SharedKernel } from '../kernel/kernel.js';
 import type { Metrics } from '../replica/metrics/table.js';
-import type { LogLevel, NodeOptions } from '../replica/options.js';
 import type { NodeTls } from '../server/tls.js';
 
 /** Options of a node that can travel to another thread. */

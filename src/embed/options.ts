@@ -1,17 +1,13 @@
 /**
  * The options of an embedded node. They are checked at run time, because most programs that pass them are JavaScript: a
  * wrong value would otherwise stop the node later, or found a cluster where the node should join one. The options
- * and their bounds are the rows of src/replica/option-table.ts.
+ * and their bounds are the rows of src/config/option-table.ts.
  */
 import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
 import { inspect } from 'node:util';
 import { isLoopback, isWildcard, parseAddress } from '../client/address.js';
-import { connectionLimit } from '../env/descriptors.js';
-import { memoryOfProcess } from '../env/memory.js';
-import { cacheListForm, isCacheList, MAX_LIMIT_BYTES } from '../protocol/cluster.js';
-import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import {
   type EmbeddedTls,
   type launchOptionTable,
@@ -20,8 +16,12 @@ import {
   optionTable,
   type TlsMode,
   tlsModes,
-} from '../replica/option-table.js';
-import { defaultNodeOptions, type NodeLog } from '../replica/options.js';
+} from '../config/option-table.js';
+import { defaultNodeOptions, type NodeLog } from '../config/options.js';
+import { connectionLimit } from '../env/descriptors.js';
+import { memoryOfProcess } from '../env/memory.js';
+import { cacheListForm, isCacheList, MAX_LIMIT_BYTES } from '../protocol/cluster.js';
+import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import { policyOf } from '../server/tls.js';
 import type { PlainOptions, ThreadOptions } from './messages.js';
 

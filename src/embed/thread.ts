@@ -1,10 +1,10 @@
 /** The thread of an embedded node (embed.ts). It runs the same node as the command line. */
 import type { Socket as NetSocket } from 'node:net';
 import { parentPort, workerData } from 'node:worker_threads';
+import type { NodeLog } from '../config/options.js';
 import { realEnv } from '../env/real.js';
 import { RealSocket } from '../env/real-socket.js';
 import { ProbeServer } from '../probes/probes.js';
-import type { NodeLog } from '../replica/options.js';
 import { NodeError, type RunningNode, StrayError, startRuntime } from '../server/main.js';
 import { makeTls } from '../server/tls.js';
 import type { Store, StoreOptions } from '../store/store.js';

@@ -1,6 +1,7 @@
 /** The program of a worker thread (real-threads.ts): calls the task for each message, and watches its own heap. */
 import { getHeapStatistics } from 'node:v8';
 import { parentPort, workerData } from 'node:worker_threads';
+import { MIB } from '../base/sizes.js';
 import type { ThreadContext, ThreadResult, ThreadTask } from './env.js';
 import { collectGarbage, residentBytes } from './memory.js';
 import type { ThreadData } from './real-threads.js';
@@ -16,7 +17,6 @@ const bunModule = 'bun:jsc';
 const bunHeap = process.versions.bun ? ((await import(bunModule)) as { heapSize(): number }) : undefined;
 const heapLimit = bunHeap ? Number.POSITIVE_INFINITY : getHeapStatistics().heap_size_limit;
 
-const MIB = 1024 ** 2;
 /** Less than the task asks for in a small process, and with a low --max-old-space-size, which binds all threads. */
 const maxBytes = Math.min(heapMb * MIB, Math.max(memoryBytes / 4, 64 * MIB), heapLimit / 8);
 /** The rest of the process's memory is for the result, which the node copies, and for growth between two checks. */

@@ -1,5 +1,6 @@
 /** Worker threads for the interface in env.ts. What runs on them is in real-thread-main.ts. */
 import { Worker } from 'node:worker_threads';
+import { MIB } from '../base/sizes.js';
 import type { Thread, ThreadEnd, ThreadResult, Threads, ThreadTask } from './env.js';
 import { memoryOfProcess } from './memory.js';
 
@@ -15,8 +16,6 @@ export interface ThreadData {
   /** Shared by all threads: the id of the one whose call may outgrow its share of the memory, or 0. */
   readonly largeOwner: Int32Array;
 }
-
-const MIB = 1024 ** 2;
 
 /**
  * When a large allocation passes V8's limit for a thread's heap, the whole process aborts. So that limit is this many

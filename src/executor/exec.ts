@@ -3,13 +3,13 @@
  * in its place (replies.ts).
  */
 
-import { assert } from '../assert/assert.js';
+import { assert } from '../base/assert.js';
+import { pad4 } from '../base/format.js';
 import { databaseIn } from '../commands/arguments.js';
 import { hasFunction } from '../commands/commands.js';
 import { Failure, ok, type Status } from '../commands/replies/reply.js';
 import { Writer } from '../commands/replies/wire.js';
 import { commandNamed, subcommandNamed } from '../commands/table/lookup.js';
-import { pad4 } from '../format/format.js';
 import { isExecutable } from '../protocol/redis-row.js';
 import { ListedArgs, PackedArgs, takeInSlices } from '../store/packed-args.js';
 import { type Args, beginningOf, noteSource, partOf } from './calls.js';

@@ -50,6 +50,8 @@
  *   data long before that, while `hasSpace` is false. So the rest of the last segment stays free for entries without
  *   client data.
  */
+
+import { MIB } from '../base/sizes.js';
 import type { Disk } from '../env/env.js';
 import type { Entry } from '../raft/types.js';
 import { readBootstrap } from './bootstrap-record.js';
@@ -80,7 +82,6 @@ import { readVotes, VoteFiles } from './vote.js';
 /** An open log. Only `openLog` makes one. */
 export type Log = DiskLog;
 
-const MIB = 1024 * 1024;
 const DEFAULT_SEGMENT_BYTES = 16 * MIB;
 const DEFAULT_CACHE_BYTES = 32 * MIB;
 const DEFAULT_BATCH_BYTES = 4 * MIB;

@@ -12,8 +12,9 @@
  *
  * Magic, CRC and format have the same place in every format, so that a program can name a format that it does not know.
  */
+
+import { getU32, putU32 } from '../base/bytes.js';
 import type { Disk } from '../env/env.js';
-import { getU32, putU32 } from './bytes.js';
 import { corrupt, join, readWhole, writeWhole } from './files.js';
 import { type Crc32c, type DataDirIdentity, LogError, type LogOptions } from './types.js';
 

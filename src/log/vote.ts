@@ -29,8 +29,9 @@
  * Term and vote are written synchronously. Elections are rare, two small writes take less than a millisecond, and no
  * message that depends on them can leave early.
  */
+
+import { equalBytes, getU32, getU64, putU32, putU64 } from '../base/bytes.js';
 import { type Disk, DiskError, type DiskFile, type Random } from '../env/env.js';
-import { equalBytes, getU32, getU64, putU32, putU64 } from './bytes.js';
 import { corrupt, type DataDir, join, readWhole, writeWhole } from './files.js';
 import { IDENTITY_BYTES } from './meta.js';
 import { SECTOR } from './segments/sector.js';

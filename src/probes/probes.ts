@@ -9,8 +9,8 @@
  * Invariant: only that thread loads `node:http` and prom-client, so a node without the flag pays for neither.
  */
 import { Worker } from 'node:worker_threads';
+import { NodeError, type NodeOptions } from '../config/options.js';
 import { packageFile } from '../env/package-files.js';
-import { NodeError, type NodeOptions } from '../replica/options.js';
 import type { RunningNode } from '../server/main.js';
 import type { Answer, FromListener, ListenerData, Question, ToListener } from './messages.js';
 

@@ -1,4 +1,5 @@
 /** Too little memory or disk space, in the same words for a node's log, `distributed status` and the web page. */
+import { formatBytes } from '../base/sizes.js';
 
 /** How close the data is to the memory limit. `full`: writes are refused. */
 export type MemoryLevel = 'ok' | 'near' | 'full';
@@ -79,10 +80,4 @@ function diskShortage(members: readonly Resources[]): Shortage[] {
   const which = full.length === 1 ? `the disk of node ${full[0]} is` : `the disks of ${whose} are`;
   const effect = refusesWrites ? 'writes that do not fit are refused' : 'the other members still accept writes';
   return [{ title: 'Disk full', text: `${which} full, and ${effect}; ${diskRemedy}`, refusesWrites }];
-}
-
-export function formatBytes(bytes: number): string {
-  const units = ['B', 'KiB', 'MiB', 'GiB'];
-  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(bytes, 1)) / 10));
-  return `${(bytes / 1024 ** power).toFixed(power === 0 ? 0 : 1)} ${units[power]}`;
 }

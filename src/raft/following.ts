@@ -6,7 +6,7 @@
  * proves nothing: after the part that matches, it may hold entries of an earlier leader that the present one does not
  * have.
  */
-import { assert } from '../assert/assert.js';
+import { assert } from '../base/assert.js';
 import { broken } from './invariant.js';
 import type { LogView } from './log-view.js';
 import type { AppendRequest } from './types.js';

@@ -1,4 +1,4 @@
-import { InvariantError } from '../assert/assert.js';
+import { InvariantError } from '../base/assert.js';
 
 /**
  * An invariant of Raft does not hold: because of a bug, a disk that lost confirmed writes, or two members with the same

@@ -17,7 +17,7 @@
  * Otherwise the sequence (5, term 2), (5, term 3), (5, term 2) could go wrong: a late completion of the first write
  * would vouch for the third entry, while a crash would leave the second one on disk.
  */
-import { assert } from '../assert/assert.js';
+import { assert } from '../base/assert.js';
 import { broken } from './invariant.js';
 import type { Memberships } from './membership.js';
 import type { Entry, LogReader } from './types.js';

@@ -15,7 +15,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { isUint8Array } from 'node:util/types';
 import { markAsUntransferable, threadId } from 'node:worker_threads';
-import { pad4 } from '../format/format.js';
+import { pad4 } from '../base/format.js';
 import { attachKernel, type Kernel, type SharedKernel } from '../kernel/kernel.js';
 import {
   DATABASE_PREFIX_BYTES,

@@ -5,6 +5,17 @@
  * something else are ignored with a warning, or refused if the others could not reach the node. An empty directory
  * needs flags that lead to a cluster.
  */
+
+import {
+  flagsToBeAt,
+  graceMs,
+  hostFlags,
+  isHostName,
+  isWildcard,
+  NodeError,
+  type NodeOptions,
+  WrongPortError,
+} from '../config/options.js';
 import type { Env } from '../env/env.js';
 import { type Log, openLog } from '../log/log.js';
 import { type BootstrapRecord, type Crc32c, LogError, type LogOptions } from '../log/types.js';
@@ -15,16 +26,6 @@ import { describe, samePeers } from './membership/bootstrap.js';
 import { pendingAddress, takesPart } from './membership/members.js';
 import { hasNote, readNote } from './membership/notes.js';
 import type { Roster } from './membership/roster.js';
-import {
-  flagsToBeAt,
-  graceMs,
-  hostFlags,
-  isHostName,
-  isWildcard,
-  NodeError,
-  type NodeOptions,
-  WrongPortError,
-} from './options.js';
 
 /** A restarted process waits this long for the previous one to release the lock on the data directory. */
 const lockedMs = 2 * graceMs;

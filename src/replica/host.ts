@@ -1,5 +1,6 @@
 /** What a replica is built on. These parts exist before it, and while the node still looks for its cluster. */
 
+import type { NodeOptions } from '../config/options.js';
 import type { Env } from '../env/env.js';
 import type { Log } from '../log/log.js';
 import type { Store } from '../store/store.js';
@@ -8,7 +9,6 @@ import type { Arrival } from './membership/arrival.js';
 import type { ClusterChoice } from './membership/cluster-choice.js';
 import type { Moves } from './membership/moves.js';
 import type { Roster } from './membership/roster.js';
-import type { NodeOptions } from './options.js';
 import type { Replica } from './replica.js';
 import type { LoggedUsers } from './users/users.js';
 

@@ -1,5 +1,5 @@
 /** The bounds on HTTP requests, and the error that ends one. */
-import { MIB } from '../replica/health/memory.js';
+import { MIB } from '../base/sizes.js';
 
 /** The bytes and the arguments of one command, which the node's thread parses without a pause. */
 export const maxCommandBytes = 10 * MIB;

@@ -8,6 +8,7 @@
  *     node.ts                        the replica, and the server above it
  */
 
+import { addressConflict, NodeError, type NodeOptions } from '../config/options.js';
 import type { Env, Listener, Socket } from '../env/env.js';
 import { ListenError } from '../env/env.js';
 import type { Log } from '../log/log.js';
@@ -26,7 +27,6 @@ import { isOutgoing, isVoter } from '../replica/membership/members.js';
 import { Moves } from '../replica/membership/moves.js';
 import { Roster, type Scan, scanMembers } from '../replica/membership/roster.js';
 import { type Metrics, readMetrics } from '../replica/metrics/table.js';
-import { addressConflict, NodeError, type NodeOptions } from '../replica/options.js';
 import type { Replica } from '../replica/replica.js';
 import { FirstLoad } from '../replica/snapshots/first-load.js';
 import { LoadProgress } from '../replica/snapshots/progress.js';
@@ -35,8 +35,8 @@ import { crc32c } from '../store/crc32c.js';
 import type { Store, StoreOptions } from '../store/store.js';
 import { Node } from './node.js';
 
-export type { NodeOptions } from '../replica/options.js';
-export { defaultNodeOptions, NodeError, RemovedError, StrayError, WrongPortError } from '../replica/options.js';
+export type { NodeOptions } from '../config/options.js';
+export { defaultNodeOptions, NodeError, RemovedError, StrayError, WrongPortError } from '../config/options.js';
 
 export type RunningNode = Pick<
   NodeRuntime,

@@ -3,8 +3,8 @@
  * answers it without an outcome.
  */
 
+import { graceMs } from '../config/options.js';
 import { handOver } from '../replica/health/handover.js';
-import { graceMs } from '../replica/options.js';
 import type { Replica } from '../replica/replica.js';
 import type { Node } from './node.js';
 

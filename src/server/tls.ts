@@ -1,10 +1,11 @@
 /** The TLS of a node, from the files of its certificate and from how far its cluster has come on the way to TLS. */
+
+import type { TlsMode } from '../config/option-table.js';
+import { NodeError, type NodeLog } from '../config/options.js';
 import { CredentialError, type CredentialFiles, Credentials } from '../env/tls/credentials.js';
 import { urisOf } from '../env/tls/peer-certificate.js';
 import { RealTls, type TlsPolicy } from '../env/tls/real-tls.js';
 import { nodeUri, OWN_PREFIX } from '../protocol/certificate-names.js';
-import type { TlsMode } from '../replica/option-table.js';
-import { NodeError, type NodeLog } from '../replica/options.js';
 
 /** What a node needs to make its TLS. */
 export interface NodeTls {

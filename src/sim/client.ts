@@ -1,6 +1,7 @@
 /** A client of a simulated cluster: one connection that uses the line protocol, or RESP. */
+
+import { Fifo } from '../base/fifo.js';
 import type { Env, Socket } from '../env/env.js';
-import { Fifo } from '../format/fifo.js';
 import { Failure, type RespValue, respRequest, respValue } from '../protocol/resp-client.js';
 
 type Answered = (reply: string | undefined) => void;

@@ -3,9 +3,9 @@
  * clocks, network and disks. Clients run on a host of their own and use the line protocol.
  */
 import { Db, type DbOptions, startEngine } from '../client/db/db.js';
+import type { NodeObserver } from '../config/observer.js';
+import { defaultNodeOptions, type NodeOptions } from '../config/options.js';
 import type { Env, Socket } from '../env/env.js';
-import type { NodeObserver } from '../replica/observer.js';
-import { defaultNodeOptions, type NodeOptions } from '../replica/options.js';
 import { type RunningNode, StrayError, startNode } from '../server/main.js';
 import { JsStore } from '../store/twin/js-store.js';
 import { WasmStore } from '../store/wasm-store.js';

@@ -10,8 +10,9 @@
  * The network splits chunks at random places and joins them with their neighbours. If a receiver does not read, the
  * window fills up, and then the sender's `queued` grows. Connections can also break at random (`resetChance`).
  */
+
+import { Fifo } from '../base/fifo.js';
 import { ListenError, type Listener, type Network, type Socket } from '../env/env.js';
-import { Fifo } from '../format/fifo.js';
 import { NetworkError, SimSocket } from './socket.js';
 import type { SimHost, World } from './world.js';
 

@@ -36,8 +36,9 @@
  * tools/sim/.
  */
 /// <reference types="node" preserve="true" />
+
+import { defaultNodeOptions, type NodeOptions } from '../config/options.js';
 import { packageFile } from '../env/package-files.js';
-import { defaultNodeOptions, type NodeOptions } from '../replica/options.js';
 import { SimCluster, type StoreKind } from './cluster.js';
 
 export { SimClient } from './client.js';

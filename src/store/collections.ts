@@ -3,7 +3,7 @@
  * and the queue of trash. Only src/commands/collections/ writes heads and pages.
  */
 
-import { PageFormat, ValueType } from '../format/format.js';
+import { PageFormat, ValueType } from '../base/format.js';
 
 export { ValueType };
 

@@ -1,6 +1,6 @@
 /** Commands as SLOWLOG and MONITOR show them: the beginnings of their first arguments, and how much is left out. */
 
-import { pad4 } from '../format/format.js';
+import { pad4 } from '../base/format.js';
 import { type Packed, PackedArgs } from './packed-args.js';
 
 export interface ExcerptSize {

@@ -4,8 +4,8 @@
  * So one with more than `maxArgs`, or with very many bytes, stays packed, and is read in slices or on another thread.
  */
 
-import { pad4 } from '../format/format.js';
-import { isLarge, largeBuffer, mapped } from '../format/large-buffer.js';
+import { pad4 } from '../base/format.js';
+import { isLarge, largeBuffer, mapped } from '../base/large-buffer.js';
 
 /** The steps of a round pay for 2^17 arguments of a script. Such a script is short, and must not wait for a thread. */
 export const maxArgs = 132_000;

@@ -6,7 +6,7 @@
  * arbitrary data after that. So what a thread has computed counts only if `release` then says that the pin was held.
  */
 
-import type { Latin1Buffer } from '../format/latin1.js';
+import type { Latin1Buffer } from '../base/latin1.js';
 import { attachKernel, type KernelExports, type SharedKernel } from '../kernel/kernel.js';
 import { MAX_STORED_KEY_BYTES } from '../protocol/databases.js';
 import type { ValueType } from './collections.js';

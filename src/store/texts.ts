@@ -1,5 +1,5 @@
 /** The texts of the line protocol's errors. A string holds bytes, one Latin-1 character each. */
-import { quote } from '../format/quote.js';
+import { quote } from '../base/quote.js';
 import { type MessageName, messageNames, messages } from '../protocol/commands.js';
 import type { StoreLimits } from './store.js';
 

@@ -3,8 +3,8 @@
  * the kernel once, and makes one string.
  */
 
-import { pad4 } from '../format/format.js';
-import { type Latin1Buffer, latin1View } from '../format/latin1.js';
+import { pad4 } from '../base/format.js';
+import { type Latin1Buffer, latin1View } from '../base/latin1.js';
 import type { Kernel } from '../kernel/kernel.js';
 import { MAX_STORED_KEY_BYTES } from '../protocol/databases.js';
 import type { ValueType } from './collections.js';

@@ -8,9 +8,9 @@
 import { formatAddress } from '../client/address.js';
 import type { Failure } from '../client/core/greeting.js';
 import type { ErrorReply } from '../client/error-reply.js';
+import { logLevels } from '../config/option-table.js';
+import type { LogLevel, NodeLog } from '../config/options.js';
 import type { LogEvent } from '../env/log-event.js';
-import { logLevels } from '../replica/option-table.js';
-import type { LogLevel, NodeLog } from '../replica/options.js';
 import { asCalled, usualNodes } from './call.js';
 
 /** An error that ends the program with one line on standard error. `exitCode`: 2 for wrong usage, else 1. */

@@ -1,6 +1,6 @@
 /** Input that a shell on Windows has redirected may be UTF-16. */
 import { TextDecoder } from 'node:util';
-import { utf16Of } from '../format/secret-text.js';
+import { utf16Of } from '../base/secret-text.js';
 
 /** Converts UTF-16 to UTF-8, and leaves any other text unchanged. The first two bytes show the encoding. */
 export class Utf8 {

@@ -1,8 +1,10 @@
 /** The disk and the options of a node that keeps nothing: one of a test server, or `distributed --ephemeral`. */
+
+import { MIB } from '../base/sizes.js';
+import type { NodeOptions } from '../config/options.js';
 import type { Env } from '../env/env.js';
 import { memoryOfProcess } from '../env/memory.js';
-import { fittingLimit, MIB } from '../replica/health/memory.js';
-import type { NodeOptions } from '../replica/options.js';
+import { fittingLimit } from '../replica/health/memory.js';
 import { SimDisk } from '../sim/disk.js';
 
 export const memoryDisk = (defer: Env['timers']['defer']): SimDisk =>

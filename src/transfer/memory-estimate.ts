@@ -1,5 +1,6 @@
 /** Whether the keys of a dry run can fit the cluster's memory limit. Sizes are estimated from below. */
-import { formatBytes } from '../protocol/shortage.js';
+
+import { formatBytes } from '../base/sizes.js';
 import { logicalSize } from '../store/store.js';
 import { bytesIn } from './collections.js';
 import { type Item, isExpiring, type Part, type Row } from './source.js';

@@ -6,6 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { passwordsIn } from '../base/secret-text.js';
 import { type Address, formatAddress, withoutLogin } from '../client/address.js';
 import { encodeLine } from '../client/line-codec.js';
 import { loginFor } from '../client/login.js';
@@ -13,7 +14,6 @@ import { dial, type TlsOptions } from '../client/tls.js';
 import { readUrl } from '../client/url.js';
 import { maxLimits } from '../commands/limits.js';
 import { lacksCa, whyClosed } from '../env/reasons.js';
-import { passwordsIn } from '../format/secret-text.js';
 import { DATABASE_COUNT, isDatabase } from '../protocol/databases.js';
 import { Failure, type RespValue, respRequest } from '../protocol/resp-client.js';
 import { CliError, printable, tell } from '../terminal/report.js';

@@ -29,8 +29,8 @@
  * every version, so a node of any version can tell any other why it refuses the link.
  */
 
+import { getU32, putU32 } from '../base/bytes.js';
 import type { Socket } from '../env/env.js';
-import { getU32, putU32 } from '../log/bytes.js';
 import type { Crc32c } from '../log/types.js';
 import { PEER_MAGIC } from '../protocol/sniff.js';
 

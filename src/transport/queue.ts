@@ -9,8 +9,9 @@
  * next message, or when the socket has drained. If the system took the whole write at once, there is no drain event, so
  * the queue schedules the next pump itself.
  */
+
+import { Fifo } from '../base/fifo.js';
 import type { Socket } from '../env/env.js';
-import { Fifo } from '../format/fifo.js';
 import type { Crc32c } from '../log/types.js';
 import { firstOffset, packMessage, pieceOf, rawBytes } from './codec.js';
 import { FrameFlag, FrameKind, FrameWriter, MAX_BODY_BYTES } from './frame.js';

@@ -5,7 +5,11 @@ import { expect, it } from 'vitest';
 import { root } from '../support/sources.js';
 
 it('the benchmark of changes gets one event for each write, on three real nodes', async () => {
-  const { stdout } = await promisify(execFile)(process.execPath, [join(root, 'dist/bench/changes.js'), '1', '200']);
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    join(root, 'build/tools/compare/changes.js'),
+    '1',
+    '200',
+  ]);
   const [sets, events] = ['SET', 'event'].map((name) => Number(new RegExp(`^${name} +(\\d+) `, 'm').exec(stdout)?.[1]));
   expect(sets).toBeGreaterThan(190);
   expect(events).toBe(sets);

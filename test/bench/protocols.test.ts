@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { runLoad } from '../../src/bench/load.js';
 import { type LoadProtocol, requestOf, talkOf } from '../../src/bench/protocols/protocol.js';
+import { grpc } from '../../tools/compare/grpc.js';
 
 /** Gives the replies to a talk in pieces of `step` bytes. Returns how many were good and failed, and the errors. */
 function read(protocol: LoadProtocol, replies: Buffer, step: number) {
@@ -78,7 +79,7 @@ describe('gRPC, against an HTTP/2 server of Node.js', () => {
     await once(server, 'listening');
     const targets = [{ host: '127.0.0.1', port: (server.address() as AddressInfo).port }];
     const small = { clients: 3, pipeline: 1, readRatio: 0, seconds: 0.2, valueSize: 10, keys: 100 };
-    const options = { targets, protocol: 'grpc' as const, ...small, warmupSeconds: 0, preload: false, ...more };
+    const options = { targets, protocol: grpc, ...small, warmupSeconds: 0, preload: false, ...more };
     return { result: await runLoad(options), calls };
   }
 

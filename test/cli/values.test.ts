@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { hiddenByName, hiddenFromPeers } from '../../src/cli/serve/node.js';
 import * as values from '../../src/cli/values.js';
 import { formatAddress, isLoopback, parseAddress } from '../../src/client/address.js';
-import { flagsToBeAt, flagsToListenAt } from '../../src/replica/options.js';
+import { flagsToBeAt, flagsToListenAt } from '../../src/config/options.js';
 
 describe('values of flags', () => {
   it('may be durations with a unit', () => {

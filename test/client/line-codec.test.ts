@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { quote } from '../../src/base/quote.js';
 import { encodeLine, parseReply, ServerError, type Word } from '../../src/client/line-codec.js';
 import { LineSplitter } from '../../src/client/lines.js';
-import { quote } from '../../src/format/quote.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from '../store/harness.js';

@@ -1,9 +1,9 @@
 /** The addresses that a client tries while the machines of its cluster are replaced. */
 import { expect, it } from 'vitest';
 import type { Address } from '../../src/client/address.js';
+import { isFound, type Outcome } from '../../src/client/core/discovery.js';
 import { Members } from '../../src/client/core/members.js';
 import type { Platform, Wire } from '../../src/client/core/platform.js';
-import { isFound, type Outcome } from '../../src/client/core/search.js';
 
 interface FakeNode {
   readonly lists: readonly string[];

@@ -1,7 +1,7 @@
 /** The search for a node, on a platform with a fake clock. */
 import { afterEach, expect, it, vi } from 'vitest';
+import { isFound, type Outcome, Search } from '../../src/client/core/discovery.js';
 import type { Platform, Wire } from '../../src/client/core/platform.js';
-import { isFound, type Outcome, Search } from '../../src/client/core/search.js';
 
 afterEach(() => vi.useRealTimers());
 

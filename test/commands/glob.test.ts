@@ -2,9 +2,9 @@
 import { expect, it } from 'vitest';
 import { type Glob, globOf } from '../../src/commands/listing/glob.js';
 import { Failure } from '../../src/commands/replies/reply.js';
-import { bytesIn } from '../../src/commands/scripts/bytes.js';
 import { Matcher } from '../../src/executor/listing/matcher.js';
 import { SeededRandom } from '../../src/sim/random.js';
+import { bytesIn } from '../support/bytes-in.js';
 
 const compiled = (pattern: string) => globOf(pattern) as Glob;
 

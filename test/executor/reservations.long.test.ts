@@ -1,10 +1,10 @@
 /** Long requests beside other clients' writes: reservations, and commits of several entries. */
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { NodeOptions } from '../../src/config/options.js';
 import { anyButLocks, KeySet } from '../../src/executor/long/footprint.js';
 import { Holder } from '../../src/executor/long/holder.js';
 import { runTask, scriptTask } from '../../src/executor/long/task.js';
-import type { NodeOptions } from '../../src/replica/options.js';
 import { ExpiryClock } from '../../src/replica/time/expiry.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { versions } from '../../src/store/store.js';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { HEADER_BYTES } from '../../src/format/format.js';
+import { HEADER_BYTES } from '../../src/base/format.js';
 import type { Effect } from '../../src/store/rounds.js';
 import { configPayload, u64 } from '../store/payloads.js';
 import { put, retime, roundOf } from '../store/rounds.js';

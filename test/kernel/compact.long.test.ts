@@ -1,9 +1,9 @@
 /**
- * Records move out of sparse pages: a kernel with little memory goes on for ever, and nobody can tell it from one that never
- * has to move anything.
+ * Records move out of sparse pages: a kernel with little memory goes on for ever, and nobody can tell it from one that
+ * never has to move anything.
  */
 import { describe, expect, test } from 'vitest';
-import { HEADER_BYTES } from '../../src/format/format.js';
+import { HEADER_BYTES } from '../../src/base/format.js';
 import { pageKey } from '../../src/store/collections.js';
 import type { Effect } from '../../src/store/rounds.js';
 import { configPayload, u64 } from '../store/payloads.js';
@@ -29,7 +29,10 @@ const Outcome = { done: 0, more: 1, noMemory: 2 } as const;
 const PAGE = 65_536;
 const ENTRY_BYTES = 256 << 10;
 
-/** Heap pages of the small kernel, and the limit of logical bytes: a fraction, as an entry needs some 130 pages in a row. */
+/**
+ * Heap pages of the small kernel, and the limit of logical bytes: a fraction, as an entry needs some 130 pages in a
+ * row.
+ */
 const HEAP = 400;
 const LIMIT = 6_000_000;
 
@@ -414,7 +417,10 @@ function leave(kernel: TestKernel, pages: number): void {
   expect(kernel.call('alloc', (left - pages) * PAGE - 64)).not.toBe(0);
 }
 
-/** Sparse pages of many classes, some of records with deadlines, and so little besides that the next entry finds no free space. */
+/**
+ * Sparse pages of many classes, some of records with deadlines, and so little besides that the next entry finds no free
+ * space.
+ */
 function sparse(both: Both, spare = 100): void {
   for (let round = 0; round < 11; round++) {
     // Another class each time.

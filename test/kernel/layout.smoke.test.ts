@@ -1,7 +1,7 @@
 /** The address map against the constants that the code uses, and each structure against the size of its region. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import * as format from '../../src/format/format.js';
+import * as format from '../../src/base/format.js';
 import { loadKernel } from '../../src/kernel/kernel.js';
 
 const assembly = new URL('../../assembly/', import.meta.url);
@@ -69,7 +69,7 @@ test.each([
   ['LARGEST_TTL', format.MAX_TTL_MS],
   ['MAX_PERSISTS', format.MAX_PERSISTS],
   ['MAX_SESSIONS', format.MAX_SESSIONS],
-])('%s is what src/format says', (name, expected) => {
+])('%s is what src/base says', (name, expected) => {
   // `constant` would cut a u64 to 32 bits.
   expect(Number((kernel.exports[name] as unknown as { value: number | bigint }).value)).toBe(expected);
 });

@@ -4,7 +4,7 @@ import { encode } from '../../src/commands/replies/reply.js';
 import { docsOf, helpOf } from '../../src/commands/table/docs.js';
 import { redisCommands, redisRows } from '../../src/protocol/redis-commands.js';
 import { argumentsIn } from '../../src/protocol/redis-usage.js';
-import { tables } from '../../src/server/requests/help.js';
+import { tables } from '../../src/server/commands/help.js';
 import { readCases } from '../redis/fixtures.js';
 import { elementsOf, withoutSentences } from '../redis/replies.js';
 

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { encode, type Reply } from '../../src/commands/replies/reply.js';
 import { redisCommands } from '../../src/protocol/redis-commands.js';
-import { command } from '../../src/server/requests/help.js';
+import { command } from '../../src/server/commands/help.js';
 import { freePort } from '../support/cluster.js';
 import { fake } from '../support/fake.js';
 import { request } from './fixtures.js';

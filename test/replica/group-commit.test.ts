@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import { HEADER_BYTES } from '../../src/format/format.js';
-import { putU32 } from '../../src/log/bytes.js';
+import { putU32 } from '../../src/base/bytes.js';
+import { HEADER_BYTES } from '../../src/base/format.js';
 import { Gathering } from '../../src/replica/gathering.js';
 import { GroupCommit } from '../../src/replica/group-commit.js';
 import type { Replica } from '../../src/replica/replica.js';

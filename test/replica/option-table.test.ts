@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { Command } from 'commander';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { addPassedFlags, flagOf, flagRows, flagsOf, formatValue, readFlags } from '../../src/cli/flag.js';
+import { launchOptionTable, type OptionRow, optionTable } from '../../src/config/option-table.js';
 import { apiRows, checkEach, checkOf, type EmbeddedOptions, withOptions } from '../../src/embed/options.js';
-import { launchOptionTable, type OptionRow, optionTable } from '../../src/replica/option-table.js';
 import { read, root } from '../support/sources.js';
 
 const code = (text: unknown): string => `\`${text}\``;

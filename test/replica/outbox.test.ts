@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { HEADER_BYTES } from '../../src/format/format.js';
+import { HEADER_BYTES } from '../../src/base/format.js';
 import { Outbox } from '../../src/replica/outbox.js';
 import type { SealedEntry, Store } from '../../src/store/store.js';
 

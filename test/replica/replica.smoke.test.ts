@@ -1,8 +1,9 @@
 /** Three replicas in the simulated world, without the server: no connection of a client, and no command. */
 
 import { expect, it } from 'vitest';
+import { HEADER_BYTES } from '../../src/base/format.js';
+import { defaultNodeOptions, type NodeOptions } from '../../src/config/options.js';
 import type { Env, Socket } from '../../src/env/env.js';
-import { HEADER_BYTES } from '../../src/format/format.js';
 import type { Log } from '../../src/log/log.js';
 import type { Application } from '../../src/replica/application.js';
 import { openDataDir } from '../../src/replica/data-directory.js';
@@ -10,7 +11,6 @@ import { Links } from '../../src/replica/links.js';
 import { ClusterChoice } from '../../src/replica/membership/cluster-choice.js';
 import { Moves } from '../../src/replica/membership/moves.js';
 import { Roster } from '../../src/replica/membership/roster.js';
-import { defaultNodeOptions, type NodeOptions } from '../../src/replica/options.js';
 import { Replica } from '../../src/replica/replica.js';
 import { SimDisk } from '../../src/sim/disk.js';
 import { World } from '../../src/sim/world.js';

@@ -1,8 +1,8 @@
 /** How clients of Redis find the leader when the one that they used has died. */
 import { expect, it } from 'vitest';
+import { clusterCommands } from '../../src/server/commands/discovery.js';
+import type { Request } from '../../src/server/commands/handler.js';
 import type { Node } from '../../src/server/node.js';
-import { clusterCommands } from '../../src/server/requests/discovery.js';
-import type { Request } from '../../src/server/requests/handler.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { versions } from '../../src/store/store.js';
 

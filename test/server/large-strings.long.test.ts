@@ -1,6 +1,6 @@
 /** Large strings in a cluster, for the clients of both protocols. */
 import { expect, it } from 'vitest';
-import type { NodeOptions } from '../../src/replica/options.js';
+import type { NodeOptions } from '../../src/config/options.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { versions } from '../../src/store/store.js';
 

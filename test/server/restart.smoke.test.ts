@@ -1,6 +1,6 @@
 /** A node that starts again: beside its previous process, and before a leader has told it what is committed. */
 import { describe, expect, it } from 'vitest';
-import type { NodeOptions } from '../../src/replica/options.js';
+import type { NodeOptions } from '../../src/config/options.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { alone, aloneOptions } from '../support/sim-clusters.js';
 

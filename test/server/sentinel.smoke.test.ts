@@ -1,8 +1,8 @@
 /** What clients for Redis Sentinel need of a node. Their commands are replayed as their sources send them. */
 import { beforeAll, describe, expect, it } from 'vitest';
+import type { NodeOptions } from '../../src/config/options.js';
 import type { RespValue } from '../../src/protocol/resp-client.js';
 import { sentinelChannels } from '../../src/protocol/sentinel.js';
-import type { NodeOptions } from '../../src/replica/options.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { listen } from '../support/listener.js';
 import { all } from '../support/snapshots.js';

@@ -1,6 +1,6 @@
 /** Collections in both stores at once, and what only the kernel has for them: reserved memory and the change feed. */
 import { describe, expect, it } from 'vitest';
-import { HEADER_BYTES } from '../../src/format/format.js';
+import { HEADER_BYTES } from '../../src/base/format.js';
 import type { BackupHeader } from '../../src/replica/backup/file.js';
 import { checked } from '../../src/replica/backup/records.js';
 import { rewrite } from '../../src/replica/restore/rewrite.js';

@@ -1,6 +1,6 @@
 /** Sealing, giving up, gaps, failed reads: what commands are told that get no result. */
 import { describe, expect, test } from 'vitest';
-import { HEADER_BYTES } from '../../src/format/format.js';
+import { HEADER_BYTES } from '../../src/base/format.js';
 import { type GiveUp, StoreEvent } from '../../src/store/store.js';
 import type { MakeHarness } from './contract.js';
 import { bytesOf } from './harness.js';

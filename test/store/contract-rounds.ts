@@ -1,6 +1,6 @@
 /** Rounds, batches and the executor's reads (docs/internals/formats.md, "Payload of a round"). */
 import { describe, expect, it } from 'vitest';
-import { HEADER_BYTES } from '../../src/format/format.js';
+import { HEADER_BYTES } from '../../src/base/format.js';
 import { messages } from '../../src/protocol/commands.js';
 import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
 import { pageKey, trashEndKey, trashId } from '../../src/store/collections.js';

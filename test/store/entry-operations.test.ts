@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { HEADER_BYTES } from '../../src/format/format.js';
+import { HEADER_BYTES } from '../../src/base/format.js';
 import { onlyDeletes } from '../../src/store/entry-operations.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { commit, dataPayload, del, peer, set } from './payloads.js';

@@ -1,6 +1,6 @@
 /** What the leader makes of a round, and that both stores make the same of any, however it is damaged. */
 import { expect, it } from 'vitest';
-import { HEADER_BYTES } from '../../src/format/format.js';
+import { HEADER_BYTES } from '../../src/base/format.js';
 import { onlyDeletes } from '../../src/store/entry-operations.js';
 import { type Effect, isRound, MAX_ROUND_BATCHES, onlyFrees, RoundWriter, readRound } from '../../src/store/rounds.js';
 import { EntryType, MAX_RECORD_BYTES } from '../../src/store/store.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { HEADER_BYTES } from '../../src/format/format.js';
+import { HEADER_BYTES } from '../../src/base/format.js';
 import { writeRecordHeader } from '../../src/log/record.js';
 import { EntryType } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { Condition, DeadlineCondition, DeadlineEffect, Effect, Op, OpFlag, Outcome } from '../../src/format/format.js';
+import { Condition, DeadlineCondition, DeadlineEffect, Effect, Op, OpFlag, Outcome } from '../../src/base/format.js';
 import { commands, messageNames, messages, usageError } from '../../src/protocol/commands.js';
 import { helpLines } from '../../src/protocol/line-commands.js';
 import { redisCommands } from '../../src/protocol/redis-commands.js';

@@ -1,6 +1,6 @@
 /** A store of a future program. It also knows the next version, by which it stores `new` for every written `old`. */
 
-import { HEADER_BYTES } from '../../src/format/format.js';
+import { HEADER_BYTES } from '../../src/base/format.js';
 import { RecordOffset } from '../../src/log/record.js';
 import { versionIn } from '../../src/replica/membership/versions.js';
 import { versionOfConfig } from '../../src/store/config.js';

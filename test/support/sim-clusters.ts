@@ -1,7 +1,7 @@
 /** Simulated clusters for the tests of membership. */
 import { expect } from 'vitest';
+import type { NodeOptions } from '../../src/config/options.js';
 import type { ClusterStatus } from '../../src/protocol/cluster.js';
-import type { NodeOptions } from '../../src/replica/options.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { SimDisk } from '../../src/sim/disk.js';
 

@@ -1,6 +1,6 @@
 /** Simulated clusters that shorten their logs early. */
 import { expect } from 'vitest';
-import type { NodeOptions } from '../../src/replica/options.js';
+import type { NodeOptions } from '../../src/config/options.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster, type SimNode, type StoreKind } from '../../src/sim/cluster.js';
 

@@ -1,5 +1,5 @@
 /** With `node --import` and the unbundled program: the node spills every value, whatever its memory limit is. */
-import { defaultNodeOptions } from '../../dist/replica/options.js';
+import { defaultNodeOptions } from '../../dist/config/options.js';
 import { WasmStore } from '../../dist/store/wasm-store.js';
 
 const arenas = { bytes: 2 ** 30, segmentBytes: 2 ** 20, heapBudgetBytes: 0, isForced: true };

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { freePorts, leaderFirst, startBare, startCluster } from '../../src/bench/local-cluster.js';
 import { Program, type Service, serve } from '../../src/bench/program.js';
-import type { LoadProtocol } from '../../src/bench/protocols/protocol.js';
+import type { ProtocolName } from '../../src/bench/protocols/protocol.js';
 import type { Address } from '../../src/client/address.js';
 import { type Delays, onSlowDisk, startRelay } from './delay/delay.js';
 import { startPostgres } from './postgres.js';
@@ -36,8 +36,8 @@ export const programOf: Partial<Record<ServiceName, ProgramName>> = {
 };
 
 /** The protocol in which a column is measured if a row names none. */
-export const protocolOf = (name: ServiceName): LoadProtocol =>
-  name === 'etcd' ? 'grpc' : name === 'redisDisk' || name === 'redisMemory' ? 'resp' : 'line';
+export const protocolOf = (name: ServiceName): ProtocolName =>
+  name === 'redisDisk' || name === 'redisMemory' ? 'resp' : 'line';
 
 export interface DelayedService extends Service {
   /** The targets for clients that are a round trip away. */

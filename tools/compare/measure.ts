@@ -9,6 +9,7 @@ import type { Service } from '../../src/bench/program.js';
 import { progress, short } from '../../src/bench/statistics.js';
 import { cpuMicros, residentMebibytes } from './cpu.js';
 import { type Fleet, protocolOf, type ServiceName, serviceNames } from './fleet.js';
+import { grpcOptions } from './grpc.js';
 import { type BackgroundLoad, DEFAULT_VALUE, type Row, type Section, type Work, workText } from './plan.js';
 import { isQueueLoad, queueOptions } from './queues.js';
 import type { Cell, Measurement, RowResult, SectionResult } from './results.js';
@@ -136,7 +137,7 @@ function loadOf(server: ServiceName, { targets }: Service, work: Work, options: 
   const keys = Math.max(1, Math.min(MAX_KEYS, Math.floor(MAX_DATA / valueSize)));
   return {
     targets,
-    protocol: server === 'etcd' ? 'grpc' : protocol,
+    ...(server === 'etcd' ? grpcOptions : { protocol }),
     clients,
     pipeline,
     valueSize,

@@ -3,7 +3,7 @@
  * numbers; each other section varies one thing, and can be chosen by its name.
  */
 
-import type { LoadProtocol } from '../../src/bench/protocols/protocol.js';
+import type { ProtocolName } from '../../src/bench/protocols/protocol.js';
 import type { LoadScript } from '../../src/bench/scripts.js';
 import type { ServiceName } from './fleet.js';
 import { BULK_JOBS, type QueueLoad } from './queues.js';
@@ -17,7 +17,7 @@ export interface Work {
   /** Requests a second of all clients; default: each client sends when it has its reply. */
   readonly rate?: number;
   /** Default: that of the server (protocolOf). */
-  readonly protocol?: LoadProtocol;
+  readonly protocol?: ProtocolName;
   /** What other clients do meanwhile. They are not measured. */
   readonly beside?: BackgroundLoad;
 }

@@ -5,8 +5,9 @@
  * Node 1 gets a data directory with the aged replicated state, and the others join it. The counters of a process are
  * aged again at each of its starts.
  */
+
+import type { NodeOptions } from '../../src/config/options.js';
 import type { Ready } from '../../src/raft/types.js';
-import type { NodeOptions } from '../../src/replica/options.js';
 import { emptyStore, makeSuccessor } from '../../src/replica/restore/successor.js';
 import type { NodeRuntime } from '../../src/server/main.js';
 import type { SimCluster, SimNode } from '../../src/sim/cluster.js';

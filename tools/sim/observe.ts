@@ -1,7 +1,7 @@
 /** Reports the steps of a node to the Raft checker. If the checker finds an error, the run fails, not the node. */
-import { getU32 } from '../../src/log/bytes.js';
+import { getU32 } from '../../src/base/bytes.js';
+import type { NodeObserver } from '../../src/config/observer.js';
 import type { Entry, Membership } from '../../src/raft/types.js';
-import type { NodeObserver } from '../../src/replica/observer.js';
 import type { SimNode } from '../../src/sim/cluster.js';
 import type { Aging } from './age.js';
 import type { Census } from './census.js';

@@ -8,7 +8,7 @@
  * at any time, and a node that has forgotten its promises never returns under its identity. `mayDamage` tells whether
  * another disk may be damaged.
  */
-import type { NodeObserver } from '../../src/replica/observer.js';
+import type { NodeObserver } from '../../src/config/observer.js';
 import type { SimCluster, SimNode } from '../../src/sim/cluster.js';
 import type { CrashMode } from '../../src/sim/disk.js';
 import type { SeededRandom } from '../../src/sim/random.js';

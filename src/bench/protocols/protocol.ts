@@ -3,20 +3,28 @@
  * reply than that, because it shares the machine with the servers.
  */
 
-import { GrpcTalk, grpcRequest } from './grpc.js';
 import { LineTalk, lineRequest } from './line.js';
 import { encodeResp, RespTalk } from './resp.js';
 import type { Talk, TalkHost } from './talk.js';
 
-/** `grpc` is that of etcd. */
-export type LoadProtocol = 'line' | 'resp' | 'grpc';
+export interface Protocol {
+  /** Encodes a GET of the key, or with a value a SET. Keys and values consist of letters, digits and colons. */
+  request(key: string, value?: string): Buffer;
+  readonly Talk: new (host: TalkHost) => Talk;
+}
 
-/** A GET of the key, or with a value a SET. Keys and values consist of letters, digits and colons. */
+const builtIn = { line: { request: lineRequest, Talk: LineTalk }, resp: { request: encodeResp, Talk: RespTalk } };
+
+export type ProtocolName = keyof typeof builtIn;
+/** Only a name can be sent to a load process. For another protocol, that process needs `LoadOptions.module`. */
+export type LoadProtocol = ProtocolName | Protocol;
+
+const resolve = (protocol: LoadProtocol): Protocol => (typeof protocol === 'string' ? builtIn[protocol] : protocol);
+
 export function requestOf(protocol: LoadProtocol, key: string, value?: string): Buffer {
-  return { line: lineRequest, resp: encodeResp, grpc: grpcRequest }[protocol](key, value);
+  return resolve(protocol).request(key, value);
 }
 
 export function talkOf(protocol: LoadProtocol, host: TalkHost): Talk {
-  const Type = { line: LineTalk, resp: RespTalk, grpc: GrpcTalk }[protocol];
-  return new Type(host);
+  return new (resolve(protocol).Talk)(host);
 }

@@ -2,6 +2,8 @@
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { type OpenOptions, openBackup } from '../../archive/open.js';
+import { launchOptionTable } from '../../config/option-table.js';
+import type { NodeLog } from '../../config/options.js';
 import { dateText } from '../../env/date-text.js';
 import { memoryOfProcess } from '../../env/memory.js';
 import { realEnv } from '../../env/real.js';
@@ -9,8 +11,6 @@ import { realDisk } from '../../env/real-disk.js';
 import { readMeta } from '../../log/meta.js';
 import { dateOf } from '../../replica/backup/file.js';
 import { inMiB } from '../../replica/health/memory.js';
-import { launchOptionTable } from '../../replica/option-table.js';
-import type { NodeLog } from '../../replica/options.js';
 import { restoreBackup } from '../../replica/restore/from-backup.js';
 import { type Other, recoverDataDir, type Survey } from '../../replica/restore/from-directory.js';
 import type { Successor } from '../../replica/restore/successor.js';

@@ -1,6 +1,6 @@
 /** Runs `distributed up` (`npm start`): a cluster on this machine, and on a terminal also the CLI. */
 import { parseAddress } from '../../client/address.js';
-import type { LogLevel } from '../../replica/options.js';
+import type { LogLevel } from '../../config/options.js';
 import { asCalled, noteCluster } from '../../terminal/call.js';
 import { announce } from '../../terminal/report.js';
 import { onOrphaned, onSignals } from '../../terminal/signals.js';

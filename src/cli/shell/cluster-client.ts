@@ -62,11 +62,11 @@ import {
   waitMsOf,
 } from '../../client/command-kind.js';
 import { Connection } from '../../client/connection.js';
+import { isFound } from '../../client/core/discovery.js';
 import type { Found } from '../../client/core/greeting.js';
 import { Link } from '../../client/core/link.js';
 import { Members, type MembersOptions } from '../../client/core/members.js';
 import { realPlatform } from '../../client/core/real-platform.js';
-import { isFound } from '../../client/core/search.js';
 import { type ErrorReply, isErrorReply, parseError } from '../../client/error-reply.js';
 import { limitFor, watchReplyTimeout } from '../../client/reply-timeout.js';
 import { saysNothingOfEarlier } from '../../client/sequences.js';

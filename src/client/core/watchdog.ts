@@ -11,11 +11,12 @@
  *
  * With a fixed limit the client probes only its own node, after that much silence, and leaves it unless that is why.
  */
+
+import { isFound } from './discovery.js';
 import type { Found } from './greeting.js';
 import type { Link } from './link.js';
 import type { Members } from './members.js';
 import type { Timer, Wire } from './platform.js';
-import { isFound } from './search.js';
 
 interface WatchdogHost {
   readonly limitMs: number | undefined;

@@ -1,6 +1,6 @@
 /** `connect`: a client over sockets. Its TLS options and its user are its own, and no setting of the process counts. */
 import { readFileSync } from 'node:fs';
-import { passwordIn, tokenIn } from '../../format/secret-text.js';
+import { passwordIn, tokenIn } from '../../base/secret-text.js';
 import { type Address, AddressError, defaultAddress, toAddress } from '../address.js';
 import { Connection } from '../connection.js';
 import { realPlatform } from '../core/real-platform.js';

@@ -9,7 +9,7 @@
  * for a link are lost with the node that has published them.
  */
 
-import { Fifo } from '../../format/fifo.js';
+import { Fifo } from '../../base/fifo.js';
 import { Failure } from '../../protocol/resp-client.js';
 import { type Address, formatAddress } from '../address.js';
 import type { Channel, Core } from '../core/core.js';

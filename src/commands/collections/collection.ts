@@ -4,7 +4,7 @@
  *
  * Invariant: nothing reaches the keyspace before `save`. A key has one open Collection at a time.
  */
-import { assert, InvariantError } from '../../assert/assert.js';
+import { assert, InvariantError } from '../../base/assert.js';
 import { addCost } from '../../lua/deferred-cost.js';
 import { type CollectionType, noPages, ValueType } from '../../store/collections.js';
 import { type Item, type Keyspace, wrongType } from '../keyspace.js';

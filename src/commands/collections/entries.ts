@@ -6,7 +6,7 @@
  * or in a sequence of pages, and the entry has a reference to that.
  */
 
-import { PageFormat } from '../../format/format.js';
+import { PageFormat } from '../../base/format.js';
 
 export const { maxShortBytes, endMark, largeMark, referenceBytes, prefixBytes } = PageFormat;
 /** The value of an entry in an inner page: the child's number and the count of the leaves' entries below it. */

@@ -5,7 +5,7 @@
  *
  * Invariant: after each step, a record of the queue is a whole head of what is left. So any later leader can go on.
  */
-import { assert } from '../../assert/assert.js';
+import { assert } from '../../base/assert.js';
 import { pageKey, trashEndKey, trashId, trashStartKey } from '../../store/collections.js';
 import type { Effect } from '../../store/rounds.js';
 import type { Store } from '../../store/store.js';

@@ -1,6 +1,6 @@
 /** Encodes replies of RESP that may be long, as chunks of bytes: no string ever holds all of one. */
 
-import { bufferOfText } from '../../format/large-buffer.js';
+import { bufferOfText } from '../../base/large-buffer.js';
 import { read } from '../../lua/deferred-cost.js';
 import { Elements, encode, Fields, LongReply, NestedFields, Pairs, Push, type Reply } from './reply.js';
 

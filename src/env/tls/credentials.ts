@@ -8,7 +8,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { otherFormOf, pemText } from '../../format/secret-text.js';
+import { otherFormOf, pemText } from '../../base/secret-text.js';
 import { dateText } from '../date-text.js';
 import type { PeerValidator } from '../env.js';
 import { holderOf, isIssuedBy, secureOptions, seenByPeers } from './peer-certificate.js';

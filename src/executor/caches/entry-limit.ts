@@ -3,10 +3,10 @@
  * space, each node seals entries that are small enough to fit into it.
  */
 
+import { MIB } from '../../base/sizes.js';
 import type { Executor } from '../executor.js';
 import { EvictableScan } from './evictable.js';
 
-const MIB = 1024 ** 2;
 /** A command takes up to this multiple of its bytes of the memory limit. */
 const maxExpansion = 4;
 /** With so much space, entries of the usual size fit. */

@@ -33,8 +33,9 @@
  * Caveat: no write waits while the data is far above the limit, because renewals of locks would wait too.
  */
 
-import { assert } from '../../assert/assert.js';
-import { HEAD_BYTES, pad4 } from '../../format/format.js';
+import { assert } from '../../base/assert.js';
+import { HEAD_BYTES, pad4 } from '../../base/format.js';
+import { MIB } from '../../base/sizes.js';
 import { isLockKey } from '../../protocol/lock-keys.js';
 import type { Proposal } from '../../raft/types.js';
 import { growthOf } from '../../store/entry-operations.js';
@@ -43,7 +44,6 @@ import { EvictableScan, trashBytesIn } from './evictable.js';
 import { Lowering } from './lowering.js';
 import { victims } from './victims.js';
 
-const MIB = 1024 ** 2;
 /** About ten milliseconds. */
 const maxRoundKeys = 4_096;
 const maxRoundBytes = 32 * MIB;

@@ -5,7 +5,7 @@
  * Invariant: the evictor holds writes to the new limit before its entry is appended.
  */
 
-import { MIB } from '../../replica/health/memory.js';
+import { MIB } from '../../base/sizes.js';
 import { type Goal, limitGoal } from '../../replica/membership/changes.js';
 import type { Replica } from '../../replica/replica.js';
 import { nextLimitIn } from '../../replica/settings.js';

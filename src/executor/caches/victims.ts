@@ -5,7 +5,7 @@
  * Invariant: a victim is in a declared range, and is no key of a lock.
  */
 
-import { assert } from '../../assert/assert.js';
+import { assert } from '../../base/assert.js';
 import { isLockKey } from '../../protocol/lock-keys.js';
 import { residentSize } from '../../store/resident.js';
 import { type Found, logicalSize, type SampledKey } from '../../store/store.js';

@@ -4,10 +4,10 @@
  * iteration of the event loop, and jobs that exceed it continue round-robin in later iterations.
  */
 
+import { Fifo } from '../../base/fifo.js';
 import { type Glob, globOf, type Meter } from '../../commands/listing/glob.js';
 import { Failure } from '../../commands/replies/reply.js';
 import type { Timers } from '../../env/env.js';
-import { Fifo } from '../../format/fifo.js';
 
 /** Some milliseconds. */
 const workPerIteration = 2_000_000;

@@ -5,9 +5,9 @@
  * Invariant: a footprint covers every key that the run has read. It may cover others, which costs a wait or a conflict.
  */
 
+import { latin1View } from '../../base/latin1.js';
 import type { Changes } from '../../commands/keyspace.js';
 import { Glob, globOf } from '../../commands/listing/glob.js';
-import { latin1View } from '../../format/latin1.js';
 import { clientKey, isMarked, MAX_STORED_KEY_BYTES } from '../../protocol/databases.js';
 import { isLockKey } from '../../protocol/lock-keys.js';
 import { ID_BYTES } from '../../store/collections.js';

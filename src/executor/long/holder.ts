@@ -3,7 +3,7 @@
  * that it has not, the reservation is lost, and the request has to take another.
  */
 
-import { assert } from '../../assert/assert.js';
+import { assert } from '../../base/assert.js';
 import type { Timer } from '../../env/env.js';
 import type { NodeId } from '../../raft/types.js';
 import type { ArgsOf, ReserveVerbs } from '../../replica/peers/table.js';

@@ -20,7 +20,7 @@
  * the log time until the commit.
  */
 
-import { assert } from '../../assert/assert.js';
+import { assert } from '../../base/assert.js';
 import type { Timer } from '../../env/env.js';
 import type { Proposal } from '../../raft/types.js';
 import type { ArgsOf, ReserveVerbs } from '../../replica/peers/table.js';

@@ -9,7 +9,7 @@
  * pin, as under memory pressure, and the remaining values have changed.
  */
 
-import { assert } from '../../assert/assert.js';
+import { assert } from '../../base/assert.js';
 import { lengthOf, partKey } from '../../commands/collections/large-strings.js';
 import { type ExecutionContext, type Item, Keyspace, type Stored } from '../../commands/keyspace.js';
 import { limitReply, replyFits, replyTooLong } from '../../commands/replies/limit.js';

@@ -4,7 +4,7 @@
  * Invariant: all times to live in them begin at one log time, that of the first round that finds the commit valid.
  */
 
-import { HEADER_BYTES } from '../../format/format.js';
+import { HEADER_BYTES } from '../../base/format.js';
 import type { Proposal } from '../../raft/types.js';
 import { readRound } from '../../store/rounds.js';
 import type { Store } from '../../store/store.js';

@@ -1,5 +1,5 @@
 /** Keeps the newest entries in memory: a run without gaps that ends with the last entry of the log. */
-import { assert } from '../../assert/assert.js';
+import { assert } from '../../base/assert.js';
 import type { Entry } from '../../raft/types.js';
 
 /** What an entry takes beside its bytes: its objects, its buffer and its place in the map. */

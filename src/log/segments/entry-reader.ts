@@ -2,7 +2,7 @@
  * Reads old entries back from the segments. One read fetches neighbouring entries, and each entry is returned only
  * after its CRC was verified.
  */
-import { assert } from '../../assert/assert.js';
+import { assert } from '../../base/assert.js';
 import type { DiskFile } from '../../env/env.js';
 import type { Entry } from '../../raft/types.js';
 import { corrupt, type DataDir, join } from '../files.js';

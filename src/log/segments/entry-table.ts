@@ -2,7 +2,7 @@
  * Term, length and location on disk of every entry, without its bytes. The base is the entry before the first
  * one; only its term is known. A row takes 20 bytes in a page, so no call copies the millions of rows of a long log.
  */
-import { InvariantError } from '../../assert/assert.js';
+import { InvariantError } from '../../base/assert.js';
 
 /** Where a record lies. Segment 0 means that the record is not on disk yet. */
 interface Location {

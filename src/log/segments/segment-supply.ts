@@ -5,7 +5,7 @@
  * for the spare gets a segment of its own size. That segment replaces the spare under the same number, which is safe
  * because nothing is ever written to a spare.
  */
-import { assert } from '../../assert/assert.js';
+import { assert } from '../../base/assert.js';
 import { diskFailure } from '../../env/disk-errors.js';
 import { DiskError, type DiskFile } from '../../env/env.js';
 import { type DataDir, join } from '../files.js';

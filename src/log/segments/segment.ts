@@ -18,9 +18,10 @@
  * A new segment gets a temporary name until it is durable; then it is renamed and the directory synced. So a file with
  * the name of a segment is complete. The header contains the file size, which reveals a truncated file.
  */
+
+import { equalBytes, getU32, getU64, putU32, putU64 } from '../../base/bytes.js';
 import { diskFailure } from '../../env/disk-errors.js';
 import type { Disk, DiskError, DiskFile } from '../../env/env.js';
-import { equalBytes, getU32, getU64, putU32, putU64 } from '../bytes.js';
 import { type DataDir, join, TEMPORARY } from '../files.js';
 import type { Crc32c } from '../types.js';
 import { fillPattern, type Place, SECTOR } from './sector.js';

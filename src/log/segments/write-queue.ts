@@ -7,7 +7,7 @@
  * An entry may be replaced while it is in flight. The new one is unwritten, and everything from there on is written
  * again.
  */
-import { assert } from '../../assert/assert.js';
+import { assert } from '../../base/assert.js';
 import type { DiskError } from '../../env/env.js';
 import type { Entry } from '../../raft/types.js';
 import type { BatchWriter } from './batch-writer.js';

@@ -13,13 +13,13 @@
  *   the backup fails.
  */
 
-import { toHex } from '../../log/bytes.js';
+import { toHex } from '../../base/bytes.js';
+import { NodeError } from '../../config/options.js';
 import { BLOCK_CONTENT } from '../../log/snapshots/snapshot-file.js';
 import type { SnapshotReader } from '../../log/types.js';
 import type { LogRequest } from '../../protocol/cluster.js';
 import type { SnapshotState } from '../../store/snapshot.js';
 import { versionIn } from '../membership/versions.js';
-import { NodeError } from '../options.js';
 import type { Replica } from '../replica.js';
 import { settingsIn } from '../settings.js';
 import type { PinnedState } from '../snapshots/pinned-state.js';

@@ -1,11 +1,11 @@
 /** The records of a backup, without a store: for checking a backup, and for exporting its keys. */
 
-import { pad4 } from '../../format/format.js';
-import { HashSum, StateHasher } from '../../format/state-hash.js';
-import { getU32, getU64 } from '../../log/bytes.js';
+import { getU32, getU64 } from '../../base/bytes.js';
+import { pad4 } from '../../base/format.js';
+import { HashSum, StateHasher } from '../../base/state-hash.js';
+import { NodeError } from '../../config/options.js';
 import { isUserKind } from '../../store/collections.js';
 import { keyLengthIn, kindIn, SnapshotEntry, type SnapshotState, wholeEntries } from '../../store/snapshot.js';
-import { NodeError } from '../options.js';
 import type { Backup } from './file.js';
 
 export interface StoredRecord {

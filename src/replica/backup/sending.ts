@@ -7,9 +7,9 @@
  * - The permission is checked again before each step, because a node that was behind may not have known the users.
  */
 
+import { NodeError } from '../../config/options.js';
 import type { Socket, Timer } from '../../env/env.js';
 import { LogError } from '../../log/types.js';
-import { NodeError } from '../options.js';
 import type { Replica } from '../replica.js';
 import { FrameEncoder, FrameKind } from './file.js';
 

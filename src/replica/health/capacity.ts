@@ -28,6 +28,7 @@
  * than that. A member with an older program does not report its memory.
  */
 
+import { MIB } from '../../base/sizes.js';
 import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
 import { HEAP_LIMIT_BYTES } from '../../store/resident.js';
@@ -43,7 +44,7 @@ import {
 } from '../membership/changes.js';
 import type { Replica } from '../replica.js';
 import { nextLimitIn } from '../settings.js';
-import { arenaLimit, inMiB, MIB } from './memory.js';
+import { arenaLimit, inMiB } from './memory.js';
 
 /** From this share of the capacity on, the leader lowers the limit. */
 const closeShare = 0.9;

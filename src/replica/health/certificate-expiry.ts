@@ -1,7 +1,8 @@
 /** Warns before the node's certificate, or one above it, expires: once a day in the last four weeks. */
+
+import type { NodeLog } from '../../config/options.js';
 import { dateText } from '../../env/date-text.js';
 import type { Env } from '../../env/env.js';
-import type { NodeLog } from '../options.js';
 
 export const dayMs = 86_400_000;
 export const earlyMs = 28 * dayMs;

@@ -2,10 +2,11 @@
  * Warns before the certificate of a client expires. Only a new connection checks it, so without a warning a client
  * that stays connected would fail at its next reconnect, typically during a failover.
  */
+
+import type { NodeLog } from '../../config/options.js';
 import { dateText } from '../../env/date-text.js';
 import type { Clock, Socket } from '../../env/env.js';
 import { NODE_PREFIX } from '../../protocol/certificate-names.js';
-import type { NodeLog } from '../options.js';
 import { dayMs, earlyMs } from './certificate-expiry.js';
 
 const scanEveryMs = 3_600_000;

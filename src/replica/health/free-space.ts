@@ -24,13 +24,13 @@
  *   is free space.
  */
 
+import type { LogLevel } from '../../config/options.js';
 import type { LogEvent } from '../../env/log-event.js';
 import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
 import { onlyDeletes } from '../../store/entry-operations.js';
 import { hasCommands } from '../../store/store.js';
 import type { SpaceFor, SpaceNotice } from '../../transport/types.js';
-import type { LogLevel } from '../options.js';
 import type { Replica } from '../replica.js';
 
 /** Size of the largest chain, which counts as one entry here. */

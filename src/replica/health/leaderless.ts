@@ -4,9 +4,10 @@
  * A node knows which voters it has a link to, and whether it may vote itself. It does not know which leader the others
  * follow. If it has lost only its link to the leader, they still follow that leader, and the cluster is healthy.
  */
+
+import type { NodeLog } from '../../config/options.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
-import type { NodeLog } from '../options.js';
 
 /** Longer than an election takes. */
 const tellAfterMs = 3_000;

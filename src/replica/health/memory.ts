@@ -15,11 +15,11 @@
  * for data. So threads, which may take most, end their request before the process runs out of memory.
  */
 
+import { MIB } from '../../base/sizes.js';
+import { NodeError, type NodeOptions } from '../../config/options.js';
 import { MAX_LIMIT_BYTES } from '../../protocol/cluster.js';
 import { HEAP_LIMIT_BYTES } from '../../store/resident.js';
-import { NodeError, type NodeOptions } from '../options.js';
 
-export const MIB = 1024 ** 2;
 /**
  * The part of the process's memory that the store cannot have: it is for the program, and for buffers of the log and
  * sockets.

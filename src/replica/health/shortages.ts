@@ -6,11 +6,11 @@
  * therefore also looks at its counts of such replies.
  */
 
+import { formatBytes, MIB } from '../../base/sizes.js';
 import { Alarm } from '../../env/alarm.js';
-import { diskRemedy, formatBytes, type MemoryLevel, memoryLevelOf, memoryText } from '../../protocol/shortage.js';
+import { diskRemedy, type MemoryLevel, memoryLevelOf, memoryText } from '../../protocol/shortage.js';
 import { nearerLimit } from '../../store/resident.js';
 import type { Replica } from '../replica.js';
-import { MIB } from './memory.js';
 
 /** A refusal counts for this long, unless space is freed first: of memory, this share of the limit. */
 const refusalMs = 60_000;

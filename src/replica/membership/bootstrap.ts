@@ -13,12 +13,12 @@
  * committed write. So it asks to be replaced instead (joining.ts).
  */
 
-import { equalBytes, toHex } from '../../log/bytes.js';
+import { equalBytes, toHex } from '../../base/bytes.js';
+import type { PeerAddress } from '../../config/options.js';
 import type { BootstrapRecord } from '../../log/types.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
 import type { ReplicaHost } from '../host.js';
-import type { PeerAddress } from '../options.js';
 import type { ClusterDiscovery } from './cluster-discovery.js';
 import { type Incarnation, type Incarnations, originIn } from './incarnations.js';
 

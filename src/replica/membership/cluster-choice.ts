@@ -15,8 +15,16 @@
  * decides.
  */
 
+import { equalBytes, toHex } from '../../base/bytes.js';
+import {
+  aloneReason,
+  NodeError,
+  type NodeErrorCode,
+  outError,
+  type PeerAddress,
+  StrayError,
+} from '../../config/options.js';
 import type { Timer } from '../../env/env.js';
-import { equalBytes, toHex } from '../../log/bytes.js';
 import { abandon } from '../../log/recovery/abandon.js';
 import type { BootstrapRecord } from '../../log/types.js';
 import { isAddress } from '../../protocol/address.js';
@@ -24,7 +32,6 @@ import { type Refusal, refuse } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
 import { addressesToAsk } from '../data-directory.js';
 import type { ReplicaHost } from '../host.js';
-import { aloneReason, NodeError, type NodeErrorCode, outError, type PeerAddress, StrayError } from '../options.js';
 import { describe, FirstStart } from './bootstrap.js';
 import { ClusterDiscovery } from './cluster-discovery.js';
 import { Incarnations, originIn } from './incarnations.js';

@@ -28,12 +28,12 @@
  * - A node asks each address one question at a time, and repeats it after a pause until the answer decides.
  */
 
-import { equalBytes, toHex } from '../../log/bytes.js';
+import { equalBytes, toHex } from '../../base/bytes.js';
+import { hostFlags, NodeError } from '../../config/options.js';
 import { parseAddress } from '../../protocol/address.js';
 import type { ClusterStatus } from '../../protocol/cluster.js';
 import type { Hello } from '../../transport/types.js';
 import type { ReplicaHost } from '../host.js';
-import { hostFlags, NodeError } from '../options.js';
 import { askStatus } from './ask.js';
 import { succeeds } from './lineage.js';
 import { findMember, listsAllFormer } from './members.js';

@@ -11,11 +11,11 @@
  * the node first asks each address for its cluster and members.
  */
 
-import { toHex } from '../../log/bytes.js';
+import { toHex } from '../../base/bytes.js';
+import type { NodeErrorCode, PeerAddress } from '../../config/options.js';
 import type { BootstrapRecord } from '../../log/types.js';
 import { type ClusterStatus, type Fields, type JoinAnswer, readJoinAnswer } from '../../protocol/cluster.js';
 import type { BaseHost } from '../host.js';
-import type { NodeErrorCode, PeerAddress } from '../options.js';
 import { type Answer, askNode, askStatus } from './ask.js';
 import { succeeds } from './lineage.js';
 

@@ -34,9 +34,9 @@
  * Invariants: an id occurs once. No two members have the same address, except removed ones. If a member lost its
  * directory, a committed entry removes it before its new directory joins, so two directories never count under one id.
  */
-import { equalBytes } from '../../log/bytes.js';
+import { equalBytes } from '../../base/bytes.js';
+import type { PeerAddress } from '../../config/options.js';
 import type { Membership } from '../../raft/types.js';
-import type { PeerAddress } from '../options.js';
 
 export const Kind = {
   voter: 1,

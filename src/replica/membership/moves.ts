@@ -19,11 +19,11 @@
  * - A node with `--moved` dials no address merely because its directory had recorded it.
  */
 
-import { equalBytes, toHex } from '../../log/bytes.js';
+import { equalBytes, toHex } from '../../base/bytes.js';
+import type { PeerAddress } from '../../config/options.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
 import type { ReplicaHost } from '../host.js';
-import type { PeerAddress } from '../options.js';
 import { findMember, type Member, pendingAddress, takesPart } from './members.js';
 import { RetriedNote, readNote } from './notes.js';
 

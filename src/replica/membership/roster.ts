@@ -16,9 +16,10 @@
  * store's record, or else the bootstrap record.
  */
 
+import { equalBytes } from '../../base/bytes.js';
+import { HEADER_BYTES } from '../../base/format.js';
+import type { PeerAddress } from '../../config/options.js';
 import type { Timer } from '../../env/env.js';
-import { HEADER_BYTES } from '../../format/format.js';
-import { equalBytes } from '../../log/bytes.js';
 import type { Log } from '../../log/log.js';
 import { RecordOffset } from '../../log/record.js';
 import type { BootstrapRecord } from '../../log/types.js';
@@ -28,7 +29,6 @@ import { EntryType, type Store } from '../../store/store.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
 import type { Hello, PeerMessage } from '../../transport/types.js';
 import type { ReplicaHost } from '../host.js';
-import type { PeerAddress } from '../options.js';
 import { parseSettings } from '../settings.js';
 import {
   describeMembers,

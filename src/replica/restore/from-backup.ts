@@ -1,4 +1,6 @@
 /** `backup restore`: makes an empty directory a new cluster of one, with the state in a backup. */
+
+import { NodeError } from '../../config/options.js';
 import type { Disk, Env } from '../../env/env.js';
 import { join } from '../../log/files.js';
 import { readMeta } from '../../log/meta.js';
@@ -10,7 +12,6 @@ import type { BackupHeader, OpenedBackup } from '../backup/file.js';
 import { isInUse } from '../data-directory.js';
 import { arenaBytes, arenaLimit, fittingLimit, heapBytes } from '../health/memory.js';
 import { readNote } from '../membership/notes.js';
-import { NodeError } from '../options.js';
 import { LoadProgress } from '../snapshots/progress.js';
 import {
   asNodeError,

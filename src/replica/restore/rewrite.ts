@@ -5,9 +5,10 @@
  * A load checks keys, logical bytes and state hash against the records, and a snapshot file names them before its
  * content. So the store is read twice: once to compute them, and once for the content.
  */
-import { pad4 } from '../../format/format.js';
-import { StateHasher } from '../../format/state-hash.js';
-import { getU32, getU64, putU32, putU64 } from '../../log/bytes.js';
+
+import { getU32, getU64, putU32, putU64 } from '../../base/bytes.js';
+import { pad4 } from '../../base/format.js';
+import { StateHasher } from '../../base/state-hash.js';
 import { isUserKind, Kind } from '../../store/collections.js';
 import {
   keyLengthIn,

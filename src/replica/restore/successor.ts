@@ -12,6 +12,8 @@
  *
  * Invariant: after a crash at any point, the directory has its old content or the whole new one (replacement.ts).
  */
+
+import { NodeError, type NodeLog } from '../../config/options.js';
 import { dateText } from '../../env/date-text.js';
 import { diskFailure } from '../../env/disk-errors.js';
 import { DiskError, type Env } from '../../env/env.js';
@@ -26,7 +28,6 @@ import { arenaBytes, heapBytes, inMiB } from '../health/memory.js';
 import { successorId } from '../membership/lineage.js';
 import { formatMembers, pendingAddress, toInitialMembers } from '../membership/members.js';
 import { versionIn } from '../membership/versions.js';
-import { NodeError, type NodeLog } from '../options.js';
 import { LoadProgress } from '../snapshots/progress.js';
 import { encodeSnapshotMeta, NONCE_BYTES } from '../snapshots/snapshot-meta.js';
 import { type AddedRecord, rewrite } from './rewrite.js';

@@ -3,8 +3,9 @@
  *
  * It takes the store's one snapshot, and keeps old versions. So the node revokes it when it needs either.
  */
+
+import { NodeError } from '../../config/options.js';
 import type { SnapshotState } from '../../store/snapshot.js';
-import { NodeError } from '../options.js';
 import type { Replica } from '../replica.js';
 
 /** A client that has read nothing for so long gives way to any other use of the snapshot. */

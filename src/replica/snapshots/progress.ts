@@ -1,6 +1,7 @@
 /** Tells the operator how far a node is with the steps whose time grows with its data. */
+
+import type { NodeLog } from '../../config/options.js';
 import type { Clock } from '../../env/env.js';
-import type { NodeLog } from '../options.js';
 
 const everyMs = 5_000;
 

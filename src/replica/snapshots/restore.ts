@@ -3,12 +3,13 @@
  * after it has installed a snapshot from another member. The file contains the store's chunks one after another. The
  * slices may have other boundaries than those chunks.
  */
+
+import { NodeError } from '../../config/options.js';
 import type { SnapshotReader } from '../../log/types.js';
 import { type SnapshotState, wholeEntries } from '../../store/snapshot.js';
 import type { Store } from '../../store/store.js';
 import { outOfMemory } from '../health/memory.js';
 import { checkVersion } from '../membership/versions.js';
-import { NodeError } from '../options.js';
 import { decodeSnapshotMeta } from './snapshot-meta.js';
 
 /** Bytes of content in one slice, which takes about 2 ms to load. */

@@ -31,7 +31,7 @@ export class Connection {
   clogged = false;
   /** Input that the store has not got yet. Never empty. */
   backlog: Backlog | undefined;
-  /** Large input that is not complete (intake.ts), and whether it has to wait for memory. */
+  /** Large input that is not complete (large-requests.ts), and whether it has to wait for memory. */
   largeRequest: Gathered | undefined;
   largeQueue: Gathered | undefined;
   awaitsMemory = false;

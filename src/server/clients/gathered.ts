@@ -1,4 +1,4 @@
-/** A large request or queue (intake.ts), from its first byte to its last. */
+/** A large request or queue (large-requests.ts), from its first byte to its last. */
 
 import type { Failure } from '../../commands/replies/reply.js';
 import { ArgBlocks } from '../../store/packed-args.js';

@@ -8,7 +8,7 @@ import { redisRows } from '../../protocol/redis-commands.js';
 import { isExecutable } from '../../protocol/redis-row.js';
 import { type Packed, PackedArgs, takeInSlices } from '../../store/packed-args.js';
 import type { Node } from '../node.js';
-import type { Taken } from './intake.js';
+import type { Taken } from './large-requests.js';
 
 /** The requests of one connection in one drain of the store: at least one, or else large input. */
 export interface SubmittedRun {

@@ -5,9 +5,10 @@
  *
  * A connection is a *sender* from a long chunk, or 64 KiB of short ones without a reply, until its request, its EXEC or
  * its COMMIT is answered. The node reads the oldest senders, as far as their bytes fit a budget. Large input has its
- * own (intake.ts), and does not wait here, or the two could wait for each other. But a queue reaches it with megabytes,
- * so it goes on counting here. Scripts that wait for a thread may hold the budget for minutes, so the node always reads
- * the oldest sender whose input begins with a *plain* command, which is neither MULTI nor in the scripting group.
+ * own (large-requests.ts), and does not wait here, or the two could wait for each other. But a queue reaches it with
+ * megabytes, so it goes on counting here. Scripts that wait for a thread may hold the budget for minutes, so the node
+ * always reads the oldest sender whose input begins with a *plain* command, which is neither MULTI nor in the scripting
+ * group.
  *
  * A slow sender *yields* after `maxLagMs`: it counts for little, so that it does not hold up the others. But senders
  * are *crowded* if they hold more than the budget while the heap is nearly full. Slow ones would then outgrow it before

@@ -1,7 +1,7 @@
 /** Deliveries of events, in order and in slices, so that a large commit holds up no heartbeat. */
 
+import { Fifo } from '../../base/fifo.js';
 import type { Count } from '../../executor/listing/matcher.js';
-import { Fifo } from '../../format/fifo.js';
 import type { Replica } from '../../replica/replica.js';
 
 /** Messages and their subscribers in one slice: some milliseconds. */

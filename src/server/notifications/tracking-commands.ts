@@ -6,7 +6,7 @@ import { Elements, Failure, Fields, ok, type Reply } from '../../commands/replie
 import { integerIn } from '../../commands/table/lookup.js';
 import type { Client } from '../../executor/client.js';
 import { OneShot } from '../../store/store.js';
-import type { Request, Subcommands } from '../requests/handler.js';
+import type { Request, Subcommands } from '../commands/handler.js';
 import type { TrackingMode } from './tracking.js';
 
 const maxPrefixes = 1_000;

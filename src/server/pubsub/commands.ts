@@ -5,7 +5,7 @@ import { encode, Failure, Ready, type Reply, Several } from '../../commands/repl
 import { subcommandSyntaxError } from '../../commands/table/lookup.js';
 import { inSlices, itemsInRow } from '../../executor/pause.js';
 import { reservedChannelError } from '../../protocol/sentinel.js';
-import { type Handler, type Request, type Subcommands, subcommand } from '../requests/handler.js';
+import { type Handler, type Request, type Subcommands, subcommand } from '../commands/handler.js';
 import type { Kind } from './pubsub.js';
 
 /**

@@ -6,8 +6,8 @@
  * times since the last one.
  */
 
+import type { LogLevel } from '../../config/options.js';
 import type { LogEvent } from '../../env/log-event.js';
-import type { LogLevel } from '../../replica/options.js';
 import type { Replica } from '../../replica/replica.js';
 
 const quietMs = 60_000;

@@ -1,6 +1,6 @@
 /** RANGE in a COMMIT: whether the keys of a range are still the same (docs/internals/formats.md, "Ranges"). */
-import { allocate } from '../../format/latin1.js';
-import { HashSum, StateHasher } from '../../format/state-hash.js';
+import { allocate } from '../../base/latin1.js';
+import { HashSum, StateHasher } from '../../base/state-hash.js';
 import { WIPE_VERSION } from '../../protocol/data-versions.js';
 import type { EntryView } from './entry-view.js';
 import type { Table } from './table.js';

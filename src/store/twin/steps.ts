@@ -4,17 +4,9 @@
  * new states or none.
  */
 
-import {
-  Condition,
-  DeadlineCondition,
-  DeadlineEffect,
-  Effect,
-  HEAD_BYTES,
-  Outcome,
-  pad4,
-} from '../../format/format.js';
-import type { Latin1Buffer } from '../../format/latin1.js';
-import { quote } from '../../format/quote.js';
+import { Condition, DeadlineCondition, DeadlineEffect, Effect, HEAD_BYTES, Outcome, pad4 } from '../../base/format.js';
+import type { Latin1Buffer } from '../../base/latin1.js';
+import { quote } from '../../base/quote.js';
 import { isString } from '../collections.js';
 import { type Found, logicalSize } from '../store.js';
 import type { Texts } from '../texts.js';

@@ -2,7 +2,7 @@
  * Splits lines into words, looks up commands and parses integers (docs/internals/protocol.md). A string holds bytes,
  * one Latin-1 character each.
  */
-import { quote } from '../../format/quote.js';
+import { quote } from '../../base/quote.js';
 import type { Command, MessageName } from '../../protocol/commands.js';
 import { helpLines, lineCommands } from '../../protocol/line-commands.js';
 

@@ -1,9 +1,9 @@
 /** A RESP connection to some node of the cluster. RESP carries values of any size, which the line protocol does not. */
 import type { Address } from '../../client/address.js';
 import { Connection, ConnectionError } from '../../client/connection.js';
+import { isFound, type Outcome } from '../../client/core/discovery.js';
 import { Members } from '../../client/core/members.js';
 import { realPlatform } from '../../client/core/real-platform.js';
-import { isFound, type Outcome } from '../../client/core/search.js';
 import { Failure, type RespValue } from '../../protocol/resp-client.js';
 import { CliError, reasonOf } from '../../terminal/report.js';
 import { Redis } from '../redis.js';

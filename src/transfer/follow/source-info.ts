@@ -1,10 +1,10 @@
 /** What the source tells about itself. Each question has its own connection, since Redis may close an idle one. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { formatBytes } from '../../base/sizes.js';
 import type { Address } from '../../client/address.js';
 import { isDatabase } from '../../protocol/databases.js';
 import { redisRows } from '../../protocol/redis-commands.js';
 import { Failure, type RespValue } from '../../protocol/resp-client.js';
-import { formatBytes } from '../../protocol/shortage.js';
 import { CliError } from '../../terminal/report.js';
 import { Redis, Unreachable } from '../redis.js';
 import type { Args } from '../source.js';

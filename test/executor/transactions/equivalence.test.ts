@@ -1,7 +1,7 @@
 /** Random commands give the same replies and the same state inside a transaction as outside it. */
 import { expect, it } from 'vitest';
+import { quote } from '../../../src/base/quote.js';
 import { commandNamed, subcommandNamed } from '../../../src/commands/table/lookup.js';
-import { quote } from '../../../src/format/quote.js';
 import { redisOnLine, worksInTransaction } from '../../../src/protocol/line-commands.js';
 import { redisCommands } from '../../../src/protocol/redis-commands.js';
 import { type Argument, argumentsIn } from '../../../src/protocol/redis-usage.js';

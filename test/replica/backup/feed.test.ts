@@ -1,9 +1,9 @@
 /** The log feed: from any member, confirmed by a majority, without holding back writes or much of the log. */
 import { describe, expect, it, vi } from 'vitest';
+import type { NodeOptions } from '../../../src/config/options.js';
 import { readHeader } from '../../../src/log/record.js';
 import { type Mark, maxLagRatio, storedLine } from '../../../src/replica/backup/feed.js';
 import { readMetrics } from '../../../src/replica/metrics/table.js';
-import type { NodeOptions } from '../../../src/replica/options.js';
 import { applyStaged, stageEntry } from '../../../src/replica/restore/replay.js';
 import type { NodeRuntime } from '../../../src/server/main.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';

@@ -3,10 +3,10 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
+import { NodeError } from '../../../src/config/options.js';
 import { realDisk } from '../../../src/env/real-disk.js';
 import { type Backup, encodeBackup, writeBackup } from '../../../src/replica/backup/file.js';
 import { decodeBackup } from '../../../src/replica/backup/transfer.js';
-import { NodeError } from '../../../src/replica/options.js';
 import { versions } from '../../../src/store/store.js';
 
 /** Written by `backup save` in format 1. Never write it anew: later programs must read these bytes. */

@@ -1,8 +1,8 @@
 /** Members whose memory holds less than that of the others, or less than the cluster's limit. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { defaultNodeOptions, type NodeOptions } from '../../../src/config/options.js';
 import { bootstrapLimit, heapBytes } from '../../../src/replica/health/memory.js';
-import { defaultNodeOptions, type NodeOptions } from '../../../src/replica/options.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
 import { change, initialMembers, statusOf } from '../../support/sim-clusters.js';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import type { NodeOptions } from '../../../src/config/options.js';
 import { Readiness } from '../../../src/replica/health/readiness.js';
-import type { NodeOptions } from '../../../src/replica/options.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { fake } from '../../support/fake.js';
 import { change } from '../../support/sim-clusters.js';
@@ -57,7 +57,13 @@ describe('readiness', () => {
   it('needs a vote, a sound state, and all that a majority has confirmed', () => {
     const raft = { isVoter: true, abstaining: false, leader: 1, readIndex: (id: number) => readiness.answer(id, 9) };
     const [store, snapshots] = [{ applied: 8 }, { wrong: false, loading: false }];
-    const parts = { raft, store, snapshots, consensus: { raftForInput: () => raft }, rejoining: { refusesClients: false } };
+    const parts = {
+      raft,
+      store,
+      snapshots,
+      consensus: { raftForInput: () => raft },
+      rejoining: { refusesClients: false },
+    };
     const readiness: Readiness = new Readiness(fake({ ...parts, options: probed, now: () => 0, wake() {} }));
     readiness.tick(0);
     expect(readiness.obstacle).toBe('this node catches up: it has applied entry 8 of 9');

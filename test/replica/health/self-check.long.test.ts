@@ -3,10 +3,10 @@
  * meanwhile.
  */
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import type { NodeObserver } from '../../../src/config/observer.js';
+import type { NodeOptions } from '../../../src/config/options.js';
 import type { Raft } from '../../../src/raft/raft.js';
 import { SelfCheck } from '../../../src/replica/health/self-check.js';
-import type { NodeObserver } from '../../../src/replica/observer.js';
-import type { NodeOptions } from '../../../src/replica/options.js';
 import { Rebuild } from '../../../src/replica/snapshots/rebuild.js';
 import { SimCluster, type SimNode, type StoreKind } from '../../../src/sim/cluster.js';
 import { SimDisk } from '../../../src/sim/disk.js';

@@ -3,7 +3,7 @@
  * original, and both take writes. CLONE_SEEDS sets the number of seeds.
  */
 import { expect, it } from 'vitest';
-import type { NodeObserver } from '../../../src/replica/observer.js';
+import type { NodeObserver } from '../../../src/config/observer.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { SeededRandom } from '../../../src/sim/random.js';
 import { networkFaults } from '../../../tools/sim/faults/network.js';

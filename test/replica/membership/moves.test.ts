@@ -1,9 +1,9 @@
 /** `--moved`: members at new addresses, and copies of directories that must not pass for them. */
 import { describe, expect, it } from 'vitest';
+import type { NodeObserver } from '../../../src/config/observer.js';
+import type { NodeOptions } from '../../../src/config/options.js';
 import { ForgottenError } from '../../../src/raft/invariant.js';
 import { readNote } from '../../../src/replica/membership/notes.js';
-import type { NodeObserver } from '../../../src/replica/observer.js';
-import type { NodeOptions } from '../../../src/replica/options.js';
 import type { NodeRuntime } from '../../../src/server/main.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { SimDisk } from '../../../src/sim/disk.js';

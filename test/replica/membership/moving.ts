@@ -1,5 +1,5 @@
 /** Moves members of a simulated cluster to other machines, and copies their directories. */
-import type { NodeOptions } from '../../../src/replica/options.js';
+import type { NodeOptions } from '../../../src/config/options.js';
 import { type SimCluster, SimNode } from '../../../src/sim/cluster.js';
 
 /** A node with a copy of this one's directory, as it is now, on the machine `host`. It has not been started. */

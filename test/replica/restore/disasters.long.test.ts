@@ -4,9 +4,9 @@
  * seeds.
  */
 import { describe, expect, it } from 'vitest';
-import { toHex } from '../../../src/log/bytes.js';
+import { toHex } from '../../../src/base/bytes.js';
+import type { NodeObserver } from '../../../src/config/observer.js';
 import type { Log } from '../../../src/log/log.js';
-import type { NodeObserver } from '../../../src/replica/observer.js';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
 import { voters } from '../../support/sim-clusters.js';
 import { backupOf, dataDir, filesIn, lose, observerOf, recover, restore, running, stop } from './fixtures.js';

@@ -1,11 +1,11 @@
 /** Backups, restores and recoveries on the machines of a simulated cluster. */
 import { expect } from 'vitest';
+import type { NodeObserver } from '../../../src/config/observer.js';
 import type { Env } from '../../../src/env/env.js';
 import { readWhole } from '../../../src/log/files.js';
 import { encodeBackup } from '../../../src/replica/backup/file.js';
 import { decodeBackup } from '../../../src/replica/backup/transfer.js';
 import { versionIn } from '../../../src/replica/membership/versions.js';
-import type { NodeObserver } from '../../../src/replica/observer.js';
 import { type RestoreOptions, restoreBackup } from '../../../src/replica/restore/from-backup.js';
 import { type RecoverOptions, recoverDataDir } from '../../../src/replica/restore/from-directory.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';

@@ -1,7 +1,7 @@
 /** After a restore or a recovery the other nodes join with their usual flags, and two clusters never both serve. */
 import { describe, expect, it } from 'vitest';
+import type { NodeOptions } from '../../../src/config/options.js';
 import { readNote, writeNote } from '../../../src/replica/membership/notes.js';
-import type { NodeOptions } from '../../../src/replica/options.js';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
 import { aloneOptions, change, joining, statusOf, voters } from '../../support/sim-clusters.js';
 import { refuseNotes } from '../membership/full-disk.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { HEADER_BYTES } from '../../../src/format/format.js';
+import { HEADER_BYTES } from '../../../src/base/format.js';
 import { writeRecordHeader } from '../../../src/log/record.js';
 import { LogTime } from '../../../src/replica/time/log-time.js';
 import { plainCrc32c } from '../../log/crc32c.js';

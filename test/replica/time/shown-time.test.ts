@@ -2,7 +2,7 @@
  * TTL, PTTL and BEGIN while no client writes: the time that they show passes, is in the log, and costs next to nothing.
  */
 import { describe, expect, it } from 'vitest';
-import type { NodeOptions } from '../../../src/replica/options.js';
+import type { NodeOptions } from '../../../src/config/options.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 
 async function start(seed: string, options: Partial<NodeOptions> = {}): Promise<SimCluster> {

@@ -1,6 +1,6 @@
 /** CHANGES in a simulated cluster: waits beside timeouts, lagging and cut-off nodes, snapshots and permissions. */
 import { describe, expect, it } from 'vitest';
-import type { NodeOptions } from '../../../src/replica/options.js';
+import type { NodeOptions } from '../../../src/config/options.js';
 import type { SimClient } from '../../../src/sim/client.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { WasmStore } from '../../../src/store/wasm-store.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeOptions } from '../../../src/replica/options.js';
+import type { NodeOptions } from '../../../src/config/options.js';
 import type { SimClient } from '../../../src/sim/client.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { agreed, told } from '../../support/snapshots.js';

@@ -1,8 +1,8 @@
 /** `--read`: what a read waits for. */
 import { describe, expect, it } from 'vitest';
+import type { NodeObserver } from '../../../src/config/observer.js';
+import type { ReadMode } from '../../../src/config/options.js';
 import type { Message } from '../../../src/raft/types.js';
-import type { NodeObserver } from '../../../src/replica/observer.js';
-import type { ReadMode } from '../../../src/replica/options.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { idleObserver } from '../../support/observer.js';
 

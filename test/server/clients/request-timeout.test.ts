@@ -1,6 +1,6 @@
 /** `--request-timeout` is one limit, which counts from the arrival of a command, whatever the command waits for. */
 import { describe, expect, it } from 'vitest';
-import type { NodeOptions } from '../../../src/replica/options.js';
+import type { NodeOptions } from '../../../src/config/options.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 
 /** How much later than the limit a reply may come: a tick of the node, and the way back. */

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { quote } from '../../../src/format/quote.js';
+import { quote } from '../../../src/base/quote.js';
 import { splitArgs } from '../../../src/store/twin/text.js';
 import { cpuMs, minRatio } from '../../support/windows.js';
 

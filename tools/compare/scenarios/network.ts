@@ -3,6 +3,7 @@ import type { LoadOptions } from '../../../src/bench/load.js';
 import { runLoadProcesses } from '../../../src/bench/load-process.js';
 import type { Address } from '../../../src/client/address.js';
 import { type DelayedService, protocolOf, type ServiceName, serviceNames } from '../fleet.js';
+import { grpcOptions } from '../grpc.js';
 import { DEFAULT_VALUE } from '../plan.js';
 import { numberOf } from '../programs.js';
 import { medianRateText } from '../text.js';
@@ -35,7 +36,7 @@ interface Server {
 async function run({ name, service }: Server, [command, place, pipeline]: Work, seconds: number) {
   const load: LoadOptions = {
     targets: places[place](service),
-    protocol: protocolOf(name) === 'grpc' ? 'grpc' : 'resp',
+    ...(name === 'etcd' ? grpcOptions : { protocol: 'resp' }),
     clients: 50,
     pipeline,
     readRatio: 0,
@@ -73,7 +74,8 @@ export const network = (roundTripMs: number): Scenario => ({
       const server = { title: serviceNames[name], name, service: await fleet.delayed(name, { roundTripMs, diskMs }) };
       servers.push(server);
       // V8 compiles the paths of both commands, on all nodes.
-      if (protocolOf(name) === 'line') for (const work of works.toReversed()) await run(server, work, settings.seconds);
+      if (name !== 'etcd' && protocolOf(name) === 'line')
+        for (const work of works.toReversed()) await run(server, work, settings.seconds);
     }
     const rows = [['50 clients', ...servers.map(({ title }) => title), 'ratio to Redis']];
     for (const work of works) rows.push(await rowOf(servers, work, settings));

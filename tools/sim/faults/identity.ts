@@ -3,8 +3,8 @@
  * from another cluster. The members must refuse all of them.
  */
 
+import type { NodeObserver } from '../../../src/config/observer.js';
 import { openLog } from '../../../src/log/log.js';
-import type { NodeObserver } from '../../../src/replica/observer.js';
 import { SimNode } from '../../../src/sim/cluster.js';
 import { SimDisk } from '../../../src/sim/disk.js';
 import type { SeededRandom } from '../../../src/sim/random.js';

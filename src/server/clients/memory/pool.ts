@@ -12,7 +12,7 @@
  * - Time in which fast readers are served in turn makes no request overdue.
  */
 
-import { assert } from '../../../assert/assert.js';
+import { assert } from '../../../base/assert.js';
 import type { Timers } from '../../../env/env.js';
 
 /** Time is counted in ticks, so that a pause of the node's own process is not blamed on a client. */

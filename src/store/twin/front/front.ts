@@ -5,8 +5,8 @@
  * The connection notes the reason, so that the command is not parsed again too early.
  */
 
-import { HEAD_BYTES, MAX_PERSISTS, MAX_SESSIONS, OpFlag, PAYLOAD_HEADER_BYTES, pad4 } from '../../../format/format.js';
-import { latin1View } from '../../../format/latin1.js';
+import { HEAD_BYTES, MAX_PERSISTS, MAX_SESSIONS, OpFlag, PAYLOAD_HEADER_BYTES, pad4 } from '../../../base/format.js';
+import { latin1View } from '../../../base/latin1.js';
 import { type Command, usageError } from '../../../protocol/commands.js';
 import { type DatabaseMode, isMarked, storedKey } from '../../../protocol/databases.js';
 import { isNumber } from '../../session-record.js';

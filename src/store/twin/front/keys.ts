@@ -3,7 +3,7 @@
  * whose root is the largest. Then it empties the heap, largest key first, and writes the reply.
  */
 
-import { quote } from '../../../format/quote.js';
+import { quote } from '../../../base/quote.js';
 import { clientKey, databaseOf } from '../../../protocol/databases.js';
 import type { Table } from '../table.js';
 

@@ -3,7 +3,7 @@
  * `INCR … PX ms`, `KEYS … AFTER key` and `COUNT prefix`.
  */
 
-import { MAX_TTL_MS, OpFlag } from '../../../format/format.js';
+import { MAX_TTL_MS, OpFlag } from '../../../base/format.js';
 import type { MessageName } from '../../../protocol/commands.js';
 import { parseInteger } from '../text.js';
 

@@ -3,7 +3,7 @@
  * the reads that joined an entry.
  */
 
-import { quote } from '../../../format/quote.js';
+import { quote } from '../../../base/quote.js';
 import { type DatabaseMode, databaseOf } from '../../../protocol/databases.js';
 import type { Found, GiveUp } from '../../store.js';
 import type { Texts } from '../../texts.js';

@@ -5,8 +5,8 @@
  * transaction stays within the limit. A command is recorded completely or refused.
  */
 
-import { HEAD_BYTES, OpFlag, pad4 } from '../../../format/format.js';
-import { allocate } from '../../../format/latin1.js';
+import { HEAD_BYTES, OpFlag, pad4 } from '../../../base/format.js';
+import { allocate } from '../../../base/latin1.js';
 import type { Command } from '../../../protocol/commands.js';
 import type { Found, StoreLimits } from '../../store.js';
 import type { Texts } from '../../texts.js';

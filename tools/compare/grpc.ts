@@ -9,7 +9,10 @@
  * - It does not read the headers of a reply. A server sends a message only with a good reply (gRPC over HTTP/2,
  *   "Responses"), so a stream that ends without one has failed.
  */
-import type { Talk, TalkHost } from './talk.js';
+
+import { runLoad as runAnyLoad } from '../../src/bench/load.js';
+import type { Protocol } from '../../src/bench/protocols/protocol.js';
+import type { Talk, TalkHost } from '../../src/bench/protocols/talk.js';
 
 const Frame = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, goAway: 7, windowUpdate: 8 } as const;
 const END_STREAM = 1;
@@ -74,7 +77,7 @@ function field(number: number, value: string): Buffer {
   return Buffer.concat([Buffer.from([(number << 3) | 2, ...length, rest]), Buffer.from(value, 'latin1')]);
 }
 
-export function grpcRequest(key: string, value?: string): Buffer {
+function grpcRequest(key: string, value?: string): Buffer {
   const message = value === undefined ? field(1, key) : Buffer.concat([field(1, key), field(2, value)]);
   const body = Buffer.concat([Buffer.from([0]), uint32(message.length), message]);
   const frames = [value === undefined ? headers.range : headers.put];
@@ -109,7 +112,7 @@ class Windows {
   }
 }
 
-export class GrpcTalk implements Talk {
+class GrpcTalk implements Talk {
   failed = 0;
   readonly #host: TalkHost;
   readonly #windows = new Windows();
@@ -224,3 +227,9 @@ export class GrpcTalk implements Talk {
     this.#flush();
   }
 }
+
+export const grpc: Protocol = { request: grpcRequest, Talk: GrpcTalk };
+
+/** With these options, a load process calls the `runLoad` below. */
+export const grpcOptions = { module: import.meta.url };
+export const runLoad: typeof runAnyLoad = (options, ...rest) => runAnyLoad({ ...options, protocol: grpc }, ...rest);

@@ -1,15 +1,16 @@
 /**
- * `node dist/bench/changes.js [SECONDS] [RATE]`: the time from a write to its event, beside that of the SET itself.
+ * `node build/tools/compare/changes.js [SECONDS] [RATE]`: the time from a write to its event, beside that of the SET
+ * itself.
  *
  * Three local nodes get writes at a fixed rate, by default 5,000 a second for 10 s, while 50 connections watch 1,000
  * prefixes. Each write is to a watched prefix, and its value says when it was due. Both latencies count from then.
  */
 import { connect, type Socket } from 'node:net';
-import type { Address } from '../client/address.js';
-import { startCluster } from './local-cluster.js';
-import { machine, machineLine } from './machine.js';
-import { OpenLoop, pace, type Sender } from './open-loop.js';
-import { Histogram, table, Xorshift32 } from './statistics.js';
+import { startCluster } from '../../src/bench/local-cluster.js';
+import { machine, machineLine } from '../../src/bench/machine.js';
+import { OpenLoop, pace, type Sender } from '../../src/bench/open-loop.js';
+import { Histogram, table, Xorshift32 } from '../../src/bench/statistics.js';
+import type { Address } from '../../src/client/address.js';
 
 const WATCHERS = 50;
 const PREFIXES = 1_000;

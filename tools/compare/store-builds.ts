@@ -1,16 +1,16 @@
 /**
- * `node dist/bench/store-builds.js Directory [KEYS]`: compares the kernel with that of another checkout, which is
- * built, on the rows of `distributed bench store`, by default with a million keys. Replies and state hashes must be the
- * same. Releases up to 0.6 report wall time, so compare with them only on an idle machine.
+ * `node build/tools/compare/store-builds.js Directory [KEYS]`: compares the kernel with that of another checkout, which
+ * is built, on the rows of `distributed bench store`, by default with a million keys. Replies and state hashes must be
+ * the same. Releases up to 0.6 report wall time, so compare with them only on an idle machine.
  *
  * The speed of a shared machine changes from second to second. So the two alternate in short rounds, and a row's ratio
  * is the median of the ratios within each round.
  */
 import { resolve } from 'node:path';
-import { median, short, table } from './statistics.js';
-import { batches, Worker } from './store.js';
-import type { Checked, Measured, Request } from './store-child.js';
-import { type BenchOperation, benchOperations } from './workload.js';
+import { median, short, table } from '../../src/bench/statistics.js';
+import { batches, Worker } from '../../src/bench/store.js';
+import type { Checked, Measured, Request } from '../../src/bench/store-child.js';
+import { type BenchOperation, benchOperations } from '../../src/bench/workload.js';
 
 const ROUNDS = 21;
 const ROUND_SECONDS = 0.04;
