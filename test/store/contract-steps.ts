@@ -171,13 +171,7 @@ function effectTests(make: MakeHarness): void {
   test('a deadline that is not after log time deletes the key', () => {
     const h = make();
     setVersion(h, 2);
-    for (const deadline of [
-      { ttl: 0 },
-      { ttl: -1 },
-      { ttl: 1 - 2 ** 53 },
-      { logTime: 1 },
-      { moment: -5 },
-    ]) {
+    for (const deadline of [{ ttl: 0 }, { ttl: -1 }, { ttl: 1 - 2 ** 53 }, { logTime: 1 }, { moment: -5 }]) {
       run(h, set('a', '1'));
       const keys = h.store.stats().keys;
       expect(run(h, step('a', { deadline, gives: 'count' }), get('a'))).toEqual(['(integer) 1', '(nil)']);
