@@ -50,7 +50,7 @@ describe('a voter', () => {
 
 describe('the record of the members', () => {
   it('has the layout that is drawn in the source', () => {
-    const rows = drawing(readFileSync('src/replica/membership/members.ts', 'utf8'), 'folder identity; zeros');
+    const rows = drawing(readFileSync('src/replica/membership/members.ts', 'utf8'), 'directory identity; zeros');
     const at = (text: string) => rows.filter((row) => row.text.startsWith(text)).map(({ offset }) => offset);
     expect(at('format: 1')).toEqual([MembersOffset.format]);
     expect(at('number of members')).toEqual([MembersOffset.count]);
