@@ -96,6 +96,24 @@ it.each(['the client', 'the cluster'])('follows the other calls away from a node
     await cluster.until(() => items.some(({ type }) => type === 'message'));
   }));
 
+it.each(['has found', 'is about to find'])('publishes on the node that the main connection %s', (state) =>
+  inCluster(async (cluster) => {
+    const { db, host, packets } = tapped(cluster);
+    const { network } = cluster.world;
+    network.partition([host], [cluster.node(1).host]);
+    // The first packet is the greeting of node 2.
+    while (packets.length === 0) await cluster.sleep(0.1);
+    if (state === 'has found') await db.get('key');
+    const first = db.publish('c', 'first');
+    if (state !== 'has found') await db.get('key');
+    network.heal();
+    await first;
+    cutOffFirstNode(cluster);
+    await cluster.sleep(5_000);
+    await tapped(cluster, {}, [cluster.node(3)]).db.subscribe(['c']);
+    expect(await db.publish('c', 'message')).toBe(1);
+  }));
+
 it('close sends the waiting messages, refuses new ones, and leaves no connection', () =>
   inCluster(async (cluster) => {
     const { db } = tapped(cluster, { clientName: 'closing' });
