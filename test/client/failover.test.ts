@@ -69,6 +69,17 @@ describe('a client', () => {
     });
   });
 
+  it('keeps a message behind a write that is retried on the same connection', async () => {
+    await simulate({ nodes: 1 }, async (cluster) => {
+      const { db, seen } = observed(cluster);
+      await Promise.all([db.set('a', '1'), db.publish('c', 'first')]);
+      Object.assign(seen, { packets: [], refused: /SEQ .*/, refusal: 'ERR order nothing was done' });
+      const sentBeforeReply = db.set('a', '2').then(() => seen.packets.join().match(/SET|PUBLISH/g));
+      await db.publish('c', 'message');
+      expect(await sentBeforeReply).toEqual(['SET', 'SET']);
+    });
+  });
+
   it('sends the calls of one tick in one packet, with two timers for all, and has none when it is idle', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       const { db, seen } = observed(cluster);

@@ -75,6 +75,19 @@ it('never sends a message whose deadline or signal has ended its wait, and sends
     expect([await next, write.value, sent('PUBLISH')]).toEqual([0, true, 1]);
   }));
 
+it('serves later calls after a message was cancelled behind a write in flight', () =>
+  inCluster(async (cluster) => {
+    const { db, sent } = await publisher(cluster);
+    const stop = new AbortController();
+    const calls = Promise.allSettled([db.set('key', 'new'), db.publish('c', '', { signal: stop.signal })]);
+    while (sent('SET') === 0) await cluster.sleep(0.01);
+    stop.abort();
+    await calls;
+    const read = track(db.get('key'));
+    await cluster.sleep(1_000);
+    expect([read.value, sent('PUBLISH')]).toEqual(['new', 0]);
+  }));
+
 it('waits for a write that has timed out while it is still in flight', () =>
   inCluster(async (cluster) => {
     const { db, sent } = await publisher(cluster);
