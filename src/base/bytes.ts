@@ -20,7 +20,7 @@ export function getU64(bytes: Uint8Array, at: number): number {
   return getU32(bytes, at + 4) * TWO_32 + getU32(bytes, at);
 }
 
-/** Writes a safe integer from 0 on. `name` appears in the error message. */
+/** Writes a non-negative safe integer. `name` appears in the error message. */
 export function putU64(bytes: Uint8Array, at: number, name: string, value: number): void {
   if (!Number.isSafeInteger(value) || value < 0) {
     throw new Error(`${name} must be an integer from 0 to 2^53 - 1, not ${value}`);

@@ -8,14 +8,14 @@
 
 const minMappedBytes = 1024 ** 2;
 
-/** Filled with zeros, and never resized. */
+/** Allocates a zero-filled buffer in its own memory mapping. It is never resized. */
 export function mapped<T>(kind: new (bytes: number) => T, bytes: number): T {
   return Reflect.construct(kind, [bytes, { maxByteLength: bytes }]);
 }
 
 export const isLarge = (bytes: number): boolean => bytes >= minMappedBytes;
 
-/** `allocateShort` makes a buffer that is not large, such as `Buffer.alloc`. */
+/** Allocates a buffer: mapped if it is large, otherwise with `allocateShort` (such as `Buffer.alloc`). */
 export function largeBuffer(bytes: number, allocateShort: (bytes: number) => Buffer): Buffer {
   return isLarge(bytes) ? Buffer.from(mapped(ArrayBuffer, bytes), 0, bytes) : allocateShort(bytes);
 }

@@ -17,7 +17,7 @@ export function latin1View(bytes: Uint8Array): Latin1Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length) as Latin1Buffer;
 }
 
-/** A loop copies such a text in less time than a call into the runtime takes. */
+/** Up to this length, a loop copies text faster than a native call. */
 const shortBytes = 32;
 
 /** Writes a text that fits, and returns its length. */

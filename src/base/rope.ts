@@ -8,10 +8,10 @@
  * offsets, and share the parts that no edit has touched.
  */
 
-/** A rope of up to so many bytes has no parts. */
+/** Maximum length of a leaf. */
 export const leafBytes = 512;
 
-/** A new text consists of `prefix` first bytes of the old one, `text`, and `suffix` last bytes of the old one. */
+/** An edit: the new text is the first `prefix` bytes of the old text, then `text`, then its last `suffix` bytes. */
 export interface Difference {
   readonly prefix: number;
   readonly suffix: number;
@@ -29,7 +29,7 @@ export class Rope {
     this.text = text;
   }
 
-  /** The bytes from `from` on and before `to`, as far as there are any. */
+  /** Returns the bytes in [from, to), clamped to the length. */
   slice(from: number, to: number): string {
     const [left, right] = [this.#left, this.#right];
     if (from === 0 && to >= this.text.length) return this.text;
@@ -40,7 +40,7 @@ export class Rope {
     return left.slice(from, middle) + right.slice(0, to - middle);
   }
 
-  /** The rope with bytes written at an offset, after zeros if that is beyond the end. */
+  /** Returns a new rope with `bytes` written at offset `at`. A gap after the old end is filled with zeros. */
   with(at: number, bytes: string): Rope {
     const { text } = this;
     if (at > text.length) return this.with(text.length, '\0'.repeat(at - text.length) + bytes);
@@ -66,7 +66,7 @@ export class Rope {
     return { prefix, suffix, text: this.slice(prefix, length - suffix) };
   }
 
-  /** As `commonLength`. From the end, both ropes must have the same length. */
+  /** Length of the common prefix, or suffix, of two ropes. For a suffix, their lengths must be equal. */
   #common(other: Rope, isFromEnd: boolean): number {
     const shorter = Math.min(this.text.length, other.text.length);
     if (this === other || shorter === 0) return shorter;
@@ -79,7 +79,7 @@ export class Rope {
     return same + (isFromEnd ? inLeft() : inRight());
   }
 
-  // `middle` is where this rope divides, or a longer one.
+  // `middle` is the split offset of this rope, or of a longer rope.
 
   #before(middle: number): Rope {
     if (this.text.length <= middle) return this;
@@ -96,7 +96,7 @@ export class Rope {
 
 const empty = new Rope('');
 
-/** Compares two strings. */
+/** Returns the edit that turns `old` into `text`. */
 export function differenceOf(text: string, old: string): Difference {
   if (text === old) return { prefix: text.length, suffix: 0, text: '' };
   const shorter = Math.min(old.length, text.length);

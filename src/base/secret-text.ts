@@ -25,24 +25,24 @@ const normalized = (text: string): string => text.replace(/\r\n?/g, '\n').replac
 export const isMisdecoded = (text: string): boolean => text.includes('\ufffd') || text.includes('\0');
 
 /**
- * A password in a variable, which `$(cat FILE)` or a Kubernetes Secret has filled with the file's line end. A leading
+ * Strips the line end that `$(cat FILE)` or a Kubernetes Secret leaves after a password in a variable. A leading
  * byte-order mark stays, because earlier releases made it part of the password.
  */
 export const passwordIn = (value: string | undefined): string | undefined => value?.replace(/[\r\n]+$/, '');
 
 const bare = (value: string): string => passwordIn(value)!.replace(/^\ufeff/, '');
 
-/** A token in a variable. It begins with a user's name, so a byte-order mark is no part of it. */
+/** Strips the line end and byte-order mark from a token. A token begins with a user name, never with that mark. */
 export const tokenIn = (value: string | undefined): string | undefined => bare(value ?? '') || undefined;
 
-/** What to try in turn as the password of another server, which may have been set from the same whole file. */
+/** Password variants to try on another server, whose password may include the file's line end or byte-order mark. */
 export const passwordsIn = (value: string): string[] => [...new Set([value, bare(value)])];
 
-/** The text for OpenSSL, which overlooks an indented block, and one that follows another without a line break. */
+/** Normalizes PEM for OpenSSL, which skips a block that is indented or follows another without a line break. */
 export function pemText(content: string | Uint8Array): string {
   const text = typeof content === 'string' ? normalized(content) : decodeText(content);
   const separated = text.replace(/-----\ufeff?-----/g, '-----\n-----');
-  // Beside a block at the start of a line, an indented one is a comment, and must not become trusted.
+  // If any block is unindented, indented blocks are comments and must not become trusted.
   return /^-----BEGIN /m.test(separated) ? separated : separated.replace(/^[ \t]+/gm, '');
 }
 
@@ -57,7 +57,7 @@ const textForms: readonly (readonly [RegExp, string])[] = [
   [/^\s*LS0tLS1CRUdJT/, 'it is PEM in base64, as in a Kubernetes Secret; decode it with base64 -d'],
 ];
 
-/** For the error about a file that is no usable PEM: the form that it has instead, and how to convert it. */
+/** Names the format of a file that is not usable PEM, and how to convert it, for an error message. */
 export function otherFormOf(content: string | Uint8Array): string | undefined {
   if (typeof content !== 'string' && content[0] === 0x30 && content[1] !== 0 && !pemText(content).includes('-----')) {
     // After the length of the outer sequence, PKCS #12 has its version, 3.

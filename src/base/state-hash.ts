@@ -35,7 +35,7 @@ export class StateHasher {
   /** The halves of the last result, as int32. */
   lo = 0;
   hi = 0;
-  /** Key and value of the last record that came as text. */
+  /** Scratch buffer for the key and value in `hashText`. */
   private words = new Int32Array(64);
   private bytes = Buffer.from(this.words.buffer);
 

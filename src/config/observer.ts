@@ -1,27 +1,23 @@
-/**
- * What a checker can watch in a running node. A checker must not change what it gets, and returns nothing to the node.
- */
+/** Hooks through which a test checker watches a running node. They must not modify their arguments. */
 import type { Raft } from '../raft/raft.js';
 import type { LogReader, Message, Ready } from '../raft/types.js';
 import type { Store } from '../store/store.js';
 
 export interface NodeObserver {
-  /** Raft begins with the entries that the log has recovered, all of which count as persisted. */
+  /** Called when Raft starts with the recovered log entries, all of which count as persisted. */
   began(raft: Raft, log: LogReader): void;
-  /** Raft is about to receive this message. */
+  /** Called before Raft receives a message. */
   received(message: Message): void;
-  /** What Raft asks for, just before the node does it. */
+  /** Called before the node processes a Ready. */
   ready(raft: Raft, ready: Ready): void;
-  /**
-   * The disk holds Raft's term and vote, according to the log. The node has not sent any message of the same Ready yet.
-   */
+  /** Called when the log reports the term and vote as durable, before any message of that Ready is sent. */
   saved(raft: Raft): void;
-  /** The disk holds everything up to this entry, according to the log. */
+  /** Called when the log reports all entries up to this one as durable. */
   persisted(index: number, term: number): void;
-  /** A snapshot of everything up to this entry has durably replaced the log up to there. */
+  /** Called when a snapshot has durably replaced the log up to this entry. */
   installed(index: number, term: number): void;
-  /** The store has applied entries, or loaded a snapshot. */
+  /** Called after the store applies entries or loads a snapshot. */
   applied(store: Store): void;
-  /** As the leader, the node carries out a request of the holder of its reservation. */
+  /** Called when the leader executes a request from the holder of its reservation. */
   reserved?(verb: string): void;
 }

@@ -7,24 +7,24 @@ import { defaultNodeOptions, type LogLevel, type nodeOptionTable, type OptionVal
 
 export { defaultNodeOptions, type LogLevel, type PeerAddress, type ReadMode, readModes } from './option-table.js';
 
-/** Programs match the event, never the text. */
+/** Receives the node's log lines. Programs should match on the event, never on the text. */
 export type NodeLog = (level: LogLevel, text: string, event: LogEvent) => void;
 
 /** The sizes from which the executor treats a request as large. */
 export interface Thresholds {
-  /** Of a string or an element in one record. */
+  /** Maximum size of a string or element that is stored in one record. */
   readonly inlineBytes: number;
-  /** Of the effects and the reply of a request in one entry. */
+  /** Maximum size of a request's effects and reply in one log entry. */
   readonly roundBytes: number;
-  /** A piece of a chain ends with the effect that reaches this. */
+  /** Target size of each piece of an entry chain. The effect that reaches it ends the piece. */
   readonly pieceBytes: number;
-  /** Keys that a long request writes, and that it reads or lists, without a reservation. */
+  /** How many keys a long request may write, and how many it may read or list, without a reservation. */
   readonly optimisticKeys: number;
   readonly optimisticChecks: number;
-  /** Of the scripts of a request on the node's own thread. */
+  /** Step and time budget for a request's scripts on the main thread. */
   readonly scriptSteps: number;
   readonly scriptMs: number;
-  /** Of the entries that a trim removes without the trash. */
+  /** Maximum number of entries that a trim deletes directly instead of moving them to the trash. */
   readonly trimEntries: number;
 }
 
@@ -38,11 +38,11 @@ export interface NodeOptions extends OptionValues<typeof nodeOptionTable> {
   readonly segmentBytes?: number;
   /** Maximum bytes of entries in one append; a single larger entry is sent alone. Smaller in tests. */
   readonly appendBytes?: number;
-  /** Smaller in tests, so that small requests go the ways of large ones. */
+  /** Tests lower these, so that small requests take the code paths of large ones. */
   readonly thresholds?: Partial<Thresholds>;
-  /** Read rounds and the ids of reads count from here; in tests, from just below a limit. */
+  /** Initial value of read round numbers and read ids. Tests start just below a limit. */
   readonly firstRead?: number;
-  /** Creates another store than the program's own: in tests of upgrades, that of a future version. */
+  /** Overrides the store factory. Upgrade tests use it to simulate a future version. */
   readonly makeStore?: (options: StoreOptions) => Store;
   /** Lets a checker watch the node. */
   readonly observer?: NodeObserver;
@@ -51,7 +51,7 @@ export interface NodeOptions extends OptionValues<typeof nodeOptionTable> {
 /** Why a node with `staysAlone` refuses another. */
 export const aloneReason = 'this is a server for tests, which keeps nothing and forms no cluster with other nodes';
 
-/** How long a stopping node may take to finish what is under way, ms. */
+/** How long a stopping node may take to finish work in progress. */
 export const graceMs = 2_000;
 
 /**
@@ -75,7 +75,7 @@ export class NodeError extends Error {
 
 /** The cluster knows the node at another port. */
 export class WrongPortError extends NodeError {
-  /** The message without its advice, which is right only for a user who starts the node alone. */
+  /** The message without its advice, which applies only to a node that was started by hand. */
   readonly fact: string;
 
   constructor(fact: string, advice: string) {
@@ -94,8 +94,8 @@ export class StrayError extends NodeError {}
 export class RemovedError extends NodeError {}
 
 /**
- * The error of a node that is no longer a member: it was removed, or another directory has its id (`taken`). `more`
- * names the source.
+ * Builds the error for a node that was removed, or whose id another data directory has `taken`. `more` says how the
+ * node found out.
  */
 export function outError({ id, dataDir }: Pick<NodeOptions, 'id' | 'dataDir'>, taken: boolean, more = ''): NodeError {
   if (!taken) return new RemovedError(`node ${id} stops: it was removed from the cluster${more}`, 'no-place');
@@ -117,7 +117,7 @@ export function addressConflict(options: Pick<NodeOptions, 'id' | 'port' | 'peer
   return parseAddress(listed).port === port ? undefined : `${says}, but --port is ${port}`;
 }
 
-/** Whether this is a name, which may stand for any address. `localhost` does not count. */
+/** Whether the host is a DNS name other than `localhost`, and so may resolve to any address. */
 export function isHostName(host: string): boolean {
   return /[^\d.]/.test(host) && !host.includes(':') && !isLoopback(host);
 }

@@ -1,6 +1,6 @@
 /**
- * Decides when a condition that comes and goes is logged: a worse level at once, and a better one only after it has
- * lasted for `settleMs`. So a figure that hovers around a threshold makes few lines.
+ * Debounces the logging of a fluctuating condition: a worse level is logged at once, a better one only after it has
+ * lasted for `settleMs`. A value that hovers around a threshold therefore logs few lines.
  */
 const settleMs = 30_000;
 

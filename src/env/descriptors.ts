@@ -10,7 +10,7 @@ interface ConnectionLimit {
   readonly maxFiles?: number;
 }
 
-/** The given limit; or a lower one, with its reason, if the system allows this process fewer descriptors. */
+/** Lowers `maxConnections` if the process's file descriptor limit requires it. */
 export function connectionLimit(maxConnections: number, limits = readLimits()): ConnectionLimit {
   const soft = Number(/^Max open files\s+(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
   if (soft - ownDescriptors >= maxConnections) return { maxConnections };

@@ -26,7 +26,7 @@ export function attempt<T>(action: string, path: string, call: () => T): T {
   }
 }
 
-/** Does the work. Returns the error if the disk failed, and throws any other error. */
+/** Runs `work` and returns its DiskError, if any. Other errors are rethrown. */
 export function diskFailure(work: () => void): DiskError | undefined {
   try {
     work();

@@ -42,21 +42,21 @@ export interface Random {
   bytes(length: number): Uint8Array;
 }
 
-/** The identity in a certificate. An authority that this node trusts has signed it, and it is in force. */
+/** The identity in a currently valid certificate that a trusted CA has signed. */
 export interface Certificate {
   /** The holder's name, for messages only. */
   readonly holder: string;
   readonly uris: readonly string[];
-  /** Whether an authority has signed it that may sign those of nodes. */
+  /** Whether the signing CA is trusted to sign node certificates. */
   readonly isOfNodes: boolean;
-  /** When it begins and ceases to be valid, in milliseconds since the Unix epoch. */
+  /** Start and end of the validity period, in Unix milliseconds. */
   readonly begins: number;
   readonly expires: number;
   /** Whether the certificate was issued for this host name or IP address. */
   isFor(host: string): boolean;
 }
 
-/** The peer of an encrypted connection. */
+/** What the TLS handshake established about the peer. */
 export interface Encryption {
   /** Undefined if the other end showed no certificate, or a wrong one. */
   readonly certificate: Certificate | undefined;
@@ -71,11 +71,11 @@ export interface Encryption {
 export interface Socket {
   /** `host:port` of the other end. */
   readonly remote: string;
-  /** Undefined: the connection is not encrypted. */
+  /** Undefined if the connection is not encrypted. */
   readonly encryption?: Encryption | undefined;
   /** Bytes that were given to `write` and that the system has not taken yet. */
   readonly queued: number;
-  /** Bytes left of the write under way, if known. They fall while `queued` still counts that write in full. */
+  /** Unsent bytes of the current write, if known. `queued` counts that write in full until it completes. */
   readonly inFlight?: number | undefined;
   /** Queues bytes. The caller must not change them until `queued` is zero: then the system has copied all of them. */
   write(bytes: Uint8Array): void;
@@ -94,15 +94,15 @@ export interface Socket {
 }
 
 export interface SocketHandlers {
-  /** `data` uses its bytes only until it returns, so the socket may read the next ones into the same memory. */
+  /** True if `data` does not keep its bytes after it returns, so the socket may reuse the read buffer. */
   readonly borrows?: boolean;
   /** The receiver owns the bytes, unless it `borrows` them. */
   data(bytes: Uint8Array): void;
-  /** The other end has sent FIN. This end can still write. */
+  /** Called when the other end has sent FIN. This end can still write. */
   end(): void;
-  /** All queued bytes were taken. Called only if a `write` had left some in the queue. */
+  /** Called when the write queue has emptied, if a `write` had left bytes in it. */
   drain(): void;
-  /** The connection is closed, for any reason. Called exactly once, as the last callback. */
+  /** Called exactly once, as the last callback, when the connection closes for any reason. */
   close(error?: Error): void;
 }
 
@@ -137,7 +137,7 @@ export interface Network {
   readonly tls?: Tls | undefined;
 }
 
-/** Returns why a peer that has learnt this of the node would refuse it; undefined: it would not. */
+/** Returns why a peer that sees this handshake result would refuse the node, or undefined if it would accept. */
 export type PeerValidator = (seen: Encryption) => string | undefined;
 
 export interface Tls {
@@ -149,23 +149,23 @@ export interface Tls {
   readonly asksClients: boolean;
   /** SHA-256 of this node's certificate, as `AB:CD:…`. */
   readonly fingerprint: string;
-  /** When the first certificate of this node's chain expires, in milliseconds since the Unix epoch. */
+  /** The earliest expiry time in this node's certificate chain, in Unix milliseconds. */
   readonly expires: number;
-  /** The holder of that certificate, if it is an authority's and not the node's own. */
+  /** The CA's name, if a CA certificate expires before the node's own. */
   readonly expiringCa?: string | undefined;
   /** Checks this node's certificate as a peer would, now and whenever its files change, and logs what is wrong. */
   checkOwn?(validatePeer: PeerValidator): void;
   /** Is called with each connection that `accept` has encrypted. The node sets it. */
   onAccept?: ((socket: Socket) => void) | undefined;
   /**
-   * Goes on with TLS on an accepted connection, from which `first` was read. Calls `ready` with the encrypted
+   * Starts the TLS handshake on an accepted connection, from which `first` was read. Calls `ready` with the encrypted
    * connection, or `failed` with the reason why there is none. From now on the caller may only
    * destroy `socket`.
    */
   accept(socket: Socket, first: Uint8Array, ready: (socket: Socket) => void, failed: (why: string) => void): void;
 }
 
-/** An open file. Only one write may be under way: the caller must wait for the callback before the next `write`. */
+/** An open file. Only one write may be in flight: the caller must wait for the callback before the next `write`. */
 export interface DiskFile {
   readonly path: string;
   /** Writes all of `bytes` at `position`, asynchronously. With `dsync` the bytes are durable when `done` is called. */
@@ -267,13 +267,13 @@ export interface ThreadContext {
   /** The size of the stack, which may be less than the task has asked for. */
   readonly stackMb: number;
   /**
-   * The task calls this every few milliseconds, with an estimate of its time so far that is the same on every machine.
-   * False: it must return, and its output is dropped.
+   * The task calls this every few milliseconds with a machine-independent estimate of its running time. If the result
+   * is false, the task must return, and its output is dropped.
    */
   mayGoOn(workedMs: number): boolean;
-  /** Moves bytes of the output to the caller without a copy, if they are all of their buffer. Returns them. */
+  /** Marks output bytes for zero-copy transfer to the caller, if they span their whole buffer. Returns `bytes`. */
   transfer<Bytes extends ArrayBufferView>(bytes: Bytes): Bytes;
-  /** Lasts from one call to the next, unless the thread is ended in between. */
+  /** State that persists between calls, unless the thread is terminated. */
   readonly kept: { value?: unknown };
 }
 
@@ -285,7 +285,7 @@ export interface ThreadTask<Input, Output> {
   /** The URL of a module that exports `run` under the function's own name. */
   readonly module: string;
   readonly run: (input: Input, context: ThreadContext) => Output;
-  /** Limit for its live data. Default: a quarter of the process's memory. Beside other tasks it may get less. */
+  /** Heap limit; by default a quarter of the process's memory. It may be lower while other tasks run. */
   readonly heapMb?: number;
   readonly stackMb: number;
 }
@@ -296,22 +296,22 @@ export type ThreadResult<Output> = { readonly output: Output } | ThreadEnd;
 export interface Thread<Input, Output> {
   /** Starts the thread if needed, runs the task, and ends it after `maxMs` of running. One call at a time. */
   call(input: Input, maxMs: number, done: (result: ThreadResult<Output>) => void): void;
-  /** Ends the thread until the next call. A call that is under way calls nothing back. */
+  /** Terminates the thread; the next call restarts it. A call in progress gets no callback. */
   stop(): void;
 }
 
 export interface Threads {
-  /** Costs nothing before the first call. */
+  /** Creates a handle. The thread starts lazily, at the first call. */
   open<Input, Output>(task: ThreadTask<Input, Output>): Thread<Input, Output>;
 }
 
-/** The process that runs a node, with all of its threads. */
+/** Resource usage of the node's process, including all threads. */
 export interface ProcessUsage {
   readonly pid: number;
   readonly os: string;
   readonly userSeconds: number;
   readonly systemSeconds: number;
-  /** Undefined: the system does not tell now. */
+  /** Undefined if the system cannot report it at the moment. */
   readonly residentBytes: number | undefined;
   readonly machineBytes: number;
 }

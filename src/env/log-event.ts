@@ -1,15 +1,15 @@
 /**
- * What a line of the log says to programs: `--log-format json` prints these properties beside the text.
+ * The machine-readable part of a log line: `--log-format json` prints these properties beside the text.
  *
  * Texts may change with any release, and names of events may not. Each name is written in one place, as a literal, and
  * listed in docs/operating/monitoring.md (test/docs-events.smoke.test.ts).
  */
 export interface LogEvent {
-  /** `subject.what-happened` */
+  /** The event name, in the form `subject.what-happened`. */
   readonly event: `${string}.${string}`;
   /** The line says why the node cannot serve. */
   readonly unavailable?: true;
-  /** Every line has these already. */
+  /** Reserved names: the logger adds these fields to every line. */
   readonly time?: never;
   readonly level?: never;
   readonly node?: never;

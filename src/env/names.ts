@@ -33,7 +33,7 @@ export class Names {
   readonly #service: NameService;
   /** The last good addresses of each name. */
   readonly #known = new Map<string, Addresses>();
-  /** The system's look-ups by name. One is under way, and the others wait for it. */
+  /** Pending system lookups by name. One runs at a time, and the others wait. */
   readonly #lookups = new Map<string, Promise<Addresses>>();
   #lastLookup: Promise<unknown> = Promise.resolve();
 

@@ -13,8 +13,8 @@ export function packageFile(path: string): URL {
 }
 
 /**
- * The first module of a process or thread: from dist/bundle/, which loads faster, if the build has made that. The
- * first `npm start` in a clone does not, because it installs no bundler.
+ * Returns the entry module of a process or thread, preferring dist/bundle/ (which loads faster) if it exists. The
+ * first `npm start` in a clone builds no bundle, because it installs no bundler.
  */
 export function entryPoint(name: 'cli/start' | 'test-server/thread'): URL {
   const module = packageFile(`dist/${name}.js`);

@@ -9,7 +9,7 @@
  * - In any other file: when `syncSync` returns.
  * - Names (creation, rename, removal): when `syncDir` of their directory returns. Windows has no such call.
  *
- * folder-lock.ts explains how a directory is locked.
+ * locks/directory-lock.ts explains how a directory is locked.
  */
 import {
   close,
@@ -46,7 +46,7 @@ const NOTHING = new Uint8Array(0);
 /** Freeing a larger file may take longer than a heartbeat: a second for a few GiB. */
 const LARGE_BYTES = 128 * 1024 ** 2;
 
-/** The system frees a file without a name when its last descriptor closes. A large one is left to another thread. */
+/** Closes a descriptor. Closing an unlinked file frees its blocks, so large files are closed on another thread. */
 function release(fd: number): void {
   if (isLarge(() => fstatSync(fd))) close(fd, () => {});
   else closeSync(fd);
@@ -61,7 +61,7 @@ function isLarge(status: () => { readonly size: number } | undefined): boolean {
   }
 }
 
-/** Runs `work`, which takes the name from the file at `path`. The space of a large file becomes free a moment later. */
+/** Runs `work`, which unlinks or replaces `path`. A large file is held open, so that it is freed in the background. */
 function displacing(path: string, work: () => void): void {
   let file: DiskFile | undefined;
   if (isLarge(() => statSync(path, { throwIfNoEntry: false })))
@@ -80,7 +80,7 @@ class RealFile implements DiskFile {
   readonly #fd: number;
   /** Whether each write needs an fdatasync to be durable. */
   readonly #syncAfter: boolean;
-  /** The write under way. Its remaining bytes begin at `#from`. */
+  /** The write in flight. Its remaining bytes begin at `#from`. */
   #writing:
     | { readonly bytes: Uint8Array; readonly position: number; readonly done: (error?: DiskError) => void }
     | undefined;
@@ -155,7 +155,7 @@ class RealFile implements DiskFile {
   }
 
   /**
-   * If a write is under way, the descriptor is closed after it. Otherwise another file could get the same number, and
+   * If a write is in flight, the descriptor is closed after it. Otherwise another file could get the same number, and
    * the write would go there.
    */
   close(): void {
@@ -203,7 +203,7 @@ function syncParent(path: string): void {
   try {
     syncDir(dirname(path));
   } catch (error) {
-    // A parent that this user may not read (EACCES) belongs to another user, who created the directory long ago.
+    // A parent that this user may not read (EACCES) was set up long ago by another user.
     const code = error instanceof DiskError ? errno(error.cause) : undefined;
     if (code !== 'EACCES' && code !== 'EPERM') throw error;
   }
@@ -236,10 +236,7 @@ interface FileSystemNumbers {
 
 /** The type that Linux reports for file systems in user space, virtiofs among them. */
 const FUSE = 0x6573_5546;
-/**
- * If a file system of that type reports larger blocks, the number is the size of a transfer, and the file system counts
- * in smaller blocks.
- */
+/** If FUSE reports a larger block size, that is its transfer size, not the unit of its block counts. */
 const LARGEST_FUSE_BLOCK = 4096;
 
 /**

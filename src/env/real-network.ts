@@ -6,7 +6,7 @@ import { type Names, systemNames } from './names.js';
 import { RealSocket } from './real-socket.js';
 import type { RealTls } from './tls/real-tls.js';
 
-/** Maximum connections that the system accepts before the node takes them over. */
+/** Length of the listen backlog. */
 const BACKLOG = 1024;
 
 /**
@@ -77,7 +77,7 @@ function isOwnAddress(host: string): boolean {
   try {
     return Object.values(networkInterfaces()).some((list) => list?.some((own) => own.address === address));
   } catch {
-    // A sandbox may forbid the question. Loopback still works there.
+    // A sandbox may forbid listing the interfaces. Loopback still works there.
     return false;
   }
 }

@@ -19,7 +19,7 @@ export const realSecrets: Secrets = {
   },
 };
 
-/** For the simulation: the same functions, of which `stretch` calls `done` through `later`. */
+/** Secrets for the simulation: `stretch` computes synchronously and schedules `done` through `later`. */
 export const secretsWith = (later: (call: () => void) => void): Secrets => ({
   ...realSecrets,
   stretch: (password, salt, cost, done) => {

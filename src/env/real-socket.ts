@@ -8,7 +8,7 @@
  *   take at once, an empty write with a callback reports when all writes before it are complete.
  *
  * node:tls encrypts a write at once, which copies the bytes, but reports it as done only in the next round of the event
- * loop. Until then it keeps references to what is written after it. So this code copies that, and a few bytes under way
+ * loop. Until then it keeps references to what is written after it. So this code copies that, and a few bytes in flight
  * do not count as queued. A longer write has a callback after all: it costs less than the empty write.
  */
 import type { Socket as NetSocket } from 'node:net';
@@ -16,14 +16,14 @@ import type { Encryption, Socket, SocketHandlers } from './env.js';
 import { descriptorOf, inFlightOf, isFullRead, readDirectly, setReading, writeDirectly } from './socket-handle.js';
 
 const NOTHING = Buffer.alloc(0);
-/** Bytes that an encrypted socket may have under way without counting as queued. */
+/** Bytes that an encrypted socket may have in flight without counting as queued. */
 const MAX_BYTES_IN_FLIGHT = 16_384;
-/** All sockets of a thread encode short texts here, one after the other. */
+/** Scratch buffer for encoding short texts, shared by all sockets of a thread. */
 const shortText = Buffer.allocUnsafeSlow(16_384);
 
 export class RealSocket implements Socket {
   readonly remote: string;
-  /** Set once, after the TLS handshake: the other end may not take another name later. */
+  /** Set once, after the TLS handshake, so that the peer cannot change its identity later. */
   encryption: Encryption | undefined;
   readonly #socket: NetSocket;
   #handlers: SocketHandlers | undefined;
@@ -35,7 +35,7 @@ export class RealSocket implements Socket {
   #destroyed = false;
   /** Known after the first read: by then the socket is connected, and its owner has decided about TLS. */
   #descriptor: number | undefined;
-  /** Only then does a pause stop reading. Otherwise the end of the connection must still be seen. */
+  /** Whether the last read filled the buffer. Only then does `pause` stop reading; otherwise it would miss a close. */
   #hasMoreInput = false;
   #isStopped = false;
   readonly #written = (): void => {
@@ -110,7 +110,7 @@ export class RealSocket implements Socket {
   }
 
   #writeEncrypted(bytes: Uint8Array): void {
-    // The stream would be busy with a length of 0, and the next write would wait there without a copy.
+    // An empty write would leave the stream busy with `writableLength` 0, so the next write would be queued uncopied.
     if (bytes.length === 0) return;
     const waiting = this.#socket.writableLength;
     const given = waiting > 0 || this.#awaitsDrain ? Buffer.from(bytes) : bytes;

@@ -17,15 +17,15 @@ const bunModule = 'bun:jsc';
 const bunHeap = process.versions.bun ? ((await import(bunModule)) as { heapSize(): number }) : undefined;
 const heapLimit = bunHeap ? Number.POSITIVE_INFINITY : getHeapStatistics().heap_size_limit;
 
-/** Less than the task asks for in a small process, and with a low --max-old-space-size, which binds all threads. */
+/** The task's heap limit, reduced in a small process or by --max-old-space-size, which applies to all threads. */
 const maxBytes = Math.min(heapMb * MIB, Math.max(memoryBytes / 4, 64 * MIB), heapLimit / 8);
 /** The rest of the process's memory is for the result, which the node copies, and for growth between two checks. */
 const maxResidentBytes = memoryBytes - Math.max(memoryBytes / 16, 32 * MIB);
-/** A task may always have this much, live and as garbage: it is not the one that has filled the process. */
+/** A task may always use this much live data and garbage: such a small task has not filled the process. */
 const minBytes = 8 * MIB;
-/** Only one task at a time may take more than this. Another one ends, so that its caller can run it alone. */
+/** Only one task at a time may exceed this size. A second one is aborted, so that its caller can rerun it alone. */
 const shareBytes = memoryBytes / 16;
-/** More than the young generation holds, so short tasks do not leave so much. */
+/** Heap use that triggers a collection after a task. It exceeds the young generation, so short tasks stay below it. */
 const largeBytes = 64 * MIB;
 const maxWaitMs = 1_000;
 const pollMs = 10;
@@ -37,7 +37,7 @@ const usedBytes = (): number => {
 };
 
 const idleBytes = usedBytes();
-/** The bytes in use after the last collection, or fewer that were seen since. */
+/** Estimated live bytes: the lowest heap use seen since the last collection. */
 let liveBytes = idleBytes;
 
 /**
@@ -94,7 +94,7 @@ function runTask(input: unknown): void {
 
 parentPort!.on('message', (input: unknown) => {
   runTask(input);
-  // The node needs the memory now, for the result. An idle thread would keep it.
+  // Collect now: the node needs memory for the result, and an idle thread would hold on to its garbage.
   const bytes = usedBytes() - idleBytes;
   if (bytes > largeBytes || (bytes > minBytes && (residentBytes() ?? 0) > maxResidentBytes / 2)) collectGarbage();
 });

@@ -9,11 +9,11 @@ export interface ThreadData {
   readonly name: string;
   readonly heapMb: number;
   readonly stackMb: number;
-  /** What the whole process may use. */
+  /** Memory limit of the whole process. */
   readonly memoryBytes: number;
-  /** From 1. */
+  /** Thread id, starting at 1. */
   readonly id: number;
-  /** Shared by all threads: the id of the one whose call may outgrow its share of the memory, or 0. */
+  /** Shared cell with the id of the only thread that may exceed its memory share, or 0. */
   readonly largeOwner: Int32Array;
 }
 
@@ -62,7 +62,7 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
     this.#timer = setTimeout(() => this.#finish({ end: 'time' }), ms);
   }
 
-  /** `maxMs`: of the first call. */
+  /** Starts the worker. `maxMs` is the time limit of the first call. */
   #start(maxMs: number): Worker {
     const { heapMb, stackMb, memoryBytes } = this.#data;
     const maxYoungGenerationSizeMb = Math.min(maxYoungMb, Math.ceil((youngShare * memoryBytes) / 1024 ** 2));

@@ -1,6 +1,6 @@
 /** The real clock, timers and randomness for the interfaces in env.ts. */
 import { randomFillSync } from 'node:crypto';
-// The global of this name is a getter, which each reading of the clock would call.
+// `performance` is imported because the global is a getter, which every clock reading would call.
 import { performance } from 'node:perf_hooks';
 import type { Clock, Random, Timers } from './env.js';
 

@@ -33,14 +33,14 @@ const faults: Readonly<Record<string, string>> = {
     'does not serve for this end of a connection (extended key usage); clients need clientAuth, nodes also serverAuth',
 };
 
-/** Why a certificate is invalid, to follow its name in a sentence. `code`: the one of OpenSSL. */
+/** Describes an OpenSSL verification error code, as a phrase that follows the certificate's name. */
 export const faultOfCertificate = (code: string): string | undefined => faults[code];
 
-/** Whether the error means that the authority of a certificate, or its root, is not among the trusted ones. */
+/** Whether the error means that a certificate's CA, or its root, is not trusted. */
 export const lacksCa = ({ code = '' }: NodeJS.ErrnoException): boolean =>
   faults[code] === foreign || code === 'UNABLE_TO_GET_ISSUER_CERT';
 
-/** `error`: the error with which the socket was closed. */
+/** Describes why a socket closed, given its close error. */
 export function whyClosed(error: NodeJS.ErrnoException | undefined): string {
   if (error === undefined) return 'closed by the other side';
   const { code, message } = error;

@@ -1,4 +1,4 @@
 import { createHash } from 'node:crypto';
 
-/** The name of a script: the SHA-1 of bytes, given as Latin-1 text, in hexadecimal digits. It protects nothing. */
+/** Hex SHA-1 of Latin-1 text. It identifies scripts and is not used for security. */
 export const sha1 = (text: string): string => createHash('sha1').update(text, 'latin1').digest('hex');

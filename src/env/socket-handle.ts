@@ -15,7 +15,7 @@ interface Handle {
   readonly fd: number;
   readonly bytesRead: number;
   readonly writeQueueSize?: number;
-  /** The TCP handle below that of TLS. */
+  /** The TCP handle underneath a TLS handle. */
   readonly _parent?: Handle | null;
   reading: boolean;
   onread: (this: Handle) => void;
@@ -28,7 +28,7 @@ const handleOf = (socket: Socket) => (socket as { _handle?: Handle | null })._ha
 
 /** All sockets of a thread read into this buffer, one after the other. */
 const input = Buffer.allocUnsafeSlow(65_536);
-/** Views of its first bytes by their length, so that a short read makes no object. */
+/** Cached views of `input`, indexed by length, so that a short read allocates nothing. */
 const views: (Buffer | undefined)[] = new Array(1_024).fill(undefined);
 
 function inputOf(length: number): Buffer {
@@ -47,7 +47,7 @@ export function readDirectly(socket: Socket, take: (bytes: Buffer) => void): voi
   const readByStream = handle.onread;
   let total = handle.bytesRead;
   handle.useUserBuffer(input);
-  // It must return nothing: Node.js would take a result for the next buffer.
+  // The callback must return nothing: Node.js would use a return value as the next buffer.
   handle.onread = () => {
     const length = handle.bytesRead - total;
     total += length;
@@ -74,12 +74,12 @@ export function setReading(socket: Socket, on: boolean): void {
   else handle.readStop();
 }
 
-/** The descriptor of a connected socket without TLS; -1: none. It is valid until the socket is destroyed. */
+/** The file descriptor of a connected plain socket, or -1. It is valid until the socket is destroyed. */
 export function descriptorOf(socket: Socket): number {
   return 'encrypted' in socket ? -1 : Math.max(-1, handleOf(socket)?.fd ?? -1);
 }
 
-/** The bytes of the write under way that the system has not taken yet; undefined: not known. */
+/** Bytes of the current write that the system has not accepted yet, or undefined if unknown. */
 export function inFlightOf(socket: Socket): number | undefined {
   const handle = handleOf(socket);
   return (handle?._parent ?? handle)?.writeQueueSize;

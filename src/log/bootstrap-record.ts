@@ -1,5 +1,5 @@
 /**
- * The bootstrap record says which cluster the directory belongs to. The file `bootstrap` is written durably once and
+ * The bootstrap record says which cluster the directory belongs to. Its file, `founding`, is written durably once and
  * never changes.
  *
  * ```
@@ -23,7 +23,7 @@ export const BOOTSTRAP_FILE = 'founding';
 export const BOOTSTRAP_MAGIC = 0x31464c44;
 const BOOTSTRAP_FORMAT = 1;
 
-/** Offsets of the drawing above. */
+/** Field offsets of the layout above. */
 export const BootstrapOffset = {
   magic: 0,
   crc: 4,

@@ -3,8 +3,8 @@
  *
  * ## Concept
  *
- *     meta                                identity of the directory, and its node           meta.ts
- *     founding                            the cluster that the directory belongs to         bootstrap-record.ts
+ *     meta                                identity of the directory, and its node        meta.ts
+ *     founding                            the cluster that the directory belongs to      bootstrap-record.ts
  *     vote-1, vote-2                      term, vote and start counter, in two copies    vote.ts
  *     wal-<generation>-<n>.seg            segments of the write-ahead log                segment.ts, sector.ts
  *     snapshot-<generation>-<index>.snap  the state after an entry                       snapshots.ts, snapshot-file.ts
@@ -160,7 +160,7 @@ async function offerSnapshot(dataDir: DataDir, preload: Preload | undefined): Pr
   try {
     await preload(file, { identity, starts: votes.newest.starts });
   } catch (error) {
-    // Recovery finds the damage again, and decides what follows from it.
+    // Recovery will detect the same corruption and handle it.
     if (!isCorrupt(error)) throw error;
   } finally {
     file?.close();

@@ -25,7 +25,7 @@ export const META_MAGIC = 0x314d4c44;
 const DATA_DIR_FORMAT = 1;
 export const IDENTITY_BYTES = 16;
 
-/** Offsets of the drawing above. */
+/** Field offsets of the layout above. */
 export const MetaOffset = { magic: 0, crc: 4, format: 8, nodeId: 12, identity: 16 } as const;
 
 /** Reads and checks `meta`. Returns undefined if there is none. Throws LogError `corrupt` or `format`. */

@@ -31,7 +31,7 @@ export const RECORD_HEADER_BYTES = 64;
 export const RECORD_MAGIC = 0x31454c44;
 export const RECORD_FORMAT = 1;
 
-/** Offsets of the drawing above. */
+/** Field offsets of the layout above. */
 export const RecordOffset = {
   magic: 0,
   headerCrc: 4,
@@ -56,7 +56,7 @@ interface RecordFields {
   readonly wall: number;
   /** Default: 0. */
   readonly wallLead?: number;
-  /** 0 no-op, 1 data, 2 config. */
+  /** The entry type: 0 no-op, 1 data, 2 config, 3 round. */
   readonly type: number;
 }
 
@@ -129,7 +129,7 @@ export function verifyRecord(bytes: Uint8Array, offset: number, crc32c: Crc32c):
   return header;
 }
 
-/** Does the same, but leaves it to the caller to compare the payload with its CRC. */
+/** Like `verifyRecord`, but does not check the payload's CRC. */
 export function verifyHeader(bytes: Uint8Array, offset: number, crc32c: Crc32c): Header | undefined {
   if (offset < 0 || offset + RECORD_HEADER_BYTES > bytes.length) return undefined;
   const payload = offset + RECORD_HEADER_BYTES;

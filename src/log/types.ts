@@ -19,7 +19,7 @@ export interface DataDirIdentity {
 }
 
 /**
- * The bootstrap record of a cluster. The bootstrap member with the lowest id makes it durable, then every other listed
+ * The bootstrap record of a cluster. The initial member with the lowest id makes it durable, then every other listed
  * member adopts it.
  */
 export interface BootstrapRecord {
@@ -123,7 +123,7 @@ export interface SnapshotReader {
 export interface SnapshotReceiver {
   /** Bytes of content that are already here and valid. The sender continues from there. */
   readonly verified: number;
-  /** Like `SnapshotWriter.write`. */
+  /** Appends content. The caller must not change `bytes` before `done`. */
   write(bytes: Uint8Array, done: Done): void;
   /**
    * Publishes the snapshot after all content was written. If the log holds the snapshot's last entry, the entries after
@@ -199,7 +199,7 @@ export interface WriteLatency {
 export interface LogSpace {
   /** The largest entry with client data that may be appended now, in bytes; 0 if none may. */
   readonly entryBytes: number;
-  /** The same for an entry that only deletes. */
+  /** The largest delete-only entry that may be appended now, in bytes. */
   readonly deletionBytes: number;
   /** Size of the log in bytes at which a snapshot is due; Infinity if the free space is unknown. */
   readonly logBytes: number;

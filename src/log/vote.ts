@@ -41,7 +41,7 @@ export const VOTE_FILES = ['vote-1', 'vote-2'] as const;
 export const VOTE_BYTES = SECTOR;
 export const VOTE_MAGIC = 0x31564c44;
 
-/** Offsets of the drawing above. */
+/** Field offsets of the layout above. */
 export const VoteOffset = {
   magic: 0,
   crc: 4,
@@ -56,12 +56,12 @@ export const VoteOffset = {
 } as const;
 const FLAG_BOOTSTRAPPED = 1;
 
-/** The content of a copy. */
+/** The content of one vote file. */
 export interface VoteCopy extends VoteState {
   readonly generation: number;
   /** The directory has a bootstrap record. If its file is missing, it was lost. */
   readonly bootstrapped: boolean;
-  /** Distinguishes two processes that count the same start. */
+  /** Distinguishes two processes that have the same start counter. */
   readonly nonce: number;
 }
 
@@ -147,8 +147,8 @@ export class VoteFiles {
   readonly #files: DiskFile[];
   state: VoteCopy;
   /**
-   * The start of this process. It counts even if only one copy holds it yet, because the disk was full. Until the host
-   * counts this start, it is the previous one.
+   * This process's start counter and nonce, even if a full disk let only one copy be written. Until the host increments
+   * the counter, these are the previous start's.
    */
   #own: Pick<VoteCopy, 'starts' | 'nonce'>;
   /** The number of copies that `watch` is reading. */
@@ -201,7 +201,7 @@ export class VoteFiles {
     }
   }
 
-  /** Returns the error if a copy was written by another process that counted a start of its own. */
+  /** Returns an error if this copy was written by another process that has started on the directory. */
   #checkSoleWriter(bytes: Uint8Array): LogError | undefined {
     const { directory, identity, crc32c } = this.#options;
     const copy = decodeVote(bytes, identity, crc32c);

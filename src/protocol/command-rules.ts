@@ -61,7 +61,7 @@ for (const parent of redisCommands)
 /** The commands and subcommands that a name such as `client` or `@hash` stands for; undefined: it is unknown. */
 export const commandsNamed = (name: string): readonly string[] | undefined => members.get(name);
 
-/** Whether Redis has a command in a category such as `@read`. It has no BACKUP, so the command's need decides. */
+/** Whether Redis puts the command in a category such as `@read`. Always true for BACKUP, which Redis lacks. */
 const isInCategory = (name: string, category: string): boolean =>
   category === '@all' || name === BACKUP || commandsNamed(category)!.includes(name);
 

@@ -1,6 +1,7 @@
 /**
- * A database is a prefix that only the edges know. A *stored key* is the *mark* (seven bytes 0xff), the database's
- * number, and the client's key. A key of database 0 is stored as it is, unless it begins with the mark.
+ * A database is a key prefix, added to requests and stripped from replies. A *stored key* is the *mark* (seven bytes
+ * 0xff), the database's number, and the client's key. A key of database 0 is stored as it is, unless it begins with the
+ * mark.
  *
  * Invariants: every byte string is a key in every database. The mapping keeps the order, so a database is one range.
  * assembly/front/stored-keys.ts has the same mapping. Keys are bytes as Latin-1 text.
@@ -34,7 +35,7 @@ export const clientKey = (stored: string): string => (isMarked(stored) ? stored.
 
 export const databaseOf = (stored: string): number => (isMarked(stored) ? stored.charCodeAt(7) : 0);
 
-/** The stored keys of a database from `from` on and before `to` (empty: to its end). */
+/** Maps a database's key range [from, to) to stored keys. An empty `to` means the end of the database. */
 export const storedRange = (database: number, from = '', to = ''): readonly [from: string, to: string] => [
   storedKey(database, from),
   to === '' ? prefixes[database + 1]! : storedKey(database, to),

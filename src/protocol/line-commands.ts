@@ -28,7 +28,7 @@ function usageOf({ usage, subcommands, arity }: RedisCommand): string {
   return arity === -1 ? `[${choice}]` : choice;
 }
 
-/** A transaction takes the commands on keys. Scripts are atomic already, and listings would need range checks. */
+/** Transactions accept commands with keys. Scripts are atomic already, and listings would need range checks. */
 export const worksInTransaction = (row: RedisCommand): boolean =>
   isExecutable(row) && row.keys.length > 0 && row.needs !== 'script';
 

@@ -24,7 +24,7 @@ export const Access = { read: 1, write: 2, channel: 4 } as const;
 export interface Demand {
   /** 0: the command works before a login. */
   readonly category: number;
-  /** The access to the keys of its first key specification, its second and so on; the last one stands for the rest. */
+  /** The access needed for each key specification, in order. The last element applies to any further ones. */
   readonly access: readonly number[];
 }
 

@@ -1,8 +1,8 @@
 /**
- * Key specifications: which words of a Redis command are keys. Permission checks, the executor and COMMAND find keys
- * with the functions here, which make no object.
+ * Key specifications: which arguments of a Redis command are keys. Permission checks, the executor and COMMAND find
+ * keys with the functions here, which allocate nothing.
  *
- * Invariant: a command uses no key but those that its specifications find, or it refuses its words. The patterns of
+ * Invariant: a command uses no key but those that its specifications find, or it refuses its arguments. The patterns of
  * SORT are the exception, and SORT checks them itself.
  */
 
@@ -10,20 +10,20 @@
 type Options = readonly (readonly [name: string, length: number])[];
 
 export type KeyPlace =
-  /** From the word `first` to the word `last`, which counts from the end if it is negative. */
+  /** Keys run from argument `first` to argument `last`, which counts from the end if it is negative. */
   | { readonly kind: 'range'; readonly first: number; readonly last: number; readonly step: number }
-  /** The word `first` is the number of keys, which follow it. */
+  /** Argument `first` is the number of keys, which follow it. */
   | { readonly kind: 'counted'; readonly first: number; readonly last: 0; readonly step: number }
-  /** The first half of the words after STREAMS, which is word `first` at the earliest. */
+  /** Keys are the first half of the arguments after STREAMS, which is at index `first` or later. */
   | { readonly kind: 'streams'; readonly first: number; readonly last: 0; readonly step: 1 }
-  /** GEORADIUS: the word after the last such option. The options begin at word `first`. */
+  /** GEORADIUS: the key follows the last such option. The options begin at argument `first`. */
   | { readonly kind: 'STORE' | 'STOREDIST'; readonly first: number; readonly last: 0; readonly step: 1 }
-  /** SORT: the word after the last STORE, and the keys that BY and GET make of the elements. */
+  /** SORT: the argument after the last STORE, and the keys that BY and GET make of the elements. */
   | { readonly kind: 'store' | 'patterns'; readonly first: 0; readonly last: 0; readonly step: 1 };
 
 export interface KeySpec {
   readonly place: KeyPlace;
-  /** Those of Redis, such as `RW access delete`. */
+  /** Redis' key-spec flags, such as `RW access delete`. */
   readonly flags: string;
   readonly note: string | undefined;
 }
@@ -38,14 +38,14 @@ export const keyAfter = (kind: 'STORE' | 'STOREDIST', first: number): KeyPlace =
 export const sortStore: KeyPlace = { kind: 'store', first: 0, last: 0, step: 1 };
 export const sortPatterns: KeyPlace = { kind: 'patterns', first: 0, last: 0, step: 1 };
 
-/** How to read words of type `W`. */
+/** Accessors for an argument list of type `W`. */
 export interface ArgReader<W> {
   count(args: W): number;
   length(args: W, i: number): number;
   byte(args: W, i: number, at: number): number;
 }
 
-/** Whether word `i` is this name of capital letters, in either case. */
+/** Whether argument `i` equals the upper-case `name`, ignoring case. */
 export function isName<W>(reader: ArgReader<W>, args: W, i: number, name: string): boolean {
   if (reader.length(args, i) !== name.length) return false;
   for (let at = 0; at < name.length; at++) if ((reader.byte(args, i, at) & 0xdf) !== name.charCodeAt(at)) return false;
@@ -56,7 +56,7 @@ const readOptions: Options = Object.entries({ COUNT: 1, BLOCK: 1, GROUP: 2 });
 const radiusOptions: Options = Object.entries({ COUNT: 1, STORE: 1, STOREDIST: 1 });
 const sortOptions: Options = Object.entries({ BY: 1, GET: 1, LIMIT: 2, STORE: 1 });
 
-/** The position after the option that begins at word `i`. */
+/** The position after the option that begins at argument `i`. */
 function afterOption<W>(reader: ArgReader<W>, args: W, i: number, options: Options): number {
   for (const option of options) if (isName(reader, args, i, option[0])) return i + 1 + option[1];
   return i + 1;
@@ -104,7 +104,7 @@ const ofTexts: ArgReader<readonly string[]> = {
   byte: (args, i, at) => args[i]!.charCodeAt(at),
 };
 
-/** The keys among words of text. */
+/** Extracts the keys from a command's string arguments. */
 export function keysIn(specs: readonly KeySpec[], args: readonly string[]): string[] {
   const keys: string[] = [];
   for (const { place } of specs) {

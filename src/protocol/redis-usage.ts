@@ -26,11 +26,11 @@ export interface Argument {
   readonly isOptional: boolean;
   readonly repeats: boolean;
   readonly repeatsToken: boolean;
-  /** Those of a group. */
+  /** The nested arguments, if this is a group. */
   readonly parts: readonly Argument[];
 }
 
-/** All other values are strings. */
+/** Infers an argument's type from its name. Names that match no pattern are strings. */
 const types: Readonly<Record<string, RegExp>> = {
   key: /^(key|newkey|source|destination)$/,
   integer:
@@ -81,7 +81,7 @@ function typeOf(value: string | undefined): string {
   return Object.keys(types).find((type) => types[type]!.test(value)) ?? 'string';
 }
 
-/** As people read it: `[NX|XX]`, `key ...`. */
+/** Formats an argument for HELP, such as `[NX|XX]` or `key ...`. */
 export function argumentText({ name, type, token, isOptional, repeats, parts }: Argument): string {
   const value = parts.length > 0 ? parts.map(argumentText).join(type === 'oneof' ? '|' : ' ') : name;
   const text = [token, type !== 'pure-token' && value, repeats && '...'].filter(Boolean).join(' ');

@@ -1,6 +1,6 @@
 /** RESP from the client's side: encodes requests, and decodes replies of RESP2. Bytes are Latin-1 text. */
 
-/** An error. */
+/** An error reply. */
 export class Failure {
   readonly text: string;
   constructor(text: string) {
@@ -14,20 +14,20 @@ export class Failure {
 }
 
 /**
- * Among the names of ACL DELUSER, asks for the reply of ACL SETUSER if a member has not confirmed. Clients of Redis
- * expect a number there. No user can have this name, so older nodes overlook it.
+ * A pseudo user name for ACL DELUSER. It requests ACL SETUSER's reply if a member has not confirmed the change; Redis
+ * clients expect a number instead. No user can have this name, so older nodes ignore it.
  */
 export const TELL_UNCONFIRMED = '@unconfirmed';
 
-/** A status is text too. */
+/** A decoded reply. Simple and bulk strings both become `string`. */
 export type RespValue = string | number | null | Failure | readonly RespValue[];
 
-/** An array of bulk strings. */
+/** Encodes a request as an array of bulk strings. */
 export function respRequest(args: readonly string[]): string {
   return `*${args.length}\r\n${args.map((arg) => `$${arg.length}\r\n${arg}\r\n`).join('')}`;
 }
 
-/** The reply that begins at `at`, and where it ends; undefined: not all of it is there. */
+/** Decodes the reply at `at`, and returns it with its end offset. Undefined if it is incomplete. */
 export function respValue(text: string, at = 0): { readonly value: RespValue; readonly end: number } | undefined {
   const cr = text.indexOf('\r\n', at);
   if (cr < 0) return undefined;

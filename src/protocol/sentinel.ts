@@ -21,7 +21,7 @@ export const sentinelChannels: ReadonlySet<string> = new Set([
   ...['fix-slave-config', 'failover-end', 'failover-end-for-timeout'],
 ]);
 
-/** Why no client may publish to a channel; undefined: it is not reserved. */
+/** The error for publishing to a reserved channel, or undefined if the channel is not reserved. */
 export function reservedChannelError(channel: string): string | undefined {
   return sentinelChannels.has(channel)
     ? `ERR the channel '${channel}' is reserved for Sentinel events; publish to another channel`

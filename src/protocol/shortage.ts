@@ -1,4 +1,4 @@
-/** Too little memory or disk space, in the same words for a node's log, `distributed status` and the web page. */
+/** Describes memory and disk shortages consistently for the log, `distributed status` and the web page. */
 import { formatBytes } from '../base/sizes.js';
 
 /** How close the data is to the memory limit. `full`: writes are refused. */
@@ -31,7 +31,7 @@ export interface Shortage {
   readonly refusesWrites: boolean;
 }
 
-/** The level by the figures alone. A node also knows whether it has refused writes. A limit of 0 is none. */
+/** Derives the level from sizes alone, without knowing whether writes were refused. A limit of 0 means no limit. */
 export function memoryLevelOf(logical: number, limit: number): MemoryLevel {
   if (limit === 0 || logical < nearShare * limit) return 'ok';
   return logical >= fullShare * limit && limit - logical < maxValueBytes ? 'full' : 'near';
@@ -61,7 +61,7 @@ export function shortagesOf(members: readonly Resources[]): Shortage[] {
   return all.sort((a, b) => Number(b.refusesWrites) - Number(a.refusesWrites));
 }
 
-/** The limit is that of the cluster, so one member speaks for all. */
+/** The memory limit is cluster-wide, so one member's report is enough. */
 function memoryShortage(members: readonly Resources[]): Shortage[] {
   for (const level of ['full', 'near'] as const) {
     const { memory } = members.find(({ memory: m }) => (m.level ?? memoryLevelOf(m.logical, m.limit)) === level) ?? {};

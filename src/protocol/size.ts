@@ -1,4 +1,4 @@
-/** Sizes as users write them. */
+/** Parses human-readable sizes. */
 
 export const bytesByUnit: Readonly<Record<string, number>> = {
   '': 1,

@@ -30,12 +30,12 @@ export class Abstention {
     this.repair = repair;
   }
 
-  /** The leader has committed `index` without this member: holding everything up to there is enough. */
+  /** Records that the leader committed `index` without this member. The repair ends once that index is durable here. */
   cleared(index: number): void {
     this.#clearedIndex = index;
   }
 
-  /** The leader changed. The next one clears an index of its own, and accepts no answer below that. */
+  /** Called when the leader changes. The new leader sets its own cleared index, and accepts no response below it. */
   renew(): void {
     this.#clearedIndex = Number.POSITIVE_INFINITY;
   }

@@ -5,7 +5,7 @@
  * commits as a voter for no longer than a change of leader does.
  */
 export class CatchUp {
-  /** The round ends when the learner has this index; 0: the learner has everything, and no round is under way. */
+  /** The index that ends the current round, or 0 if the learner has everything and no round is in progress. */
   #target: number;
   /** Tick at which the round began. */
   #roundStart: number;
@@ -17,7 +17,7 @@ export class CatchUp {
     this.#roundStart = now;
   }
 
-  /** The learner has everything up to `match`. `now` and `electionTicks` are in ticks. */
+  /** Records that the learner has all entries up to `match`. `now` and `electionTimeout` are in ticks. */
   reached(match: number, lastIndex: number, now: number, electionTimeout: number): void {
     if (match < this.#target) return;
     if (this.#target > 0) this.#lastRoundWasShort = now - this.#roundStart < electionTimeout;

@@ -13,9 +13,9 @@ interface ElectionHost {
   /** Whether this node repairs its log, and therefore neither votes nor leads (abstention.ts). */
   abstaining(): boolean;
   send(message: Message): void;
-  /** The leader that this node knows is another one, or none. */
+  /** Called when the known leader changes or becomes unknown. */
   leaderChanged(): void;
-  /** This node leads the present term. */
+  /** Called when this node has won the election for the current term. */
   elected(): void;
 }
 
@@ -43,10 +43,10 @@ export class Election {
     this.#timer = new ElectionTimer(config);
   }
 
-  /** A tick has passed on a node that does not lead. `late`: see `Raft.tick`. */
+  /** Advances the election timer of a non-leader. See `Raft.tick` for `late`. */
   tick(late: boolean): void {
     const due = this.#timer.tick(late);
-    // The only voter need not wait for others, except for the leader that is just making it the only voter.
+    // A sole voter campaigns at once, unless it still hears from the leader that is making it the sole voter.
     const alone = this.#memberships.quorum.alone(this.#config.id) && !this.#hasLeader();
     if (due || alone) this.campaign();
   }
@@ -73,7 +73,7 @@ export class Election {
     this.#setLeader(leader);
   }
 
-  /** The leader of this term has sent a message. */
+  /** Called for a message from this term's leader: follows it, and resets the election timer. */
   onLeaderContact(from: NodeId): void {
     if (this.role === 'leader' || (this.leader !== 0 && this.leader !== from)) {
       broken(`nodes ${this.leader} and ${from} both lead term ${this.term}`);
@@ -132,7 +132,7 @@ export class Election {
     this.#host.send({ type: 'vote', from: this.#config.id, to, term, pre, lastIndex, lastTerm, transfer });
   }
 
-  /** The link to `id` is up: asks for its vote again if it has not answered. */
+  /** Called when the link to `id` comes up. Requests its vote again if it has not answered. */
   reachable(id: NodeId): void {
     const campaign = this.#campaign;
     if (campaign?.answered(id) === false && this.#memberships.quorum.has(id)) this.#requestVote(campaign, id);
@@ -184,7 +184,7 @@ export class Election {
     this.#countVote(campaign, response.from, response.granted);
   }
 
-  /** This term's leader wants this node to lead the next term, so no pre-vote is needed. */
+  /** Starts an election at the leader's request, without a pre-vote. */
   onTimeoutNow({ from }: TimeoutNow): void {
     if (from !== this.leader || !this.#mayLead) return;
     this.#setLeader(0);
@@ -234,8 +234,8 @@ class ElectionTimer {
   }
 
   /**
-   * This node has heard the leader. With leases, the leader may answer reads for an election timeout because of this
-   * node's answer, so the promise holds even if the node learns of a higher term.
+   * Resets the timer after a message from the leader. With leases, the leader may answer reads for an election timeout
+   * because of this node's answer, so the promise holds even if the node learns of a higher term.
    */
   heard(): void {
     this.renew();
@@ -268,7 +268,7 @@ class ElectionTimer {
   }
 }
 
-/** One campaign of a candidate, and the answers to it. */
+/** One election attempt of a candidate, and the votes received. */
 class Campaign {
   /** A pre-vote: asks whether the node could win, without raising its term. */
   readonly pre: boolean;

@@ -25,14 +25,14 @@ export class Following {
     this.#answered = commit;
   }
 
-  /** The leader changed, or is unknown now. Only committed entries are certain to be in the next leader's log. */
+  /** Resets after a leader change. Only committed entries are certain to be in the next leader's log. */
   begin(commit: number): void {
     this.verified = commit;
     this.#answered = commit;
     this.#due = false;
   }
 
-  /** The leader does not know what this node has: answer again. */
+  /** Schedules another response, because the leader does not know what this node has. */
   answerAgain(): void {
     this.#due = true;
   }
@@ -42,14 +42,14 @@ export class Following {
     return Math.min(this.#log.persisted, this.verified);
   }
 
-  /** The disk holds more entries: acknowledge them if this leader's appends have verified them. */
+  /** Called when more entries are durable. Acknowledges those that this leader's appends have verified. */
   persisted(): void {
     if (this.durable > this.#answered) this.#due = true;
   }
 
   /**
-   * A snapshot up to `index` is durable. It holds committed entries only, so the leader has them too; the answer tells
-   * the leader that they are here.
+   * Called when a snapshot up to `index` is durable. It holds committed entries only, so the leader has them too; the
+   * answer tells the leader that they are here.
    */
   installed(index: number): void {
     this.verified = Math.max(index, Math.min(this.verified, this.#log.lastIndex));
@@ -89,8 +89,8 @@ export class Following {
   }
 
   /**
-   * The log has no entry (prevIndex, prevTerm). Returns the last index at which it may match, which skips all entries
-   * of terms that the leader does not have there.
+   * Called when the log has no entry (prevIndex, prevTerm). Returns the last index at which it may match, which skips
+   * all entries of terms that the leader does not have there.
    */
   hint({ from, prevIndex, prevTerm }: AppendRequest, commit: number): number {
     if (prevIndex <= commit) {

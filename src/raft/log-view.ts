@@ -159,9 +159,9 @@ export class LogView {
   }
 
   /**
-   * The host's disk holds everything up to the entry (index, term). Returns true if that is news. Ignores a late
-   * completion when that entry has been replaced or is about to be written again, for it proves nothing about the new
-   * bytes.
+   * Records that the host's disk holds everything up to the entry (index, term). Returns true if `persisted` advanced.
+   * Ignores a late completion when that entry has been replaced or is about to be written again, for it proves nothing
+   * about the new bytes.
    */
   persist(index: number, term: number): boolean {
     if (index <= this.persisted || index >= this.#firstPending || this.term(index) !== term) return false;
@@ -170,8 +170,8 @@ export class LogView {
   }
 
   /**
-   * A snapshot up to the entry (index, term) is durable, and the host's log now begins after it. The log keeps the
-   * entries that followed that one, if it had it; otherwise it is empty (§7). No entry may be pending.
+   * Called when a snapshot up to the entry (index, term) is durable, and the host's log now begins after it. The log
+   * keeps the entries that followed that one, if it had it; otherwise it is empty (§7). No entry may be pending.
    */
   restart(index: number, term: number): void {
     const last = this.#log.lastIndex();

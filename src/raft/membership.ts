@@ -63,7 +63,7 @@ function describe({ voters, outgoing, learners }: Membership): string {
   return `voters [${voters.join(', ')}]${joint}, learners [${learners.join(', ')}]`;
 }
 
-/** Breaks unless an entry or a snapshot may set this membership. */
+/** Throws an invariant error unless an entry or a snapshot may set this membership. */
 function check(source: string, membership: Membership): void {
   const wrong = membership.voters.length === 0 ? 'there are no voters' : membershipProblem(membership);
   if (wrong !== undefined) broken(`${source} sets ${describe(membership)}: ${wrong}`);
@@ -94,7 +94,7 @@ export class Memberships {
   get committed(): boolean {
     return this.current.committed;
   }
-  /** The entry of a committed membership: the one before the newest, unless the newest is known to be committed. */
+  /** Index of a committed membership: the newest if it is known to be committed, otherwise the previous one. */
   get settledIndex(): number {
     return (this.#list.at(-2) ?? this.newest).index;
   }
@@ -132,7 +132,7 @@ export class Memberships {
     this.#update();
   }
 
-  /** The commit index has risen: drops the memberships that can no longer come back. */
+  /** Called when the commit index advances. Drops memberships that no truncation can restore. */
   settle(commit: number): void {
     if (this.committed) return;
     let superseded = 0;

@@ -8,7 +8,7 @@
 import { broken } from './invariant.js';
 import type { Membership, NodeId } from './types.js';
 
-/** The result of the answers so far. `lost`: the open answers cannot make a majority any more. */
+/** The election result so far. `lost` means that the outstanding votes can no longer make a majority. */
 export type VoteResult = 'won' | 'lost' | 'open';
 
 export class Voters {

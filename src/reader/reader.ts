@@ -71,7 +71,7 @@ export interface ReaderOptions {
 /** Values of a reader slot's owner word, other than a thread id plus 1. */
 export const ReaderSlot = { given: 0, free: -1, ended: -2 } as const;
 
-/** As in src/store/config.ts. */
+/** Must match src/store/config.ts. */
 const SETTINGS_KEY = 'cluster';
 const NO_VALUE = 0xffff_ffff;
 const LARGE_VALUE = 0xffff_fffe;
@@ -92,7 +92,7 @@ function tooLarge(key: Bytes): RangeError {
   return new RangeError(`the value of ${name} has more than 1 MiB, which a reader cannot read; ask a client for it`);
 }
 
-/** UTF-8 has no byte 0xff. */
+/** Whether a key begins with the database mark. A string cannot, because UTF-8 has no byte 0xff. */
 const hasMark = (key: Bytes): boolean =>
   typeof key !== 'string' && key[0] === 0xff && isMarked(String.fromCharCode(...key.subarray(0, databaseMark.length)));
 
@@ -113,7 +113,7 @@ export class Reader {
   #poolUsed = 0;
   /** The thread that uses the reader slot. */
   readonly #user: Int32Array;
-  /** The word that a waiting thread sleeps on; nothing wakes it before the time. */
+  /** A cell for sleeping with `Atomics.wait`. It is never notified. */
   readonly #sleep = new Int32Array(new SharedArrayBuffer(4));
   #isOpen = true;
   readonly #database: number;
@@ -273,7 +273,7 @@ export class Reader {
     if (!this.#isOpen) throw new Error('this reader is closed');
   }
 
-  /** Whether the last read has to be repeated. Asked after it, because databases may be enabled at any moment. */
+  /** Whether the last read must be repeated because databases are enabled, which can happen at any moment. */
   #learnsOfDatabases(): boolean {
     if (!this.#assumesNoDatabases) return false;
     this.#assumesNoDatabases = false;
@@ -285,13 +285,13 @@ export class Reader {
     return this.#hasDatabases;
   }
 
-  /** To be asked where a read depends on it. */
+  /** Whether keys get a database prefix. Also marks the read for a recheck, so call it only where that matters. */
   #mapsKeys(): boolean {
     this.#assumesNoDatabases = !this.#hasDatabases;
     return this.#hasDatabases || this.#database !== 0;
   }
 
-  /** An open end of a range is where the next database begins. */
+  /** Writes the end of a range. An open end becomes the start of the next database. */
   #putEnd(to: Bytes, at: number): void {
     this.#put(to, at);
     if (to.length > 0 || !this.#mapsKeys()) return;
@@ -339,7 +339,7 @@ export class Reader {
     return Buffer.from(this.#pool, start, length);
   }
 
-  /** Reads what the keys in the reader slot ask for. */
+  /** Runs the kernel's read on the keys in the reader slot. */
   #run(count: number, read = this.#read): void {
     this.#checkOpen();
     let outcome = read(this.#slot, count);

@@ -7,7 +7,7 @@ import { PageFormat, ValueType } from '../base/format.js';
 
 export { ValueType };
 
-/** By their numbers in records. The names are those of TYPE. The record of a large string is a head. */
+/** The names that TYPE returns, indexed by type number. The last one is for large strings. */
 export const typeNames = ['string', 'list', 'set', 'zset', 'hash', 'stream', 'string'] as const;
 export type CollectionType = Exclude<ValueType, typeof ValueType.string | typeof ValueType.largeString>;
 
@@ -27,17 +27,17 @@ export const PAGE_KEY_BYTES = ID_BYTES + 4;
 /** The id in a head that has no pages. */
 export const noPages = '\0'.repeat(ID_BYTES);
 
-/** `number` is a u32, little-endian. */
+/** Builds a page's key: the collection id, then the page number as a little-endian u32. */
 export const pageKey = (id: string, number: number): string =>
   id + String.fromCharCode(number & 255, (number >>> 8) & 255, (number >>> 16) & 255, number >>> 24);
 
 /** Page n of this id holds the head of the nth collection that was dropped. No collection has the id. */
 export const trashId = '\xff'.repeat(ID_BYTES);
-/** The number of the first trash record, and the one after the last: each a u32, or absent for 0. */
+/** Keys that hold the trash queue's start and exclusive end. Each value is a u32; an absent one means 0. */
 export const trashStartKey = pageKey(noPages, 0);
 export const trashEndKey = pageKey(noPages, 1);
 
-/** The logical bytes of the pages of a head that has some: a u48 after the id and a u32. Infinite if unknown. */
+/** Reads the total logical size of a collection's pages from its head (a u48). Infinity if unknown. */
 export function pageBytesOf(head: string): number {
   let bytes = 0;
   for (let at = ID_BYTES + 9; at >= ID_BYTES + 4; at--) bytes = 256 * bytes + head.charCodeAt(at);

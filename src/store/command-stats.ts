@@ -1,19 +1,19 @@
-/** Names the counts of assembly/front/command-stats.ts, by the tables of commands and messages. */
+/** Maps the kernel's counters (assembly/front/command-stats.ts) to command and error names. */
 import { commands, messageNames, messages } from '../protocol/commands.js';
 import { redisCommands } from '../protocol/redis-commands.js';
 import { FIRST_RESP_MESSAGE, respMessageNames, respMessages, respTexts } from '../protocol/resp.js';
 
-/** As in assembly/front/permissions.ts. */
+/** Offset of RESP commands in the kernel's command numbers. Must match assembly/front/permissions.ts. */
 export const RESP_BASE = 256;
 
 export interface CommandStats {
-  /** By the name in lower case, for both protocols together. Commands that no client has sent are left out. */
+  /** Call counts by lower-case command name, for both protocols together. Unused commands are omitted. */
   readonly commands: Readonly<Record<string, number>>;
-  /** By kind; every kind is there. */
+  /** Error counts by kind, including zeros. */
   readonly errors: Readonly<Record<string, number>>;
-  /** The same errors, by their first word in RESP. */
+  /** Error counts by RESP error code. */
   readonly errorCodes: Readonly<Record<string, number>>;
-  /** Keys that the kernel's reads have found, and have not. */
+  /** Keyspace hits and misses of the kernel's reads. */
   readonly hits: number;
   readonly misses: number;
   /** Keys that this store has removed or overwritten after their deadline. */
@@ -48,7 +48,7 @@ export function errorCode(error: string): string {
   return (error.startsWith('-') ? /^-([A-Z]{1,32})\s/.exec(error)?.[1] : codesByKind.get(errorKind(error)!)) ?? 'ERR';
 }
 
-/** The errors that only RESP has concern the form of a request, unless their first word says more. */
+/** RESP-only errors count as syntax errors, unless their error code implies another kind. */
 const kindInTable = (text: string): string | undefined => errorKind(text)?.replace(/^other$/, 'syntax');
 
 type Names = readonly (readonly [at: number, name: string | undefined])[];
@@ -68,11 +68,11 @@ const texts = respTexts();
 const errorCodes: Names = errorNames.map(([at, kind]) => [at, kind && errorCode(texts[at]!)]);
 if (FIRST_RESP_MESSAGE + respMessageNames.length > 256) throw new Error('the kernel counts at most 256 messages');
 
-/** Errors with which a command does not begin. Of wrong numbers of arguments, the node checks only a subcommand's. */
+/** Errors that reject a command before it runs. The only arity errors that the node reports are for subcommands. */
 const rejection = /^-(NOAUTH|NOPERM|OOM|MISCONF|CLUSTERDOWN|TRYAGAIN|ERR Can't execute|ERR wrong number.*\|\S+) /;
 const isRejection = texts.map((text) => text === respMessages.wrongArity || rejection.test(text));
 
-/** The calls of RESP whose whole reply was an error, by the names of their commands. */
+/** Counts the RESP calls whose whole reply was an error, by command name. */
 export class FailedCalls {
   readonly rejected: Record<string, number> = {};
   readonly failed: Record<string, number> = {};
@@ -81,7 +81,7 @@ export class FailedCalls {
     if (command >= RESP_BASE) this.#add(redisCommands[command - RESP_BASE]!.name, isRejection[message]!);
   }
 
-  /** `name` must be that of a command, in any case. */
+  /** Counts the reply if it is an error. `name` must be a known command, in upper or lower case. */
   addReply(name: string, reply: string): void {
     if (reply.startsWith('-')) this.#add(name.toLowerCase(), rejection.test(reply.slice(0, 100)));
   }
@@ -104,7 +104,7 @@ export function readCommandStats(
   keyCounts: Uint32Array,
 ): CommandStats {
   const sent = Object.entries(sumByName(commandNames, commandCounts)).filter(([, count]) => count > 0);
-  // assembly/table/key-counts.ts
+  // The layout is defined in assembly/table/key-counts.ts.
   const u64 = (at: number): number => keyCounts[2 * at]! + keyCounts[2 * at + 1]! * 2 ** 32;
   return {
     commands: Object.fromEntries(sent),

@@ -1,11 +1,11 @@
-/** Commands as SLOWLOG and MONITOR show them: the beginnings of their first arguments, and how much is left out. */
+/** Truncates commands for SLOWLOG and MONITOR, noting how many arguments and bytes are omitted. */
 
 import { pad4 } from '../base/format.js';
 import { type Packed, PackedArgs } from './packed-args.js';
 
 export interface ExcerptSize {
   readonly args: number;
-  /** Of each argument. */
+  /** Maximum bytes shown of each argument. */
   readonly bytes: number;
 }
 
@@ -31,7 +31,7 @@ export function excerptOfPacked({ blocks, count }: Packed, size: ExcerptSize): s
   return firstOf(count, size, () => withMoreBytes(args.take(1, size.bytes)[0]!, args.lastLength));
 }
 
-/** As in assembly/front/monitor.ts. */
+/** Must match assembly/front/monitor.ts. */
 export const monitoredSize: ExcerptSize = { args: 64, bytes: 1_024 };
 
 export type MonitorVisitor = (slot: number, args: readonly string[]) => void;

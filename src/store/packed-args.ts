@@ -1,33 +1,34 @@
 /**
- * The words of a request as the kernel hands them over (assembly/front/output.ts): for each a u32 length, its bytes,
- * and padding to a multiple of 4. A request may have four million, whose strings would take the node's thread a second.
- * So one with more than `maxArgs`, or with very many bytes, stays packed, and is read in slices or on another thread.
+ * The arguments of a request as the kernel hands them over (assembly/front/output.ts): for each a u32 length, its
+ * bytes, and padding to a multiple of 4. A request may have four million, whose strings would take the node's thread a
+ * second. So one with more than `maxArgs`, or with very many bytes, stays packed, and is read in slices or on another
+ * thread.
  */
 
 import { pad4 } from '../base/format.js';
 import { isLarge, largeBuffer, mapped } from '../base/large-buffer.js';
 
-/** The steps of a round pay for 2^17 arguments of a script. Such a script is short, and must not wait for a thread. */
+/** A round's step budget covers a script with 2^17 arguments. Such a short script must not wait for a thread. */
 export const maxArgs = 132_000;
-/** A few milliseconds. */
+/** Arguments decoded per slice, which takes a few milliseconds. */
 const argsInRow = 16_384;
-/** Blocks for short words grow with their request. */
+/** Blocks for short arguments start small, and grow with the request. */
 const firstBlockBytes = 4 * 1024;
 const fullBlockBytes = 256 * 1024;
 const noBytes: Buffer = Buffer.alloc(0);
 
 export interface Packed {
-  /** Each holds whole words, and at least one. */
+  /** Each block holds one or more whole arguments. */
   readonly blocks: readonly Uint8Array[];
   readonly count: number;
 }
 
-/** Latin-1 words, one after the other. */
+/** A sequential reader of Latin-1 arguments. */
 export interface ArgStream {
   readonly isDone: boolean;
-  /** The next words: fewer than `count` only at the end. Of each only `maxBytes` are needed. */
+  /** Returns the next `count` arguments, or fewer at the end. Each may be truncated to `maxBytes`. */
   take(count: number, maxBytes?: number): readonly string[];
-  /** Returns the number of words that it has passed. */
+  /** Skips up to `count` arguments, and returns how many it skipped. */
   skip(count: number): number;
 }
 
@@ -36,7 +37,7 @@ export class PackedArgs implements ArgStream {
   #nextBlock = 0;
   #bytes = noBytes;
   #at = 0;
-  /** Where the bytes of the last word begin. */
+  /** Offset of the bytes of the argument read last. */
   #start = 0;
 
   constructor(blocks: readonly Uint8Array[]) {
@@ -62,12 +63,12 @@ export class PackedArgs implements ArgStream {
     return passed;
   }
 
-  /** The length of the word that was taken last, however little of it was needed. */
+  /** The untruncated length of the argument read last. */
   get lastLength(): number {
     return this.#bytes.readUInt32LE(this.#start - 4);
   }
 
-  /** Passes the next word, and returns its length. */
+  /** Advances over the next argument, and returns its length. */
   #pass(): number {
     if (this.#at >= this.#bytes.length) {
       const { buffer, byteOffset, length } = this.#blocks[this.#nextBlock++]!;
@@ -94,18 +95,18 @@ function sharedBlock(bytes: number): Buffer {
   return Buffer.from(memory, 0, bytes);
 }
 
-/** Packs words as they arrive. The blocks are shared memory, so a thread reads them without a copy. */
+/** Packs arguments as they arrive. The blocks are shared memory, so a thread reads them without a copy. */
 export class ArgBlocks {
   count = 0;
   bytes = 0;
   readonly #blocks: Uint8Array[] = [];
   #block = noBytes;
-  /** The end of the last word, and the place of its next byte. */
+  /** The end offset of the last argument, and the write position within it. */
   #end = 0;
   #at = 0;
   readonly #privateBytes: number;
 
-  /** The first `privateBytes` are ordinary memory, which needs no ballast: so short a request takes no thread. */
+  /** The first `privateBytes` use unshared memory without ballast, because short requests never go to a thread. */
   constructor(privateBytes = 0) {
     this.#privateBytes = privateBytes;
   }
@@ -115,7 +116,7 @@ export class ArgBlocks {
     return { blocks: this.#blocks, count: this.count };
   }
 
-  /** Adds a word, whose bytes come with `write`. */
+  /** Starts an argument of this length. `write` supplies its bytes. */
   begin(length: number): void {
     this.#reserve(4 + pad4(length), 1);
     this.#at = this.#block.writeUInt32LE(length, this.#at);
@@ -131,19 +132,19 @@ export class ArgBlocks {
     this.#block.write(arg, this.#at, 'latin1');
   }
 
-  /** Adds a word that is a u32. */
+  /** Adds an argument that is a u32. */
   addCount(count: number): void {
     this.begin(4);
     this.#block.writeUInt32LE(count, this.#at);
   }
 
-  /** Adds `count` words that are packed already. */
+  /** Adds `count` arguments that are packed already. */
   copy(packed: Buffer, count: number): void {
     this.#reserve(packed.length, count);
     this.write(packed, 0, packed.length);
   }
 
-  /** Adds the words of `other` without a copy. */
+  /** Adds the arguments of `other` without a copy. */
   adopt(other: ArgBlocks): void {
     this.#close();
     for (const block of other.packed.blocks) this.#blocks.push(block);
@@ -193,7 +194,7 @@ export class ListedArgs implements ArgStream {
   }
 }
 
-/** The next `count` words, or all. `pause` lets other work run between slices. */
+/** Reads the next `count` arguments, by default all. `pause` lets other work run between slices. */
 export async function takeInSlices(stream: ArgStream, pause: () => Promise<void>, count = Infinity) {
   const args: string[] = [];
   for (;;) {

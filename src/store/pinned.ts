@@ -15,7 +15,7 @@ import type { ValueType } from './collections.js';
 export interface PinnedState {
   readonly kernel: SharedKernel;
   readonly revision: number;
-  /** The log time at which deadlines are judged. */
+  /** The log time against which deadlines are checked. */
   readonly timeMs: number;
   /** The revision of the last wipe. */
   readonly mark: number;
@@ -24,12 +24,12 @@ export interface PinnedState {
 export interface Pin {
   readonly state: PinnedState;
   isHeld(): boolean;
-  /** For the node's own thread, while the pin is held. */
+  /** Reads a key on the main thread. The pin must still be held. */
   read(key: string): PinnedRecord | undefined;
   page(key: string): string | undefined;
-  /** The same without a copy. The bytes are valid until the store next reads or applies. */
+  /** Returns a page without copying it. The bytes are valid until the store next reads or applies. */
   viewOfPage(key: string): Uint8Array | undefined;
-  /** False: the pin was released before. */
+  /** Releases the pin. Returns false if it had already been released. */
   release(): boolean;
 }
 
@@ -37,16 +37,16 @@ export interface PinnedRecord {
   readonly type: ValueType;
   readonly value: string;
   readonly revision: number;
-  /** Log time, ms; 0: none. */
+  /** Expiry time in milliseconds of log time, or 0 if there is none. */
   readonly deadline: number;
 }
 
-/** In the length of a key: it is that of a page (assembly/table/record.ts). */
+/** Flag in a key's length field that marks a page key (assembly/table/record.ts). */
 const pageFlag = 1 << 28;
 const noValue = 0xffff_ffff;
 /** The result of a read that has succeeded (assembly/reader/read.ts). */
 const succeeded = 0;
-/** The writer interrupts a read only for moments. After so many tries, 1 ms apart, the pin must be gone. */
+/** The writer interrupts a read only for moments. After this many tries, 1 ms apart, the pin must be gone. */
 const maxTries = 2_000;
 
 export class PinnedReader {
@@ -55,7 +55,7 @@ export class PinnedReader {
   readonly #bytes: Latin1Buffer;
   readonly #view: DataView;
   readonly #at: Readonly<Record<'keys' | 'results' | 'found' | 'entries' | 'more', number>>;
-  /** The word that the thread sleeps on; nothing wakes it before the time. */
+  /** A cell for sleeping with `Atomics.wait`. It is never notified. */
   readonly #sleep = new Int32Array(new SharedArrayBuffer(4));
 
   /** `slot`: a reader slot that no other thread uses meanwhile. */
@@ -98,12 +98,12 @@ export class PinnedReader {
     return this.#view.getUint32(results, true) === noValue ? undefined : this.#text(results);
   }
 
-  /** The first `limit` keys from `from` on and before `to`, in order; '' as `to`: no end. */
+  /** Returns the first `limit` keys in [from, to), in order. An empty `to` means no upper bound. */
   keys(from: string, to: string, limit: number): string[] {
     const found: string[] = [];
     const { keys, results, entries, more } = this.#at;
     for (let next = from; found.length < limit; ) {
-      // One byte more than any key has orders a bound like all of its bytes.
+      // Truncating a bound to one byte more than the longest key does not change how it compares.
       this.#put(to.slice(0, MAX_STORED_KEY_BYTES + 1), this.#put(next.slice(0, MAX_STORED_KEY_BYTES + 1), keys));
       this.#run(this.#exports.readRange!, Math.min(limit - found.length, 1_024));
       let at = results;

@@ -1,11 +1,11 @@
 /**
- * The reserve above the memory limit (docs/internals/formats.md, "Logical size, and the memory limit"). It keeps the
- * way out of a full memory open: a client needs a session to delete a key, a job may need a lock, and a worker has to
+ * The reserve above the memory limit (docs/internals/formats.md, "Logical size, and the memory limit"). It lets clients
+ * recover when memory is full: a client needs a session to delete a key, a job may need a lock, and a worker has to
  * record what it takes from a queue. The kernel has the same rules (assembly/apply/operations/records.ts).
  */
 import { EXCESS_KEY, numberOf } from './config.js';
 
-/** The quarters of the reserve that a write may use. So none can take all that those after it in this list need. */
+/** How many quarters of the reserve each kind of write may use. Lower kinds thus cannot starve higher ones. */
 export const Quarters = { none: 0, fieldTtls: 1, consumers: 2, claims: 3, locks: 3, sessions: 4 } as const;
 export type Quarters = (typeof Quarters)[keyof typeof Quarters];
 
@@ -26,7 +26,7 @@ export function excessIn(store: { system(key: string): Uint8Array | undefined })
   return value === undefined ? 0 : numberOf(value);
 }
 
-/** The excess of a state under a limit that is set now. */
+/** By how much the data would exceed this new limit. */
 export function excessOver(limitBytes: number, logicalBytes: number): number {
   return limitBytes === 0 ? 0 : Math.max(0, logicalBytes - limitBytes);
 }

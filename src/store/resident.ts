@@ -25,7 +25,7 @@ export function residentSize(keyLength: number, valueLength: number): number {
 
 type Sizes = Pick<StoreStats, 'logicalBytes' | 'limitBytes' | 'residentBytes' | 'residentLimitBytes'>;
 
-/** The limit of which the data takes the larger share, with the bytes that count for it. */
+/** Returns the limit (logical or resident) that is closer to being reached, and the bytes used under it. */
 export function nearerLimit({ logicalBytes, limitBytes, residentBytes, residentLimitBytes }: Sizes) {
   const isResident = residentLimitBytes > 0 && residentBytes * limitBytes > logicalBytes * residentLimitBytes;
   if (isResident) return { isResident, bytes: residentBytes, limitBytes: residentLimitBytes };

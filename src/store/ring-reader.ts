@@ -3,12 +3,12 @@
 import { latin1View } from '../base/latin1.js';
 import type { Kernel } from '../kernel/kernel.js';
 
-/** Those that the host tells apart. Any other type is a write. */
+/** The change types that the host distinguishes. Any other type is a write. */
 export const ChangeType = { set: 0, delete: 1, expire: 2, flush: 4, evict: 5 } as const;
 
 const HEAD_BYTES = 16;
 const TYPE_SHIFT = 26;
-/** A write that replaces an expired key is visited after that expiry. */
+/** Flag for a write that replaced an expired key. The expiry is visited first. */
 const AFTER_EXPIRY = 32;
 
 export class RingReader {
@@ -16,14 +16,14 @@ export class RingReader {
   /** All changes up to this revision are read. */
   #revision: number;
 
-  /** Begins after the published state. */
+  /** Starts reading after the currently published revision. */
   constructor(kernel: Kernel) {
     this.#kernel = kernel;
     this.#revision = kernel.exports.publishedRevision!();
   }
 
   /**
-   * Visits the newly published changes whose type has its bit in `types`. Returns the databases, a bit each, of which
+   * Visits the newly published changes whose type has its bit in `types`. Returns a bit mask of the databases for which
    * the ring has omitted deletions; or `overrun` if it has lost any other change.
    */
   read(types: number, visit: (type: number, storedKey: string, revision: number) => void): number | 'overrun' {

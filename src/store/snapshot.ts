@@ -73,7 +73,7 @@ export interface Snapshots {
   /**
    * Begins a load and empties the state. Throws when staged records are not applied yet. Connections stay open, and
    * waiting reads will be answered from the loaded state. Open transactions are rolled back as by `expire`. A load
-   * that is under way is abandoned.
+   * in progress is abandoned.
    */
   loadBegin(expected?: SnapshotState): void;
   /** Loads a chunk. False when the chunk is malformed or memory is short; the load has then failed. */
@@ -97,7 +97,7 @@ export const SnapshotEntry = { keyLength: 0, valueLength: 4, revision: 8, deadli
 export const keyWord = (keyLength: number, kind: number): number =>
   (keyLength | (kind << 31) | ((kind >>> 1) << 25)) >>> 0;
 export const kindIn = (word: number): number => (word >>> 31) | ((word >>> 24) & 30);
-/** Unknown flags count as length, which then is more than any chunk has. */
+/** Extracts the key length. Unknown flag bits stay in it, so the entry is rejected as longer than any chunk. */
 export const keyLengthIn = (word: number): number => word & 0x61ff_ffff;
 export const LARGEST_CHUNK = 1_048_576;
 
@@ -124,12 +124,12 @@ export class SnapshotGuard {
   private load: 'none' | 'under way' | 'failed' = 'none';
   private why: LoadFailure | undefined;
 
-  /** A load is under way or has failed: the store may not apply entries or answer reads. */
+  /** A load is in progress or has failed: the store may not apply entries or answer reads. */
   get loading(): boolean {
     return this.load !== 'none';
   }
 
-  /** Throws when a load is under way or has failed. `what` is the method that was called. */
+  /** Throws when a load is in progress or has failed. `what` is the method that was called. */
   requireNoLoad(what: string): void {
     if (this.load !== 'none') throw new Error(`store: ${what} cannot be called; snapshot load: ${this.load}`);
   }

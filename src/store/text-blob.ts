@@ -128,7 +128,7 @@ function putCommand(head: DataView, at: number, command: Command, texts: Texts):
   putText(head, at + 32, texts.add(helpReply(command)));
 }
 
-/** The kind of run, as in assembly/front/redis/command.ts. */
+/** The kind of run that the command can join. Must match assembly/front/redis/command.ts. */
 function runOf(command: RedisCommand): number {
   return isExecutable(command) ? 1 : command.needs === 'publish' ? 2 : 0;
 }

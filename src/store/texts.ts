@@ -3,7 +3,7 @@ import { quote } from '../base/quote.js';
 import { type MessageName, messageNames, messages } from '../protocol/commands.js';
 import type { StoreLimits } from './store.js';
 
-/** Maximum bytes of a client's word that a message quotes. */
+/** Maximum bytes of a client's argument that a message quotes. */
 const MESSAGE_ARG_BYTES = 64;
 
 function shortQuote(arg: string): string {

@@ -18,12 +18,12 @@ import {
   SKIPPED_KEYS,
 } from './store.js';
 
-/** A loop copies such a key in less time than a call into the runtime takes. */
+/** Up to this length, a loop copies a key faster than a native call. */
 const SHORT_KEY_BYTES = 32;
 /** Keys that one call examines at most, and at least. */
 const MAX_EXAMINED = 1_024;
 const MIN_EXAMINED = 16;
-/** A sample consists of runs of so many neighbours, which share one search. */
+/** Keys are sampled in groups of this many neighbours, which share one index search. */
 const SAMPLED_RUN = 8;
 /** More than the rounding errors of a position, and less than the width of any key. */
 const NUDGE = 1e-12;
@@ -34,7 +34,7 @@ export class WasmKeys {
   /** Views of the regions at fixed addresses. */
   private readonly u32: Uint32Array;
   private readonly f64: Float64Array;
-  /** A view of the memory, as large as that was when it was made. */
+  /** A view of kernel memory. It does not cover memory that was added after it was created. */
   private bytes: Latin1Buffer;
 
   constructor(kernel: Kernel) {

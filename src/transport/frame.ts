@@ -169,7 +169,7 @@ export class FrameWriter {
 export interface Body {
   /** Consumes the next bytes, from `from` to `to`. Throws FrameError or ControlError if the message is damaged. */
   push(bytes: Uint8Array, from: number, to: number): void;
-  /** All bytes have arrived. */
+  /** Called when all bytes have arrived. */
   finish(): void;
 }
 
@@ -177,8 +177,8 @@ interface FrameReceiver {
   /** Whether a frame of this kind is allowed now. Called before any memory is allocated for the frame. */
   accepts(kind: number): boolean;
   /**
-   * A message begins. Its control part is the bytes from `from` to `to`, valid only during the call. `total` is within
-   * the limit. Returns undefined if the message has no raw bytes; it has been handled then.
+   * Called when a message begins. Its control part is the bytes from `from` to `to`, valid only during the call.
+   * `total` is within the limit. Returns undefined if the message has no raw bytes; it has been handled then.
    */
   begin(kind: FrameKind, bytes: Uint8Array, from: number, to: number, total: number): Body | undefined;
 }

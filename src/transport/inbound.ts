@@ -1,6 +1,6 @@
 /**
  * A link that a peer dialled and on which it sends to this node. This node accepts it, answers the hello, and closes
- * the link when it falls silent.
+ * the link when the peer becomes unresponsive.
  */
 import type { Socket, Timer } from '../env/env.js';
 import type { NodeId } from '../raft/types.js';
@@ -10,9 +10,9 @@ import type { Hello } from './types.js';
 import { attempt, describe, GREETING_TIMEOUT_MS, PING_TIMEOUT_REASON, refusalFor, type Shared, Wire } from './wire.js';
 
 interface InboundEvents {
-  /** This node has accepted the peer's hello. The transport then drops an older link from the same peer. */
+  /** Called when this node has accepted the peer's hello. The transport then drops any older link from that peer. */
   up(link: Inbound): void;
-  /** The link is closed. */
+  /** Called when the link has closed. */
   down(link: Inbound): void;
 }
 
@@ -72,7 +72,7 @@ export class Inbound {
       : kind === FrameKind.ping || kind === FrameKind.refusal;
   }
 
-  /** Judges the peer's hello again, because the node may refuse that peer by now. */
+  /** Validates the peer's hello again, because the node may refuse that peer by now. */
   review(): void {
     if (this.#over || this.#hello === undefined) return;
     const refusal = this.#shared.handlers.validateHello(this.#hello, this.#wire.encryption);
@@ -87,7 +87,7 @@ export class Inbound {
     const { handlers, complaints } = this.#shared;
     const name = `node ${hello.id} at ${hello.address}`;
     const refusal = this.#validateHello(hello);
-    // `validateHello` may have closed this transport: the node can found its cluster in there.
+    // `validateHello` may have closed this transport: the node can bootstrap its cluster in there.
     if (this.#over) return;
     this.#timer.cancel();
     if (refusal !== undefined) {

@@ -62,7 +62,7 @@ const exclusiveFlags: Partial<Record<NodeJS.Platform, number>> = {
   win32: 0x10000000,
 };
 /**
- * Errors that do not mean that a file system has no sockets. Another process may be able to make one there: when the
+ * Socket errors that are temporary or specific to this process. Another process may be able to make one there: when the
  * disk has space, or where /proc is mounted (libuv reports a missing directory as EACCES).
  */
 const PASSING_ERRORS = ['ENOSPC', 'EDQUOT', 'EACCES'];
@@ -119,7 +119,7 @@ function isStill(file: string, fd: number): boolean {
   return named?.ino === open.ino && named.dev === open.dev;
 }
 
-/** For systems on which open(2) can lock. */
+/** Opens and locks the file in one call, on systems where open(2) can lock. */
 function openLocked(file: string): LockFile | undefined {
   const flags = constants.O_RDWR | constants.O_CREAT;
   // Without O_NONBLOCK, open(2) would wait for the lock. Windows does not have the flag, and does not wait.
@@ -155,7 +155,7 @@ async function lockBeside(path: string, locked: true | string): Promise<Omit<Loc
   } catch (error) {
     const why = errno(error) ?? String(error);
     if (locked !== true) return { gap: gapBecause(`${locked}, and sockets in it fail (${why})`) };
-    // Where no process can make a socket, one without the program flock warns of that itself.
+    // If sockets fail for every process, a process that lacks `flock` logs its own warning.
     if (!PASSING_ERRORS.includes(why)) return {};
     return { gap: `is not locked against processes in containers without the program flock: a socket fails (${why})` };
   }

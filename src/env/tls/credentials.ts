@@ -1,5 +1,5 @@
 /**
- * The files of a certificate. They are read again when they change, so that a certificate, its key or the authorities
+ * Loads the TLS certificate files. They are read again when they change, so that a certificate, its key or the CAs
  * can be rotated while the program runs. While the files do not fit together, the ones read before stay in use.
  *
  * New files must also pass a handshake with themselves, at each end where the files in use pass it. So a renewal cannot
@@ -14,12 +14,12 @@ import type { PeerValidator } from '../env.js';
 import { holderOf, isIssuedBy, secureOptions, seenByPeers } from './peer-certificate.js';
 
 export interface CredentialFiles {
-  /** The certificate, followed by those of the authorities between it and a root. */
+  /** File with the certificate, followed by its intermediate CA certificates. */
   readonly cert: string;
   readonly key: string;
-  /** The certificates of the authorities that are trusted. */
+  /** File with the trusted CA certificates. */
   readonly ca: string;
-  /** The authorities that sign the certificates of nodes, if those in `ca` may not. */
+  /** File with the CAs that sign node certificates, if those in `ca` may not. */
   readonly peerCa?: string | undefined;
 }
 
@@ -27,24 +27,24 @@ export interface CredentialFiles {
 export interface Loaded {
   readonly cert: string;
   readonly key: string;
-  /** Those of clients and nodes. */
+  /** The CA certificates for both clients and nodes. */
   readonly ca: string;
-  /** Undefined: all authorities. */
+  /** The CAs that may sign node certificates. Undefined if all may. */
   readonly ofNodes: readonly X509Certificate[] | undefined;
   readonly context: SecureContext;
   /** SHA-256 of the certificate, as `AB:CD:…`. */
   readonly fingerprint: string;
-  /** From when until when the whole chain is valid, in milliseconds since the Unix epoch. */
+  /** Validity period of the whole chain, in Unix milliseconds. */
   readonly begins: number;
   readonly expires: number;
-  /** The authority whose certificate expires then; undefined: the node's own does. */
+  /** Name of the CA whose certificate expires first. Undefined if the node's own certificate does. */
   readonly expiringCa: string | undefined;
 }
 
 /** A file is missing, or is not what it should be. The message names it. */
 export class CredentialError extends Error {}
 
-/** The files are looked at no more often than this. */
+/** Minimum interval between checks for changed files. */
 const CHECK_MS = 1_000;
 
 export class Credentials {
@@ -56,16 +56,13 @@ export class Credentials {
   /** Fingerprint of the files, to detect a change. */
   #stamp: string;
   #checkedMs = performance.now();
-  /** When the verdict on refused files may change, because a certificate begins or expires. By the wall clock. */
+  /** Wall-clock time at which to retry rejected files, because a certificate becomes valid or expires. */
   #retryMs = Number.POSITIVE_INFINITY;
   #isChecking = false;
-  /** Grows with each change. */
+  /** Incremented by each reload. */
   version = 1;
 
-  /**
-   * Throws a CredentialError if the files are not right. `warn` receives what is wrong with files that came later, and
-   * `inform` a line for each reload.
-   */
+  /** Throws a CredentialError if the files are invalid. `warn` reports failed reloads, and `inform` successful ones. */
   constructor(files: CredentialFiles, warn: (text: string) => void, inform: (text: string) => void = () => {}) {
     this.#inform = inform;
     this.#files = files;
@@ -88,7 +85,7 @@ export class Credentials {
     return this.#loaded;
   }
 
-  /** Sets the rule by which peers judge this node, and warns if the files in use fail it. */
+  /** Sets the rule by which peers validate this node, and warns if the files in use fail it. */
   async checkWith(validatePeer: PeerValidator): Promise<void> {
     this.#validatePeer = validatePeer;
     this.#warnOf(await this.#faultsOf(this.#loaded));
@@ -132,12 +129,12 @@ export class Credentials {
   }
 }
 
-/** The time of the last change counts, because a file may have become readable since. */
+/** Fingerprints the files. It uses ctime, which also changes when a file becomes readable. */
 function stampOf(files: CredentialFiles): string {
   return [files.cert, files.key, files.ca, files.peerCa ?? files.ca].map(stampOfOne).join(' ');
 }
 
-/** A file that cannot be reached is a change like any other: reading it then tells what is wrong, once. */
+/** Fingerprints one file. A stat error counts as a change, so the reload reports it once. */
 function stampOfOne(path: string): string {
   try {
     const { ino, size, ctimeMs } = statSync(path);
@@ -174,8 +171,8 @@ const certificatesIn = (pem: string): X509Certificate[] =>
 const expiryOf = ({ validTo }: X509Certificate): number => Date.parse(validTo);
 
 /**
- * The path from a certificate to its root. Like OpenSSL, it prefers a trusted issuer to one that is sent. Of an
- * authority that was renewed with the same key, the certificate that lasts longest counts.
+ * The path from a certificate to its root. Like OpenSSL, it prefers a trusted issuer to one that is sent. If a CA was
+ * renewed with the same key, its latest-expiring certificate is used.
  */
 function chainOf(own: X509Certificate, trusted: X509Certificate[], sent: X509Certificate[]): X509Certificate[] {
   const issuers = [trusted, sent].flatMap((some) => some.sort((a, b) => expiryOf(b) - expiryOf(a)));
@@ -207,19 +204,19 @@ export function readOwn(paths: Pick<CredentialFiles, 'cert' | 'key'>): Pick<Load
   return { cert, key };
 }
 
-/** Reads the certificates of authorities. Throws a CredentialError if there are none, or one is damaged. */
+/** Reads CA certificates. Throws a CredentialError if there are none, or one is damaged. */
 export function readCaCertificates(path: string): string {
   const file = readPem(path);
   const ca = file.text;
   checkPart(file, 'certificates of authorities', () => {
-    // A context stops at a damaged certificate without a word, as in a file that is half written.
+    // `createSecureContext` silently stops at a damaged certificate, as in a half-written file.
     if (certificatesIn(ca).length !== ca.match(beginnings)?.length) throw new Error('none, or one is cut off');
     createSecureContext({ ca });
   });
   return ca;
 }
 
-/** Messages name the files. So the content of one, perhaps a private key, must not pass for its name. */
+/** Rejects PEM content passed as a path: error messages print paths, and could leak a private key. */
 function checkName(path: string): void {
   if (path.includes('-----BEGIN'))
     throw new CredentialError('TLS needs the names of the files with certificates and key, not their contents');

@@ -1,4 +1,4 @@
-/** What the other end of a TLS connection learns from a certificate, also from this node's own. */
+/** Extracts a peer's identity from its TLS certificate, and checks how peers would see this node's own. */
 import { constants, X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { Duplex } from 'node:stream';
@@ -6,7 +6,7 @@ import { connect, createServer, type DetailedPeerCertificate, type TLSSocket } f
 import type { Certificate, Encryption } from '../env.js';
 import { faultOfCertificate } from '../reasons.js';
 
-/** Of the certificates that follow that of the other end, only so many count: each costs checks of signatures. */
+/** Maximum number of a peer's chain certificates to consider, since each costs signature checks. */
 const MAX_SENT = 10;
 /**
  * A client may not resume a session: its certificate would not be checked again, and may have expired since. Neither
@@ -17,7 +17,7 @@ export const secureOptions = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RE
 export const serverOptions = { secureOptions, requestCert: true, rejectUnauthorized: false } as const;
 
 /**
- * `ofNodes`: the authorities that sign the certificates of nodes; undefined: all do.
+ * Returns the peer's identity. `ofNodes` lists the CAs that may sign node certificates; undefined allows all.
  *
  * This avoids `getPeerX509Certificate()`: in Node.js 20 and 22 it leaks each further certificate that was sent.
  */
@@ -37,7 +37,7 @@ export function encryptionOf(socket: TLSSocket, ofNodes: readonly X509Certificat
   return { certificate, fault: undefined };
 }
 
-/** A root is listed as its own issuer. Node.js compares names here, and checks no signature. */
+/** Lists the issuer chain. Node.js lists a root as its own issuer, and matches names without checking signatures. */
 function issuersOf<T extends { readonly issuerCertificate?: T | undefined }>(certificate: T | undefined): T[] {
   const issuers = new Set<T>();
   for (let next = certificate?.issuerCertificate; next && !issuers.has(next); next = next.issuerCertificate)
@@ -45,11 +45,11 @@ function issuersOf<T extends { readonly issuerCertificate?: T | undefined }>(cer
   return [...issuers];
 }
 
-/** For each list of authorities, the verdicts on certificates whose chain was sent out of order, by fingerprint. */
+/** Cached results for certificates whose chain was sent out of order, by CA list and then by fingerprint. */
 const outOfOrder = new WeakMap<readonly X509Certificate[], Map<string, boolean>>();
 
 /**
- * Whether a verified certificate comes from these authorities. If its chain was sent out of order, Node.js may list it
+ * Whether a verified certificate comes from these CAs. If its chain was sent out of order, Node.js may list it
  * only in part. Only the leaking call shows the rest, so that call is made once for each such certificate.
  */
 function comesFrom(
@@ -77,8 +77,8 @@ export const holderOf = ({ subject, subjectAltName }: X509Certificate): string =
   /^CN=(.*)$/m.exec(subject ?? '')?.[1] ?? subjectAltName ?? 'without a name';
 
 /**
- * Whether one of the authorities has signed a certificate, or one between it and the root. The other end may have
- * `sent` any certificates, so each step needs a signature of an authority.
+ * Whether one of the CAs signed the certificate, directly or through intermediates. The peer may have `sent` arbitrary
+ * certificates, so each link must be signed by a CA certificate.
  */
 function isSignedBy(
   caCertificates: readonly X509Certificate[],
@@ -107,13 +107,13 @@ export function urisIn(names: string): string[] {
 /** The URIs that a certificate in PEM format names. */
 export const urisOf = (cert: string): string[] => urisIn(new X509Certificate(cert).subjectAltName ?? '');
 
-/** Why a certificate is invalid, to follow its name in a sentence. `code` is the one of OpenSSL. */
+/** Describes an OpenSSL verification error, as a phrase that follows the certificate's name. */
 function faultOfCode(code: Error | string | undefined): string {
   const text = code instanceof Error ? code.message : String(code);
   return faultOfCertificate(text) ?? `is not accepted (${text})`;
 }
 
-/** The PEM texts of a node, and the authorities of nodes as for `encryptionOf`. */
+/** A node's PEM texts, and the CAs that may sign node certificates. */
 interface Own {
   readonly cert: string;
   readonly key: string;

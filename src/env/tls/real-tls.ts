@@ -1,8 +1,8 @@
 /**
  * TLS over node:tls, on connections that are accepted and dialled without it.
  *
- * This file always checks the certificate of the other end: a trusted authority must have signed it, and it must be in
- * force. The caller checks the names in it.
+ * This file always checks the certificate of the other end: a trusted CA must have signed it, and it must be within its
+ * validity period. The caller checks the names in it.
  */
 import { isIP, type Socket as NetSocket, type TcpNetConnectOpts } from 'node:net';
 import { connect, createServer, type Server, type TLSSocket } from 'node:tls';
@@ -83,7 +83,7 @@ export class RealTls implements Tls {
       this.#server.setSecureContext({ cert, key, ca, secureOptions });
     }
     const raw = socket.release(first);
-    // A client that ends its side before the handshake is over has gone. `#secured` allows it again.
+    // A FIN during the handshake means that the client is gone. `#secured` allows half-open connections again.
     raw.allowHalfOpen = false;
     const name = nameOf(raw);
     const handshake = { remote: socket.remote, ready, isOver: false, fault: 'the client closed the connection' };
@@ -143,7 +143,7 @@ export class RealTls implements Tls {
   }
 }
 
-/** Distinguishes the connections that exist at the same time, except those whose client is gone already. */
+/** A key that is unique among live connections. Connections that have already closed may share one. */
 function nameOf({ remoteAddress, remotePort, localAddress }: NetSocket): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`;
 }

@@ -108,7 +108,7 @@ export interface ScanResult {
   readonly torn: string | undefined;
 }
 
-/** A place where a batch may begin. Offset 0 stands for the whole segment. */
+/** A position at which a batch may begin. Offset 0 stands for the whole segment. */
 export interface Stop {
   readonly segment: number;
   readonly offset: number;

@@ -1,12 +1,13 @@
 /**
- * Replaces the content of a data directory by one that was built in its subfolder `restoring`. A directory may be a
+ * Replaces the content of a data directory by one that was built in its subdirectory `restoring`. A directory may be a
  * mount point, so it is not renamed itself. Its files move, and two marks make that one step:
  *
- *     build restoring/ ─▶ mark `replacing` ─▶ old files to a subfolder ─▶ mark `installing` ─▶ new files in
+ *     build restoring/ ─▶ mark `replacing` ─▶ old files to a subdirectory ─▶ mark `installing` ─▶ new files in
  *
- * Invariants: before the first mark, the old content is untouched and counts. From then on the new content counts, and
- * the next process that locks the directory finishes the moves. No old file is deleted. The old `meta` leaves first and
- * the new one comes last, so an earlier release, which knows no marks, refuses a directory with files of both.
+ * Invariants: before the first mark, the old content is untouched and authoritative. From then on the new content is
+ * authoritative, and the next process that locks the directory finishes the moves. No old file is deleted. The old
+ * `meta` leaves first and the new one comes last, so an earlier release, which knows no marks, refuses a directory with
+ * files of both.
  */
 import { diskFailure } from '../../env/disk-errors.js';
 import type { Disk } from '../../env/env.js';
@@ -14,24 +15,24 @@ import { join, readWhole, TEMPORARY, writeWhole } from '../files.js';
 import { META_FILE } from '../meta.js';
 
 const STAGING = 'restoring';
-/** Holds the name of the directory for the old files. */
+/** This marker file contains the name of the directory that receives the old files. */
 const REPLACING = 'replacing';
 const INSTALLING = 'installing';
 
 export const stagingOf = (directory: string): string => join(directory, STAGING);
 
-/** What the directory holds, without its locks, what a file system puts there, and an unfinished replacement. */
+/** Lists the directory, omitting lock files, `lost+found` and the files of an unfinished replacement. */
 export function contentOf(disk: Disk, directory: string): string[] {
   const others = [STAGING, REPLACING, REPLACING + TEMPORARY, INSTALLING, 'lost+found'];
   return disk.list(directory).filter((name) => !others.includes(name) && !/^lock(-|$)/.test(name));
 }
 
-/** Whether the new content counts, but is not in place yet. */
+/** Whether a replacement is committed but its files are not all in place yet. */
 export function isBeingReplaced(disk: Disk, directory: string): boolean {
   return [REPLACING, INSTALLING].some((mark) => disk.exists(join(directory, mark)));
 }
 
-/** Removes the subfolder and all in it. The directory must not be marked. */
+/** Removes the staging directory and its contents. No committed replacement may be pending. */
 export function clearStaging(disk: Disk, directory: string): void {
   const staging = stagingOf(directory);
   if (!disk.exists(staging)) return;
@@ -40,7 +41,7 @@ export function clearStaging(disk: Disk, directory: string): void {
   disk.rmdir(staging);
 }
 
-/** Lets the content of the subfolder count, which must be durable. Returns where the old files go, if there are any. */
+/** Commits the staged content, which must be durable. Returns the path to which any old files will be moved. */
 export function commitReplacement(disk: Disk, directory: string): string {
   let number = 1;
   while (disk.exists(join(directory, `before-recovery-${number}`))) number++;
@@ -49,7 +50,7 @@ export function commitReplacement(disk: Disk, directory: string): string {
   return join(directory, kept);
 }
 
-/** Does the moves that are left, if the directory is marked. The caller holds the lock. */
+/** Completes the remaining moves of a committed replacement, if any. The caller holds the lock. */
 export function finishReplacement(disk: Disk, directory: string): void {
   const kept = readWhole(disk, join(directory, REPLACING));
   if (kept) {

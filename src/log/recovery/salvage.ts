@@ -109,7 +109,7 @@ export class Evidence {
     return (directoryNumbers(this.#options.disk, this.#options.directory).at(-1) ?? 0) + (this.#directory ? 0 : 1);
   }
 
-  /** Moves a file there, durably. Ignores a file that does not exist. */
+  /** Durably moves a file into the quarantine directory. Ignores a missing file. */
   move(name: string): void {
     const { disk, directory } = this.#options;
     if (!disk.exists(join(directory, name))) return;
@@ -119,7 +119,7 @@ export class Evidence {
     disk.syncDir(directory);
   }
 
-  /** Copies a file there, durably. */
+  /** Durably copies a file into the quarantine directory. */
   copy(name: string): void {
     const { disk, directory } = this.#options;
     const bytes = readWhole(disk, join(directory, name));
@@ -193,7 +193,7 @@ export class Salvage {
     let stop: Stop | undefined;
     for (;;) {
       table.reset(0, 0);
-      // The stop excludes higher generations, which are of no use without their snapshot.
+      // Passing a `stop` excludes higher generations, which are useless without their snapshot.
       const scan = new Scan({
         ...this.#options,
         generation,

@@ -17,7 +17,7 @@ import { SECTOR } from './sector.js';
 import { SEGMENT_HEADER_BYTES } from './segment.js';
 import type { OpenSegment, SegmentSupply } from './segment-supply.js';
 
-/** Larger staging buffers are released after the write. Bytes. */
+/** A staging buffer of more than this many bytes is released after the write. */
 const KEEP_STAGING = 8 * 1024 * 1024;
 const FIRST_STAGING = 64 * 1024;
 

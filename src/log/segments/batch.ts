@@ -30,10 +30,10 @@ import { type Place, padToSector, placeSeed, SECTOR } from './sector.js';
 export const BATCH_HEADER_BYTES = SECTOR;
 export const BATCH_MAGIC = 0x31424c44;
 
-/** Mean length of records from which on it is faster to join their CRCs than to calculate them again. */
+/** Mean record length from which combining the records' CRCs is faster than recomputing them. */
 const LONG_BYTES = 8192;
 
-/** Offsets of the drawing above. */
+/** Field offsets of the layout above. */
 export const BatchOffset = {
   magic: 0,
   headerCrc: 4,
@@ -87,7 +87,7 @@ export function writeBatchHeader(
   putU32(bytes, BatchOffset.magic, BATCH_MAGIC);
 }
 
-/** Returns undefined if there is no valid header of this place at `offset`. */
+/** Reads the batch header at `offset`. Returns undefined if it is invalid or was written for another location. */
 export function readBatchHeader(from: SegmentBytes, offset: number, crc32c: Crc32c): BatchHeader | undefined {
   const { file, place } = from;
   if (getU32(file, offset + BatchOffset.magic) !== BATCH_MAGIC) return undefined;
@@ -110,8 +110,8 @@ export function verifyBody(from: SegmentBytes, header: BatchHeader, offset: numb
 }
 
 /**
- * Whether the CRCs in the headers of the records add up to that of the body, which is valid. Then no payload has to be
- * read again to compare it with its own. Always false for short records.
+ * Whether the records' stored CRCs combine to the already verified body CRC, in which case the payloads need no
+ * separate check. Always false for short records.
  */
 export function payloadsAddUp(from: SegmentBytes, header: BatchHeader, offset: number, crc32c: Crc32c): boolean {
   const { file, place } = from;

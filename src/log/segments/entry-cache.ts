@@ -2,7 +2,7 @@
 import { assert } from '../../base/assert.js';
 import type { Entry } from '../../raft/types.js';
 
-/** What an entry takes beside its bytes: its objects, its buffer and its place in the map. */
+/** Memory overhead per cached entry: its objects, its buffer and its map slot. */
 const entryOverheadBytes = 600;
 
 export class EntryCache {

@@ -19,7 +19,7 @@ function multiply(a: number, b: number): number {
   return product;
 }
 
-/** x^8, and each time the square of the one before. */
+/** x^8, x^16, x^32, …: each element is the square of the previous one. */
 const powers = makePowers();
 
 function makePowers(): number[] {

@@ -26,13 +26,10 @@ export const SECTOR = 512;
 export const PATTERN_MAGIC = 0x50464c44;
 export const PATTERN_BLOCK_BYTES = 32;
 
-/** Offsets of the drawing above. */
+/** Field offsets of the layout above. */
 export const PatternOffset = { magic: 0, generation: 4, segment: 8, sector: 12, identity: 16 } as const;
 
-/**
- * A segment of the log. Its place is part of every pattern and seeds every CRC, so data from another place is never
- * valid here.
- */
+/** Identifies a segment. These fields go into its fill pattern and seed its CRCs, so misplaced data is never valid. */
 export interface Place {
   /** 16 bytes: the directory's identity. */
   readonly identity: Uint8Array;

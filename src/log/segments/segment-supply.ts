@@ -59,7 +59,7 @@ export class SegmentSupply {
   lacksSpare = false;
   /** The callback that waits for the next segment. */
   #taker: Taken | undefined;
-  /** The minimum size in bytes of the segment that it needs. */
+  /** Minimum size of the segment that the waiting callback needs. */
   #takerBytes = 0;
   /**
    * Maximum bytes of a segment for a batch that waits, unless the batch needs more. If the disk has no space for a

@@ -32,7 +32,7 @@ const SEGMENT_FORMAT = 1;
 /** The generation of a log that no installed snapshot has replaced yet. */
 export const FIRST_GENERATION = 1;
 
-/** Offsets of the drawing above. */
+/** Field offsets of the layout above. */
 export const SegmentOffset = {
   magic: 0,
   crc: 4,
@@ -52,7 +52,7 @@ export const SegmentOffset = {
 export const FIRST_SEGMENT_BYTES = 4 * 1024 * 1024;
 /** Bytes that one write fills: few enough not to delay a batch for long. */
 const CHUNK = 256 * 1024;
-/** The same while a batch waits for the segment: on a slow disk each write takes long, however small it is. */
+/** Bytes per write while a batch waits for the segment: on a slow disk even small writes take long. */
 const URGENT_CHUNK = 4 * 1024 * 1024;
 const NAME = /^wal-(\d{10})-(\d{10})\.seg$/;
 
@@ -166,7 +166,7 @@ export class SegmentCreation {
   /** Bytes that are not written yet. */
   left: number;
 
-  /** Begins. Calls `done` once, later. Throws DiskError if the file cannot be created. */
+  /** Starts creating the file. Calls `done` once, later. Throws DiskError if the file cannot be created. */
   constructor(spec: SegmentSpec, done: (error?: DiskError) => void) {
     this.#spec = spec;
     this.left = spec.size;
@@ -175,12 +175,15 @@ export class SegmentCreation {
     this.#begin();
   }
 
-  /** A batch waits for the segment. */
+  /** Switches to larger writes, because a batch is waiting for the segment. */
   hurry(): void {
     this.#isUrgent = true;
   }
 
-  /** Stops. Calls `ended` instead of `done`, after the current write has ended and the unfinished file is removed. */
+  /**
+   * Cancels the creation. Calls `ended` instead of `done`, after the current write has ended and the unfinished file is
+   * removed.
+   */
   stop(ended: () => void): void {
     this.#stopped = true;
     this.#ended = ended;

@@ -1,6 +1,6 @@
 /**
- * Which entries of the log are durable, and which are written next. One write is in flight at a time. All that is
- * appended meanwhile goes into the next one, so a slow disk gets fewer and larger writes.
+ * Tracks which entries of the log are durable, and which are written next. One write is in flight at a time. All that
+ * is appended meanwhile goes into the next one, so a slow disk gets fewer and larger writes.
  *
  *     base … durable │ in flight │ unwritten … last
  *
@@ -23,11 +23,11 @@ export interface WriteQueueHost {
   readonly options: { readonly batchBytes: number; readonly cacheBytes: number };
   /** Size of the next segment. */
   segmentBytes(): number;
-  /** The log has failed, and writes nothing more. */
+  /** Whether the log has failed and writes nothing more. */
   hasFailed(): boolean;
-  /** A write has ended. The next one begins after this call. */
+  /** Called when a write has ended, before the next one begins. */
   written(error: DiskError | undefined): void;
-  /** The disk holds everything up to this entry. */
+  /** Called when all entries up to this one are durable. */
   persisted(index: number, term: number): void;
 }
 
@@ -64,7 +64,7 @@ export class WriteQueue {
     this.#unwritten = host.table.last + 1;
   }
 
-  /** The entry at `index` is a new one. */
+  /** Queues the newly appended entry at `index`. */
   add(index: number): void {
     assert(index === this.#host.table.last, 'log: a new entry is not the last one');
     this.#unwritten = Math.min(this.#unwritten, index);
@@ -155,7 +155,7 @@ export class WriteQueue {
     });
   }
 
-  /** The log has failed, was replaced or closed: nothing more becomes durable. */
+  /** Wakes all waiters. Called when the log has failed, was replaced or was closed. */
   release(): void {
     this.#wake(Number.POSITIVE_INFINITY);
   }
@@ -167,7 +167,7 @@ export class WriteQueue {
     for (const { resolve } of ready) resolve();
   }
 
-  /** The write in flight waits for disk space. */
+  /** Called when the write in flight has to wait for disk space. */
   stalled(): void {
     this.#onIdle?.();
   }
@@ -184,7 +184,7 @@ export class WriteQueue {
     this.#inFlight = undefined;
   }
 
-  /** A new generation begins, with the entry `first`. */
+  /** Starts a new generation whose first entry has index `first`. */
   restart(files: WriteFiles, first: number): void {
     assert(this.#inFlight === undefined, 'log: a generation begins during a write');
     this.#files = files;

@@ -68,13 +68,13 @@ export const BLOCK_BYTES = 256 * 1024;
 export const BLOCK_HEADER_BYTES = 16;
 /** Bytes of content in every block except the last. */
 export const BLOCK_CONTENT = BLOCK_BYTES - BLOCK_HEADER_BYTES;
-/** A write takes up to so many blocks. It costs a loop iteration, and a busy node has few of those. */
+/** Maximum blocks per write. Each write costs an event-loop iteration, and a busy node has few of those. */
 export const MAX_WRITE_BLOCKS = 16;
 export const TRAILER_BYTES = SECTOR;
 const FLAG_BEGINS = 1;
 const MAX_META_BYTES = 16 * 1024 * 1024;
 
-/** Offsets of the drawings above. */
+/** Field offsets of the layouts above. */
 export const SnapshotOffset = {
   magic: 0,
   crc: 4,
@@ -285,11 +285,11 @@ export class SnapshotBody {
   readonly #seed: number;
   /** Offset of the first block. */
   readonly #firstBlock: number;
-  /** Grows to the largest write. */
+  /** The write buffer, which grows to the size of the largest write. */
   #buffer = new Uint8Array(BLOCK_BYTES);
   /** The sealed blocks at the start of the buffer, which are not written yet. None between two calls. */
   #sealed = 0;
-  /** Bytes of content in the block after them, which will be block `#number`. */
+  /** Content bytes in the block that is being filled, which will be block `#number`. */
   #filled = 0;
   #number: number;
   /** Bytes of content so far. */
@@ -402,7 +402,7 @@ export class SnapshotFile implements SnapshotReader {
   #block: Uint8Array = new Uint8Array(0);
   /** Number of the block in `#block`; -1 if there is none. */
   #number = -1;
-  /** So many blocks from the first one on have proved valid. */
+  /** Number of leading blocks that have been verified. */
   #validBlocks = 0;
   closed = false;
 

@@ -27,7 +27,7 @@ import type { Disk, DiskError } from '../../env/env.js';
 import { readable } from '../recovery/quarantine.js';
 import { MIN_SEGMENT, type Space, spaceOf } from './space.js';
 
-/** Bytes of the largest chain of entries. A higher limit would say nothing more. */
+/** Size of the largest chain of entries. Reporting a higher limit would make no difference. */
 const MAX_ENTRY_BYTES = 1024 ** 3;
 /** Number of calls of `check` between two attempts to create a segment beyond the limit. */
 const CHECKS_BETWEEN_TRIALS = 60;
@@ -74,7 +74,7 @@ export class DiskFreeSpace {
   #reserve: number;
   /** Free bytes as the disk reports them. */
   #reported = 0;
-  /** Free bytes as far as the limit allows. */
+  /** Free bytes, capped by `#limit`. */
   #free = 0;
   /** The result of the last measurement. */
   space: Space;
@@ -98,8 +98,8 @@ export class DiskFreeSpace {
   /** The largest entry with client data that may be appended now, in bytes: a power of two, or 0 if none may. */
   entryBytes = 0;
   /**
-   * The same for an entry that only deletes. Such an entry may use the space that is reserved for a snapshot, because
-   * it makes the snapshot smaller.
+   * The largest delete-only entry that may be appended now. Such an entry may use the space that is reserved for a
+   * snapshot, because it makes the snapshot smaller.
    */
   deletionBytes = 0;
   #wasPressed = false;
@@ -118,7 +118,7 @@ export class DiskFreeSpace {
   }
 
   /**
-   * Whether the data fits on the disk, but so many bytes of entries may fit only after a snapshot. They count three
+   * Whether the data fits on the disk, but this many bytes of entries may fit only after a snapshot. They count three
    * times: in the log, as the unused ends of its segments, and in the reserve once they are applied.
    */
   isTightFor(bytes: number): boolean {
@@ -181,7 +181,7 @@ export class DiskFreeSpace {
     return waitsInVain || this.space.entryBytes === 0 || !this.#host.canShorten();
   }
 
-  /** Reports the creation of a segment like `reportWrite`. */
+  /** Reports whether the disk had space for a new segment. The parameters are those of `reportWrite`. */
   reportSegment(hadSpace: boolean, written: number): void {
     const isTrial = this.#isTrial;
     this.#isTrial = false;

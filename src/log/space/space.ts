@@ -20,10 +20,7 @@ export const MIN_SEGMENT = 65_536;
 const SEGMENTS = 16;
 /** Number of segments' worth of space kept free beside a spare segment, because the state may grow in the meantime. */
 const SEGMENTS_FREE = 4;
-/**
- * The minimum space that is of use to a log, in bytes and in segments (the smaller counts), and as a share of the
- * reserve.
- */
+/** The minimum useful space for a log: in bytes or segments, whichever is less, and as a share of the reserve. */
 const MIN_SPACE = 2 * 1024 ** 2;
 const MIN_SEGMENTS = 8;
 const MIN_SHARE = 1 / 8;

@@ -88,7 +88,7 @@ export class ExpiryIndex {
     return this.chunks[0]?.[0];
   }
 
-  /** How many users' records there are. */
+  /** Number of user records in the index. */
   get users(): number {
     return this.chunks.reduce((sum, chunk) => sum + chunk.length, -this.systems);
   }

@@ -6,8 +6,8 @@ import type { Table } from './table.js';
 const MAX_LENGTH = 64 * 1024 ** 2;
 
 /**
- * A record as clients see it: a large string has its bytes, and the type of any string. `revision`: that at which the
- * record was found; by default the newest state.
+ * Returns a record as clients see it, with a large string assembled into an ordinary one. Pages are read at `revision`,
+ * by default from the newest state.
  */
 export function shown<T extends Pick<Found, 'type' | 'value'> | undefined>(
   table: Table,

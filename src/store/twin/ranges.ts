@@ -26,7 +26,7 @@ export class RangeCheck {
     this.table = table;
   }
 
-  /** Begins with the RANGE whose key and value these are, and goes on with it. Undefined: some keys are left. */
+  /** Starts or continues checking a RANGE. Returns whether its keys are unchanged, or undefined if not finished. */
   step(view: EntryView, keyAt: number, keyLength: number, valueLength: number, maxKeys: number): boolean | undefined {
     const data = keyAt + keyLength;
     const { bytes } = view;

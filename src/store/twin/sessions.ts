@@ -33,16 +33,16 @@ export const newSessionSize = (owner: number): number => sessionSize(head(1, own
 
 /** How to process a command with a sequence. */
 export type Verdict =
-  /** Do not carry it out; send this reply. */
+  /** Skip the command, and send this reply. */
   | { readonly reply: string }
-  /** Carry it out. The note of its outcome will enlarge the state by at most this many logical bytes. */
+  /** Execute the command. Storing its outcome adds at most this many logical bytes. */
   | { readonly growth: number };
 
 export class Sessions {
   private readonly system: SystemRecords;
   private readonly users: Table;
   private readonly texts: Texts;
-  /** The command that was judged last, and its session's record. */
+  /** The command that was validated last, and its session's record. */
   private current: { readonly command: Sequenced; readonly record: SessionRecord } | undefined;
 
   constructor(system: SystemRecords, users: Table, texts: Texts) {
@@ -88,7 +88,7 @@ export class Sessions {
   }
 
   /**
-   * Judges a command with a sequence. Its answer will have at most `maxData` bytes after the outcome. `from` is the
+   * Validates a command with a sequence. Its answer will have at most `maxData` bytes after the outcome. `from` is the
    * lowest sequence still unanswered; 0: not stated.
    */
   validate(number: number, sequence: number, from: number, maxData: number, isOrdered: boolean): Verdict {
@@ -101,8 +101,8 @@ export class Sessions {
   }
 
   /**
-   * Notes the reply to the command that was judged last, at the revision that the caller has taken for the note. `key`
-   * is the conflicting key, if there is one.
+   * Stores the reply to the last validated command, at the revision that the caller has taken for it. `key` is the
+   * conflicting key, if any.
    */
   note(reply: string, key: string | undefined): void {
     const { command, record } = this.current!;

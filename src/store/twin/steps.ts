@@ -1,7 +1,7 @@
 /**
- * STEPs, the general write operation (docs/internals/formats.md, "Steps"). `Steps` carries out those of one command and
- * collects the new states of their keys. The caller then judges the command against the memory limit, and writes all
- * new states or none.
+ * STEPs, the general write operation (docs/internals/formats.md, "Steps"). `Steps` executes the steps of one command
+ * and collects the new states of their keys. The caller then checks the command against the memory limit, and writes
+ * all new states or none.
  */
 
 import { Condition, DeadlineCondition, DeadlineEffect, Effect, HEAD_BYTES, Outcome, pad4 } from '../../base/format.js';
@@ -16,11 +16,11 @@ import type { Table } from './table.js';
 import { residentChange } from './table.js';
 import { parseInteger } from './text.js';
 
-/** Carried bytes that an entry may have. */
+/** Limit on an entry's carried bytes: bytes of stored values that it copies but does not itself contain. */
 const MAX_CARRIED = 16_777_216;
 /** The offset of a splice at the end of the value. */
 const AT_END = 4_294_967_295;
-/** A new deadline that is not after log time. */
+/** Marks a new deadline that has already passed. */
 const PAST = -1;
 /** Digits of the revision in a stamp. */
 const STAMP_DIGITS = 16;
@@ -72,13 +72,13 @@ export class Steps {
   readonly lines: string[] = [];
   /** The command deletes all keys and pages before it writes `states`. */
   wipes = false;
-  /** All that the command writes are stamps with a deadline. */
+  /** Whether the command writes only lock keys, which are stamps with a deadline. */
   writesOnlyLocks = true;
   /** The command would exceed the carried bytes of an entry. */
   tooManyBytes = false;
   /** The last step would have read a collection as a string. */
   isWrongType = false;
-  /** Of the last step: the position of the first part whose conditions did not hold (-1: none), and its deletions. */
+  /** For the last step: the index of the first part whose condition failed (or -1), and the number of deleted keys. */
   failed = -1;
   deleted = 0;
   private readonly view: EntryView;
@@ -112,7 +112,7 @@ export class Steps {
     this.tooManyBytes = false;
   }
 
-  /** The command takes effect, so its carried bytes count. */
+  /** Adds the command's carried bytes to the entry's total, once the command is certain to take effect. */
   accept(): void {
     this.carriedBefore += this.carried;
   }
@@ -128,7 +128,7 @@ export class Steps {
     return growth;
   }
 
-  /** The same for the resident bytes. */
+  /** The change in resident bytes if the new states are written. */
   get residentGrowth(): number {
     const { table, wipes } = this;
     let growth = wipes ? table.systemBytes - table.residentBytes : 0;
@@ -137,7 +137,7 @@ export class Steps {
     return growth;
   }
 
-  /** Carries out the step whose first part is at `at`. Returns the offset after its last part. */
+  /** Executes the step whose first part is at `at`. Returns the offset after its last part. */
   step(at: number): number {
     let last = readStep(this.view, at);
     const parts = [last];
@@ -171,7 +171,7 @@ export class Steps {
     return last.end;
   }
 
-  /** Deletes all keys, those that earlier steps of the command have written among them. */
+  /** Deletes all keys, including those written by earlier steps of the command. */
   private wipe(): void {
     this.wipes ||= this.states.size > 0 || this.table.wipeableBytes > 0;
     this.states.clear();
@@ -225,7 +225,7 @@ export class Steps {
     return deadline <= time ? PAST : Math.min(deadline, Number.MAX_SAFE_INTEGER);
   }
 
-  /** A deadline by the wall clock. Its sum may be above 2^53. */
+  /** Converts a deadline to wall-clock time. The result may exceed 2^53. */
   private dateOf(deadline: number): bigint {
     return BigInt(deadline) + BigInt(this.wallMs - this.table.time);
   }

@@ -1,6 +1,6 @@
 /**
- * Splits lines into words, looks up commands and parses integers (docs/internals/protocol.md). A string holds bytes,
- * one Latin-1 character each.
+ * Splits lines into arguments, looks up commands and parses integers (docs/internals/protocol.md). A string holds
+ * bytes, one Latin-1 character each.
  */
 import { quote } from '../../base/quote.js';
 import type { Command, MessageName } from '../../protocol/commands.js';
@@ -64,7 +64,7 @@ function quotedArg(line: string, open: number): QuotedArg {
   return close < 0 ? failed('unterminatedQuote') : { text, end: close + 1 };
 }
 
-/** Memory for words with escapes. It grows to the longest line, because a line can have a million such words. */
+/** Reused buffer for unescaping, because a line can have a million arguments. It grows to the longest line. */
 let scratch = Buffer.alloc(256);
 
 function escapedArg(line: string, open: number): QuotedArg {

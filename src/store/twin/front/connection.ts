@@ -35,7 +35,7 @@ export class Connection {
   held = false;
   /**
    * Since when the held input waits, in ms; 0: no input waits. The wait begins when the input arrives, and again when
-   * an earlier command is carried out.
+   * an earlier command is executed.
    */
   waitsSinceMs = 0;
   /** The connection is in the list that the next `ingest` visits. */

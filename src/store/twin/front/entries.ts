@@ -38,7 +38,7 @@ export class Entries implements OwnEntries, CommandSink {
   private readonly replies: Replies;
   private readonly reads: Reads;
   private readonly newest: View;
-  /** In order; entries that were given up while open (sequence 0) stand between the others. */
+  /** Undecided entries in order, including those that were given up while still open (sequence 0). */
   private readonly sealed: Sealed[] = [];
   private lastSequence = 0;
   /** The last own sequence that has taken effect. Batches and commands of the node have no `Sealed`. */

@@ -26,7 +26,7 @@ import { Transaction, type TransactionRunner } from './transaction.js';
 const MAX_CONNECTIONS = 65_535;
 /** `feed` parses at once when this many unparsed bytes are staged. */
 const STAGING_BYTES = 4_194_304;
-/** Once the open entry's reads are expected to reply so many bytes, further reads wait for an idle connection. */
+/** Once the open entry's expected replies reach this size, further reads wait until their connection is idle. */
 const MAX_REPLIES = 4_194_304;
 const KEYS_LIMIT = 1_000;
 /** Commands that still work in an expired transaction. */
@@ -695,12 +695,12 @@ export class Front {
     this.parts.reads.databases = mode;
   }
 
-  /** It does not know which connection has used such a key. */
+  /** Whether any connection has used the reserved database prefix. This front does not track which. */
   usedReservedPrefix(): boolean {
     return this.hasSeenMarkedKey;
   }
 
-  /** This front serves database 0. Returns an error while databases are being enabled. */
+  /** Maps a key argument into database 0, the only one served. Returns an error while databases are being enabled. */
   private mapKey(at: number): string | undefined {
     if (!isMarked(this.args[at]!)) return undefined;
     const { reads, texts } = this.parts;
@@ -724,7 +724,7 @@ function argumentsFit(command: Command, args: readonly string[]): boolean {
   return given >= command.min && (given <= command.max || command.max === 0xffff);
 }
 
-/** Parses the number of a session or of a sequence; 0 when the word is not one. */
+/** Parses the number of a session or of a sequence; 0 when the argument is not one. */
 function sessionNumber(arg: string): number {
   const number = Number(parseInteger(arg) ?? 0n);
   return isNumber(number) ? number : 0;

@@ -73,7 +73,7 @@ export class KeysScan {
   private readonly smallest: SmallestKeys;
   private readonly isMapped: boolean;
   private scanned = false;
-  /** From the largest key to the smallest. */
+  /** The keys found, in descending order. */
   private readonly sorted: string[] = [];
 
   /** Pins the published revision until `end`. */

@@ -7,7 +7,7 @@ import { MAX_TTL_MS, OpFlag } from '../../../base/format.js';
 import type { MessageName } from '../../../protocol/commands.js';
 import { parseInteger } from '../text.js';
 
-/** The first invalid word of a command, and the message about it. */
+/** The first invalid argument of a command, and the message about it. */
 export interface Fault {
   readonly message: MessageName;
   readonly arg: string;
@@ -33,7 +33,7 @@ const conditions: ReadonlyMap<string, number> = new Map([
 const none: SetOptions = { condition: 0, ttlMs: 0, fault: undefined };
 
 /**
- * Parses the options of a SET from all words of its line: EX seconds or PX milliseconds, and NX or XX, in any order
+ * Parses the options of a SET from all arguments of its line: EX seconds or PX milliseconds, and NX or XX, in any order
  * after the value.
  */
 export function setOptions(args: readonly string[]): SetOptions {
@@ -54,7 +54,7 @@ export function setOptions(args: readonly string[]): SetOptions {
   return { condition, ttlMs, fault: undefined };
 }
 
-/** Returns the time to live in ms; 0 when the word is not a number within the bounds. */
+/** Returns the time to live in ms; 0 when the argument is not a number within the bounds. */
 function timeToLive(arg: string, unit: number): number {
   const number = parseInteger(arg);
   return number === undefined || number < 1n || number > BigInt(MAX_TTL_MS / unit) ? 0 : Number(number) * unit;
@@ -77,7 +77,7 @@ export function keysFault(args: readonly string[]): Fault | undefined {
   for (let at = first; at < args.length; at += 2) {
     const [option, number] = [args[at]!, args[at + 1]!];
     if (/^after$/i.test(option)) return { message: 'kernelOnly', arg: option };
-    // The first word that is no option is the prefix.
+    // The first argument that is not an option is the prefix.
     if (at > first || !/^limit$/i.test(option)) return { message: 'keysLimit', arg: at === 1 ? number : option };
     const limit = parseInteger(number);
     if (!limit || limit < 1n || limit > MAX_KEYS_LIMIT) return { message: 'keysLimit', arg: number };

@@ -37,7 +37,7 @@ export class Reads {
   /** Reads answered outside transactions. */
   answered = 0;
   gathering = new ItemList();
-  /** Called when a BEGIN is carried out. */
+  /** Called when a BEGIN is executed. */
   onBegin: (connection: Connection) => void = () => {};
   private readonly table: Table;
   private readonly texts: Texts;
@@ -50,7 +50,7 @@ export class Reads {
   private at = 0;
   private readonly deferred = new DeferredReads();
   databases: DatabaseMode = 'off';
-  /** The KEYS scan under way, and its connection. */
+  /** The KEYS scan in progress, and its connection. */
   private scan: KeysScan | undefined;
   private scanner: Connection | undefined;
 

@@ -9,7 +9,7 @@ import { Output } from './output.js';
 
 export class Replies {
   readonly output = new Output();
-  /** True while commands are answered without being carried out. */
+  /** True while commands are answered without being executed. */
   failing = false;
   /** Called after each reply to an unanswered command. */
   onAnswered: (connection: Connection) => void = () => {};

@@ -31,7 +31,7 @@ export interface Expiry {
 }
 
 interface Value {
-  /** Of a write: other than a string only if PERSIST writes the checked head of a collection again. */
+  /** For a write, this is a string unless PERSIST rewrites the checked head of a collection. */
   readonly type: Found['type'];
   readonly value: string;
   readonly expiry: Expiry | undefined;
@@ -58,7 +58,7 @@ export class Transaction {
    * keys.
    */
   readonly checks = new Map<string, number>();
-  /** In the order in which the transaction first wrote the keys. */
+  /** The pending writes, in the order in which the transaction first wrote their keys. */
   readonly writes = new Map<string, Write>();
   /** Size of the COMMIT's body, in bytes. */
   size = 0;
@@ -92,7 +92,7 @@ export class TransactionRunner {
   }
 
   /**
-   * Carries out GET, TTL, PTTL, MGET, EXISTS, SET, PERSIST, DEL, INCR or CAS, and returns the reply. The arguments must
+   * Executes GET, TTL, PTTL, MGET, EXISTS, SET, PERSIST, DEL, INCR or CAS, and returns the reply. The arguments must
    * be valid.
    */
   run(transaction: Transaction, command: Command, args: readonly string[]): string {
@@ -136,7 +136,7 @@ export class TransactionRunner {
     return { type, value, expiry: deadline === 0 ? undefined : { keeps: true, ms: deadline } };
   }
 
-  /** The same with the bytes of a large string in place of its head. */
+  /** Returns a key's state as the transaction sees it, with a large string resolved to its bytes. */
   private seen(transaction: Transaction, key: string): Write {
     return shown(this.table, this.state(transaction, key), transaction.revision);
   }
