@@ -59,7 +59,7 @@ describe('the record of the members', () => {
     expect(at('kind')).toEqual([MemberOffset.kind]);
     expect(at('reserved')).toEqual([MemberOffset.reserved]);
     expect(at('length of the address')).toEqual([MemberOffset.addressLength]);
-    expect(at('folder identity')).toEqual([MemberOffset.identity]);
+    expect(at('directory identity')).toEqual([MemberOffset.identity]);
     expect(at('address, UTF-8')).toEqual([MemberOffset.address]);
   });
 
