@@ -1,4 +1,4 @@
-/** Reads the keys of age, as its tools and people save them. No error shows a key, or a path, which may be a key. */
+/** Parses `age` keys in the forms that users save. Errors never show a key, or a path (it could be a key). */
 import { readFileSync } from 'node:fs';
 import { decodeText } from '../base/secret-text.js';
 import { CliError } from '../terminal/report.js';

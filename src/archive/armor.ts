@@ -9,7 +9,7 @@ const endLine = '-----END AGE ENCRYPTED FILE-----';
 export const isArmored = (start: Uint8Array): boolean =>
   decodeText(start.subarray(0, 256)).trimStart().startsWith(beginLine);
 
-/** Streams the encrypted bytes. It leaves the search for damage to age, which authenticates them. */
+/** Streams the encrypted bytes. Corruption is detected later, when `age` authenticates them. */
 export async function* withoutArmor(body: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<Uint8Array> {
   const utf8 = new Utf8();
   let text = '';

@@ -1,4 +1,4 @@
-/** Takes the bases for `backup follow` when they are due, and deletes what they replace. */
+/** Takes periodic base backups for `backup follow`, and prunes the objects that they replace. */
 import type { Address } from '../client/address.js';
 import type { NodeLog } from '../config/options.js';
 import { download } from '../transfer/download.js';
@@ -9,10 +9,10 @@ import { type Archive, putBase } from './objects.js';
 import type { Retention } from './retention.js';
 
 const dayMs = 86_400_000;
-/** Less than this replays in a moment, however small the base is. */
+/** Segments below this total size replay quickly, so they never trigger a new base. */
 const minSegmentBytes = 16 * 1024 ** 2;
 const retryMs = 10_000;
-/** The newest base is looked for after so many intervals. */
+/** How often to check that the newest base still exists, in segment intervals. */
 const lookIntervals = 6;
 
 export interface BaseOptions {
@@ -20,7 +20,7 @@ export interface BaseOptions {
   readonly addresses: readonly Address[];
   /** The time between two segments. */
   readonly intervalMs: number;
-  /** Undefined: nothing is deleted. */
+  /** If undefined, nothing is deleted. */
   readonly retention?: Retention | undefined;
   readonly log: NodeLog;
 }
@@ -30,7 +30,7 @@ export class Bases {
   newest: Stored | undefined;
   readonly #options: BaseOptions;
   readonly #cluster: string;
-  /** Of the segments since the newest base. */
+  /** Total size of the segments since the newest base. */
   #segmentBytes = 0;
   /** A base was stored since the last pruning. */
   #needsPruning = false;
@@ -40,7 +40,7 @@ export class Bases {
   #isStopped = false;
   #cancel: (() => void) | undefined;
 
-  /** `runs`: the run of the archive that is continued, and those after it, which have only bases. */
+  /** `runs` holds the archived run to continue and any later runs, which contain only bases. */
   constructor(options: BaseOptions, cluster: string, runs: readonly Run[] = []) {
     this.#options = options;
     this.#cluster = cluster;
@@ -53,7 +53,7 @@ export class Bases {
     this.#segmentBytes += segment.bytes;
   }
 
-  /** Begins the work that is due at this date of the cluster, unless some is under way. */
+  /** Starts the work that is due at cluster time `dateMs`, unless work is already in progress. */
   check(dateMs: number): void {
     if (this.#taking || performance.now() < this.#notBefore) return;
     this.#taking = this.#begin(dateMs)
@@ -66,7 +66,7 @@ export class Bases {
       });
   }
 
-  /** Abandons a base under way, and waits until the storage has removed its part. */
+  /** Cancels a base upload in progress, and waits until the storage has removed the partial object. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     if (!this.#cancel) return;
@@ -90,7 +90,7 @@ export class Bases {
     return dateMs - newest.dateMs >= Math.min(dayMs, this.#options.retention?.keepMs ?? dayMs);
   }
 
-  /** If somebody empties the archive or replaces its disk, the new segments restore nothing without a new base. */
+  /** Checks that the base still exists. If the archive was wiped, new segments are useless without a new base. */
   async #lookFor({ key }: Stored): Promise<void> {
     const { archive, log } = this.#options;
     this.#lookedAt = performance.now();

@@ -1,5 +1,5 @@
 /**
- * What an archive holds, as the names of its objects tell (docs/internals/archive.md).
+ * The contents of an archive, derived from its object names (docs/internals/archive.md).
  *
  * A *base* is an ordinary backup. A *segment* has the entries between two marks of the log feed. A *run* is a sequence
  * of segments without a missing entry, with the bases that lie in it. It restores every moment from its oldest base to
@@ -15,11 +15,11 @@ const reachesBeyond = ({ last, dateMs }: Stored, end: Stored | undefined): boole
 export class Run {
   readonly cluster: string;
   readonly after: number;
-  /** The object that reaches furthest. */
+  /** The object that ends latest in the log. */
   end: Stored;
-  /** The segment that reaches furthest. */
+  /** The segment that ends latest in the log. */
   lastSegment: Stored | undefined;
-  /** In the order of the log. */
+  /** Sorted in log order. */
   readonly bases: Stored[] = [];
   segmentCount = 0;
   bytes = 0;
@@ -43,7 +43,7 @@ export class Run {
     if (object.kind === 'segment' && reachesBeyond(object, this.lastSegment)) this.lastSegment = object;
   }
 
-  /** In the order of the log. */
+  /** Yields the segments in log order. */
   *segments(): Generator<Stored> {
     for (let i = 0; i < this.segmentCount; i++) yield this.#table.at(this.#firstPosition + i);
   }
@@ -69,7 +69,7 @@ export class Run {
 
 export class History {
   readonly cluster: string;
-  /** In the order of the log. */
+  /** Sorted in log order. */
   readonly runs: Run[] = [];
 
   constructor(cluster: string, bases: readonly Stored[], table: SegmentTable) {
@@ -104,6 +104,6 @@ export async function listHistories(storage: Storage, cluster?: string): Promise
   return histories.sort((a, b) => a.end.dateMs - b.end.dateMs);
 }
 
-/** What lies between a run and a later one that cannot be restored. */
+/** Describes the entries that are missing between two runs. */
 export const gapBetween = ({ end }: Run, next: Run): string =>
   `entries ${end.last + 1} to ${next.after} are missing, between ${end.key} and ${next.start.key}`;

@@ -14,7 +14,7 @@ export interface Keys {
   readonly identities?: readonly string[] | undefined;
 }
 
-/** Enough for the header of age. A smaller object is unpacked at once, which costs less than setting up a stream. */
+/** Large enough for an `age` header. A smaller object is unpacked in one call, which is cheaper than a stream. */
 const startBytes = 16 * 1024;
 const ageMagic = 'age-encryption.org/';
 const gzipMagic = '\x1f\x8b';
@@ -34,15 +34,15 @@ const otherForms: readonly (readonly [string, string, string])[] = [
 ];
 const chunkSize = 256 * 1024;
 
-/** An error of `body` is passed on as it is. */
+/** Compresses `body`, and encrypts it if there are recipients. Errors from `body` propagate unchanged. */
 export async function* seal(body: Body, { recipients }: Keys): AsyncGenerator<Uint8Array> {
   const compressed = through(body, createGzip({ level: 1, chunkSize }));
   yield* recipients?.length ? encrypted(compressed, recipients) : compressed;
 }
 
 /**
- * Undoes `seal`, or either half of it, also in ASCII armor. Other bytes pass as they are, unless another tool has
- * evidently written them. Read it to its end, where the checksum of gzip is. `name`: the object, for errors.
+ * Decrypts and decompresses as needed, also from ASCII armor. Other input passes through, unless it is in another
+ * tool's known format. Read to the end so that the gzip checksum is verified. `name` is for errors.
  */
 export async function* unseal(body: Body, name: string, { identities }: Keys): AsyncGenerator<Uint8Array> {
   let content = await peek(body);
@@ -77,7 +77,7 @@ function checkForm(content: Peeked, name: string): void {
 
 interface Peeked {
   readonly start: Buffer;
-  /** Includes the start. */
+  /** The entire stream, including `start`. */
   readonly whole: AsyncIterable<Uint8Array>;
 }
 

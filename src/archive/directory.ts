@@ -72,14 +72,14 @@ export class DirectoryStorage implements Storage {
   async *#walk(above: string, prefix: string): AsyncGenerator<{ key: string; bytes: number }> {
     for await (const entries of entriesOf(join(this.#root, above))) {
       const keys = entries
-        // Only root may read lost+found, which an archive on a volume of its own has.
+        // An archive on its own volume contains lost+found, which only root can read.
         .filter(({ name }) => !isTemporary(name) && name !== 'lost+found')
         .map((entry) => above + entry.name + (entry.isDirectory() ? '/' : ''));
       for (const key of keys) {
         if (key.endsWith('/')) {
           if (key.startsWith(prefix) || prefix.startsWith(key)) yield* this.#walk(key, prefix);
         } else if (key.startsWith(prefix)) {
-          // A call through the thread pool costs several times as much, and the event loop runs between batches.
+          // An async stat costs several times as much, and the event loop still runs between batches.
           const found = statSync(`${this.#root}/${key}`, { throwIfNoEntry: false });
           if (found?.isFile()) yield { key, bytes: found.size };
         }

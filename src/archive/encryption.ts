@@ -17,7 +17,7 @@ async function loadAge() {
   }
 }
 
-/** Throws unless it can encrypt to these recipients. No error shows one, since it may be a secret key by mistake. */
+/** Throws if a recipient is invalid. The error omits the value, which could be a secret key passed by mistake. */
 export async function encrypterFor(recipients: readonly string[]): Promise<Encrypter> {
   const encrypter = new (await loadAge()).Encrypter();
   try {

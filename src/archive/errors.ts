@@ -1,7 +1,7 @@
 /** The errors of an archive that its callers treat differently from the rest. */
 import { CliError } from '../terminal/report.js';
 
-/** A fault of one object. Unlike with an unreachable storage or a missing key, another object may serve instead. */
+/** One object is corrupt. Unlike with an unreachable storage or a missing key, the caller can try another. */
 export class Damaged extends CliError {}
 
 /** A fault of the storage that no retry in this process can cure. */

@@ -21,11 +21,11 @@ import { objectsIn } from './names.js';
 import { type Marked, putSegment } from './objects.js';
 import type { Storage } from './storage.js';
 
-/** An idle cluster gets a segment after so many intervals. It proves that nothing was written. */
+/** An idle cluster gets an empty segment after this many intervals, to prove that nothing was written. */
 const idleIntervals = 6;
 const maxSegmentBytes = 16 * 1024 ** 2;
 const pauseMs = 1_000;
-/** Supervisors kill a process 10 s after they have asked it to stop, or later. */
+/** Timeout of the final read. Supervisors wait at least 10 s before they kill a stopping process. */
 const lastReadMs = 5_000;
 /** An error that repeats is logged this often. */
 const repeatMs = 60_000;
@@ -38,15 +38,15 @@ export interface FollowOptions extends BaseOptions {
 export class Follower {
   readonly #options: FollowOptions;
   #addresses: readonly Address[];
-  /** The end of what is stored, and the bases of its run. */
+  /** The log position up to which segments are stored. */
   #position: Position | undefined;
   #bases: Bases | undefined;
-  /** What has arrived since. */
+  /** Feed parts that were received but not yet stored. */
   #parts: Marked[] = [];
   #bytes = 0;
-  /** Undefined before the first segment. */
+  /** When the last segment was stored, if any. */
   #storedAt: number | undefined;
-  /** The date of the last stored mark, until the node is told. */
+  /** The date of the last stored mark, if it has not been reported to the node yet. */
   #unreportedMs: number | undefined;
   #warning = { text: '', at: 0 };
 
@@ -94,8 +94,8 @@ export class Follower {
   }
 
   /**
-   * A feed is up to a second behind, or more if it has not been read. The first mark of a new feed follows every write
-   * that is acknowledged by now, whatever the clocks say.
+   * Stores the final writes from a new feed, because the open one can lag by a second or more. The first mark of a new
+   * feed follows every write that is acknowledged by now, whatever the clocks say.
    */
   async #finish(): Promise<void> {
     if (!this.#position) return;
@@ -154,7 +154,7 @@ export class Follower {
   }
 
   #add({ entries, mark }: Marked): void {
-    // Of several marks of one state, the last one says it all.
+    // A mark without new entries supersedes the previous mark.
     const before = entries.length === 0 ? this.#parts.pop() : undefined;
     this.#parts.push({ entries: before?.entries ?? entries, mark });
     for (const entry of entries) this.#bytes += entry.length;
@@ -162,12 +162,12 @@ export class Follower {
 
   get #isDue(): boolean {
     if (this.#storedAt === undefined || this.#bytes >= maxSegmentBytes) return true;
-    // Marks come each second, and the nearest one counts.
+    // Marks arrive once a second, so round to the nearest one.
     const ageMs = performance.now() - this.#storedAt + 500;
     return ageMs >= this.#options.intervalMs * (this.#bytes > 0 ? 1 : idleIntervals);
   }
 
-  /** While the storage fails, the feed stays open and unread, so that its node keeps the entries. */
+  /** Stores the pending parts, with retries. Meanwhile the feed stays open, so its node retains the entries. */
   async #store(): Promise<void> {
     const { archive, signal } = this.#options;
     while (this.#parts.length > 0) {
@@ -188,7 +188,7 @@ export class Follower {
     }
   }
 
-  /** Segments without a base restore nothing, so they must not silence an alert. */
+  /** Reports progress to the node, but only once a base exists: segments alone must not clear a backup alert. */
   #report(feed: LogFeed): void {
     if (this.#unreportedMs === undefined || !this.#bases!.newest) return;
     feed.report(this.#unreportedMs);

@@ -1,5 +1,5 @@
 /**
- * Guards the choice among the histories of several clusters.
+ * Prevents restoring the wrong cluster from an archive that holds several.
  *
  * After the loss of all disks, an orchestrator starts an empty cluster, and `backup follow` archives it. That history
  * ends last, but the operator wants the one before it. So the latest history is taken without `--cluster` only if no
@@ -17,7 +17,7 @@ import type { History } from './catalog.js';
 import { type Archive, getBaseHeader } from './objects.js';
 import { stateAt } from './state-at.js';
 
-/** The segments after a base of this size are no larger than it, so its header is a fair estimate. */
+/** From this size on, a base's header is a fair size estimate, because the later segments are no larger. */
 const largeBaseBytes = 64 * 1024 ** 2;
 
 export function describeHistory({ cluster, end, runs }: History): string {
@@ -45,7 +45,7 @@ export async function checkChoice(archive: Archive, chosen: History, histories: 
   }
 }
 
-/** Includes the history itself. */
+/** The history itself and the histories that it was restored or recovered from. */
 function ancestorsOf(history: History, histories: readonly History[]): Set<History> {
   // The loop also visits what it adds.
   const found = new Set([history]);
@@ -55,9 +55,9 @@ function ancestorsOf(history: History, histories: readonly History[]): Set<Histo
 }
 
 interface Size {
-  /** Of the objects that restore the last moment. */
+  /** Total size of the objects needed to restore the last moment. */
   readonly storedBytes: number;
-  /** Undefined: the objects are damaged, or encrypted to another key. */
+  /** Undefined if the objects are damaged or encrypted to another key. */
   readonly state: SnapshotState | undefined;
 }
 

@@ -7,7 +7,7 @@ import { CliError } from '../terminal/report.js';
 import { type Accepted, askNodes, Refused } from '../transfer/download.js';
 import { jsonIn, type Marked } from './objects.js';
 
-/** A node sends a mark each second, or gives up by itself. */
+/** A node sends a mark every second, or else ends the feed itself. */
 const replyTimeoutMs = 10_000;
 
 export interface Position {
@@ -19,7 +19,7 @@ export interface LogFeed extends Position {
   readonly address: Address;
   /** Ends only with an error. */
   readonly parts: AsyncIterable<Marked>;
-  /** Tells the node up to which moment the archive restores. */
+  /** Reports the latest restorable time to the node. */
   report(dateMs: number): void;
   close(): void;
 }
@@ -34,7 +34,7 @@ export function openFeed(addresses: readonly Address[], from?: Position): Promis
   });
 }
 
-/** Undefined: the nodes no longer have these entries, or belong to another cluster now. */
+/** Resolves to undefined if the nodes no longer have these entries, or now belong to another cluster. */
 export function resumeFeed(addresses: readonly Address[], from: Position): Promise<LogFeed | undefined> {
   return openFeed(addresses, from).catch((error: unknown) => {
     const isLost = error instanceof Refused && error.codes.some((code) => /^(compacted|other-cluster)$/.test(code));

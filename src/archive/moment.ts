@@ -7,7 +7,7 @@ import type { Archive } from './objects.js';
 import { type Plan, planFor, selectHistories, type Target } from './plan.js';
 import { type ArchivedState, stateAt } from './state-at.js';
 
-/** `tell` receives what was chosen, and what was passed over. Rejects with CliError or NodeError. */
+/** `tell` receives messages about what was chosen or skipped. Rejects with CliError or NodeError. */
 export async function openMoment(
   archive: Archive,
   target: Target,

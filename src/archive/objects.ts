@@ -122,7 +122,7 @@ export async function readSegment(archive: Archive, fetched: Fetched, visitor: S
   const segment = fetched.object;
   const name = nameIn(archive, segment);
   const decoder = new FrameDecoder(name);
-  /** Undefined before the header. */
+  /** Index of the last entry read; undefined until the header is read. */
   let last: number | undefined;
   for await (const piece of unseal(fetched.body, name, archive.keys)) {
     for (const { kind, body } of decoder.push(piece)) {

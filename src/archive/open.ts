@@ -16,7 +16,7 @@ export interface OpenOptions extends Target {
 }
 
 export interface Opened extends OpenedBackup {
-  /** The damaged bases of an archive, in whose place an older one was used. */
+  /** Damaged bases that were skipped in favour of an older one. */
   readonly damaged?: readonly string[];
 }
 

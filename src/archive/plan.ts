@@ -10,7 +10,7 @@ import { gapBetween, type History, type Run } from './catalog.js';
 import type { Stored } from './names.js';
 import type { Storage } from './storage.js';
 
-/** With neither `until` nor `beforeIndex`: the newest moment. */
+/** The moment to restore. Without `until` or `beforeIndex`, it is the newest one. */
 export interface Target {
   /** In ms since the Unix epoch. */
   readonly until?: number | undefined;
@@ -21,7 +21,7 @@ export interface Target {
 
 export interface Plan {
   readonly run: Run;
-  /** Each of these leads to the moment. The newest comes first, and there is at least one. */
+  /** The bases from which the target can be restored, newest first. Never empty. */
   readonly bases: readonly Stored[];
   readonly target: Target;
   /** The last moment of an earlier run, for the error if all bases are damaged. */

@@ -44,14 +44,14 @@ export class Retention {
     }
   }
 
-  /** A busy cluster takes a base every few seconds, and pruning lists the whole history. */
+  /** Pruning is rate-limited: it lists the whole history, and a busy cluster takes a base every few seconds. */
   get mayPrune(): boolean {
     return performance.now() >= this.#notBefore;
   }
 
   async prune({ cluster, dateMs }: Stored, isStopped: () => boolean): Promise<void> {
     this.#notBefore = performance.now() + Math.min(hourMs, this.keepMs);
-    // One clock that runs ahead must not shorten the window.
+    // Use the earlier of the two clocks, so that a fast clock cannot shorten the retention period.
     const sinceMs = Math.min(dateMs, Date.now()) - this.keepMs;
     let count = 0;
     for await (const { key } of obsolete(this.#storage, cluster, sinceMs)) {

@@ -42,7 +42,7 @@ export class SegmentTable {
     const compare = (a: number, b: number) =>
       by(Column.after, a, b) || by(Column.last, a, b) || by(Column.dateMs, a, b);
     const rows = new Uint32Array(this.length).map((_, row) => row);
-    // Most servers sort, and sorting takes another 16 bytes per row.
+    // Most servers list in order already. Skipping the sort saves 16 bytes per row.
     return rows.every((row) => row === 0 || compare(row - 1, row) <= 0) ? rows : rows.sort(compare);
   }
 }

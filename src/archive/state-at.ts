@@ -36,13 +36,15 @@ export interface ArchivedState extends Backup {
   readonly store: Store;
   /** The last moment that the state's run covers. */
   readonly endMs: number;
-  /** The bases that were passed over. */
+  /** The damaged bases that were skipped. */
   readonly damaged: readonly string[];
 }
 
 type Warn = (text: string) => void;
 
-/** Needs the memory of a node. `warn` receives the error of each damaged base. Rejects with CliError or NodeError. */
+/**
+ * Needs as much memory as a node. `warn` receives the error of each damaged base. Rejects with CliError or NodeError.
+ */
 export async function stateAt(archive: Archive, plan: Plan, warn: Warn): Promise<ArchivedState> {
   const { run, target } = plan;
   const store = emptyStore(realEnv(), { memoryBytes: memoryOfProcess() });
@@ -64,13 +66,13 @@ export async function stateAt(archive: Archive, plan: Plan, warn: Warn): Promise
   return { header, chunks: chunksOf(store), store, endMs: end.dateMs, damaged };
 }
 
-/** The object that proves that no entry is missing, if no later entry comes. A base is avoided: it may be damaged. */
+/** Picks the object that proves no entries are missing at the end. Prefers a segment, as a base may be damaged. */
 function proofOfEnd({ end, lastSegment }: Run, base: Stored, { until = 0 }: Target): Stored {
   const other = lastSegment ?? base;
   return end === base || until > other.dateMs ? end : other;
 }
 
-/** Most segments of an idle cluster add nothing. */
+/** Yields the segments to replay after `base`, skipping the empty ones that an idle cluster produces. */
 function* segmentsAfter(base: Stored, run: Run, proof: Stored): Generator<Stored> {
   let reached = base.last;
   for (const segment of run.segments()) {
@@ -123,9 +125,9 @@ class Replay {
   /** The last entry that the store has received, and the wall clock at its log time. */
   staged: number;
   dateMs: number;
-  /** When that entry was stamped, or the date of the base. */
+  /** Timestamp of the last staged entry, or the date of the base. */
   savedMs: number;
-  /** The next entry is too late. */
+  /** Set once the next entry is past the target. */
   isOver = false;
   readonly #store: Store;
   readonly #target: Target;

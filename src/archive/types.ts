@@ -3,9 +3,9 @@
 export type Body = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
 export interface StorageOptions {
-  /** Receives a line when the storage keeps repeating a request. */
+  /** Called with a warning when a request keeps being retried. */
   readonly warn?: (text: string) => void;
-  /** Once it is aborted, requests are repeated only briefly. */
+  /** After this signal aborts, requests are retried only briefly. */
   readonly stopping?: AbortSignal;
 }
 
@@ -16,8 +16,8 @@ export interface Storage {
   /** The objects whose keys begin with `prefix`, in no particular order. It streams, and allows deletions meanwhile. */
   list(prefix: string): AsyncIterable<{ key: string; bytes: number }>;
   get(key: string, signal?: AbortSignal): AsyncIterable<Uint8Array>;
-  /** Atomic and durable. An error of `body` is passed on as it is, and leaves no object. */
+  /** Writes an object atomically and durably. An error from `body` propagates unchanged and leaves no object. */
   put(key: string, body: Body): Promise<void>;
-  /** An absent object is no error. */
+  /** Succeeds even if the object does not exist. */
   delete(key: string): Promise<void>;
 }

@@ -2,9 +2,9 @@
  * How a command finds its cluster: by `--at`, `--data-dir`, DISTRIBUTED_PEERS, local data directories, or the ports
  * of `up`, in this order.
  *
- * Invariant: a command that has found a cluster in an earlier release finds the same one. There, clients looked for no
- * directory, and `cli` and `status` read no DISTRIBUTED_AT. So these two ways yield to a node on the ports of `up`,
- * and a command that ignores the variable warns of that.
+ * Invariant: a command that has found a cluster in an earlier release finds the same one. In those releases, clients
+ * ignored data directories, and `cli` and `status` ignored DISTRIBUTED_AT. So a node on the ports of `up` takes
+ * precedence over both, and a command warns when it ignores the variable.
  */
 import type { Command } from 'commander';
 import { type Address, formatAddress, parseAddress, withoutLogin } from '../client/address.js';
@@ -23,11 +23,11 @@ const dataDirHelp = 'data directory of a node on this machine, or of `up`: finds
 export interface AtFlags {
   /** The nodes that were named or found. */
   readonly at: readonly Address[];
-  /** Also set by a URL. */
+  /** The database, from `--db` or a URL. */
   readonly db?: number;
 }
 
-/** An `administrator` always logs in by a node's data directory if it can; a `client` only if that is its way in. */
+/** An `administrator` logs in through a local data directory whenever it can; a `client` only when it must. */
 type Role = 'client' | 'administrator';
 
 interface Target {
@@ -45,7 +45,7 @@ export const dbFlag = (help = 'the database, 0 to 15 (default: 0)') =>
 export function addAt(command: Command, role: Role, connects = () => true): Command {
   const at = option('--at <list>', atHelp, values.addressList);
   command.addOption(takesAddresses(command) ? at : at.env('DISTRIBUTED_AT'));
-  // Not `flag`: DISTRIBUTED_DATA_DIR adds a place to the usual ones, and this flag replaces them.
+  // Not bound to DISTRIBUTED_DATA_DIR: the variable adds a search location, while this flag replaces them all.
   addTls(command.addOption(option('--data-dir <folder>', dataDirHelp, values.directory)));
   let target: Target;
   command.hook('preAction', async () => {
@@ -92,7 +92,7 @@ async function found(role: Role): Promise<Target> {
   return { nodes: usualNodes, usesDataDir: usual.refuses };
 }
 
-/** Also warns a script, which may be about to change the wrong cluster. `used`: nodes of the cluster that it gets. */
+/** Warns even without a terminal, as a script could change the wrong cluster. `used` are the chosen nodes. */
 function warnOfIgnoredAt(used: readonly Address[], reason: string): void {
   const text = process.env.DISTRIBUTED_AT;
   if (!text || namesOneOf(text, used)) return;

@@ -1,4 +1,4 @@
-/** The question before a step that cannot be undone. */
+/** The confirmation prompt for irreversible actions. */
 import { createInterface } from 'node:readline';
 
 /** Asks on the terminal. Ctrl-C and the end of the input mean no. */

@@ -1,6 +1,6 @@
 /**
- * The user of a command that connects to nodes: that of `--user` or of the environment, whose password is asked for if
- * it is not there either. No flag takes a password, because other users of the machine see arguments; a URL may.
+ * Chooses the login for commands that connect to nodes. The user comes from `--user` or the environment, and a missing
+ * password is prompted for. No flag takes a password, because other users of the machine see arguments; a URL may.
  *
  * Commands need none of that on the machine of a node, if they may read its data directory
  * (src/server/users/local-admin.ts).
@@ -52,7 +52,7 @@ async function logInAs(
 ): Promise<void> {
   const token = tokenIn(process.env.DISTRIBUTED_TOKEN);
   if (user !== undefined) {
-    // A pipe holds the commands.
+    // Piped input contains the commands, so the password cannot be read from it.
     if (given === undefined && !process.stdin.isTTY)
       throw new CliError(`--user ${user} needs a password; without a terminal, set DISTRIBUTED_PASSWORD`, 2);
     const login = { user, password: given ?? (await askSecret(`password of ${user}: `)) };
@@ -83,7 +83,7 @@ export async function readPasswords(): Promise<readonly string[]> {
   if (bytes.length === 0) throw noPassword();
   const line = decodeText(bytes).split('\n')[0]!;
   if (isMisdecoded(line)) throw new CliError('the password is not text in UTF-8 or UTF-16; save the file as UTF-8', 2);
-  // As after `echo secret > file` in cmd.exe.
+  // For example, `echo secret > file` in cmd.exe adds a trailing space.
   if (line !== line.trim()) tell('the password begins or ends with white space, which is part of it');
   if (!bytes.toString().startsWith('\ufeff')) return [line];
   tell('the input begins with a byte-order mark; the password works with and without it');
@@ -97,7 +97,7 @@ const askSecret = async (question: string): Promise<string> => (await askSecrets
 export function askSecrets(questions: readonly string[]): Promise<readonly string[]> {
   const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
   const lines = createInterface({ input: process.stdin, output: silent, terminal: true });
-  // By now the terminal shows nothing that is typed.
+  // Terminal echo is off from here on.
   const say = (text: string) => process.stderr.write(text);
   const answers: string[] = [];
   say(questions[0]!);
@@ -121,7 +121,7 @@ export function askSecrets(questions: readonly string[]): Promise<readonly strin
 
 // The administrator of this machine
 
-/** A directory of `up`, with one of each node. */
+/** The data directory of `up`, which has a subdirectory for each node. */
 let upDataDir: string | undefined;
 
 /** Lets `up` be the administrator of its own nodes. */
@@ -141,7 +141,7 @@ export function chooseDataDir(dataDir: string): void {
   );
 }
 
-/** Directories of nodes, and those below the usual places for them. */
+/** Candidate data directories: the search locations and their `node-*` subdirectories. */
 function nodeDirs(): string[] {
   const usual = [process.env.DISTRIBUTED_DATA_DIR, upDataDir, usualDataDir, join(usualDataDir, 'up')];
   return (chosenDataDir ? [chosenDataDir] : usual).flatMap((place) => (place ? [place, ...nodesBelow(place)] : []));
@@ -177,8 +177,8 @@ export function localNodes(): readonly Address[] {
 }
 
 /**
- * The file of the node at this address. Nodes at 127.0.0.1 and 127.0.0.2 may have the same port, so the one with this
- * very host comes first. A node that was killed leaves its file, so of several the latest counts.
+ * Finds the admin file of the node at this address. An exact host match wins, since 127.0.0.1 and 127.0.0.2 may use the
+ * same port. Then the newest file wins, since a killed node leaves its file behind.
  */
 function fileOf(host: string, port: number): AdminFile | undefined {
   const files = nodeDirs()
@@ -189,14 +189,14 @@ function fileOf(host: string, port: number): AdminFile | undefined {
   return files.toSorted((a, b) => isExact(b) - isExact(a) || b.file.writtenMs - a.file.writtenMs)[0]?.file;
 }
 
-/** A node of this machine is known by the certificate that its directory names. */
+/** Verifies a local node by the certificate fingerprint in its data directory. */
 function localTls(host: string, port: number): TlsOptions | undefined {
   const fingerprint = fileOf(host, port)?.fingerprint;
   return fingerprint ? { fingerprint } : undefined;
 }
 
 function localLogin({ host, port }: Address): Login | undefined {
-  // Taken first, so that a node can tell a proof that was made with the file of its predecessor.
+  // Read the clock before the file, so that a restarted node can detect a proof made with its old admin file.
   const time = String(Date.now());
   const file = fileOf(host, port);
   if (!file) return undefined;

@@ -24,7 +24,7 @@ export function isolateOutputs(mayBlock: boolean): void {
   }
 }
 
-/** Linux can open a pipe a second time, with a mode of its own. Not a socket, nor the pipe of another user. */
+/** Reopens a pipe on Linux to get an independent blocking mode. Fails for sockets and other users' pipes. */
 function reopened(fd: number): Writable | undefined {
   try {
     const own = openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK);

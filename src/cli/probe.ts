@@ -1,11 +1,11 @@
-/** Tells a node from a closed port, and from another program, such as a web server on port 8080. */
+/** Distinguishes a node from a closed port or another program, such as a web server on port 8080. */
 import type { Address } from '../client/address.js';
 import { Connection } from '../client/connection.js';
 import { isFound, type Outcome } from '../client/core/discovery.js';
 import { Members } from '../client/core/members.js';
 import { realPlatform } from '../client/core/real-platform.js';
 
-/** The first node at these addresses, and whether it refuses a client without a login. Silence may be a busy node. */
+/** Finds the first node at these addresses, and whether it requires a login. A timeout may mean a busy node. */
 export async function probe(
   addresses: readonly Address[],
 ): Promise<{ address: Address; refuses: boolean } | undefined> {

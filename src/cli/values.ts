@@ -101,7 +101,7 @@ export function hosts(text: string, previous: readonly string[] | undefined): re
   return [...(previous ?? []), host(text)];
 }
 
-/** A name that files can begin with. */
+/** A client name that is safe to use as the base name of its certificate files. */
 export function fileName(text: string): string {
   if (/^[A-Za-z0-9][\w.-]{0,63}$/.test(text) && !/^(?:ca|node-\d+)$/i.test(text)) return text;
   throw new InvalidArgumentError('It should be letters, digits, dots and dashes, such as app-1, and not ca or node-1.');
@@ -126,7 +126,7 @@ function node(text: string): NodeAddress {
   return { host: url.host, port: url.port, url };
 }
 
-/** Like `addresses`, and takes URLs too. */
+/** Appends a host:port or URL to a list, for a repeatable argument. */
 export const nodes = (text: string, previous: readonly Address[] = []): readonly Address[] => [...previous, node(text)];
 
 function parsed(text: string, parse: (text: string) => Address): Address {
@@ -192,7 +192,7 @@ export function ports(text: string): readonly number[] {
   return list;
 }
 
-/** Some of the words in a list. */
+/** A comma-separated subset of `all`. */
 export function someOf<T extends string>(all: readonly T[]): (text: string) => readonly T[] {
   return (text) =>
     text.split(',').map((word) => {
@@ -204,7 +204,7 @@ export function someOf<T extends string>(all: readonly T[]): (text: string) => r
 
 const capital = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
-/** The flag may be repeated. */
+/** Appends comma-separated cache prefixes to a list, for a repeatable flag. */
 export function cacheList(text: string, previous: unknown = []): readonly string[] {
   const prefixes = [...(previous as readonly string[]), ...text.split(',').map((prefix) => prefix.trim())];
   if (isCacheList(prefixes)) return prefixes;

@@ -1,4 +1,4 @@
-/** What the families of commands have in common. Words are bytes as Latin-1 text. */
+/** Types and argument parsers shared by all command families. Arguments are bytes, held as Latin-1 strings. */
 
 import { read } from '../lua/deferred-cost.js';
 import { DATABASE_COUNT, type DatabaseMode, MAX_KEY_BYTES } from '../protocol/databases.js';
@@ -8,7 +8,7 @@ import { Failure, type Reply } from './replies/reply.js';
 export { wrongType } from './keyspace.js';
 
 /**
- * `args` fit the arity in the command's row, and begin with its name. `isHeard`: the caller uses the reply.
+ * Implements a command. `args` start with its name and match its arity. `isHeard` is false if the reply is unused.
  * A command may throw its Failure, but only before its first write.
  */
 export type Command = (keyspace: Keyspace, args: readonly string[], isHeard: boolean) => Reply;
@@ -21,10 +21,10 @@ export const maxKeyBytes = MAX_KEY_BYTES;
 export const notInteger = new Failure('ERR value is not an integer or out of range');
 export const syntaxError = new Failure('ERR syntax error');
 
-/** Sums of two integers of so many characters are exact as numbers. */
+/** Two integers of up to this many characters can be added exactly as JavaScript numbers. */
 const shortDigits = 15;
 
-/** A 64-bit integer in canonical form, as a number if it is short; undefined: the text is none. */
+/** Parses a canonical 64-bit integer, as a number if it is short. Returns undefined for any other text. */
 export function integerOf(text: string): number | bigint | undefined {
   if (text.length <= shortDigits) {
     const number = Number(text);
@@ -35,14 +35,14 @@ export function integerOf(text: string): number | bigint | undefined {
   return BigInt.asIntN(64, value) === value ? value : undefined;
 }
 
-/** How an argument gives a deadline. */
+/** The unit and origin of an expiry argument. */
 export interface TimeUnit {
   readonly ms: number;
-  /** It counts from the Unix epoch, not from now. */
+  /** True for a Unix timestamp, false for a time relative to now. */
   readonly isDate: boolean;
 }
 
-/** By the names of the options of SET. */
+/** Time units, keyed by SET option name. */
 export const timeUnits = {
   EX: { ms: 1_000, isDate: false },
   PX: { ms: 1, isDate: false },
@@ -55,7 +55,7 @@ export const minInteger = -(2n ** 63n);
 /** Redis adds the date to a TTL, and refuses a sum that overflows. */
 const maxTtl = maxInteger - 1_700_000_000_000n;
 
-/** The deadline that an argument of the command `name` gives. `isPositive`: the time must be. */
+/** Parses an expiry argument of command `name` into a deadline. `isPositive` rejects times of zero or less. */
 export function deadlineOf(
   keyspace: Keyspace,
   text: string,
@@ -75,7 +75,7 @@ export function deadlineOf(
 
 export const databaseOutOfRange = new Failure('ERR DB index is out of range');
 
-/** The number of a database. Until they are enabled, there is only 0. */
+/** Parses a database number. Only 0 is valid until databases are enabled. */
 export function databaseIn(arg: string, mode: DatabaseMode): number | Failure {
   const number = integerOf(arg);
   if (number === undefined) return notInteger;

@@ -1,6 +1,6 @@
 /**
- * The blocking pops. Each is its plain command, and asks to wait if that finds nothing. The node that was asked does
- * the waiting (../executor/waiters.ts).
+ * The blocking pops. Each runs its non-blocking form, and asks to wait if that finds nothing. The node that received
+ * the request does the waiting (../executor/waiters.ts).
  */
 
 import type { Command, Family } from './arguments.js';
@@ -16,7 +16,7 @@ type CommandCaller = (keyspace: Keyspace, args: Args) => Reply;
 const notTimeout = new Failure('ERR timeout is not a float or out of range');
 const negativeTimeout = new Failure('ERR timeout is negative');
 
-/** A timeout in seconds, as whole ms. Redis takes one beyond 64 bits for negative. */
+/** Parses a timeout in seconds into whole ms. As in Redis, a 64-bit overflow is reported as negative. */
 function timeoutOf(text: string): number | Failure {
   const seconds = parse(text);
   if (seconds === undefined) return notTimeout;
@@ -28,7 +28,7 @@ function timeoutOf(text: string): number | Failure {
 const isNothing = (reply: Reply): boolean => reply === null || reply === nullArray;
 
 export function blockingCommands(call: CommandCaller): Family {
-  /** `command key… timeout`. The reply is the first key that has an element, and what `pop` says. */
+  /** Implements `command key… timeout`: replies with the first non-empty key and the result of `pop` on it. */
   const popFirst =
     (pop: string): Command =>
     (keyspace, args) => {
@@ -44,13 +44,13 @@ export function blockingCommands(call: CommandCaller): Family {
       return popped instanceof Failure ? popped : [key, ...(Array.isArray(popped) ? popped : [popped])];
     };
 
-  /** The plain command has the same words, without the timeout at `at`. It waits for its first `sources` keys. */
+  /** Runs command `name` without the timeout argument at `at`. If it finds nothing, blocks on `sources` keys. */
   const withTimeout =
     (name: string, at: 1 | -1, sources?: number): Command =>
     (keyspace, args) => {
       const plain = [name, ...(at === 1 ? args.slice(2) : args.slice(1, -1))];
       const timeoutMs = timeoutOf(args.at(at)!);
-      // Redis checks the other arguments first, and the keys last. A throw takes back what the command has done.
+      // Redis checks the other arguments first, and the keys last. Throwing rolls back the command's writes.
       if (timeoutMs instanceof Failure)
         return keyspace.atomically(() => {
           const reply = call(keyspace, plain);

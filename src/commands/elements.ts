@@ -14,7 +14,7 @@ import { Failure, nullArray, type Reply } from './replies/reply.js';
 
 // Arguments
 
-/** A 64-bit integer of at least `min`. Beyond 2^53 it is rounded, which no index or count notices. */
+/** Parses a 64-bit integer of at least `min`. Rounding beyond 2^53 is harmless for indexes and counts. */
 export function integer(arg: string, failure = notInteger, min = Number.NEGATIVE_INFINITY): number {
   const value = integerOf(arg);
   if (value === undefined || value < min) throw failure;
@@ -25,7 +25,7 @@ const notPositive = new Failure('ERR value is out of range, must be positive');
 export const badKeyCount = new Failure('ERR numkeys should be greater than 0');
 const badCount = new Failure('ERR count should be greater than 0');
 
-/** The count of a pop. */
+/** Parses the count argument of a pop command. */
 export const popCount = (arg: string): number => integer(arg, notPositive, 0);
 
 /** The ranks from ≤ r < to. */
@@ -75,15 +75,15 @@ export function multiPop(
 
 // Long replies
 
-/** What RESP adds to a text, at least. */
+/** The minimum RESP overhead per string. */
 const framingBytes = 6;
 
-/** Counts the texts of a reply while it is made, so that a long one is refused before it takes memory. */
+/** Tracks a reply's size while it is built, to reject an oversized reply before it uses the memory. */
 export class ReplyLimit {
   readonly #remedy: string;
   #bytes = 0;
 
-  /** `count`: the number of texts, or fewer. `remedy` ends the error. */
+  /** `count` is a lower bound on the number of strings. `remedy` is appended to the error message. */
   constructor(remedy: string, count = 0) {
     this.#remedy = remedy;
     if (!replyFits(count * framingBytes)) throw replyTooLong(remedy);
@@ -131,7 +131,7 @@ export function sampleOf(args: readonly string[], option?: string): { count: num
   return { count: Number(count), hasPairs };
 }
 
-/** Up to `count` distinct entries, or for a negative count exactly so many, which may repeat. Each is as likely. */
+/** Picks up to `count` distinct entries uniformly, or exactly `-count` with repeats if `count` is negative. */
 export function sample<T>(
   keyspace: Keyspace,
   tree: Tree,
@@ -157,12 +157,12 @@ export function sample<T>(
 // Scans
 
 const meter: Meter = { spend: (work) => addCost(work / 4) };
-/** A page ends when its entries have more bytes. */
+/** A scan page ends once its entries exceed this size. */
 const maxPageBytes = 4 * 1024 ** 2;
-/** A cursor keeps so much of the last key. */
+/** A cursor stores at most this many bytes of the last key. */
 const boundBytes = 255;
 
-/** `args`: a cursor and options. TYPE belongs to SCAN alone. */
+/** Parses a cursor and options, rejecting TYPE, which only SCAN supports. */
 function scanIn(args: readonly string[]): Scan {
   const scan = scanOf(['', ...args.map((arg, i) => (i % 2 === 1 && /^type$/i.test(arg) ? '' : arg))], meter);
   if (scan instanceof Failure) throw scan;
@@ -171,14 +171,14 @@ function scanIn(args: readonly string[]): Scan {
 
 const isShort = ({ key, value }: TreeItem): boolean => key.length <= 64 && value.length <= 64;
 
-/** What HSCAN, SSCAN and ZSCAN differ in. */
+/** The type-specific parts of HSCAN, SSCAN and ZSCAN. */
 export interface Scanned {
-  /** Its keys are the fields or members. */
+  /** The tree whose keys are the fields or members. */
   readonly tree: Tree;
-  /** Up to so many entries come in one page, whatever COUNT says, if each is one that Redis stores compactly. */
+  /** Up to this many entries are returned in one page regardless of COUNT, if Redis would store them compactly. */
   readonly maxWhole: number;
   readonly isCompact?: (entry: TreeItem) => boolean;
-  /** The texts of a page. */
+  /** Formats a page of entries as a reply. */
   show(entries: TreeItem[]): Reply;
 }
 

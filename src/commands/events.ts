@@ -7,13 +7,13 @@
 
 import { Reader, Writer } from './replies/wire.js';
 
-/** Generic, or about a string, list, set, hash, sorted set or stream. */
+/** Redis' event classes: generic, string, list, set, hash, sorted set and stream. */
 export type EventClass = 'g' | '$' | 'l' | 's' | 'h' | 'z' | 't';
 
 const maxEvents = 100_000;
 const maxBytes = 8 * 1024 ** 2;
 
-/** In place of events that are too many, or unknown. Nodes close their subscribers. */
+/** Replaces the events if they are too many or unknown. Nodes then disconnect their subscribers. */
 export const lostEvents = '\0';
 
 /** Immutable, so that going back to an earlier list undoes events. */

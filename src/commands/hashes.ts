@@ -1,4 +1,4 @@
-/** The commands on hashes. fields/ has how a hash is stored, and the commands on the TTLs of its fields. */
+/** The hash commands. The storage format and the field TTL commands are in fields/. */
 import { addCost, read } from '../lua/deferred-cost.js';
 import { type Family, integerOf, notInteger } from './arguments.js';
 import type { Collection } from './collections/collection.js';
@@ -19,7 +19,7 @@ const lengthAt = (keyspace: Keyspace, args: readonly string[]): number | undefin
 
 // Writing
 
-/** Puts the pairs from an index on into a hash that keeps no order. Returns the number of new fields. */
+/** Bulk-inserts the pairs from `args[from]` on into an unordered hash. Returns the number of new fields. */
 function putAll({ main, keyspace }: Collection, args: readonly string[], from: number): number {
   const items: TreeItem[] = [];
   for (let i = from; i < args.length; i += 2) items.push({ key: args[i]!, value: args[i + 1]! });
@@ -71,14 +71,14 @@ function hgetdel(keyspace: Keyspace, args: readonly string[]): Reply {
   const opened = openHash(keyspace, args[1]!);
   const fields = countedFields(args);
   const hash = openFields(keyspace, args[1]!, fields, opened);
-  // A reply that is too long must be refused before any field goes.
+  // Build the reply first, so that an oversized one is rejected before any field is deleted.
   const values = valuesOf(hash, fields);
   const reply = fields.map((field, i) => (remove(hash, field) ? values[i]! : null));
   hash.save('hdel');
   return reply;
 }
 
-/** The value to increment. One that is too long for a number is not read, and gives the empty text. */
+/** Reads the value to increment. A value too long to be a number is not read, and yields an empty string. */
 const numberText = ({ main }: Collection, field: string): string =>
   (main.lengthOf(field) ?? 0) > longestText ? '' : (main.get(field) ?? '0');
 

@@ -22,7 +22,7 @@ function counting(does: (keyspace: Keyspace, key: string) => boolean): Command {
   };
 }
 
-/** Deletes a key with its event. Returns whether there was such a key. */
+/** Deletes a key and emits `del`. Returns whether the key existed. */
 export function deleteKey(keyspace: Keyspace, key: string): boolean {
   const hasDeleted = keyspace.delete(key);
   if (hasDeleted) keyspace.notify('g', 'del', key);
@@ -34,13 +34,13 @@ const exists = counting((keyspace, key) => keyspace.get(key) !== undefined);
 
 // Deadlines
 
-/** Changes the deadline of a key that exists, with its event. */
+/** Changes an existing key's deadline and emits the matching event. */
 export function setDeadline(keyspace: Keyspace, key: string, deadline: number): void {
   keyspace.expire(key, deadline);
   keyspace.notify('g', deadline === 0 ? 'persist' : deadline < 0 ? 'del' : 'expire', key);
 }
 
-/** The conditions of EXPIRE on the old deadline, and the next one. */
+/** EXPIRE's conditions, as predicates on the old and the new deadline. */
 export const expireConditions = new Map<string, (old: number, next: number) => boolean>([
   ['NX', (old) => old === 0],
   ['XX', (old) => old !== 0],
@@ -75,7 +75,7 @@ function showDeadline(unit: TimeUnit): Command {
     if (item.deadline === 0) return -1;
     const left = item.deadline - keyspace.logTime;
     const more = (unit.isDate ? keyspace.wallTime : 0) + (unit.ms >> 1);
-    // The latest deadlines are dates beyond the exact numbers.
+    // Very distant deadlines exceed the safe integer range, so use BigInt for them.
     return left < 2 ** 50 ? Math.floor((left + more) / unit.ms) : (BigInt(left) + BigInt(more)) / BigInt(unit.ms);
   };
 }

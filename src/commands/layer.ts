@@ -12,7 +12,7 @@ export interface Item {
   readonly value: string;
   readonly type: ValueType;
   readonly deadline: number;
-  /** The same bytes as `value`, from the first edit of a string on (collections/large-strings.ts). */
+  /** A rope with the same bytes as `value`, created on the first edit (collections/large-strings.ts). */
   rope?: Rope | undefined;
 }
 
@@ -26,23 +26,23 @@ const bytesOf = (key: string, value: string | null | undefined): number =>
   typeof value === 'string' ? key.length + value.length : 0;
 
 export class Layer {
-  /** null: deleted. */
+  /** The keys written in this layer; null marks a deletion. */
   readonly items = new Map<string, Item | null>();
-  /** Most layers have none. */
+  /** The pages written in this layer. Created on demand, as most layers have none. */
   pages: Map<string, string | null> | undefined;
   trash: string[] | undefined;
   readonly messages: Message[] = [];
-  /** The layers below, and the source, have no keys any more. */
+  /** True if this layer deletes all keys of the lower layers and the source. */
   wipes = false;
-  /** Of the keys, values, pages and messages here, without deletions. */
+  /** Total size of this layer's keys, values, pages and messages, excluding deletions. */
   bytes = 0;
   readonly below: Layer | undefined;
-  /** The last listing has found that this layer has written all keys below it from `from` on and before `to`. */
+  /** A range [from, to) in which this layer overrides every lower key, as found by the last listing. */
   hides: { readonly from: string; to: string; readonly pattern: string | undefined } | undefined;
-  /** The keys that have an item, from the first listing on. */
+  /** Sorted index of this layer's live keys, built on the first listing. */
   #sorted: SortedKeys | undefined;
   #itemCount = 0;
-  /** From the first count on: how many written keys exist below, and those that are yet to be looked up. */
+  /** How many written keys also exist below, and which are still to be looked up. Built on the first count. */
   #replaced: { count: number; readonly unknown: string[] } | undefined;
 
   constructor(below?: Layer) {
@@ -67,7 +67,7 @@ export class Layer {
     return this.#sorted;
   }
 
-  /** By how many keys the layer raises their number. Nothing below a layer changes while it lasts. */
+  /** The net number of keys that this layer adds. Lower layers do not change while it exists. */
   addedKeys(existsBelow: (key: string) => boolean): number {
     if (this.wipes) return this.#itemCount;
     this.#replaced ??= { count: 0, unknown: [...this.items.keys()] };
@@ -125,12 +125,12 @@ const residentOf = (key: string, length: number | undefined): number =>
 export class Totals {
   bytes = 0;
   growth = 0;
-  /** As `growth`, without the rounding to sizes of blocks, which hides small changes. */
+  /** Like `growth`, but not rounded to block sizes, which would hide small changes. */
   exactGrowth = 0;
-  /** The change of the resident bytes; and the same without the records that lower them. */
+  /** The change in resident bytes. The gross figure ignores records that shrink. */
   residentGrowth = 0;
   grossResidentGrowth = 0;
-  /** Of the records that did not exist, which the log takes whole. */
+  /** Total size of new records, which are logged in full. */
   newBytes = 0;
   /** Logical bytes that the request leaves to the trash; infinite if unknown. */
   trashBytes = 0;
@@ -142,7 +142,7 @@ export class Totals {
     return this.growth <= this.trashBytes || (this.#recordGrowth <= 0 && this.#valueGrowth <= 0);
   }
 
-  /** A head that becomes trash frees nothing yet. */
+  /** Accounts for a head that moves to the trash, which frees no memory yet. */
   drop(key: string, head: string): void {
     const bytes = logicalSize(key.length, head.length);
     this.growth += bytes;

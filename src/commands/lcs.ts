@@ -6,18 +6,18 @@ import { lengthOf, stringAt } from './collections/large-strings.js';
 import type { Keyspace } from './keyspace.js';
 import { Failure, Fields, type Reply } from './replies/reply.js';
 
-/** The limit of Redis too: about a second of work, and 16 MiB here. */
+/** The same limit as in Redis. It takes about a second and 16 MiB here. */
 const maxCells = 2 ** 27;
 const tooLarge = new Failure(`ERR too-large LCS takes values whose lengths have a product of up to ${maxCells}`);
 
-/** Bytes that follow each other in both values, by their first positions. */
+/** A run of bytes common to both values, with its start position in each. */
 interface Match {
   a: number;
   b: number;
   length: number;
 }
 
-/** A bit for each pair of positions whose bytes differ: the subsequence is longer without the byte of `a`. */
+/** Builds the backtracking table: one bit per position pair, set if skipping the byte of `a` is better. */
 function directionsOf(a: string, b: string): Uint8Array {
   const directions = new Uint8Array((a.length * b.length + 7) >>> 3);
   const lengths = new Uint16Array(b.length);

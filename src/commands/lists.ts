@@ -24,7 +24,7 @@ const showValue = ({ value }: TreeItem, limit: ReplyLimit): string => limit.add(
 
 const listEnd = (arg: string): End => endNamed(arg, 'LEFT', 'RIGHT');
 
-// The ends
+// Pushing and popping
 
 const pushEvents = { first: 'lpush', last: 'rpush' } as const;
 const popEvents = { first: 'lpop', last: 'rpop' } as const;
@@ -48,7 +48,7 @@ function remove(tree: Tree, end: End, count: number): string[] {
   return values;
 }
 
-/** Removes up to `count` elements, the outermost first; undefined: there is no such key. */
+/** Pops up to `count` elements, outermost first. Returns undefined if the key does not exist. */
 function popList(keyspace: Keyspace, key: string, end: End, count: number): string[] | undefined {
   const list = openList(keyspace, key);
   if (!list.exists) return undefined;
@@ -65,7 +65,7 @@ function pop(end: End): Command {
   };
 }
 
-/** Returns the element; null: there is no source. */
+/** Returns the moved element, or null if the source does not exist. */
 function moveElement(keyspace: Keyspace, source: string, destination: string, from: End, to: End): string | null {
   const list = openList(keyspace, source);
   if (!list.exists) return null;
@@ -80,7 +80,7 @@ function moveElement(keyspace: Keyspace, source: string, destination: string, fr
 
 // By index
 
-/** undefined: the index is outside the list. */
+/** Converts a possibly negative index to a rank. Returns undefined if it is out of range. */
 function rankAt({ size }: Tree, arg: string): number | undefined {
   const index = integer(arg);
   return index < -size || index >= size ? undefined : index < 0 ? index + size : index;
@@ -149,7 +149,7 @@ function lrem(keyspace: Keyspace, [, key, arg, value]: readonly string[]): Reply
   for (const rank of ranksOf(list.main, value!, count < 0 ? 'last' : 'first'))
     if (ranks.push(rank) === Math.abs(count)) break;
   if (count >= 0) ranks.reverse();
-  // From the highest rank down, so that the others stay valid, and neighbours at once.
+  // Delete from the highest rank down, so that lower ranks stay valid. Adjacent ranks are deleted together.
   for (let i = 0; i < ranks.length; i++) {
     const to = ranks[i]! + 1;
     while (ranks[i + 1] === ranks[i]! - 1) i++;

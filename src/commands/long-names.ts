@@ -9,7 +9,7 @@ const maxHashedBytes = 16_383;
 
 export const isLong = (name: string): boolean => name.length > maxHashedBytes;
 
-/** Stands for a text in a Map or Set, where the number of long ones has no limit. */
+/** A Map or Set key for `text`, hashed if long. Use it where the number of long names is not limited. */
 export const nameOf = (text: string): string => (text.length < 1_024 ? text : sha1(text).padEnd(1_024));
 
 /** Refuses names if too many are long, together with those that are `held` already. `what` names them in the error. */

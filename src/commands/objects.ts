@@ -21,7 +21,7 @@ const defaultSamples = 5;
 
 const notCounted = new Failure('ERR An LFU maxmemory policy is not selected: uses are not counted for each key');
 
-/** The head knows the bytes of all pages, until a trim cuts subtrees off. */
+/** The size of an item's pages: exact from its head, or estimated once a trim has cut off subtrees. */
 function pageBytes(keyspace: Keyspace, { type, value }: Item, samples: number): number {
   if (type === ValueType.string) return 0;
   const { pages, main, side } = new Contents(keyspace, value);

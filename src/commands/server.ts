@@ -7,7 +7,7 @@ import { Failure, Status } from './replies/reply.js';
 import { wrongNumber } from './table/lookup.js';
 import { wait, waitForDisks } from './wait.js';
 
-/** In every cluster, a script may publish so much. */
+/** A script may publish a message of this size in any cluster. */
 const minMessageBytes = 16 * 1024 ** 2;
 
 function publish(kind: Message['kind']): Command {
@@ -17,7 +17,7 @@ function publish(kind: Message['kind']): Command {
     const { limits } = keyspace;
     if (text!.length > Math.max(limits.valueBytes, minMessageBytes)) return valueTooLarge(text!.length, limits);
     keyspace.publish({ kind, channel: channel!, text: text! });
-    // To count the subscribers takes a request to every node, and one more run.
+    // Counting subscribers takes a request to every node and another run, so skip it if the reply is unused.
     return isHeard ? keyspace.answer([name!, channel!]) : 0;
   };
 }
@@ -30,7 +30,7 @@ export const serverCommands: Family = {
   ping: (_, [, text, more]) => (more === undefined ? (text ?? new Status('PONG')) : wrongNumber('ping')),
   echo: (_, [, text]) => text!,
   time: ({ wallTime }) => [String(Math.floor(wallTime / 1_000)), String((wallTime % 1_000) * 1_000)],
-  // These are no server calls, because the node that was asked may run a release that cannot answer them.
+  // These are not server calls, because the receiving node may run a release that cannot answer them.
   wait: ({ limits }, args) => wait(args, limits.replicas),
   waitaof: ({ limits }, args) => waitForDisks(args, limits.replicas),
   info: ask,

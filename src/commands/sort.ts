@@ -14,7 +14,7 @@ import { scopeOf } from './listing/scan.js';
 import { SCORE_BYTES, scoreOf } from './numbers/scores.js';
 import { Failure, type Reply } from './replies/reply.js';
 
-/** What a pattern finds for an element. */
+/** Resolves a BY or GET pattern for one element. */
 type Lookup = (element: string) => string | null;
 
 /** `prefix*suffix` names a string, and `prefix*suffix->field` a field of a hash. `option` is BY or GET. */
@@ -42,12 +42,12 @@ function lookupOf(keyspace: Keyspace, option: string, pattern: string): Lookup {
 interface Options {
   isDescending: boolean;
   isAlpha: boolean;
-  /** A BY without a star keeps the order of the collection. */
+  /** False if BY has no `*`, which keeps the collection's order. */
   sorts: boolean;
   by: Lookup;
   readonly gets: Lookup[];
   offset: number;
-  /** Negative: all. */
+  /** A negative count selects all elements. */
   count: number;
   destination: string | undefined;
 }
@@ -82,7 +82,7 @@ function optionsOf(keyspace: Keyspace, args: readonly string[], mayStore: boolea
   return options;
 }
 
-/** As C reads a number: up to a zero byte, after spaces, and nothing as 0. */
+/** Parses a number as C does: skips leading spaces, stops at a zero byte, and reads an empty string as 0. */
 function numberOf(text: string | null): number {
   const whole = read(text ?? '');
   const plain = scoreOf(whole);
@@ -137,7 +137,7 @@ function* valuesOf(keyspace: Keyspace, key: string, options: Options): Generator
   }
 }
 
-/** GET can repeat a long value without end, so this stops at the most that a request may hold before its commit. */
+/** Stores the result as a list. GET can repeat long values, so stop at a request's uncommitted size limit. */
 function store(keyspace: Keyspace, key: string, values: Iterable<string | null>): Reply {
   const { limits } = keyspace;
   const list = replace(keyspace, key, ValueType.list);

@@ -49,7 +49,7 @@ import { wrongNumber } from './table/lookup.js';
 
 export const openSorted = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.zset);
 
-// An entry of either tree: only those of the side tree have a value.
+// These helpers accept an entry of either tree. Only side tree entries have a value.
 const memberIn = ({ key, value }: TreeItem): string => (value === '' ? key.slice(SCORE_BYTES) : key);
 const scoreAt = ({ key, value }: TreeItem): number => scoreIn(value === '' ? key : value);
 /** The key of the same member in the other tree. */
@@ -94,7 +94,7 @@ function addOptionsOf(args: readonly string[], isIncrement: boolean) {
   return options;
 }
 
-/** Adds the new ones of the members in the pairs from `at` on. Returns the indexes of the other pairs. */
+/** Bulk-adds the new members among the pairs from `at` on. Returns the indexes of the existing ones. */
 function addNew({ main, side }: Collection, args: readonly string[], at: number, scores: readonly number[]): number[] {
   const items = scores.map((score, index) => ({ key: args[at + 2 * index + 1]!, value: scoreBytes(score), index }));
   const existing = new Set(side.addAll(items).map(({ index }) => index));
@@ -167,7 +167,7 @@ type By = 'RANK' | 'BYSCORE' | 'BYLEX';
 
 const treeOf = (set: Collection, by: By): Tree => (by === 'BYLEX' ? set.side : set.main);
 
-/** The key before which a bound cuts its tree; undefined: after all keys. */
+/** A range bound, as the key before which it splits the tree. Undefined means after all keys. */
 type Cut = string | undefined;
 
 function scoreCut(arg: string, isMax: boolean): Cut {
@@ -197,13 +197,13 @@ function rangeOf(by: By, min: string, max: string): (tree: Tree) => Span {
   };
 }
 
-/** What the name of a command has decided already. ZRANGE leaves both to its options. */
+/** Range options implied by the command's name. ZRANGE takes both from its arguments. */
 interface Form {
   readonly by?: By;
   readonly isReverse?: boolean;
 }
 
-/** `at`: where the options begin. */
+/** Parses the range options, which start at `args[at]`. */
 function rangeOptionsOf(args: readonly string[], at: number, { by, isReverse }: Form, isStore: boolean) {
   let [hasScores, offset, count] = [false, 0, -1];
   for (let i = at; i < args.length; i++) {
@@ -222,7 +222,7 @@ function rangeOptionsOf(args: readonly string[], at: number, { by, isReverse }: 
   return { by, isReverse: isReverse ?? false, hasScores, offset, count };
 }
 
-/** The entries that ZRANGE and its relatives select. `at`: where the key is. */
+/** Selects the entries for ZRANGE and its variants. The key is `args[at]`. */
 function select(keyspace: Keyspace, args: readonly string[], at: number, form: Form) {
   const { by, isReverse, hasScores, offset, count } = rangeOptionsOf(args, at + 3, form, at > 1);
   const swaps = isReverse && by !== 'RANK';
@@ -264,7 +264,7 @@ function zcount(by: By): Command {
   };
 }
 
-/** If so large a part of a set goes, to test all members is cheaper than to sort those that go. */
+/** When at least this share of a set is removed, testing every member is cheaper than sorting the removed ones. */
 const minSweptShare = 1 / 16;
 const minSweptMembers = 100;
 
@@ -300,7 +300,7 @@ function zremrange(by: By): Command {
 
 // Pops
 
-/** Removes up to `count` members, the outermost first; undefined: there is no such key. */
+/** Pops up to `count` members, outermost first. Returns undefined if the key does not exist. */
 function popSorted(keyspace: Keyspace, key: string, end: End, count: number): Scored[] | undefined {
   const set = openSorted(keyspace, key);
   if (!set.exists) return undefined;

@@ -1,4 +1,4 @@
-/** The arguments of the libraries' functions, which count from 1. */
+/** Checks and converts the arguments of library functions. Positions start at 1. */
 import { read } from './deferred-cost.js';
 import { BadArgument, isText, type LuaFunction, LuaTable, toNumber, toText, typeOf, type Value } from './values.js';
 
@@ -26,7 +26,7 @@ export function numberAt(args: Arguments, at: number, otherwise?: number): numbe
   return toNumber(value) ?? expected(args, at, 'number');
 }
 
-/** Without the fraction. A number that overflows 64 bits becomes INT64_MIN, as in C. */
+/** Truncates an argument to an integer. A number that overflows 64 bits becomes INT64_MIN, as in C. */
 export function longAt(args: Arguments, at: number, otherwise?: number): number {
   const n = numberAt(args, at, otherwise);
   return Math.abs(n) < 2 ** 63 ? Math.trunc(n) : -(2 ** 63);

@@ -22,7 +22,7 @@ const stepsPerCheck = 50_000;
 export class Budget {
   steps = 0;
   readonly thread: OwnThread | undefined;
-  /** Ends a run whose steps take too long. */
+  /** Returns true if the run has taken too much time, which ends it. */
   readonly isLate: () => boolean;
   #maxSteps: number;
   #nextCheck = 0;
@@ -35,11 +35,11 @@ export class Budget {
 
   spend(steps: number): void {
     this.steps += steps;
-    // No comparison with NaN is true.
+    // Negated, so that NaN also triggers the check.
     if (!(this.steps <= this.#nextCheck)) this.#check();
   }
 
-  /** Spends steps, and checks the limits however few they are. */
+  /** Spends steps and always checks the limits. */
   settle(steps: number): void {
     this.steps += steps;
     this.#check();

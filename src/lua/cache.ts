@@ -12,12 +12,12 @@ import type { LuaFunction } from './values.js';
 /** Some 15,000 tokens, three times the longest script of BullMQ. */
 const defaultFreeSteps = 1_000_000;
 const maxBytes = 32 * 1024 ** 2;
-/** About what the closures of a script take, and what its entry does. */
+/** Estimated memory of a compiled script: per compile step, and per cache entry. */
 const bytesPerStep = 4;
 const bytesPerEntry = 1_024;
 
 interface CachedScript {
-  /** undefined: the script is too long to be free. */
+  /** Undefined if compiling takes more than `freeSteps`, so the script is compiled for each run. */
   readonly main: LuaFunction | undefined;
   readonly bytes: number;
 }
@@ -30,7 +30,7 @@ export class ScriptCache {
   readonly #entries = new Map<string, CachedScript>();
   #bytes = 0;
 
-  /** `chunk`: what errors call a script. */
+  /** `chunk` is the script's name in error messages. */
   constructor(machine: Machine, chunk: string, freeSteps = defaultFreeSteps) {
     this.#freeSteps = freeSteps;
     this.#machine = machine;

@@ -327,7 +327,7 @@ class Compiler {
   #return(): Statement {
     const isEmpty = this.#token.kind === ';' || blockEnds.has(this.#token.kind);
     const list = isEmpty ? [] : this.#list();
-    // A chunk may be called without the machine.
+    // No tail call at the top level, because a chunk may be called directly, without `Machine.call`.
     const call = list.length === 1 && this.#scope.outer ? list[0]!.call : undefined;
     return call ? (frame) => call(frame, 'returned') : valuesOf(list);
   }
@@ -359,7 +359,7 @@ class Compiler {
 
   // expressions
 
-  /** A list. The last expression gives all its values. */
+  /** Parses an expression list. The last expression expands to all its values. */
   #expressions(): (frame: Frame) => Value[] {
     return valuesOf(this.#list());
   }
@@ -506,7 +506,7 @@ class Compiler {
     };
   }
 
-  /** A variable or an expression in brackets, with the fields and calls behind it. */
+  /** Parses a variable or parenthesized expression, followed by any field accesses and calls. */
   #suffixed(): Expression {
     let left: Expression;
     if (this.#takes('(')) {
@@ -559,7 +559,7 @@ class Compiler {
     };
   }
 
-  /** The field whose name comes next. */
+  /** Parses the field name that follows, and returns an access to that field. */
   #named(of: Expression): Expression {
     const { line } = this.#token;
     const key = this.#name();

@@ -40,11 +40,11 @@ export function takeDeferredCost(): number {
 }
 
 /**
- * JavaScript joins strings without copying them, and copies the whole when it is first read. It does not tell which
- * strings wait for that, so this counts them by their length.
+ * Counts unread concatenations by length. V8 concatenates lazily and copies on first read, without exposing which
+ * strings are still unflattened.
  */
 const unread = new Map<number, number>();
-/** The copy of a shorter string is part of the steps for joining. */
+/** Below this length, the cost of the copy is included in the steps for concatenation. */
 const long = 256;
 
 export function noteJoined(length: number): void {
@@ -53,7 +53,7 @@ export function noteJoined(length: number): void {
   unread.set(length, (unread.get(length) ?? 0) + 1);
 }
 
-/** Returns a text whose characters are about to be read. */
+/** Call before reading a string's characters, to charge for flattening it. Returns the string. */
 export function read(text: string): string {
   if (text.length < long) return text;
   // Even a string that is already charged for may allocate its memory only now.

@@ -17,7 +17,7 @@ function exponential(n: number, places: number): string {
   return `${digits[0]}${places > 0 ? '.' : ''}${digits.slice(1)}e${exponent}`;
 }
 
-/** `isFull`: with a point, and with all zeros at the end. */
+/** Formats `%e`, `%f` or `%g`. `isFull` is the `#` flag, which keeps the decimal point and trailing zeros. */
 function floatText(letter: string, n: number, places: number, isFull: boolean): string {
   if (!Number.isFinite(n)) return Number.isNaN(n) ? 'nan' : 'inf';
   if (letter !== 'g') {

@@ -1,4 +1,4 @@
-/** `cjson.decode`. Unlike JSON.parse it keeps bytes that are no UTF-8, and takes the numbers that C does. */
+/** `cjson.decode`. Unlike JSON.parse, it preserves non-UTF-8 bytes and accepts C's number syntax. */
 import type { Machine } from './machine.js';
 import { LuaError, LuaTable, toNumber, type Value } from './values.js';
 
@@ -33,7 +33,7 @@ export class JsonReader {
   /** Whether only JSON's number syntax is accepted. */
   readonly #isStrict: boolean;
   #at = 0;
-  /** The last token: its name or what is wrong with it, where that is, and its value. */
+  /** The last token's name (or error text), start offset and value. */
   #token = '';
   #from = 0;
   #value: Value;

@@ -6,7 +6,7 @@ import { BadArgument, isText, LuaError, type LuaFunction, LuaTable, showNumber, 
 
 /** The settings, by the name of their accessor. A change lasts until the script ends. */
 const newSettings = () => ({
-  /** Whether a sparse array becomes an object; the length for each element, and in all, above which it is sparse. */
+  /** Whether sparse arrays become objects; then the length/element ratio and the length that make one sparse. */
   encode_sparse_array: [false, 2, 10] as [boolean, number, number],
   encode_max_depth: [1_000] as [number],
   decode_max_depth: [1_000] as [number],
@@ -31,7 +31,7 @@ const special = /["\\/\x00-\x1f\x7f]/g;
 
 function quoted(text: string, machine: Machine): string {
   let [inner, at] = ['', 0];
-  // One by one: `replace` would find them all before the first step is counted.
+  // Escape one at a time, because `replace` would find all matches before any step is charged.
   special.lastIndex = 0;
   while (special.test(text)) {
     machine.step(8);
@@ -50,7 +50,7 @@ function numberText(n: number, settings: Settings): string {
   return invalid === 'null' ? invalid : Number.isNaN(n) ? 'nan' : showNumber(n);
 }
 
-/** The array length of a table with these keys; 0: it encodes as an object. */
+/** The array length of a table with these keys, or 0 if it encodes as an object. */
 function arrayLength(keys: readonly Value[], settings: Settings): number {
   if (!keys.every((key): key is number => typeof key === 'number' && Number.isInteger(key) && key > 0)) return 0;
   const length = keys.reduce((a, b) => Math.max(a, b), 0);
@@ -62,7 +62,7 @@ function arrayLength(keys: readonly Value[], settings: Settings): number {
   throw new LuaError('Cannot serialise table: excessively sparse array');
 }
 
-/** Bytes stay as they are: texts are UTF-8 already. */
+/** Encodes a value as JSON. Non-ASCII bytes pass through, because strings are already UTF-8. */
 function encode(value: Value, machine: Machine, settings: Settings, depth: number): string {
   machine.step(typeof value === 'string' ? 6 + (value.length >> 3) : 6);
   if (value === undefined || value === null) return 'null';

@@ -103,7 +103,7 @@ function numberOfBase(text: string, base: number): Value {
   addCost(30 + (text.length >> 2));
   const digits = '0123456789abcdefghijklmnopqrstuvwxyz'.slice(0, base);
   if (!new RegExp(`^[+-]?${base === 16 ? '(0x)?' : ''}[${digits}]+$`, 'i').test(text.trim())) return undefined;
-  // C reads it as a number of 64 bits without a sign.
+  // C parses it as an unsigned 64-bit number.
   const n = Number.parseInt(text, base);
   return n < 0 ? n + 2 ** 64 : Math.min(n, 2 ** 64);
 }

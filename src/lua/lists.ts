@@ -9,7 +9,7 @@ export function changeableAt(args: readonly Value[], at: number): LuaTable {
   return table;
 }
 
-/** Quicksort around the median of three. It is not stable, and leaves equal elements where Redis does. */
+/** Median-of-three quicksort. It is unstable, and orders equal elements exactly as Redis does. */
 class Sorter {
   readonly #table: LuaTable;
   readonly #isLess: (a: Value, b: Value) => boolean;
@@ -38,7 +38,7 @@ class Sorter {
     this.#table.set(b, value);
   }
 
-  /** Whether the two were swapped. */
+  /** Swaps two elements if they are out of order, and returns whether it did. */
   #order(a: number, b: number): boolean {
     const isWrong = this.#isLess(this.#table.get(b), this.#table.get(a));
     if (isWrong) this.#swap(a, b);
@@ -82,7 +82,7 @@ function insert(machine: Machine, args: readonly Value[]): Value[] {
   if (args.length < 2 || args.length > 3) throw new LuaError("wrong number of arguments to 'insert'");
   const end = table.length + 1;
   const at = args.length === 3 ? integerAt(args, 2) : end;
-  // Places before the first are no elements, and cost more.
+  // Positions below 1 are in the hash part, so shifting them costs more.
   machine.step(4 + (Math.max(0, end - at) >>> 1) + 32 * Math.max(0, -at));
   for (let i = end; i > at; i--) table.set(i, table.get(i - 1));
   table.set(at, args.at(-1));

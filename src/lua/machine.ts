@@ -21,13 +21,13 @@ import {
   type Value,
 } from './values.js';
 
-/** Values that a function of a library can return, as in Redis. */
+/** The maximum number of values that a library function can return, as in Redis. */
 export const maxResults = 8_000;
 /** Call depth that fits the stack of any thread. */
 const safeDepth = 200;
-/** Tables that an access may pass by `__index` or `__newindex`. */
+/** The maximum length of an `__index` or `__newindex` chain. */
 const maxHops = 100;
-/** A longer string needs a thread that allows it. */
+/** Longer strings are allowed only on a worker thread with a higher limit. */
 const shortStringBytes = 16 * 1024 ** 2;
 
 /** The metamethods of the operators. */
@@ -50,14 +50,14 @@ function sharedMetamethod(a: Value, b: Value, event: string): Value {
   return handler === metamethod(b, event) ? handler : undefined;
 }
 
-/** How an error names the value that it is about: `local 'x'`; empty: it has no name. */
+/** How an error message names a value, such as `local 'x'`. Empty if it has no name. */
 export type Name = string;
 
 function named(name: Name, value: Value): string {
   return name === '' ? `a ${typeOf(value)} value` : `${name} (a ${typeOf(value)} value)`;
 }
 
-/** The lines of the n-th chunk count from n times this, so that one number names a place. 0: in a library. */
+/** A location is one number: chunk index * `linesPerChunk` + line. 0 means inside a library function. */
 const linesPerChunk = 2 ** 24;
 
 function refusalOf({ at, value }: BadArgument, name: Name): string {
@@ -67,7 +67,7 @@ function refusalOf({ at, value }: BadArgument, name: Name): string {
   return `bad argument #${isMethod ? at - 1 : at} to '${called}' (${toText(value)})`;
 }
 
-/** What becomes of a call's results. `returned`, for `return f()`: the call begins when its caller has ended. */
+/** How a call's results are used. `returned` is a tail call (`return f()`), which runs after its caller ends. */
 export type Use = 'used' | 'dropped' | 'returned';
 
 interface PendingCall {
@@ -81,12 +81,12 @@ export class Machine {
   readonly globals = new LuaTable(0, 64);
   #budget: Budget;
   #state: Map<() => object, object> | undefined;
-  /** The function of the call that stands as a statement, while no other call has begun: its result is not used. */
+  /** The function whose result is discarded because it is called as a statement. Reset by the next call. */
   unheard: Value;
   #chunks: string[] = [];
-  /** The place of the last call or error. */
+  /** The location of the last call or error. */
   #line = 0;
-  /** The places of the calls that are under way. */
+  /** The call stack, as call site locations. */
   #calls: number[] = [];
   /** The pending tail call of the function that has just returned. So a chain of such calls needs no stack. */
   #tail: PendingCall | undefined;
@@ -96,7 +96,7 @@ export class Machine {
     forgetCost();
   }
 
-  /** Forgets all of the last run, however it has ended. Compiled functions stay valid. */
+  /** Clears all state of the last run, however it ended. Compiled functions stay valid. */
   reset(budget: Budget): void {
     this.#budget = budget;
     this.#state = this.#tail = this.unheard = undefined;
@@ -106,7 +106,7 @@ export class Machine {
     forgetCost();
   }
 
-  /** Returns the accessor of a state that each run makes anew, when it first needs it. */
+  /** Returns an accessor for state that is created lazily, once per run. */
   perRun<T extends object>(make: () => T): () => T {
     return () => {
       this.#state ??= new Map();
@@ -120,7 +120,7 @@ export class Machine {
     return this.#line % linesPerChunk;
   }
 
-  /** Returns the place before the first line of a new chunk. */
+  /** Registers a chunk, and returns the base to add to its line numbers. */
   addChunk(name: string): number {
     return (this.#chunks.push(name) - 1) * linesPerChunk;
   }
@@ -130,7 +130,7 @@ export class Machine {
     return line === 0 ? '' : `${this.#chunks[Math.floor(line / linesPerChunk)]}:${line % linesPerChunk}: `;
   }
 
-  /** Level 1: where the running function was called. */
+  /** The location prefix for a call stack level. Level 1 is the running function's call site. */
   placeOfCaller(level: number): string {
     return this.placeOf(this.#calls.at(-level) ?? 0);
   }
@@ -213,7 +213,7 @@ export class Machine {
     if (isText(error.value)) error.value = this.placeOf(line) + toText(error.value);
   }
 
-  /** After an error that was caught, calls nest as deep as before the function that has failed. */
+  /** Runs `work`. On a LuaError, unwinds the call stack and returns the result of `caught`. */
   protect<T>(work: () => T, caught: (error: LuaError) => T): T {
     const depth = this.#calls.length;
     try {
@@ -261,13 +261,13 @@ export class Machine {
     this.step(1);
   }
 
-  /** The result of either operand's metamethod; undefined: neither has it. */
+  /** Calls either operand's metamethod. Returns undefined if neither has one. */
   #byMetamethod(event: string, a: Value, b: Value, line: number): readonly [Value] | undefined {
     const handler = metamethod(a, event) ?? metamethod(b, event);
     return handler === undefined ? undefined : [this.call(handler, [a, b], line)[0]];
   }
 
-  /** The operator `negative` has the same operand twice. */
+  /** For unary minus (`negative`), pass the operand as both `a` and `b`. */
   arithmetic(operator: string, a: Value, b: Value, line: number, names: readonly [Name, Name]): Value {
     this.step(typeof a === 'number' && typeof b === 'number' ? 1 : 8);
     const x = toNumber(a);
@@ -311,7 +311,7 @@ export class Machine {
     return x + y;
   }
 
-  /** Tables with the same metamethod for it may be equal without being one. */
+  /** Implements `==`. Distinct tables can be equal if they share an `__eq` metamethod. */
   isEqual(a: Value, b: Value, line: number): boolean {
     if (typeof a === 'string' && typeof b === 'string' && a.length === b.length)
       this.step((read(a).length + read(b).length) >> 9);

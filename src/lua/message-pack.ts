@@ -16,7 +16,7 @@ function packedNumber(n: number): string {
   return byte((n < 0 ? 0xd0 : 0xcc) + width) + integerBytes(n, 1 << width);
 }
 
-/** A length of 16 bits after this type, or of 32 after the next one. */
+/** Encodes `type` with a 16-bit length, or `type + 1` with a 32-bit length. */
 const longHead = (type: number, length: number): string =>
   length < 2 ** 16 ? byte(type) + integerBytes(length, 2) : byte(type + 1) + integerBytes(length, 4);
 
@@ -52,7 +52,7 @@ class Unpacker {
     this.#machine = machine;
   }
 
-  /** Returns the offset of the bytes that it passes. */
+  /** Skips `count` bytes and returns their start offset. */
   #pass(count: number): number {
     if (this.at + count > this.#bytes.length) throw new LuaError('Missing bytes in input.');
     this.at += count;
@@ -63,7 +63,7 @@ class Unpacker {
     return this.#bytes.slice(this.#pass(count), this.at);
   }
 
-  /** Of up to 4 bytes. */
+  /** Reads a big-endian unsigned integer of up to 4 bytes. */
   #natural(size: number): number {
     let n = 0;
     for (let at = this.#pass(size); at < this.at; at++) n = 256 * n + this.#bytes.charCodeAt(at);
@@ -94,7 +94,7 @@ class Unpacker {
   }
 }
 
-/** Up to `limit` values, after the offset at which the rest begins, or -1. If both are 0: all values alone. */
+/** Returns the next offset (-1 at the end) and up to `limit` values; only the values if `limit` and `offset` are 0. */
 function unpacked(bytes: string, limit: number, offset: number, machine: Machine): Value[] {
   if (offset < 0 || limit < 0)
     throw new LuaError(`Invalid request to unpack with offset of ${offset} and limit of ${bytes.length}.`);

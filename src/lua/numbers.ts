@@ -39,7 +39,7 @@ function randomFunctions(machine: Machine, unseeded: { float(): number }): Funct
   };
 }
 
-/** In two halves, because the power alone may be out of range. */
+/** Computes n * 2^power in two halves, because the power alone may be out of range. */
 const scaled = (n: number, power: number): number => n * 2 ** (power >> 1) * 2 ** (power - (power >> 1));
 
 function fractionAndPower(n: number): Value[] {
@@ -91,7 +91,7 @@ export function mathLibrary(machine: Machine, random: { float(): number }): LuaT
   });
 }
 
-/** A sum with this has no fraction: halves go to the even number. */
+/** Adding this constant rounds a number to an integer, half to even. */
 const rounder = 2 ** 52 + 2 ** 51;
 const bitsAt = (args: readonly Value[], at: number): number => (numberAt(args, at) + rounder) | 0;
 const shift =

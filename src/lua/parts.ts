@@ -2,7 +2,7 @@
 import type { Machine, Name, Use } from './machine.js';
 import { isTrue, LuaTable, type Value } from './values.js';
 
-/** A class, so that V8 takes the field for any value. Literals became slow once a sum outgrew the small integers. */
+/** Holds a variable. A class, because object literals deoptimized in V8 once a value outgrew small integers. */
 export class Box {
   value: Value = undefined;
   constructor(value: Value) {
@@ -24,19 +24,19 @@ export type Statement = (frame: Frame) => Signal;
 
 export interface Expression {
   readonly one: (frame: Frame) => Value;
-  /** All values, of a call or of `...`. */
+  /** Evaluates all values of a call or `...`. */
   readonly many?: (frame: Frame) => Value[];
   readonly name?: Name;
-  /** Stores a value in the variable or field that this is. */
+  /** Assigns to this variable or field. */
   readonly assign?: (frame: Frame, value: Value) => void;
-  /** The same in two steps: finds the field now, and stores the value later. */
+  /** Assigns in two steps: resolves the field now, and returns a function that stores the value. */
   readonly target?: (frame: Frame) => (value: Value) => void;
-  /** The same for a statement that assigns nothing else. */
+  /** Fast path for an assignment with a single target. */
   readonly assignAlone?: (frame: Frame, value: (frame: Frame) => Value) => void;
   readonly constant?: { readonly value: Value };
-  /** A local of the running function. Lua reads it last: in `n + f()`, it sees what `f` has assigned to `n`. */
+  /** True for a local variable. Lua reads it last: in `n + f()`, it sees what `f` has assigned to `n`. */
   readonly isLocal?: boolean;
-  /** Makes the call that this is. */
+  /** Performs the call, if this expression is one. */
   readonly call?: (frame: Frame, use?: Use) => Value[];
 }
 
@@ -46,10 +46,10 @@ export class Scope {
   readonly hasRest: boolean;
   readonly locals: string[] = [];
   readonly upvalues: { readonly name: string; readonly isLocal: boolean; readonly index: number }[] = [];
-  /** Loops around what is compiled now. */
+  /** The current loop nesting depth. */
   loops = 0;
   usesRest = false;
-  /** The slots that a frame begins with. More grow with their declarations, which cost steps. */
+  /** The number of slots preallocated per frame. Further slots are added on declaration, which costs steps. */
   slotCount = 0;
 
   constructor(outer: Scope | undefined, hasRest: boolean) {
@@ -73,7 +73,7 @@ export class Scope {
     return boxes;
   }
 
-  /** The number of the upvalue with this name; -1: there is none. */
+  /** The index of the upvalue with this name, or -1. */
   upvalue(name: string): number {
     const known = this.upvalues.findIndex((one) => one.name === name);
     if (known >= 0 || !this.outer) return known;
@@ -134,7 +134,7 @@ export function argTable(rest: readonly Value[]): LuaTable {
   return table;
 }
 
-/** A part of a table's constructor. An element has no key. */
+/** An entry in a table constructor. Positional entries have no key. */
 export interface Field {
   readonly key: Expression | undefined;
   readonly value: Expression;
@@ -164,7 +164,7 @@ export function tableOf(fields: readonly Field[], machine: Machine, line: number
   return { one };
 }
 
-/** V8 keeps one copy of each name of a property, and compares those by their addresses. */
+/** Interns a short string by using it as a property name, so that V8 compares it by address. */
 export const interned = (text: string): string => (text.length > 64 ? text : Object.keys({ [text]: 0 })[0]!);
 
 export function constant(given: Value): Expression {
@@ -177,7 +177,7 @@ export function valuesOf(list: readonly Expression[]): (frame: Frame) => Value[]
   const last = list.at(-1)?.many;
   if (last && list.length === 1) return last;
   const ones = (last ? list.slice(0, -1) : list).map(({ one }) => one);
-  // V8 makes a literal in one piece, and `new Array` in several steps.
+  // V8 allocates array literals faster than `new Array`.
   const [a, b, c, d] = ones;
   if (!last && ones.length === 1) return (frame) => [a!(frame)];
   if (!last && ones.length === 2) return (frame) => [a!(frame), b!(frame)];

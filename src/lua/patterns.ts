@@ -18,14 +18,14 @@ const classes: Readonly<Record<string, RegExp>> = {
   z: /\0/,
 };
 
-/** Whether a character belongs to the class `%letter`. In upper case: whether it does not. */
+/** Whether a character is in the class `%letter`. An upper-case letter negates the class. */
 function inClass(char: string, letter: string): boolean {
   const known = classes[letter.toLowerCase()];
   if (!known) return letter === char;
   return known.test(char) === (letter === letter.toLowerCase());
 }
 
-/** A capture: from where, and its length; -1: still open; -2: the position itself. */
+/** A capture's start and length. The length is -1 while it is open, and -2 for a position capture. */
 interface Capture {
   readonly from: number;
   length: number;
@@ -34,7 +34,7 @@ interface Capture {
 export interface Match {
   readonly from: number;
   readonly to: number;
-  /** The captures; without any: the whole match. */
+  /** The captures, or the whole match if the pattern has none. */
   readonly captures: readonly Value[];
   /** The pattern has captures. */
   readonly hasCaptures: boolean;
@@ -52,7 +52,7 @@ class Matcher {
     this.#machine = machine;
   }
 
-  /** Where the match of the pattern from `p` on ends in the text from `s` on; -1: there is none. */
+  /** Matches the pattern from offset `p` against the text from offset `s`. Returns the match's end, or -1. */
   match(s: number, p: number): number {
     this.#machine.step(2);
     const pattern = this.#pattern;
@@ -111,7 +111,7 @@ class Matcher {
       if (end >= pattern.length) throw new LuaError("malformed pattern (missing ']')");
       end += pattern[end] === '%' ? 2 : 1;
     } while (pattern[end] !== ']');
-    // At the end of the text no character is compared with the set.
+    // Charge for scanning the set here, because `#inSet` does not run at the end of the text.
     this.#machine.step((end - p) >> 2);
     return end + 1;
   }

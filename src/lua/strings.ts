@@ -28,14 +28,14 @@ function offsetOf(position: number, length: number): number {
   return position < 0 ? Math.max(length + position, 0) : position - 1;
 }
 
-/** Changes the 26 letters from a code on. A regular expression would hold all its matches in memory at once. */
+/** Flips the case of the 26 letters starting at code `first`. A regex would hold all its matches in memory. */
 function inOtherCase(text: string, first: number): string {
   const bytes = Buffer.from(text, 'latin1');
   for (let i = 0; i < bytes.length; i++) if (bytes[i]! >= first && bytes[i]! < first + 26) bytes[i]! ^= 0x20;
   return bytes.toString('latin1');
 }
 
-/** With a longer pattern, `indexOf` can take the product of both lengths, and nothing interrupts it. */
+/** For longer patterns, `indexOf` can take quadratic time and cannot be interrupted. */
 const maxSearched = 200;
 
 function findPlain(text: string, pattern: string, from: number, machine: Machine): number {
@@ -82,7 +82,7 @@ export function stringLibrary(machine: Machine): LuaTable {
     return at < 0 ? undefined : { from: at, to: at + pattern.length, captures: [pattern], hasCaptures: false };
   };
 
-  /** The argument of a function that looks at every character. */
+  /** Returns the first argument, charging for every character. */
   const whole = (args: readonly Value[]): string => {
     const text = textAt(args, 1);
     machine.step(2 * text.length);
@@ -124,7 +124,7 @@ export function stringLibrary(machine: Machine): LuaTable {
     },
     match: (args) => [...(find(args, 'match')?.captures ?? [undefined])],
     gmatch: (args) => {
-      // No anchor here.
+      // In `gmatch`, a leading `^` is a literal, not an anchor.
       const [text, pattern] = [textAt(args, 1), textAt(args, 2).replace(/^\^/, '%^')];
       let at = 0;
       const next: LuaFunction = () => {

@@ -32,9 +32,8 @@ export function floatIn(bytes: string): number {
 
 interface Field {
   readonly letter: string;
-  /** 0: as long as its string. */
+  /** The size in bytes, or 0 for a variable-length string. */
   readonly size: number;
-  /** The field's alignment. */
   readonly alignment: number;
   readonly isLittle: boolean;
 }
@@ -89,7 +88,7 @@ function packed(field: Field, args: readonly Value[], at: number): string {
   if (!'cs'.includes(letter))
     return ordered(field, ('fd'.includes(letter) ? floatBytes : integerBytes)(numberAt(args, at), size));
   const text = textAt(args, at);
-  // Redis names the argument after it.
+  // Redis reports the next argument's position here, so we do too.
   if (text.length < size) throw new BadArgument(at + 1, 'string too short');
   return letter === 's' ? `${text}\0` : text.slice(0, size || text.length);
 }

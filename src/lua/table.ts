@@ -1,13 +1,12 @@
 /**
  * A table of Lua 5.1: elements from 1 on in an array, the other entries in slots, whose number is a power of two.
  *
- * Scripts see where an entry lies: in the order of `pairs`, so in the text of `cjson.encode`, and in the length of a
- * table with holes. So entries lie where they do in Redis. They are found through a Map, which no choice of keys makes
- * slow.
+ * Scripts can observe the layout through the order of `pairs` and `cjson.encode`, and the length of a table with holes.
+ * So entries are placed exactly as in Redis. They are found through a Map, which no choice of keys makes slow.
  */
 import { addCost, read } from './deferred-cost.js';
 
-/** The function owns the list of its arguments, and the caller that of the results. */
+/** The callee may modify the argument array, and the caller the result array. */
 export type LuaFunction = (args: Value[]) => Value[];
 /** null is `cjson.null`, the only userdata. */
 export type Value = undefined | null | boolean | number | string | LuaTable | LuaFunction;
@@ -24,7 +23,7 @@ interface Slot {
 const double = new Float64Array(1);
 const halves = new Uint32Array(double.buffer);
 
-/** Tables and functions lie by their addresses in Redis, so anywhere. */
+/** Hashes a key as Redis' Lua does. It hashes tables and functions by address, so any value will do for them. */
 function hashOf(key: Value): number {
   if (typeof key === 'number' && key !== 0) {
     double[0] = key;
@@ -42,7 +41,7 @@ const spaceFor = (count: number): number => (count === 0 ? 0 : 1 << bitsFor(coun
 const isIndex = (key: Value, max: number): key is number =>
   typeof key === 'number' && key >= 1 && key <= max && Number.isInteger(key);
 
-/** The longest array, of a power of two, that these keys fill by more than half; and how many of them it holds. */
+/** The largest power-of-two array size that these keys fill by more than half, and how many keys it holds. */
 function arrayFor(keys: readonly Value[]): { readonly size: number; readonly held: number } {
   const counts: number[] = [];
   for (const key of keys) if (isIndex(key, 2 ** 26)) counts[bitsFor(key)] = (counts[bitsFor(key)] ?? 0) + 1;
@@ -58,10 +57,10 @@ export class LuaTable {
   readonly #array: Value[];
   #slots: (Slot | undefined)[];
   #byKey: Map<Value, Slot> | undefined;
-  /** No slot from this one on is free. */
+  /** All slots from this index on are in use. */
   #taken: number;
   meta: LuaTable | undefined;
-  /** Scripts may not change it. */
+  /** True if scripts may not modify the table. */
   isReadOnly = false;
 
   /** Preallocates the array part and the hash part. */
@@ -72,7 +71,7 @@ export class LuaTable {
     addCost(16 + elements);
   }
 
-  /** As if the values were added one after the other. */
+  /** Creates a list, laid out as if the values had been appended one by one. */
   static of(values: readonly Value[]): LuaTable {
     const table = new LuaTable(spaceFor(values.length));
     table.fill(values);
@@ -86,7 +85,7 @@ export class LuaTable {
     return table;
   }
 
-  /** A border: the element after it is nil. Of several, the one that binary search finds. */
+  /** Lua's `#`: an index whose next element is nil. If there are several, binary search decides. */
   get length(): number {
     let low = 0;
     let high = this.#array.length;
@@ -105,7 +104,7 @@ export class LuaTable {
     return isIndex(key, this.#array.length) ? this.#array[key - 1] : this.#byKey?.get(key)?.value;
   }
 
-  /** The place of a name's value, which stays valid at least until that value is nil. */
+  /** Returns the slot for a name, which stays valid at least until its value becomes nil. */
   entryOf(name: string): { readonly value: Value } | undefined {
     return this.#byKey?.get(name);
   }
@@ -131,7 +130,7 @@ export class LuaTable {
     addCost(this.#slots.length > 1_024 ? 20 : 6);
     const { length } = this.#array;
     if (slot.key === length + 1 && this.#slots.length === 0 && !this.#array.includes(undefined)) {
-      // What the rest would do for a list that grows, without counting its keys.
+      // Fast path for appending to a list: the same result as a rehash, without counting the keys.
       addCost(8 + 2 * length);
       for (let i = length, size = spaceFor(length + 1); i < size; i++) this.#array.push(undefined);
       this.#array[length] = slot.value;
@@ -155,9 +154,7 @@ export class LuaTable {
     return typeof key === 'number' ? hash % (last | 1) : hash & last;
   }
 
-  /**
-   * Inserts at the main position, unless its occupant belongs there. The loser gets the last free slot. False: full.
-   */
+  /** Inserts as Lua does. On a collision, the newcomer or a displaced occupant takes a free slot. False if full. */
   #place(slot: Slot): boolean {
     if (this.#slots.length === 0) return false;
     const home = this.#homeOf(slot);
@@ -203,7 +200,7 @@ export class LuaTable {
     return key === undefined || isIndex(key, this.#array.length) || this.#byKey?.has(key) === true;
   }
 
-  /** The entry after that of a key; undefined: the first one. The key may have been removed since `next` gave it. */
+  /** The entry after `key`, or the first if `key` is nil. The key may have been removed since `next` returned it. */
   next(key: Value): Pair | undefined {
     const size = this.#array.length;
     const from = key === undefined ? 0 : isIndex(key, size) ? key : size + this.#byKey!.get(key)!.at + 1;
@@ -216,7 +213,7 @@ export class LuaTable {
     return slot && [slot.key, slot.value];
   }
 
-  /** In the order of `next`. */
+  /** Returns the keys in iteration order. */
   keys(): Value[] {
     const keys: Value[] = [];
     addCost(this.#array.length + this.#slots.length);

@@ -8,12 +8,12 @@ import { LuaTable, type Value } from './table.js';
 export { type LuaFunction, LuaTable, type Value } from './table.js';
 
 /**
- * An error that a script can catch. Its value is often a text. It is no Error of JavaScript, whose stack trace takes as
- * long as hundreds of steps: a script may throw and catch in a loop.
+ * An error that a script can catch; its value is usually a string. It does not extend Error, because a stack trace
+ * costs hundreds of steps, and a script may throw and catch in a loop.
  */
 export class LuaError {
   value: Value;
-  /** The text begins with the place of the error, or shall not. */
+  /** True if the message already has its location prefix, or must not get one. */
   isPlaced: boolean;
   constructor(value: Value, isPlaced = false) {
     this.value = value;
@@ -21,10 +21,10 @@ export class LuaError {
   }
 }
 
-/** An error that ends the script, whatever it does. */
+/** An error that ends the script and that `pcall` cannot catch. */
 export class ScriptEnd extends Error {}
 
-/** A library refuses an argument. The text names the function as its caller does, which the machine knows. */
+/** An invalid argument to a library function. The machine adds the name by which the function was called. */
 export class BadArgument extends LuaError {
   readonly at: number;
   constructor(at: number, what: string) {
@@ -58,13 +58,13 @@ export function digitsOf(n: number, count: number): readonly [digits: string, po
   return [digits.slice(0, count), Number(power)];
 }
 
-/** A number as `%.14g` or, with more digits, as another such format shows it. */
+/** Formats a number like C's `%.14g`, or with `count` significant digits. */
 export function showNumber(n: number, count = 14): string {
   if (Number.isSafeInteger(n)) {
     const text = Object.is(n, -0) ? '-0' : String(n);
     if (text.length <= (text[0] === '-' ? count + 1 : count)) return text;
   }
-  // JavaScript does not tell the sign of NaN. That of 0/0 is negative on x86.
+  // JavaScript does not expose the sign of NaN. On x86, 0/0 is negative.
   if (Number.isNaN(n)) return '-nan';
   if (!Number.isFinite(n)) return n > 0 ? 'inf' : '-inf';
   const sign = n < 0 ? '-' : '';
@@ -84,14 +84,14 @@ export function toInteger(n: number): bigint {
   return Math.abs(n) < 2 ** 63 ? BigInt(Math.trunc(n)) : -(2n ** 63n);
 }
 
-/** As `pow` of C, where JavaScript differs: a base of 1 or -1, and the rounding of 10^-4 and the like. */
+/** C's `pow`. JavaScript differs for a base of 1 or -1, and in the rounding of values such as 10^-4. */
 export function raise(base: number, exponent: number): number {
   if (base === 1 || (base === -1 && Math.abs(exponent) === Number.POSITIVE_INFINITY)) return 1;
   const isReciprocal = exponent < 0 && Number.isInteger(base) && Number.isSafeInteger(base ** -exponent);
   return isReciprocal && Number.isInteger(exponent) ? 1 / base ** -exponent : base ** exponent;
 }
 
-/** The number that a text shows in Lua; undefined: none. */
+/** Converts a value to a number as Lua does. Returns undefined if it is not numeric. */
 export function toNumber(value: Value): number | undefined {
   if (typeof value === 'number') return value;
   if (typeof value !== 'string') return undefined;

@@ -1,9 +1,10 @@
 /**
- * The words by which the user calls this program. Messages and help texts write commands as `distributed …`. In a
- * clone, and with a package that is not installed globally, a shell does not find that name. So before such a text is
- * printed, `asCalled` replaces the name by what the user typed: `npx distributed` or `node dist/cli/main.js`.
+ * Rewrites the commands in messages to match how the user invoked this program. Messages and help texts write commands
+ * as `distributed …`. In a clone, and with a package that is not installed globally, a shell does not find that name.
+ * So before such a text is printed, `asCalled` replaces the name by what the user typed: `npx distributed` or `node
+ * dist/cli/main.js`.
  *
- * A command for a cluster also needs the address of a node, unless one is at a usual address. Often the author of the
+ * A command for a cluster also needs the address of a node, unless one is at a default address. Often the author of the
  * message does not know an address that the reader can use, but this process does.
  *
  * A node under a supervisor keeps the plain name, also when it passes on a message of another machine. The supervisor
@@ -32,7 +33,7 @@ export interface Caller {
 }
 
 let call = name;
-/** The flag that commands for the cluster need; empty if they find it without. */
+/** The `--at` flag to append to suggested cluster commands; empty if the default addresses work. */
 let at = '';
 
 /** Finds out how this process was called. Before this, and under a supervisor, the call is `distributed`. */
@@ -48,7 +49,7 @@ export function noteCall(): void {
   });
 }
 
-/** Notes where nodes of the cluster are that the messages of this process speak of. */
+/** Records the cluster's addresses, for the commands that this process suggests in its messages. */
 export function noteCluster(addresses: readonly string[]): void {
   const isUsual = usualNodes.some((node) => addresses.includes(formatAddress(node)));
   at = isUsual || addresses.length === 0 ? '' : ` --at ${quoted(addresses.join(','))}`;
@@ -74,7 +75,7 @@ function shortest(file: string, cwd: string): string {
 
 const quoted = (word: string): string => (/^[\w./:,\\@+-]+$/.test(word) ? word : `"${word}"`);
 
-/** The name where a command begins: in front of a flag, a subcommand, or the column that explains it. */
+/** Matches the program name where it starts a command: before a flag, a subcommand or a help column. */
 const command =
   /(?<![\w./-])distributed(?= --[a-z]| (?:backup|bench|cache|cert|cli|cluster|compare|del|du|export|get|help|import|list|lock|recover|set|status|ui|up|user|watch)\b| COMMAND| \[options\]| {3})/g;
 

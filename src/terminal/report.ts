@@ -34,7 +34,7 @@ export const exitCodeOf = (error: unknown): number =>
 
 export const logInFirst = 'log in first: pass --user and the name of a user';
 
-/** A refusal for want of a user, as it concerns the caller of this program; any other reply as it is. */
+/** The text of an error reply, with a missing login replaced by advice to pass `--user`. */
 export const refusal = ({ subcode, line }: ErrorReply): string => (subcode === 'no-login' ? logInFirst : line);
 
 /** Why no node could be used. `failures`: one for each address. A node that refuses the user has answered. */
@@ -63,7 +63,7 @@ export const printable = (text: string): string =>
     (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 
-/** Puts a text on one line, so that no text can pass for two lines of the log. Its commands begin as the user's do. */
+/** Collapses a text to one line, so that it cannot forge log lines, and applies `asCalled`. */
 const oneLine = (text: string): string => printable(asCalled(text.replace(/(?<!\s)\s*\n\s*/g, ' ').trim()));
 
 /** Begins each line that is meant for the user, in contrast to the log. */
@@ -77,14 +77,14 @@ export function printJson(node: number): void {
   jsonNode = node;
 }
 
-/** Undefined if the format is text. */
+/** Formats a JSON log line. Returns undefined if the log format is text. */
 function jsonLine(level: LogLevel, text: string, { event, ...fields }: LogEvent): string | undefined {
   if (jsonNode === undefined) return undefined;
   const time = new Date().toISOString();
   return printable(JSON.stringify({ time, level, node: jsonNode, event, message: oneLine(text), ...fields }));
 }
 
-/** What any command finds before the first start. Addresses that the user chose need no such advice. */
+/** The error when nothing listens on the default ports. Only this one gets advice on starting a cluster. */
 const noCluster = noNode(usualNodes.map((node) => ({ text: `${formatAddress(node)}: connection refused` })));
 const withRemedy = (text: string): string =>
   text === noCluster ? `${text}; name a cluster with --at, or start one with distributed up` : text;

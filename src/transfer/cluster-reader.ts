@@ -16,7 +16,7 @@ export class ClusterReader {
   readonly #addresses: readonly Address[];
   #node: Redis | undefined;
   #database = 0;
-  /** The connections that have failed; it selects the next address. */
+  /** The number of failed connections, which selects the next address. */
   #failures = 0;
   #wasReached = false;
 
@@ -26,7 +26,7 @@ export class ClusterReader {
 
   readonly askOne = gathering((commands) => this.#ask(commands));
 
-  /** False: the cluster has no such database. No other command may be under way. */
+  /** Selects a database, or returns false if it does not exist. No other command may be in flight. */
   async select(database: number): Promise<boolean> {
     const reply = database === this.#database ? 'OK' : await this.askOne(['SELECT', `${database}`]);
     if (reply instanceof Failure && /out of range/.test(reply.text)) return false;
@@ -35,7 +35,7 @@ export class ClusterReader {
     return true;
   }
 
-  /** Returns the reply, unless it is an error. */
+  /** Returns the reply, or throws if it is an error. */
   expect(reply: RespValue): RespValue {
     if (!(reply instanceof Failure)) return reply;
     throw new CliError(`cannot read the cluster: ${reply.code === 'NOAUTH' ? logInFirst : reply.text}`);

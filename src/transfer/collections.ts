@@ -1,5 +1,5 @@
 /**
- * Collections in parts of bounded size: how commands of Redis read them, and how commands write them. `export` and the
+ * Reads and writes collections in parts of bounded size, using Redis commands. `export` and the
  * import from Redis read with the same commands, so no code here knows how a node stores a collection.
  */
 import { maxFieldDateMs } from '../commands/fields/deadlines.js';
@@ -11,7 +11,7 @@ import { type Args, isExpiring, type Part, type Row, reasons, type Section, type
 /** Sends a command. Resolves with its reply in RESP2. */
 export type Ask = (args: Args) => Promise<RespValue>;
 
-/** Resolves as HPEXPIRETIME does: for each field its date, -1 or -2. Undefined: the server cannot tell. */
+/** Resolves like HPEXPIRETIME, with a date, -1 or -2 per field; or to undefined if that is unsupported. */
 export type FieldTtls = (key: string, fields: Args) => Promise<readonly number[] | undefined>;
 
 type Rows = readonly [section: Section, rows: readonly Row[]];
@@ -24,7 +24,7 @@ const firstCount = 32;
 
 export const bytesIn = (row: Row): number => row.reduce((sum, arg) => sum + arg.length, 0);
 
-/** Splits rows into those of parts. */
+/** Splits rows into part-sized groups. */
 export function split(rows: readonly Row[]): (readonly Row[])[] {
   const parts: Row[][] = [];
   let bytes = partBytes;
@@ -43,7 +43,7 @@ export function split(rows: readonly Row[]): (readonly Row[])[] {
 
 export const lengthCommands = { hash: 'HLEN', list: 'LLEN', set: 'SCARD', zset: 'ZCARD', stream: 'XLEN' } as const;
 
-/** Ends the reading of a key that was deleted or replaced, where Redis itself answers without an error. */
+/** Thrown when a key is deleted or replaced while being read, in cases where Redis reports no error. */
 const noSuchKey = new Failure('ERR no such key');
 
 /** The reason to skip a key, if the reply is an error that concerns only this key. */
@@ -86,7 +86,7 @@ const sizeOf = (value: RespValue): number =>
 const rowsOf = (args: Args, width: number): Row[] =>
   Array.from({ length: args.length / width }, (_, i) => args.slice(i * width, (i + 1) * width));
 
-/** The values of these names in a list of names and values, up to the first name that an older Redis lacks. */
+/** Looks up `names` in a flat name/value list, omitting those that an older Redis lacks. */
 function valuesOf(list: readonly RespValue[], ...names: Args): Row {
   const places = names.map((name) => list.findIndex((one, i) => i % 2 === 0 && one === name));
   // A group that does not know how many entries it has read has nil there, and XGROUP takes -1 for that.
@@ -98,7 +98,7 @@ export function numberOf(id: string): bigint {
   return (ms! << 64n) + sequence!;
 }
 
-/** The id that follows another one; undefined: there is none. Redis before 6.2 has no exclusive ranges. */
+/** The next possible id, if any. Needed because Redis before 6.2 has no exclusive ranges. */
 function idAfter(id: string): string | undefined {
   const next = numberOf(id) + 1n;
   return next >> 128n > 0n ? undefined : `${next >> 64n}-${BigInt.asUintN(64, next)}`;
@@ -109,7 +109,7 @@ class CollectionReader {
   readonly #ask: Ask;
   readonly #key: string;
   readonly #fieldTtls: FieldTtls | undefined;
-  /** Of the elements to ask for; and of those that the last page was asked for. */
+  /** The page size for the next request, and the size used for the last one. */
   #count = firstCount;
   #asked = 0;
   #hasFieldTtls = false;
@@ -121,7 +121,7 @@ class CollectionReader {
   }
 
   /**
-   * One page shows one moment. After several, the length tells whether the key is still there: a page of a deleted key
+   * Reads all pages. After more than one, it checks the length to see that the key still exists, because a deleted key
    * looks like the end of a collection.
    */
   async *read(type: Part['type']): AsyncGenerator<Rows> {
@@ -156,7 +156,7 @@ class CollectionReader {
     return reply as T;
   }
 
-  /** Asks for as many elements as would have filled a part last time, and for fewer if the reply would be too long. */
+  /** Fetches a page, sized from the last one to fill a part. Retries with fewer elements if the reply is too long. */
   async #page<T extends readonly RespValue[]>(argsFor: (count: number) => Args): Promise<T> {
     for (; ; this.#count = Math.ceil(this.#count / 4)) {
       this.#asked = this.#count;
@@ -259,10 +259,10 @@ export function commandsOf(part: Part, expiry: Expiry): Args[] {
   return [[name, key, ...rows.flatMap((row) => (type === 'zset' ? row.toReversed() : row))]];
 }
 
-/** What the cluster's clock may be ahead, without refusing the latest date. */
+/** Margin for a cluster clock that runs ahead, so that the maximum date is not refused. */
 const maxSkewMs = 86_400_000;
 
-/** A command for each run of fields with one date, so that they keep their order, and none is ever without its date. */
+/** Yields one command per run of fields with the same expiry, which keeps their order and sets TTLs atomically. */
 function* hashCommands(key: string, rows: readonly Row[], expiry: Expiry): Generator<Args> {
   for (let from = 0, to = 0; from < rows.length; from = to) {
     const first = rows[from]!;

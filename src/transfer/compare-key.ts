@@ -16,16 +16,16 @@ export type Seen = string | number;
 
 export interface Mismatch {
   readonly kind: 'missing' | 'extra' | 'different';
-  /** The first thing that differs, in words. */
+  /** A description of the first difference. */
   readonly what: string;
   readonly seen: readonly [source: Seen, copy: Seen];
 }
 
-/** What may differ in a correct copy by replication. */
+/** Differences to tolerate, because a correctly replicated copy can have them. */
 export interface Allowances {
   /** Redis does not replicate that a consumer has read a pending entry again. */
   readonly deliveryCounts?: boolean;
-  /** Nor that a consumer has read nothing. One with pending entries is still compared, as their owner. */
+  /** Redis does not replicate empty reads. A consumer with pending entries is still compared, as their owner. */
   readonly idleConsumers?: boolean;
   /** Time without a leader does not count towards a TTL. Only the import writes shifted dates. */
   readonly laterShiftedDates?: boolean;
@@ -67,7 +67,7 @@ async function call<T extends RespValue>(ask: Ask, ...args: Args): Promise<T> {
 const both = <T extends RespValue>({ source, copy }: Pair, ...args: Args): Promise<[T, T]> =>
   Promise.all([call<T>(source, ...args), call<T>(copy, ...args)]);
 
-/** Undefined: the two agree. Rejects with the Failure of a side that refuses a command. */
+/** Resolves to undefined if both sides agree. Rejects with the Failure of a side that refuses a command. */
 export async function compareKey(pair: Pair, key: string): Promise<Mismatch | undefined> {
   const [types, ttls] = await Promise.all([both<string>(pair, 'TYPE', key), both<number>(pair, 'PTTL', key)]);
   const [type, copyType] = types;
@@ -174,7 +174,7 @@ async function lookUpFields(pair: Pair, key: string, rows: readonly Row[]): Prom
   return undefined;
 }
 
-/** For each section of a stream, what a row is called, and the words of it that count: no idle time or entries-read. */
+/** Per stream section: a row's description, and the values to compare (not idle time or entries-read). */
 const streamRows: Readonly<Record<Section, (row: Row) => readonly [name: string, words: Row]>> = {
   value: (row) => [`the entry ${row[0]}`, row],
   ids: (row) => ['the last id, or the counts of the stream', row],
@@ -193,7 +193,7 @@ async function* rowsIn(ask: Ask, key: string, type: 'list' | 'stream', allows: A
       if (section === 'pending' && ids && !ids.has(row[2]!)) continue;
       const [name, args] = type === 'list' ? [`the element ${index++}`, row] : streamRows[section](row);
       yield { section, name, words: args };
-      // Named apart, because Redis does not replicate each increment.
+      // Compared separately, because Redis does not replicate every increment.
       if (section === 'pending' && !allows.deliveryCounts)
         yield { section, name: `the delivery count of ${name}`, words: row.slice(4) };
     }
@@ -205,7 +205,7 @@ async function compareInOrder(pair: Pair, key: string, type: 'list' | 'stream'):
   for (;;) {
     const [{ value: one }, { value: copy }] = await Promise.all([rows.next(), copies.next()]);
     if (!one && !copy) return undefined;
-    // Redis before 7.0 has only the first word of the ids.
+    // Redis before 7.0 reports only the first value of the `ids` row.
     const args = one?.section === 'ids' ? copy?.words.slice(0, one.words.length) : copy?.words;
     const isSame = one && one.section === copy?.section && one.words.length === args?.length;
     if (isSame && one.words.every((arg, i) => arg === args[i])) continue;

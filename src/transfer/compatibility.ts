@@ -13,10 +13,10 @@ import { counted } from './streams.js';
 
 /** Only replicas and the nodes of a Redis Cluster send these. */
 const internalCommands = /^(psync|sync|replconf|restore-asking)$/;
-/** ACL LIST shows the first for every user, and the others for the importer's own. A cluster needs none. */
+/** Rules that a cluster does not need: `alldbs`, which every user has, and the importer's replication commands. */
 const ignoredRules = /^(alldbs|[+-](psync|replconf))$/;
 
-/** Lines that do not begin with a blank, because scripts read those as the reasons for skipped keys. */
+/** Builds the report. No line is indented, because scripts read indented lines as reasons for skipped keys. */
 export async function compatibilityOf(url: Address): Promise<string> {
   const redis = await Redis.open(url);
   const [info, users] = await redis
@@ -67,7 +67,7 @@ export function aboutServer(info: string): Args {
   ].filter((line) => line !== '');
 }
 
-/** For a line of ACL LIST. The hashes of passwords are never printed. */
+/** Reports the unsupported rules in one ACL LIST line. Password hashes are never printed. */
 function aboutUser(line: string): Args {
   const [, name = '', ...rules] = line.match(/\([^)]*\)|\S+/g) ?? [];
   const refused = rules.filter(

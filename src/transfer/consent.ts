@@ -9,7 +9,7 @@ import { counted } from './streams.js';
 export interface Consent {
   /** Skips the question, and trusts the server that answers now. */
   readonly yes?: boolean;
-  /** Set on a terminal. */
+  /** Prompts the user. Undefined without a terminal. */
   readonly ask?: ((question: string) => Promise<boolean>) | undefined;
 }
 

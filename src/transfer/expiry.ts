@@ -13,7 +13,7 @@ export type Expiry = (dateMs: number) => readonly [unit: 'PX' | 'PXAT', time: st
 
 export const asTtl: Expiry = (dateMs) => ['PX', `${Math.max(0, dateMs - Date.now())}`];
 
-/** Measures the offset of the leader's clock. A user who may not run the script gets TTLs, which need no offset. */
+/** Measures the offset of the leader's clock. Without permission to run the script, falls back to relative TTLs. */
 export async function expiryAtLeader(engine: Pick<Engine, 'write'>): Promise<Expiry> {
   const askedMs = Date.now();
   // A script runs on the leader, whereas a plain TIME shows the clock of the connected node.

@@ -25,7 +25,7 @@ export interface ExportedKey {
   readonly expiresMs: number | undefined;
 }
 
-/** Makes texts, all of which then pass through `output`, in their order. */
+/** Formats keys as text. Every piece then passes through `output`, in order. */
 export interface ExportFormat {
   readonly start: string;
   string(about: ExportedKey, value: Buffer): string;
@@ -37,7 +37,7 @@ export interface ExportFormat {
 
 export interface Wanted {
   readonly prefix: Buffer;
-  /** Undefined: all. */
+  /** Undefined selects all databases. */
   readonly database?: number | undefined;
 }
 

@@ -5,8 +5,8 @@
  * Strings are written as they arrive. The head and the pages of a collection or a large string come in any order, so
  * they are kept in a spool until the stream has ended, and are then read by the code that a node would run.
  *
- * A node with databases says so before the stream. Otherwise they may have been enabled since, and the few keys with
- * the mark are kept too, until the settings have come.
+ * A node announces enabled databases before the stream. If it does not, they may have been enabled since, so the few
+ * keys with a database prefix are spooled too, until the settings record arrives.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -37,7 +37,7 @@ const printedBytes = 64 * 1024;
 
 /** The download from a node, or a stored backup. */
 export interface ExportSource extends Backup {
-  /** Otherwise only the settings among the records tell. */
+  /** True if databases are known to be enabled. Otherwise only the settings record shows it. */
   readonly promisesDatabases?: boolean;
 }
 
@@ -84,7 +84,7 @@ export class Exporter {
   readonly #wanted: Wanted;
   readonly #kept = new Kept();
   readonly #nodeRecords = new Map<string, Buffer>();
-  /** Undefined: not known yet. */
+  /** Undefined until it is known whether databases are enabled. */
   #hasDatabases: boolean | undefined;
 
   constructor(backup: ExportSource, format: ExportFormat, wanted: Wanted) {
@@ -94,7 +94,7 @@ export class Exporter {
     this.#hasDatabases = backup.promisesDatabases || undefined;
   }
 
-  /** A text for each chunk, and then those of the keys that were kept. */
+  /** Yields the output for each chunk's strings, and then for the spooled keys. */
   async *texts(): AsyncGenerator<string> {
     for await (const bytes of this.#backup.chunks)
       yield this.#stringsIn(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
@@ -172,7 +172,7 @@ const startOf = (stored: Buffer): string =>
 const dateOf = (deadline: number, { state, dateMs }: BackupHeader): number | undefined =>
   deadline === 0 ? undefined : Math.min(dateMs + deadline - state.logTimeMs, maxDateMs);
 
-/** Heads and pages, as a state for commands that read one key. */
+/** The spooled heads and pages, exposed as a `Source` for commands that read one key. */
 class Kept implements Source {
   readonly heads = new Map<
     string,

@@ -1,6 +1,7 @@
 /**
- * Sends the commands of an import that have a word of more than 1 MiB. A line may be too short for them, so they go in
- * RESP, each on a connection of its own. RESP has no retry sessions: only a command that has had no effect is repeated.
+ * Sends the commands of an import that have an argument of more than 1 MiB. A line may be too short for them, so they
+ * go in RESP, each on a connection of its own. RESP has no retry sessions: only a command that has had no effect is
+ * repeated.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress } from '../client/address.js';
@@ -16,11 +17,11 @@ import { opened } from './download.js';
 import { ReplyDecoder } from './replies.js';
 import type { Args } from './source.js';
 
-/** From the first refusal, which may come after a long wait for a reservation. */
+/** The retry period, counted from the first refusal, which may follow a long wait for a reservation. */
 const timeoutMs = 30_000;
 const pauseMs = 200;
 
-/** The longest value of the cluster. A user who may not ask has to try. */
+/** The cluster's value size limit. If the user may not read it, assumes the maximum. */
 export async function valueLimitOf(addresses: readonly Address[]): Promise<number> {
   const reply = await askAny(addresses, ['CONFIG', 'GET', 'proto-max-bulk-len']);
   if (reply instanceof Failure && reply.code === 'NOPERM') return maxLimits.valueBytes;

@@ -1,10 +1,10 @@
-/** Loads the function libraries that an import has found. They replace those of the same names if keys do. */
+/** Loads the function libraries that an import found, replacing those of the same name unless `--if-absent`. */
 import type { Address } from '../client/address.js';
 import { printable, tell } from '../terminal/report.js';
 import { shown } from './import-stats.js';
 import { writeLarge } from './large-writes.js';
 
-/** The keys are of use without a library, so one that is refused is only reported. */
+/** A refused library is only reported, because the keys are still useful without it. */
 export async function loadLibraries(
   addresses: readonly Address[],
   sources: Iterable<string>,

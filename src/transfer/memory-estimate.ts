@@ -1,11 +1,11 @@
-/** Whether the keys of a dry run can fit the cluster's memory limit. Sizes are estimated from below. */
+/** Whether the keys of a dry run can fit the cluster's memory limit. Sizes are lower bounds. */
 
 import { formatBytes } from '../base/sizes.js';
 import { logicalSize } from '../store/store.js';
 import { bytesIn } from './collections.js';
 import { type Item, isExpiring, type Part, type Row } from './source.js';
 
-/** A collection's pages count as full (src/commands/collections/entries.ts). */
+/** Estimates a row's stored size, assuming full pages (src/commands/collections/entries.ts). */
 function rowBytes(type: Part['type'], row: Row): number {
   // A member is in two trees, with a score of 8 bytes. An id takes 16.
   if (type === 'zset') return 2 * (2 + 8 + row[0]!.length);
@@ -26,13 +26,13 @@ export function storedBytes(item: Item | Part): number {
   return item.section === 'value' ? item.rows.reduce((sum, row) => sum + rowBytes(item.type, row), head) : head;
 }
 
-/** Of the reply to STATUS. Only a cluster with caches has `evictions`. */
+/** The memory fields of the STATUS reply. Only a cluster with caches has `evictions`. */
 export interface MemoryStatus {
   readonly memory?: { readonly logical: number; readonly limit: number };
   readonly evictions?: number;
 }
 
-/** Why so many bytes cannot fit; undefined: they may. Present data counts unless it can be overwritten or evicted. */
+/** Why `bytes` cannot fit, or undefined if they may. Existing data counts unless it can be overwritten or evicted. */
 export function whyNoFit(bytes: number, { memory, evictions }: MemoryStatus, overwrites: boolean): string | undefined {
   if (!memory?.limit) return undefined;
   const free = Math.max(0, memory.limit - (overwrites || evictions !== undefined ? 0 : memory.logical));

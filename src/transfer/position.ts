@@ -7,7 +7,7 @@
  * date cannot be taken for a real one.
  */
 
-/** It is in database 0 while an import is unfinished, and is no part of the data. */
+/** This key exists in database 0 while an import is unfinished. It is not part of the imported data. */
 export const POSITION_KEY = 'distributed:import';
 
 export const isPositionKey = (database: number, key: string): boolean => database === 0 && key === POSITION_KEY;
@@ -19,7 +19,7 @@ export const MAX_TTL_MS = 40 * yearMs;
 /** The date in the cluster for a date of the source. */
 export const shifted = (dateMs: number, nowMs = Date.now()): number => Math.min(dateMs, nowMs + MAX_TTL_MS) + SHIFT_MS;
 
-/** An earlier date is not a shifted one. The real date may have passed years ago, if the import was abandoned. */
+/** Dates after this count as shifted. The margin allows for an import that was abandoned years ago. */
 export const shiftedAfter = (nowMs = Date.now()): number => nowMs + SHIFT_MS - 5 * yearMs;
 
 /** The earliest and the latest shifted date that an import has written; empty if it has written none. */

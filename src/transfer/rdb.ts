@@ -32,11 +32,11 @@ import { BadGzip } from './streams.js';
 type Found = Item | Part | Skip;
 
 export interface RdbOptions extends Partial<Findings> {
-  /** Keys of several databases would overwrite each other. */
+  /** Rejects a second database, because its keys could overwrite those of the first. */
   readonly hasOneTarget?: boolean;
   /** Yields hash fields whose dates have passed, because the source may have renewed them since. */
   readonly keepsExpired?: boolean;
-  /** Hears each auxiliary field. */
+  /** Called for each auxiliary field. */
   readonly onAuxiliary?: (name: string, value: string) => void;
 }
 
@@ -81,7 +81,7 @@ function sizeOf(found: Found): number {
   return found.key.length + ('value' in found ? found.value.length : 0);
 }
 
-/** Records that do not tell where they end, so that nothing after them can be read. */
+/** Record types that cannot be skipped because their length is unknown, so nothing after them can be read. */
 const unreadable: Readonly<Record<number, string>> = {
   6: "a module's value from a release candidate of Redis 4.0",
   22: 'a hash from a release candidate of Redis 7.4',
@@ -92,7 +92,7 @@ const unreadable: Readonly<Record<number, string>> = {
 };
 
 class RdbFile {
-  /** Whose value is being read. */
+  /** The key whose value is being read, for error messages. */
   key: string | undefined;
   readonly #input: Input;
   readonly #options: RdbOptions;

@@ -85,13 +85,13 @@ export const clusterIdIn = (status: string): string | undefined => /"cluster":"(
 export const intoItself =
   'the source is this cluster itself, whose keys the import would damage; check the URL and --at';
 
-/** By the first word of an error. */
+/** Advice for Redis errors, by error code. */
 const remedies: readonly (readonly [RegExp, string])[] = [
   [/^(NOAUTH|WRONGPASS)/, 'set REDISCLI_AUTH to its password, and put a user in the address: redis://user@host'],
   [/^NOPERM/, 'its user needs the permissions +@read +select'],
 ];
 
-/** Sends each command together with the others of its turn of the event loop, after the replies to earlier ones. */
+/** Pipelines the commands of one event loop turn as a batch, sent after the previous batch's replies. */
 export function gathering(send: (commands: readonly Args[]) => Promise<RespValue[]>): Ask {
   const gathered: Args[] = [];
   let replies = Promise.resolve<RespValue[]>([]);
@@ -186,7 +186,7 @@ export class Redis {
     return undefined;
   }
 
-  /** Returns the reply, unless it is an error. */
+  /** Returns the reply, or throws if it is an error. */
   expect(reply: RespValue | undefined): RespValue {
     if (!(reply instanceof Failure)) return reply ?? null;
     const remedy = remedies.find(([error]) => error.test(reply.text));
@@ -210,12 +210,12 @@ export class Redis {
 const asBytes = (text: string): string => Buffer.from(text).toString('latin1');
 const isWrongType = (reply: RespValue | undefined): boolean => reply instanceof Failure && reply.code === 'WRONGTYPE';
 
-/** These two read the text of INFO. */
+/** Whether an INFO reply comes from a node of a Redis Cluster. */
 export const isShard = (info: string): boolean => /^cluster_enabled:1/m.test(info);
 export const databasesIn = (info: string): number[] =>
   [...info.matchAll(/^db(\d+):keys=[1-9]/gm)].map(([, number]) => Number(number));
 
-/** No pattern but * matches a random key. Some servers hide the other keys from SCAN. */
+/** Tests for `~*` by probing a random key. SCAN cannot tell, because some servers hide unreadable keys. */
 export const readsAllKeys = async (ask: Ask): Promise<boolean> =>
   skippedFor(await ask(['EXISTS', `\x01${randomUUID()}`])) !== reasons.denied;
 
@@ -295,7 +295,7 @@ export async function* fetchKeys(redis: Redis, keys: Args, isCluster = false): S
 type Typed = Pick<Part, 'key' | 'type'>;
 
 interface Sorted {
-  /** Of keys that hold strings. */
+  /** The string keys, in groups of bounded size. */
   readonly groups: readonly Args[];
   readonly collections: readonly Typed[];
   readonly skips: readonly Skip[];
@@ -332,7 +332,7 @@ async function sortOut(redis: Redis, keys: Args): Promise<Sorted> {
   return { groups, collections, skips };
 }
 
-/** Reads the first parts of all together, and then the rest of each. */
+/** Reads the first parts of all collections in one pipeline, and then the rest of each. */
 async function* fetchCollections(redis: Redis, collections: readonly Typed[]): Source {
   const askedMs = Date.now();
   const ttls = await redis.ask(collections.map(({ key }) => ['PTTL', key]));
@@ -361,8 +361,8 @@ async function* fetchCollections(redis: Redis, collections: readonly Typed[]): S
 }
 
 /**
- * `singly`: with an MGET for each key. Redis refuses an MGET as a whole if its keys are in different slots of a
- * cluster, or if the user may only write one of them, which STRLEN does not reveal.
+ * Fetches strings and their TTLs; with `singly`, by one MGET per key. Redis refuses an MGET as a whole if its keys are
+ * in different slots of a cluster, or if the user may only write one of them, which STRLEN does not reveal.
  */
 async function fetchGroup(redis: Redis, keys: Args, singly: boolean): Promise<(Item | Skip)[]> {
   const reads = singly ? keys.map((key) => ['MGET', key]) : [['MGET', ...keys]];

@@ -4,12 +4,12 @@ import { type RespValue, respValue } from '../protocol/resp-client.js';
 export class ReplyDecoder {
   /** Begins with the first string, number or array header that is not decoded yet. */
   #text = '';
-  /** The length that `#text` needs for its first string. Any search before that would copy all of its pieces. */
+  /** The length that `#text` must reach to complete its first string. Searching earlier would flatten it each time. */
   #needed = 0;
   /** The arrays that still lack elements, the innermost last. */
   readonly #open: { readonly count: number; readonly elements: RespValue[] }[] = [];
 
-  /** Returns the replies that this piece completes; undefined: the bytes are not RESP2. */
+  /** Returns the replies that this piece completes, or undefined if the input is not RESP2. */
   push(piece: string): RespValue[] | undefined {
     const replies: RespValue[] = [];
     this.#text += piece;

@@ -6,7 +6,7 @@ export interface Item {
   readonly database?: number;
   readonly key: string;
   readonly value: string;
-  /** In ms since the Unix epoch, by the clock of this machine; undefined: never. */
+  /** Expiry in ms since the Unix epoch, by this machine's clock. Undefined if the key has no TTL. */
   readonly expiresMs: number | undefined;
 }
 
@@ -14,11 +14,11 @@ export type Args = readonly string[];
 /** An element of a collection, or another fact about a stream (docs/reference/json-lines.md, "Collections"). */
 export type Row = Args;
 
-/** A field of a hash that has a TTL has a third word: its date, as `expiresMs`. */
+/** Whether a hash row has a TTL, which is a third element in the format of `expiresMs`. */
 export const isExpiring = (row: Row): boolean => row.length > 2;
 
 const collectionTypes = ['hash', 'list', 'set', 'zset', 'stream'] as const;
-/** In the order in which a stream needs them. Other types have only the first. */
+/** The sections of a stream, in the order in which they must be written. Other types have only `value`. */
 export const sections = ['value', 'ids', 'groups', 'consumers', 'pending'] as const;
 export type Section = (typeof sections)[number];
 
@@ -29,7 +29,7 @@ export interface Part extends Omit<Item, 'value'> {
   readonly rows: readonly Row[];
   readonly isFirst: boolean;
   readonly isLast: boolean;
-  /** In the last part from a server: the length was not the same before the first page and after the last. */
+  /** Set on the last part if the collection's length changed while it was being read from a server. */
   readonly hasChanged?: boolean;
 }
 
@@ -43,7 +43,7 @@ export interface Skip extends Pick<Item, 'database' | 'key'> {
 /** Yields the keys in pieces of bounded size. Throws CliError. */
 export type Source = AsyncIterable<readonly (Item | Part | Skip)[]>;
 
-/** Hears of a problem of the import as a whole, which `--strict` makes an error. */
+/** Reports a problem with the import as a whole, which `--strict` makes an error. */
 export type ReportProblem = (problem: string, details: string) => void;
 
 /** What a source knows of its identity and its scope (consent.ts). It is complete once all keys have been read. */
@@ -65,7 +65,7 @@ export interface Findings {
   readonly origin: Origin;
   /** The sources of function libraries. */
   readonly libraries: Set<string>;
-  /** Set in a dry run. A server adds lines about what else a move would meet. */
+  /** Set in a dry run, to collect lines about other obstacles to a migration. */
   readonly notes?: string[] | undefined;
   /** Set if the import needs all keys. A source that may lack some calls it with the reason. */
   readonly refusePartial?: ((reason: string) => never) | undefined;

@@ -3,7 +3,7 @@ import { numberOf } from './collections.js';
 import type { Row } from './source.js';
 
 export class StreamIds {
-  /** In ascending order. Each holds the ids of one part as text, outside the heap: a stream can have many millions. */
+  /** One block of ids per part, in ascending order. Kept off the heap, as a stream can have many millions. */
   readonly #blocks: { readonly first: bigint; readonly ids: Buffer }[] = [];
 
   add(entries: readonly Row[]): void {

@@ -32,9 +32,9 @@ export async function* bytesOf(path: string): AsyncGenerator<Buffer> {
 }
 
 export interface Content {
-  /** At least the first 6 bytes, if there are so many, as Latin-1 text. */
+  /** The first 6 bytes (fewer for a shorter file), as Latin-1 text. */
   readonly start: string;
-  /** All bytes. */
+  /** The entire content, including `start`. */
   readonly bytes: AsyncGenerator<Buffer>;
 }
 
@@ -103,7 +103,7 @@ export async function withProgress<T>(progress: () => string, work: () => Promis
   }
 }
 
-/** How long an interrupted command may take to leave things in order. */
+/** How long an interrupted command may take to clean up. */
 const graceMs = 10_000;
 
 /**
@@ -121,7 +121,7 @@ export async function interruptible(
     if (process.stderr.isTTY) show('');
     tell(message());
     process.kill(process.pid, signal);
-    // The first process of a container outlives its own signal.
+    // PID 1 in a container is not killed by its own signal.
     process.exit(128 + constants.signals[signal]);
   };
   const stopListening = onSignals((signal) => {

@@ -15,7 +15,7 @@ function hasPositionKey(bytes: Uint8Array): boolean {
   return false;
 }
 
-/** The same backup, which warns as it is read. The records tell, because a user for backups may read no key. */
+/** Wraps a backup to warn if it has the position key. It checks the records, as a backup user may not read keys. */
 export function warningOfImport<T extends Backup>(backup: T): T {
   async function* chunks(): AsyncGenerator<Uint8Array> {
     for await (const chunk of backup.chunks) {
@@ -27,7 +27,7 @@ export function warningOfImport<T extends Backup>(backup: T): T {
   return { ...backup, chunks: chunks() };
 }
 
-/** Says nothing if the user may not read the position key. */
+/** Warns of an unfinished `import --follow`, if the user may read the position key. */
 export async function warnOfFollowing(addresses: readonly Address[]): Promise<void> {
   const cluster = new ClusterReader(addresses);
   try {

@@ -1,4 +1,4 @@
-/** Signed requests to one bucket, with timeouts and retries. Each request of this program may be repeated. */
+/** Signed requests to one bucket, with timeouts and retries. All our requests are safe to retry. */
 import { createHash } from 'node:crypto';
 import { AwsV4Signer } from 'aws4fetch';
 import { Permanent } from '../errors.js';
@@ -7,7 +7,7 @@ import type { CredentialSource, Credentials } from './credentials.js';
 import { S3Error } from './replies.js';
 import { noFailures, Retries } from './retries.js';
 
-/** A compatible server may reject good keys while it starts. */
+/** How long to tolerate rejected credentials: an S3-compatible server may reject valid ones while it starts. */
 export const REJECTION_MS = 60_000;
 /** How long the server may send nothing while this program waits for it. */
 const replyTimeoutMs = 30_000;
@@ -16,7 +16,7 @@ const bytesPerMs = 100;
 
 export interface S3Request {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
-  /** Empty: the bucket itself. */
+  /** The object key, or empty to address the bucket itself. */
   readonly key: string;
   readonly query?: Readonly<Record<string, string>>;
   readonly body?: Buffer;
@@ -30,7 +30,7 @@ export class Bucket {
   readonly #region: string;
   readonly #credentials: CredentialSource;
   readonly #retries: Retries;
-  /** Deriving a signing key takes four HMACs. */
+  /** Cached, because deriving a signing key takes four HMACs. */
   readonly #signingKeys = new Map<string, ArrayBuffer>();
   /** Since when the server has rejected the keys of every request. */
   #rejectedSince: number | undefined;
@@ -42,7 +42,7 @@ export class Bucket {
     this.#retries = new Retries(url, options);
   }
 
-  /** For requests with a short reply. */
+  /** Sends a request and buffers the reply, which must be short. */
   async ask(request: S3Request): Promise<{ readonly xml: string; readonly headers: Headers }> {
     for (const failures = noFailures(); ; ) {
       try {
@@ -57,7 +57,7 @@ export class Bucket {
     }
   }
 
-  /** Continues where a connection has broken, which is safe because objects never change. */
+  /** Streams an object, resuming after a broken connection. This is safe because objects never change. */
   async *download(key: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     for (let [read, failures] = [0, noFailures()]; ; ) {
       signal?.throwIfAborted();
@@ -65,7 +65,7 @@ export class Bucket {
       let isComplete = false;
       const cancel = (): void => control.abort();
       signal?.addEventListener('abort', cancel);
-      // A slow consumer is not the server's silence, so only the waits are timed.
+      // Time only the waits for the server, so that a slow consumer cannot cause a timeout.
       const timed = <T>(wait: Promise<T>): Promise<T> => {
         const timer = setTimeout(() => control.abort(new DOMException('', 'TimeoutError')), replyTimeoutMs);
         return wait.finally(() => clearTimeout(timer));

@@ -8,10 +8,7 @@ export type { Credentials };
 export interface CredentialSource {
   /** Call it for each request, because the keys of a role expire. */
   current(): Promise<Credentials>;
-  /**
-   * Looks for the keys again after the server has rejected these, and says whether there are other ones now. Undefined:
-   * the keys cannot change while this process runs.
-   */
+  /** Reloads the keys after a rejection, and returns whether they changed. Absent if the keys are fixed. */
   renew?(rejected: Credentials): Promise<boolean>;
 }
 
@@ -35,7 +32,7 @@ export async function credentialSource(env: NodeJS.ProcessEnv): Promise<Credenti
 
 type Provider = () => Promise<Credentials>;
 
-/** A provider of the SDK keeps keys without an expiry date for ever, such as those of a file. A new one reads again. */
+/** Renews by creating a new SDK provider, because a provider caches non-expiring keys (from a file) for ever. */
 class SdkSource implements CredentialSource {
   readonly #makeProvider: () => Provider;
   #provider: Provider;
@@ -67,7 +64,7 @@ class SdkSource implements CredentialSource {
     return await hasChanged();
   }
 
-  /** A file may be half written. Then the old keys stay, and the next rejection looks again. */
+  /** Keeps the old provider if the new one fails, e.g. on a half-written file. The next rejection tries again. */
   async #replaceProvider(): Promise<void> {
     const provider = this.#makeProvider();
     if (await provider().catch(() => undefined)) this.#provider = provider;

@@ -6,7 +6,7 @@ export class S3Error extends Error {
   readonly isTransient: boolean;
   /** The server does not know the keys, or no longer accepts them. */
   readonly rejectsKeys: boolean;
-  /** Other keys may help, also because these lack a permission. */
+  /** True if the keys are invalid or lack a permission, so other keys might work. */
   readonly isDenial: boolean;
 
   constructor({ status, headers }: Response, xml: string, region: string) {

@@ -4,7 +4,7 @@ import { whyClosed } from '../../env/reasons.js';
 import type { StorageOptions } from '../types.js';
 import { S3Error } from './replies.js';
 
-/** Every transient failure gets so many attempts, which take about a second. */
+/** Every transient failure gets at least this many attempts, which take about a second. */
 const quickAttempts = 4;
 /** S3 answers SlowDown while it adds capacity for a prefix, and a compatible server may be restarting. */
 export const RETRY_PERIOD_MS = 120_000;
@@ -31,7 +31,7 @@ export class Retries {
     this.#options = options;
   }
 
-  /** Throws unless another attempt may help. */
+  /** Waits before the next attempt, or throws if a retry cannot help. */
   async pause(error: Error, failures: Failures): Promise<void> {
     const { warn, stopping } = this.#options;
     if (failures.count++ === 0) failures.sinceMs = performance.now();

@@ -15,7 +15,7 @@ export function headerValue(name: string, given: string | undefined): string | u
 export const regionIn = (env: NodeJS.ProcessEnv): string =>
   headerValue('AWS_REGION', env.AWS_REGION) ?? headerValue('AWS_DEFAULT_REGION', env.AWS_DEFAULT_REGION) ?? 'us-east-1';
 
-/** Ends with `/`. Other servers than Amazon's, and names that its certificate does not cover, take the path style. */
+/** The bucket's URL, ending in `/`. Uses path style for custom endpoints and names outside Amazon's certificate. */
 export function bucketUrl(bucket: string, env: NodeJS.ProcessEnv): string {
   const name = env.AWS_ENDPOINT_URL_S3?.trim() ? 'AWS_ENDPOINT_URL_S3' : 'AWS_ENDPOINT_URL';
   const endpoint = env[name]?.trim();

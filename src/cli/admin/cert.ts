@@ -1,4 +1,4 @@
-/** The command `distributed cert`: keeps a cluster's authority in a directory, and certificates beside it. */
+/** The command `distributed cert`: creates a cluster's CA in a directory, and issues certificates there. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -63,7 +63,7 @@ type CertRequest =
   | { readonly kind: 'node'; readonly id: number; readonly hosts: readonly string[] }
   | { readonly kind: 'client'; readonly name: string };
 
-/** The authority outlives what it signs. */
+/** The CA must outlive the certificates that it signs. */
 const caDays = 3_650;
 
 /** Makes a certificate and its key. Returns a line for the user. */
@@ -94,11 +94,11 @@ function open(directory: string): Issued {
   return { cert: `${new X509Certificate(own.cert)}`, key: `${privateKey.export({ type: 'pkcs8', format: 'pem' })}` };
 }
 
-/** Never replaces a file: a certificate may be in use, and nothing brings back the key of an authority. */
+/** Never overwrites a file: a certificate may be in use, and a lost CA key cannot be recovered. */
 function save(directory: string, name: string, { cert, key }: Issued): void {
   const files = [join(directory, `${name}.key`), join(directory, `${name}.pem`)] as const;
   const found = files.find((file) => existsSync(file));
-  // In another directory there is no authority that could sign.
+  // Suggest --dir only for a new CA: another directory would have no CA to sign with.
   const otherwise = name === 'ca' ? ', or name another folder with --dir' : '';
   if (found) throw new CliError(`${found} exists already; move it away first${otherwise}`);
   mkdirSync(directory, { recursive: true, mode: 0o700 });

@@ -1,10 +1,10 @@
 /**
- * Makes certificates for a cluster: an authority, and what it signs.
+ * Creates a cluster's CA and the certificates that it signs.
  *
- * A key is on the curve P-256: a handshake costs a node a small part of what it costs with RSA.
+ * Keys use the P-256 curve, whose handshakes are much cheaper than RSA's.
  *
- * Each certificate says which key has signed it. An old and a new authority have the same name, and where both are
- * trusted, OpenSSL would else try the first one alone.
+ * Each certificate identifies its signing key. An old and a new CA have the same name, so when both are trusted,
+ * OpenSSL would otherwise try only the first.
  */
 import { webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
@@ -38,7 +38,7 @@ export interface Holder {
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 const dayMs = 86_400_000;
-/** A certificate is valid from this time before now, because clocks differ. */
+/** Certificates are backdated by this much to allow for clock skew. */
 const earlierMs = 300_000;
 
 const newKeys = (): Promise<webcrypto.CryptoKeyPair> =>

@@ -61,7 +61,7 @@ export async function runRestore(file: string, flags: RestoreFlags): Promise<voi
 
 export async function runRecover({ dataDir: given, yes, force }: RecoverFlags, command: Command): Promise<void> {
   const dataDir = resolve(given);
-  // The other members answer only a node, so this process shows the certificate of the directory's node.
+  // Members answer only other nodes, so present the certificate of the node that owns the data directory.
   const tls = tlsOfNode(readFlags(command, launchOptionTable), '127.0.0.1', false);
   const id = tls && readMeta(realDisk(), dataDir, crc32c)?.nodeId;
   const env = realEnv(tls && id !== undefined ? makeTls(tls, id, () => {}) : undefined);

@@ -1,4 +1,4 @@
-/** Runs `distributed user …`, which shows and changes the users of a cluster, by the command ACL of Redis. */
+/** Runs `distributed user …`, which shows and changes a cluster's users through the Redis ACL command. */
 import { type Address, formatAddress } from '../../client/address.js';
 import { unknownOutcome } from '../../client/cluster.js';
 import { explain, NoReply } from '../../client/connection.js';
@@ -7,10 +7,10 @@ import { dial } from '../../client/tls.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
 import { CliError } from '../../terminal/report.js';
 
-/** Longer than a node looks for a leader. */
+/** Longer than the time that a node waits for a leader. */
 const answerMs = 20_000;
 
-/** Why a node refuses a command on users, as it concerns the caller. */
+/** Turns an ACL error reply into a message for the user. */
 function refusal(reply: string): string {
   const [code] = reply.split(' ', 1);
   if (code !== 'NOAUTH' && code !== 'NOPERM') return reply.replace(/^ERR /, '');
@@ -21,8 +21,8 @@ function refusal(reply: string): string {
 /**
  * Sends a command to the first of the nodes that answers. Rejects with a CliError that says what is wrong.
  *
- * A change does no harm if it is sent twice. But if its first reply is lost, only a success of the second sending tells
- * the outcome: the first one may be the reason why the user is gone, or why the login fails.
+ * A change is safe to retry. But if its first reply is lost, a failed retry leaves the outcome unknown: the first
+ * attempt may be why the user is gone or the login fails.
  */
 export async function sendAcl(addresses: readonly Address[], ...args: readonly string[]): Promise<RespValue> {
   const isChange = args[0] === 'SETUSER' || args[0] === 'DELUSER';

@@ -22,7 +22,7 @@ export interface FollowFlags extends AtFlags {
 export async function runFollow(location: string, flags: FollowFlags): Promise<void> {
   const { at: addresses, keep: keepMs, interval: intervalMs } = flags;
   const recipients = flags.recipient && recipientsIn(flags.recipient);
-  // A wrong key or a missing package shows before a node works for it.
+  // Fail on an invalid key or a missing package before any node starts work.
   if (recipients) await encrypterFor(recipients);
   const controller = new AbortController();
   const stop = (): void => controller.abort();
@@ -36,7 +36,7 @@ export async function runFollow(location: string, flags: FollowFlags): Promise<v
   await new Follower({ archive, addresses, retention, intervalMs, signal, log }).run().finally(stopListening);
 }
 
-/** `from` is null if the run has no base, and so restores nothing. `gap`: what is missing before it. */
+/** Summarizes a run. `from` is null if it has no base (not restorable); `gap` describes entries missing before it. */
 function factsOf(run: Run, before: Run | undefined) {
   const { bases, segmentCount, bytes, end } = run;
   const [first] = bases;

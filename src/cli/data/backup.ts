@@ -45,7 +45,7 @@ function toOutput(backup: Backup): Promise<void> {
 
 const cannotSave = (path: string, why: string): CliError => new CliError(`cannot save to ${path}: ${why}`);
 
-/** Checks the name before a node works for it. Returns the file to replace, which is not a symbolic link. */
+/** Validates the path before any node starts work. Returns the file to replace, with symbolic links resolved. */
 function prepareTarget(path: string): string {
   try {
     const found = statSync(path, { throwIfNoEntry: false });
@@ -60,15 +60,15 @@ function prepareTarget(path: string): string {
 }
 
 /**
- * Removes what killed runs have left. Each run has a name of its own, so one that is still running fails when its file
- * is gone, and never publishes the incomplete file of another.
+ * Removes the temporary files of killed saves. Names are unique, so a concurrent save fails when its file is gone, and
+ * never publishes another save's incomplete file.
  */
 function removeLeftovers(target: string): void {
   const isLeftover = (name: string): boolean => /^(.*)\.[0-9a-f]{8}\.part$/.exec(name)?.[1] === basename(target);
   try {
     for (const name of readdirSync(dirname(target)).filter(isLeftover)) rmSync(join(dirname(target), name));
   } catch {
-    // A directory that this user may write but not list still takes the backup.
+    // The backup can still be saved in a directory that is writable but not listable.
   }
 }
 

@@ -28,7 +28,7 @@ export function momentAt(given: string, nowMs: number): number {
   if (ago !== undefined) return nowMs - ago;
   const [, day, time, seconds = '', zone = ''] = dateForm.exec(text) ?? [];
   if (day === undefined && time === undefined) return spelledOut(text);
-  // Advice that left these out would name another moment.
+  // Reject am/pm here, because the time zone hint below would drop it and suggest the wrong time.
   if (/^[ap]\.?m\b/i.test(zone)) throw new InvalidArgumentError('It should use the 24-hour clock, as in 14:04Z.');
   const offset = offsetOf(zone, `${day ? `${day}T` : ''}${time ?? '00:00'}${seconds}`);
   const date = day ?? new Date(nowMs).toISOString().slice(0, 10);
@@ -40,7 +40,7 @@ export function momentAt(given: string, nowMs: number): number {
   return day ? ms - offset : ms - offset + Math.floor((nowMs - ms + offset) / dayMs) * dayMs;
 }
 
-/** `local`: the date without its zone, for the advice. */
+/** Returns the zone's offset in ms. `local` is the date without its zone, for the error message. */
 function offsetOf(zone: string, local: string): number {
   const [isZone, sign, hours = '0', minutes = '0'] = zoneForm.exec(zone) ?? [];
   if (isZone && Number(hours) <= 14 && Number(minutes) < 60)
@@ -49,7 +49,7 @@ function offsetOf(zone: string, local: string): number {
   throw new InvalidArgumentError(`${fault}; write ${local}Z for UTC, or an offset as in ${local}+01:00.`);
 }
 
-/** As `date -u`, `date -R` and HTTP write it. */
+/** Parses the date formats of `date -u`, `date -R` and HTTP. */
 function spelledOut(text: string): number {
   const isComplete = /^[a-z]{3},? .*\b\d{4}\b/i.test(text) && /\d:\d\d ([AP]M )?(UTC|GMT|[+-]\d{4})\b/.test(text);
   const ms = isComplete ? Date.parse(text) : Number.NaN;

@@ -18,7 +18,7 @@ const nextToken = /["[\]{},:]|[^\s[\]{},:]+/g;
 const opens = (token: string | undefined): boolean => token === '[' || token === '{';
 const closes = (token: string | undefined): boolean => token === ']' || token === '}';
 
-/** Undefined unless the text is JSON. */
+/** Returns undefined if the text is not JSON. */
 function tokensOf(text: string): string[] | undefined {
   try {
     JSON.parse(text);
@@ -36,7 +36,7 @@ function tokensOf(text: string): string[] | undefined {
   return tokens;
 }
 
-/** Undefined unless the text is JSON. */
+/** Returns undefined if the text is not JSON. */
 export function parseJson(text: string): Json | undefined {
   const tokens = tokensOf(text)?.filter((token) => token !== ',' && token !== ':');
   if (!tokens) return undefined;
@@ -57,7 +57,7 @@ export const pairsOf = (items: readonly Json[]): Json[][] =>
 
 /** The printable lines of a JSON object or array, indented. Undefined for any other text. */
 export function indentJson(text: string, paint: Paint): string[] | undefined {
-  // A lone surrogate stands for a byte that is no text.
+  // A lone surrogate represents a byte that is not valid UTF-8.
   const tokens = /^\s*[[{]/.test(text) && text.isWellFormed() ? tokensOf(text) : undefined;
   if (!tokens) return undefined;
   let depth = 0;

@@ -50,7 +50,7 @@ export function wrap(text: string, width: number, maxLines = Number.POSITIVE_INF
   }
 }
 
-/** Where the longest part from `start` on ends that fits. It has at least one character. */
+/** Returns the end of the longest substring from `start` that fits `width`, taking at least one character. */
 function fittingEnd(text: string, start: number, width: number): number {
   let end = start;
   for (let used = 0; end < text.length; ) {
@@ -104,7 +104,7 @@ export function table(headings: readonly string[], rows: readonly (readonly Cell
   });
 }
 
-/** Cells below each other, each beside its name. */
+/** Lays out one row vertically, as name and value pairs. */
 function record(names: readonly string[], cells: readonly Cell[], view: View): string[] {
   const rows = cells.map((cell, at): Cell[] => [{ text: names[at]!, style: 'cyan' }, cell]);
   return table([], rows, view);

@@ -10,7 +10,7 @@ import type { Cell } from './layout.js';
 import { bare, linesOf, quoted } from './words.js';
 
 export interface Table {
-  /** None: each row is a name and its value. */
+  /** Empty if each row is a name and its value. */
   readonly headings: readonly string[];
   readonly rows: readonly (readonly Cell[])[];
   readonly footer?: string;
@@ -51,7 +51,7 @@ export function cellOf(json: Json): Cell {
   return { text: json.literal, style: 'yellow', isNumber: /\d/.test(json.literal) };
 }
 
-/** The table that a whole reply is, if any. Both names are in upper case. */
+/** Converts a whole reply to a table, if possible. `command` and `subcommand` are in upper case. */
 export function tableOfReply(command: string, subcommand: string, json: Json): Table | undefined {
   if (typeof json === 'string') return command === 'CLIENT' && subcommand === 'LIST' ? clients(json) : undefined;
   if (isScalar(json) || isEmpty(json)) return undefined;
@@ -129,7 +129,7 @@ const numberOf = (json: Json): number => Number(cellOf(json).text);
 /** A missing name or description leaves its cell blank. */
 const optional = (json: Json | undefined): Cell => (json && typeof json === 'string' ? cellOf(json) : { text: '' });
 
-/** Without the date if that is today's. */
+/** Formats a timestamp, omitting the date if it is today. */
 function timeOf(unixSeconds: Json): Cell {
   const time = new Date(1_000 * numberOf(unixSeconds)).toJSON()?.slice(0, 19) ?? '';
   return { text: time.replace(new Date().toJSON().slice(0, 11), '').replace('T', ' ') };
@@ -163,7 +163,7 @@ function latencies(events: readonly Json[]): Table | undefined {
   return { headings: ['event', 'time UTC', 'latest ms', 'max ms'], rows };
 }
 
-/** Of a client's 30 fields, those that fit 80 columns. */
+/** Tabulates CLIENT LIST, keeping only as many of the 30 fields as fit 80 columns. */
 function clients(report: string): Table {
   const headings = ['id', 'addr', 'name', 'user', 'db', 'age', 'idle', 'flags', 'cmd'];
   const patterns = headings.map((name) => new RegExp(`(?:^| )${name}=([^ ]*)`));

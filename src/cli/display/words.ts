@@ -2,14 +2,14 @@
 import { isUtf8 } from 'node:buffer';
 import { printable } from '../../terminal/report.js';
 
-/** In quotes and with the escapes of the line protocol, so that the user can type it again. */
+/** Quotes and escapes a string in line protocol syntax, so that the user can type it back in. */
 export const quoted = (text: string): string => printable(JSON.stringify(text));
 
-/** Without quotes, unless the reader could then take it for another text. */
+/** Leaves a string unquoted unless that would be ambiguous. */
 export const bare = (text: string): string =>
   /^$|^["\s]|\s$|^\(nil\)$/.test(text) || !text.isWellFormed() || printable(text) !== text ? quoted(text) : text;
 
-/** Text keeps its characters. In anything else, each byte above 0x7f becomes its surrogate. */
+/** Decodes valid UTF-8 as text. Otherwise maps each byte above 0x7f to a lone surrogate. */
 export const textOf = (bytes: Buffer): string =>
   isUtf8(bytes)
     ? bytes.toString()

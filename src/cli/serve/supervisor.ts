@@ -69,16 +69,16 @@ class SupervisedNode {
   process: ChildProcess | undefined;
   /** Whether it was ready at least once, in any of its processes. */
   wasReady = false;
-  /** The supervisor does not start it again, because the cluster has no place for it. */
+  /** True if the cluster has rejected this node, so the supervisor does not restart it. */
   isExcluded = false;
-  /** The user has killed it, so it is not started again by itself. */
+  /** True if the user killed the node, so it is not restarted automatically. */
   isKeptDown = false;
   /** While the node is frozen: the process that continues it if the supervisor is killed. */
   guard: ChildProcess | undefined;
   startedMs = 0;
   pauseMs = firstPauseMs;
   restartTimer: NodeJS.Timeout | undefined;
-  /** The last line for the user that the present process printed. */
+  /** The last user-facing message that the current process printed. */
   lastTold = '';
   /** The report with which the present process ended. */
   ending: Extract<NodeReport, { type: 'ended' }> | undefined;
@@ -88,7 +88,9 @@ class SupervisedNode {
     this.port = port;
   }
 
-  /** A frozen node cannot notice the end of the supervisor. The guard does, because its input then ends. */
+  /**
+   * Pauses the node with SIGSTOP. A guard process resumes it if the supervisor dies, which closes the guard's stdin.
+   */
   freeze(process: ChildProcess): void {
     if (this.guard) return;
     const script = `read line; kill -CONT ${process.pid}`;
@@ -166,14 +168,14 @@ export class Supervisor {
     await Promise.all(ended);
   }
 
-  /** Undefined if the node is not one of this supervisor. */
+  /** Returns undefined if this supervisor does not run the node. */
   stateOf(id: number): ProcessState | undefined {
     const node = this.#nodes[id - 1];
     if (!node) return undefined;
     return !node.process || node.isKeptDown ? 'killed' : node.guard ? 'frozen' : 'running';
   }
 
-  /** Causes or ends a fault, as the user asks. Throws an Error that says why it cannot. */
+  /** Kills, restarts, freezes or resumes a node at the user's request. Throws if that is not possible. */
   control(id: number, action: NodeAction): void {
     const node = this.#nodes[id - 1];
     if (!node || node.isExcluded || this.#stopping) throw new Error(`node ${id} is not run by this supervisor`);

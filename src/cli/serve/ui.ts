@@ -11,14 +11,14 @@ import { ClusterClient, type ClusterClientOptions } from '../shell/cluster-clien
 import { replyTables } from '../shell/reply.js';
 import { Typed } from '../shell/typed.js';
 
-/** A clone builds the page when it is first needed. The package has it built, and lacks the script. */
+/** Builds the web page on first use in a git checkout. The published package ships it prebuilt. */
 export function buildPage(): void {
   const prepare = fileURLToPath(new URL('../../../scripts/prepare.mjs', import.meta.url));
   if (existsSync(prepare) && spawnSync(process.execPath, [prepare, '--page'], { stdio: ['ignore', 2, 2] }).status !== 0)
     throw new CliError('the web page could not be built; the lines above say why');
 }
 
-/** Serves the page, and prints its address. `client` is for its consoles too. */
+/** Serves the page and prints its address. The page's consoles also connect with the `client` options. */
 export async function servePage(client: ClusterClientOptions, port: number, nodes?: LocalNodes): Promise<HttpServer> {
   const ignore = () => {};
   const server = await startUi({

@@ -10,9 +10,9 @@ import { Terminal } from '../shell/terminal.js';
 import { Supervisor, type SupervisorOptions } from './supervisor.js';
 
 interface UpOptions extends Pick<SupervisorOptions, 'ports' | 'dataDir' | 'nodeFlags' | 'restPort'> {
-  /** Undefined: `warn`; on a terminal only errors, why a node cannot serve, and clients with a wrong protocol. */
+  /** Defaults to `warn`; on a terminal only errors, why a node cannot serve, and clients with a wrong protocol. */
   readonly logLevel: LogLevel | undefined;
-  /** Undefined: no web page. 0: any free port. */
+  /** The web page's port (0 for any free port), or undefined for no page. */
   readonly uiPort: number | undefined;
   readonly timeoutMs: number | undefined;
   readonly reconnectMs: number;

@@ -1,14 +1,14 @@
 /**
- * The lines of a user, on the link and the session of the client library (src/client/core). It takes lines, and gives
- * exactly one reply for each, in order. If its node dies, it continues with another member. Unlike the calls of
+ * Sends the user's command lines over the client library's link and session (src/client/core). It takes lines, and
+ * gives exactly one reply for each, in order. If its node dies, it continues with another member. Unlike the calls of
  * `connect`, lines have no deadlines, may be part of a transaction, and get refusals as replies.
  *
  * ## Commands without a reply when the connection is lost
  *
  * - The client sends a command that cannot change anything again, to the next node.
- * - It also sends a write again, with the same sequence in its retry session (sequencer.ts). The cluster then carries
- *   the write out once and returns its first reply. The reply is `UNKNOWN disconnected` only if the write has no
- *   sequence, if the retry session is gone, or if no node answers.
+ * - It also sends a write again, with the same sequence in its retry session (sequencer.ts). The cluster then executes
+ *   the write once and returns its first reply. The reply is `UNKNOWN disconnected` only if the write has no sequence,
+ *   if the retry session is gone, or if no node answers.
  * - A transaction ends with its connection. Each of its commands gets `ERR aborted` until a COMMIT, a ROLLBACK or the
  *   next BEGIN, because a SET that was meant for the transaction must not run on its own. If the client had already
  *   sent the COMMIT, it sends it again, and the reply tells whether the transaction was committed. The writes before
@@ -22,7 +22,7 @@
  *
  * ## EXEC
  *
- * COMMIT commits the other commands after an error, but a user who writes EXEC (multi.ts) expects all or nothing. So
+ * COMMIT commits the other commands after an error, but users of EXEC (multi.ts) expect all or nothing. So
  * an EXEC waits for all earlier replies, and is sent as ROLLBACK if one of those in its transaction was an error.
  *
  * ## SELECT
@@ -33,10 +33,10 @@
  * ## Refusals of a node without a leader
  *
  * A member that is cut off from the others refuses every command that needs a leader, after a timeout. The client
- * holds such a refusal back until the node has answered all lines that were sent. If the node carried out none of them,
+ * holds such a refusal back until the node has answered all lines that were sent. If the node executed none of them,
  * and another member knows a leader, the client sends them all there again, in their order. Otherwise it gives the
- * replies as they came. It never sends a refused write again after a later write that was, or may have been, carried
- * out: that would change their order.
+ * replies as they came. It never sends a refused write again after a later write that was, or may have been, executed:
+ * that would change their order.
  *
  * ## Invariants
  *
@@ -81,9 +81,8 @@ export interface ClusterClientOptions {
   readonly addresses: readonly Address[];
   readonly database?: number | undefined;
   /**
-   * The client leaves a node that owes a reply and sends nothing for this long. Undefined: 15 s, or more if the node's
-   * own timeout of requests is longer or a long script is running. The WAIT of a CHANGES, or the timeout of a
-   * blocking command, is added.
+   * How long to wait for a reply before switching nodes. Defaults to 15 s, or more if the node's request timeout is
+   * longer or a long script is running. The WAIT of a CHANGES or a blocking command's timeout is added.
    */
   readonly timeoutMs: number | undefined;
   /** How long to look for another member before giving up. */
@@ -95,15 +94,15 @@ export interface ClusterClientHandlers {
   reply(line: Buffer, sent: Buffer): void;
   /** A message for the user that is not a reply. */
   note(text: string): void;
-  /** The client has a new connection. */
+  /** Called after each new connection. */
   connected?(): void;
-  /** Whether the sender has further lines that it has not passed to `send` yet, and that no reply can change. */
+  /** Whether the sender has already committed to further lines, without waiting for replies. */
   isAhead?(): boolean;
-  /** The client is no longer full. */
+  /** Called when the client is no longer `full`. */
   drain(): void;
-  /** QUIT was answered, and the client is closed. */
+  /** Called after QUIT is answered and the client has closed. */
   quit(): void;
-  /** No node could be reached, and every line without a reply got an error. The next `send` tries again. */
+  /** Called when no node is reachable, after failing every pending line. The next `send` tries again. */
   unreachable(reason: string): void;
 }
 
@@ -116,7 +115,7 @@ interface Item {
   readonly isInternal?: true;
   /** `undecided`: an EXEC that may become a COMMIT or a ROLLBACK. `aborted`: it has become a ROLLBACK. */
   readonly exec?: 'undecided' | 'aborted' | undefined;
-  /** Its number in the retry session. */
+  /** The line's sequence number in the retry session. */
   sequence?: number;
   /** The line must be sent without a sequence. */
   plain?: true;
@@ -126,7 +125,7 @@ interface Item {
   unknownReply?: string;
   /** A reply from the client itself. It is delivered when all lines before this one have their replies. */
   answer?: string;
-  /** The node's reply, held back because another member may still carry the line out. */
+  /** The node's refusal, held back because another member may still execute the line. */
   refusal?: Buffer;
 }
 
@@ -143,7 +142,7 @@ const beginRefused = `${notBegun}; that holds until COMMIT, ROLLBACK or the next
 const rollback = Buffer.from('ROLLBACK');
 const ok = Buffer.from('OK');
 const unblocked = Buffer.from('ERR interrupted the wait was ended; nothing was done');
-/** The kind of a reply shows within its first bytes. */
+/** The number of leading bytes needed to classify a reply. */
 const headBytes = 24;
 const nothing = Buffer.alloc(0);
 
@@ -171,7 +170,7 @@ export class ClusterClient {
   /** Each search for a node reads the database from here. */
   readonly #search: MembersOptions & { database: number };
   #paused = false;
-  /** `unblock` has closed the client's side of the connection. */
+  /** True once `unblock` has half-closed the connection. */
   #isHalfClosed = false;
   /** Whether any line got a reply, on this connection or an earlier one. */
   #hasReplied = false;
@@ -271,8 +270,8 @@ export class ClusterClient {
   }
 
   /**
-   * Ends the wait of a blocking command, if that is the only open line. At the end of its input the node answers the
-   * command, so unlike after `interrupt` the user learns whether it took an element. False: there is no such wait.
+   * Ends a blocking command's wait by half-closing the connection, if it is the only pending line. The node still
+   * replies, so unlike with `interrupt` the user learns whether an element was taken. Returns false if not blocked.
    */
   unblock(): boolean {
     const isSent = this.unanswered === 1 && this.#next > this.#head && !this.#isHolding;
@@ -329,11 +328,11 @@ export class ClusterClient {
     }
     if (out.length > 0) connection.send(Buffer.concat(out));
     this.#deliverAnswers();
-    // No reply of the node will come to resume an EXEC that has waited only for answers of the client.
+    // If an EXEC was waiting only for locally generated replies, no node reply will resume it, so do that here.
     if (this.#link.wire && this.#items[this.#head]?.exec === 'undecided') this.#transmit();
   }
 
-  /** Turns the next line, if it is an EXEC, into a COMMIT or a ROLLBACK. False: it has to wait for earlier replies. */
+  /** Turns the next line, if it is an EXEC, into a COMMIT or a ROLLBACK. Returns false if it must wait for replies. */
   #decideExec(): boolean {
     const { exec, line, answer } = this.#items[this.#next]!;
     if (exec !== 'undecided' || answer !== undefined) return true;
@@ -349,7 +348,7 @@ export class ClusterClient {
     return this.#next > this.#head && this.#items[this.#next - 1]!.selects !== undefined;
   }
 
-  /** What must happen before the line is sent: an internal command, or a `wait` for replies. Undefined: nothing. */
+  /** What must precede the line, if anything: an internal command, or a `wait` for earlier replies. */
   #prerequisite(item: Item): Item | 'wait' | undefined {
     const need = this.#sequencer.needs(item);
     if (need === 'nothing') return undefined;
@@ -391,7 +390,7 @@ export class ClusterClient {
   }
 
   #onReply(line: Buffer): void {
-    // A line that is no reply: the server explains why it is about to close the connection.
+    // An unsolicited line: the server explains why it is about to close the connection.
     if (this.#head === this.#next || this.#isRefused) {
       this.#handlers.note(line.toString());
       return;
@@ -476,7 +475,7 @@ export class ClusterClient {
     return this.#items[this.#head]?.refusal !== undefined;
   }
 
-  /** Whether the node has answered all lines that were sent, and carried out none of them. */
+  /** Whether the node has answered all sent lines without executing any. */
   get #isRefused(): boolean {
     return this.#isHolding && this.#awaited === undefined;
   }
@@ -514,7 +513,7 @@ export class ClusterClient {
   #canRepeat({ kind, sequence }: Item, reply: string): boolean {
     if (reply.startsWith('ERR ') || kind === 'constant') return true;
     if (sequence === undefined || !lacksLeader.test(reply)) return false;
-    // This write may have been carried out. If an earlier one was not, sending both again would change their order.
+    // This write may have been executed. If an earlier one was not, sending both again would change their order.
     return !this.#items
       .slice(this.#head, this.#next)
       .some((item) => item.kind === 'write' && item.refusal !== undefined);
@@ -662,7 +661,7 @@ export class ClusterClient {
 /** Replies of a node that has no leader or no connection to a majority, or that is about to stop. */
 const lacksLeader = /^(?:ERR (?:no-leader|timeout|stopping|lost)|UNKNOWN timeout) /;
 
-/** Replies in place of which another member has the outcome. A reply that the session has not kept is lost on all. */
+/** Whether another member can report the outcome after this error. A `not-kept` reply is lost on all members. */
 const othersKnow = ({ code, subcode }: ErrorReply): boolean =>
   code === 'stopping' || (code === 'lost' && subcode !== 'not-kept');
 
@@ -679,7 +678,7 @@ function fateOf(items: readonly Item[], from: number): Inside {
   return end?.kind === 'commit' ? 'undecided' : 'gone';
 }
 
-/** Like `ClusterClient.#answerOf`, for a line without a sequence. */
+/** The reply to an unsequenced line that was in flight when the connection was lost; undefined to resend it. */
 function answerOf(kind: CommandKind, inside: Inside, lost: string): string | undefined {
   if (kind === 'quit') return 'OK';
   if (kind === 'constant') return undefined;

@@ -11,9 +11,9 @@ export function commandOf(word: string): Command | undefined {
 }
 
 export interface Completions {
-  /** What the word may become, each with a blank at its end. */
+  /** The candidate completions, each with a trailing space. */
   readonly choices: readonly string[];
-  /** There are more choices than these. */
+  /** True if `choices` is truncated. */
   readonly hasMore?: boolean;
   /** The beginning that all choices share, which replaces the word. */
   readonly common: string;
@@ -63,7 +63,7 @@ export function complete(line: string): [word: string, found: Completions | 'key
 
 const keyWord = /^\[?(?:key\d?|newkey|prefix|from|to|source|destination|src|dst|(?:dest|source)key)\b/;
 
-/** Whether a key follows the `given` arguments. Behind a list of keys that only may be so. */
+/** Whether the next argument after `given` is a key. After a variadic key list, the answer is `maybe key`. */
 function placeOf(name: string, usage: string, given: readonly string[]): 'key' | 'maybe key' | 'other' {
   if (name === 'ATOMIC') return given.length > 0 && clauseNames(given.slice(0, -1)).length > 0 ? 'key' : 'other';
   const parts = usageWords(usage);

@@ -8,7 +8,7 @@ import { closingQuote } from './typed.js';
 const maxNamed = 8;
 const clauses = [...atomicClauses.conditions, ...atomicClauses.effects].map((usage) => usage.split(' '));
 
-/** Undefined for any other reply, and for a command without keys. */
+/** Names the keys behind a key-permission error. Undefined for other replies, or a command without keys. */
 export function deniedKeys(keys: readonly string[], reply: string | undefined): string | undefined {
   const names = [...new Set(keys)];
   if (reply !== messages.mayNotUseKey || names.length === 0) return undefined;

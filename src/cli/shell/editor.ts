@@ -16,13 +16,13 @@ import { HistorySearch } from './search.js';
 
 export interface EditorHandlers {
   line(text: string): void;
-  /** Ctrl-C, Ctrl-Z and Ctrl-D. */
+  /** `interrupt`, `suspend` and `end` handle Ctrl-C, Ctrl-Z and Ctrl-D. */
   interrupt(): void;
   suspend(): void;
   end(): void;
-  /** Tab: the word at the end of `text`, and what it may become. */
+  /** Handles Tab: returns the last word of `text` and its completions. */
   complete(text: string): readonly [word: string, found: Completions | Promise<Completions>];
-  /** What may follow the line, and texts for the right margin, of which the first that fits is shown. */
+  /** Returns the hint after the cursor, and candidates for the right margin (the first that fits is shown). */
   hints(line: string): readonly [behind: string, margin: readonly string[]];
 }
 
@@ -51,7 +51,7 @@ export class LineEditor {
     this.#input = input;
     this.#output = output;
     this.#handlers = handlers;
-    // Readline would stop reading keys until its completer has answered, so that only starts the work.
+    // Readline stops reading keys until its completer returns, so complete in the background.
     const completer = (text: string): [string[], string] => {
       void this.#complete(text);
       return [[], ''];
@@ -127,7 +127,7 @@ export class LineEditor {
     this.#keyCount++;
     this.#eraseHints();
     if (!this.#searches(text, key)) this.#edit(text, key);
-    // Once for all keys of a paste.
+    // Draw the hints once per paste, not once per key.
     if (this.#areHintsDue) return;
     this.#areHintsDue = true;
     setImmediate(() => {
@@ -186,7 +186,7 @@ export class LineEditor {
     const right = margins.find((text) => left.length + 2 + widthOf(text) <= free);
     const hints = right === undefined ? left : left.padEnd(free - widthOf(right)) + right;
     if (hints === '') return;
-    // Dim is no colour, and without it a hint would look like typed text.
+    // Dim even with NO_COLOR, because a hint would otherwise look like typed text.
     this.#output.write(`${eraseLine}${coloured('dim', hints)}\x1b[${widthOf(hints)}D`);
     this.#hasHints = true;
   }

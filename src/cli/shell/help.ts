@@ -6,10 +6,7 @@ import { printable } from '../../terminal/report.js';
 import { hanging, narrowed, padded, type View, widest, wrap } from '../display/layout.js';
 import { aliases } from './multi.js';
 
-/**
- * Each family has groups of the Redis table, and the commands that Redis lacks or files elsewhere. No family has the
- * name of a command.
- */
+/** Maps each help family to its Redis command groups and extra commands. No family is named like a command. */
 const families: Readonly<Record<string, string>> = {
   strings: 'string CAS ENTRY DELEX',
   keyspace: 'generic COUNT RANGE CHANGES DBSIZE FLUSHDB FLUSHALL',
@@ -61,7 +58,7 @@ const aboutTransactions = [
     'commits the others, but EXEC rolls back.',
 ];
 
-/** The answer to HELP with these arguments; undefined if it is the node's to give. */
+/** The output of HELP with these arguments, or undefined if the node must answer. */
 export function localHelp(words: readonly string[], view: View): string[] | undefined {
   if (words.length === 0) return overview(view);
   const topic = words.join(' ');

@@ -36,7 +36,7 @@ export async function completeKey(
     const choices = keys.slice(0, maxKeys).map((key) => `${typable(key)} `);
     if (keys.length <= 1) return { choices, common: choices[0] ?? word };
     const hasMore = keys.length > maxKeys;
-    // Keys are sorted, so all share what the first and the last share. The last one is not among those listed.
+    // Keys are sorted, so the first and last key give the common prefix. Fetch the last if the list is truncated.
     const last = hasMore ? await lastKey(prefix, ask) : keys.at(-1);
     const shared = last === undefined ? '' : commonStart([keys[0]!, last]);
     const isLonger = Buffer.byteLength(shared) > prefix.length;
@@ -47,7 +47,7 @@ export async function completeKey(
   }
 }
 
-/** Undefined if the node has no RANGE. */
+/** Fetches the last key with this prefix. Undefined if the node does not support RANGE. */
 async function lastKey(prefix: Buffer, ask: (line: Buffer) => Promise<string>): Promise<string | undefined> {
   const end = Buffer.from(prefix.subarray(0, prefix.findLastIndex((byte) => byte < 0xff) + 1));
   if (end.length > 0) end[end.length - 1]!++;

@@ -26,7 +26,7 @@ import { nameOf } from './typed.js';
 const maxLine = 8_388_608;
 const newline = Buffer.from('\n');
 const listStart = '['.charCodeAt(0);
-/** A script that lists keys in a loop would get the same explanation each time. */
+/** Limits repeated advice, which a script that lists keys in a loop would get each time. */
 const maxAdvice = 10;
 const rolledBack = 'it was rolled back; end it with COMMIT to keep what it wrote';
 
@@ -156,7 +156,7 @@ class Piped {
     this.#readMore();
   }
 
-  /** Only a program between two pipes can read a reply before it writes its next line. */
+  /** Whether later input is fixed already. Only a program that holds both pipes can react to a reply. */
   #isAhead(): boolean {
     if (this.#stream || this.#isInLine || this.#input.readableLength > 0 || this.#isFile) return true;
     const output = statsOf(this.#output);
@@ -191,7 +191,7 @@ class Piped {
     const replies = Buffer.concat(this.#replies);
     this.#replies = [];
     if (replies.length === 0 || !this.#hasOutput || this.#output.write(replies)) return;
-    // A stream bounds its own output.
+    // Subscriptions and MONITOR limit their own output.
     if (this.#stream?.running) return;
     this.#client.pause();
     this.#output.once('drain', () => this.#client.resume());
@@ -214,7 +214,7 @@ class Piped {
     this.#end();
   }
 
-  /** Once all lines have their replies, begins the stream that waits, or ends if the input has. */
+  /** Once all lines have replies, starts the pending stream, or finishes if the input has ended. */
   #continueIfAnswered(): void {
     if (this.#isOver || this.#client.unanswered > 0 || this.#stream?.running) return;
     if (this.#stream) return void (this.#hasOutput ? this.#runStream() : this.#end());
@@ -248,7 +248,7 @@ class Piped {
   }
 }
 
-/** What a standard stream leads to; undefined for a stream without a descriptor. */
+/** The file status of a standard stream; undefined if it has no descriptor. */
 function statsOf(stream: Readable | Writable): Stats | undefined {
   return 'fd' in stream && typeof stream.fd === 'number' ? fstatSync(stream.fd) : undefined;
 }

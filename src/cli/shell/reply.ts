@@ -23,13 +23,13 @@ import {
 import { bare, linesOf, quoted } from '../display/words.js';
 import { nameOf } from './typed.js';
 
-/** Their strings are reports of several lines. */
+/** Commands whose string replies are multi-line reports. */
 const reports = /^(?:INFO|CLIENT|CLUSTER|MEMORY)$/;
 
 const jsonOf = (reply: string): Json | undefined => (/^["[{]/.test(reply) ? parseJson(reply) : undefined);
 const subcommandOf = (line: string): string => nameOf(line.replace(/^\s*\S+/, ''));
 
-/** `line`: the command that was sent. */
+/** Formats `reply` for the terminal. `line` is the command that was sent. */
 export function replyLines(line: string, reply: string, view: View): string[] {
   const json = jsonOf(reply);
   if (json !== undefined) return new Layout(nameOf(line)).top(subcommandOf(line), json, view);
@@ -65,7 +65,7 @@ class Layout {
     this.#command = command;
   }
 
-  /** The shapes that only a whole reply has. */
+  /** Lays out a whole reply, handling the shapes that occur only at the top level. */
   top(subcommand: string, json: Json, view: View): string[] {
     const command = this.#command;
     const found = tableOfReply(command, subcommand, json);

@@ -30,8 +30,8 @@ export class Script {
   }
 
   /**
-   * The commands in a text up to the next LF. `isLast`: the input has ended instead. CRs divide the text only where no
-   * program can mean them as data: after a comment, and in an input without any LF.
+   * Returns the commands in one LF-terminated line (`isLast`: terminated by end of input). A bare CR separates commands
+   * only where it cannot be data: after a comment, or in input without any LF.
    */
   commands(text: Buffer, isLast = false): Buffer[] {
     const isDivided = hasInnerCr(text) && ((isLast && this.#lines === 0) || isComment(text.toString('latin1')));
@@ -88,7 +88,7 @@ function lineEnd(text: string, start: number): number {
   }
 }
 
-/** Fewer commands than on a terminal: scripts may compare the output of a pipe, warnings included. */
+/** Commands checked for unquoted JSON. Fewer than on a terminal, as scripts may depend on the exact warnings. */
 const checkedForJson = /^(?:set|cas|[lr]pushx?|lset|hset|hsetnx|hmset|[sxz]add)$/;
 
 /** A warning if the user probably meant something else than the line says; otherwise undefined. */

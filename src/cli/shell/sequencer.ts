@@ -23,7 +23,7 @@ export class Sequencer {
   #manual = false;
   /** Whether the connection may have the CLI's session. A SESSION that the node refuses can leave it there. */
   #isAttached = false;
-  /** The user's SESSION that is to replace it, until its reply comes. */
+  /** The user's pending SESSION command, which will replace the CLI's session. */
   #replacement: Buffer | undefined;
   /** The BEGIN of the transaction that the next line to be sent belongs to, and whether its reply was OK. */
   #begin: Line | undefined;
@@ -45,7 +45,7 @@ export class Sequencer {
     return !this.#manual;
   }
 
-  /** Starts anew on another connection. `behind`: the state of its node may be older than earlier replies. */
+  /** Resets the state for a new connection. `behind` means its node's state may be older than earlier replies. */
   connected(behind = false): void {
     this.#session.connected(behind);
     this.#isAttached = false;
@@ -67,7 +67,7 @@ export class Sequencer {
     return name === 'SEQ' && this.#isAttached ? messages.noSession : undefined;
   }
 
-  /** What a line needs before it is sent. If it is `nothing`, the line now has its sequence, if it takes one. */
+  /** Returns what a line needs before it can be sent. With `nothing`, any required sequence has been assigned. */
   needs(item: Line): 'nothing' | 'session' | 'replies' {
     if (this.waits(item)) return 'session';
     if (this.#session.state === 'cannot' || (item.sequence === undefined && !this.#takes(item))) return 'nothing';
@@ -116,7 +116,7 @@ export class Sequencer {
     return outcome;
   }
 
-  /** The CLI has given up all lines without a reply. Their sequences no longer count towards the window. */
+  /** Called when the CLI gives up on all pending lines, so their sequences no longer count towards the window. */
   abandoned(): void {
     this.#session.abandoned();
   }

@@ -26,21 +26,21 @@ export interface StreamCommand {
 export interface StreamOutput {
   /** A confirmation or a line of MONITOR, in the form of the line protocol. */
   line(text: string): void;
-  /** `line`: the same message in that form. */
+  /** Called for each published message. `line` is the message in line protocol format. */
   message(channel: string, value: string, line: string): void;
-  /** The node has confirmed the whole command. Not called again after a failover. */
+  /** Called once when the node has confirmed the command, and not again after a failover. */
   started(): void;
   note(text: string): void;
   /** The bytes that the reader of the output has not taken yet. */
   unreadBytes(): number;
 }
 
-/** Further output is dropped, because a node does not wait for a subscriber or a monitor either. */
+/** Output beyond this backlog is dropped, because a node does not wait for a subscriber or monitor either. */
 const maxUnreadBytes = 16 * 1024 ** 2;
 const streamAtStart = /^[ \t]*("?)(p?subscribe|monitor)\1(?=[ \t\r]|$)/i;
 const maxStartBytes = 256;
 
-/** Undefined for other commands, and for a malformed line, which the node then explains. */
+/** Parses a subscription or MONITOR. Undefined for other or malformed lines, which go to the node. */
 export function streamCommandIn(line: Buffer): StreamCommand | undefined {
   const name = streamAtStart.exec(line.toString('latin1', 0, maxStartBytes))?.[2];
   const args = name && argsOf(line);
@@ -121,7 +121,7 @@ class Stream {
     await withCluster({ at: this.#nodes }, (core) => work(messaging.Subscriber.of(core)), this.#login);
   }
 
-  /** One for each name, because a listener is not told which of its patterns has matched. */
+  /** Creates one listener per name, because a listener is not told which of its patterns matched. */
   #listeners(command: string, names: readonly string[], fail: (error: unknown) => void): Listener[] {
     const output = this.#output;
     const isPattern = command === 'PSUBSCRIBE';
@@ -171,7 +171,7 @@ class Stream {
     });
   }
 
-  /** Reports each gap once. A gap lasts until the reader has taken half of the backlog. */
+  /** Whether the output can take another line. If not, warns once and drops lines until the backlog has halved. */
   #hasSpace(): boolean {
     const isFull = this.#output.unreadBytes() > (this.#isDropping ? maxUnreadBytes / 2 : maxUnreadBytes);
     if (isFull && !this.#isDropping) this.#output.note('the output is read too slowly, so lines are being dropped');

@@ -134,7 +134,7 @@ export class Terminal {
     return { style: address === undefined ? 'red' : 'green', margin: [node] };
   }
 
-  /** Shows the prompt for the present state, unless a reply is due. */
+  /** Shows the prompt for the current state, unless a reply is pending. */
   #prompt(): void {
     if (this.#command !== undefined || this.#ending) return;
     const database = this.#client.database === 0 ? '' : `[${this.#client.database}]`;
@@ -147,7 +147,7 @@ export class Terminal {
     this.#prompt();
   }
 
-  /** Like `note`, for sentences. */
+  /** Like `note`, but wraps the text. */
   #tell(text: string): void {
     this.#print(wrap(`(${printable(text)})`, this.#view.width));
   }
@@ -209,7 +209,7 @@ export class Terminal {
     this.#next();
   }
 
-  /** Carries out the commands that need no node, and returns whether this was one. */
+  /** Executes the commands that need no node, and returns whether this was one. */
   #answersItself(command: string): boolean {
     const [name, ...words] = command.trim().toUpperCase().split(/\s+/, 3);
     if (name === 'CLEAR' && words.length === 0) {
@@ -237,7 +237,7 @@ export class Terminal {
     if (nameOf(command) === 'HELP' && reply.startsWith('['))
       return commandHelp(JSON.parse(reply) as string[], this.#view);
     if (!reply.startsWith(outOfMemory)) return replyLines(command, reply, this.#view);
-    // This reply advises a command of the program, which must stay on one line, and holds no word of the user's.
+    // This reply suggests a shell command, so do not wrap it. It holds no user data, so rewriting it is safe.
     noteCluster(this.#client.address === undefined ? [] : [this.#client.address]);
     return [this.#paint('red', printable(asCalled(reply)))];
   }
@@ -271,7 +271,7 @@ export class Terminal {
     else if (!this.#client.unblock()) this.#client.interrupt();
   }
 
-  /** Ctrl-Z. */
+  /** Handles Ctrl-Z. */
   #suspend(): void {
     if (this.#options.wholeCluster) {
       this.#tell('Ctrl-Z would leave the nodes running unattended; Ctrl-C or Ctrl-D stops all');
@@ -293,7 +293,7 @@ export class Terminal {
     this.#prompt();
   };
 
-  /** Ctrl-D. */
+  /** Handles Ctrl-D. */
   #onEnd(): void {
     if (this.#ending) return;
     this.#editor!.leaveLine('');

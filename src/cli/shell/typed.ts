@@ -28,7 +28,7 @@ export const nameOf = (line: string): string =>
   /^\s*(?:seq\s+\d+\s+(?:from\s+\d+\s+)?(?:ordered\s+)?)?"?(\w*)/i.exec(line)![1]!.toUpperCase();
 
 /**
- * Quotation marks that programs for texts put in place of `"` and `'`. In the protocol they are ordinary characters.
+ * Quotation marks that word processors put in place of `"` and `'`. In the protocol they are ordinary characters.
  */
 const curlyQuotes = '“”„‘’';
 
@@ -38,9 +38,9 @@ const blanks = /[ \t]+/y;
 const plainWord = /[^ \t]+/y;
 /** A part of a word in a shell: in single quotes, a character after a backslash, or plain text. */
 const shellPiece = /'([^']*)'|\\(.)|([^ \t'"\\]+)/sy;
-/** What matters in JSON outside of its strings. */
+/** The characters that matter for bracket matching outside JSON strings. */
 const jsonMark = /["\\{}[\]“”„]/g;
-/** Longer than the name of any command. */
+/** Matches enough of a word to cover any command name. */
 const wordStart = /[^ \t]{0,32}/y;
 /** The commands whose usage names a value. In others a bracket may stay open, as in `ZRANGEBYLEX z [a +`. */
 const valueCommands: ReadonlySet<string> = new Set(
@@ -157,7 +157,7 @@ export class Typed {
     this.#words.push(wordStart.exec(this.#text)![0].toLowerCase());
   }
 
-  /** Whether the next word is a value or comes after one: behind a command that takes values, and its key. */
+  /** Whether the next word may be a value: the command takes values, and its key has been read. */
   get #isValue(): boolean {
     const command = this.#words[0] !== 'seq' ? 0 : this.#words[2] === 'from' ? 4 : 2;
     const name = this.#words[command];

@@ -12,7 +12,7 @@ import { exitCodeOfSignal, type GuardReport, monotonicMs } from './process-group
 
 interface Task {
   readonly command: readonly string[];
-  /** By `monotonicMs`. After this the command must not begin. */
+  /** The command must not start after this `monotonicMs` time. */
   readonly startByMs: number;
   /** Becomes 1 when the child may be reaped. */
   readonly gate: Int32Array;

@@ -1,4 +1,4 @@
-/** The client of a command for scripts: that of `connect`, with the addresses, TLS and login of the command line. */
+/** Creates the library client for the scripting commands, with the command line's addresses, TLS and login. */
 import { type Address, formatAddress } from '../../client/address.js';
 import { Connection } from '../../client/connection.js';
 import { Engine } from '../../client/core/engine.js';

@@ -9,9 +9,9 @@ import type { DelFlags, DuFlags, ListFlags, LockFlags, SetFlags, VerbFlags, Watc
 
 type Finish = (code: number) => void;
 
-/** 1 means a missing key. */
+/** The exit code for errors, since 1 means a missing key. */
 const errorCode = 3;
-/** As for `timeout` and `env`, because lower codes are the command's. */
+/** The error exit code of `lock`, as in `timeout` and `env`. Lower codes belong to the child command. */
 const lockErrorCode = 125;
 const dayMs = 86_400_000;
 
@@ -70,9 +70,9 @@ function addSet(command: Command, finish: Finish): void {
 
 function prefixToDelete(text: string, previous: string | undefined): string {
   if (previous !== undefined) throw new InvalidArgumentError('Run del once for each prefix.');
-  // The shell has dropped an empty variable.
+  // An empty shell variable makes the next flag look like the prefix.
   if (text === '--yes' || text === '--json') throw new InvalidArgumentError('The prefix is missing.');
-  // Node.js has replaced the bytes, so the text would name other keys.
+  // Node.js has replaced invalid UTF-8 with U+FFFD, so the prefix would match other keys.
   if (text.includes('\ufffd')) throw new InvalidArgumentError('It is not UTF-8; use deletePrefix of the client.');
   return text;
 }

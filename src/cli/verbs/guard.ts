@@ -9,7 +9,7 @@ import { type GuardOrder, type GuardReport, monotonicMs, signalGroup } from './p
 
 const [graceText, ...command] = process.argv.slice(2);
 const graceMs = Number(graceText);
-/** No event tells that a process group is empty. */
+/** Polling is needed because no event signals that a process group is empty. */
 const pollMs = 20;
 
 let group: number | undefined;

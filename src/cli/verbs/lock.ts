@@ -8,7 +8,7 @@
  * Caveat: Node.js tells the id of a child only after the child has begun to run. If the guard is killed between that
  * and its report, no process knows the group.
  *
- * Invariants, in parts of the TTL since the last successful renewal was sent:
+ * Invariants, in fractions of the TTL since the last successful renewal was sent:
  *
  *     0.33 renewal    0.65 SIGTERM    0.85 SIGKILL    0.9 `held` becomes false    1 the lock may expire
  *
@@ -29,11 +29,11 @@ import type { LockFlags } from './flags.js';
 import { exitCodeOfSignal, type GuardOrder, type GuardReport, monotonicMs, signalGroup } from './process-group.js';
 
 const exitCodes = { lockLost: 123, lockTaken: 124, cannotRun: 126, notFound: 127 } as const;
-/** Parts of the TTL: from SIGTERM to SIGKILL, from then until `held` ends, and between orders to the guard. */
+/** Fractions of the TTL: from SIGTERM to SIGKILL, from SIGKILL until `held` ends, and between guard updates. */
 const grace = 0.2;
 const margin = 0.05;
 const orderInterval = 0.02;
-/** A wait that is over sooner needs no message. */
+/** Print a "waiting" message only after this long. */
 const waitNoteMs = 1_000;
 
 const forwarded = [...stopSignals, 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] as const;
@@ -80,7 +80,7 @@ async function acquire(db: Db, name: string, flags: LockFlags, signal: AbortSign
 
 async function runGuarded(lock: Lock, name: string, command: readonly string[], ttlMs: number): Promise<number> {
   const env = { ...process.env, DISTRIBUTED_LOCK_TOKEN: `${lock.token}` };
-  // In a session of its own, so that a signal to this job does not reach it.
+  // The guard runs in its own session, so that a signal to this job does not reach it.
   const guard = fork(new URL('./guard.js', import.meta.url), [`${ttlMs * grace}`, ...command], {
     detached: true,
     execArgv: [],

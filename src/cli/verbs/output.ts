@@ -8,19 +8,19 @@ export const isTerminal = process.stdout.isTTY === true;
 export const paint: Paint = isTerminal ? terminalPaint() : uncoloured;
 
 /**
- * Waits until the output has taken the data, so that a slow reader slows the command. False: the output has failed, or
- * its reader has gone. `withOutput` tells which at the end.
+ * Writes to stdout with backpressure. Resolves to false if the write fails or the reader has gone; `withOutput` reports
+ * which at exit.
  */
 export const print = (data: string | Buffer): Promise<boolean> =>
   new Promise((resolve) => process.stdout.write(data, (error) => resolve(!error)));
 
-/** For a prefix that no key has. Users of Redis type `user:*`, and would take the silence for an answer. */
+/** Warns if a prefix without matches contains `*`. Redis users type `user:*` and would trust the empty result. */
 export function warnOfPattern(prefix: string): void {
   if (process.stderr.isTTY && prefix.includes('*'))
     tell(`no key begins with ${quoted(prefix)}; the argument is a prefix, in which * is an ordinary character`);
 }
 
-/** A line of JSON. As in an export, bytes that are no text go in base64, and their field is named so. */
+/** Formats a JSON line. As in an export, non-UTF-8 bytes are base64-encoded in a field named `…Base64`. */
 export function jsonLine(
   fields: Readonly<Record<string, Buffer | string | number | boolean | null | undefined>>,
 ): string {

@@ -5,23 +5,23 @@ import { constants } from 'node:os';
 export type GuardOrder = { readonly killAtMs: number } | { readonly signal: NodeJS.Signals };
 
 export interface GuardReport {
-  /** The command has started. This is also the id of its process group. */
+  /** The command's pid and process group id, sent once it has started. */
   readonly pid?: number;
-  /** The code of the system's error, if it could not start. */
+  /** The system error code, if the command could not start. */
   readonly spawnError?: string;
-  /** Its whole group has ended, or got SIGKILL. */
+  /** The command's exit code, sent once its whole process group has exited or received SIGKILL. */
   readonly exitCode?: number;
-  /** The deadline has ended it, or kept it from starting. */
+  /** True if the deadline ended the command or prevented it from starting. */
   readonly isLate?: boolean;
 }
 
 /** A clock that all processes of a machine share. */
 export const monotonicMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 
-/** As a shell reports it. */
+/** The exit code that a shell reports for a process killed by this signal. */
 export const exitCodeOfSignal = (signal: NodeJS.Signals): number => 128 + constants.signals[signal];
 
-/** Returns whether the group had a process that took the signal. The signal 0 only asks that. */
+/** Signals a process group and returns whether it has any process. Signal 0 only tests that. */
 export function signalGroup(id: number, signal: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(-id, signal);

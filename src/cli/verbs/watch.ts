@@ -51,7 +51,7 @@ function asText(event: Event): string {
 
 const outageCheckMs = 500;
 
-/** Silence must not look like keys that do not change. */
+/** Reports outages, which would otherwise look like keys that do not change. */
 function reportOutages(core: Engine): void {
   let wasDown = false;
   setInterval(() => {

@@ -1,5 +1,5 @@
 /**
- * A hash, list, set, sorted set or stream, opened for one command: two trees and a few more bytes. The head has the
+ * A hash, list, set, sorted set or stream, opened for one command: two trees and some metadata. The head has the
  * roots of the trees, so a small collection is one record (docs/internals/formats.md, "Pages of collections").
  *
  * Invariant: nothing reaches the keyspace before `save`. A key has one open Collection at a time.
@@ -23,14 +23,14 @@ const eventClasses = {
   [ValueType.stream]: 't',
 } as const;
 
-/** Whether a head has a side tree. It makes no objects, because a new leader asks for every hash. */
+/** Whether a head has a side tree. Avoids allocation, because a new leader calls it for every hash. */
 export function hasSide(head: string): boolean {
   let end = headBytesOf(head) + 1;
   while (end < head.length && head.charCodeAt(end) !== endMark) end = entryEnd(head, end);
   return end < head.length && end + 3 + head.charCodeAt(end + 1) < head.length;
 }
 
-/** What a head holds. */
+/** A parsed collection head: its pages, both trees and the metadata. */
 export class Contents {
   readonly pages: Pages;
   readonly main: Tree;
@@ -54,7 +54,7 @@ export class Contents {
     }
   }
 
-  /** Bytes for the commands of the type, such as the last id of a stream. */
+  /** Type-specific metadata, such as the last id of a stream. */
   get meta(): string {
     return this.#meta;
   }
@@ -93,14 +93,14 @@ export class Collection extends Contents {
     this.#deadline = item?.deadline ?? 0;
   }
 
-  /** An event of this key, in the class of its type. */
+  /** Emits a keyspace event for this key, in the event class of its type. */
   notify(event: string): void {
     this.keyspace.notify(eventClasses[this.#type], event, this.key);
   }
 
   /**
-   * Writes the changes, if there are any, with this event. Only a stream exists without entries: any other collection
-   * is then deleted, with the event `del`. An empty replacement has no other event.
+   * Writes any changes and emits `event`. An empty collection other than a stream is deleted, which also emits `del`.
+   * Replacing a key with an empty collection emits only `del`.
    */
   save(event?: string): void {
     if (!this.pages.isChanged) return;
@@ -113,7 +113,7 @@ export class Collection extends Contents {
     }
   }
 
-  /** Deletes the key, with this event and `del`. Its pages are freed in the background. */
+  /** Deletes the key, emitting `event` and `del`. Its pages are freed in the background. */
   drop(event?: string): void {
     if (event && this.exists) this.notify(event);
     if (this.keyspace.delete(this.key)) this.keyspace.notify('g', 'del', this.key);

@@ -9,7 +9,7 @@
 import { PageFormat } from '../../base/format.js';
 
 export const { maxShortBytes, endMark, largeMark, referenceBytes, prefixBytes } = PageFormat;
-/** The value of an entry in an inner page: the child's number and the count of the leaves' entries below it. */
+/** Size of an inner entry's value: the child's page number and the number of leaf entries below it. */
 const childBytes = 8;
 
 export const u32 = (n: number): string => String.fromCharCode(n & 255, (n >>> 8) & 255, (n >>> 16) & 255, n >>> 24);
@@ -37,7 +37,7 @@ export function entryEnd(page: string, at: number): number {
 export const childAt = (page: string, at: number): number => u32At(page, keyEnd(page, at));
 export const countAt = (page: string, at: number): number => u32At(page, keyEnd(page, at) + 4);
 
-/** A field is a key or a value as an entry has it, after its length byte. */
+/** A field is an encoded key or value: its length byte, followed by the bytes stored in the entry. */
 export const emptyField = '\0';
 
 export const largeField = (prefix: string, number: number, length: number): string =>
@@ -57,11 +57,11 @@ export const entryBytes = (key: string, value: string): number =>
 export const childEntry = (key: string, child: number, count: number): string =>
   key[0] + String.fromCharCode(childBytes) + key.slice(1) + u32(child) + u32(count);
 
-/** An inner page whose first entry has this key field. */
+/** Returns the inner page with its first entry's key field replaced. */
 export const withFirstKey = (page: string, key: string): string =>
   key[0]! + page[1]! + key.slice(1) + page.slice(keyEnd(page, 0));
 
-/** The number of the leaves' entries in and below the entries before `end`. */
+/** Counts the leaf entries in or below a page, up to offset `end`. */
 export function countOf(page: string, isLeaf: boolean, end = page.length): number {
   let count = 0;
   for (let at = 0; at < end; at = entryEnd(page, at)) count += isLeaf ? 1 : countAt(page, at);
@@ -69,8 +69,8 @@ export function countOf(page: string, isLeaf: boolean, end = page.length): numbe
 }
 
 /**
- * The index and the offset of each entry of a list's leaf that may have a value: its length byte and its last byte are
- * right. Ids that count up differ at their end.
+ * Finds the entries of a list leaf that may equal `value`, comparing only the length and the last byte, where
+ * sequential ids differ. Returns the index and offset of each.
  */
 export function candidatesIn(page: string, value: string): (readonly [index: number, at: number])[] {
   const found: (readonly [number, number])[] = [];
@@ -93,7 +93,7 @@ export function entryBefore(page: string, end: number): number {
   return at;
 }
 
-/** The offset of the last entry of an inner page. Only a list has a second one without a key, and then all are so. */
+/** The offset of an inner page's last entry. An empty second key means a list, whose entries have a fixed size. */
 export function lastChild(page: string): number {
   const keyless = 2 + childBytes;
   return page.length === keyless || page.charCodeAt(keyless) === 0

@@ -14,7 +14,7 @@ interface Pages {
   findRun(count: number): void;
 }
 
-/** With its record's header and key, such a page fills 64 KiB, so the kernel needs no longer run of memory. */
+/** With its record header and key, a full page takes 64 KiB, so the kernel needs no larger contiguous block. */
 const maxPageBytes = 65_408;
 
 export class Sequence {
@@ -50,7 +50,7 @@ export class Sequence {
       yield [this.#numberAt(at), Math.min(this.#pageBytes, this.#length - at)];
   }
 
-  /** The bytes from `from` on and before `to`, as far as there are any. */
+  /** Returns the bytes in [from, to), clamped to the sequence's length. */
   slice(from = 0, to = this.#length): string {
     const end = Math.min(to, this.#length);
     const parts: string[] = [];
@@ -68,7 +68,7 @@ export class Sequence {
     return true;
   }
 
-  /** Writes bytes at an offset, after zeros if it is beyond the end. It grows only if it has the newest pages. */
+  /** Writes at `at`, zero-padding past the end. Only the sequence with the collection's newest pages may grow. */
   splice(at: number, bytes: string): void {
     const [from, end] = [Math.min(at, this.#length), at + bytes.length];
     this.#charge(end - from);
@@ -89,7 +89,7 @@ export class Sequence {
     return this.first + 1 + Math.floor(offset / this.#pageBytes);
   }
 
-  /** Before the work, so that a request leaves the node's thread for about 12 MiB. A script's steps count fourfold. */
+  /** Charges up front, so that a request moves off the main thread at about 12 MiB. Script steps count fourfold. */
   #charge(bytes: number): void {
     addCost(Math.max(bytes, 0) / (this.#pages.space.isInScript ? 64 : 14));
   }

@@ -29,7 +29,7 @@ export function* trashHeads(store: Pages): Generator<string> {
     yield store.page(pageKey(trashId, at))!;
 }
 
-/** Deletes leaves until so many pages have changed. Returns the head of the rest; null: nothing is left. */
+/** Deletes leaves until `maxPages` pages have changed. Returns the remaining head, or null if nothing is left. */
 function shrink(space: PageSpace, head: string, maxPages: number): string | null {
   const contents = new Contents(space, head);
   const { pages, main, side } = contents;
@@ -51,7 +51,7 @@ export function freeTrash(store: Pages, maxPages: number, report: (error: Error)
     page: (key) => store.page(key),
     putPage: (key, value) => effects.push({ kind: 'page', key, value }),
     putTrash: () => assert(false, 'collection: the trash is trimmed'),
-    // Only a collection without pages draws an id.
+    // Never called: only a collection without pages needs a new random id.
     random: { float: () => 0 },
   };
   const [first, end] = [numberIn(store, trashStartKey), numberIn(store, trashEndKey)];

@@ -44,31 +44,31 @@ export interface TreeItem {
 
 /** With its record's header and key, a full page fills a block of 2 KiB. */
 export const maxPageBytes = 1_996;
-/** A smaller page joins a neighbour, if that leaves some space. */
+/** A page below this size is merged with a neighbour, if the result leaves some free space. */
 const minPageBytes = maxPageBytes / 3;
 const maxMergedBytes = 0.9 * maxPageBytes;
-/** A change of both trees logs what lies between its two places in the head, so an inner root is very small. */
+/** Inner roots are kept small, because a change to both trees logs all head bytes between the two edits. */
 export const maxRootBytes = (height: number): number => (height === 0 ? 1_024 : 64);
 
-/** A removal from a leaf ends after the entry that brings it to so many pages. Only sequences can. */
+/** A removal from a leaf stops once it has freed this many pages, which only sequences can reach. */
 const maxFreedPages = 512;
 
-/** From so many items on, `addAll` saves more than a second search for the keys that exist costs. */
+/** From this many items on, `addAll` pays off despite the second search for existing keys. */
 export const minBulkItems = 16;
 
-/** To pass so many entries costs about as much as one search. */
+/** Walking past this many entries costs about as much as one search. */
 const maxWalkedEntries = 8;
 
 const runEntries = 16;
-/** Of the entries of the run that is being searched, and of its end. */
+/** Scratch buffer for `#search`: the offsets of the entries in the current run, and of its end. */
 const offsets = new Uint16Array(runEntries + 1);
 
-/** A position in a page, and the way to it from the root, which has no parent and no number. */
+/** A position in a page, linked to the root through its parents. The root has no parent or page number. */
 interface Place {
   readonly parent: Place | undefined;
   readonly number: number;
   readonly page: string;
-  /** The offset of an entry; in a leaf also its end. */
+  /** The offset of an entry. In a leaf it may also be the end of the page. */
   readonly at: number;
 }
 
@@ -111,11 +111,11 @@ export class Tree {
   #size: number | undefined;
   /** Whether the last search of a page has found its key. */
   #isFound = false;
-  /** The last search by key, until the next write: commands look before they write. `#isFound` is about it. */
+  /** Caches the last key lookup until the next write, as commands read before writing. `#isFound` refers to it. */
   #lastKey: string | undefined;
   #lastLeaf: Place | undefined;
 
-  /** `size`: if the caller knows it. */
+  /** Pass `size` if it is known, to avoid counting. */
   constructor(pages: Pages, root: string, height: number, size?: number) {
     assert(root !== '' || height === 0, 'collection: an empty root has levels below it');
     this.#pages = pages;
@@ -136,15 +136,15 @@ export class Tree {
     return this.#isFound ? this.#pages.value(page, at) : undefined;
   }
 
-  /** The length of a key's value, which it does not read. */
+  /** Returns the length of a key's value without reading the value. */
   lengthOf(key: string): number | undefined {
     const { page, at } = this.#byKey(key);
     return this.#isFound ? this.#pages.valueLength(page, at) : undefined;
   }
 
   /**
-   * As `get`, for about `count` ascending keys. It walks a tree that is not much larger than that, and searches any
-   * other. The caller writes nothing meanwhile.
+   * Returns a lookup function for about `count` ascending keys. It scans a small tree, and searches a large one for
+   * each key. The tree must not be modified while the function is in use.
    */
   finder(count: number): (key: string) => string | undefined {
     if (this.size > maxWalkedEntries * count) return (key) => this.get(key);
@@ -176,8 +176,8 @@ export class Tree {
   }
 
   /**
-   * Adds the items whose keys are new, with one edit of a leaf for all that fit into it. Returns the others; those with
-   * the same key keep their order. It sorts `items`.
+   * Sorts `items` and inserts those with new keys, batching edits per leaf. Returns the items whose keys already exist;
+   * duplicates keep their order.
    */
   addAll<T extends TreeItem>(items: T[]): T[] {
     const others: T[] = [];
@@ -191,12 +191,12 @@ export class Tree {
     return others;
   }
 
-  /** As `set`, without a search: the key must be greater than all others. */
+  /** Adds an entry at the end without a search. The key must be greater than all existing keys. */
   append(key: string, value: string): void {
     this.#insert(this.#byRank(this.size, this.size), key, value);
   }
 
-  /** As `append` for each of these ascending keys, with the same pages as a result, but one edit of each leaf. */
+  /** Appends ascending keys with one edit per leaf. Produces the same pages as repeated calls to `append`. */
   appendAll(count: number, keyAt: (index: number) => string, valueAt: (index: number) => string): void {
     this.#extend('last', 0, count, (i) => this.#pages.entry(keyAt(i), valueAt(i)));
   }
@@ -255,7 +255,7 @@ export class Tree {
     return this.#entry(page, at);
   }
 
-  /** The entries with ranks from `from` on and before `to`. The caller writes nothing until it has stopped. */
+  /** Yields the entries with ranks in [from, to). The tree must not be modified during iteration. */
   *entries(from: number, to: number, isReverse = false): Generator<TreeItem> {
     let [low, high] = [Math.max(from, 0), Math.min(to, this.size)];
     while (low < high) {
@@ -271,7 +271,7 @@ export class Tree {
     }
   }
 
-  /** As `entries` within the tree's ranks, for a caller that takes all: a call costs less than a generator's step. */
+  /** Visits all entries with ranks in [from, to), which must be in bounds. Faster than the `entries` generator. */
   forEach(from: number, to: number, visit: (entry: TreeItem) => void): void {
     for (let rank = from; rank < to; ) {
       const { page, at } = this.#byRank(rank, to - 1);
@@ -280,7 +280,7 @@ export class Tree {
     }
   }
 
-  /** The ranks from `from` on and before `to` whose entries have a value. The caller writes nothing meanwhile. */
+  /** Yields the ranks in [from, to) whose entries equal `value`. The tree must not be modified meanwhile. */
   *ranksOf(value: string, from: number, to: number, isReverse: boolean): Generator<number> {
     for (const [page, first] of this.#leaves(this.root, this.height, 0, from, to, isReverse)) {
       const found = candidatesIn(page, value);
@@ -320,8 +320,8 @@ export class Tree {
   }
 
   /**
-   * As `deleteRange`, for a range at one end of the tree. If it has more than `maxEntries`, whole subtrees go to the
-   * trash, so that only the pages on the way to its inner bound are read.
+   * Deletes a range at one end of the tree. Above `maxEntries`, whole subtrees go to the trash, so only the pages on
+   * the path to the range's inner bound are read.
    */
   trim(from: number, to: number, maxEntries: number): void {
     const isCut = to - from > maxEntries;
@@ -331,10 +331,7 @@ export class Tree {
     }
   }
 
-  /**
-   * Deletes up to `limit` entries from a rank on, as far as they share a leaf and have few pages of their own. Returns
-   * their number.
-   */
+  /** Deletes up to `limit` entries from `rank` on, within one leaf and `maxFreedPages`. Returns the count. */
   deleteInLeaf(rank: number, limit: number): number {
     return this.#remove(this.#byRank(rank, this.size - 1), limit);
   }
@@ -377,7 +374,7 @@ export class Tree {
     return { key: this.#pages.key(page, at), value: this.#pages.value(page, at) };
   }
 
-  /** The leaves with ranks of a range, each with its first rank. `first`: that of `page`. */
+  /** Yields each leaf that overlaps ranks [from, to), with its first rank. `first` is the first rank of `page`. */
   *#leaves(
     page: string,
     height: number,
@@ -416,8 +413,8 @@ export class Tree {
   }
 
   /**
-   * Finds the run of entries that has the key, and searches that by halves. So it passes over half of a page on
-   * average, and compares few keys, each of which may be large.
+   * Scans to the run of entries that contains the key, then binary-searches that run. This skips through half a page on
+   * average but compares few keys, which may be large.
    */
   #search(page: string, key: string, height: number): number {
     let at = 0;
@@ -444,7 +441,7 @@ export class Tree {
     return offsets[height === 0 ? low : low - 1]!;
   }
 
-  /** The place of a rank in its leaf. The size of the tree gives the end of the last leaf. */
+  /** Finds the leaf position of a rank. A rank equal to the tree's size gives the end of the last leaf. */
   #byRank(rank: number, maxRank: number): Place {
     if (!(rank >= 0 && rank <= maxRank))
       throw new InvariantError(`a collection of ${this.size} entries has no rank ${rank}`);
@@ -452,7 +449,7 @@ export class Tree {
     let number = 0;
     let page = this.root;
     let left = rank;
-    // Queues work at the end, which is found without reading counts.
+    // Fast path for queues: the last entry is found without reading counts.
     const isLast = rank >= this.size - 1;
     for (let height = this.height; height > 0; height--) {
       let at = isLast ? lastChild(page) : 0;
@@ -548,7 +545,7 @@ export class Tree {
     return count;
   }
 
-  /** Tests the entries of a leaf from a place on, until the test says undefined. Returns how many of them stay. */
+  /** Deletes matching entries from a leaf position on, until `isDeleted` returns undefined. Returns the number kept. */
   #filter(leaf: Place, isDeleted: (page: string, at: number) => boolean | undefined): number {
     const { page } = leaf;
     let [kept, keptFrom, stayed, removed] = ['', 0, 0, 0];
@@ -569,8 +566,8 @@ export class Tree {
   }
 
   /**
-   * Goes down towards the rank `edge`, and cuts off the children within a range from the first page that has any.
-   * Returns the number of their entries.
+   * Descends towards rank `edge`, and trashes the children that lie wholly in [from, to) from the first page that has
+   * any. Returns the number of entries removed.
    */
   #cut(edge: number, from: number, to: number): number {
     const way: Place[] = [];
@@ -593,14 +590,14 @@ export class Tree {
     return 0;
   }
 
-  /** Makes an inner page of some entries of one: the first loses its key. */
+  /** Turns a slice of an inner page into a valid page by clearing its first key. */
   #asPage(entries: string): string {
     if (entries === '') return entries;
     this.#pages.freeKey(entries, 0);
     return withFirstKey(entries, emptyField);
   }
 
-  /** Gives a page new contents with `added` more entries, and mends the pages above it. Only a leaf may grow. */
+  /** Replaces a page's contents, which gained `added` entries, and updates its ancestors. Only a leaf may grow. */
   #write(first: Place, contents: string, added: number, isLeaf = true): void {
     this.#pages.isChanged = true;
     this.#lastLeaf = undefined;
@@ -633,7 +630,7 @@ export class Tree {
     this.root = root;
     assert(this.#size === undefined || (root === '') === (this.#size === 0), 'collection: size and root disagree');
     if (root === '') this.height = 0;
-    // That of a subtree in the trash may be as large as a page.
+    // Skip this when shrinking, because the root of a trashed subtree may be as large as a page.
     if (!shrinks && root.length > maxRootBytes(this.height)) {
       const count = countOf(root, this.height === 0);
       assert(count === (this.#size ?? count), 'collection: the counts of the root disagree with the size');
@@ -650,7 +647,7 @@ export class Tree {
     }
   }
 
-  // Each of these returns the new contents of the parent. `count`: of the entries in and below `page`.
+  // Each method below returns the parent's new contents. `count` is the number of leaf entries under `page`.
 
   #drop(place: Place, { page: above, at }: Place): string {
     this.#pages.write(place.number, null, place.page.length);
@@ -669,7 +666,7 @@ export class Tree {
     const key = isLeaf
       ? pages.field(separator(pages.key(page, entryBefore(page, cut)), pages.key(page, cut)), true)
       : keyField(page, cut);
-    // The larger part keeps the number, so the smaller one is what the round logs whole.
+    // The larger half keeps the page number, so only the smaller half is logged in full.
     const keepsLeft = left.length >= right.length;
     pages.write(place.number, keepsLeft ? left : right, place.page.length);
     const added = pages.add(keepsLeft ? right : left);
@@ -681,7 +678,7 @@ export class Tree {
     return spliced(above, at, entryEnd(above, at), entries);
   }
 
-  /** Moves the entries of a page into a neighbour. Undefined: neither has the space. */
+  /** Merges a page into a neighbour. Returns undefined if neither neighbour has space. */
   #merge(place: Place, { page: above, at }: Place, page: string, count: number, isLeaf: boolean): string | undefined {
     const pages = this.#pages;
     for (const otherAt of [at > 0 ? entryBefore(above, at) : above.length, entryEnd(above, at)]) {

@@ -19,7 +19,7 @@ export function countedFields(args: Args): Args {
   return args.slice(4);
 }
 
-/** Negative: it has passed. In a long request a TTL counts from the run, since a commit cannot edit pages. */
+/** Parses a field deadline; -1 if past. In a long request a TTL counts from the run, as a commit cannot edit pages. */
 export function deadlineIn({ logTime, wallTime }: Keyspace, [name]: Args, arg: string, unit: TimeUnit): number {
   const time = integer(arg);
   if (time < 0) throw new Failure('ERR invalid expire time, must be >= 0');
@@ -31,10 +31,10 @@ export function deadlineIn({ logTime, wallTime }: Keyspace, [name]: Args, arg: s
 /** The options of a command, which may stand before and after its fields. */
 interface Grammar {
   readonly from: number;
-  /** The arguments for each field. */
+  /** The number of arguments per field. */
   readonly width: number;
   readonly conditions: Args;
-  /** The option that excludes EX and its relatives; undefined: the command has none of them. */
+  /** The alternative to EX, PX, EXAT and PXAT. Undefined if the command takes no expiry options. */
   readonly timeless?: string;
   readonly badCount: Failure;
   readonly tooShort?: string;
@@ -66,7 +66,7 @@ interface Options {
   /** The fields, in HSETEX each with its value. */
   listed: Args;
   condition?: string;
-  /** 0: the grammar's `timeless`. */
+  /** 0 if the grammar's `timeless` option (PERSIST or KEEPTTL) was given. */
   deadline?: number;
 }
 
@@ -85,7 +85,7 @@ export function optionsOf(keyspace: Keyspace, args: Args, grammar: Grammar): Opt
       options.listed = listedAfter(args, i, grammar);
       i += 1 + options.listed.length;
     } else if (grammar.conditions.includes(option)) {
-      // HEXPIRE takes the same condition twice, and reports different ones last.
+      // HEXPIRE allows a repeated condition, and reports conflicting ones only after all other errors.
       if (options.condition && grammar.secondCondition) throw new Failure(grammar.secondCondition);
       areAtOdds ||= option !== (options.condition ?? option);
       options.condition = option;

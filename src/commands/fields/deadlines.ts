@@ -15,7 +15,7 @@ export const maxFieldDateMs = 2 ** 46 - 1;
 
 const bigEndian = (n: number): string => String.fromCharCode(n >>> 16, (n >>> 8) & 255, n & 255);
 
-/** Bytes that sort as the times do. */
+/** Encodes a time as big-endian bytes, which sort chronologically. */
 export const timeText = (ms: number): string => bigEndian(Math.floor(ms / 2 ** 24)) + bigEndian(ms % 2 ** 24);
 
 export function timeAt(text: string, at: number): number {
@@ -29,7 +29,7 @@ const byField = (field: string): string => `\x01${field}`;
 
 export const hasDeadlines = ({ side }: Contents): boolean => side.root !== '';
 
-/** 0: none. */
+/** Returns 0 if the field has no deadline. */
 export function deadlineOfField(hash: Contents, field: string): number {
   const text = hasDeadlines(hash) ? hash.side.get(byField(field)) : undefined;
   return text === undefined ? 0 : timeAt(text, 0);
@@ -38,7 +38,7 @@ export function deadlineOfField(hash: Contents, field: string): number {
 export const dateOfDeadline = ({ logTime, wallTime }: Keyspace, deadline: number): number =>
   Math.min(wallTime + deadline - logTime, maxFieldDateMs);
 
-/** 0 removes the deadline. Returns the old one. */
+/** Sets a field's deadline (0 removes it), and returns the previous one. */
 export function setDeadline(hash: Contents, field: string, deadline: number): number {
   const { side } = hash;
   const old = deadlineOfField(hash, field);
@@ -49,7 +49,7 @@ export function setDeadline(hash: Contents, field: string, deadline: number): nu
   return old;
 }
 
-/** Infinite: no field has one. */
+/** Returns Infinity if no field has a deadline. */
 export const earliestDeadline = (hash: Contents): number =>
   hasDeadlines(hash) ? timeAt(hash.side.at(0).key, 1) : Number.POSITIVE_INFINITY;
 
@@ -65,7 +65,7 @@ export function isExpired(hash: Contents, field: string, logTime: number): boole
   return deadline !== 0 && deadline <= logTime;
 }
 
-/** Removes so many of the earliest deadlines, or fewer if their fields exceed `maxBytes`. Returns those fields. */
+/** Removes the `count` earliest deadlines, or fewer if their fields exceed `maxBytes`. Returns those fields. */
 export function takeEarliest({ side }: Contents, count: number, maxBytes: number): string[] {
   const fields: string[] = [];
   let bytes = 0;

@@ -6,7 +6,7 @@
  * Invariant: `meta` is empty or a permutation of the ranks.
  *
  * Invariant: a field ends only by a write, or WATCH, optimistic commits, tracking and watches would miss its end. So a
- * command, even a read, first deletes the due fields that it would touch. The leader deletes the others
+ * command, even a read, first deletes the expired fields that it would touch. The leader deletes the others
  * (src/executor/fields/).
  */
 import { addCost } from '../../lua/deferred-cost.js';
@@ -18,13 +18,13 @@ import type { Reply } from '../replies/reply.js';
 import { expiredCount, hasDeadlines, isExpired, setDeadline, takeEarliest } from './deadlines.js';
 
 export const maxOrdered = 128;
-/** Due fields go in groups, which share the edits of their leaves. */
+/** Expired fields are deleted in batches, to share leaf edits. */
 const [groupFields, groupBytes] = [64, 16 * 1024];
 
-/** With its due fields. */
+/** Opens a hash without removing its expired fields. */
 export const openHash = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.hash);
 
-/** For a command that touches these fields. */
+/** Opens a hash, first deleting any of `fields` that have expired. */
 export function openFields(
   keyspace: Keyspace,
   key: string,
@@ -35,13 +35,13 @@ export function openFields(
   return expireAmong(keyspace, hash, fields) > 0 ? openHash(keyspace, key) : hash;
 }
 
-/** For a command that may touch any field. */
+/** Opens a hash, first deleting all its expired fields. */
 export function openWhole(keyspace: Keyspace, key: string): Collection {
   const hash = openHash(keyspace, key);
   return expireEarliest(keyspace, hash) > 0 ? openHash(keyspace, key) : hash;
 }
 
-/** Deletes those of the fields that are due, and returns their number. */
+/** Deletes any of `fields` that have expired, and returns the count. */
 export function expireAmong(keyspace: Keyspace, hash: Collection, fields: readonly string[]): number {
   if (!hasDeadlines(hash)) return 0;
   // One search instead of one for each field.
@@ -53,7 +53,7 @@ export function expireAmong(keyspace: Keyspace, hash: Collection, fields: readon
   return count;
 }
 
-/** Deletes due fields until about `maxPages` pages have changed, and returns their number. It closes the hash. */
+/** Deletes expired fields until about `maxPages` pages have changed, and returns the count. Closes the hash. */
 export function expireEarliest(keyspace: Keyspace, hash: Collection, maxPages = Number.POSITIVE_INFINITY): number {
   const expired = expiredCount(hash, keyspace.logTime);
   if (expired === 0) return 0;
@@ -63,7 +63,7 @@ export function expireEarliest(keyspace: Keyspace, hash: Collection, maxPages = 
     return expired;
   }
   let count = 0;
-  // A group counts as pages too, which bounds the work on fields that are dense or long.
+  // Each batch also counts towards `maxPages`, which bounds the work on dense or long fields.
   for (let work = 0; count < expired && work + hash.pages.changedCount < maxPages; ) {
     const fields = takeEarliest(hash, Math.min(expired - count, groupFields, Math.ceil(maxPages / 4)), groupBytes);
     if (hash.meta === '') hash.main.deleteAll(fields, false);
@@ -75,7 +75,7 @@ export function expireEarliest(keyspace: Keyspace, hash: Collection, maxPages = 
   return count;
 }
 
-/** Returns whether the field is new. An old one keeps its deadline. */
+/** Sets a field and returns whether it is new. An existing field keeps its deadline. */
 export function put(hash: Collection, field: string, value: string): boolean {
   const { main, meta } = hash;
   const needsPlace = main.size === meta.length && main.size < maxOrdered && main.lengthOf(field) === undefined;

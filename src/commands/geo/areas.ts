@@ -9,7 +9,7 @@ export interface Shape {
   readonly isBox: boolean;
   readonly halfWidth: number;
   readonly halfHeight: number;
-  /** The length of the unit in which the client has given the size, and gets distances. */
+  /** Metres per unit, for the unit that the client uses for sizes and distances. */
   readonly unit: number;
 }
 
@@ -19,7 +19,7 @@ const degree = Math.PI / 180;
 
 const alongMeridian = (from: number, to: number): number => earthRadius * Math.abs(to * degree - from * degree);
 
-/** In metres, by the haversine formula. */
+/** The distance in metres, by the haversine formula. */
 export function distanceBetween(from: Point, to: Point): number {
   const east = Math.sin((to[0] * degree - from[0] * degree) / 2);
   if (east === 0) return alongMeridian(from[1], to[1]);
@@ -29,7 +29,7 @@ export function distanceBetween(from: Point, to: Point): number {
   return 2 * earthRadius * Math.asin(Math.sqrt(Math.min(haversine, 1)));
 }
 
-/** The distance of a point from the centre; undefined: it is outside the shape. */
+/** The distance of a point from the centre, or undefined if it is outside the shape. */
 export function distanceWithin({ isBox, halfWidth, halfHeight }: Shape, centre: Point, point: Point) {
   if (isBox && alongMeridian(point[1], centre[1]) > halfHeight) return undefined;
   if (isBox && distanceBetween(point, [centre[0], point[1]]) > halfWidth) return undefined;

@@ -12,7 +12,7 @@ import { distanceBetween, distanceWithin, type Shape, scoreRanges } from './area
 import { geohashOf, type Point, pointOf, scoreAt } from './grid.js';
 import { pointIn, positionOf, type Query, queryOf, type Syntax, showFixed, sourceAt, unitNamed } from './query.js';
 
-/** The steps of the budget that it takes to convert a position. */
+/** The cost of converting one position, in budget steps. */
 const pointCost = 16;
 
 const showPoint = (point: Point, limit: ReplyLimit): Reply =>
@@ -57,7 +57,7 @@ function geodist(keyspace: Keyspace, args: readonly string[]): Reply {
 interface Match {
   readonly member: string;
   readonly score: number;
-  /** In the unit of the search. */
+  /** The distance from the centre, in the search's unit. */
   readonly distance: number;
 }
 
@@ -72,7 +72,7 @@ function* matchesIn({ main }: Collection, shape: Shape, centre: Point): Generato
   }
 }
 
-/** With COUNT, it holds twice that many matches at most, however many the area has. */
+/** Collects and sorts the matches. With COUNT, at most twice that many are held in memory. */
 function select(set: Collection, { given, shape, centre, order, count = Number.POSITIVE_INFINITY }: Query): Match[] {
   const takesAny = given.has('ANY');
   const sign = order ?? (given.has('COUNT') && !takesAny ? 1 : 0);

@@ -10,7 +10,7 @@ export type Point = readonly [longitude: number, latitude: number];
 
 export const finestLevel = 26;
 export const maxLongitude = 180;
-/** That of the Web Mercator projection. */
+/** The latitude limit of the Web Mercator projection. */
 export const maxLatitude = 85.05112878;
 
 /** The column or row of a coordinate on an axis from `-max` to `max`. `max` itself lies just beyond the last one. */

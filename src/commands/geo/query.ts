@@ -9,7 +9,7 @@ import { notFloat, score } from '../sorted-sets.js';
 import type { Shape } from './areas.js';
 import { maxLatitude, maxLongitude, type Point, pointOf } from './grid.js';
 
-/** As `%.*f`. */
+/** Formats a number like C's `%.*f`. */
 export const showFixed = (number: number, places: number): string =>
   (number < 0 || Object.is(number, -0) ? '-' : '') +
   (Number.isFinite(number) ? fixed(Math.abs(number), places) : 'inf');
@@ -27,7 +27,7 @@ export function positionOf({ side }: Collection, member: string): Point | undefi
 
 const units: ReadonlyMap<string, number> = new Map(Object.entries({ m: 1, km: 1_000, ft: 0.3048, mi: 1609.34 }));
 
-/** In metres. */
+/** Returns the length of the named unit in metres. */
 export function unitNamed(arg: string): number {
   const unit = units.get(arg.toLowerCase());
   if (unit === undefined) throw new Failure('ERR unsupported unit provided. please use M, KM, FT, MI');
@@ -70,9 +70,9 @@ export interface Query {
   storesDistances?: boolean;
 }
 
-/** What a search command takes. */
+/** The argument layout of a search command. */
 export interface Syntax {
-  /** Where its centre and shape are: a point or a member and then a radius, or among the options. */
+  /** How the search area is given: as a point or member followed by a radius, or through options. */
   readonly area: 'point' | 'member' | 'options';
   readonly stores: boolean;
 }
@@ -116,7 +116,7 @@ const ofSearch: Options = {
 };
 const ofSearchStore: Options = { ...ofSearch, STOREDIST: { length: 0, read: () => ({ storesDistances: true }) } };
 
-/** What the arguments before the options say, and where which options follow. */
+/** Parses the positional arguments. Also returns the index of the first option, and the allowed options. */
 function headOf({ area, stores }: Syntax, args: readonly string[], set: Collection): [Partial<Query>, number, Options] {
   if (area === 'options') return stores ? [{ destination: args[1]! }, 3, ofSearchStore] : [{}, 2, ofSearch];
   const options = stores ? ofRadiusStore : common;

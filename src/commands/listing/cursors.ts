@@ -16,22 +16,22 @@ import type { Random } from '../../env/env.js';
 export type CursorList = readonly (readonly [scope: string, cursor: string, key: string, holders: number])[];
 
 const maxBytes = 32 * 1024 ** 2;
-/** What a cursor counts beside its key. */
+/** The overhead charged per cursor, in addition to its key. */
 const cursorBytes = 1_024;
-/** Abandoned scans stay open, and must leave this share of a scope to the retries of others. */
+/** The share of a scope reserved for spent cursors, so that abandoned open scans do not break retries. */
 const minSpentShare = 0.25;
 /** V8 hashes very long strings by their length alone. */
 const maxSharedKeyBytes = 4_096;
 
 interface Position {
   readonly key: string;
-  /** The scans that have got the cursor, and have not used it. */
+  /** The number of scans that have received the cursor but not yet used it. */
   readonly holders: number;
   readonly isShareable?: boolean;
 }
 
 class Scope {
-  /** Both have the least recently used first. */
+  /** Both maps are ordered least recently used first. */
   readonly open = new Map<string, Position>();
   readonly spent = new Map<string, Position>();
   readonly openByKey = new Map<string, string>();
@@ -47,12 +47,12 @@ class Scope {
   }
 }
 
-/** The largest scope gives way, so one user's scans cannot evict the cursors of the others. */
+/** Evicts from the largest scope, so that one user's scans cannot evict other users' cursors. */
 export class Cursors {
   readonly #scopes = new Map<string, Scope>();
   #bytes = 0;
 
-  /** The key of a cursor, for a scan that goes on from it. */
+  /** Returns the key at which a cursor resumes, and marks the cursor as used by one scan. */
   get(scope: string, cursor: string): string | undefined {
     const position = this.#scopes.get(scope)?.find(cursor);
     if (position) this.#set(scope, cursor, { ...position, holders: Math.max(position.holders - 1, 0) });
@@ -72,7 +72,7 @@ export class Cursors {
 
   /** A cursor for the keys after this one. Clients take it as a number, which must be exact in JavaScript. */
   add(name: string, key: string, random: Pick<Random, 'float'>): string {
-    // Drawn in any case, so that the later random numbers of a script do not depend on other scans.
+    // Always draw, so that a script's later random numbers do not depend on other scans.
     const drawn = String(1 + Math.floor(random.float() * 2 ** 52));
     const scope = this.#scopes.get(name);
     const cursor = scope?.openByKey.get(key) ?? drawn;

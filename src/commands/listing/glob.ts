@@ -18,7 +18,7 @@ export interface Meter {
 
 /** A bit for each of the 256 bytes, in eight words. */
 type ByteSet = readonly number[];
-/** What one byte of a name must be. */
+/** A pattern element that matches one byte: a literal byte or a set. */
 type Item = number | ByteSet;
 /** A part without `?` and sets is a string. */
 type Part = string | readonly Item[];
@@ -28,9 +28,9 @@ const maxSearchedItems = 256;
 const tooComplex = new Failure(
   `ERR pattern too complex: its parts between two * that hold ? or [ may match ${maxSearchedItems} bytes in all; shorten them`,
 );
-/** The work of a match beside its comparisons. */
+/** The fixed cost of a match, excluding comparisons. */
 const workPerMatch = 16;
-/** The work of a search for each byte that it passes, at worst. */
+/** The worst-case cost per byte scanned in a search. */
 const workPerByte = 4;
 
 const anyByte: ByteSet = new Array<number>(8).fill(-1);
@@ -97,10 +97,10 @@ function isAt(part: Part, name: string, at: number): boolean {
   return part.every((item, i) => accepts(item, name.charCodeAt(at + i)));
 }
 
-/** With a longer string, `indexOf` can take the product of both lengths. */
+/** For longer needles, `indexOf` can take quadratic time. */
 const maxNativeSearch = 200;
 
-/** How much of a string is matched after one more byte. `borders` says where to go on after a mismatch. */
+/** One KMP step: returns the matched length after `byte`. `borders` is the failure table. */
 function extended(part: string, borders: Int32Array, matched: number, byte: number): number {
   let length = matched;
   while (length > 0 && part.charCodeAt(length) !== byte) length = borders[length - 1]!;
@@ -122,14 +122,15 @@ function findString(part: string, name: string, from: number): number {
   return -1;
 }
 
-/** Scratch space of `findItems`. Tables of their own would make short patterns take much memory. */
+/** Shared scratch space for `findItems`. Per-pattern tables would use too much memory. */
 const masks = new Int32Array((256 * maxSearchedItems) / 32);
 const hasMask = new Uint8Array(256);
 const states = new Int32Array(maxSearchedItems / 32);
 
 /**
- * The same for items (Shift-And). Bit i of `states` says that the last i + 1 bytes match the first i + 1 items. The
- * mask of a byte has a bit for each item that accepts it, and is computed when the byte first occurs.
+ * Like `findString`, for parts with wildcards (Shift-And). Bit i of `states` says that the last i + 1 bytes match the
+ * first i + 1 items. The mask of a byte has a bit for each item that accepts it, and is computed when the byte first
+ * occurs.
  */
 function findItems(part: readonly Item[], name: string, from: number, meter?: Meter): number {
   const args = (part.length + 31) >> 5;
@@ -156,7 +157,7 @@ function findItems(part: readonly Item[], name: string, from: number, meter?: Me
 
 export class Glob {
   readonly pattern: string;
-  /** One more than there are runs of stars. Only the first and the last can be empty. */
+  /** The pattern split at runs of stars. Only the first and last part can be empty. */
   readonly #parts: readonly Part[];
   readonly #minLength: number;
 

@@ -1,4 +1,4 @@
-/** Draws keys where no index can be sampled. One walk draws for many calls, and each walk for more than the last. */
+/** Picks random keys when the index cannot be sampled. Each walk draws a growing batch for later calls. */
 import type { Random } from '../../env/env.js';
 import { addCost } from '../../lua/deferred-cost.js';
 
@@ -16,7 +16,7 @@ export class RandomKeys {
   #drawn: string[] = [];
   #batchSize = 1;
 
-  /** A key that exists now. One that was written since the last walk has its chance in the next. */
+  /** Returns a random existing key. Keys written since the last walk become eligible in the next one. */
   next(population: Population, random: Pick<Random, 'float'>): string | undefined {
     for (let key = this.#drawn.pop(); key !== undefined; key = this.#drawn.pop()) if (population.has(key)) return key;
     const count = population.count();

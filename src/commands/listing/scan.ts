@@ -9,10 +9,10 @@ import { integerIn } from '../table/lookup.js';
 import { type Glob, globOf, type Meter } from './glob.js';
 
 const syntaxError = new Failure('ERR syntax error');
-/** A larger COUNT of SCAN is taken as this one. */
+/** SCAN's COUNT is capped at this value. */
 const maxCount = 100_000;
 
-/** The first key after those with a prefix; empty: there is none. */
+/** The exclusive upper bound of the keys with a prefix, or an empty string if there is none. */
 export function endOf(prefix: string): string {
   let last = prefix.length - 1;
   while (prefix[last] === '\xff') last--;
@@ -69,7 +69,7 @@ export function mayRead(permissions: Allowed, key: string): boolean {
   return hasReadCommand && (prefixes.some((prefix) => key.startsWith(prefix)) || keys.includes(key));
 }
 
-/** What a cursor belongs to. */
+/** Names the scope and database within which a cursor is valid. */
 export const scopeName = (permissions: Allowed, database: number): string =>
   (database === 0 ? '' : `${database}/`) + scopeOf(permissions).name;
 
@@ -87,11 +87,11 @@ export function visible({ prefixes, keys }: Scope, prefix: string, from = ''): r
 
 /** What a SCAN looks for. */
 export interface Scan {
-  /** undefined: the scan begins. */
+  /** Undefined at the start of a scan. */
   readonly cursor: string | undefined;
   readonly count: number;
   readonly glob: Glob;
-  /** The name of a type, in lower case; undefined: any. */
+  /** The TYPE filter in lower case, if any. */
   readonly type: string | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** A set of keys in their order. It consists of sorted blocks, none of them empty, so a change moves few keys. */
+/** A sorted set of keys, stored in non-empty blocks so that a change moves few keys. */
 
 const blockKeys = 256;
 
@@ -45,7 +45,7 @@ export class SortedKeys {
     if (block.length === 0) this.#blocks.splice(number, 1);
   }
 
-  /** The keys from `from` on and before `to` (empty: no end). The set must not change meanwhile. */
+  /** Yields the keys in [from, to); an empty `to` is unbounded. The set must not change meanwhile. */
   *range(from: string, to: string): Generator<string, undefined> {
     for (let { number, at } = this.#placeOf(from); number < this.#blocks.length; number++, at = 0)
       for (const block = this.#blocks[number]!; at < block.length; at++) {

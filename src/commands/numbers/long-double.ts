@@ -12,12 +12,12 @@ export interface LongDouble {
 }
 
 const mantissaBits = 64;
-/** 2 to this power is beyond the largest number. */
+/** Numbers overflow at 2 to this power. */
 const beyond = 16_384;
 /** 2 to this power is the smallest number above 0. */
 const smallest = -16_445;
 const decimals = 17;
-/** Longer texts are no numbers. */
+/** Longer strings are rejected as numbers. */
 export const longestText = 5_119;
 /** Powers of ten beyond this make every number infinite or 0, and are not computed. */
 const maxTens = 10_000;
@@ -35,7 +35,7 @@ function bitsOf(n: bigint): number {
   return bits;
 }
 
-/** `n / d`, rounded to the nearest integer, and to the even one of two. Neither is negative. */
+/** Divides non-negative integers, rounding half to even. */
 function divide(n: bigint, d: bigint): bigint {
   const quotient = n / d;
   const twice = 2n * (n % d);
@@ -55,7 +55,7 @@ function nearest(sign: bigint, n: bigint, d: bigint, exponent: number): LongDoub
   return { mantissa: sign * mantissa, exponent: by + exponent };
 }
 
-/** The number that a text shows; undefined: it is none. */
+/** Parses a number. Returns undefined if the text is invalid. */
 export function parse(text: string): LongDouble | undefined {
   if (text.length > longestText) return undefined;
   const [, minus, rest] = /^(?:\+|(-))?(.+)$/s.exec(text) ?? [];
@@ -72,7 +72,7 @@ export function parse(text: string): LongDouble | undefined {
   return inRange(tens < 0 ? nearest(sign, n, 10n ** BigInt(-tens), 0) : nearest(sign, n * 10n ** BigInt(tens), 1n, 0));
 }
 
-/** For Redis, digits that stand for a number too large or too small are no number. */
+/** As in Redis, a number that overflows or underflows is invalid. */
 function inRange(number: LongDouble): LongDouble | undefined {
   const isTooSmall = number.mantissa !== 0n && bitsOf(number.mantissa) + number.exponent < smallest;
   return isFiniteNumber(number) && !isTooSmall ? number : undefined;
@@ -82,7 +82,7 @@ function bounded(power: number): number {
   return Math.max(-maxTens, Math.min(maxTens, power));
 }
 
-/** The nearest number to the sum of two finite ones. */
+/** Adds two finite numbers, rounding to the nearest long double. */
 export function add(a: LongDouble, b: LongDouble): LongDouble {
   const exponent = Math.min(a.exponent, b.exponent);
   const sum = shifted(a, exponent) + shifted(b, exponent);
@@ -93,7 +93,7 @@ function shifted({ mantissa, exponent }: LongDouble, to: number): bigint {
   return mantissa << BigInt(exponent - to);
 }
 
-/** A finite number with up to 17 decimals, without zeros at its end. */
+/** Formats a finite number with up to 17 decimals and no trailing zeros. */
 export function format({ mantissa, exponent }: LongDouble): string {
   const scaled = (mantissa < 0n ? -mantissa : mantissa) * 10n ** BigInt(decimals);
   const rounded = exponent >= 0 ? scaled << BigInt(exponent) : divide(scaled, 1n << BigInt(-exponent));

@@ -59,7 +59,7 @@ function dump(keyspace: Keyspace, [, key]: readonly string[]): Reply {
   return payload.reduce((text, chunk) => text + read(latin1View(chunk).latin1Slice()), '');
 }
 
-/** IDLETIME and FREQ exclude each other, and are only checked. */
+/** Parses RESTORE's options. IDLETIME and FREQ are mutually exclusive, and are validated but ignored. */
 function optionsOf(args: readonly string[]): ReadonlySet<string> {
   const options = new Set<string>();
   for (let i = 4; i < args.length; i++) {
@@ -113,13 +113,13 @@ function meter({ limits }: Keyspace): (bytes: number) => void {
   };
 }
 
-/** What a word counts besides its bytes, so that empty ones are bounded too. */
+/** The overhead charged per element, so that the number of empty ones is bounded too. */
 const argBytes = 16;
 
 function load(keyspace: Keyspace, key: string, body: Buffer, version: number): void {
   const { limits } = keyspace;
   const input = new Input(limits.valueBytes, meter(keyspace));
-  // With all of its input, a parser never waits.
+  // The input is complete, so the parsers never yield for more.
   input.push(body.subarray(1));
   input.end();
   // The entries of a stream can share their fields, so more may be stored than was unpacked.

@@ -10,20 +10,20 @@
  * Other numbers are little-endian, except for the ids of streams.
  */
 
-/** That of Redis 7.0. */
+/** The RDB version of Redis 7.0. */
 export const WRITTEN_VERSION = 10;
-/** That of Redis 8.10. */
+/** The RDB version of Redis 8.10. */
 export const MAX_REDIS_VERSION = 15;
-/** That of Valkey 9. Earlier releases write version 11. */
+/** The RDB version of Valkey 9. Earlier releases write version 11. */
 export const VALKEY_VERSION = 80;
 
-/** What can be written, by the oldest server that reads it. No encoding of fields' TTLs suits Redis and Valkey. */
+/** Output formats, named after the oldest server that reads each. Redis and Valkey encode field TTLs differently. */
 export const writtenVersions = { 'redis-7.0': WRITTEN_VERSION, 'redis-7.4': 12, 'valkey-9': VALKEY_VERSION } as const;
 export type Dialect = keyof typeof writtenVersions;
 
 export const isKnownVersion = (version: number): boolean => version <= MAX_REDIS_VERSION || version === VALKEY_VERSION;
 
-/** Those that are written, or are no collection. values.ts has the table of all collections. */
+/** The encodings that we write, and the non-collection ones. values.ts lists all collection encodings. */
 export const Encoding = {
   string: 0,
   list: 1,
@@ -55,7 +55,7 @@ export const Opcode = {
   end: 255,
 } as const;
 
-/** Of an entry of a stream. */
+/** Flags of a stream entry. */
 export const EntryFlag = { deleted: 1, sameFields: 2 } as const;
 
 /** The only error that input can cause. Its message names the cause. */
@@ -71,7 +71,7 @@ for (let byte = 0; byte < 256; byte++) {
   highs[byte] = Number(crc >> 32n);
 }
 
-/** With Jones' polynomial, reflected. */
+/** CRC-64 with the reflected Jones polynomial. */
 export class Crc64 {
   #low = 0;
   #high = 0;

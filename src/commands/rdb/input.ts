@@ -8,27 +8,27 @@ import { BadRdb, Crc64, damaged } from './format.js';
 
 export type Parser<Result, Yielded = never> = Generator<Yielded | undefined, Result, void>;
 
-/** What the densest LZF gives for a byte: a reference of 3 bytes repeats 264. */
+/** LZF's maximum expansion ratio: a 3-byte back-reference yields 264 bytes. */
 const maxExpansion = 88;
 const [length32, length64, firstInteger, compressed] = [0x80, 0x81, 0xc0, 0xc3];
-/** A packed node is somewhat longer than the one value of full size in it. */
+/** Allowance for packing overhead, so that a node holding one maximum-size value is accepted. */
 const packingBytes = 64 * 1024;
 
 export class Input {
-  /** A string above the limit was skipped, and read as an empty one. The caller resets this. */
+  /** Set when an oversized string is skipped and read as empty. The caller resets it. */
   hasSkipped = false;
   readonly #maxBytes: number;
   readonly #charge: (bytes: number) => void;
   readonly #crc = new Crc64();
   #bytes: Buffer = Buffer.alloc(0);
   #at = 0;
-  /** Of the bytes before `#bytes`, which `#crc` covers. */
+  /** The number of bytes consumed before `#bytes`. `#crc` covers them. */
   #passed = 0;
   #arrived: Buffer[] = [];
   #arrivedBytes = 0;
   #isEnded = false;
 
-  /** `charge` hears the length of each string before it is unpacked, and may throw. */
+  /** `charge` receives the length of each string before it is unpacked, and may throw. */
   constructor(valueBytes: number, charge: (bytes: number) => void = () => {}) {
     this.#maxBytes = valueBytes + packingBytes;
     this.#charge = charge;
@@ -47,7 +47,7 @@ export class Input {
     return this.#passed + this.#at;
   }
 
-  /** Of all that was read. */
+  /** The checksum of all bytes read so far. */
   checksum(): Buffer {
     this.#compact();
     return this.#crc.bytes;
@@ -64,18 +64,18 @@ export class Input {
     return this.#bytes.subarray(this.#at - count, this.#at);
   }
 
-  /** The next bytes, which are fewer only at the end of the input. They stay unread. */
+  /** Returns the next `count` bytes (fewer at the end of the input) without consuming them. */
   *peek(count: number): Parser<string> {
     yield* this.#fill(count);
     return this.#bytes.toString('latin1', this.#at, this.#at + count);
   }
 
-  /** In ms since the Unix epoch. */
+  /** Reads a time in ms since the Unix epoch. */
   *time(): Parser<number> {
     return Number((yield* this.bytes(8)).readBigInt64LE());
   }
 
-  /** Rounded beyond 2^53, which no true count reaches. */
+  /** Reads a length. Values beyond 2^53 are rounded, but no valid count is that large. */
   *length(): Parser<number> {
     return Number(yield* this.#lengthAfter(yield* this.byte()));
   }
@@ -88,7 +88,7 @@ export class Input {
     for (let i = 0; i < count; i++) yield* this.length();
   }
 
-  /** As Latin-1 text. */
+  /** Reads a string as Latin-1 text. */
   *string(): Parser<string> {
     const length = this.#bytes[this.#at] ?? compressed;
     if (length >= 64 || length >= this.#left) return (yield* this.blob()).toString('latin1');

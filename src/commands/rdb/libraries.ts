@@ -16,7 +16,7 @@ export function dumpLibraries(libraries: readonly Library[]): string {
   return text + new Crc64().add(Buffer.from(text, 'latin1')).bytes.toString('latin1');
 }
 
-/** The sources in a payload; undefined: they are too long. Throws a Failure for a damaged one. */
+/** Extracts the library sources from a payload, or undefined if too long. Throws a Failure if it is damaged. */
 export function sourcesIn(text: string): string[] | undefined {
   if (text.length > MAX_LIBRARY_BYTES) return undefined;
   const payload = Buffer.from(text, 'latin1');
@@ -25,7 +25,7 @@ export function sourcesIn(text: string): string[] | undefined {
   if (end < 0 || !isKnownVersion(payload.readUInt16LE(end)) || !checksum.equals(payload.subarray(-8)))
     throw new Failure('ERR DUMP payload version or checksum are wrong');
   const input = new Input(MAX_LIBRARY_BYTES);
-  // With all of its input, a parser never waits.
+  // The input is complete, so the parsers never yield for more.
   input.push(payload.subarray(0, end));
   input.end();
   const sources: string[] = [];

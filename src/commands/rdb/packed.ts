@@ -21,7 +21,7 @@ class Cursor {
     if (!condition) throw damaged(`${this.#name} is malformed`);
   }
 
-  /** Returns where the bytes begin. */
+  /** Skips `count` bytes and returns their start offset. */
   skip(count: number): number {
     this.at += count;
     this.check(this.at <= this.#bytes.length);
@@ -41,7 +41,7 @@ class Cursor {
     return this.#bytes.toString('latin1', this.skip(length), this.at);
   }
 
-  /** A byte, or 254 and a u32. */
+  /** Reads a length that is either one byte, or 254 followed by a u32. */
   shortLength(): number {
     const first = this.unsigned();
     return first === 254 ? this.unsigned(4) : first;
@@ -54,7 +54,7 @@ class Cursor {
   }
 }
 
-/** The bytes in which an element of a listpack repeats its size, for reading backwards. */
+/** The length of a listpack element's trailer, which repeats its size for backward traversal. */
 export const trailerBytes = (size: number): number =>
   size < 128 ? 1 : size < 2 ** 14 - 1 ? 2 : size < 2 ** 21 - 1 ? 3 : size < 2 ** 28 - 1 ? 4 : 5;
 
@@ -72,7 +72,7 @@ export function* listpack(bytes: Buffer): ReturnType<Unpack> {
   cursor.check(count === found || count === unknownCount);
 }
 
-/** Groups of 7 bits, the highest first. It goes by their value, since a size of 2^14 - 1 may have a leading zero. */
+/** Skips a trailer (7-bit groups, highest first) by value, since size 2^14 - 1 may have a leading zero. */
 function skipTrailer(cursor: Cursor, size: number): void {
   let value = cursor.unsigned();
   for (let i = 1; i < trailerBytes(size) && value < size; i++) value = value * 128 + (cursor.unsigned() & 127);

@@ -19,11 +19,11 @@ import { listpack } from './packed.js';
 export interface Element {
   readonly section: 'value' | 'ids' | 'groups' | 'consumers' | 'pending';
   readonly row: readonly string[];
-  /** Of a field of a hash. */
+  /** The expiry time of a hash field. */
   readonly expiresMs?: number | undefined;
 }
 
-/** Bounds the array of one entry, which a few compressed bytes can describe. */
+/** Limits the fields per entry, because a few compressed bytes could describe a huge array. */
 const maxFields = 2 ** 21;
 
 const idOf = (ms: bigint, sequence: bigint): bigint => (BigInt.asUintN(64, ms) << 64n) | BigInt.asUintN(64, sequence);
@@ -54,7 +54,7 @@ export function* readStream(input: Input, revision: number): Parser<void, Elemen
       yield { section: 'value', row };
     }
   }
-  // Old releases of Redis have saved wrong lengths, which later ones load and pass on. So the entries decide.
+  // Ignore the stored length: old Redis releases saved wrong values, and later ones preserve them.
   yield* input.length();
   const lastId = yield* readId(input);
   const [, deletedId, added] =
@@ -117,7 +117,7 @@ export function entriesUpTo(id: bigint, { count, firstId, lastId }: Extent): big
   return id === firstId ? 1n : 0n;
 }
 
-/** The pending entries come first, and then each consumer names its own. */
+/** Reads a consumer group: first all pending entries, then each consumer with the ids that it owns. */
 function* readGroup(input: Input, group: string, revision: number, extent: Extent): Parser<void, Element> {
   const lastId = yield* readId(input);
   const entriesRead = revision < 2 ? entriesUpTo(lastId, extent) : BigInt.asIntN(64, yield* input.u64());
@@ -152,7 +152,7 @@ function* readGroup(input: Input, group: string, revision: number, extent: Exten
 
 const timeText = (ms: number): string => String(Math.min(Math.max(ms, 0), Number.MAX_SAFE_INTEGER));
 
-/** Two settings, each producer with its recent ids, and two counters. */
+/** Skips the idempotent producer state: two settings, each producer's recent ids, and two counters. */
 function* skipProducers(input: Input): Parser<void> {
   yield* input.skipLengths(2);
   for (let producers = yield* input.length(); producers > 0; producers--) {

@@ -22,7 +22,7 @@ const repeated = (read: Read): Read =>
     for (let left = yield* input.length(); left > 0; left--) yield* read(input);
   };
 
-/** One string, whose elements make rows of this width. */
+/** Reads one packed string and groups its elements into rows of `width`. */
 const packed = (unpack: Unpack, width: number, convert: (row: readonly string[]) => Element = element): Read =>
   function* (input) {
     const bytes = yield* input.blob();
@@ -62,7 +62,7 @@ function* listNode(input: Input): ReturnType<Read> {
   yield* read(input);
 }
 
-// Hashes whose fields have TTLs. Those of Redis begin with the earliest deadline.
+// Hashes with field TTLs. Redis' encodings begin with the earliest deadline.
 
 function* expiringHash(input: Input): ReturnType<Read> {
   const earliestMs = yield* input.time();

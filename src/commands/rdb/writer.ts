@@ -56,7 +56,7 @@ export function encodeValue(keyspace: Keyspace, key: string, item: Item, dialect
   }
 }
 
-/** Without its due fields. */
+/** Encodes a hash, omitting expired fields. */
 function encodeHash(keyspace: Keyspace, hash: Contents, dialect: Dialect): EncodedValue {
   const { logTime } = keyspace;
   const count = rdbLength(hash.main.size - expiredCount(hash, logTime));
@@ -101,7 +101,7 @@ function scoredMember({ key }: TreeItem): string {
 
 // Streams (streams.ts has the layout)
 
-/** Redis' defaults for a node. */
+/** Redis' default limits for a stream node. */
 const [nodeEntries, nodeBytes] = [100, 4_096];
 
 const rdbId = (id: Id): string => rdbLength(i64At(id, 0)) + rdbLength(i64At(id, 8));

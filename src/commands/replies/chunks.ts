@@ -14,7 +14,7 @@ export const mediumBytes = 2.5 * 1024 ** 2;
 export const asLongReply = (text: string): LongReply => new LongReply([Buffer.from(text, 'latin1')]);
 
 export class ChunkWriter {
-  /** So far. */
+  /** The number of bytes written so far. */
   bytes = 0;
   readonly #chunks: Uint8Array[] = [];
   #text = '';
@@ -27,7 +27,7 @@ export class ChunkWriter {
     }
   }
 
-  /** The same bytes as `encode` makes. */
+  /** Writes a reply, producing the same bytes as `encode`. */
   reply(reply: Reply, isResp3: boolean): void {
     if (reply instanceof LongReply) for (const chunk of reply.chunks) this.#adopt(chunk);
     else if (typeof reply === 'string' && reply.length > chunkBytes)
@@ -54,7 +54,7 @@ export class ChunkWriter {
     for (const entry of entries) for (const value of entry) this.reply(value, isResp3);
   }
 
-  /** Adds bytes without a copy. Neighbours in one buffer become one chunk again. */
+  /** Appends a chunk without copying it. Adjacent slices of one buffer are merged. */
   #adopt(chunk: Uint8Array): void {
     this.#flush();
     this.bytes += chunk.length;
@@ -75,7 +75,7 @@ export class ChunkWriter {
     return this.#chunks;
   }
 
-  /** Latin-1 text, if all is shorter than a chunk. `lengths`: see `LongReply`. */
+  /** Returns Latin-1 text if the output is shorter than a chunk, else a `LongReply` with these `lengths`. */
   finish(lengths?: Uint32Array): string | LongReply {
     if (this.#chunks.length === 0) return this.#text;
     this.#flush();

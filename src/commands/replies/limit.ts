@@ -1,20 +1,20 @@
 /**
- * The limit of the reply to the request that runs now. Commands check it while they make a reply, so a long one is
- * refused before it takes memory. A thread runs one request at a time, as for the cost of steps (deferred-cost.ts).
+ * The reply size limit of the running request. Commands check it while they make a reply, so a long one is
+ * refused before it takes memory. Module state is safe because a thread runs one request at a time.
  */
 
 import { Overrun } from '../../lua/budget.js';
 import { type Limits, replyRemedy } from '../limits.js';
 import { Failure, shortReplyBytes } from './reply.js';
 
-/** On every node, a command on its own may return so much. */
+/** A standalone command may return at least this many bytes on every node. */
 const minPlainBytes = 32 * 1024 ** 2;
 
 let replyBytes = shortReplyBytes;
 let plainBytes = minPlainBytes;
 let isOnNodeThread = false;
 
-/** A request begins. */
+/** Sets the reply limits at the start of a request. */
 export function limitReply(limits: Limits, hasOwnThread: boolean): void {
   replyBytes = limits.replyBytes;
   // Any one value can be read, with its key.
@@ -22,7 +22,7 @@ export function limitReply(limits: Limits, hasOwnThread: boolean): void {
   isOnNodeThread = !hasOwnThread;
 }
 
-/** Whether a reply may have so many bytes. Throws Overrun if only another thread may make it. */
+/** Whether a reply of this size is allowed. Throws Overrun if it must be built on a worker thread. */
 export function replyFits(bytes: number, isPlain = false): boolean {
   if (bytes <= shortReplyBytes) return true;
   if (isOnNodeThread) throw new Overrun();

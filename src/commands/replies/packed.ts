@@ -1,4 +1,4 @@
-/** Replies on their way between threads and members, where objects lose their classes. */
+/** Serializes replies for transfer between threads and members, where objects lose their classes. */
 import {
   Elements,
   Failure,
@@ -17,7 +17,7 @@ import {
   Typed,
 } from './reply.js';
 
-/** A class comes before the one that it extends. The positions are a format: batches and rounds hold them. */
+/** Subclasses precede their base classes. The indexes are stored in batches and rounds, so never reorder them. */
 const classes = [
   Elements,
   FailureAfterEffects,

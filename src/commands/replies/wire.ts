@@ -1,8 +1,8 @@
 /**
- * Numbers, texts and lists as batches have them. A number has 7 bits in each byte, the lowest first; bit 7 says that
- * more follow. A text or a list begins with its length.
+ * The encoding of numbers, strings and lists in batches. A number has 7 bits in each byte, the lowest first; bit 7 says
+ * that more follow. A text or a list begins with its length.
  *
- * Both sides work on one Latin-1 string, so a word costs a slice and no call into the runtime.
+ * Both sides work on one Latin-1 string, so an argument costs a slice and no call into the runtime.
  */
 
 import type { Packed } from './packed.js';
@@ -44,7 +44,7 @@ export class Writer {
   }
 }
 
-/** Throws where the content ends too early. */
+/** Decodes the output of `Writer`. Throws if it is truncated. */
 export class Reader {
   readonly #content: string;
   #at: number;

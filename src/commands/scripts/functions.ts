@@ -22,14 +22,14 @@ import { type Registration, registerFunction, splitLibrary } from './registratio
 import { isOverrun, mayWrite, overrun, type Script } from './run.js';
 
 const chunk = 'user_function';
-/** Each call pays for the top level, which therefore has to leave it most of a round. */
+/** Every FCALL reruns the top level, so the top level must leave most of a round's budget to the function. */
 const maxLoadSteps = 1_000_000;
 /** Some 60,000 tokens: one library may hold all code of a package. */
 const freeCompileSteps = 4_000_000;
 
 const notFound = new Failure('ERR Function not found');
 
-/** Of the top level that runs now. */
+/** The functions registered by the library top level that is currently running. */
 let registered: Map<string, Registration> | undefined;
 let interpreter: Interpreter | undefined;
 
@@ -53,13 +53,13 @@ function runTopLevel(main: LuaFunction, machine: Machine): ReadonlyMap<string, R
   }
 }
 
-/** The library of a source, why it is none, or `overrun`. */
+/** Compiles a library and collects its functions. Returns a Failure if it is invalid, or `overrun`. */
 export function libraryOf(source: string, budget: Budget): Library | Failure {
   const parts = splitLibrary(source);
   if (parts instanceof Failure) return parts;
   const machine = new Machine(budget);
   setServerApi(machine, redisAtTopLevel);
-  // For the methods of strings.
+  // Needed for method calls on strings.
   addLibrary(machine, 'string', stringLibrary(machine));
   seal(machine.globals);
   const loading = new Budget(maxLoadSteps, budget.thread, budget.isLate);
@@ -83,7 +83,7 @@ export function libraryOf(source: string, budget: Budget): Library | Failure {
   }
 }
 
-/** As `runLua`, for an FCALL. */
+/** Runs an FCALL. Errors are handled as in `runLua`. */
 export function runFunction(call: Script, index: FunctionIndex | undefined, host: ScriptHost, budget: Budget): Reply {
   const key = call.source.toLowerCase();
   const library = index?.get(key);

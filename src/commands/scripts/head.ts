@@ -1,10 +1,10 @@
-/** The first line of a script of Redis 7: `#!lua`, perhaps with `flags=`. */
+/** Parses the shebang line of a Redis 7 script: `#!lua`, optionally with `flags=`. */
 import { Failure } from '../replies/reply.js';
 
 export interface Head {
-  /** The script without it, from the end of that line on, so that lines keep their numbers. */
+  /** The source after the shebang. It keeps the newline, so that line numbers are unchanged. */
   readonly code: string;
-  /** Undefined: the script has no such line. */
+  /** Undefined if the script has no shebang. */
   readonly isReadOnly: boolean | undefined;
   readonly allowsOom: boolean;
 }

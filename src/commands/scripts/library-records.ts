@@ -1,6 +1,6 @@
 /**
  * All function libraries as replicated records (src/store/config.ts): one JSON text in Latin-1, cut into the records
- * `scriptg` to `scriptu`. One config entry sets all that change.
+ * `scriptg` to `scriptu`. A single config entry updates all changed records.
  */
 
 import { MAX_MEMBERS_BYTES, type ScriptRecord, scriptKey } from '../../store/config.js';
@@ -13,9 +13,9 @@ export interface FunctionInfo {
 
 export interface Library {
   readonly name: string;
-  /** The first line, without its end. */
+  /** The shebang line, without its newline. */
   readonly head: string;
-  /** All after it. */
+  /** The source code after the first line. */
   readonly code: string;
   readonly functions: readonly FunctionInfo[];
 }
@@ -33,16 +33,16 @@ export interface LibraryState {
 
 export const noLibraries: LibraryState = { generation: 0, changes: [], libraries: [] };
 
-/** After those of kept scripts. A config entry has 16 records, of which one is for the members. */
+/** Record numbers, following those of stored scripts. A config entry holds 16 records; one is for the members. */
 const places = Array.from({ length: 15 }, (_, i) => 16 + i);
-/** For the JSON of the libraries. The rest of the records is for the changes. */
+/** Maximum size of the libraries' JSON. The remaining record space holds the change ids. */
 export const MAX_LIBRARY_BYTES = 950 * 1024;
 
 type System = (key: string) => Uint8Array | undefined;
 
 const valueAt = (system: System, place: number): Uint8Array => system(scriptKey(place)) ?? new Uint8Array(0);
 
-/** Returns `known` if that is still the state. */
+/** Reads the library state from the records, reusing `known` if it is still current. */
 export function libraryStateIn(system: System, known = noLibraries): LibraryState {
   const start = Buffer.from(valueAt(system, places[0]!).subarray(0, 64)).toString('latin1');
   if (start === '') return noLibraries;
@@ -50,7 +50,7 @@ export function libraryStateIn(system: System, known = noLibraries): LibraryStat
   return JSON.parse(Buffer.concat(places.map((place) => valueAt(system, place))).toString('latin1')) as LibraryState;
 }
 
-/** The records that have to change, so that they hold this text. */
+/** Returns the records that must be rewritten to store this JSON. */
 export function changedRecords(system: System, json: string): ScriptRecord[] {
   return places.flatMap((place, i) => {
     const value = Buffer.from(json.slice(i * MAX_MEMBERS_BYTES, (i + 1) * MAX_MEMBERS_BYTES), 'latin1');

@@ -73,7 +73,7 @@ function byNamedArguments(table: Value): Registration {
   return { name, description, flags, callback: callback ?? refuse(`${register} must get a callback argument`) };
 }
 
-/** Carries out `redis.register_function`. `registered` has the names in lower case. */
+/** Implements `redis.register_function`. `registered` is keyed by lower-case name. */
 export function registerFunction(registered: Map<string, Registration> | undefined, args: readonly Value[]): void {
   if (!registered) refuse(`${register} can only be called on FUNCTION LOAD command`);
   if (args.length < 1 || args.length > 2) refuse(`wrong number of arguments to ${register}`);

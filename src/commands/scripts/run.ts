@@ -11,7 +11,7 @@ import { Interpreter, type ScriptHost, syntaxFailure } from './interpreter.js';
 
 export const mayWrite = new Failure('ERR Can not execute a script with write flag using *_ro command.');
 
-/** In place of a reply: the budget was too small, and nothing has changed. */
+/** Returned instead of a reply when the step budget runs out. Nothing has changed. */
 export const overrun = new Failure('ERR the script took too many steps; nothing was done');
 
 /** JavaScript throws a RangeError when its stack is full, and a thread for scripts has a larger one. */
@@ -19,16 +19,16 @@ export function isOverrun(error: unknown, budget: Budget): boolean {
   return error instanceof Overrun || (error instanceof RangeError && !budget.thread);
 }
 
-/** Make it with one literal: after a spread, V8 gives each object with a further property a shape of its own. */
+/** Create this with a single literal: a spread plus an extra property gives each object its own V8 shape. */
 export interface Script {
   readonly source: string;
-  /** It is an FCALL, and `source` is the name of its function. */
+  /** True for an FCALL, where `source` is the function's name. */
   readonly isFunction?: boolean;
-  /** Every node keeps the source, so a batch carries only this. */
+  /** Set if every node has the source, so that a batch needs to carry only the digest. */
   readonly digest?: string | undefined;
   readonly keys: readonly string[];
   readonly args: readonly string[];
-  /** It may not write. */
+  /** True if the script must not write. */
   readonly isReadOnly: boolean;
 }
 
@@ -37,7 +37,7 @@ export const labelOf = ({ source, isFunction }: Script): string => (isFunction ?
 
 const interpreter = new Interpreter('user_script', ['KEYS', 'ARGV']);
 
-/** Why a source is no script, or `overrun`; undefined: it is one. */
+/** Checks that a script compiles. Returns the error or `overrun`, or undefined if it is valid. */
 export function problemOf(source: string, budget: Budget): Failure | undefined {
   const head = headOf(source);
   if (head instanceof Failure) return head;
@@ -52,9 +52,8 @@ export function problemOf(source: string, budget: Budget): Failure | undefined {
 }
 
 /**
- * Runs a script up to its end. An error of Lua is its reply, and what it has changed before stays, as in Redis. It
- * throws a ScriptEnd, what the host throws, or what JavaScript refuses: too many nested calls, for example. The caller
- * then takes its changes back.
+ * Runs a script. A Lua error becomes the reply and earlier writes stay, as in Redis. A ScriptEnd, a host error or a
+ * JavaScript error (such as stack overflow) is thrown, and the caller then rolls back.
  */
 export function runLua(script: Script, host: ScriptHost, budget: Budget): Reply {
   const head = headOf(script.source);

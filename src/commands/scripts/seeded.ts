@@ -1,4 +1,4 @@
-/** Random numbers that each run of a script draws again, on any thread: the names of keys may depend on them. */
+/** Random numbers that are the same in every run of a script, on any thread, as key names may depend on them. */
 import type { Random } from '../../env/env.js';
 
 function mixed(word: number): number {

@@ -1,4 +1,4 @@
-/** How replies become values of Lua in scripts, and the other way round. */
+/** Converts replies to Lua values and back. */
 import type { Machine } from '../../lua/machine.js';
 import { LuaTable, ScriptEnd, toInteger, type Value } from '../../lua/values.js';
 import { showDouble } from '../numbers/scores.js';
@@ -73,7 +73,7 @@ function typedValue(type: 'map' | 'set', entries: readonly (readonly Value[])[])
 const textFields = ['ok', 'err', 'big_number'];
 const lengthOf = (value: Value): number => (typeof value === 'string' ? value.length : 0);
 
-/** The length of a text, or of the texts that a table may stand for. */
+/** The length of a string, or of the strings in a table that represents a typed reply. */
 function bytesOf(value: Value): number {
   if (!(value instanceof LuaTable)) return lengthOf(value);
   const verbatim = value.get('verbatim_string');
@@ -81,7 +81,7 @@ function bytesOf(value: Value): number {
   return textFields.reduce((sum, name) => sum + lengthOf(value.get(name)), inner);
 }
 
-/** It counts as it goes: a table may hold itself, or the same long string many times. */
+/** Converts a script's result, counting as it goes: a table may contain itself or repeat a long string. */
 export function toReply(result: Value, resp: number, machine: Machine): Reply {
   let minBytes = 0;
   const reply = replyOf(result, resp, 0, (value) => {
@@ -115,7 +115,7 @@ function replyOf(value: Value, resp: number, depth: number, count: (value: Value
   return typedReply(value, inner) ?? elements;
 }
 
-/** A table whose only field names a type of RESP3. */
+/** Converts a table whose field names a RESP3 type, such as `{double = 1}`. */
 function typedReply(table: LuaTable, inner: (value: Value) => Reply): Reply | undefined {
   const [double, map, set] = [table.get('double'), table.get('map'), table.get('set')];
   const [large, verbatim] = [table.get('big_number'), table.get('verbatim_string')];

@@ -19,7 +19,7 @@ function xdel(keyspace: Keyspace, [, key, ...texts]: readonly string[]): Reply {
 
 const badCount = new Failure('ERR Number of IDs must be a positive integer');
 
-/** `[KEEPREF | DELREF | ACKED] IDS count id…`, in any order, from the word `first` on. */
+/** Parses `[KEEPREF | DELREF | ACKED] IDS count id…`, in any order, starting at `args[first]`. */
 function optionsOf(args: readonly string[], first: number) {
   let policy: string | undefined;
   let texts: readonly string[] = [];

@@ -27,7 +27,7 @@ function u32At(bytes: string, at: number): number {
   return bytes.charCodeAt(at) * 2 ** 24 + low;
 }
 
-/** A number if that is exact. */
+/** Reads a big-endian u64, as a number if that is exact and otherwise as a bigint. */
 export function u64At(bytes: string, at: number): number | bigint {
   const high = u32At(bytes, at);
   const low = u32At(bytes, at + 4);
@@ -51,7 +51,7 @@ export function nextId(last: Id, time: number): Id {
   return time > u64At(last, 0) ? u64(time) + zero : increment(last);
 }
 
-/** Accepts what `strtoull` does, as Redis: also a sign, and leading blanks and zeros. */
+/** Parses half of an id. Like `strtoull` in Redis, it accepts a sign and leading spaces and zeros. */
 function halfOf(text: string): string | undefined {
   if (/^\d{1,15}$/.test(text)) return u64(Number(text));
   if (!/^[ \t-\r]*[+-]?\d+$/.test(text)) return undefined;
@@ -62,7 +62,7 @@ function halfOf(text: string): string | undefined {
 
 const maxIdText = 127;
 
-/** `ms-sequence`, or `ms` alone; undefined: the text is no id. */
+/** Parses `ms-sequence` or `ms` alone. Returns undefined if the text is invalid. */
 export function parseId(text: string, missingSequence = zero): Id | undefined {
   if (text.length > maxIdText) return undefined;
   const dash = text.indexOf('-');
@@ -95,7 +95,7 @@ export function startOf(text: string): Id {
 /** The least string above an id, and below the next id. */
 export const after = (id: Id): string => `${id}\0`;
 
-/** The bound that the ids of a range are less than. */
+/** Parses the end of a range into an exclusive upper bound. */
 export function endOf(text: string): string {
   if (!text.startsWith('(')) return after(boundOf(text, max));
   const id = idOf(text.slice(1), max);

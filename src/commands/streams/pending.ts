@@ -57,7 +57,7 @@ interface Claim {
   readonly consumer: string;
   readonly minIdle: number;
   time: number;
-  /** Negative: a claim counts as one more delivery, unless `isIdOnly`. */
+  /** The delivery count to set. If negative, a claim adds one delivery, unless `isIdOnly`. */
   deliveries: bigint;
   isIdOnly: boolean;
   readonly limit: ReplyLimit;
@@ -116,7 +116,7 @@ function xclaim(keyspace: Keyspace, args: readonly string[]): Reply {
 
 const badCount = new Failure('ERR COUNT must be > 0');
 const maxCount = 2n ** 59n - 1n;
-/** XAUTOCLAIM looks at so many pending entries for each that it may claim. */
+/** XAUTOCLAIM examines up to this many pending entries per entry that it may claim. */
 const attemptsPerClaim = 10;
 
 /** XAUTOCLAIM key group consumer ms start [COUNT count] [JUSTID]. */

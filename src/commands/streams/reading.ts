@@ -10,7 +10,7 @@ import { Group } from './group.js';
 import { after, type Id, idOf, idText, maxId, minId } from './ids.js';
 import { entryReply, fewerEntries, Stream } from './stream.js';
 
-/** The COUNT of a call that has waited and names none, as in Redis. */
+/** The default COUNT for a call that has blocked, as in Redis. */
 const countAfterWaiting = 1_000;
 const badTimeout = new Failure('ERR timeout is not an integer or out of range');
 
@@ -20,7 +20,7 @@ interface Options {
   group?: string;
   consumer: string;
   needsAck: boolean;
-  /** The index of the word STREAMS. */
+  /** The index of the STREAMS argument. */
   end: number;
 }
 
@@ -70,7 +70,7 @@ function positionOf(keyspace: Keyspace, key: string, text: string, { group }: Op
   return text === '>' ? maxId : idOf(text);
 }
 
-/** The space in a reply, which ends before the first entry that does not fit. It has at least one. */
+/** Tracks the space left in a reply, which ends before the first entry that does not fit. One entry always fits. */
 class Space {
   isFull = false;
   #bytes: number;
@@ -80,7 +80,7 @@ class Space {
     this.#bytes = sizeOf(keys) + 8 * keys.length;
   }
 
-  /** The reply for an entry, which may have been deleted. Undefined: it does not fit. */
+  /** Returns the reply for an entry (which may be deleted), or undefined if it does not fit. */
   take({ key, value }: { readonly key: Id; readonly value: TreeItem['value'] | undefined }): Reply | undefined {
     const reply = value === undefined ? [idText(key), nullArray] : entryReply({ key, value });
     this.#bytes += sizeOf(reply);
@@ -138,7 +138,7 @@ function deliverPending(group: Group, id: Id, time: number, options: Options, sp
   return space.isFull && replies.length === 0 ? undefined : replies;
 }
 
-/** Undefined: the stream is left out of the reply. */
+/** Reads one stream. Returns undefined to omit it from the reply. */
 function readStream(keyspace: Keyspace, key: string, id: Id, options: Options, space: Space): Reply | undefined {
   const stream = new Stream(keyspace, key);
   if (options.group === undefined)
@@ -156,7 +156,7 @@ function read(hasGroup: boolean): Command {
     const keys = args.slice(end + 1, firstId);
     const ids = keys.map((key, i) => positionOf(keyspace, key, args[firstId + i]!, options));
     const space = new Space(keys);
-    // A line that turns out too long delivers nothing.
+    // Atomic, so that a reply too long for the line protocol marks nothing as delivered.
     const found = keyspace.atomically(() =>
       keys.flatMap((key, i) => {
         const entries = space.isFull ? undefined : readStream(keyspace, key, ids[i]!, options, space);
@@ -177,7 +177,7 @@ function read(hasGroup: boolean): Command {
   };
 }
 
-/** Of a call that has blocked: its group, and its words up to STREAMS with each option once. */
+/** Returns a blocked call's group, and its normalized arguments up to STREAMS. */
 export function waitingRead(args: readonly string[]): { group: string | undefined; head: readonly string[] } {
   const { count, group, consumer, needsAck } = optionsOf(args, args[0]!.toLowerCase() === 'xreadgroup');
   const grouping = group === undefined ? [] : ['GROUP', group, consumer, ...(needsAck ? [] : ['NOACK'])];

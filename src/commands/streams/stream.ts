@@ -17,14 +17,14 @@ import { maxLimits, valueRemedy } from '../limits.js';
 import { Failure, type Reply } from '../replies/reply.js';
 import { type Id, i64At, idBytes, idText, increment, minId, u64, u64At } from './ids.js';
 
-/** A value of full size fits beside a short field. */
+/** Extra space per entry, so that a maximum-size value fits with a short field name. */
 const extraBytes = 64;
-/** A length is a byte; or this mark and 3 bytes; or the mark, 3 zeros and 4 bytes. The highest byte comes first. */
+/** Marks a long big-endian length: 3 bytes follow, or 3 zeros and then 4 bytes. Shorter lengths take one byte. */
 const longLength = 255;
-/** Trimming with `~` removes entries in runs of so many, so that most calls leave the first page alone. */
+/** Trimming with `~` removes entries in runs of this many, so that most calls leave the first page alone. */
 export const runEntries = 100;
 
-/** Packs the words from `from` on. */
+/** Packs the fields and values from `args[from]` on. */
 export function packFields(args: readonly string[], from: number, limits = maxLimits): string {
   const maxBytes = limits.valueBytes + extraBytes;
   let packed = '';
@@ -90,9 +90,9 @@ export class Stream {
   readonly entries: Tree;
   lastId: Id;
   maxDeletedId: Id;
-  /** Its event waits for `save`, because the command may still fail. */
+  /** Defers the `xgroup-createconsumer` event until `save`, because the command may still fail. */
   hasNewConsumer = false;
-  /** As bytes, so that XADD needs no bigint. */
+  /** The number of entries ever added, kept as bytes so that XADD needs no bigint. */
   #added: string;
   readonly #collection: Collection;
 
@@ -125,7 +125,7 @@ export class Stream {
     return Number(u64At(this.#added, 0)) - this.entries.size;
   }
 
-  /** `minId` without entries. */
+  /** The first entry's id, or `minId` if the stream is empty. */
   get firstId(): Id {
     return this.entries.size > 0 ? this.entries.at(0).key : minId;
   }

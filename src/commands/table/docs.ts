@@ -37,7 +37,7 @@ function commandDocs(row: RedisCommand): Reply {
   });
 }
 
-/** `keys` gathers the arguments that are keys: each has the next of the `specs`, or else the last. */
+/** `keys` collects the key arguments. Each takes the next index in `specs`, or the last once they run out. */
 function argumentDocs(all: readonly Argument[], specs: readonly number[], keys: Argument[]): Reply | undefined {
   if (all.length === 0) return undefined;
   return all.map((one) => {

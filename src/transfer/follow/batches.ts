@@ -8,24 +8,24 @@ import { Stop } from './errors.js';
 export const batchCommands = 200;
 export const batchBytes = 512 * 1024;
 
-/** A place in the stream: the bytes before it, and the database that is selected there. */
+/** A position in the replication stream: its byte offset, and the database selected there. */
 export interface Place {
   readonly offset: number;
   readonly database: number;
 }
 
 export interface Batch extends Place {
-  /** They begin in database 0, and lead to the place. */
+  /** The commands up to this position. They assume that database 0 is selected at the start. */
   readonly commands: readonly Args[];
   readonly changesLibraries: boolean;
-  /** It ends with a request for an acknowledgement, which Redis sends for WAIT and for SHUTDOWN. */
+  /** True if the batch ends with an acknowledgement request, which Redis sends for WAIT and SHUTDOWN. */
   readonly awaitsAck: boolean;
 }
 
-/** They change no data. Subscribers of Redis have had the messages. */
+/** Commands that change no data. Published messages have already reached Redis' subscribers. */
 const ignored = new Set(['PING', 'REPLCONF', 'PUBLISH', 'SPUBLISH', 'SCRIPT']);
 
-/** Redis writes the shortest form, so the arguments tell how many bytes they took. */
+/** A command's size on the wire. It can be computed, because Redis always uses the shortest encoding. */
 const encodedLength = (args: Args): number =>
   args.reduce((sum, { length }) => sum + `${length}`.length + length + 5, `${args.length}`.length + 3);
 

@@ -60,7 +60,7 @@ export class ClusterLink {
     const outcome = await new Promise<Outcome>((resolve) => members.search(members.addresses, false, resolve));
     if (isFound(outcome)) {
       outcome.wire.close();
-      // The next search is after a failure of this node.
+      // Another search happens only after this node has failed, so try it last then.
       members.tryLast(outcome.wire.address);
       return { ...outcome.wire.address, database: 0 };
     }

@@ -22,7 +22,7 @@ function checked(reply: RespValue | undefined): RespValue {
   throw new Stop(`the cluster refuses the import: ${printable(reply.text)}${remedy}`);
 }
 
-/** A script that exceeds a limit writes nothing, and does not tell which of its commands has done that. */
+/** Blames the largest command. A script that exceeds a limit writes nothing and does not name the culprit. */
 function tooLarge(commands: readonly Args[], { text }: Failure, position: Position): Stop {
   const weight = (args: Args): number => ((args[1]?.length ?? 0) > MAX_KEY_BYTES ? Infinity : bytesIn(args));
   const [command, key = ''] = commands.reduce((a, b) => (weight(b) > weight(a) ? b : a));
@@ -36,7 +36,7 @@ export class Copy {
   readonly #link: ClusterLink;
   readonly #owner = randomBytes(8).toString('hex');
   #commits = 0;
-  /** What this importer has left in the position key. */
+  /** The value that this importer last wrote to the position key. */
   #value = '';
   #position: Position = { phase: 'copying', id: '', offset: 0, database: 0, libraries: [] };
 
@@ -53,7 +53,7 @@ export class Copy {
     return this.#link.members.addresses;
   }
 
-  /** A key that is evicted here, and then written again by the stream, would be wrong without any sign. */
+  /** Throws if the cluster has caches: a key that is evicted and then updated would be silently wrong. */
   async refuseCaches(): Promise<void> {
     if ((await this.#link.status()).includes('"caches":['))
       throw new Stop('the cluster may evict keys of the copy; run distributed cache remove, and add caches afterwards');
@@ -64,7 +64,7 @@ export class Copy {
     if (source !== undefined && source === clusterIdIn(await this.#link.status())) throw new Stop(intoItself);
   }
 
-  /** Leaves the position to its owner. */
+  /** Reads the position without taking ownership. */
   async peek(): Promise<Position | undefined> {
     return parsePosition(String(await this.#call(['GET', POSITION_KEY])));
   }
@@ -84,14 +84,14 @@ export class Copy {
     this.rewriter.notes = { ...this.#position.notes };
   }
 
-  /** Writes the first position, without anything of an earlier one. */
+  /** Writes the initial position, discarding the progress of any earlier import. */
   begin(commands: readonly Args[], start: Partial<Position>): Promise<void> {
     this.#position = { phase: 'copying', id: '', offset: 0, database: 0, libraries: this.#position.libraries };
     this.rewriter.notes = { dates: [] };
     return this.commit(commands, { isComplete: false, ...start });
   }
 
-  /** Applies the commands, which begin in database 0, and the changes of the position: together, and once. */
+  /** Applies the commands (starting in database 0) and updates the position, atomically and exactly once. */
   async commit(commands: readonly Args[], changes: Partial<Position> = {}): Promise<void> {
     const date = commands.length > 0 && { copiedMs: Date.now() };
     const position = { ...this.#position, ...date, ...changes, notes: this.rewriter.notes };
@@ -127,7 +127,7 @@ export class Copy {
     if (batch.length > 0) await this.commit(batch);
   }
 
-  /** `libraries`: their sources by name. Scripts cannot load libraries, so a commit before each step is the fence. */
+  /** Replaces the libraries (name to source). Scripts cannot load them, so an empty commit fences each step. */
   async replaceLibraries(libraries: ReadonlyMap<string, string>): Promise<void> {
     const old = this.#position.libraries;
     await this.commit([], { libraries: [...new Set([...old, ...libraries.keys()])] });
@@ -177,7 +177,7 @@ export class Copy {
       }
   }
 
-  /** Null if the cluster has no such database. */
+  /** Runs a command in a database. Resolves to null if the database does not exist. */
   async #callIn(database: number, command: Args): Promise<RespValue> {
     const [selected, reply] = await this.#link.ask([['SELECT', `${database}`], command, ['SELECT', '0']]);
     return database > 0 && selected instanceof Failure ? null : checked(reply);

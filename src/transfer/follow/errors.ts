@@ -1,4 +1,4 @@
-/** A following import runs for weeks, so it waits for a server that it cannot reach. Only a Stop ends it. */
+/** A fatal error. A following import runs for weeks, so it retries after other errors, such as a lost server. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CliError, tell } from '../../terminal/report.js';
 
@@ -18,7 +18,7 @@ export const ifRedisIsGone = `if Redis is gone for good, ${keepCopy}`;
 const [pauseMs, repeatMs] = [200, 10_000];
 let toldMs = Number.NEGATIVE_INFINITY;
 
-/** Reports a setback, and waits before the next attempt. Throws any other error. */
+/** Reports a transient error and waits before the next attempt. Rethrows any other error. */
 export async function pauseAfter(error: unknown, advice?: string): Promise<void> {
   if (error instanceof Stop || !(error instanceof CliError)) throw error;
   if (performance.now() > toldMs + repeatMs) {

@@ -31,7 +31,7 @@ export interface FinishOptions extends FollowOptions {
 
 const quietMs = 2_000;
 
-/** Without `url`, the copy stays as it is. */
+/** Finishes the import. Without `url`, it keeps the copy as it is and does not catch up. */
 export async function finish(addresses: readonly Address[], url: Address | undefined, options: FinishOptions) {
   const copy = new Copy(addresses, options.dropDeletedPending === true);
   const position = await copy.unfinished();
@@ -91,14 +91,14 @@ async function checkRepair(url: Address, info: Info, copy: Copy, position: Posit
     await confirmDeletion(options.repair ? '--repair' : '--finish', await countExtraKeys(url, copy), total, options);
 }
 
-/** Programs may have switched without --finish, and then the keys that Redis lacks are their new ones. */
+/** Builds the error for a mismatch. Extra keys may be new data, if applications switched before --finish. */
 async function differing(url: Address, copy: Copy, difference: string): Promise<Stop> {
   const deletes = `deletes ${counted(await countExtraKeys(url, copy), 'key')} that Redis lacks`;
   const repairs = `--finish --repair ${deletes}, and overwrites those that differ`;
   return new Stop(`${difference}. If programs already write to the cluster, ${keepCopy}; ${repairs}`);
 }
 
-/** A replica shows that it is up to date only when its primary sends something, such as a PING every 10 s. */
+/** Checks that writes have stopped. For a replica, waits for traffic from its primary (a PING every 10 s). */
 async function awaitQuiet(url: Address, position: Position): Promise<Info> {
   const first = await infoOf(url);
   if (!Object.keys(first).some((field) => field.startsWith('cmdstat_')))
@@ -132,7 +132,7 @@ async function drain(url: Address, copy: Copy): Promise<Info> {
   return info;
 }
 
-/** The counts at one offset reveal keys that were evicted here, or that another client has written. */
+/** Compares key counts at the same offset, to detect keys evicted here or written by another client. */
 async function checkSizes(url: Address, copy: Copy, info: Info): Promise<void> {
   const expected = sizesIn(info);
   for (const [database, size] of (await copy.sizes()).entries()) {
@@ -163,7 +163,7 @@ async function checkValues(url: Address, copy: Copy, onKeys: (count: number) => 
   if (!first.done) throw await differing(url, copy, `the copy differs from Redis: ${describeDifference(first.value)}`);
 }
 
-/** Programs may rename a key to where the scan has been, so it repeats until it finds no shifted date. */
+/** Unshifts all expiry dates. Repeats until none is left, because a key can be renamed to behind the scan. */
 async function restoreDates(copy: Copy): Promise<void> {
   let count = 0;
   const work = async (): Promise<void> => {

@@ -17,7 +17,7 @@ type Identity = Pick<Position, 'id' | 'runId'>;
 
 export const hasOtherPrimary = (info: Info, id: string): boolean => info.role === 'slave' && !knowsHistory(info, id);
 
-/** A position of 0.7 has no `runId`, and some servers have no `run_id`. */
+/** Positions written by version 0.7 have no `runId`, and some servers have no `run_id`. */
 export const isSameServer = (info: Info, { runId, id }: Identity): boolean =>
   runId === undefined ? knowsHistory(info, id) : runId === info.run_id && !hasOtherPrimary(info, id);
 
@@ -28,7 +28,7 @@ function changeOf(info: Info, { runId }: Identity): string {
 
 export const identityOf = (info: Info): Identity => ({ id: info.master_replid ?? '', runId: info.run_id });
 
-/** Returns why the keys of the copy must not be deleted to match this server; undefined: they may. */
+/** Returns why the copy's keys must not be deleted to match this server, or undefined if that is safe. */
 export function distrust(info: Info, position: Position, copyKeys: number): string | undefined {
   const keys = keyCountIn(info);
   const wasRefused = info.run_id !== undefined && info.run_id === position.refusedRunId;
@@ -36,7 +36,7 @@ export function distrust(info: Info, position: Position, copyKeys: number): stri
   return `${changeOf(info, position)}: it has ${counted(keys, 'key')}, and the copy has ${copyKeys.toLocaleString('en')}`;
 }
 
-/** For a scan, which would delete the keys without being told to. FLUSHALL empties a server that keeps its identity. */
+/** Like `distrust`, but also rejects an empty server (FLUSHALL keeps its identity), as a scan deletes unasked. */
 export function distrustForScan(info: Info, position: Position, copyKeys: number): string | undefined {
   const isEmptied = copyKeys > 0 && keyCountIn(info) === 0;
   const emptied = isEmptied ? `Redis has no keys, and the copy has ${copyKeys.toLocaleString('en')}` : undefined;

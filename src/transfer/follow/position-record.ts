@@ -5,7 +5,7 @@ import type { Place } from './batches.js';
 import { copyAgain, keepCopy, saveCopy } from './errors.js';
 import type { Notes } from './rewrite.js';
 
-/** A position that 0.7 has begun may lack `runId`, `isComplete`, `copiedMs` and `received`. */
+/** An import started by version 0.7 may lack `runId`, `isComplete`, `copiedMs` and `received`. */
 export interface Position extends Place {
   readonly phase: 'copying' | 'following' | 'finishing' | 'failed';
   /** The replication id of the source. */
@@ -25,7 +25,7 @@ export interface Position extends Place {
   /** The names of the function libraries that the import has loaded. */
   readonly libraries: readonly string[];
   readonly notes?: Notes;
-  /** Why the import has failed: in words, or as the command that the cluster has refused. */
+  /** Why the import failed: a message in `failure`, or the rejected command in `refusal`. */
   readonly failure?: string;
   readonly refusal?: Refusal;
 }
@@ -35,7 +35,7 @@ type Refusal = readonly [command: string, key: string, error: string];
 export const parsePosition = (value: string): Position | undefined =>
   value.includes(' {"') ? (JSON.parse(value.slice(value.indexOf(' '))) as Position) : undefined;
 
-/** Undefined: the position does not tell. */
+/** Returns undefined if the position does not record this. */
 export function isCopyComplete({ isComplete, phase, scanned }: Position): boolean | undefined {
   return isComplete ?? (scanned || phase === 'failed' ? undefined : phase !== 'copying');
 }
@@ -50,7 +50,7 @@ export function describeRefusal([command, key, error]: Refusal): string {
   return `cannot copy ${printable(command)} ${shown(key)}: ${reason}; remove the cause`;
 }
 
-/** 0.7 stored its advice with the cause. */
+/** The cause of a failure, without the advice that version 0.7 stored with it. */
 export const causeOfFailure = ({ failure = '', refusal }: Position): string =>
   refusal ? describeRefusal(refusal) : failure.replace(/[;,]( and| then)? copy again with --follow --replace$/, '');
 

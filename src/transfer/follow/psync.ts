@@ -30,7 +30,7 @@ export async function copySnapshot(copy: Copy, snapshot: Spool, onKey: () => voi
   await copy.commit([], { phase: 'following', database, isComplete: true });
 }
 
-/** Ends at the offset `until`. */
+/** Applies the replication stream to the copy, up to the offset `until`. */
 export async function applyStream(url: Address, copy: Copy, replication: Replication, until?: number): Promise<void> {
   for await (const batch of batchesIn(replication.stream.pieces(), copy.position, until)) {
     const { commands, offset, database } = batch;
@@ -64,7 +64,7 @@ export async function awaitResumable(url: Address, copy: Copy, seen: Position): 
 }
 
 const maxNamedKeys = 3;
-/** The commands whose first argument is no key. */
+/** The key's argument index, for commands where it is not the first argument. */
 const keyPlaces: Readonly<Record<string, number>> = { BITOP: 2, MSETEX: 2, XGROUP: 2 };
 
 /** The first few keys that were written between two moments. Empty if the backlog does not tell. */
@@ -75,7 +75,7 @@ export async function keysWritten(url: Address, before: Info, after: Info): Prom
   const keys = new Set<string>();
   const until = Math.min(Number(after.master_repl_offset), offset + batchBytes);
   try {
-    // Expiry is replicated as a deletion, and is no writer.
+    // Expiry is replicated as a deletion, and must not be mistaken for a client's write.
     for await (const { commands } of batchesIn(backlogAfter(url, id, offset), { offset, database: 0 }, until))
       for (const [name = '', ...args] of commands)
         if (!/^(SELECT|SWAPDB|FLUSH.*)$/.test(name) && (!/^(DEL|UNLINK)$/.test(name) || deletes))

@@ -42,7 +42,7 @@ class Link {
     ({ socket: this.socket, read: this.#read } = redis.detach());
   }
 
-  /** Resolves with the link and the words of the answer. */
+  /** Sends PSYNC. Resolves with the link and the space-separated fields of the reply. */
   static async psync(
     url: Address,
     id: string,
@@ -123,9 +123,9 @@ type Start = Pick<Position, 'id' | 'runId' | 'offset'>;
 
 export class Replication {
   readonly stream = new Spool();
-  /** It changes when a replica of the source is promoted. The new one also stands for all earlier offsets. */
+  /** The replication id. It changes when a replica is promoted, and the new id also covers earlier offsets. */
   id: string;
-  /** Of the server that sends the stream. */
+  /** The `run_id` of the server that sends the stream. */
   runId: string | undefined;
   readonly start: number;
   readonly #url: Address;
@@ -174,7 +174,7 @@ export class Replication {
     return this.#link ? `${seconds.toFixed(1)} s and ${formatBytes(bytes)} behind` : 'not connected';
   }
 
-  /** Redis hears only of offsets that the cluster has committed, because WAIT counts this replica. */
+  /** Acknowledges a batch to Redis. Call it only after the commit, because WAIT counts this replica. */
   committed({ offset, awaitsAck }: Batch): void {
     [this.#committed, this.#isAwaited] = [offset, awaitsAck];
     const next = this.#arrivals.findLastIndex((arrival) => arrival.offset <= offset);

@@ -8,9 +8,9 @@ import { type Args, type Item, type Part, reasons, type Skip } from '../source.j
 import { StreamIds } from '../stream-ids.js';
 import { Stop, Unrecoverable } from './errors.js';
 
-/** What `--finish` must know. The position keeps it. */
+/** Facts that `--finish` needs, stored in the position. */
 export interface Notes {
-  /** Absent if 0.7 has begun the import, and has written dates without noting them. */
+  /** The range of shifted dates written. Absent if version 0.7, which did not record it, started the import. */
   dates?: DateSpan;
   /** The dates of TTLs that were cut. They lie decades after all others, and programs may set a TTL between the two. */
   cutDates?: DateSpan;
@@ -19,7 +19,7 @@ export interface Notes {
   droppedPending?: number;
 }
 
-/** The options whose argument is a time, and how it gives a date. */
+/** Converts each expiry option's argument to a Unix time in ms. */
 const dates = new Map<string, (time: number) => number>([
   ['PXAT', (ms) => ms],
   ['EXAT', (seconds) => seconds * 1_000],
@@ -42,8 +42,8 @@ export class Rewriter {
   }
 
   /**
-   * The commands that write an item or a part to a key that held anything before. `mayChange`: its stream is still
-   * written to, so that an entry may be pending which was added after the entries were read.
+   * The commands that write an item or part, replacing the key's old value. `mayChange` means that a stream is still
+   * being written, so a pending id may refer to an entry added after the entries were read.
    */
   item(item: Item | Part | Skip, mayChange = false): Args[] {
     const { key } = item;
@@ -61,7 +61,7 @@ export class Rewriter {
     return [...(item.isFirst ? [['DEL', key]] : []), ...commands, ...(date ? [['PEXPIREAT', key, date]] : [])];
   }
 
-  /** For commands of the replication stream, whose names are in upper case. */
+  /** Rewrites commands from the replication stream. Their names must be in upper case. */
   async commands(commands: readonly Args[]): Promise<Args[]> {
     const rewritten: Args[] = [];
     for (const args of commands)
@@ -71,7 +71,7 @@ export class Rewriter {
     return rewritten;
   }
 
-  /** Redis replicates SET, MSETEX and PEXPIREAT only if their condition held. Here, dates may have drifted since. */
+  /** Drops the conditions of SET, MSETEX and PEXPIREAT: they held in Redis, and dates may have drifted here. */
   #command(args: Args): Args {
     switch (args[0]) {
       case 'SET':
@@ -114,7 +114,7 @@ export class Rewriter {
     return args;
   }
 
-  /** Redis has made the time a date. A payload with dates of its own is read as an RDB file of one key. */
+  /** Rewrites RESTORE, whose TTL Redis has made absolute. A payload with field TTLs is parsed as a one-key RDB. */
   async #restore([, key = '', time, payload = '']: Args): Promise<Args[]> {
     const expiresMs = Number(time) || undefined;
     if (!expiringHashes.includes(payload.charCodeAt(0)))
@@ -143,7 +143,7 @@ export class Rewriter {
     );
   }
 
-  /** A date long ago would not look shifted, and yesterday has the same effect. */
+  /** Shifts a date. Old dates are clamped to yesterday, which has the same effect and still looks shifted. */
   #shift(dateMs: number): string {
     const nowMs = Date.now();
     const isCut = dateMs > nowMs + MAX_TTL_MS;
@@ -161,10 +161,10 @@ export class Rewriter {
   }
 }
 
-/** They only maintain what Redis needs to recognize a repeated XADD, and it has dropped such entries already. */
+/** Skipped commands. They only maintain Redis' XADD deduplication, which has already dropped the duplicates. */
 const idempotencyCommands = new Set(['XCFGSET', 'XIDMPRECORD']);
 
-/** A copy by scan reads the results of commands, so it needs none of their options. */
+/** The error for an unsupported option. It suggests --scan, which copies results instead of commands. */
 const cannotFollow = ([command, key = '']: Args, option: string): Unrecoverable =>
   new Unrecoverable(
     `cannot copy ${command} ${shown(key)}: Distributed does not have its option ${option}; ` +
@@ -190,7 +190,7 @@ function plainStreamWrite(args: Args): Args[] {
     else if (option === 'ACKED' || option === 'DELREF') policy = option;
     else if (option !== 'KEEPREF') break;
   }
-  // Redis also replicates a duplicate, which has neither added nor trimmed. It alone has no real id.
+  // Redis also replicates a duplicate XADD, which changed nothing. Only a duplicate has `*` as its id.
   if (isIdempotent && args[at] === '*') return [];
   if (policy && trims) throw cannotFollow(args, policy);
   // An option of a later Redis would otherwise be reported as an invalid id.

@@ -39,14 +39,14 @@ class KeySet {
     const keys = this.#keys.get(database) ?? new Set();
     if (keys.has(key)) return true;
     if (this.bytes > maxSetBytes) return false;
-    // A slice would keep all of the text that it arrived in.
+    // Copy the key, because a slice would keep its whole input chunk alive.
     this.#keys.set(database, keys.add(Buffer.from(key, 'latin1').toString('latin1')));
     this.bytes += key.length + 64;
     this.size++;
     return true;
   }
 
-  /** Empties the set. */
+  /** Yields the keys in pages, and empties the set. */
   *pages(): Generator<readonly [database: number, keys: Args]> {
     const all = this.#keys;
     [this.#keys, this.bytes, this.size] = [new Map(), 0, 0];
@@ -56,7 +56,7 @@ class KeySet {
   }
 }
 
-/** Never changes the setting. Most managed services do not even show it. */
+/** Checks that keyspace events are on, without changing the setting. Most managed services hide it. */
 export async function checkEvents(url: Address): Promise<void> {
   const reply = await askSource(url, ['CONFIG', 'GET', 'notify-keyspace-events']);
   const classes = Array.isArray(reply) ? (reply[1] as string | undefined) : undefined;
@@ -99,7 +99,7 @@ export class Scanner {
   readonly #copy: Copy;
   readonly #streams = new KeySet();
   #changed = new KeySet();
-  /** Of the scan that is under way. */
+  /** The number of keys copied by the running scan; undefined once it has finished. */
   #scanned: number | undefined = 0;
 
   /** The server that the user has accepted with --yes. It counts for the first scan only. */
@@ -124,7 +124,7 @@ export class Scanner {
         while (open.length < 2) open.push(await Redis.open(this.#url));
         const [subscriber, reader] = open as [Redis, Redis];
         const checkSubscription = await this.#subscribe(subscriber);
-        // If a later server answers this, the open connections are dead, and the attempt copies nothing.
+        // If the server was replaced before `#identify`, the open connections are dead, so nothing is copied.
         await this.#follow(reader, await this.#identify(), checkSubscription);
       } catch (error) {
         await pauseAfter(error, isCopyComplete(this.#copy.position) === false ? undefined : ifRedisIsGone);

@@ -3,7 +3,7 @@
  * and JSON. Each script returns the value that it leaves, which is empty if the key is absent.
  */
 
-/** ARGV[1] is the value that this importer has left. With any other, the script does nothing. */
+/** ARGV[1] is the value that this importer last wrote. If the key holds any other, the script does nothing. */
 const fence = `
 local found = redis.call('GET', KEYS[1]) or ''
 if found ~= ARGV[1] then return found end`;

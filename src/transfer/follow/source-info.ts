@@ -1,4 +1,4 @@
-/** What the source tells about itself. Each question has its own connection, since Redis may close an idle one. */
+/** Queries the source Redis about itself. Each query uses a new connection, as Redis may close an idle one. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatBytes } from '../../base/sizes.js';
 import type { Address } from '../../client/address.js';
@@ -24,7 +24,7 @@ export async function askSource(url: Address, command: Args, runId?: string): Pr
   return reply!;
 }
 
-/** The fields of INFO, which are of one moment. */
+/** The fields of one INFO reply. */
 export type Info = Readonly<Record<string, string | undefined>>;
 
 export async function infoOf(url: Address): Promise<Info> {
@@ -79,7 +79,7 @@ export async function librariesOf(url: Address, runId?: string): Promise<Map<str
   throw new Stop(`following needs FUNCTION LIST (+function|list), which Redis refuses: ${text}`);
 }
 
-/** What PSYNC would cost the source. Without a replica it has no offset, so its input stands in for its writes. */
+/** Describes what PSYNC would cost the source. Without a replica, the write rate is estimated from network input. */
 export async function replicationCosts(url: Address): Promise<string> {
   const before = await infoOf(url);
   await sleep(1_000);

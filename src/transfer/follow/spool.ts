@@ -12,15 +12,15 @@ const pieceBytes = 256 * 1024;
 /** A file that has grown beyond this is truncated when it is empty. */
 const keptBytes = 16 * 1024 ** 2;
 
-/** For one writer and one reader. The file is a ring. */
+/** A ring buffer on disk, for one writer and one reader. */
 export class Spool {
   readonly #capacity: number;
-  /** Has no name, so it goes when the process ends, however that happens. */
+  /** The file is unlinked, so it disappears however the process ends. */
   readonly #file: number;
   #written = 0;
   #read = 0;
   #end: Error | true | undefined;
-  /** The writer waits only while the ring is full, and the reader only while it is empty. */
+  /** Wakes the waiting side. One is enough: the writer waits only when full, and the reader only when empty. */
   #wake = (): void => {};
 
   constructor(capacity = 8 * 1024 ** 3) {
