@@ -7,7 +7,17 @@ import { readdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import ts from 'typescript6';
 import { describe, expect, it } from 'vitest';
-import { fileOf, filesUnder, importCircles, importsOf, linesWith, read, root, violations } from './support/sources.js';
+import {
+  cycleSize,
+  fileOf,
+  filesUnder,
+  importCircles,
+  importsOf,
+  linesWith,
+  read,
+  root,
+  violations,
+} from './support/sources.js';
 
 const folderOf = (path: string): string => path.split('/')[1]!;
 const sources = filesUnder('src', '.ts', '.tsx');
@@ -121,7 +131,23 @@ describe('imports', () => {
   });
 
   /** Each of these files lists the parts of one layer. A part reaches the others through it, and imports its type. */
-  const composing = ['src/replica/host.ts', 'src/replica/replica.ts', 'src/executor/executor.ts', 'src/server/node.ts'];
+  const composing = [
+    'src/replica/host.ts',
+    'src/replica/replica.ts',
+    'src/executor/executor.ts',
+    'src/server/node.ts',
+    'src/server/clients/connections.ts',
+  ];
+
+  // Lower a size when its cycle shrinks. Never raise one: let the new part declare its dependencies instead.
+  it.each([
+    ['src/replica/replica.ts', 43],
+    ['src/executor/executor.ts', 10],
+    ['src/server/node.ts', 7],
+    ['src/server/clients/connections.ts', 10],
+  ])('of types form a cycle through %s that has %i files', (path, size) => {
+    expect(cycleSize(sources, path)).toBe(size);
+  });
 
   it('go in no other circle of types, except in the simulated world and the front of the twin', () => {
     const others = /^src\/(sim\/(world|socket)\.ts|store\/twin\/front\/)/;

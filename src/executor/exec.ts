@@ -14,12 +14,17 @@ import { isExecutable } from '../protocol/redis-row.js';
 import { ListedArgs, PackedArgs, takeInSlices } from '../store/packed-args.js';
 import { type Args, beginningOf, noteSource, partOf } from './calls.js';
 import type { Client, Submitted } from './client.js';
-import type { Executor } from './executor.js';
 import { queuedLength } from './long/bulk.js';
 import { isMessage } from './messages.js';
 import type { Call } from './request.js';
 import type { Part, Watched } from './run-request.js';
 import type { Scripts } from './scripts/scripts.js';
+import type { Server } from './server.js';
+
+interface Dependencies {
+  readonly scripts: Scripts;
+  readonly server: Server;
+}
 
 /** The node's thread sees this many parts of a bulk request. */
 const firstParts = 300;
@@ -75,7 +80,7 @@ export function pipelinedExecOf(request: Submitted, scripts: Scripts, database: 
 export async function execOf(
   { args, packed }: Submitted,
   client: Client,
-  executor: Executor,
+  executor: Dependencies,
   pause: Pause,
 ): Promise<Exec> {
   let { database } = client;
@@ -132,7 +137,7 @@ const staleFunction = new Failure(
 );
 
 /** This node decides about a queued SELECT, so that the connection and the run agree. */
-async function selectedBy([, index]: Args, client: Client, { server }: Executor): Promise<number | Failure> {
+async function selectedBy([, index]: Args, client: Client, { server }: Dependencies): Promise<number | Failure> {
   const database = databaseIn(index!, 'on');
   if (database === 0 || database instanceof Failure) return database;
   const refusal = await server.databases.refusalOf(client, database);

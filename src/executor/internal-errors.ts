@@ -7,7 +7,7 @@
  */
 
 import { Failure } from '../commands/replies/reply.js';
-import type { Replica } from '../replica/replica.js';
+import type { ReplicaApi } from '../replica/api.js';
 import { Undecided } from './errors.js';
 
 /** Clients may repeat a failing request thousands of times a second. */
@@ -19,12 +19,12 @@ export const internalFailure = (error: unknown): Failure =>
   new Failure(`ERR internal error (${messageOf(error)}); nothing was done, please report this bug`);
 
 export class InternalErrors {
-  readonly #replica: Replica;
+  readonly #replica: ReplicaApi;
   /** The messages that were logged since `#since`. */
   readonly #logged = new Set<string>();
   #since = 0;
 
-  constructor(replica: Replica) {
+  constructor(replica: ReplicaApi) {
     this.#replica = replica;
   }
 

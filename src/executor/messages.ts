@@ -2,12 +2,18 @@
 
 import type { Failure } from '../commands/replies/reply.js';
 import { commandNamed } from '../commands/table/lookup.js';
+import type { ReplicaApi } from '../replica/api.js';
 import type { Args } from './calls.js';
 import type { Client } from './client.js';
-import type { Executor } from './executor.js';
 import { pause } from './pause.js';
 import { revoked } from './run-request.js';
+import type { Server } from './server.js';
 import { denialOfProgram } from './slice.js';
+
+interface Dependencies {
+  readonly replica: ReplicaApi;
+  readonly server: Server;
+}
 
 /** Maximum messages that share a round trip to the other members. */
 export const publishedTogether = 256;
@@ -17,7 +23,7 @@ export const isMessage = (args: Args): boolean => commandNamed(args[0]!)!.needs 
 
 /** Calls `publish` for each message in order, and lets the round trips overlap. */
 export async function publishInOrder<T>(
-  { replica }: Executor,
+  { replica }: Dependencies,
   messages: Iterable<T>,
   publish: (message: T) => unknown,
 ): Promise<void> {
@@ -35,7 +41,7 @@ export async function publishInOrder<T>(
 
 /** Runs a client's PUBLISH and SPUBLISH commands, and returns the reply to each. */
 export async function publishFor(
-  executor: Executor,
+  executor: Dependencies,
   client: Client,
   commands: readonly Args[],
 ): Promise<Map<Args, number | Failure>> {

@@ -1,19 +1,31 @@
 /** Encodes replies on the node that was asked. */
 
+import type { Limits } from '../commands/limits.js';
 import { ChunkWriter } from '../commands/replies/chunks.js';
 import { execTooLong } from '../commands/replies/limit.js';
 import { type Encoding, encodeFor } from '../commands/replies/line-reply.js';
 import { encode, Failure, LongReply, Ready, type Reply, sizeOf } from '../commands/replies/reply.js';
+import type { ReplicaApi } from '../replica/api.js';
 import type { Sequenced } from '../store/store.js';
 import type { Args } from './calls.js';
 import type { Client } from './client.js';
 import { Undecided } from './errors.js';
 import type { Place } from './exec.js';
-import type { Executor } from './executor.js';
+import type { Forwarder } from './forwarder.js';
+import type { InternalErrors } from './internal-errors.js';
 import { type Replies, splitReplies } from './long/bulk.js';
 import { isMessage, publishedTogether } from './messages.js';
 import { pause } from './pause.js';
 import { noWrites, Repeated } from './request.js';
+import type { Server } from './server.js';
+
+interface Dependencies {
+  readonly forwarder: Forwarder;
+  readonly internalErrors: InternalErrors;
+  readonly limits: Limits;
+  readonly replica: ReplicaApi;
+  readonly server: Server;
+}
 
 /** After so many bytes of the reply to an EXEC, the node serves other clients. A command counts beside its reply. */
 const bytesInRow = 256 * 1024;
@@ -29,7 +41,7 @@ export function encodeReply(encoding: Encoding, reply: Reply): Bytes {
 
 /** The bytes of a reply that this node has decided. A session keeps it, so that a late copy gets it too. */
 export async function withoutEffects(
-  executor: Executor,
+  executor: Dependencies,
   client: Client,
   reply: Reply,
   sequenced: Sequenced | undefined,
@@ -49,7 +61,7 @@ export const hasTakenEffect = (reply: Reply): boolean =>
 
 /** Runs the commands of an EXEC that the node answers, and merges their replies with the reply to its call. */
 export async function execReply(
-  executor: Executor,
+  executor: Dependencies,
   client: Client,
   places: readonly Place[],
   reply: Reply,
@@ -63,7 +75,7 @@ export async function execReply(
 }
 
 async function withOwnAnswers(
-  executor: Executor,
+  executor: Dependencies,
   client: Client,
   places: readonly Place[],
   replies: Replies,

@@ -2,10 +2,16 @@
 
 import { Failure } from '../commands/replies/reply.js';
 import { commandNamed } from '../commands/table/lookup.js';
+import type { ReplicaApi } from '../replica/api.js';
 import type { Versions } from '../replica/membership/versions.js';
 import { refusedFor } from './errors.js';
-import type { Executor } from './executor.js';
+import type { Reservations } from './long/reservations.js';
 import { type Call, partsOf } from './request.js';
+
+interface Dependencies {
+  readonly replica: ReplicaApi;
+  readonly reservations: Reservations;
+}
 
 /**
  * Why a call cannot go to a leader at the active data version; undefined: it can. A leader trusts the node that was
@@ -28,7 +34,7 @@ const unsupported = 'ERR unsupported a member of the cluster runs an older progr
 
 /** Waits for a version until the request timeout. Then rejects with a Failure that begins with `subject`. */
 export async function awaitVersion(
-  { replica, reservations }: Executor,
+  { replica, reservations }: Dependencies,
   version: number,
   subject = unsupported,
 ): Promise<void> {

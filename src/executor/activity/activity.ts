@@ -7,8 +7,8 @@
  */
 
 import type { Denial } from '../../protocol/permissions.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import { spikeMs } from '../../replica/metrics/meters.js';
-import type { Replica } from '../../replica/replica.js';
 import type { Client } from '../client.js';
 import { type Call, type Cost, partsOf } from '../request.js';
 import { SlowLog } from './slow-log.js';
@@ -34,10 +34,10 @@ export class Activity {
   readonly times = new Map<string, { calls: number; micros: number }>();
   /** The long requests under way, the oldest first. */
   readonly long = new Set<Trace>();
-  readonly #replica: Replica;
+  readonly #replica: ReplicaApi;
   readonly #denials: Denials;
 
-  constructor(replica: Replica, denials: Denials) {
+  constructor(replica: ReplicaApi, denials: Denials) {
     this.#denials = denials;
     this.#replica = replica;
   }

@@ -7,14 +7,20 @@
 
 import { databaseIn } from '../../commands/arguments.js';
 import { describeFlush } from '../../commands/database.js';
+import type { Limits } from '../../commands/limits.js';
 import { flushProblem } from '../../commands/listing/scan.js';
 import { Failure, Ready, type Reply, Status } from '../../commands/replies/reply.js';
 import { commandNamed } from '../../commands/table/lookup.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import type { Args } from '../calls.js';
 import type { Client } from '../client.js';
-import type { Executor } from '../executor.js';
 import { type Call, type Progress, partsOf, type Run, type Task } from '../request.js';
 import type { Part } from '../run-request.js';
+
+interface Dependencies {
+  readonly limits: Limits;
+  readonly replica: ReplicaApi;
+}
 
 type Outcome = 'ok' | 'failed' | 'unknown';
 
@@ -35,11 +41,11 @@ export function outcomeOf(reply: Reply): Outcome {
 }
 
 export class Audit {
-  readonly #executor: Executor;
+  readonly #executor: Dependencies;
   /** The calls whose flushes have been logged at their commit. */
   readonly #logged = new WeakSet<Task>();
 
-  constructor(executor: Executor) {
+  constructor(executor: Dependencies) {
     this.#executor = executor;
   }
 

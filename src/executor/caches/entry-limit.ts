@@ -4,8 +4,14 @@
  */
 
 import { MIB } from '../../base/sizes.js';
-import type { Executor } from '../executor.js';
+import type { ReplicaApi } from '../../replica/api.js';
+import type { Caches } from './caches.js';
 import { EvictableScan } from './evictable.js';
+
+interface Dependencies {
+  readonly caches: Caches;
+  readonly replica: ReplicaApi;
+}
 
 /** A command takes up to this multiple of its bytes of the memory limit. */
 const maxExpansion = 4;
@@ -17,11 +23,11 @@ const checkMs = 250;
 const maxScannedKeys = 1_024;
 
 export class EntryLimit {
-  readonly #executor: Executor;
+  readonly #executor: Dependencies;
   #checkedAt = Number.NEGATIVE_INFINITY;
   #applied = 0;
 
-  constructor(executor: Executor) {
+  constructor(executor: Dependencies) {
     this.#executor = executor;
   }
 

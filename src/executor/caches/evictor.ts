@@ -38,11 +38,21 @@ import { HEAD_BYTES, pad4 } from '../../base/format.js';
 import { MIB } from '../../base/sizes.js';
 import { isLockKey } from '../../protocol/lock-keys.js';
 import type { Proposal } from '../../raft/types.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import { growthOf } from '../../store/entry-operations.js';
-import type { Executor } from '../executor.js';
+import type { Reservations } from '../long/reservations.js';
+import type { Caches } from './caches.js';
 import { EvictableScan, trashBytesIn } from './evictable.js';
+import type { Hits } from './hits.js';
 import { Lowering } from './lowering.js';
 import { victims } from './victims.js';
+
+interface Dependencies {
+  readonly caches: Caches;
+  readonly hits: Hits;
+  readonly replica: ReplicaApi;
+  readonly reservations: Reservations;
+}
 
 /** About ten milliseconds. */
 const maxRoundKeys = 4_096;
@@ -81,7 +91,7 @@ interface RoundState {
 }
 
 export class Evictor {
-  readonly #executor: Executor;
+  readonly #executor: Dependencies;
   readonly #growths = new WeakMap<Proposal, ReturnType<typeof growthOf>>();
   /** The applied index of the next four fields. */
   #measuredAt = -1;
@@ -101,7 +111,7 @@ export class Evictor {
   #lowering: Lowering | undefined;
   #pausedUntil = Number.NEGATIVE_INFINITY;
 
-  constructor(executor: Executor) {
+  constructor(executor: Dependencies) {
     this.#executor = executor;
   }
 

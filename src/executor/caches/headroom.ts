@@ -4,20 +4,26 @@
  */
 
 import { nearShare } from '../../protocol/shortage.js';
-import type { Executor } from '../executor.js';
+import type { ReplicaApi } from '../../replica/api.js';
+import type { Caches } from './caches.js';
 import { EvictableScan } from './evictable.js';
+
+interface Dependencies {
+  readonly caches: Caches;
+  readonly replica: ReplicaApi;
+}
 
 /** The bytes above the level of the warning. */
 const surplus = (bytes: number, limit: number): number => (limit === 0 ? 0 : bytes - nearShare * limit);
 
 export class EvictionHeadroom {
-  readonly #executor: Executor;
+  readonly #executor: Dependencies;
   #scan: EvictableScan | undefined;
   /** The applied index at which the last scan began. */
   #scannedAt = 0;
   #isTooSmall = false;
 
-  constructor(executor: Executor) {
+  constructor(executor: Dependencies) {
     this.#executor = executor;
   }
 

@@ -7,9 +7,9 @@
  */
 
 import type { Source } from '../../commands/keyspace.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import type { Cache } from '../../replica/application.js';
 import type { ArgsOf } from '../../replica/peers/table.js';
-import type { Replica } from '../../replica/replica.js';
 import type { OnLookup } from '../../store/store.js';
 import type { Caches } from './caches.js';
 import { hashOfBytes, hashOfText, Usage } from './usage.js';
@@ -19,14 +19,14 @@ const maxBatchHashes = 4_096;
 
 export class Hits {
   readonly usage = new Usage();
-  readonly #replica: Replica;
+  readonly #replica: ReplicaApi;
   readonly #caches: Caches;
   readonly #notingSource: Required<Source>;
   readonly #batch = new Set<number>();
   readonly #lookups = new Map<string, { hits: number; misses: number }>();
   #reportedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: Replica, caches: Caches) {
+  constructor(replica: ReplicaApi, caches: Caches) {
     const { store, peers } = replica;
     this.#replica = replica;
     this.#caches = caches;

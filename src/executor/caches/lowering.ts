@@ -6,8 +6,8 @@
  */
 
 import { MIB } from '../../base/sizes.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import { type Goal, limitGoal } from '../../replica/membership/changes.js';
-import type { Replica } from '../../replica/replica.js';
 import { nextLimitIn } from '../../replica/settings.js';
 
 export class Lowering {
@@ -27,7 +27,7 @@ export class Lowering {
   }
 
   /** Sets the limit, unless another one has been asked for by then. */
-  finish({ store, changes, wake }: Replica): void {
+  finish({ store, changes, wake }: ReplicaApi): void {
     if (this.#isFinishing) return;
     [this.#isFinishing, this.allowedBytes] = [true, this.to];
     const goal: Goal = (members) =>

@@ -7,10 +7,20 @@
 
 import { assert } from '../../base/assert.js';
 import { isLockKey } from '../../protocol/lock-keys.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import { residentSize } from '../../store/resident.js';
 import { type Found, logicalSize, type SampledKey } from '../../store/store.js';
-import type { Executor } from '../executor.js';
+import type { Reservations } from '../long/reservations.js';
+import type { Caches } from './caches.js';
 import { evictableKeys, hasPages, trashBytesOf } from './evictable.js';
+import type { Hits } from './hits.js';
+
+interface Dependencies {
+  readonly caches: Caches;
+  readonly hits: Hits;
+  readonly replica: ReplicaApi;
+  readonly reservations: Reservations;
+}
 
 const sampleSize = 256;
 /** One in so many keys of a sample is evicted. */
@@ -39,7 +49,7 @@ export interface Demand {
  * Distinct victims, idlest first, that meet the demand unless the caches run out. All samples are drawn before any
  * victim is used, because a later one may find a large idle value that makes the earlier candidates unnecessary.
  */
-export function victims(executor: Executor, logTime: number, demand: Demand): Victim[] {
+export function victims(executor: Dependencies, logTime: number, demand: Demand): Victim[] {
   const { replica, hits, reservations } = executor;
   const now = replica.store.stats().revision;
   const reserved = reservations.keys;
@@ -84,7 +94,11 @@ function highest(numbers: readonly number[], count: number): number[] {
 }
 
 /** Empty only if no evictable key is left. */
-function sampleOf({ replica, caches }: Executor, logTime: number, chosen: ReadonlyMap<string, Victim>): SampledKey[] {
+function sampleOf(
+  { replica, caches }: Dependencies,
+  logTime: number,
+  chosen: ReadonlyMap<string, Victim>,
+): SampledKey[] {
   const { store, env } = replica;
   const drawn = store.sampleKeys(caches.ranges, sampleSize, logTime, () => env.random.float());
   const sample = drawn.filter(({ key }) => !isLockKey(key) && !chosen.has(key));

@@ -7,12 +7,24 @@
  */
 
 import type { Allowed } from '../../commands/keyspace.js';
+import type { Limits } from '../../commands/limits.js';
 import { globOf } from '../../commands/listing/glob.js';
 import { type KeyRange, scanOf, scopeName, scopeOf, visible } from '../../commands/listing/scan.js';
 import { Failure, type Reply, shortReplyBytes } from '../../commands/replies/reply.js';
 import { clientKey, databaseOf, storedKey, storedRange } from '../../protocol/databases.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import { typeName } from '../../store/collections.js';
-import type { Executor } from '../executor.js';
+import type { Reading } from '../reading.js';
+import type { ClusterCursors } from './cluster-cursors.js';
+import type { Matcher } from './matcher.js';
+
+interface Dependencies {
+  readonly cursors: ClusterCursors;
+  readonly limits: Limits;
+  readonly matcher: Matcher;
+  readonly reading: Reading;
+  readonly replica: ReplicaApi;
+}
 
 /** Keys are bytes as Latin-1 text. */
 export interface Page {
@@ -21,7 +33,7 @@ export interface Page {
 }
 
 interface Tools {
-  readonly executor: Executor;
+  readonly executor: Dependencies;
   /** Those of the client. */
   readonly permissions: Allowed;
   readonly database: number;
@@ -30,7 +42,7 @@ interface Tools {
 /** Undefined: the reply is long, so a thread has to make it. Rejects with a Failure if the node cannot read. */
 type Listing = (
   args: readonly string[],
-  executor: Executor,
+  executor: Dependencies,
   permissions: Allowed,
   timed?: (micros: number) => void,
   database?: number,

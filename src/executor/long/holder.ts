@@ -6,15 +6,19 @@
 import { assert } from '../../base/assert.js';
 import type { Timer } from '../../env/env.js';
 import type { NodeId } from '../../raft/types.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import type { ArgsOf, ReserveVerbs } from '../../replica/peers/table.js';
-import type { Replica } from '../../replica/replica.js';
 import type { Trace } from '../activity/trace.js';
 import { refusedFor } from '../errors.js';
-import type { Executor } from '../executor.js';
 import { pause } from '../pause.js';
 import type { Piece } from './commit.js';
 import type { Footprint } from './footprint.js';
 import { type Reservations, refused, renewMs, sleep } from './reservations.js';
+
+interface Dependencies {
+  readonly replica: ReplicaApi;
+  readonly reservations: Reservations;
+}
 
 /** Of one message: a megabyte. */
 const hashesInPart = 131_072;
@@ -34,7 +38,7 @@ export class Holder {
   /** The log time that the leader does not pass, and when it has reached that by this node's clock; 0: none. */
   heldTime = 0;
   #heldFrom = 0;
-  readonly #replica: Replica;
+  readonly #replica: ReplicaApi;
   readonly #reservations: Reservations;
   readonly #trace: Trace;
   #leader: NodeId = 0;
@@ -42,7 +46,7 @@ export class Holder {
   #isRefused = false;
   #renewing: Timer | undefined;
 
-  constructor({ replica, reservations }: Executor, trace: Trace) {
+  constructor({ replica, reservations }: Dependencies, trace: Trace) {
     this.#trace = trace;
     this.#replica = replica;
     this.#reservations = reservations;

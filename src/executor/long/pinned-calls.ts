@@ -2,20 +2,28 @@
 
 import { arrived, pack } from '../../commands/replies/packed.js';
 import type { Reply } from '../../commands/replies/reply.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import type { WasmStore } from '../../store/wasm-store.js';
 import { unpackMessages } from '../batch.js';
 import type { Client } from '../client.js';
-import type { Executor } from '../executor.js';
+import type { InternalErrors } from '../internal-errors.js';
+import type { ClusterCursors } from '../listing/cluster-cursors.js';
 import type { Attempt, AttemptResult } from './attempt.js';
 import type { Order, Output, Pinned } from './task.js';
 import { outOfMemory, type Worker } from './worker-pool.js';
+
+interface Dependencies {
+  readonly cursors: ClusterCursors;
+  readonly internalErrors: InternalErrors;
+  readonly replica: ReplicaApi;
+}
 
 /** The store gave up the state during the call, so the output means nothing. */
 const lost = { kind: 'lost' } as const;
 
 /** Without an order, the thread checks the reads of its last attempt. */
 export async function callPinned(
-  { replica }: Executor,
+  { replica }: Dependencies,
   worker: Worker,
   logTime: number,
   order?: Omit<Order, keyof Pinned>,
@@ -35,7 +43,7 @@ export async function callPinned(
 }
 
 export async function attemptOnThread(
-  executor: Executor,
+  executor: Dependencies,
   worker: Worker,
   { protocol, version, isRaw }: Client,
   attempt: Attempt,

@@ -23,8 +23,8 @@
 import { assert } from '../../base/assert.js';
 import type { Timer } from '../../env/env.js';
 import type { Proposal } from '../../raft/types.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import type { ArgsOf, ReserveVerbs } from '../../replica/peers/table.js';
-import type { Replica } from '../../replica/replica.js';
 import { indexOf, isWellFormed } from '../../store/rounds.js';
 import { refusedFor } from '../errors.js';
 import type { ChainReference } from '../request.js';
@@ -65,7 +65,7 @@ interface Reservation extends Claim {
 }
 
 export class Reservations {
-  readonly #replica: Replica;
+  readonly #replica: ReplicaApi;
   #current: Reservation | undefined;
   #waiting: (() => void)[] = [];
   /** On the leader. */
@@ -73,7 +73,7 @@ export class Reservations {
   #pause: Timer | undefined;
   #isStopped = false;
 
-  constructor(replica: Replica) {
+  constructor(replica: ReplicaApi) {
     this.#replica = replica;
     replica.peers.on('reserve', (args) => this.answer(args));
   }
@@ -266,5 +266,5 @@ export class Reservations {
   }
 }
 
-export const sleep = ({ env }: Pick<Replica, 'env'>, ms: number): Promise<void> =>
+export const sleep = ({ env }: Pick<ReplicaApi, 'env'>, ms: number): Promise<void> =>
   new Promise((resolve) => env.timers.after(ms, resolve));

@@ -16,14 +16,26 @@ import { limitReply, replyFits, replyTooLong } from '../../commands/replies/limi
 import { encode, Failure, shortReplyBytes } from '../../commands/replies/reply.js';
 import { ScriptEnd } from '../../lua/values.js';
 import { storedKey } from '../../protocol/databases.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import { isString, ValueType } from '../../store/collections.js';
 import type { Pin } from '../../store/pinned.js';
 import type { WasmStore } from '../../store/wasm-store.js';
+import type { Activity } from '../activity/activity.js';
+import type { Hits } from '../caches/hits.js';
 import type { Client } from '../client.js';
-import type { Executor, ReplyPool } from '../executor.js';
+import type { Reading } from '../reading.js';
 import type { Call } from '../request.js';
+import type { ReplyPool, Server } from '../server.js';
 import { Admission } from './admission.js';
 import { sleep } from './reservations.js';
+
+interface Dependencies {
+  readonly activity: Activity;
+  readonly hits: Hits;
+  readonly reading: Reading;
+  readonly replica: ReplicaApi;
+  readonly server: Server;
+}
 
 /** A turn ends after the first size if the socket is full, and after the second in any case. */
 const minTurnBytes = 256 * 1024;
@@ -51,7 +63,7 @@ const revisionOf = (item: Item | undefined): number => (item as Stored | undefin
 /** One reply. */
 class Stream {
   readonly cost = { micros: 0, hits: 0, misses: 0 };
-  readonly #executor: Executor;
+  readonly #executor: Dependencies;
   readonly #client: Client;
   readonly #keys: readonly string[];
   readonly #isMany: boolean;
@@ -65,7 +77,7 @@ class Stream {
   #parts = 0;
   #leftBytes = 0;
 
-  constructor(executor: Executor, client: Client, [name, ...keys]: readonly string[]) {
+  constructor(executor: Dependencies, client: Client, [name, ...keys]: readonly string[]) {
     this.#executor = executor;
     this.#client = client;
     this.#keys = keys;
@@ -171,10 +183,10 @@ class Stream {
 }
 
 export class StreamedReads {
-  readonly #executor: Executor;
+  readonly #executor: Dependencies;
   readonly #readers = new Admission(readersTogether);
 
-  constructor(executor: Executor) {
+  constructor(executor: Dependencies) {
     this.#executor = executor;
   }
 

@@ -9,17 +9,26 @@
 import { Failure } from '../../commands/replies/reply.js';
 import { overrun, problemOf } from '../../commands/scripts/run.js';
 import { sha1 } from '../../env/sha1.js';
-import type { Executor } from '../executor.js';
+import type { ReplicaApi } from '../../replica/api.js';
+import type { InternalErrors } from '../internal-errors.js';
 import { shortBudget } from '../run-request.js';
+import type { Server } from '../server.js';
 import { KeptScripts } from './kept.js';
 import { Recent } from './recent.js';
+
+interface Dependencies {
+  readonly internalErrors: InternalErrors;
+  readonly reading: { behindBarrier(read: () => void, showsTime: boolean): Promise<void> };
+  readonly replica: ReplicaApi;
+  readonly server: Server;
+}
 
 const notKept = new Failure('CLUSTERDOWN no leader has kept the script within the time-out; send it again');
 
 const maxShared = 10_000;
 
 export class Scripts {
-  readonly #executor: Executor;
+  readonly #executor: Dependencies;
   readonly #sent = new Recent(10_000, 64 * 1024 ** 2);
   /** The newest of those. A client that sends one script again and again then costs no digests. */
   #last: string | undefined;
@@ -29,7 +38,7 @@ export class Scripts {
   /** Digests of scripts that this node has handed to the leader by itself. */
   readonly #shared = new Set<string>();
 
-  constructor(executor: Executor) {
+  constructor(executor: Dependencies) {
     this.#executor = executor;
   }
 

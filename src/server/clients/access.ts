@@ -2,20 +2,20 @@
 
 import { keepsSubscriptions } from '../../executor/client.js';
 import type { Store } from '../../store/store.js';
-import type { Node } from '../node.js';
 import { identityOf } from '../users/gate.js';
 import { loginMs } from '../users/logins.js';
 import type { Connection } from './connection.js';
 import { faultOfConnection } from './encryption.js';
+import type { ConnectionHost } from './host.js';
 
 const jsKnowsNoUsers =
   'ERR unsupported this node runs with --store js, which knows no users; ask a node without that option';
 
 export class Access {
-  readonly #node: Node;
+  readonly #node: ConnectionHost;
   readonly #store: Store;
 
-  constructor(node: Node) {
+  constructor(node: ConnectionHost) {
     this.#node = node;
     this.#store = node.replica.store;
   }

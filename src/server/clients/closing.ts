@@ -1,7 +1,7 @@
 import type { Client } from '../../executor/client.js';
 import type { Store } from '../../store/store.js';
-import type { Node } from '../node.js';
 import type { Connection } from './connection.js';
+import type { ConnectionHost } from './host.js';
 
 /** A connection beyond the bound gets this long to send, and to close. */
 export const extraMs = 1_000;
@@ -11,10 +11,10 @@ const lingerMs = 10_000;
 export class Closing {
   /** Clients whose connections end after the reply under way. */
   readonly killed = new Set<Client>();
-  readonly #node: Node;
+  readonly #node: ConnectionHost;
   readonly #store: Store;
 
-  constructor(node: Node) {
+  constructor(node: ConnectionHost) {
     this.#node = node;
     this.#store = node.replica.store;
   }

@@ -1,7 +1,12 @@
 /** Which clients a node serves with TLS, and which without. Each function returns what is wrong, as a reply. */
-import type { Socket, Tls } from '../../env/env.js';
-import type { Node } from '../node.js';
+import type { Env, Socket, Tls } from '../../env/env.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import type { Connection } from './connection.js';
+
+interface Dependencies {
+  readonly env: Env;
+  readonly replica: ReplicaApi;
+}
 
 /** A connection that begins with the hello of TLS. `tls`: undefined if this node has no certificate. */
 export function faultOfHello({ encryption }: Socket, tls: Tls | undefined): string | undefined {
@@ -23,5 +28,7 @@ export function faultOfClient({ encryption }: Socket, tls: Tls | undefined, isOp
 }
 
 /** A connection that has not logged in. An embedded client needs no TLS, because it is in the node's own process. */
-export const faultOfConnection = ({ env, replica }: Node, { socket, isEmbedded }: Connection): string | undefined =>
-  isEmbedded ? undefined : faultOfClient(socket, env.network.tls, replica.users.isOpen);
+export const faultOfConnection = (
+  { env, replica }: Dependencies,
+  { socket, isEmbedded }: Connection,
+): string | undefined => (isEmbedded ? undefined : faultOfClient(socket, env.network.tls, replica.users.isOpen));

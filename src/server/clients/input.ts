@@ -12,12 +12,17 @@
  * while it holds the slot.
  */
 
-import type { Replica } from '../../replica/replica.js';
-import type { Node } from '../node.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import { Backlog, maxStallSeconds } from './backlog.js';
 import type { Connection } from './connection.js';
+import type { Connections } from './connections.js';
 import type { ClientMemory } from './memory/client-memory.js';
 import { Throttle } from './throttle.js';
+
+interface Dependencies {
+  readonly connections: Connections;
+  readonly replica: ReplicaApi;
+}
 
 /** The store gets this many bytes of a connection with a held slot, plus the rest of the last chunk. */
 const aheadBytes = 16_384;
@@ -29,13 +34,13 @@ export class Input {
   isHolding = false;
   isStopped = false;
   readonly throttle: Throttle;
-  readonly #replica: Replica;
-  readonly #node: Node;
+  readonly #replica: ReplicaApi;
+  readonly #node: Dependencies;
   readonly #withBacklog = new Set<Connection>();
   /** Connections from whose backlog the store may get the next block. */
   readonly #toReplay = new Set<Connection>();
 
-  constructor(node: Node, memory: ClientMemory) {
+  constructor(node: Dependencies, memory: ClientMemory) {
     this.#node = node;
     this.#replica = node.replica;
     this.throttle = new Throttle(node.replica, memory.pools.requests, (connection) => this.read(connection));

@@ -9,13 +9,13 @@
  */
 
 import { hasFunction } from '../../commands/commands.js';
-import { requestBytesOf, requestTooLarge, valueTooLarge } from '../../commands/limits.js';
+import { type Limits, requestBytesOf, requestTooLarge, valueTooLarge } from '../../commands/limits.js';
 import { Failure, Status } from '../../commands/replies/reply.js';
 import { commandNamed, fitsArity, wrongNumber } from '../../commands/table/lookup.js';
 import { firstArgs, isSubscriber, type Submitted } from '../../executor/client.js';
 import { failure } from '../../executor/errors.js';
-import type { Executor } from '../../executor/executor.js';
 import { listings } from '../../executor/listing/listing.js';
+import type { Server } from '../../executor/server.js';
 import { argsOf, denialOfResp, Refusal } from '../../protocol/permissions.js';
 import { redisCommands } from '../../protocol/redis-commands.js';
 import { isExecutable, type RedisCommand } from '../../protocol/redis-row.js';
@@ -25,6 +25,11 @@ import type { Connection } from './connection.js';
 import { Gathered } from './gathered.js';
 import type { Input } from './input.js';
 import { Lease, type Pool } from './memory/pool.js';
+
+interface Dependencies {
+  readonly limits: Limits;
+  readonly server: Server;
+}
 
 const { maxKey, maxValue, maxLine, maxTransaction } = defaultLimits;
 /** What a word takes on the thread that runs it, beside its bytes. */
@@ -39,13 +44,13 @@ const queued = new Status('QUEUED');
 export type Taken = Failure | Status | { readonly request: Submitted; readonly release: () => void };
 
 export class Intake {
-  readonly #executor: Executor;
+  readonly #executor: Dependencies;
   readonly #input: Input;
   readonly #pool: Pool;
   /** For the input of each connection that is still arriving: its request and its queue. */
   readonly #leases = new Map<Connection, Lease>();
 
-  constructor(executor: Executor, input: Input, pool: Pool) {
+  constructor(executor: Dependencies, input: Input, pool: Pool) {
     this.#executor = executor;
     this.#input = input;
     this.#pool = pool;
@@ -231,7 +236,7 @@ const longValue = (bytes: number): Failure => new Failure(`ERR value of ${bytes}
 
 /** Validates as the kernel does other requests. The executor checks the permissions for the later words. */
 function refusalOf(
-  { server }: Executor,
+  { server }: Dependencies,
   request: Gathered,
   { client, permissions }: Connection,
   isQueued: boolean,

@@ -6,7 +6,7 @@
  * Invariant: the owner calls `flush` before it writes anything else to a connection, so output keeps its order.
  */
 
-import type { Replica } from '../../replica/replica.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import type { Connection } from './connection.js';
 import { Lease, type Pool } from './memory/pool.js';
 
@@ -17,7 +17,7 @@ const writeCost = 2_048;
 const sliceCost = 512 * 1024;
 
 export class MessageQueue {
-  readonly #replica: Replica;
+  readonly #replica: ReplicaApi;
   readonly #write: (connection: Connection, block: string) => void;
   /** Longest waiting first. */
   readonly #messages = new Map<Connection, string[]>();
@@ -25,7 +25,7 @@ export class MessageQueue {
   readonly #lease: Lease;
   #isScheduled = false;
 
-  constructor(replica: Replica, pool: Pool, write: (connection: Connection, block: string) => void) {
+  constructor(replica: ReplicaApi, pool: Pool, write: (connection: Connection, block: string) => void) {
     this.#replica = replica;
     this.#lease = new Lease(pool);
     this.#write = write;

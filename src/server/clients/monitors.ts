@@ -8,7 +8,7 @@
 
 import { commandNamed, subcommandNamed } from '../../commands/table/lookup.js';
 import type { Client } from '../../executor/client.js';
-import type { Replica } from '../../replica/replica.js';
+import type { ReplicaApi } from '../../replica/api.js';
 
 const escapes: Readonly<Record<string, string>> = {
   '\\': '\\\\',
@@ -56,13 +56,13 @@ interface Clients {
 }
 
 export class Monitors {
-  readonly #replica: Replica;
+  readonly #replica: ReplicaApi;
   readonly #clients: Clients;
   readonly #all = new Set<Client>();
   /** Without their time. */
   #lines: string[] = [];
 
-  constructor(replica: Replica, clients: Clients) {
+  constructor(replica: ReplicaApi, clients: Clients) {
     this.#replica = replica;
     this.#clients = clients;
   }

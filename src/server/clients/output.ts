@@ -16,14 +16,19 @@
 
 import { budgetedBytes } from '../../commands/replies/chunks.js';
 import { type LongReply, shortReplyBytes, sizeOf } from '../../commands/replies/reply.js';
-import type { Replica } from '../../replica/replica.js';
-import type { Node } from '../node.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import type { Connection } from './connection.js';
+import type { Connections } from './connections.js';
 import type { ClientMemory } from './memory/client-memory.js';
 import type { Lease, Pool } from './memory/pool.js';
 import { MessageQueue } from './message-queue.js';
 import { PacedSocket } from './paced-socket.js';
 import { Unread } from './unread.js';
+
+interface Dependencies {
+  readonly connections: Connections;
+  readonly replica: ReplicaApi;
+}
 
 const cloggedBytes = 1024 ** 2;
 /** A subscriber with more unread output than this loses its connection, as in Redis. */
@@ -34,8 +39,8 @@ const harmlessBytes = 65_536;
 
 export class Output {
   readonly messages: MessageQueue;
-  readonly #replica: Replica;
-  readonly #node: Node;
+  readonly #replica: ReplicaApi;
+  readonly #node: Dependencies;
   readonly #pool: Pool;
   /** Connections whose long output goes on in the next loop iteration. */
   readonly #toPump = new Set<Connection>();
@@ -45,7 +50,7 @@ export class Output {
   #readsSince = 0;
   #writesSince = 0;
 
-  constructor(node: Node, memory: ClientMemory) {
+  constructor(node: Dependencies, memory: ClientMemory) {
     this.#node = node;
     this.#replica = node.replica;
     const { replies, messages } = memory.pools;

@@ -7,7 +7,7 @@ import { isMessage } from '../../executor/messages.js';
 import { redisRows } from '../../protocol/redis-commands.js';
 import { isExecutable } from '../../protocol/redis-row.js';
 import { type Packed, PackedArgs, takeInSlices } from '../../store/packed-args.js';
-import type { Node } from '../node.js';
+import type { ConnectionHost } from './host.js';
 import type { Taken } from './large-requests.js';
 
 /** The requests of one connection in one drain of the store: at least one, or else large input. */
@@ -18,7 +18,7 @@ export interface SubmittedRun {
 }
 
 /** The replies to a run. The executor takes any run that has a command on keys. */
-export function answerRun(node: Node, { client, requests, large }: SubmittedRun): string | Promise<string> {
+export function answerRun(node: ConnectionHost, { client, requests, large }: SubmittedRun): string | Promise<string> {
   if (large) return answerLarge(node, client, large);
   if (needsExecutor(requests) && !isSubscriber(client)) return node.execute(client, requests);
   // Messages leave in order, and their round trips to the other nodes overlap.
@@ -40,7 +40,7 @@ export function dropRun({ large }: SubmittedRun): void {
   if (large && 'release' in large) large.release();
 }
 
-async function answerLarge(node: Node, client: Client, large: Taken): Promise<string> {
+async function answerLarge(node: ConnectionHost, client: Client, large: Taken): Promise<string> {
   if (!('request' in large)) {
     const reply = encode(large, false);
     node.replica.meters.replied(reply);
@@ -55,7 +55,7 @@ async function answerLarge(node: Node, client: Client, large: Taken): Promise<st
   }
 }
 
-async function answerPacked(node: Node, client: Client, { blocks }: Packed): Promise<string> {
+async function answerPacked(node: ConnectionHost, client: Client, { blocks }: Packed): Promise<string> {
   const pause = () => new Promise<void>((resolve) => node.env.timers.defer(resolve));
   const args = await takeInSlices(new PackedArgs(blocks), pause);
   // A connection that has ended meanwhile has been forgotten, and must leave no subscription behind.

@@ -19,7 +19,7 @@
 
 import { commandNamed } from '../../commands/table/lookup.js';
 import type { Timer } from '../../env/env.js';
-import type { Replica } from '../../replica/replica.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import type { Connection } from './connection.js';
 import { Lease, type Pool, stallBytesPerMs } from './memory/pool.js';
 
@@ -57,7 +57,7 @@ interface Sender {
 }
 
 export class Throttle {
-  readonly #replica: Replica;
+  readonly #replica: ReplicaApi;
   /** What all senders count together. */
   readonly #lease: Lease;
   /** What one sender counts at most. */
@@ -76,7 +76,7 @@ export class Throttle {
   #timer: Timer | undefined;
 
   /** `changed`: `holds` has another answer for this connection. */
-  constructor(replica: Replica, pool: Pool, changed: (connection: Connection) => void) {
+  constructor(replica: ReplicaApi, pool: Pool, changed: (connection: Connection) => void) {
     this.#replica = replica;
     this.#lease = new Lease(pool);
     this.#maxSenderBytes = pool.limitBytes / 2;

@@ -1,14 +1,14 @@
 /** Wakes the node when the wait of a CHANGES is over. Waiting clients keep the node no busier than this one timer. */
 
 import type { Timer } from '../../env/env.js';
-import type { Replica } from '../../replica/replica.js';
+import type { ReplicaApi } from '../../replica/api.js';
 
 export class WaitTimer {
-  readonly #replica: Replica;
+  readonly #replica: ReplicaApi;
   #timer: Timer | undefined;
   #due = Number.POSITIVE_INFINITY;
 
-  constructor(replica: Replica) {
+  constructor(replica: ReplicaApi) {
     this.#replica = replica;
   }
 

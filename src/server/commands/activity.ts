@@ -3,10 +3,9 @@
 import { Failure, Fields, ok, type Reply } from '../../commands/replies/reply.js';
 import { integerIn, subcommandSyntaxError } from '../../commands/table/lookup.js';
 import { failure } from '../../executor/errors.js';
-import type { Node } from '../node.js';
 import { bytesOf } from './acl.js';
 import { askOthers } from './clients.js';
-import type { Request, Subcommands } from './handler.js';
+import type { CommandHost, Request, Subcommands } from './handler.js';
 
 /** Of one node. The oldest requests are those that have the threads. */
 const maxRunning = 100;
@@ -14,7 +13,7 @@ const maxRunning = 100;
 type Running = Readonly<Record<string, string | number>>;
 
 /** The long requests of this node, as JSON of Latin-1 texts. */
-export function runningHere({ executor, replica }: Node): string {
+export function runningHere({ executor, replica }: CommandHost): string {
   const running = [...executor.activity.long].slice(0, maxRunning).map((trace): Running => {
     const { user, remote, command, digest, keys, runningMs, waitingMs, reservedMs } = trace.report();
     return {

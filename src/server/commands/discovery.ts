@@ -16,8 +16,7 @@ import type { Timer } from '../../env/env.js';
 import type { Client } from '../../executor/client.js';
 import { isMasterName, NEW_REPLICA, SWITCH_MASTER } from '../../protocol/sentinel.js';
 import { members } from '../clients/status.js';
-import type { Node } from '../node.js';
-import type { Handler, Request, Subcommands } from './handler.js';
+import type { CommandHost, Handler, Request, Subcommands } from './handler.js';
 import { keySlot, SLOTS } from './slots.js';
 
 interface Place {
@@ -34,7 +33,7 @@ interface Place {
 const noLeader = new Failure('CLUSTERDOWN no leader is known here now; nothing was done');
 
 /** The members, the leader first; undefined: no leader is known. */
-function places(node: Node): readonly Place[] | undefined {
+function places(node: CommandHost): readonly Place[] | undefined {
   const leader = node.replica.consensus.leader;
   const found = members(node).map(({ id, address }) => {
     const colon = address.lastIndexOf(':');
@@ -60,16 +59,16 @@ const pollMs = 10;
 const maxElections = 3;
 
 /** The poll for a leader that is under way on a node. Thousands of clients may wait for it, during an election. */
-const polls = new WeakMap<Node, Promise<void>>();
+const polls = new WeakMap<CommandHost, Promise<void>>();
 
 /** Resolves when there is a leader that this node can reach, or after some elections. */
-function leaderFound(node: Node): Promise<void> {
+function leaderFound(node: CommandHost): Promise<void> {
   const poll = polls.get(node) ?? pollForLeader(node).finally(() => polls.delete(node));
   polls.set(node, poll);
   return poll;
 }
 
-async function pollForLeader(node: Node): Promise<void> {
+async function pollForLeader(node: CommandHost): Promise<void> {
   const { env, options } = node;
   const { consensus, links } = node.replica;
   const deadline = node.replica.now() + maxElections * options.electionMs[1];
@@ -212,12 +211,12 @@ const announceAfterMs = 500;
 
 /** Publishes Sentinel's events of a failover to the subscribers of this node when it learns of another leader. */
 export class LeaderAnnouncer {
-  readonly #node: Node;
+  readonly #node: CommandHost;
   /** The last leader that this node has known. */
   #leader: Place | undefined;
   #timer: Timer | undefined;
 
-  constructor(node: Node) {
+  constructor(node: CommandHost) {
     this.#node = node;
   }
 

@@ -11,15 +11,14 @@ import { subcommandSyntaxError } from '../../commands/table/lookup.js';
 import { pause } from '../../executor/pause.js';
 import { shortBudget } from '../../executor/run-request.js';
 import { type Edit, librariesTooLarge } from '../../executor/scripts/libraries.js';
-import type { Node } from '../node.js';
 import { entryIndexes } from './audit.js';
-import { answeringFailures, type Request } from './handler.js';
+import { answeringFailures, type CommandHost, type Request } from './handler.js';
 import { notBusy } from './script.js';
 
 const sourceOf = ({ head, code }: Library): string => head + code;
 
 /** Many processes load the same source at their start, so one that the cluster has is not compiled again. */
-async function compiled({ executor, replica }: Node, sources: readonly string[]): Promise<Library[]> {
+async function compiled({ executor, replica }: CommandHost, sources: readonly string[]): Promise<Library[]> {
   const known = new Map((await executor.libraries.read()).libraries.map((one) => [one.head, one]));
   const libraries: Library[] = [];
   for (const source of sources) {

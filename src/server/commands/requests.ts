@@ -16,7 +16,6 @@ import type { Client } from '../../executor/client.js';
 import { isSubscriber } from '../../executor/client.js';
 import { inSlices, itemsInRow } from '../../executor/pause.js';
 import { stranger } from '../../replica/users/users.js';
-import type { Node } from '../node.js';
 import { armCaching, noteQueued } from '../notifications/tracking-commands.js';
 import { pubsubCommands } from '../pubsub/commands.js';
 import { auth, lineLogin } from './acl.js';
@@ -24,7 +23,7 @@ import { monitor, runningHere } from './activity.js';
 import { audited } from './audit.js';
 import { hello, namedClients } from './clients.js';
 import { role } from './discovery.js';
-import { type Handler, type Request, subcommand } from './handler.js';
+import { type CommandHost, type Handler, type Request, subcommand } from './handler.js';
 import { command, subcommands, tables } from './help.js';
 import { info } from './info.js';
 
@@ -70,7 +69,7 @@ const handlers: Readonly<Record<string, Handler>> = {
 };
 
 /** The bytes of the reply to a command, as Latin-1 text: at once, or later. */
-export function redisReply(node: Node, client: Client, args: readonly string[]): string | Promise<string> {
+export function redisReply(node: CommandHost, client: Client, args: readonly string[]): string | Promise<string> {
   const name = args[0]!.toLowerCase();
   // Confirmations are pushes, which CLIENT REPLY does not silence.
   const isPushed = client.replies !== 'on' && name.endsWith('subscribe');
@@ -99,7 +98,7 @@ function encoded({ node, client }: Request, reply: Reply): string | Promise<stri
   return encoding.then((texts) => `*${reply.length}\r\n${texts.join('')}`);
 }
 
-export function answerMembers(node: Node): void {
+export function answerMembers(node: CommandHost): void {
   node.replica.peers.on('clients', ([type]) => namedClients(node, type));
   node.replica.peers.on('running', () => runningHere(node));
 }
@@ -143,5 +142,5 @@ function readOnly(client: Client, is: boolean): Reply {
   return ok;
 }
 
-const replicasOf = ({ replica }: Node): number =>
+const replicasOf = ({ replica }: CommandHost): number =>
   acknowledgingReplicas(replica.raft?.membership.membership.voters.length ?? 1);

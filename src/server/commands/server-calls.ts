@@ -5,10 +5,9 @@ import { Failure, type Reply, sizeOf } from '../../commands/replies/reply.js';
 import { newClient } from '../../executor/client.js';
 import { pause } from '../../executor/pause.js';
 import { stranger } from '../../replica/users/users.js';
-import type { Node } from '../node.js';
 import { pubsubCommands } from '../pubsub/commands.js';
 import { clusterCommands } from './discovery.js';
-import { type Handler, subcommand } from './handler.js';
+import { type CommandHost, type Handler, subcommand } from './handler.js';
 import { command } from './help.js';
 import { info, memoryStats } from './info.js';
 
@@ -35,7 +34,7 @@ const tooMany = new Failure(
 const resolvedTogether = 1_000;
 
 /** The earlier answers, and those to these server calls. The script has checked the permissions of its client. */
-export async function lookUp(node: Node, serverCalls: readonly string[], earlier?: Answers): Promise<Answers> {
+export async function lookUp(node: CommandHost, serverCalls: readonly string[], earlier?: Answers): Promise<Answers> {
   const answers = new Map(earlier);
   if (answers.size + serverCalls.length > maxServerCalls) throw tooMany;
   const client = newClient(0, '', 0, 'resp', stranger);

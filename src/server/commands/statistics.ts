@@ -3,7 +3,19 @@
  * their values, and INFO shows the differences.
  */
 
-import type { Node } from '../node.js';
+import type { Env } from '../../env/env.js';
+import type { Executor } from '../../executor/executor.js';
+import type { ReplicaApi } from '../../replica/api.js';
+import type { Application } from '../../replica/application.js';
+import type { Connections } from '../clients/connections.js';
+
+interface Dependencies {
+  readonly caches: Application['caches'];
+  readonly connections: Connections;
+  readonly env: Env;
+  readonly executor: Executor;
+  readonly replica: ReplicaApi;
+}
 
 type Counts = Readonly<Record<string, number>>;
 
@@ -18,7 +30,7 @@ interface Counters {
 
 const sumOf = (counts: Counts): number => Object.values(counts).reduce((sum, count) => sum + count, 0);
 
-function countersOf({ replica: { store, meters }, connections, caches }: Node): Counters {
+function countersOf({ replica: { store, meters }, connections, caches }: Dependencies): Counters {
   // Only the kernel hands INFO over.
   const commandStats = store.commandStats!();
   const { invalid: _, ...commands } = commandStats.commands;
@@ -43,12 +55,12 @@ function countersOf({ replica: { store, meters }, connections, caches }: Node): 
 export class Statistics {
   readonly startedAt: number;
   commandsPerSecond = 0;
-  readonly #node: Node;
+  readonly #node: Dependencies;
   #atReset: Counters | undefined;
   #peakBytes = 0;
   #sample: { readonly at: number; readonly parsed: number };
 
-  constructor(node: Node) {
+  constructor(node: Dependencies) {
     this.#node = node;
     this.startedAt = node.env.clock.monotonic();
     this.#sample = { at: this.startedAt, parsed: 0 };

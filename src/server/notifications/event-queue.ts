@@ -2,7 +2,7 @@
 
 import { Fifo } from '../../base/fifo.js';
 import type { Count } from '../../executor/listing/matcher.js';
-import type { Replica } from '../../replica/replica.js';
+import type { ReplicaApi } from '../../replica/api.js';
 
 /** Messages and their subscribers in one slice: some milliseconds. */
 const workInRow = 2_000;
@@ -13,11 +13,11 @@ type Job = { readonly deliveries: Iterator<Count>; readonly bytes: number } | { 
 export class EventQueue {
   /** What the waiting deliveries hold. */
   bytes = 0;
-  readonly #replica: Replica;
+  readonly #replica: ReplicaApi;
   readonly #jobs = new Fifo<Job>();
   #isPaused = false;
 
-  constructor(replica: Replica) {
+  constructor(replica: ReplicaApi) {
     this.#replica = replica;
   }
 

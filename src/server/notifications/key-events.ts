@@ -9,15 +9,23 @@
 import { eventsIn, type KeyEvent, lostEvents } from '../../commands/events.js';
 import { Glob, globOf } from '../../commands/listing/glob.js';
 import type { Client } from '../../executor/client.js';
+import type { Executor } from '../../executor/executor.js';
 import type { Count } from '../../executor/listing/matcher.js';
 import { type RoundEvents, roundEventsOf } from '../../executor/round-events.js';
 import { clientKey, DATABASE_COUNT, databaseOf } from '../../protocol/databases.js';
 import { activeClassesIn, writeClassesIn } from '../../protocol/event-classes.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import { settingsIn } from '../../replica/settings.js';
 import { ChangeType } from '../../store/ring-reader.js';
 import { indexOf, isRound, piecesAfter } from '../../store/rounds.js';
-import type { Node } from '../node.js';
+import type { PubSub } from '../pubsub/pubsub.js';
 import { EventQueue } from './event-queue.js';
+
+interface Dependencies {
+  readonly executor: Executor;
+  readonly pubsub: PubSub;
+  readonly replica: ReplicaApi;
+}
 
 const ringEvents = new Map<number, { eventClass: string; name: string; isWrite: boolean }>([
   [ChangeType.set, { eventClass: '$', name: 'set', isWrite: true }],
@@ -41,7 +49,7 @@ export class KeyEvents {
   classes = '';
   isOn = false;
   readonly queue: EventQueue;
-  readonly #node: Node;
+  readonly #node: Dependencies;
   readonly #mayKnow: (client: Client, key: string) => boolean;
   #hasWrites = false;
   /** The types of change that make events, a bit each. */
@@ -57,7 +65,7 @@ export class KeyEvents {
   #requests: RoundEvents['requests'][number][] = [];
   #found: Found[] = [];
 
-  constructor(node: Node, mayKnow: (client: Client, key: string) => boolean) {
+  constructor(node: Dependencies, mayKnow: (client: Client, key: string) => boolean) {
     this.#node = node;
     this.#mayKnow = mayKnow;
     this.queue = new EventQueue(node.replica);

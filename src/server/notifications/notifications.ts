@@ -8,13 +8,26 @@
  */
 
 import { mayRead } from '../../commands/listing/scan.js';
+import type { NodeOptions } from '../../config/options.js';
 import type { Client } from '../../executor/client.js';
+import type { Executor } from '../../executor/executor.js';
 import { clientKey, databaseOf } from '../../protocol/databases.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import { ChangeType, type RingReader } from '../../store/ring-reader.js';
 import { isConfig } from '../../store/rounds.js';
-import type { Node } from '../node.js';
+import type { Connections } from '../clients/connections.js';
+import type { PubSub } from '../pubsub/pubsub.js';
 import { forKeys, KeyEvents } from './key-events.js';
 import { allDatabases, Tracking } from './tracking.js';
+
+interface Dependencies {
+  readonly connections: Connections;
+  readonly executor: Executor;
+  readonly notifications: Notifications;
+  readonly options: NodeOptions;
+  readonly pubsub: PubSub;
+  readonly replica: ReplicaApi;
+}
 
 /** Longer than an election. With a look each second, a node that is cut off says so within 4 s. */
 const maxUnconfirmedMs = 3_000;
@@ -23,7 +36,7 @@ const allTypes = -1;
 export class Notifications {
   readonly tracking: Tracking;
   readonly events: KeyEvents;
-  readonly #node: Node;
+  readonly #node: Dependencies;
   /** Undefined without tracking clients and events. */
   #ring: RingReader | undefined;
   /** This node has applied all that was committed before then. */
@@ -32,7 +45,7 @@ export class Notifications {
   readonly #unconfirmed = new Map<Client, number>();
   #admissions = 0;
 
-  constructor(node: Node) {
+  constructor(node: Dependencies) {
     this.#node = node;
     this.tracking = new Tracking(node);
     this.events = new KeyEvents(node, this.#mayKnow);

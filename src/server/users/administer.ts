@@ -1,15 +1,25 @@
 /** Changes of users, which the leader makes. Any node takes them, and asks the leader over its link. */
 
+import type { NodeOptions } from '../../config/options.js';
+import type { Env } from '../../env/env.js';
 import { type ClusterRequest, encodeRequest } from '../../protocol/cluster.js';
 import type { NodeId } from '../../raft/types.js';
-import type { Node } from '../node.js';
+import type { ReplicaApi } from '../../replica/api.js';
+
+interface Dependencies {
+  readonly env: Env;
+  readonly options: NodeOptions;
+  readonly replica: ReplicaApi;
+  answerRequest(line: string, answer: (line: string) => void): void;
+  statusReply(): string;
+}
 
 /** How long a node looks for a leader that answers. */
 const defaultTimeoutMs = 10_000;
 const pauseMs = 50;
 
 /** Registers the requests that another member asks for an administrator. */
-export function answerAdministration(node: Node): void {
+export function answerAdministration(node: Dependencies): void {
   const { peers } = node.replica;
   const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
   peers.on('report', () => reportOf(node, node.replica.id).then(bytesOf));
@@ -28,7 +38,11 @@ interface Answer {
 }
 
 /** Sends a request of the cluster exchange to the leader, whichever node that is. Resolves with its answer, a line. */
-export async function askLeader(node: Node, request: ClusterRequest, timeoutMs = defaultTimeoutMs): Promise<string> {
+export async function askLeader(
+  node: Dependencies,
+  request: ClusterRequest,
+  timeoutMs = defaultTimeoutMs,
+): Promise<string> {
   const line = encodeRequest(request).trimEnd();
   const deadline = node.replica.now() + timeoutMs;
   for (;;) {
@@ -39,7 +53,7 @@ export async function askLeader(node: Node, request: ClusterRequest, timeoutMs =
   }
 }
 
-async function askOnce(node: Node, line: string): Promise<string> {
+async function askOnce(node: Dependencies, line: string): Promise<string> {
   const { leader } = node.replica.consensus;
   if (leader === node.replica.id) return new Promise((resolve) => node.answerRequest(line, resolve));
   const answer =
@@ -52,7 +66,7 @@ async function askOnce(node: Node, line: string): Promise<string> {
 }
 
 /** The reply to STATUS of a member, or why there is none, as JSON. */
-export async function reportOf(node: Node, id: NodeId): Promise<string> {
+export async function reportOf(node: Dependencies, id: NodeId): Promise<string> {
   if (id === node.replica.id) return node.statusReply();
   const report = await node.replica.peers.askOne(id, ['report']);
   if (typeof report === 'string') return Buffer.from(report, 'latin1').toString();
@@ -64,7 +78,7 @@ export async function reportOf(node: Node, id: NodeId): Promise<string> {
  * be reached, with the ids of the others, or with the reason why it has failed.
  */
 export async function changeUser(
-  node: Node,
+  node: Dependencies,
   by: string,
   name: string,
   rules: readonly string[] | undefined,

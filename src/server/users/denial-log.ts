@@ -5,12 +5,21 @@
  */
 
 import { double, Fields, type Reply } from '../../commands/replies/reply.js';
+import type { Env } from '../../env/env.js';
 import type { DenialContext } from '../../executor/activity/activity.js';
 import type { Client } from '../../executor/client.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { type Denial, Refusal } from '../../protocol/permissions.js';
-import type { Node } from '../node.js';
-import { hostOf } from './gate.js';
+import type { ReplicaApi } from '../../replica/api.js';
+import { hostOf, type Journal } from './journal.js';
+import type { LocalAdmin } from './local-admin.js';
+
+interface Dependencies {
+  readonly env: Env;
+  readonly journal: Journal;
+  readonly localAdmin: LocalAdmin;
+  readonly replica: ReplicaApi;
+}
 
 /** As in Redis. */
 const maxEntries = 128;
@@ -40,12 +49,12 @@ interface Entry extends Cause {
 const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
 
 export class DenialLog {
-  readonly #node: Node;
+  readonly #node: Dependencies;
   /** The most recently updated entry is last. */
   #entries: Entry[] = [];
   #nextId = 0;
 
-  constructor(node: Node) {
+  constructor(node: Dependencies) {
     this.#node = node;
   }
 

@@ -7,19 +7,29 @@
  * request, or because `default` has it.
  */
 
-import type { Encryption, Socket } from '../../env/env.js';
+import type { NodeOptions } from '../../config/options.js';
+import type { Encryption, Env, Socket } from '../../env/env.js';
 import { CLIENT_PREFIX, NODE_PREFIX, OWN_PREFIX } from '../../protocol/certificate-names.js';
 import { ClusterFormatError, type ClusterRequest, type Login, parseRequest } from '../../protocol/cluster.js';
 import { BACKUP } from '../../protocol/command-rules.js';
 import { categories } from '../../protocol/needs.js';
 import { commandDenial, mayRun, type Permissions } from '../../protocol/permissions.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import { type Identity, stranger, type Users } from '../../replica/users/users.js';
-import type { Node } from '../node.js';
 import { askLeader } from './administer.js';
-import { loginMs } from './logins.js';
+import type { DenialLog } from './denial-log.js';
+import { hostOf } from './journal.js';
+import { type Logins, loginMs } from './logins.js';
 
-/** The host in `host:port`. */
-export const hostOf = (remote: string): string => remote.replace(/:\d+$/, '');
+interface Dependencies {
+  readonly denials: DenialLog;
+  readonly env: Env;
+  readonly logins: Logins;
+  readonly options: NodeOptions;
+  readonly replica: ReplicaApi;
+  answerRequest(line: string, answer: (line: string) => void): void;
+  statusReply(): string;
+}
 
 /** A certificate of `distributed cert client` names a user. One that the cluster does not know counts for nothing. */
 export function identityOf({ encryption }: Pick<Socket, 'encryption'>, users: Users): Identity {
@@ -37,7 +47,7 @@ function decoded(text: string): string | undefined {
 }
 
 /** Whether this may be another node. A company's certificate does not say what it is for. */
-function mayBeNode(node: Node, encryption: Encryption | undefined, { request }: ClusterRequest): boolean {
+function mayBeNode(node: Dependencies, encryption: Encryption | undefined, { request }: ClusterRequest): boolean {
   const isPeerRequest = request === 'status' || request === 'join';
   if (!node.env.network.tls?.isRequired) return isPeerRequest;
   if (!encryption?.certificate?.isOfNodes) return false;
@@ -49,7 +59,7 @@ function mayBeNode(node: Node, encryption: Encryption | undefined, { request }: 
 }
 
 /** The user of a request, or why its login has failed. */
-async function identify(node: Node, socket: Socket, login: Login | undefined): Promise<Identity | string> {
+async function identify(node: Dependencies, socket: Socket, login: Login | undefined): Promise<Identity | string> {
   if (!login) return identityOf(socket, node.replica.users);
   // The node reads no more from this connection, so it would not notice its end.
   const deadline = node.replica.now() + loginMs;
@@ -62,7 +72,7 @@ async function identify(node: Node, socket: Socket, login: Login | undefined): P
 
 /** Answers a request of the cluster exchange that came in on a connection of its own. */
 export async function answerClient(
-  node: Node,
+  node: Dependencies,
   line: string,
   socket: Socket,
   answer: (line: string) => void,

@@ -8,7 +8,7 @@
 
 import type { LogLevel } from '../../config/options.js';
 import type { LogEvent } from '../../env/log-event.js';
-import type { Replica } from '../../replica/replica.js';
+import type { ReplicaApi } from '../../replica/api.js';
 
 const quietMs = 60_000;
 /** The oldest of more goes. */
@@ -20,10 +20,10 @@ const events = {
 } as const;
 
 export class Journal {
-  readonly #replica: Replica;
+  readonly #replica: ReplicaApi;
   readonly #lines = new Map<string, { readonly at: number; more: number }>();
 
-  constructor(replica: Replica) {
+  constructor(replica: ReplicaApi) {
     this.#replica = replica;
   }
 
@@ -76,3 +76,6 @@ export class Journal {
     options.log(level, text, { ...event, count: more + 1 });
   }
 }
+
+/** The host in `host:port`. */
+export const hostOf = (remote: string): string => remote.replace(/:\d+$/, '');

@@ -6,17 +6,24 @@
  * takes each proof once, for a short time, and only from an address of this machine.
  */
 
+import type { NodeOptions } from '../../config/options.js';
 import { diskFailure } from '../../env/disk-errors.js';
+import type { Env } from '../../env/env.js';
 import { writeWhole } from '../../log/files.js';
 import { ADMIN_FILE, type AdminFile, adminProof } from '../../protocol/local-admin.js';
-import type { Node } from '../node.js';
+
+interface Dependencies {
+  readonly env: Env;
+  readonly listens: string;
+  readonly options: NodeOptions;
+}
 
 /** How old a proof may be. Both clocks are that of this machine. */
 const validMs = 30_000;
 const SECRET_BYTES = 32;
 
 export class LocalAdmin {
-  readonly #node: Node;
+  readonly #node: Dependencies;
   readonly #secret: Uint8Array;
   /** Proofs that were taken, with their times. */
   readonly #used = new Map<string, number>();
@@ -25,7 +32,7 @@ export class LocalAdmin {
   /** When this start first wrote the file, by the wall clock. */
   #firstWrittenAt: number | undefined;
 
-  constructor(node: Node) {
+  constructor(node: Dependencies) {
     this.#node = node;
     this.#secret = Uint8Array.from(node.env.random.bytes(SECRET_BYTES));
   }

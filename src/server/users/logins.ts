@@ -15,11 +15,18 @@
  * wrong.
  */
 
-import type { Timer } from '../../env/env.js';
+import type { Env, Timer } from '../../env/env.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
+import type { ReplicaApi } from '../../replica/api.js';
 import { digestOf, isOf, isSlow, isToken } from '../../replica/users/secrets.js';
-import type { Node } from '../node.js';
 import { CheckQueue, keep } from './check-queue.js';
+import type { LocalAdmin } from './local-admin.js';
+
+interface Dependencies {
+  readonly env: Env;
+  readonly localAdmin: LocalAdmin;
+  readonly replica: ReplicaApi;
+}
 
 /** A client that has to log in first has this long for it. */
 export const loginMs = 10_000;
@@ -53,7 +60,7 @@ interface Attempt {
 type Outcome = Promise<boolean | undefined>;
 
 export class Logins {
-  readonly #node: Node;
+  readonly #node: Dependencies;
   /** Hides passwords in marks, which stand for a password and a secret of it. */
   readonly #key: Uint8Array;
   /** Marks of right passwords. */
@@ -69,7 +76,7 @@ export class Logins {
   readonly #pauses = new Set<Timer>();
   #isStopped = false;
 
-  constructor(node: Node) {
+  constructor(node: Dependencies) {
     this.#node = node;
     this.#key = Uint8Array.from(node.env.random.bytes(32));
     this.#queue = new CheckQueue(node.env);

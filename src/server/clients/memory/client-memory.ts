@@ -21,18 +21,18 @@
 
 import { mediumBytes } from '../../../commands/replies/chunks.js';
 import type { Timer } from '../../../env/env.js';
+import type { ReplicaApi } from '../../../replica/api.js';
 import { clientPoolBytes } from '../../../replica/health/memory.js';
-import type { Replica } from '../../../replica/replica.js';
 import { Pool, tickMs } from './pool.js';
 
 type PoolName = keyof ReturnType<typeof clientPoolBytes>;
 
 export class ClientMemory {
   readonly pools: Readonly<Record<PoolName, Pool>>;
-  readonly #replica: Replica;
+  readonly #replica: ReplicaApi;
   #timer: Timer | undefined;
 
-  constructor(replica: Replica) {
+  constructor(replica: ReplicaApi) {
     this.#replica = replica;
     const defer = (action: () => void): void => replica.env.timers.defer(() => replica.guard(action));
     const limits = Object.entries(clientPoolBytes(replica.options));

@@ -1,0 +1,53 @@
+/** The interface through which the executor calls the layer above it. */
+
+import type { Answers, Message } from '../commands/keyspace.js';
+import type { Failure, LongReply, Reply } from '../commands/replies/reply.js';
+import type { ClusterRequest } from '../protocol/cluster.js';
+import type { WasmTransaction } from '../store/wasm-transaction.js';
+import type { Denials } from './activity/activity.js';
+import type { Client } from './client.js';
+import type { Call, Run } from './request.js';
+
+/** A budget for replies that clients have not read yet (src/server/clients/memory/pool.ts). */
+export interface ReplyPool {
+  readonly blockedMs: number;
+  hasSpace(use?: 'write'): boolean;
+  space(since?: number, use?: 'write'): Promise<void>;
+}
+
+/** What the executor needs of the server above it. Replies are bytes as Latin-1 text. */
+export interface Server {
+  readonly connections: {
+    /**
+     * Sends the first bytes of a reply. A Uint8Array is only borrowed. `turnBytes`: the size by which a streamed read
+     * has chosen its pool. False: the client does not read.
+     */
+    writeAhead(client: Client, bytes: string | LongReply | Uint8Array, turnBytes?: number): boolean;
+    readonly memory: {
+      readonly pools: Readonly<Record<'replies' | 'medium_replies' | 'long_replies', ReplyPool>>;
+      poolOfReply(bytes: number): ReplyPool;
+    };
+    /** Goes on reading from a blocked client, to notice when it leaves. */
+    readOn(client: Client): void;
+    /** Whether the node has stopped reading from a blocked client, and so would not notice if it left. */
+    hasStoppedReading(client: Client): boolean;
+    /** The client's open transaction, or the error line that says why it has ended. */
+    transactionOf(client: Client): WasmTransaction | string;
+    transactionDecided(client: Client, conflict: string | undefined): void;
+    isGone(client: Client): boolean;
+    disconnect(client: Client): void;
+  };
+  readonly denials: Denials;
+  readonly pubsub: { publish(kind: Message['kind'], channel: string, text: string): unknown };
+  readonly tracking: {
+    willRun(client: Client, calls: readonly Call[]): void;
+    onWritten(client: Client): Run['onWritten'];
+  };
+  readonly databases: { refusalOf(client: Client, database: number): Promise<Failure | undefined> };
+  /** Answers a command of an EXEC that is not about keys. */
+  executeRequest(client: Client, args: readonly string[]): Reply | Promise<Reply>;
+  /** Resolves a script's server calls, and keeps the earlier answers. Rejects with a Failure if they are too many. */
+  resolveServerCalls(serverCalls: readonly string[], earlier: Answers | undefined): Promise<Answers>;
+  /** Sends a request of the cluster exchange to the leader. Resolves with its answer, a line. */
+  askLeader(request: ClusterRequest, timeoutMs: number): Promise<string>;
+}

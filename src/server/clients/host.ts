@@ -1,0 +1,32 @@
+/** What the parts that handle client connections need from the node. */
+
+import type { NodeOptions } from '../../config/options.js';
+import type { Env, Socket } from '../../env/env.js';
+import type { Client, Submitted } from '../../executor/client.js';
+import type { Executor } from '../../executor/executor.js';
+import type { ReplicaApi } from '../../replica/api.js';
+import type { DenialLog } from '../users/denial-log.js';
+import type { Journal } from '../users/journal.js';
+import type { Connections } from './connections.js';
+
+export interface ConnectionHost {
+  readonly connections: Connections;
+  readonly denials: DenialLog;
+  readonly env: Env;
+  readonly executor: Executor;
+  readonly journal: Journal;
+  readonly options: NodeOptions;
+  readonly pubsub: { forget(client: Client): Promise<void> };
+  readonly replica: ReplicaApi;
+  readonly tracking: {
+    invalidateAll(only?: Client): void;
+    replied(client: Client, isLast: boolean): void;
+    hasRead(client: Client, keys: readonly string[]): void;
+    flushed(): void;
+  };
+  answerClient(line: string, socket: Socket, answer: (line: string) => void, release: () => boolean): void;
+  controlReply(code: number): { reply: string; quit: boolean };
+  execute(client: Client, requests: readonly Submitted[]): Promise<string>;
+  forget(client: Client): void;
+  redisReply(client: Client, args: readonly string[]): string | Promise<string>;
+}
