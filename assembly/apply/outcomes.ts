@@ -189,16 +189,40 @@ export function putCopy(o: usize, to: u32, from: usize, bytes: u32): void {
 
 // ---- reading
 
+/** A view of an outcome. Its kind determines which of the fields after `error` exist, as drawn above. */
+@unmanaged
+export class Outcome {
+  slot: u16;
+  kindAndFlags: u8;
+  error: u8;
+  length: u32; // in bytes, or the number of elements of a list
+  address: u32;
+  deletedKeys: u32;
+
+  // The 64-bit values overlay those fields, at offsets to which the compiler would not align a field.
+  get integer(): i64 { return load<i64>(changetype<usize>(this), 4); }
+  get number(): u64 { return load<u64>(changetype<usize>(this), 4); }
+  get owner(): u64 { return load<u64>(changetype<usize>(this), 12); }
+  /** The address of the bytes that follow `length`. */
+  get data(): usize { return changetype<usize>(this) + 8; }
+}
+
+// @ts-ignore: decorator
+@inline
+export function asOutcome(at: usize): Outcome {
+  return changetype<Outcome>(at);
+}
+
 export function outcomeSlot(at: usize): u32 {
-  return load<u16>(at);
+  return asOutcome(at).slot;
 }
 
 export function outcomeKind(at: usize): u32 {
-  return <u32>load<u8>(at, 2) & 63;
+  return <u32>asOutcome(at).kindAndFlags & 63;
 }
 
 export function outcomeError(at: usize): u32 {
-  return load<u8>(at, 3);
+  return asOutcome(at).error;
 }
 
 /** The address after an outcome, with the elements of a list and the outcome that follows a REVISION or LONG. */
@@ -210,13 +234,13 @@ export function afterOutcome(at: usize): usize {
       return at + 4;
     case BYTES:
     case LINE:
-      return at + 8 + pad4(load<u32>(at, 4));
+      return asOutcome(at).data + pad4(asOutcome(at).length);
     case ERROR_WORD:
-      return at + 8 + pad4(min(load<u32>(at, 4), SHOWN));
+      return asOutcome(at).data + pad4(min(asOutcome(at).length, SHOWN));
     case VALUES:
     case LIST: {
       let next = at + 8;
-      for (let left = load<u32>(at, 4); left > 0; left--) next = afterOutcome(next);
+      for (let left = asOutcome(at).length; left > 0; left--) next = afterOutcome(next);
       return next;
     }
     case REVISION:
@@ -273,7 +297,7 @@ export function nextNote(): u32 {
   }
   outcomesRead(FOR_HOST, afterOutcome(at));
   const kind = outcomeKind(at);
-  store<f64>(ARGS_BASE, <f64>load<u64>(at, 4));
+  store<f64>(ARGS_BASE, <f64>asOutcome(at).number);
   return kind == APPLIED ? EVENT_APPLIED : kind == GAP ? EVENT_GAP : EVENT_ROUND;
 }
 

@@ -74,12 +74,27 @@ export function listEnd(list: usize): usize {
   return list + asList(list).end;
 }
 
+/** A view of a request, as drawn above. */
+@unmanaged
+export class Request {
+  slotAndKind: u32;
+  length: u32; // of `data`, in bytes; the kinds without data lack this field
+
+  get data(): usize { return changetype<usize>(this) + 8; }
+}
+
+// @ts-ignore: decorator
+@inline
+export function asRequest(at: usize): Request {
+  return changetype<Request>(at);
+}
+
 export function requestKind(request: usize): u32 {
-  return load<u32>(request) >> 16;
+  return asRequest(request).slotAndKind >> 16;
 }
 
 export function requestSlot(request: usize): u32 {
-  return load<u32>(request) & 0xffff;
+  return asRequest(request).slotAndKind & 0xffff;
 }
 
 /**
@@ -99,6 +114,6 @@ export function requestBytes(request: usize): u32 {
     case EXEC_BARRIER:
       return 4;
     default:
-      return 8 + pad4(load<u32>(request, 4));
+      return 8 + pad4(asRequest(request).length);
   }
 }

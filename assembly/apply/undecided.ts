@@ -14,6 +14,7 @@ import { Err } from './errors';
 import * as outcomes from './outcomes';
 import { maxWaiting, readCurrent } from './reads';
 import * as requests from './requests';
+import { asRequest } from './requests';
 import { F_CHANNEL, UNDECIDED_STATE } from '../layout';
 import { Channel, endFront } from '../memory/fronts';
 import { addressOf, check, FAIL_REQUESTS, none } from '../memory/memory';
@@ -103,7 +104,7 @@ export function dismissFront(region: u32): void {
 function refuse(o: usize, request: usize, forReads: u32, forWrites: u32, flags: u32): void {
   const kind = requests.requestKind(request);
   const to = requests.requestSlot(request) | flags;
-  if (kind == requests.ANSWERED) outcomes.putCopy(o, to, request + 8, load<u32>(request, 4));
+  if (kind == requests.ANSWERED) outcomes.putCopy(o, to, asRequest(request).data, asRequest(request).length);
   else outcomes.putError(o, to, kind == requests.COMMAND ? forWrites : forReads);
 }
 

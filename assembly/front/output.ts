@@ -56,6 +56,20 @@ export const OVERRUN: u32 = 65_536;
  */
 export const MAX_OUTPUT_BYTES: u32 = 4 << 20;
 
+/** A record of the output, as drawn above. */
+@unmanaged
+class OutputRecord {
+  tag: u32; // slot and kind
+  length: u32;
+  eventArg: u64;
+}
+
+// @ts-ignore: decorator
+@inline
+function asOutputRecord(at: usize): OutputRecord {
+  return changetype<OutputRecord>(at);
+}
+
 @unmanaged @at(F_OUTPUT)
 export class Output {
   /** The record to which the next reply to the same connection is added; 0: none. */
@@ -92,7 +106,7 @@ function grow(n: u32): void {
   const first = chainFirst(OWN + F_OUTPUT_CHAIN);
   const kept = <u32>chainAt(OWN + F_OUTPUT_CHAIN) - keep;
   const before = output.reply - keep;
-  const tag = load<u32>(output.record);
+  const tag = asOutputRecord(output.record).tag;
   chainWrote(OWN + F_OUTPUT_CHAIN, keep);
   addBlock(RECORD_HEADER + max(kept + n, min((kept + n) * 2, 2 * before + front.maxReply + OVERRUN)));
   beginRecord(tag);
@@ -107,8 +121,8 @@ function grow(n: u32): void {
 
 function beginRecord(tag: u32): void {
   const at = (chainAt(OWN + F_OUTPUT_CHAIN) + 3) & ~3;
-  store<u32>(at, tag);
-  store<u32>(at, 0, 4);
+  asOutputRecord(at).tag = tag;
+  asOutputRecord(at).length = 0;
   output.record = <u32>at;
   chainWrote(OWN + F_OUTPUT_CHAIN, at + RECORD_HEADER);
 }
@@ -153,14 +167,14 @@ export function putInteger(n: i64): void {
 export function replyBegin(slot: u32): void {
   if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, MIN_SPACE)) grow(MIN_SPACE);
   const record: usize = output.record;
-  if (record == 0 || load<u32>(record) != slot) beginRecord(slot);
+  if (record == 0 || asOutputRecord(record).tag != slot) beginRecord(slot);
   output.reply = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
   output.keep = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
 }
 
 /** The slot of the connection that will get the current reply, or NO_SLOT. */
 export function replySlot(): u32 {
-  const slot = load<u32>(output.record);
+  const slot = asOutputRecord(output.record).tag;
   return slot == NO_SLOT ? output.draftFor : slot;
 }
 
@@ -192,7 +206,7 @@ export function replyDrop(): void {
 
 export function replyEnd(): void {
   const record: usize = output.record;
-  store<u32>(record, <u32>(chainAt(OWN + F_OUTPUT_CHAIN) - record) - RECORD_HEADER, 4);
+  asOutputRecord(record).length = <u32>(chainAt(OWN + F_OUTPUT_CHAIN) - record) - RECORD_HEADER;
   output.keep = 0;
 }
 
@@ -237,8 +251,8 @@ export function emit(event: u32, slot: u32, arg: u64): void {
   if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, 32)) grow(32);
   beginRecord(slot | (event << 16));
   const record: usize = output.record;
-  store<u32>(record, 8, 4);
-  store<u64>(record, arg, 8);
+  asOutputRecord(record).length = 8;
+  asOutputRecord(record).eventArg = arg;
   chainWrote(OWN + F_OUTPUT_CHAIN, record + 16);
   output.record = 0;
 }
@@ -258,7 +272,7 @@ function eventSpace(event: u32, slot: u32, n: u32, bytes: u32): usize {
   if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, bytes + 32)) grow(bytes + 32);
   beginRecord(slot | (event << 16));
   const record: usize = output.record;
-  store<u32>(record, bytes + 4, 4);
+  asOutputRecord(record).length = bytes + 4;
   store<u32>(record, n, 8);
   chainWrote(OWN + F_OUTPUT_CHAIN, record + 12 + bytes);
   output.record = 0;

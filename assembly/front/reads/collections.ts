@@ -25,14 +25,14 @@ import { Err } from '../../apply/errors';
 import { isInteger } from '../../apply/operations/integer';
 import { putError } from '../../apply/outcomes';
 import { lookUp } from '../../apply/reads';
-import { COLLECTION, COLLECTION_KEY, requestBytes, requestSlot } from '../../apply/requests';
+import { asRequest, COLLECTION, COLLECTION_KEY, requestBytes, requestSlot } from '../../apply/requests';
 import { PageFormat, ValueType } from '../../format';
 import { F_SCRATCH, OWN } from '../../layout';
-import { pad4 } from '../../memory/memory';
 import { noteLookup } from '../../table/hits';
 import { countLookups } from '../../table/key-counts';
 import { RecordHeader } from '../../table/record';
 import { wholeValue } from '../../table/value';
+import { asPackedArg } from '../../apply/packed-arg';
 
 /** The entries of a listing in the order of its reply, behind the open tree. No root has more. */
 const F_ORDER: usize = F_SCRATCH + 64;
@@ -83,17 +83,17 @@ export function collectionRead(c: Connection, code: u32): u32 {
   const bytes = COLLECTION_KEY + <u32>keysBytes(4);
   const request = joinRequest(c, COLLECTION, bytes);
   if (request == 0) return Cause.NO_MEMORY;
-  store<u32>(request, bytes - 8, 4);
+  asRequest(request).length = bytes - 8;
   store<RedisCommand>(request, front.command, 8);
   for (let i: u32 = 1, to = request + COLLECTION_KEY; i < n; i++, to = nextArg(to)) {
-    store<u32>(to, argAt(i).length);
+    asPackedArg(to).length = argAt(i).length;
     putArg(to + 4, argAt(i));
   }
   return Cause.NONE;
 }
 
 function nextArg(at: usize): usize {
-  return at + 4 + pad4(load<u32>(at));
+  return at + asPackedArg(at).size;
 }
 
 /** As `answerRead`. The connection must not be closed. */
@@ -101,7 +101,7 @@ export function answerCollection(request: usize, maxBytes: u32): bool {
   const slot = requestSlot(request);
   const code: u32 = load<RedisCommand>(request, 8).code;
   const key = request + COLLECTION_KEY;
-  const head = lookUp(key + 4, load<u32>(key), false);
+  const head = lookUp(asPackedArg(key).start, asPackedArg(key).length, false);
   if (head && head.type != typeReadBy(code)) {
     putError(localOutcome(), 0, Err.WRONG_TYPE);
     sendLocalReply(slot, true);
@@ -116,7 +116,7 @@ export function answerCollection(request: usize, maxBytes: u32): bool {
     replyEnd();
     countReply(conn(slot), true);
   }
-  noteLookup(key + 4, load<u32>(key), !!head);
+  noteLookup(asPackedArg(key).start, asPackedArg(key).length, !!head);
   countLookups(1, u32(!!head));
   front.reads++;
   return true;
@@ -138,7 +138,7 @@ function putReply(tree: Tree, code: u32, request: usize, maxBytes: u32): bool {
     putHead(STAR, fields);
   }
   for (let field = first; field < end; field = nextArg(field)) {
-    const entry = findEntry(tree, <u32>field + 4, load<u32>(field));
+    const entry = findEntry(tree, <u32>asPackedArg(field).start, asPackedArg(field).length);
     if (entry == UNREADABLE) return false;
     if (code == RespCmd.HSTRLEN && entry != ABSENT) return putLength(entry);
     if (code != RespCmd.HGET && code != RespCmd.HMGET) putHead(COLON, i64(entry != ABSENT));

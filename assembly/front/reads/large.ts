@@ -15,11 +15,14 @@ import { dropFirstTransform, LENGTH, nextTransform, PLAIN, RANGE, rangeBound } f
 import { Err } from '../../apply/errors';
 import { formatInteger } from '../../apply/operations/integer';
 import { putBytesAt } from '../../apply/outcomes';
-import { COLLECTION, COLLECTION_KEY, HANDED_OVER, MGET, requestBytes, requestKind } from '../../apply/requests';
+import {
+  asRequest, COLLECTION, COLLECTION_KEY, HANDED_OVER, MGET, requestBytes, requestKind,
+} from '../../apply/requests';
 import { F_SCRATCH, OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
 import { copyLarge, stringLength } from '../../table/large';
 import { RecordHeader } from '../../table/record';
+import { asPackedArg } from '../../apply/packed-arg';
 
 /** Encoders read 16 bytes at a time. */
 const SLACK: u32 = 16;
@@ -56,21 +59,21 @@ export function showsString(c: Connection): bool {
 export function handOver(c: Connection, request: usize): void {
   if (requestKind(request) == COLLECTION) emitCollectionRead(c, request);
   else emitStringRead(c, request);
-  store<u32>(request, connSlot(c) | (HANDED_OVER << 16));
+  asRequest(request).slotAndKind = connSlot(c) | (HANDED_OVER << 16);
   c.flags |= Flag.CONTROL | Flag.IN_RUN;
 }
 
 function emitCollectionRead(c: Connection, request: usize): void {
   const command = load<RedisCommand>(request, 8);
   const key = request + COLLECTION_KEY;
-  const fields = key + 4 + pad4(load<u32>(key));
+  const fields = key + asPackedArg(key).size;
   const end = request + requestBytes(request);
   let args: u32 = 1;
-  for (let at = key; at < end; at += 4 + pad4(load<u32>(at))) args++;
+  for (let at = key; at < end; at += asPackedArg(at).size) args++;
   const nameBytes = 4 + pad4(command.nameLength);
-  const bytes = nameBytes + <u32>(end - key) - prefixLength(key + 4, load<u32>(key));
+  const bytes = nameBytes + <u32>(end - key) - prefixLength(asPackedArg(key).start, asPackedArg(key).length);
   const to = requestSpace(connSlot(c), args, bytes);
-  store<u32>(to, command.nameLength);
+  asPackedArg(to).length = command.nameLength;
   memory.copy(to + 4, command.upperName, command.nameLength);
   putClientKeys(to + nameBytes, key, fields);
   memory.copy(to + bytes - (end - fields), fields, end - fields);
@@ -79,20 +82,20 @@ function emitCollectionRead(c: Connection, request: usize): void {
 function emitStringRead(c: Connection, request: usize): void {
   const transform = nextTransform(c);
   const isMany = requestKind(request) == MGET;
-  const keys = isMany ? request + 8 : request + 4;
-  const keysEnd = request + 8 + pad4(load<u32>(request, 4));
+  const keys = isMany ? asRequest(request).data : request + 4;
+  const keysEnd = asRequest(request).data + pad4(asRequest(request).length);
   let keysBytes: u32 = 0;
   let args: u32 = transform == RANGE ? 3 : 1;
-  for (let key = keys; key < keysEnd; key += 4 + pad4(load<u32>(key)), args++)
-    keysBytes += 4 + pad4(load<u32>(key)) - prefixLength(key + 4, load<u32>(key));
+  for (let key = keys; key < keysEnd; key += asPackedArg(key).size, args++)
+    keysBytes += asPackedArg(key).size - prefixLength(asPackedArg(key).start, asPackedArg(key).length);
   const bounds = OWN + F_SCRATCH;
   const end = transform == RANGE ? putNumber(putNumber(bounds, rangeBound(c, 0)), rangeBound(c, 1)) : bounds;
   const name: u64 = isMany ? ascii('MGET')
     : transform == RANGE ? ascii('GETRANGE') : transform == LENGTH ? ascii('STRLEN') : ascii('GET');
   const nameLength = 8 - (<u32>clz(name) >> 3);
   const at = requestSpace(connSlot(c), args, 4 + pad4(nameLength) + keysBytes + <u32>(end - bounds));
-  store<u32>(at, nameLength);
-  store<u64>(at, name, 4);
+  asPackedArg(at).length = nameLength;
+  asPackedArg(at).shortText = name;
   putClientKeys(at + 4 + pad4(nameLength), keys, keysEnd);
   memory.copy(at + 4 + pad4(nameLength) + keysBytes, bounds, end - bounds);
   if (transform != PLAIN) dropFirstTransform(c);
@@ -100,11 +103,11 @@ function emitStringRead(c: Connection, request: usize): void {
 
 /** Writes the stored keys of a request as words without their prefixes. */
 function putClientKeys(to: usize, first: usize, end: usize): void {
-  for (let key = first; key < end; key += 4 + pad4(load<u32>(key))) {
-    const skipped = prefixLength(key + 4, load<u32>(key));
-    const length = load<u32>(key) - skipped;
-    store<u32>(to, length);
-    memory.copy(to + 4, key + 4 + skipped, length);
+  for (let key = first; key < end; key += asPackedArg(key).size) {
+    const skipped = prefixLength(asPackedArg(key).start, asPackedArg(key).length);
+    const length = asPackedArg(key).length - skipped;
+    asPackedArg(to).length = length;
+    memory.copy(to + 4, asPackedArg(key).start + skipped, length);
     to += 4 + pad4(length);
   }
 }
@@ -112,6 +115,6 @@ function putClientKeys(to: usize, first: usize, end: usize): void {
 /** Writes a number as a word of a request. Returns the address after it. */
 function putNumber(at: usize, n: i64): usize {
   const length = formatInteger(n, <u32>at + 4);
-  store<u32>(at, length);
+  asPackedArg(at).length = length;
   return at + 4 + pad4(length);
 }

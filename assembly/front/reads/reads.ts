@@ -16,12 +16,13 @@ import { answerRead, refuseRead } from './published';
 import { putError } from '../../apply/outcomes';
 import { listBytes } from '../lists';
 import * as requests from '../../apply/requests';
+import { asRequest } from '../../apply/requests';
 import { heapFree } from '../heap';
-import { pad4 } from '../../memory/memory';
 import { hashKey } from '../../table/hash';
 import { LOOKUP, touchRecords, touchValues } from '../../table/touch';
 import { F_LOCAL_REPLY_BYTES, F_LOOKUPS, F_SCRATCH, OWN } from '../../layout';
 import { localReplyBytes, localOutcome } from '../local-reply';
+import { asPackedArg } from '../../apply/packed-arg';
 
 export const GROUP: u32 = 64;
 /** A read with a longer reply than this, in bytes, is deferred, so that short replies go first. */
@@ -94,18 +95,18 @@ function touchGroup(from: usize, end: usize): usize {
 
 /** Adds the first keys of a request that has several. Returns the address for the next lookup. */
 function addLookups(lookup: u32, request: usize): u32 {
-  const end = request + 8 + load<u32>(request, 4);
-  let key = request + 8;
+  const end = asRequest(request).data + asRequest(request).length;
+  let key = asRequest(request).data;
   for (let i: u32 = 0; i < GROUP && key < end; i++) {
     lookup = addLookup(lookup, key);
-    key += 4 + pad4(load<u32>(key));
+    key += asPackedArg(key).size;
   }
   return lookup;
 }
 
 /** Adds the key that follows its length at `key`. Returns the address for the next lookup. */
 function addLookup(lookup: u32, key: usize): u32 {
-  store<u64>(lookup, hashKey(<u32>key + 4, load<u32>(key)));
+  store<u64>(lookup, hashKey(<u32>asPackedArg(key).start, asPackedArg(key).length));
   return lookup + LOOKUP;
 }
 

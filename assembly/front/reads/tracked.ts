@@ -4,7 +4,8 @@
  */
 import { prefixLength } from '../stored-keys';
 import * as requests from '../../apply/requests';
-import { pad4 } from '../../memory/memory';
+import { asRequest } from '../../apply/requests';
+import { asPackedArg } from '../../apply/packed-arg';
 
 // @ts-ignore: decorator
 @external("env", "tracks")
@@ -18,12 +19,12 @@ export function reportKeys(request: usize): void {
     reportKey(slot, request + 4);
   else if (kind == requests.MGET || kind == requests.EXISTS) {
     const end = request + requests.requestBytes(request);
-    for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) reportKey(slot, key);
+    for (let key = asRequest(request).data; key < end; key += asPackedArg(key).size) reportKey(slot, key);
   }
 }
 
 /** Reports the stored key that follows its length at `key`. */
 function reportKey(slot: u32, key: usize): void {
-  const skipped = prefixLength(key + 4, load<u32>(key));
-  tracks(slot, key + 4 + skipped, load<u32>(key) - skipped);
+  const skipped = prefixLength(asPackedArg(key).start, asPackedArg(key).length);
+  tracks(slot, asPackedArg(key).start + skipped, asPackedArg(key).length - skipped);
 }

@@ -17,6 +17,7 @@ import { RespMsg } from '../resp/messages';
 import * as resp from '../resp/reply';
 import { Err } from '../../apply/errors';
 import * as outcomes from '../../apply/outcomes';
+import { asOutcome } from '../../apply/outcomes';
 import { asList, LIST_HEADER, listEnd } from '../../apply/requests';
 import { F_LOCAL_REPLY_BYTES, F_TRANSFORM, OWN } from '../../layout';
 import { check } from '../../memory/memory';
@@ -267,7 +268,7 @@ function putTransformed(transform: Transform, at: usize, isResp3: bool): usize {
   else if (kind == BAD_CONDITION) putBadCondition(at);
   else if (kind == LENGTH) resp.putHead(resp.COLON, valueLength(at));
   else if (kind == RANGE) putRange(at, load<i64>(transform.data), load<i64>(transform.data, 8));
-  else putNumber(kind, load<i64>(at, 4));
+  else putNumber(kind, asOutcome(at).integer);
   return outcomes.afterOutcome(at);
 }
 
@@ -296,7 +297,7 @@ function putArray(elements: u32, at: usize, isResp3: bool): usize {
 function putPresent(elements: u32, at: usize): usize {
   let present = 0;
   for (let left = elements; left > 0; left--) {
-    if (load<i64>(at, 4) != ABSENT) present++;
+    if (asOutcome(at).integer != ABSENT) present++;
     at = outcomes.afterOutcome(at);
   }
   resp.putHead(resp.COLON, present);
@@ -322,7 +323,7 @@ function putExec(transform: Transform, at: usize, isResp3: bool): usize {
 // ---- values
 
 function valueLength(at: usize): u32 {
-  return outcomes.outcomeKind(at) == outcomes.NIL ? 0 : load<u32>(at, 4);
+  return outcomes.outcomeKind(at) == outcomes.NIL ? 0 : asOutcome(at).length;
 }
 
 /** Writes the bytes from `first` to `last` of a value. Negative numbers count from its end. */
@@ -332,6 +333,6 @@ function putRange(at: usize, first: i64, last: i64): void {
   const from = max(first < 0 ? first + length : first, 0);
   const to = min(max(last < 0 ? last + length : last, 0), length - 1);
   if (isEmpty || from > to || length == 0) return resp.putBulk(at, 0);
-  const value: usize = outcomes.outcomeKind(at) == outcomes.BYTES ? at + 8 : load<u32>(at, 8);
+  const value: usize = outcomes.outcomeKind(at) == outcomes.BYTES ? asOutcome(at).data : asOutcome(at).address;
   resp.putBulk(value + <usize>from, <u32>(to - from + 1));
 }

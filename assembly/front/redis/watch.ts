@@ -19,11 +19,28 @@ import { listBytes, listReserve, listAdvance } from '../lists';
 import { putPadding } from '../operation';
 import { Err } from '../../apply/errors';
 import { lookUp } from '../../apply/reads';
-import { asList, LIST_HEADER, listEnd, requestSlot } from '../../apply/requests';
+import { asRequest, asList, LIST_HEADER, listEnd, requestSlot } from '../../apply/requests';
 import { equal, pad4 } from '../../memory/memory';
 import { published } from '../../table/version';
+import { asPackedArg } from '../../apply/packed-arg';
 
-/** Bytes of a check before its key: u32 key length, u64 revision. */
+/** A watched key and its revision. The key follows, padded to a multiple of 4. */
+@unmanaged
+class Check {
+  keyLength: u32;
+
+  // The compiler would align a u64 field to offset 8.
+  get revision(): u64 { return load<u64>(changetype<usize>(this), 4); }
+  set revision(revision: u64) { store<u64>(changetype<usize>(this), revision, 4); }
+}
+
+// @ts-ignore: decorator
+@inline
+function asCheck(at: usize): Check {
+  return changetype<Check>(at);
+}
+
+/** The size of a check without its key. */
 const CHECK_HEAD: u32 = 12;
 /** Among more keys than these, one that is watched twice is stored twice: the search would take too long. */
 const MAX_SEARCHED: u32 = 1_000;
@@ -53,9 +70,9 @@ function search(c: Connection, key: usize, length: u32): u32 {
   const checks: usize = c.watched + LIST_HEADER;
   const some = min(length, END_BYTES);
   let alike: u32 = 0;
-  for (let at: u32 = 0; at < end; at += CHECK_HEAD + pad4(load<u32>(checks + at))) {
+  for (let at: u32 = 0; at < end; at += CHECK_HEAD + pad4(asCheck(checks + at).keyLength)) {
     const other = <u32>(checks + at + CHECK_HEAD);
-    if (load<u32>(checks + at) != length || !equal(other, <u32>key, some)) continue;
+    if (asCheck(checks + at).keyLength != length || !equal(other, <u32>key, some)) continue;
     if (!equal(other + length - some, <u32>key + length - some, some)) continue;
     if (equal(other, <u32>key, length)) return (alike << 1) | 1;
     alike++;
@@ -66,24 +83,24 @@ function search(c: Connection, key: usize, length: u32): u32 {
 /** Notes the published revisions of the keys of a WATCH. Returns 0, or an error. */
 export function noteWatched(request: usize): u32 {
   const c = conn(requestSlot(request));
-  const end = request + 8 + load<u32>(request, 4);
+  const end = asRequest(request).data + asRequest(request).length;
   let compared: u32 = 0;
-  for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
-    const length = load<u32>(key);
-    const found = compared < MAX_COMPARED ? search(c, key + 4, length) : 0;
+  for (let key = asRequest(request).data; key < end; key += asPackedArg(key).size) {
+    const length = asPackedArg(key).length;
+    const found = compared < MAX_COMPARED ? search(c, asPackedArg(key).start, length) : 0;
     compared += (found >> 1) * length;
     if ((found & 1) != 0) continue;
     const bytes = CHECK_HEAD + pad4(length);
     const at = listReserve(c.watchedHolder, bytes);
     if (at == 0) return Err.REQUESTS_FULL;
-    const record = lookUp(key + 4, length, false);
+    const record = lookUp(asPackedArg(key).start, length, false);
     if (!record) {
-      if (!addAbsentKey(<u32>key + 4, length)) return Err.REQUESTS_FULL;
+      if (!addAbsentKey(<u32>asPackedArg(key).start, length)) return Err.REQUESTS_FULL;
       asList(c.watched).state = BARRIER_NEEDED;
     }
-    store<u32>(at, length);
-    store<u64>(at, !record ? ABSENT | published() : record.revision, 4);
-    memory.copy(at + CHECK_HEAD, key + 4, length);
+    asCheck(at).keyLength = length;
+    asCheck(at).revision = !record ? ABSENT | published() : record.revision;
+    memory.copy(at + CHECK_HEAD, asPackedArg(key).start, length);
     putPadding(at + CHECK_HEAD + length);
     listAdvance(c.watchedHolder, bytes);
     c.watchedCount++;
@@ -107,11 +124,11 @@ export function endBarrier(c: Connection, error: u32): void {
 export function copyChecks(c: Connection, to: usize): usize {
   const end = to + listBytes(c.watchedHolder);
   if (end != to) memory.copy(to, c.watched + LIST_HEADER, end - to);
-  for (let at = to; at < end; at += CHECK_HEAD + pad4(load<u32>(at))) {
-    const revision = load<u64>(at, 4);
+  for (let at = to; at < end; at += CHECK_HEAD + pad4(asCheck(at).keyLength)) {
+    const revision = asCheck(at).revision;
     if ((revision & ABSENT) == 0) continue;
-    const hasExisted = mayBeWrittenAfter(<u32>at + CHECK_HEAD, load<u32>(at), revision & ~ABSENT);
-    store<u64>(at, hasExisted ? CONFLICT_REVISION : 0, 4);
+    const hasExisted = mayBeWrittenAfter(<u32>at + CHECK_HEAD, asCheck(at).keyLength, revision & ~ABSENT);
+    asCheck(at).revision = hasExisted ? CONFLICT_REVISION : 0;
   }
   return end;
 }
@@ -119,8 +136,8 @@ export function copyChecks(c: Connection, to: usize): usize {
 export function unwatch(c: Connection): void {
   const list: usize = c.watched;
   if (list == 0) return;
-  for (let at = list + LIST_HEADER; at < listEnd(list); at += CHECK_HEAD + pad4(load<u32>(at))) {
-    if ((load<u64>(at, 4) & ABSENT) != 0) removeAbsentKey(<u32>at + CHECK_HEAD, load<u32>(at));
+  for (let at = list + LIST_HEADER; at < listEnd(list); at += CHECK_HEAD + pad4(asCheck(at).keyLength)) {
+    if ((asCheck(at).revision & ABSENT) != 0) removeAbsentKey(<u32>at + CHECK_HEAD, asCheck(at).keyLength);
   }
   heapFree(<u32>list);
   c.watched = c.watchedCount = 0;
