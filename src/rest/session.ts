@@ -9,7 +9,7 @@ import { stranger } from '../replica/users/users.js';
 import { faultOfClient } from '../server/clients/encryption.js';
 import type { NodeRuntime } from '../server/main.js';
 import type { Node } from '../server/node.js';
-import { hostOf } from '../server/users/gate.js';
+import { hostOf } from '../server/users/journal.js';
 import { HttpError, stopping } from './limits.js';
 import { Link } from './link.js';
 import { isError } from './replies.js';
