@@ -102,34 +102,49 @@ function addNew({ main, side }: Collection, args: readonly string[], at: number,
   return [...existing];
 }
 
+type AddOptions = ReturnType<typeof addOptionsOf>;
+
+/** A member's score after ZADD, or undefined if the options skip the member. */
+function nextScore({ NX, XX, GT, LT, INCR }: AddOptions, old: number | undefined, given: number): number | undefined {
+  if (old === undefined) return XX ? undefined : given;
+  if (NX) return undefined;
+  const next = INCR ? old + given : given;
+  if (Number.isNaN(next)) throw new Failure('ERR resulting score is not a number (NaN)');
+  return (GT && next <= old) || (LT && next >= old) ? undefined : next;
+}
+
+/** Returns the count for ZADD's reply, and the score of the last member that was not skipped. */
+function addPairs(set: Collection, args: readonly string[], scores: readonly number[], options: AddOptions) {
+  const { XX, CH, at } = options;
+  const rest = XX || scores.length < minBulkItems ? scores.map((_, i) => i) : addNew(set, args, at, scores);
+  let count = scores.length - rest.length;
+  let last: number | undefined;
+  for (const i of rest) {
+    const member = args[at + 2 * i + 1]!;
+    const oldBytes = set.side.get(member);
+    const old = oldBytes === undefined ? undefined : scoreIn(oldBytes);
+    const next = nextScore(options, old, scores[i]!);
+    last = next ?? last;
+    if (next === undefined || next === old) continue;
+    if (oldBytes !== undefined) set.main.delete(oldBytes + member);
+    const bytes = scoreBytes(next);
+    set.main.set(bytes + member, '');
+    set.side.set(member, bytes);
+    if (CH || old === undefined) count++;
+  }
+  return { count, last };
+}
+
 /** ZADD and ZINCRBY. */
 function zadd(isIncrement: boolean): Command {
   return (keyspace, args) => {
-    const { NX, XX, GT, LT, CH, INCR, at } = addOptionsOf(args, isIncrement);
+    const options = addOptionsOf(args, isIncrement);
     const scores: number[] = [];
-    for (let i = at; i < args.length; i += 2) scores.push(score(args[i]!, notFloat));
+    for (let i = options.at; i < args.length; i += 2) scores.push(score(args[i]!, notFloat));
     const set = openSorted(keyspace, args[1]!);
-    const rest = XX || scores.length < minBulkItems ? scores.map((_, i) => i) : addNew(set, args, at, scores);
-    let counted = scores.length - rest.length;
-    let last: number | undefined;
-    for (const i of rest) {
-      const member = args[at + 2 * i + 1]!;
-      const oldBytes = set.side.get(member);
-      if (oldBytes === undefined ? XX : NX) continue;
-      const old = oldBytes === undefined ? undefined : scoreIn(oldBytes);
-      const next = INCR && old !== undefined ? old + scores[i]! : scores[i]!;
-      if (Number.isNaN(next)) return new Failure('ERR resulting score is not a number (NaN)');
-      if (old !== undefined && ((GT && next <= old) || (LT && next >= old))) continue;
-      last = next;
-      if (next === old) continue;
-      if (oldBytes !== undefined) set.main.delete(oldBytes + member);
-      const bytes = scoreBytes(next);
-      set.main.set(bytes + member, '');
-      set.side.set(member, bytes);
-      if (CH || old === undefined) counted++;
-    }
-    set.save(INCR ? 'zincr' : 'zadd');
-    if (!INCR) return counted;
+    const { count, last } = addPairs(set, args, scores, options);
+    set.save(options.INCR ? 'zincr' : 'zadd');
+    if (!options.INCR) return count;
     return last === undefined ? null : double(showDouble(last));
   };
 }

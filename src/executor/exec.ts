@@ -14,7 +14,7 @@ import { isExecutable } from '../protocol/redis-row.js';
 import { ListedArgs, PackedArgs, takeInSlices } from '../store/packed-args.js';
 import { type Args, beginningOf, noteSource, partOf } from './calls.js';
 import type { Client, Submitted } from './client.js';
-import { queuedLength } from './long/bulk.js';
+import { type Bulk, queuedLength } from './long/bulk.js';
 import { isMessage } from './messages.js';
 import type { Call } from './request.js';
 import type { Part, Watched } from './run-request.js';
@@ -77,6 +77,44 @@ export function pipelinedExecOf(request: Submitted, scripts: Scripts, database: 
   return { call: parts.length > 0 ? { program: { parts }, database } : undefined, places, database };
 }
 
+/** Sorts the queued commands of an EXEC into the parts of its program and the places of its reply. */
+class ExecPlan {
+  readonly parts: Part[] = [];
+  readonly places: Place[] = [];
+  readonly bulk: (Required<Bulk> & { readonly sources: Map<string, string> }) | undefined;
+  #hasNewLibraries = false;
+
+  constructor(packed: Submitted['packed']) {
+    this.bulk = packed && {
+      packed: packed.blocks,
+      count: packed.count,
+      isPart: new Uint8Array(packed.count >> 1),
+      sources: new Map(),
+    };
+  }
+
+  /** `selected` is the command's database, or the error of a SELECT. Returns the work done, counted in arguments. */
+  add(command: Args, length: number, selected: number | Failure, scripts: Scripts): number {
+    this.#hasNewLibraries ||= changesLibraries(command);
+    const refusal = this.#hasNewLibraries && /^fcall/i.test(command[0]!) ? staleFunction : selected;
+    const { part, place } = refusal instanceof Failure ? { place: refusal } : placeOf(command, length, scripts);
+    if (part) this.#addPart(command, part);
+    this.places.push(place);
+    // Finding the source of a script may take a compilation.
+    return length + (part && 'source' in part ? 20 + (part.source.length >> 2) : 0);
+  }
+
+  #addPart(command: Args, part: Part): void {
+    const { parts, places, bulk } = this;
+    if (bulk) {
+      bulk.isPart[places.length] = 1;
+      noteSource(bulk.sources, command, part);
+    }
+    // SCRIPT KILL has to see that the queue has a script, however late that comes.
+    if (!bulk || parts.length < firstParts || ('source' in part && parts.length === firstParts)) parts.push(part);
+  }
+}
+
 export async function execOf(
   { args, packed }: Submitted,
   client: Client,
@@ -86,15 +124,9 @@ export async function execOf(
   let { database } = client;
   const stream = packed ? new PackedArgs(packed.blocks) : new ListedArgs(args);
   const watched = await watchedIn(stream.take(2)[1]!, pause);
-  const bulk = packed && {
-    packed: packed.blocks,
-    count: packed.count,
-    isPart: new Uint8Array(packed.count >> 1),
-    sources: new Map(),
-  };
-  const parts: Part[] = [];
-  const places: Place[] = [];
-  for (let inRow = 0, hasNewLibraries = false; !stream.isDone; ) {
+  const plan = new ExecPlan(packed);
+  const { parts, places, bulk } = plan;
+  for (let inRow = 0; !stream.isDone; ) {
     const length = queuedLength(stream);
     let command = stream.take(bulk ? 1 : length);
     if (bulk && commandNamed(command[0]!)!.runs === 'node') {
@@ -107,20 +139,7 @@ export async function execOf(
     const selected =
       commandNamed(command[0]!)!.name === 'select' ? await selectedBy(command, client, executor) : database;
     if (typeof selected === 'number') database = selected;
-    hasNewLibraries ||= changesLibraries(command);
-    const refusal = hasNewLibraries && /^fcall/i.test(command[0]!) ? staleFunction : selected;
-    const { part, place } =
-      refusal instanceof Failure ? { place: refusal } : placeOf(command, length, executor.scripts);
-    if (part && bulk) {
-      bulk.isPart[places.length] = 1;
-      noteSource(bulk.sources, command, part);
-    }
-    if (part && (!bulk || parts.length < firstParts)) parts.push(part);
-    // SCRIPT KILL has to see that the queue has a script, however late that comes.
-    else if (part && 'source' in part && parts.length === firstParts) parts.push(part);
-    places.push(place);
-    // Finding the source of a script may take a compilation.
-    inRow += length + (part && 'source' in part ? 20 + (part.source.length >> 2) : 0);
+    inRow += plan.add(command, length, selected, executor.scripts);
     if (inRow < argsInRow) continue;
     await pause();
     inRow = 0;

@@ -71,19 +71,8 @@ function claimOf({ wallTime }: Keyspace, [name, , , consumer, idle]: readonly st
   return { consumer: consumer!, minIdle, time: wallTime, deliveries: -1n, isIdOnly: false, limit: replyLimit() };
 }
 
-/** Gives an entry to the claiming consumer. `old` is the count of its deliveries so far. */
-function transfer(keyspace: Keyspace, group: Group, id: Id, value: string, old: bigint, claim: Claim): Reply {
-  const { consumer, time, deliveries, isIdOnly, limit } = claim;
-  group.touch(consumer, keyspace.wallTime, keyspace.wallTime);
-  group.assign({ id, consumer, time, deliveries: deliveries >= 0n ? deliveries : old + (isIdOnly ? 0n : 1n) });
-  return isIdOnly ? limit.add(idText(id)) : entryReply({ key: id, value }, limit);
-}
-
-/** XCLAIM key group consumer ms id… [IDLE ms] [TIME date] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]. */
-function xclaim(keyspace: Keyspace, args: readonly string[]): Reply {
-  const group = groupOf(keyspace, args);
-  const claim = claimOf(keyspace, args);
-  const now = keyspace.wallTime;
+/** Parses the ids and options of XCLAIM. Options that apply to each claimed entry go into `claim`. */
+function parseClaimOptions(args: readonly string[], claim: Claim, now: number) {
   const ids: Id[] = [];
   let [i, forces, lastId] = [5, false, minId];
   for (let id = parseId(args[i]!); id !== undefined; id = parseId(args[++i] ?? '')) ids.push(id);
@@ -97,9 +86,25 @@ function xclaim(keyspace: Keyspace, args: readonly string[]): Reply {
     else if (option === 'TIME' && hasValue) claim.time = Number(value());
     else if (option === 'RETRYCOUNT' && hasValue) claim.deliveries = value();
     else if (option === 'LASTID' && hasValue) lastId = idOf(args[++i]!);
-    else return new Failure(`ERR Unrecognized XCLAIM option '${args[i]}'`);
+    else throw new Failure(`ERR Unrecognized XCLAIM option '${args[i]}'`);
   }
   if (claim.time < 0 || claim.time > now) claim.time = now;
+  return { ids, forces, lastId };
+}
+
+/** Gives an entry to the claiming consumer. `old` is the count of its deliveries so far. */
+function transfer(keyspace: Keyspace, group: Group, id: Id, value: string, old: bigint, claim: Claim): Reply {
+  const { consumer, time, deliveries, isIdOnly, limit } = claim;
+  group.touch(consumer, keyspace.wallTime, keyspace.wallTime);
+  group.assign({ id, consumer, time, deliveries: deliveries >= 0n ? deliveries : old + (isIdOnly ? 0n : 1n) });
+  return isIdOnly ? limit.add(idText(id)) : entryReply({ key: id, value }, limit);
+}
+
+/** XCLAIM key group consumer ms id… [IDLE ms] [TIME date] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]. */
+function xclaim(keyspace: Keyspace, args: readonly string[]): Reply {
+  const group = groupOf(keyspace, args);
+  const claim = claimOf(keyspace, args);
+  const { ids, forces, lastId } = parseClaimOptions(args, claim, keyspace.wallTime);
   if (lastId > group.lastId) group.lastId = lastId;
   const replies: Reply[] = [];
   for (const id of ids) {

@@ -29,32 +29,56 @@ const ignored = new Set(['PING', 'REPLCONF', 'PUBLISH', 'SPUBLISH', 'SCRIPT']);
 const encodedLength = (args: Args): number =>
   args.reduce((sum, { length }) => sum + `${length}`.length + length + 5, `${args.length}`.length + 3);
 
+class OpenBatch implements Batch {
+  readonly commands: Args[] = [];
+  offset: number;
+  database: number;
+  changesLibraries = false;
+  awaitsAck = false;
+  isInMulti = false;
+  readonly #startOffset: number;
+  /** The database that `commands` have selected so far. */
+  #selected = 0;
+
+  constructor({ offset, database }: Place) {
+    this.offset = this.#startOffset = offset;
+    this.database = database;
+  }
+
+  get isFull(): boolean {
+    return this.commands.length >= batchCommands || this.offset - this.#startOffset >= batchBytes;
+  }
+
+  add(args: Args): void {
+    this.offset += encodedLength(args);
+    const name = args[0]!.toUpperCase();
+    this.awaitsAck = name === 'REPLCONF';
+    if (name === 'MULTI' || name === 'EXEC') this.isInMulti = name === 'MULTI';
+    else if (name === 'SELECT') this.database = Number(args[1]);
+    else if (name === 'FUNCTION') this.changesLibraries = true;
+    else if (!ignored.has(name)) {
+      if (this.#selected !== this.database) this.commands.push(['SELECT', `${this.database}`]);
+      this.#selected = this.database;
+      this.commands.push(args.with(0, name));
+    }
+  }
+}
+
 /** Yields what has arrived without waiting for more. Ends at the offset `until`. Names are in upper case. */
 export async function* batchesIn(pieces: AsyncIterable<Buffer>, from: Place, until = Infinity): AsyncGenerator<Batch> {
   const decoder = new ReplyDecoder();
-  let { offset, database } = from;
-  let [start, selected, changesLibraries, isInMulti] = [offset, 0, false, false];
-  let commands: Args[] = [];
-  if (offset >= until) return;
+  let open = new OpenBatch(from);
+  if (open.offset >= until) return;
   for await (const piece of pieces) {
     const decoded = decoder.push(piece.toString('latin1'));
-    if (!decoded?.every(Array.isArray)) throw new Stop(`Redis sent no command after offset ${offset}`);
+    if (!decoded?.every(Array.isArray)) throw new Stop(`Redis sent no command after offset ${open.offset}`);
     for (const args of decoded as string[][]) {
-      offset += encodedLength(args);
-      const name = args[0]!.toUpperCase();
-      if (name === 'MULTI' || name === 'EXEC') isInMulti = name === 'MULTI';
-      else if (name === 'SELECT') database = Number(args[1]);
-      else if (name === 'FUNCTION') changesLibraries = true;
-      else if (!ignored.has(name)) {
-        if (selected !== database) commands.push(['SELECT', `${database}`]);
-        selected = database;
-        commands.push(args.with(0, name));
-      }
-      const isFull = commands.length >= batchCommands || offset - start >= batchBytes || offset >= until;
-      if (isInMulti || !(isFull || args === decoded.at(-1))) continue;
-      yield { commands, offset, database, changesLibraries, awaitsAck: name === 'REPLCONF' };
+      open.add(args);
+      if (open.isInMulti || !(open.isFull || open.offset >= until || args === decoded.at(-1))) continue;
+      const { commands, offset, database, changesLibraries, awaitsAck } = open;
+      yield { commands, offset, database, changesLibraries, awaitsAck };
       if (offset >= until) return;
-      [commands, start, selected, changesLibraries] = [[], offset, 0, false];
+      open = new OpenBatch(open);
     }
   }
 }
