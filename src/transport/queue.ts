@@ -10,6 +10,7 @@
  * the queue schedules the next pump itself.
  */
 
+import { assert } from '../base/assert.js';
 import { Fifo } from '../base/fifo.js';
 import type { Socket } from '../env/env.js';
 import type { Crc32c } from '../log/types.js';
@@ -129,6 +130,7 @@ export class SendQueue {
   #step(): boolean {
     const message = this.#urgent.head;
     if (message === undefined) return this.#stepBulk();
+    assert(rawBytes(message) === 0, 'send queue: an urgent message would lose its raw bytes');
     const control = packMessage(message);
     this.#writer.frame(FrameKind[message.type], WHOLE, 0, 0, control, control.start, control.end);
     this.#urgent.shift();

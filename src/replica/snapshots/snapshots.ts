@@ -24,6 +24,7 @@
  * snapshot that covers what it has applied.
  */
 
+import { assert } from '../../base/assert.js';
 import type { SnapshotInfo } from '../../log/types.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId, Message as RaftMessage, Ready } from '../../raft/types.js';
@@ -217,6 +218,7 @@ export class Snapshots {
 
   /** The snapshot is durable. Raft continues after it at once; the store loads it when it can. */
   installed(info: SnapshotInfo, { members }: SnapshotContents): void {
+    assert(this.#restore === undefined, 'snapshots: a snapshot was installed while another one loads');
     const { index, term } = info;
     const { options, log, roster, consensus, applier, application } = this.#replica;
     options.observer?.installed(index, term);
@@ -254,6 +256,7 @@ export class Snapshots {
   }
 
   #step(restore: Restore): void {
+    assert(this.loading && !this.#replica.applier.isBusy, 'snapshots: the store is in use while it loads');
     if (!restore.step()) {
       this.#next(restore);
       return;
