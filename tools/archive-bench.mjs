@@ -25,7 +25,7 @@ const listedCount = 1_000_000;
 const pageSize = 1_000;
 const rounds = 3;
 
-/** The objects of a simulated cluster, by key. */
+/** Records the archive of a simulated cluster, and returns its objects by key. */
 async function record() {
   const objects = new Map();
   const put = async (key, body) => {

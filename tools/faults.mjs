@@ -19,7 +19,7 @@ import { build, copyTree, inKernel, plant, printTable, restoreOutputs, root, run
 /** The kernel on which the test of a fault in assembly/ runs. */
 const kernelOf = (fault) => fault.kernel ?? (fault.test.startsWith('test/kernel/') ? 'test-debug' : 'debug');
 
-/** What has to be built for the fault to be in its test; undefined: nothing, because the test runs the source. */
+/** The build that a fault's test needs, or undefined if the test runs the source directly. */
 function buildOf(fault) {
   if (inKernel(fault)) return kernelOf(fault);
   return /^test\/(embed|outages|soak)\//.test(fault.test) ? 'program' : undefined;
@@ -59,7 +59,7 @@ function runTest(copy, fault) {
   return { result: ran.length > 0 ? 'passed' : 'missing', detail: '' };
 }
 
-/** One line of the table. */
+/** Runs the test without and with the fault, and returns a row of the result table. */
 function tryFault(copy, fault) {
   const started = performance.now();
   const name = buildOf(fault);

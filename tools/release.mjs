@@ -98,7 +98,7 @@ async function tryTarball(tarball, cwd) {
   const { dependencies, devDependencies } = JSON.parse(read('test/redis/package.json'));
   const { ioredis } = { ...dependencies, ...devDependencies };
   writeFileSync(join(cwd, 'package.json'), '{}');
-  // Makes an error of npm's warning about install scripts.
+  // Turn npm's warning about install scripts into an error.
   const env = { ...process.env, npm_config_strict_allow_scripts: 'true' };
   run(...npmCommand(['install', '--no-audit', '--no-fund', tarball, `ioredis@${ioredis}`]), { cwd, env });
   const readme = read(join(cwd, 'node_modules/distributed/README.md'));
@@ -127,7 +127,7 @@ async function release({ tag, image, repository }, temporary) {
   for (const folder of [files, project]) mkdirSync(folder);
   rmSync(output, { recursive: true, force: true });
   tell(`packing ${version}`);
-  // Helm gives its file the name of npm's.
+  // Rename the chart, because Helm gives it the same file name as the npm tarball.
   cpSync(packChart(temporary, version, image), join(files, `distributed-chart-${version}.tgz`));
   pack(join(temporary, 'package'), files, repository);
   tell('trying the tarball');

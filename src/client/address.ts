@@ -9,10 +9,10 @@ export { formatAddress, isLoopback };
 export interface Address extends PlainAddress {
   /** Encrypts the connection. */
   readonly tls?: TlsOptions | undefined;
-  /** The user for which the connection logs in, and its password. */
+  /** The user name and password with which the connection logs in. */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
-  /** Both in one text: `user:password`. */
+  /** User name and password in one string: `user:password`. */
   readonly token?: string | undefined;
   /** The database that the connection selects. Default: 0. */
   readonly database?: number | undefined;

@@ -11,7 +11,7 @@ import { ask, NoReply } from './connection.js';
 import { loginFor } from './login.js';
 
 const connectMs = 2_000;
-/** Long, because the leader may have to finish another membership change first. */
+/** This timeout is long because the leader may have to finish another membership change first. */
 const answerMs = 15_000;
 const pauseMs = 200;
 

@@ -37,14 +37,14 @@ const sequenced: ReadonlySet<string> = new Set(
     .map(({ name }) => name),
 );
 
-/** No command name is longer, even with escapes. The limit keeps the check cheap for words of several megabytes. */
+/** No command name is longer, even with escapes. The limit keeps the check cheap for arguments of several megabytes. */
 const longestArg = 64;
 
 const isBlank = (byte: number | undefined): boolean => byte === 0x20 || byte === 0x09;
 
 /**
- * The first `count` words of a line, in upper case. It serves to find names and numbers, so a blank ends a word between
- * quotes too, and a word that is too long for a name is cut and is the last one.
+ * The first `count` arguments of a line, in upper case. It is only for finding names and numbers: a blank ends an
+ * argument even inside quotes, and parsing stops at an overlong argument, which is truncated.
  */
 function firstArgs(line: Uint8Array, count: number): string[] {
   const end = line.at(-1) === 0x0d ? line.length - 1 : line.length;
@@ -80,7 +80,7 @@ function isCommit(line: Uint8Array): boolean {
   return args.length === at + 1 || (args[at + 1] === 'IFVALUE' && countArgs(line) === at + 4);
 }
 
-/** The number of words of a line, as the node splits them; -1 if a quoted word is malformed. */
+/** Counts a line's arguments as the node would split them. Returns -1 if a quoted argument is malformed. */
 function countArgs(line: Uint8Array): number {
   const end = line.at(-1) === 0x0d ? line.length - 1 : line.length;
   let count = 0;
@@ -97,7 +97,7 @@ function countArgs(line: Uint8Array): number {
   return count;
 }
 
-/** Whether the user manages a session with this line, and by which command. */
+/** Returns the command name if the line is a session command. */
 export function isOfSessions(line: Uint8Array): 'SESSION' | 'SEQ' | undefined {
   const name = nameOf(line);
   return name === 'SESSION' || name === 'SEQ' ? name : undefined;
@@ -115,7 +115,7 @@ export function waitMsOf(line: Uint8Array): number {
   return wait ? Number(wait[1]) : blockMsOf(line);
 }
 
-/** Where blocking commands have their timeouts, and how many ms the unit has. */
+/** For each blocking command, the pattern that finds its timeout and the timeout's unit in ms. */
 const blockingTimeouts: readonly (readonly [name: RegExp, timeout: RegExp, unitMs: number])[] = [
   [/^(B[LR]POP|BZPOPM(IN|AX)|BLMOVE|BRPOPLPUSH)$/, /[\s"]([^\s"]{1,64})"?\s{0,64}$/, 1_000],
   [/^B[LZ]MPOP$/, /MPOP"?\s+"?([^\s"]+)/i, 1_000],
@@ -141,7 +141,7 @@ export function asksForRaw(line: Uint8Array): boolean {
   return nameOf(line) === 'REPLIES' && firstArgs(line, 3).join(' ') === 'REPLIES RAW';
 }
 
-/** The CLI's reply to that line. Raw bytes could control a terminal, and the mode would end with the connection. */
+/** The CLI's reply to REPLIES RAW. Raw bytes could control a terminal, and a reconnect would lose the mode. */
 export const noRawReplies = 'ERR unsupported the CLI shows replies as JSON; REPLIES RAW is for programs';
 
 /** Whether the line is a write that can have a sequence outside a transaction. */

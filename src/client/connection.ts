@@ -15,14 +15,14 @@ import { dial } from './tls.js';
 /** A longer reply closes the connection. A server sends no reply above 8 MiB unless it is configured to. */
 const maxReplyBytes = 64 * 1024 * 1024;
 /**
- * The first request of a callback leaves at once, in case a long calculation follows. Others below this length wait for
- * the end of the callback, and leave in one system call.
+ * The first request of a tick is sent at once, in case a long computation follows. Later requests below this size are
+ * buffered until the end of the tick and sent in one system call.
  */
 const largeBytes = 16_384;
 const maxHeld = 256;
 /** The longest delay of a Node.js timer. A timer with a longer delay would fire at once. */
 export const longestTimerMs = 2 ** 31 - 1;
-/** TCP keep-alive: after this silence, the operating system probes whether the other machine still exists. */
+/** TCP keep-alive: after this idle time, the operating system probes whether the other machine still exists. */
 const keepAliveMs = 10_000;
 
 interface ConnectionHandlers {
@@ -57,7 +57,7 @@ export class Connection {
   readonly address: Address;
   readonly #socket: Duplex;
   #handlers: ConnectionHandlers | undefined;
-  /** Requests of the present callback behind its first one, to be written together; undefined: there was none yet. */
+  /** Requests buffered until the end of this tick. Undefined until the tick's first request is sent. */
   #held: Uint8Array[] | undefined;
   readonly #endHold = (): void => {
     this.#writeHeld();
@@ -66,7 +66,7 @@ export class Connection {
   /** Time at which the last bytes arrived, by `performance.now()`. */
   heardMs = performance.now();
 
-  /** Connects, logs in if the address or the process has a user, and selects. Rejects with a ConnectionError. */
+  /** Connects, logs in if a user is configured, and selects the database. Rejects with a ConnectionError. */
   static async open(address: Address, timeoutMs: number, loginTimeoutMs = loginMs): Promise<Connection> {
     const login = loginFor(address);
     const { database = 0 } = address;
@@ -79,8 +79,8 @@ export class Connection {
   }
 
   /**
-   * Connects, and sends nothing. With `own`, the TLS options of the process do not count, and the connection does not
-   * keep the process alive.
+   * Connects without sending anything. If `own` is given, it replaces the process-wide TLS options, and the connection
+   * does not keep the process alive.
    */
   static dial(address: Address, timeoutMs: number, own?: Pick<Address, 'tls'>): Promise<Connection> {
     return new Promise((resolve, reject) => {
@@ -154,8 +154,8 @@ export class Connection {
   }
 
   /**
-   * Sends lines, and resolves with the replies as soon as these are all. Rejects with a ConnectionError. The owner
-   * must set its handlers after that.
+   * Sends lines and collects replies until `areComplete` is true. Rejects with a ConnectionError. The caller must set
+   * its handlers again afterwards.
    */
   async exchange(
     lines: Uint8Array,
@@ -219,7 +219,7 @@ export class Connection {
     this.#socket.end();
   }
 
-  /** Closes the connection. What was sent before leaves first, as far as the system takes it. No handler is called. */
+  /** Flushes buffered requests as far as the OS accepts them, then closes the connection. No handler is called. */
   close(): void {
     this.#handlers = undefined;
     this.#writeHeld();
@@ -227,7 +227,7 @@ export class Connection {
   }
 }
 
-/** A request was sent, and no reply came. So the node may have carried it out. */
+/** A request was sent but not answered, so the node may have executed it. */
 export class NoReply extends Error {}
 
 /**

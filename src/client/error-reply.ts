@@ -36,12 +36,12 @@ export function parseError(line: string): ErrorReply {
   return { line, definite: kind === 'ERR', code, text: args.join(' '), subcode: subcodeOf(line) };
 }
 
-/** How the node's own errors with the codes `session`, `order` and `unsupported` begin. */
+/** The prefixes of the node's own `session`, `order` and `unsupported` errors. */
 const ownBeginnings = Object.values(messages)
   .filter((message) => /^ERR (session|order|unsupported) /.test(message))
   .map((message) => message.split(/[:;,\x01\x02]/)[0]!);
 
-/** Older nodes pass on a script's `ERR order not found`, which must not pass for a refusal of its sequence. */
+/** Older nodes forward a script error such as `ERR order not found`, which must not look like a sequence error. */
 export function parseScriptError(line: string): ErrorReply {
   const isMistakable =
     /^ERR (session|order|unsupported) /.test(line) && !ownBeginnings.some((own) => line.startsWith(own));

@@ -1,24 +1,24 @@
-/** The user of a client. A node is told right after the connection is open, before any command. */
+/** A client's credentials. They are sent right after connecting, before any other command. */
 import type { Address } from './address.js';
 
 export interface Login {
   readonly user: string;
   readonly password: string;
-  /** Where it is refused, the connection goes on without a user of its own. */
+  /** If the login is refused, the connection continues unauthenticated. */
   readonly isOptional?: true;
 }
 
 let usual: (address: Address) => Login | undefined = () => undefined;
 
-/** Logs in with this on all connections of this process whose address names no user. */
+/** Sets the process-wide default login, used for addresses that name no user. */
 export function useLogin(find: (address: Address) => Login | undefined): void {
   usual = find;
 }
 
-/** Undefined: the connection needs no login. Throws TypeError for an address with only a part of one. */
+/** The login for an address, or undefined if none is set. Throws TypeError for incomplete credentials. */
 export const loginFor = (address: Address): Login | undefined => loginOf(address, 'the address') ?? usual(address);
 
-/** The login that these fields name. `owner`: what has them, for the message of a TypeError. */
+/** Builds a login from these fields. `owner` names their source in a TypeError. */
 export function loginOf(fields: Pick<Address, 'user' | 'password' | 'token'>, owner: string): Login | undefined {
   const { user, password, token } = fields;
   if (token !== undefined) {

@@ -10,7 +10,7 @@ import { loginOf } from './login.js';
 import { identityCheck, pemTexts, type TlsOptions } from './tls.js';
 
 export interface RedisClientOptions extends Pick<ConnectOptions, 'user' | 'password' | 'token' | 'database'> {
-  /** Encrypts the connections. `{}` trusts the authorities that Node.js knows. */
+  /** Encrypts the connections. `{}` trusts the CAs that Node.js knows. */
   readonly tls?: Omit<TlsOptions, 'fingerprint'> | undefined;
   /** The nodes' `--master-name`; `mymaster` by default. */
   readonly masterName?: string | undefined;
@@ -64,7 +64,7 @@ type NodeRedisSettings = {
 };
 
 const optionNames = ['tls', 'user', 'password', 'token', 'masterName', 'database'];
-/** Quick for the length of a failover. Then slower, because BullMQ reports each failed attempt as an error. */
+/** Reconnects quickly for as long as a failover takes, then slowly, because BullMQ reports each failed attempt. */
 const reconnectMs = (attempt = 0): number => (attempt <= 50 ? 100 : 1_000);
 
 /**

@@ -6,23 +6,23 @@
  * does not time out either because the application kept the event loop busy: the reply may have arrived meanwhile.
  *
  * A healthy node may take its whole `--request-timeout` for a reply, and longer while it runs a long script or holds
- * writes back for one. If the application has not chosen a timeout, the client asks the silent node about both on a
- * second connection. A node that is frozen does not answer there, and one of an earlier version does not tell.
+ * writes back for one. If the application has not chosen a timeout, the client asks the unresponsive node about both on
+ * a second connection. A node that is frozen does not answer there, and one of an earlier version does not tell.
  */
 import { setImmediate } from 'node:timers';
 import type { Address } from './address.js';
 import { Connection, longestTimerMs } from './connection.js';
 
 const usualMs = 30_000;
-/** Added to the request timeout of the node, for the way of its reply. */
+/** Added to the node's request timeout to allow for network delay. */
 const marginMs = 5_000;
 const askMs = 5_000;
 /** Number of checks during one timeout. A busy event loop delays one of them, not all. */
 const checksPerTimeout = 10;
-/** The part of the timeout after which the client asks the node, so that the answer is there before its end. */
+/** The fraction of the timeout after which the client probes the node, early enough to get the answer in time. */
 const askingShare = 0.8;
 
-/** The timeout for a node with this timeout of requests: `leastMs`, or more if the node needs it. */
+/** The reply timeout for a node with the request timeout `requestMs`. It is at least `leastMs`. */
 export const limitFor = (requestMs: number, leastMs: number): number => Math.max(leastMs, requestMs + marginMs);
 
 interface Watched {
@@ -33,12 +33,12 @@ interface Watched {
   readonly maxCheckMs?: number;
   /** Whether the node owes a reply. */
   isWaiting(): boolean;
-  /** How long the command that is next may block. The timeout follows that. */
+  /** How long the next command may block. The timeout starts after that. */
   blockMs?(): number;
   giveUp(limitMs: number): void;
 }
 
-/** Calls `giveUp` after a timeout; `chosenMs` is the one of the application. Runs until the timer is cleared. */
+/** Calls `giveUp` on a reply timeout. `chosenMs` is the application's setting. Runs until the timer is cleared. */
 export function watchReplyTimeout(watched: Watched, chosenMs?: number): NodeJS.Timeout {
   const { connection, leastMs = usualMs, maxCheckMs = longestTimerMs, isWaiting, blockMs, giveUp } = watched;
   let limitMs = chosenMs ?? leastMs;

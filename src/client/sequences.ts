@@ -3,15 +3,12 @@
 /** The number of sequences, from the lowest one without a reply on, for which the server keeps the replies. */
 export const window = 256;
 
-/**
- * Errors that every sending of a line gets: the server has stored them as the outcome of the line, or the line itself
- * is wrong.
- */
+/** Errors that every retry gets too: the server has stored them as the outcome, or the line itself is invalid. */
 const sameEachTime = /^ERR (syntax|not-an-integer|overflow|wrong-type|conflict|aborted) /;
 
 /**
- * Whether the reply to a repeated line says nothing about the first sending. For example, a node without a leader
- * refuses the line, even if another node has carried it out before.
+ * Whether the reply to a retry leaves the first send's outcome unknown. For example, a node without a leader refuses
+ * the line even if another node has already executed it.
  */
 export function saysNothingOfEarlier(reply: string): boolean {
   return reply.startsWith('ERR ') && !sameEachTime.test(reply);

@@ -170,7 +170,7 @@ class SessionStore extends EventEmitter {
     return this.#prefix + checkString('the session id', id);
   }
 
-  /** Zero or less if the cookie has expired. */
+  /** The session's TTL in ms: zero or less if its cookie has expired. */
   #ttlOf({ cookie }: StoredSession): number {
     const expiresAt = cookie?.expires ? new Date(cookie.expires).getTime() : Number.NaN;
     return Number.isNaN(expiresAt) ? this.#ttlMs : Math.min(expiresAt - Date.now(), maxTtlMs);

@@ -3,8 +3,8 @@
  *
  * Concept: between quotes, the client may send every byte unchanged except a quote, a backslash and a newline. The
  * server sends text as its UTF-8, and each byte that is not part of valid UTF-8 as an escape from `\udc80` to `\udcff`.
- * In a picture, that is half of the bytes. So both directions work byte by byte and never through a JavaScript string.
- * For such values a string would take tens of times as long, and block the caller's event loop.
+ * In binary data such as an image, that is half of the bytes. So both directions work byte by byte and never through a
+ * JavaScript string. For such values a string would take tens of times as long, and block the caller's event loop.
  */
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
@@ -13,7 +13,7 @@ const LETTER_N = 0x6e;
 const MINUS = 0x2d;
 const ZERO = 0x30;
 
-/** Encodes a word for the server. It is quoted only where the server would misread it otherwise. */
+/** Encodes an argument for the server. It is quoted only where the server would misread it otherwise. */
 export function encodeBytes(bytes: Uint8Array): Buffer {
   const { length } = bytes;
   let escapes = 0;
@@ -67,7 +67,7 @@ export interface Page {
   readonly revision: number;
   /** Keys in order. They have values only if these were asked for, and are not too large for the page. */
   readonly entries: readonly { readonly key: Buffer; readonly value: Buffer | undefined; readonly isTooLarge?: true }[];
-  /** Where the next page begins: at this key, or below it in reverse. Undefined: there is none. */
+  /** The next page begins at this key, or below it in reverse. Undefined on the last page. */
   readonly next: Buffer | undefined;
 }
 
@@ -110,14 +110,14 @@ const hexDigits = [...'0123456789abcdef'];
 const highDigit = table(Object.fromEntries(hexDigits.map((digit, value) => [digit, value << 4])), 0x100);
 const lowDigit = table(Object.fromEntries(hexDigits.map((digit, value) => [digit, value])), 0x100);
 
-/** A table by byte, from values by character; `other` is the value of all other bytes. */
+/** Builds a lookup table indexed by byte. Bytes that `values` does not list map to `other`. */
 function table(values: Readonly<Record<string, number>>, other: number): Int16Array {
   const byByte = new Int16Array(256).fill(other);
   for (const [character, value] of Object.entries(values)) byByte[character.charCodeAt(0)] = value;
   return byByte;
 }
 
-/** Maximum bytes of a line that `#readBytes` reads before `#readText` may go on, which reads text in half the time. */
+/** The most bytes that `#readBytes` decodes before returning to `#readText`, which is twice as fast on text. */
 const stretchBytes = 256;
 
 /** Reads a reply line from left to right. */
@@ -126,7 +126,7 @@ export class Reader {
   readonly #line: Buffer;
   /** Buffer for strings with escapes. A decoded string is never longer than the line. */
   #decoded: Buffer | undefined;
-  /** The end of what was decoded of the present string. */
+  /** The number of bytes decoded so far for the current string. */
   #end = 0;
 
   constructor(line: Buffer) {
@@ -151,7 +151,7 @@ export class Reader {
     return digits === undefined ? undefined : Number(digits);
   }
 
-  /** Like `number`, with a sign, and as a bigint if a number cannot hold it. */
+  /** Reads a signed integer, as a bigint if a number cannot hold it. */
   integer(): number | bigint | undefined {
     const line = this.#line;
     const start = this.at;
@@ -166,7 +166,7 @@ export class Reader {
     return first === start ? value : -value;
   }
 
-  /** Like `integer`, with a fraction or an exponent if one follows. */
+  /** Reads a signed number with an optional fraction or exponent. */
   decimal(): number | bigint | undefined {
     const start = this.at;
     const whole = this.integer();
@@ -226,7 +226,7 @@ export class Reader {
   }
 
   /**
-   * Decodes a stretch of plain bytes, `\u00xx` and `\udcxx`, and stops at anything else. In a picture, these three
+   * Decodes a stretch of plain bytes, `\u00xx` and `\udcxx`, and stops at anything else. In binary data, these three
    * follow each other at random, so a processor would guess every second branch wrong. This loop has none that depends
    * on which of the three is next.
    */

@@ -1,4 +1,4 @@
-/** How a client encrypts its connections, and how it knows the nodes. */
+/** Client-side TLS: how connections are encrypted and node certificates are verified. */
 import { connect, isIP, type Socket, type TcpNetConnectOpts } from 'node:net';
 import {
   type ConnectionOptions,
@@ -9,16 +9,16 @@ import {
 } from 'node:tls';
 import { otherFormOf, pemText } from '../base/secret-text.js';
 
-/** Texts or bytes of PEM files. */
+/** TLS settings. Certificates and keys are the contents of PEM files, as text or bytes. */
 export interface TlsOptions {
-  /** The authorities that may have signed a node's certificate. Default: those that Node.js knows. */
+  /** The CAs that may have signed a node's certificate. Default: those that Node.js knows. */
   readonly ca?: string | Uint8Array | undefined;
   /** The client's own certificate and its key, for nodes that ask for one. */
   readonly cert?: string | Uint8Array | undefined;
   readonly key?: string | Uint8Array | undefined;
   /** The name for which the node's certificate was issued, if that is not the host in its address. */
   readonly serverName?: string | undefined;
-  /** SHA-256 of the node's certificate, as `AB:CD:…`. With it, no authority need be known. */
+  /** SHA-256 of the node's certificate, as `AB:CD:…`. With it, no CA is needed. */
   readonly fingerprint?: string | undefined;
 }
 
@@ -31,7 +31,7 @@ export function useTls(options: TlsOptions | undefined): void {
 
 export const usualTls = (): TlsOptions | undefined => usual;
 
-/** The options for an address; undefined: the connection is not encrypted. */
+/** The TLS options for an address, or undefined for an unencrypted connection. */
 export const tlsFor = ({ host, port, tls }: Target): TlsOptions | undefined => tls ?? usual ?? known(host, port);
 
 interface Target {
@@ -42,7 +42,7 @@ interface Target {
 
 let known: (host: string, port: number) => TlsOptions | undefined = () => undefined;
 
-/** The options for nodes of which this process knows more than others, unless it has some for all nodes. */
+/** Registers a lookup of per-node TLS options, used when neither the address nor `useTls` provides any. */
 export function knowTls(find: (host: string, port: number) => TlsOptions | undefined): void {
   known = find;
 }
@@ -109,7 +109,7 @@ export function contextOf(tls: TlsOptions): SecureContext {
 /** One file may hold several blocks, such as a certificate, its request and its key. */
 const usableBlock = /^-----BEGIN [A-Z\d ]*(CERTIFICATE|(?<!ENCRYPTED |OPENSSH )PRIVATE KEY)-----[ \t]*\n(?!Proc-Type)/m;
 
-/** Throws if one of them has a known form that is not PEM. Node.js would ignore such a CA without a word. */
+/** Returns the CA, certificate and key as PEM. Throws for other known formats; Node.js silently ignores such a CA. */
 export function pemTexts(tls: TlsOptions): { ca?: string; cert?: string; key?: string } {
   const texts: { ca?: string; cert?: string; key?: string } = {};
   for (const part of ['ca', 'cert', 'key'] as const) {

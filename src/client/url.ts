@@ -1,10 +1,10 @@
-/** Reads the URLs of Redis' clients: `redis[s]://[[user]:password@]host[:port][/database]`. */
+/** Parses Redis URLs: `redis[s]://[[user]:password@]host[:port][/database]`. */
 import { databaseForm, isDatabase } from '../protocol/databases.js';
 import { type Address, AddressError } from './address.js';
 
 export const isUrl = (text: unknown): text is string => typeof text === 'string' && /^rediss?:\/\//i.test(text);
 
-/** Undefined if the text is malformed. The database may be any number. */
+/** Parses a URL, or returns undefined if it is malformed. The database number is not range-checked. */
 export function readUrl(text: string): Address | undefined {
   try {
     const url = new URL(text);
@@ -32,7 +32,7 @@ export function parseUrl(text: string): Address {
   return { ...url, user: url.user ?? (url.password && 'default') };
 }
 
-/** The different databases that these name. */
+/** The distinct database numbers in these addresses. */
 export const databasesOf = (all: readonly Pick<Address, 'database'>[]): number[] => [
   ...new Set(all.flatMap(({ database }) => (database === undefined ? [] : [database]))),
 ];

@@ -40,7 +40,7 @@ export type { Distribution } from '../replica/metrics/meters.js';
 export type { Metrics } from '../replica/metrics/table.js';
 export type { EmbeddedOptions } from './options.js';
 
-/** Each is called with the id of a thread that this one has started, when that thread has ended. */
+/** Listeners called with the thread id when a worker started by this thread exits. */
 const threadEnds = new Set<(thread: number) => void>();
 process.on('worker', (worker: Worker) => {
   // The id is gone when the thread has ended.
@@ -66,7 +66,7 @@ const printLog = (level: LogLevel, text: string): void => {
     process.stderr.write(`distributed: ${text.replace(/(?<!\s)\s*\n\s*/g, ' ')}\n`);
 };
 
-/** Makes a function that also stands for a promise. */
+/** Adds a promise's methods to a function, so that it can be either called or awaited. */
 const withPromise = <Call extends object>(call: Call, promise: Promise<void>): Call & Promise<void> =>
   Object.assign(
     call,
@@ -90,13 +90,13 @@ export class EmbeddedNode {
   readonly #thread: Worker;
   readonly #ended: Promise<void>;
   readonly #requests = new Map<number, (slot: number) => void>();
-  /** Each ends a client of `db`. */
+  /** Callbacks that end the clients created by `db`. */
   readonly #clientEnds = new Set<() => void>();
   #lastRequest = 0;
-  /** Calls of `metrics`, which the node answers in order; with undefined if it has ended. */
+  /** Resolvers of pending `metrics` calls, in order. They get undefined if the node has ended. */
   readonly #metricsCalls: ((metrics?: Metrics) => void)[] = [];
   #address = '';
-  /** Undefined before the node is ready, and with the store in plain JavaScript, which has no readers. */
+  /** The kernel shared with readers. Undefined until the node is ready, and with the JavaScript store. */
   #kernel: SharedKernel | undefined;
   readonly #threadEnded = (thread: number): void => this.#tell({ type: 'gone', thread });
   #stopping = false;
@@ -110,7 +110,7 @@ export class EmbeddedNode {
     this.#thread = new Worker(`import(${JSON.stringify(packageFile('dist/embed/thread.js'))})`, {
       eval: true,
       workerData,
-      // As in the command line's own process, few but larger collections of young objects.
+      // Like the CLI process, use a large young generation for fewer garbage collections.
       resourceLimits: { maxYoungGenerationSizeMb: 64 },
     });
     threadEnds.add(this.#threadEnded);
@@ -148,7 +148,7 @@ export class EmbeddedNode {
         }
       });
     });
-    // Callers without interest in the end of the node need not handle it.
+    // Avoid an unhandled rejection if the caller never awaits `ready`.
     started.catch(() => {});
     this.ready = withPromise(() => started.then(() => this.#catchUp()), started);
   }
@@ -216,7 +216,7 @@ export class EmbeddedNode {
     }
   }
 
-  /** The figures that `/metrics` and the command METRICS give, by the names of the metrics. */
+  /** The values that `/metrics` and the METRICS command report, keyed by metric name. */
   async metrics(): Promise<Metrics> {
     this.#checkRunning();
     this.#tell({ type: 'metrics' });
@@ -242,7 +242,7 @@ export class EmbeddedNode {
   async #administrator(): Promise<Client> {
     const client = this.client();
     const path = join(this.#dataDir, ADMIN_FILE);
-    // A node that started on a full disk could not write it.
+    // The file is missing if the node started on a full disk.
     if (!existsSync(path)) return client;
     const { secret } = JSON.parse(readFileSync(path, 'utf8')) as AdminFile;
     const sign = (text: string) => createHmac('sha256', Buffer.from(secret, 'hex')).update(text).digest();
@@ -250,7 +250,7 @@ export class EmbeddedNode {
     return client;
   }
 
-  /** Finishes what is under way, then stops the node and closes its connections. Its data stays in the directory. */
+  /** Finishes requests in flight, then stops the node and closes its connections. Its data stays in the directory. */
   async stop(): Promise<void> {
     if (!this.#stopping) this.#tell({ type: 'stop' });
     this.#stopping = true;

@@ -1,4 +1,4 @@
-/** What the thread of an embedded node and its owner tell each other. */
+/** The messages between an embedded node's thread and its owner. */
 
 import type { MessagePort } from 'node:worker_threads';
 import type { LogLevel, NodeOptions } from '../config/options.js';
@@ -10,7 +10,7 @@ import type { NodeTls } from '../server/tls.js';
 /** Options of a node that can travel to another thread. */
 export type PlainOptions = Omit<NodeOptions, 'log' | 'makeStore' | 'observer'>;
 
-/** What the thread of the node gets. */
+/** The `workerData` of the node's thread. */
 export interface ThreadOptions extends PlainOptions {
   readonly insecure: boolean;
   readonly tls: NodeTls | undefined;
@@ -29,5 +29,5 @@ export type FromNode =
   | { readonly type: 'log'; readonly level: LogLevel; readonly text: string; readonly event: LogEvent }
   | { readonly type: 'slot'; readonly request: number; readonly slot: number }
   | { readonly type: 'metrics'; readonly metrics: Metrics }
-  /** The node has ended; without a reason if it was told to. */
+  /** The node has ended. `reason` is undefined after a requested stop. */
   | { readonly type: 'ended'; readonly reason: string | undefined };

@@ -1,6 +1,6 @@
 /**
  * The options of an embedded node. They are checked at run time, because most programs that pass them are JavaScript: a
- * wrong value would otherwise stop the node later, or found a cluster where the node should join one. The options
+ * wrong value would otherwise stop the node later, or bootstrap a cluster where the node should join one. The options
  * and their bounds are the rows of src/config/option-table.ts.
  */
 import { isIPv6 } from 'node:net';

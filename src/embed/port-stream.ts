@@ -18,7 +18,7 @@ export class PortStream extends Duplex {
   /** Bytes that arrived and that this end's reader has not asked for yet. */
   #unacknowledged = 0;
 
-  /** `allowHalfOpen`: this end goes on to write when the other one has ended. */
+  /** With `allowHalfOpen`, this end can still write after the other has ended. */
   constructor(port: MessagePort, { allowHalfOpen = false } = {}) {
     super({ allowHalfOpen });
     this.#port = port;
@@ -49,7 +49,7 @@ export class PortStream extends Duplex {
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, done: () => void): void {
     this.#inFlight += chunk.length;
-    // A message carries the whole memory behind its bytes, and that of a short Buffer is shared with others.
+    // postMessage clones the whole underlying ArrayBuffer, so copy a pooled Buffer's own bytes first.
     this.#port.postMessage(chunk.length === chunk.buffer.byteLength ? chunk : new Uint8Array(chunk));
     if (this.#inFlight < windowBytes) done();
     else this.#onDrain = done;

@@ -25,7 +25,7 @@ let readerSlots: ReaderSlots | undefined;
 let node: RunningNode | undefined;
 let probes: ProbeServer | undefined;
 
-/** Begins again while the node finds that it bootstrapped a cluster by mistake. Resolves with the reason of its end. */
+/** Runs the node, restarting it if it bootstrapped a cluster by mistake. Resolves with the reason why it ended. */
 async function serve(): Promise<Error> {
   const log: NodeLog = (level, text, event) => tell({ type: 'log', level, text, event });
   const env = realEnv(tls && makeTls(tls, options.id, log));
@@ -60,7 +60,7 @@ function shareStore(storeOptions: StoreOptions): Store {
   return store;
 }
 
-/** A program may read right after `startNode`. It waits for the first election here, where no thread is blocked. */
+/** Allocates a slot after the first election, so that a read right after `startNode` blocks no thread. */
 function allocateReaderSlot(request: number): void {
   const isEarly = store?.applied === 0 && performance.now() < startupEnd;
   if (isEarly || node?.withholds) setTimeout(allocateReaderSlot, 5, request).unref();

@@ -1,4 +1,4 @@
-/** Turns the figures of a node into the text format of Prometheus, by prom-client. */
+/** Renders a node's metrics in the Prometheus text format, using prom-client. */
 import { AggregatorRegistry, Registry } from 'prom-client';
 import type { Distribution } from '../replica/metrics/meters.js';
 import { type Figure, type MetricRow, type Metrics, metricTable } from '../replica/metrics/table.js';
@@ -16,7 +16,7 @@ function valuesOf({ name, type, label }: MetricRow, figure: Figure) {
   ];
 }
 
-/** The node has counted already, on another thread. An aggregate of one is how prom-client takes such figures. */
+/** prom-client accepts values counted on another thread only through its aggregator, here with a single source. */
 export function exposition(metrics: Metrics): Promise<string> {
   const families = metricTable.flatMap((row) => {
     const figure = metrics[row.name];

@@ -10,7 +10,7 @@ import { NodeLink } from './node-link.js';
 
 /** Each connection takes one of the file descriptors that the node keeps for its log. */
 const maxConnections = 16;
-/** Of one connection. Node.js reads on while requests wait for their answers, and each answer takes memory. */
+/** Limit on pending requests per connection. Node.js keeps reading while they wait, and each takes memory. */
 const maxUnanswered = 16;
 
 const { host, port } = workerData as ListenerData;
@@ -52,7 +52,7 @@ const server = createServer(async (request, response) => {
   response.end(body);
 });
 
-// The oldest connection makes way for a new one: if idle ones could keep a probe out, a healthy node would be killed.
+// Evict the oldest connection: if idle ones could lock out a probe, a healthy node would be killed.
 const sockets = new Set<Socket>();
 server.on('connection', (socket) => {
   sockets.add(socket.once('close', () => sockets.delete(socket)));

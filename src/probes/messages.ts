@@ -1,4 +1,4 @@
-/** What the thread of the HTTP listener and that of the node tell each other. Questions are answered in order. */
+/** The messages between the HTTP listener's thread and the node's thread. Questions are answered in order. */
 import type { Metrics } from '../replica/metrics/table.js';
 
 export interface ListenerData {
@@ -9,7 +9,7 @@ export interface ListenerData {
 export type Question = 'alive' | 'ready' | 'leader' | 'metrics';
 
 export interface Answer {
-  /** Why the answer is no. */
+  /** Why the probe fails. Undefined if it passes. */
   readonly obstacle?: string | undefined;
   readonly metrics?: Metrics;
 }

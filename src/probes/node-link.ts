@@ -4,7 +4,7 @@ import type { Answer, Question, ToListener } from './messages.js';
 
 /** A request waits this long for the node. */
 const timeoutMs = 3_000;
-/** A started node that leaves a question open for this long hangs. No step of its loop takes nearly as long. */
+/** A started node is considered hung after this long without an answer. No step of its loop takes nearly as long. */
 const hungMs = 60_000;
 
 interface Time {
@@ -21,7 +21,7 @@ interface Open {
 export class NodeLink {
   readonly #env: Time;
   readonly #send: (question: Question) => void;
-  /** At most one of each question, so that requests to a blocked node pile up nowhere. */
+  /** Unanswered questions, at most one per kind, so that requests to a blocked node do not pile up. */
   readonly #open: Open[] = [];
   #isStarting = true;
 
@@ -38,7 +38,7 @@ export class NodeLink {
     }
   }
 
-  /** Answers at once, from the questions that earlier calls have left open. */
+  /** Reports liveness without waiting, from how long an earlier liveness question has gone unanswered. */
   alive(): Answer {
     if (this.#isStarting) return {};
     const unresponsiveMs = this.#env.clock.monotonic() - this.#pose('alive').since;

@@ -4,11 +4,11 @@ import type { Lease } from '../server/clients/memory/pool.js';
 import type { HttpConnection } from './connection.js';
 import { tooLarge } from './limits.js';
 
-/** One read of a socket delivers so much anyway, so a body of up to this size never waits. */
+/** A body up to this size never waits for memory, because one socket read delivers this much anyway. */
 const smallBytes = 65_536;
-/** Longer bodies, and those of unknown length, have their own pool, so that a slow upload delays only its like. */
+/** Larger bodies, and those of unknown length, use a separate pool so that a slow upload delays no small request. */
 const largeBytes = 1024 ** 2;
-/** The body is kept as text, and the commands under way a second time as RESP. */
+/** A body is in memory twice: as text, and as RESP for the commands in flight. */
 const copies = 2;
 
 /** Resolves with Latin-1 text. Never settles if the connection closes first. */

@@ -21,11 +21,11 @@ export class HttpConnection extends Duplex {
   socket: Socket;
   session: Session | undefined;
   phase: keyof typeof phases = 'receiving';
-  /** Starts each request that waits for those before it. The first is under way. */
+  /** Start functions of the pipelined requests, in order. The first request is in progress. */
   readonly requests: (() => void)[] = [];
-  /** Set by a subscription. */
+  /** Called every second while the connection serves a subscription. */
   onTick: (() => void) | undefined;
-  /** One of these holds the body of the request under way, until its response is sent. */
+  /** One of these two leases reserves memory for the current request's body until the response is sent. */
   readonly lease: Lease;
   readonly largeLease: Lease;
   #awaitsMemory = false;
@@ -79,13 +79,13 @@ export class HttpConnection extends Duplex {
     if (this.phase !== 'closing') this.#secondsLeft += bytes / minBytesPerSecond;
   }
 
-  /** Only such time counts against the client. */
+  /** Whether the connection is waiting for the client. Only that time counts towards its deadline. */
   get #awaitsClient(): boolean {
     if (this.phase === 'receiving') return !this.#awaitsMemory;
     return this.phase === 'sending' ? this.socket.queued > 0 : this.phase !== 'running';
   }
 
-  /** Pausing the request alone would leave a chunk in each stream below it. */
+  /** Pauses the socket while waiting for memory. Pausing only the request would buffer a chunk in each stream. */
   setAwaitsMemory(waits: boolean): void {
     if (this.#awaitsMemory === waits) return;
     this.#awaitsMemory = waits;
@@ -122,7 +122,7 @@ export class HttpConnection extends Duplex {
     if (!this.#isSecuring && !this.#awaitsMemory) this.socket.resume();
   }
 
-  /** All strings of this directory are Latin-1. */
+  /** Strings are written as Latin-1, the encoding used throughout src/rest. */
   override _write(chunk: string | Buffer, _encoding: string, done: () => void): void {
     if (typeof chunk !== 'string') this.socket.write(chunk);
     else if (chunk !== '') this.socket.writeLatin1(chunk);

@@ -1,13 +1,13 @@
 /** The bounds on HTTP requests, and the error that ends one. */
 import { MIB } from '../base/sizes.js';
 
-/** The bytes and the arguments of one command, which the node's thread parses without a pause. */
+/** Limits on one command's bytes and arguments, because the node's thread parses it without yielding. */
 export const maxCommandBytes = 10 * MIB;
 export const maxArgs = 100_000;
 /** A request has this long to arrive, and a response to be read, plus the time of its body at `minBytesPerSecond`. */
 export const transferSeconds = 10;
 export const minBytesPerSecond = 65_536;
-/** What clients are told. The node waits longer, so that it closes no connection under a request. */
+/** The advertised keep-alive time. The node waits longer, so that it never closes as a request arrives. */
 export const keepAliveSeconds = 60;
 /** Requests that a client may send ahead on one connection. */
 export const maxPipelined = 128;
@@ -27,7 +27,7 @@ export class HttpError extends Error {
 
 export const badRequest = (why: string): HttpError => new HttpError(400, `ERR ${why}`);
 
-/** Not a status of 5xx, after which proxies and `curl --retry` would send the request again. */
+/** Uses status 400, because after a 5xx proxies and `curl --retry` would send the request again. */
 export const unknownOutcome = (why: string): HttpError =>
   new HttpError(400, `UNKNOWN the request may have taken effect, but ${why}`);
 

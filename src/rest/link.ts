@@ -8,14 +8,14 @@ import type { Socket, SocketHandlers, Timers } from '../env/env.js';
 import { unknownOutcome } from './limits.js';
 import { ReplyQueue } from './reply-queue.js';
 
-/** As from a real socket, so that the node can pause a large request. */
+/** Input is fed in socket-sized chunks, so that the node can pause a large request. */
 const chunkBytes = 65_536;
-/** Like the system's buffer of a real socket: so many bytes do not count as queued. */
+/** Mimics a socket's kernel buffer: up to this many bytes do not count as queued. */
 const bufferBytes = 16_384;
 
 export class Link implements Socket {
   readonly remote: string;
-  /** The node writes nothing more. Earlier replies may still be queued. */
+  /** Whether the node has stopped writing. Earlier replies may still be queued. */
   isClosed = false;
   readonly #timers: Timers;
   readonly #replies = new ReplyQueue();
@@ -30,7 +30,7 @@ export class Link implements Socket {
     this.#timers = timers;
   }
 
-  // The side of the HTTP connection
+  // Methods used by the HTTP connection
 
   send(requests: string): void {
     if (this.isClosed) return;
@@ -75,7 +75,7 @@ export class Link implements Socket {
     if (this.#input !== '') this.#timers.defer(this.#feed);
   };
 
-  // The side of the node
+  // Methods used by the node (the `Socket` interface)
 
   get queued(): number {
     return this.#replies.bytes > bufferBytes ? this.#replies.bytes : 0;

@@ -1,4 +1,4 @@
-/** Replies of RESP2 as Upstash's JSON and events, piece by piece. Input and output are bytes as Latin-1 text. */
+/** Converts RESP2 replies incrementally to Upstash's JSON and events. Input and output are Latin-1 byte strings. */
 
 /** Bytes that are not UTF-8 become U+FFFD. */
 const asUtf8 = (bytes: string): string =>
@@ -37,15 +37,15 @@ export const eventFormat: Format = {
   escape: (text) => text.replaceAll('\n', '\\n').replaceAll('\r', '\\r'),
 };
 
-/** Integers keep all their digits. */
+/** Converts RESP2 replies to a `Format`. Integers are copied as text, so they lose no precision. */
 export class ReplyEncoder {
   readonly #format: Format;
   readonly #depth: 0 | 1;
   /** The elements left in each open array. */
   readonly #open: number[] = [];
-  /** What the current bulk string lacks, with its line end. */
+  /** Bytes still expected for the current bulk string, including its line end. */
   #missingBytes = 0;
-  /** Its last bytes, which may be part of a character, or of a group of base64. */
+  /** Trailing bytes held for the next piece: an incomplete UTF-8 character or base64 group. */
   #carried = '';
 
   /** The values at `depth` are the outcomes of commands. */

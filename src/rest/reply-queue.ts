@@ -1,21 +1,21 @@
-/** Replies of RESP2 that the node has written, as Latin-1 text. They are taken in pieces, however they were cut. */
+/** Queues the node's RESP2 replies as Latin-1 text. Pieces are taken independently of the node's write boundaries. */
 
 export const pieceBytes = 49_152;
 
 export class ReplyQueue {
-  /** Later writes of the node, and their bytes. */
+  /** The node's writes that are not being consumed yet, and their total size. */
   readonly #chunks: string[] = [];
   #chunkBytes = 0;
-  /** The write that is being taken. */
+  /** The write that is currently being consumed. */
   #text = '';
   #at = 0;
   /** The start of a line whose end has not arrived. */
   #line = '';
-  /** What the current reply lacks, and its current bulk string with the line end. */
+  /** Values still expected in the current reply, and bytes (with the line end) in the current bulk string. */
   #missingValues = 0;
   #missingBytes = 0;
 
-  /** In memory, except for an incomplete line, which cannot be taken until the node writes more. */
+  /** The bytes held, excluding an incomplete line, which cannot be taken until the node writes more. */
   get bytes(): number {
     return this.#chunkBytes + this.#text.length;
   }
@@ -56,7 +56,7 @@ export class ReplyQueue {
     this.#line = '';
   }
 
-  /** Moves to the end of the reply or the text, or about to `limit`. True: it has stopped before an incomplete line. */
+  /** Advances to the end of the reply or text, or to about `limit`. Returns true at an incomplete line. */
   #scan(limit: number): boolean {
     const text = this.#text;
     const stop = Math.min(limit, text.length);

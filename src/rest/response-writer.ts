@@ -6,7 +6,7 @@ import type { ReplyEncoder } from './replies.js';
 import { pieceBytes } from './reply-queue.js';
 
 const json = 'application/json; charset=utf-8';
-/** After so many bytes the node's loop runs, so that a long response delays no heartbeat. */
+/** The writer yields to the event loop after this many bytes, so that a long response delays no heartbeat. */
 const bytesInRow = 4 * pieceBytes;
 
 export function respond(client: HttpConnection, response: ServerResponse, status: number, body: string, type = json) {

@@ -37,7 +37,7 @@ const maxExcess = 16;
 export class RestServer {
   readonly #runtime: NodeRuntime;
   readonly #takesAnyHost: boolean;
-  /** It does not listen, and parses the connections that it is given. */
+  /** Used only as an HTTP parser: it is handed connections and never listens. */
   readonly #http = createServer({ keepAliveTimeout: keepAliveSeconds * 1_000, requireHostHeader: false });
   readonly #clients = new Set<HttpConnection>();
   readonly #excess = new Set<HttpConnection>();
@@ -64,7 +64,7 @@ export class RestServer {
   private constructor(runtime: NodeRuntime, takesAnyHost: boolean) {
     this.#runtime = runtime;
     this.#takesAnyHost = takesAnyHost;
-    // Otherwise node:http drops the responses that are due when a client closes its sending side.
+    // Otherwise node:http drops the pending responses when a client closes its sending side.
     Object.assign(this.#http, { httpAllowHalfOpen: true });
     this.#http.on('request', (request, response) => this.#enqueue(request, response));
     this.#http.on('clientError', (error, client) => (client as HttpConnection).refuse(parseError(error)));

@@ -31,7 +31,7 @@ export class Session {
   readonly #node: Node;
   readonly #socket: Socket;
   readonly #headers: IncomingHttpHeaders;
-  /** Undefined: the user is `default`, without a login. */
+  /** The authenticated user. Undefined for the `default` user without a login. */
   #login: { readonly user: string; readonly digest: string } | undefined;
 
   constructor(runtime: NodeRuntime, socket: Socket, headers: IncomingHttpHeaders) {
@@ -77,7 +77,7 @@ export class Session {
     return !this.link.isClosed && authorization === this.#headers.authorization && host === this.#headers.host;
   }
 
-  /** Why the token is not valid now. A link stays logged in after a revocation, so each use asks. */
+  /** The error if the token is no longer valid. Checked on each use, as a revocation does not log the link out. */
   get refusal(): HttpError | undefined {
     const user = this.#node.replica.users.find((this.#login ?? stranger).user);
     const isValid = user?.isOn && (this.#login ? user.secrets.includes(this.#login.digest) : user.isOpen);

@@ -20,7 +20,7 @@ const host = '127.0.0.1';
 /** A call that waits for the nodes fails after this time. */
 const maxWaitMs = 60_000;
 
-/** What outlives the processes of a node, and the last of them. */
+/** The state that survives a node's restarts, and its latest process. */
 interface Machine {
   readonly id: number;
   readonly listener: Listener;
@@ -60,7 +60,7 @@ export class TestCluster {
       await this.#until(() =>
         this.#running.every(({ replica, links }) => replica.raft && links.up.length === nodes - 1),
       );
-      // Saves the first election timeout.
+      // Campaign at once instead of waiting for the first election timeout.
       const { replica } = this.#running[0]!;
       if (replica.raft!.term === 0) replica.consensus.raftForInput()!.campaign();
       replica.wake();
@@ -129,11 +129,11 @@ export class TestCluster {
       this.#wallShiftMs = wallShiftMs;
       return true;
     });
-    // Due fields count in HLEN, and keep their key, until the leader has deleted them.
+    // Expired fields count in HLEN, and keep their key, until the leader has deleted them.
     await this.#commit(({ node }) => node.executor.fieldExpiry.isSettledAt(target!));
   }
 
-  /** Resolves with the leader's address. */
+  /** Kills or freezes the leader, and resolves with its address. */
   async haltLeader(how: 'kill' | 'freeze'): Promise<string> {
     const { options, address } = await this.#leader();
     const { process, disk, rest } = this.#machines[options.id - 1]!;
@@ -191,7 +191,7 @@ export class TestCluster {
     });
   }
 
-  /** Waits for something that needs a majority. */
+  /** Polls `find` until it has a result. Fails at once if no majority is running. */
   async #until<T>(find: () => T | false | undefined): Promise<T> {
     const [running, all] = [this.#running, this.#machines.length];
     if (2 * running.length <= all)

@@ -19,7 +19,7 @@ export function inMemory(options: Omit<NodeOptions, 'dataDir'>): NodeOptions {
     memoryBytes,
     memoryLimitBytes: Math.min(options.memoryLimitBytes, fittingLimit(memoryBytes) ?? Number.POSITIVE_INFINITY),
     snapshotLogBytes: Math.min(options.snapshotLogBytes, 4 * MIB),
-    // A start fills two segments with zeros.
+    // Small segments, because a node zero-fills two of them at startup.
     segmentBytes: MIB / 4,
   };
 }

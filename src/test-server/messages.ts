@@ -1,4 +1,4 @@
-/** What a test and the thread of its servers tell each other. */
+/** The messages between a test and the thread that runs its servers. */
 
 export interface Settings {
   readonly nodes: number;
@@ -14,11 +14,11 @@ export type Action =
 
 export type ToThread =
   | { readonly call: number; readonly server: number; readonly action: Action }
-  /** The file of tests that has started the servers is over. */
+  /** The test file that started the servers has finished. */
   | 'abandoned';
 
 export type FromThread =
-  /** `addresses`: of the node that was killed or frozen, and otherwise of all; for `rest-urls`, their URLs. */
+  /** `addresses` has the killed or frozen node, the REST URLs for `rest-urls`, and otherwise all nodes. */
   | { readonly type: 'done'; readonly call: number; readonly addresses: readonly string[] }
   | { readonly type: 'failed'; readonly call: number; readonly reason: string }
   /** The thread has had no server for a while, or only abandoned ones. */

@@ -13,10 +13,10 @@ export class NodeProcess {
   readonly sockets = new Set<ProcessSocket>();
   /** The timers and threads to cancel at the end. */
   readonly #owned = new Set<Timer>();
-  /** A set, so that an interval fires once after a freeze. */
+  /** Callbacks deferred while frozen. It is a set, so that an interval fires only once on resume. */
   readonly #held = new Set<() => void>();
   #state: 'running' | 'frozen' | 'killed' = 'running';
-  /** By port. */
+  /** The node's accept callbacks, by port. */
   readonly #listeners = new Map<number, (socket: Socket) => void>();
 
   /** The caller listens on the node's ports, and passes connections to `accept`. */
@@ -68,7 +68,7 @@ export class NodeProcess {
     for (const socket of this.sockets) socket.destroy();
   }
 
-  /** Wraps a callback of the node. */
+  /** Wraps a callback so that it is deferred while the node is frozen, and dropped once it is killed. */
   gated<Args extends unknown[]>(callback: (...args: Args) => void): (...args: Args) => void {
     return (...args) => this.#deliver(() => callback(...args));
   }

@@ -3,7 +3,7 @@ import { parentPort } from 'node:worker_threads';
 import { TestCluster } from './cluster.js';
 import type { Action, FromThread, ToThread } from './messages.js';
 
-/** How long the thread waits for another server. It has to end, because Jest starts one for each file of tests. */
+/** How long the thread waits for another server. It has to end, because Jest starts one for each test file. */
 const idleMs = 3_000;
 
 const servers = new Map<number, { readonly cluster: TestCluster; lastCall: Promise<void> }>();
@@ -19,7 +19,7 @@ async function act(cluster: TestCluster, action: Action): Promise<readonly strin
   return cluster.addresses;
 }
 
-/** A forgotten client of Redis would reconnect for ever: it would log into later tests, or reach their servers. */
+/** Ends the thread only without Redis clients. A leaked one would keep reconnecting and disturb later tests. */
 function endWithoutClients(): void {
   if (![...servers.values()].some(({ cluster }) => cluster.hasRedisClients)) tell({ type: 'idle' });
   setTimeout(endWithoutClients, idleMs);

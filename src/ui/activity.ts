@@ -8,7 +8,7 @@ const maxSlow = 100;
 /** Rates are means since the oldest reading in this window. */
 const windowMs = 5_000;
 const minSpanMs = 500;
-/** The page sends these all the time. */
+/** Commands that the web UI itself polls with, which are left out of the rates. */
 const ownCommands = new Set(['status', 'metrics', 'info', 'slowlog']);
 
 type SlowEntry = readonly [id: number, seconds: number, micros: number, args: Bytes[], address: string, name: Bytes];
@@ -22,7 +22,7 @@ export class ActivityReader {
   readonly #monitor: Monitor;
   readonly #subjects = new Subjects();
   readonly #readings = new WeakMap<Link, Reading[]>();
-  /** SLOWLOG RUNNING waits for silent members, and SCRIPT SHOW for a leader, so they have their own connection. */
+  /** A separate connection for slow calls: SLOWLOG RUNNING waits for unresponsive members, SCRIPT SHOW for a leader. */
   #longTimeoutLink: Link | undefined;
 
   constructor(monitor: Monitor) {

@@ -1,5 +1,5 @@
 /**
- * What the page and its server say to each other. Types only, so both sides can import this file.
+ * The API between the web page and its server. Types only, so both sides can import this file.
  *
  * The page's address is `http://127.0.0.1:PORT/TOKEN/`, so every relative URL carries the token.
  *
@@ -30,12 +30,12 @@ export interface MemberStatus {
   readonly term: number;
   readonly leader: number | null;
   readonly applied: number;
-  /** Entries that the member has applied less than the most advanced one. */
+  /** How many applied entries this member is behind the most advanced one. */
   readonly lag: number;
   readonly keys: number;
-  /** Equal on members with equal `applied`. */
+  /** A hash of the member's state. It is equal on members with equal `applied`. */
   readonly stateHash: string;
-  /** The version of the member's program. */
+  /** The software version that the member runs. */
   readonly release: string;
 }
 
@@ -48,7 +48,7 @@ export interface Member {
   /** Absent if the member does not answer. `problem` then has the reason. */
   readonly status?: MemberStatus;
   readonly problem?: string;
-  /** Only for nodes of `up --ui`, which the request `node` controls. */
+  /** The process state. Set only for nodes started by `up --ui`, which the `node` request controls. */
   readonly process?: ProcessState;
 }
 
@@ -57,12 +57,12 @@ export interface Cluster {
   readonly members: readonly Member[];
   /** The member that leads in the highest term. */
   readonly leader: number | null;
-  /** The limit of the data, in bytes; absent while no member answers. */
+  /** The memory limit for data, in bytes; absent while no member answers. */
   readonly memoryLimit?: number;
   /** Keys evicted from caches, if any. */
   readonly evictions?: number | undefined;
   readonly shortages?: readonly Shortage[];
-  /** The age of the newest moment that `backup follow` has stored, in whole seconds; absent if no member knows one. */
+  /** The age of the latest restore point of `backup follow`, rounded to seconds; absent if no member knows one. */
   readonly archiveAgeMs?: number | undefined;
   /** Why the cluster cannot be shown, or does not serve. */
   readonly problem?: string;
@@ -73,7 +73,7 @@ export interface CacheSample {
   readonly label: string;
   readonly keys: number;
   readonly bytes: number;
-  /** Since the node started. */
+  /** Hits, misses and evictions are counted since the node started. */
   readonly hits: number;
   readonly misses: number;
   readonly evictions: number;
@@ -82,21 +82,21 @@ export interface CacheSample {
 export interface NodeSample {
   readonly caches?: readonly CacheSample[];
   readonly commandsPerSecond: number;
-  /** The mean since the last sample; null if there was no write, or no read. */
+  /** Mean write and read latency since the last sample; null if there was no such request. */
   readonly commitMs: number | null;
   readonly readMs: number | null;
-  /** The data, as the memory limit counts it. */
+  /** The size of the data, as counted against the memory limit. */
   readonly memoryBytes: number;
-  /** The log and the newest snapshot. */
+  /** The size of the log plus the newest snapshot. */
   readonly diskBytes: number;
-  /** The age of the cluster's reservation; 0: there is none. */
+  /** The age of the cluster's current reservation, or 0 if there is none. */
   readonly reservationMs: number;
 }
 
-/** One a second. All `time`s are milliseconds since 1970. */
+/** The metrics of all nodes, sampled once a second. All `time` fields are Unix times in milliseconds. */
 export interface Sample {
   readonly time: number;
-  /** By id. A member that has not answered is absent. */
+  /** Samples by node id. A member that has not answered is absent. */
   readonly nodes: Readonly<Record<number, NodeSample>>;
 }
 
@@ -105,7 +105,7 @@ export interface Election {
   readonly time: number;
   readonly term: number;
   readonly leader: number;
-  /** Null for the leader that the server found at its start. */
+  /** The previous leader; null for the leader that the server found at startup. */
   readonly previous: number | null;
 }
 
@@ -137,34 +137,34 @@ export interface KeyRow {
   readonly type: KeyType;
   /** The bytes of a string, or the elements of a collection. */
   readonly size: number;
-  /** Null: no deadline. */
+  /** The remaining TTL, or null if the key does not expire. */
   readonly ttlMs: number | null;
   /** The first 100 bytes of a string; empty for a collection. */
   readonly preview: Bytes;
 }
 
 export interface ListedKey extends KeyRow {
-  /** As the memory limit counts them. */
+  /** The key's size, as counted against the memory limit. */
   readonly bytes: number;
 }
 
 /**
- * `name` and `value` are: of a hash, field and value; of a list, index and element; of a set, member and nothing; of a
- * sorted set, member and score; of a stream, the id and a JSON list of fields and values.
+ * One element of a collection. `name` and `value` hold a hash's field and value, a list's index and element, a set's
+ * member and nothing, a sorted set's member and score, or a stream entry's id and its fields as a JSON list.
  */
 export interface Element {
   readonly name: Bytes;
   readonly value: Bytes;
-  /** Of a field of a hash that has a TTL. */
+  /** The remaining TTL of a hash field, if it has one. */
   readonly ttlMs?: number;
   /** Name or value has been cut to 4,096 characters, so the element cannot be edited. */
   readonly isCut?: true;
 }
 
 export interface Value extends Omit<KeyRow, 'preview'> {
-  /** To be passed to `write`. Of a string, its revision; of a collection, the revision at which it was read. */
+  /** The revision to pass to `write`: a string's own, or the store's when a collection was read. */
   readonly revision: number;
-  /** All of a string of up to 1 MiB; of a longer one the beginning, which cannot be edited. */
+  /** The string value. Above 1 MiB this is only the beginning, and cannot be edited. */
   readonly text?: Bytes;
   readonly isCut?: true;
   /** A page of a collection, and the `cursor` of the next page. A stream begins with its newest entry. */
@@ -173,7 +173,7 @@ export interface Value extends Omit<KeyRow, 'preview'> {
 }
 
 export type Edit =
-  /** Writes a string. `ttlMs`: absent keeps the deadline, null removes it. */
+  /** Writes a string. Omitting `ttlMs` keeps the TTL, and null removes it. */
   | { readonly action: 'set'; readonly text: Bytes; readonly ttlMs?: number | null }
   | { readonly action: 'expire'; readonly ttlMs: number | null }
   | { readonly action: 'delete' }
@@ -194,7 +194,7 @@ export interface LockAttempt {
   readonly ttlMs: number | null;
   /** The value of a candidate in an election; otherwise empty. */
   readonly value: Bytes;
-  /** As the client of a lock or semaphore has given them. */
+  /** Holder details, as reported by the client of a lock or semaphore. */
   readonly host?: string;
   readonly pid?: number;
   readonly label?: string;
@@ -203,7 +203,7 @@ export interface LockAttempt {
 
 export interface Lock {
   readonly name: Bytes;
-  /** The first 50 of `holding` and of `waiting`, in the order of their tokens. */
+  /** `holders` and `waiters` list the first 50 in token order; `holding` and `waiting` are the totals. */
   readonly holders: readonly LockAttempt[];
   readonly holding: number;
   readonly waiters: readonly LockAttempt[];
@@ -224,7 +224,7 @@ export type JobState =
   | 'failed';
 
 export interface Queue {
-  /** `PREFIX:NAME:`, with which all its keys begin. */
+  /** The prefix of all the queue's keys: `PREFIX:NAME:`. */
   readonly base: Bytes;
   readonly isPaused: boolean;
   readonly jobs: Readonly<Record<JobState, number>>;
@@ -235,7 +235,7 @@ export interface Queue {
 export interface FailedJob {
   readonly id: Bytes;
   readonly name: Bytes;
-  /** Cut to 500 characters. */
+  /** The failure reason, truncated to 500 characters. */
   readonly reason: Bytes;
   readonly time: number;
 }
@@ -245,10 +245,10 @@ export interface FailedJob {
 /** What the slow log groups by. `excerpt`: a script of which only the start is known. */
 export interface Subject {
   readonly kind: 'command' | 'script' | 'excerpt' | 'function';
-  /** Of a script or an excerpt, its digest. */
+  /** The command or function name, or the digest of a script or excerpt. */
   readonly name: Bytes;
   readonly title?: Bytes;
-  /** If the entry itself has it. */
+  /** The script's source, if the slow log entry contains it. */
   readonly source?: Bytes;
 }
 
@@ -263,7 +263,7 @@ export interface SlowRequest {
   readonly client: Bytes;
 }
 
-/** As SLOWLOG RUNNING has it. */
+/** One entry of the reply to SLOWLOG RUNNING. */
 export interface LongRequest {
   readonly node: number;
   readonly user: Bytes;
@@ -278,9 +278,9 @@ export interface LongRequest {
 }
 
 export interface Activity {
-  /** Of all nodes, the most frequent first. Null until there are two readings. */
+  /** Command rates summed over all nodes, highest first. Null until there are two readings. */
   readonly rates: readonly (readonly [command: string, perSecond: number])[] | null;
-  /** The newest 100, last first. */
+  /** The latest 100 slow log entries, newest first. */
   readonly slow: readonly SlowRequest[];
   /** The members that `rates` and `slow` lack. */
   readonly missing: readonly number[];
@@ -310,7 +310,7 @@ export interface Clients {
   /** The first 200 of `total`, sorted by user. */
   readonly clients: readonly ClientRow[];
   readonly total: number;
-  /** The newest 50, last first. */
+  /** The latest 50 denials, newest first. */
   readonly denials: readonly Denial[];
   /** The members that have not answered, and those that have refused ACL LOG. */
   readonly missing: readonly number[];
@@ -319,7 +319,7 @@ export interface Clients {
 
 // ── The console ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
-/** A table as the CLI finds it in a reply. Its texts have escapes for invisible characters. */
+/** A reply formatted as a table by the CLI. Invisible characters in its texts are escaped. */
 export interface ReplyTable {
   readonly caption?: string;
   readonly headings: readonly string[];
@@ -344,38 +344,38 @@ export interface Requests {
     request: { prefix: Bytes; from?: Bytes } & Search;
     reply: { rows: readonly ListedKey[]; next: Bytes | null };
   };
-  /** What follows the prefix in keys, up to a slash or colon. `isCut`: there may be more than these. */
+  /** The key segments that follow the prefix, up to a slash or colon. `isCut` means that there may be more. */
   folders: { request: { prefix: Bytes }; reply: { folders: readonly Bytes[]; isCut: boolean } };
-  /** To be polled: each call sums more keys. No sum is older than the first call with this `scan`. */
+  /** Memory usage under a prefix. Each poll scans more keys. No sum predates the first call with this `scan`. */
   usage: { request: { prefix: Bytes; scan: string }; reply: Usage & { isComplete: boolean } };
   /** Deletes one batch of keys, except those of locks. `from` is the `next` of the batch before. */
   deletePrefix: { request: { prefix: Bytes; from?: Bytes }; reply: { deleted: number; next: Bytes | null } };
-  /** Both are to be polled, and need `@admin`. `running` has the holder of the reservation first. */
+  /** The page polls both requests, which need `@admin`. `running` lists the reservation's holder first. */
   activity: { request: Done; reply: Activity };
   running: { request: Done; reply: { requests: readonly LongRequest[] } };
-  /** To be polled, and needs `@admin`. `filter` is a part of a client's user, name or address. */
+  /** Lists clients; needs `@admin`. `filter` is a substring of a client's user, name or address. */
   clients: { request: { filter: Bytes }; reply: Clients };
   /** The user as which the page's server has logged in. */
   user: { request: Done; reply: { user: Bytes } };
-  /** The 10 jobs of a queue that have failed last. */
+  /** A queue's 10 most recently failed jobs. */
   failedJobs: { request: { base: Bytes }; reply: { jobs: readonly FailedJob[] } };
-  /** Of a script, or of a function's library. Null: the cluster does not have it. */
+  /** The source of a script or of a function's library; null if the cluster does not have it. */
   source: { request: Pick<Subject, 'kind' | 'name'>; reply: { source: Bytes | null } };
-  /** Null: there is no such key. */
+  /** Reads one key. `value` is null if the key does not exist. */
   value: { request: { key: Bytes; cursor?: string }; reply: { value: Value | null } };
   /** Fails with `conflict` if the key has changed since `revision`. Revision 0 creates a key that must be absent. */
   write: { request: { key: Bytes; revision: number; edit: Edit }; reply: Done };
-  /** Chooses the prefix whose `changes` the stream of a tab gets; null: none. To be repeated after each `hello`. */
+  /** Selects the prefix for a tab's `changes` events, or none if null. Must be repeated after each `hello`. */
   watch: { request: { tab: string; prefix: Bytes | null }; reply: Done };
   /**
-   * To be polled. Each call searches more keys for locks; `isComplete` once all have been searched. `searched` counts
+   * Lists locks. Each poll searches more keys for locks; `isComplete` once all have been searched. `searched` counts
    * the keys of the present pass, and is null if one call searches all. `isCut`: there may be more locks than these.
    */
   locks: {
     request: { prefix: Bytes };
     reply: { locks: readonly Lock[]; isComplete: boolean; searched: number | null; isCut: boolean };
   };
-  /** To be polled, like `locks`. */
+  /** Lists BullMQ queues. Each poll searches more keys, as for `locks`. */
   queues: { request: { prefix: Bytes }; reply: { queues: readonly Queue[]; isComplete: boolean; isCut: boolean } };
   /** One line as typed in the CLI, on the tab's own connection. `reply` is the node's line, which may be an `ERR`. */
   console: {
@@ -388,7 +388,7 @@ export interface Requests {
       database?: number;
     };
   };
-  /** Only with `up --ui`. A killed node stays down until `restart`. */
+  /** Controls a node; available only with `up --ui`. A killed node stays down until `restart`. */
   node: { request: { id: number; action: NodeAction }; reply: Done };
   demo: { request: { run: boolean }; reply: Done };
 }
@@ -404,13 +404,13 @@ export type ServerEvent =
       readonly demo: Demo | null;
     }
   | { readonly type: 'cluster'; readonly cluster: Cluster }
-  /** `problem`: why there are no metrics. */
+  /** A new metrics sample. `problem` says why it is empty, if it is. */
   | { readonly type: 'sample'; readonly sample: Sample; readonly problem?: string }
   | { readonly type: 'election'; readonly election: Election }
   | { readonly type: 'demo'; readonly demo: Demo }
   /**
-   * At most four a second, with up to 100 changes. `hasGap`: others were left out, such as those of locks, so read the
-   * keys again.
+   * Key changes: at most four events a second, each with up to 100 changes. `hasGap` means that some were omitted, such
+   * as those of locks, so the page must reload the keys.
    */
   | {
       readonly type: 'changes';

@@ -1,5 +1,5 @@
 /**
- * A small load that checks the cluster's promise: it writes new keys, and reads each acknowledged one back some seconds
+ * A small load that checks durability: it writes new keys, and reads each acknowledged one back some seconds
  * later. So the writes just before a failover are read from the next leader.
  *
  * Invariant: a write counts as lost only if the cluster lacks it before it can have expired.
@@ -31,9 +31,9 @@ export class DemoLoad {
     longestPauseMs: 0,
   };
   readonly #choose: () => Link;
-  /** Keys of an earlier run may still exist. */
+  /** A random id in this run's keys, because keys of an earlier run may still exist. */
   readonly #run = randomBytes(2).toString('hex');
-  /** Acknowledged and not read back yet, oldest first. */
+  /** Acknowledged writes that have not been read back yet, oldest first. */
   #unverified: Write[] = [];
   #count = 0;
   #acknowledgedMs: number | undefined;

@@ -31,11 +31,11 @@ export async function applyEdit(link: Link, key: Bytes, revision: number, edit: 
   else await runIfUnchanged(link, key, revision, commands);
 }
 
-/** The words are an effect of ATOMIC. For a deletion or a TTL they are a command too. */
+/** Builds an edit's ATOMIC effect. For a deletion or a TTL change, it is also a valid standalone command. */
 function effectOf(key: Bytes, edit: Edit): Args {
   if (edit.action === 'delete') return ['DEL', key];
   if (edit.action === 'expire') return edit.ttlMs === null ? ['PERSIST', key] : ['PEXPIRE', key, edit.ttlMs];
-  // The page edits elements of what it has read as a collection.
+  // An element edit means that the page read a collection, so the key has changed since.
   if (edit.action !== 'set') throw conflict();
   if (edit.ttlMs === undefined) return ['SETKEEP', key, edit.text];
   return edit.ttlMs === null ? ['SET', key, edit.text] : ['SETPX', key, edit.text, edit.ttlMs];

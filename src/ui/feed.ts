@@ -25,7 +25,7 @@ export class Feed {
   readonly #prefix: Bytes;
   readonly #choose: () => Link;
   readonly #emit: (event: ServerEvent) => void;
-  /** A connection of its own, because any other command would end the wait. */
+  /** A dedicated connection, because any other command would end the long poll. */
   #link: Link | undefined;
   #revision: number | undefined;
   #isClosed = false;
@@ -94,7 +94,7 @@ export class Feed {
 
   #fail(error: unknown): void {
     this.#revision = undefined;
-    // The next step mends both: the ring has moved on, or another node serves now.
+    // Do not report compacted history or a change of node: the next step recovers from both.
     const hasMoved = this.#link && this.#chosenAddress() && this.#chosenAddress() !== this.#link.address;
     if (!isReply(error, 'compacted') && !hasMoved) this.#send([], false, messageOf(error));
   }

@@ -14,7 +14,7 @@ import type { Problem } from './api.js';
 import { messageOf, sentence, UiError } from './problem.js';
 
 const host = '127.0.0.1';
-/** The largest key and value, with every byte escaped. */
+/** Enough for the largest key and value with every byte escaped. */
 const maxBodyBytes = 8 * 1024 ** 2;
 const maxConnections = 256;
 
@@ -117,7 +117,7 @@ async function serveApi(request: IncomingMessage, response: ServerResponse, path
   } else send(response, 404, 'text/plain', 'There is no such page.\n');
 }
 
-/** Reads a body that is too large to its end without keeping it, so that the browser gets the error. */
+/** Parses a JSON body. An oversized one is drained and discarded, so that the browser receives the error. */
 async function readJson(request: IncomingMessage): Promise<unknown> {
   const chunks: Buffer[] = [];
   let length = 0;

@@ -1,6 +1,6 @@
 /**
- * Commands to one node, on a connection that opens when it is needed. Words and replies are JSON, whose strings are the
- * `Bytes` of the API, so keys and values pass through without conversion.
+ * Commands to one node, on a connection that opens when it is needed. Arguments and replies are JSON, whose strings are
+ * the `Bytes` of the API, so keys and values pass through without conversion.
  */
 import { type Address, Client, formatAddress } from '../client/client.js';
 import { ConnectionError } from '../client/connection.js';
@@ -11,7 +11,7 @@ import { errorOf, mayHaveHappened, messageOf, sentence, UiError } from './proble
 export type Args = readonly (Bytes | number)[];
 
 const connectMs = 5_000;
-/** Longer than the usual request timeout of a node, whose own error says more. */
+/** The reply timeout. It exceeds a node's default request timeout, whose error is more informative. */
 const replyMs = 12_000;
 
 export class Link {
@@ -23,7 +23,7 @@ export class Link {
     this.address = address;
   }
 
-  /** The link to a database of the same node. It closes with this one, which is that of database 0. */
+  /** Returns the link to another database on this node. Closing this link (database 0) closes that one too. */
   to(database: number): Link {
     if (database !== 0 && !this.#others.has(database))
       this.#others.set(database, new Link({ ...this.address, database }));

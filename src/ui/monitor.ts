@@ -28,7 +28,7 @@ export class Monitor {
   readonly #seeds: readonly string[];
   readonly #emit: (event: ServerEvent) => void;
   readonly #processOf: (id: number) => ProcessState | undefined;
-  /** By address: the seeds, and the members. A member may be reachable only at the address of a seed. */
+  /** Probes of the seeds and members, by address. A member may be reachable only at a seed's address. */
   readonly #probes = new Map<string, Probe>();
   #chosen: Probe | undefined;
   #members: NodeStatus['members'] = [];
@@ -47,7 +47,7 @@ export class Monitor {
     for (const seed of seeds) this.#probes.set(formatAddress(seed), new Probe(seed));
   }
 
-  /** Resolves with a first picture, for which it waits a second at most. */
+  /** Starts polling. Resolves with the first cluster state, after at most a second. */
   async start(): Promise<void> {
     await Promise.race([this.#poll(), sleep(1_000, undefined, { ref: false })]);
     this.#tick();
@@ -73,7 +73,7 @@ export class Monitor {
     return new Map(answering.map(({ status, data }) => [status.id, data]));
   }
 
-  /** A silent node may only be busy, so it stays chosen while no other one answers. */
+  /** Picks the node for requests. An unresponsive one may only be busy, so it stays chosen if no other answers. */
   #choose(): void {
     const answering = this.#answering();
     this.#chosen = leaderOf(answering) ?? answering[0] ?? (this.#chosen?.isUnresponsive ? this.#chosen : undefined);
@@ -96,7 +96,7 @@ export class Monitor {
     if (phase === ticksPerSample - 1) this.#sample();
   }
 
-  /** Seeds may belong to different clusters. The one that was found first counts while any of its nodes answers. */
+  /** The probes whose nodes answer. If seeds span clusters, the first one found is used while any of it answers. */
   #answering(): Answering[] {
     const all = [...this.#probes.values()].filter((probe): probe is Answering => probe.status !== undefined);
     const ids = all.map(({ status }) => status.cluster).filter((id) => id);
@@ -159,7 +159,7 @@ export class Monitor {
   #noteLeader(): void {
     const leader = leaderOf(this.#answering());
     if (!leader) return;
-    // Commands that wait for a silent node would wait for their timeout, although another node serves.
+    // Fail the commands that wait for an unresponsive node, since another node can serve them.
     for (const probe of this.#probes.values()) if (!probe.status) probe.data.close();
     const { id, term } = leader.status;
     const last = this.elections.at(-1);
@@ -183,7 +183,7 @@ export class Monitor {
   }
 }
 
-/** A leader that was cut off or frozen still says that it leads, in an older term. */
+/** Finds the leader of the highest term. A partitioned or frozen leader still claims to lead an older one. */
 function leaderOf(answering: readonly Answering[]): Answering | undefined {
   const term = Math.max(...answering.map(({ status }) => status.term));
   return answering.find(({ status }) => status.role === 'leader' && status.term === term);

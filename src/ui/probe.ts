@@ -1,11 +1,11 @@
-/** What is known of the node at one address. A probe has one request of each kind under way at most. */
+/** Polls the node at one address for status and metrics, with at most one request of each kind in flight. */
 import type { Address } from '../client/address.js';
 import type { NodeStatus } from '../server/clients/status.js';
 import type { CacheSample, NodeSample } from './api.js';
 import { Link } from './link.js';
 import { messageOf, UiError } from './problem.js';
 
-/** A node that owes its status for this many polls is silent. By the clock, a pause of this process would count too. */
+/** A node is unresponsive after this many polls without a reply. A timer would also count this process's pauses. */
 const unansweredPolls = 4;
 /** The pause after a refused login, whose check is expensive for a node. */
 const deniedMs = 5_000;
@@ -27,14 +27,14 @@ interface Metrics {
 }
 
 export class Probe {
-  /** For keys and values, so that a slow command does not delay the status. */
+  /** A separate link for keys and values, so that a slow command does not delay the status. */
   readonly data: Link;
   /** Undefined while the node does not answer. `error` then has the reason. */
   status: NodeStatus | undefined;
   error = new UiError('unreachable', 'The node has not answered yet.');
   metricsProblem: string | undefined;
   readonly #link: Link;
-  /** The polls since the request for the status that is under way. */
+  /** Polls since the pending STATUS request was sent; undefined if none is pending. */
   #missedPolls: number | undefined;
   #notBeforeMs = 0;
   #isMeasuring = false;
@@ -46,12 +46,12 @@ export class Probe {
     this.data = new Link(address);
   }
 
-  /** The node has neither answered nor failed. */
+  /** Whether STATUS has been pending for too many polls. */
   get isUnresponsive(): boolean {
     return (this.#missedPolls ?? 0) >= unansweredPolls;
   }
 
-  /** Resolves when the node has answered, or at once if a request is under way already. */
+  /** Resolves when the node has answered, or at once if a request is already in flight. */
   async poll(): Promise<void> {
     if (this.#missedPolls !== undefined) this.#missedPolls++;
     if (this.isUnresponsive)

@@ -11,15 +11,15 @@ import { isReply } from './problem.js';
 
 export const maxQueues = 200;
 const maxBaseParts = 8;
-/** Pages grow while they meet no queue. */
+/** Bounds of the page size, which grows while no queue is found. */
 const minPageKeys = 16;
 const maxPageKeys = 2_000;
 /** Work is counted in listed keys. */
 const workPerCall = 50_000;
 const workPerCommand = 25;
-/** The pause between two passes. */
+/** The pause between two passes, per unit of work done. */
 const pauseMsPerWork = 0.5;
-/** A node logs each denial. */
+/** Wait long after a denial, because the node logs each one. */
 const deniedPauseMs = 60_000;
 
 export class QueueSearch {

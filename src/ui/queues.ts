@@ -15,11 +15,11 @@ const lists: readonly JobState[] = ['wait', 'paused', 'active'];
 const states: readonly JobState[] = [...lists, 'prioritized', 'delayed', 'waiting-children', 'completed', 'failed'];
 
 export class Queues {
-  /** By database and prefix. */
+  /** The searches in progress, by database and prefix. */
   readonly #searches = new Map<string, QueueSearch>();
 
   async list(link: Link, prefix: Bytes): Promise<Requests['queues']['reply']> {
-    // Most queues are under the default prefix: they appear at once, also for a user who may read nothing else.
+    // Most queues are under the default prefix: they appear at once, also for a user that may read nothing else.
     const searches = (prefix === '' ? [defaultPrefix, ''] : [prefix]).map((one) => this.#search(link, one));
     await Promise.all(searches.map((search) => search.advance(link)));
     const bases = [...new Set(searches.flatMap((search) => [...search.bases]))].sort().slice(0, maxQueues);
@@ -35,7 +35,7 @@ export class Queues {
   #search(link: Link, prefix: Bytes): QueueSearch {
     const id = JSON.stringify([link.address.database, prefix]);
     const search = this.#searches.get(id) ?? new QueueSearch(prefix);
-    // The one that was used last is last.
+    // Re-insert to keep the map in LRU order.
     this.#searches.delete(id);
     this.#searches.set(id, search);
     if (this.#searches.size > maxSearches) this.#searches.delete(this.#searches.keys().next().value!);
@@ -43,7 +43,7 @@ export class Queues {
   }
 }
 
-/** Undefined if the queue is gone. */
+/** Reads a queue's job counts and oldest age. Returns undefined if the queue is gone. */
 async function readQueue(link: Link, base: Bytes): Promise<Queue | undefined> {
   const [[mark, paused], ...sizes] = await Promise.all([
     link.read<(Bytes | null)[]>('HMGET', `${base}meta`, markField, 'paused'),
@@ -75,7 +75,7 @@ export async function readFailedJobs(link: Link, base: Bytes): Promise<FailedJob
   );
 }
 
-/** Begins with the least urgent priority, whose jobs starve first. */
+/** Returns the first job id of each priority, starting with the least urgent, whose jobs starve first. */
 async function firstOfEachPriority(link: Link, base: Bytes): Promise<Bytes[]> {
   const one = async (command: string, from: string | number, to: string) =>
     (await link.read<[Bytes, string][]>(command, `${base}prioritized`, from, to, 'WITHSCORES', 'LIMIT', 0, 1))[0];

@@ -6,7 +6,7 @@ import { isReply } from './problem.js';
 
 const maxKnown = 1_000;
 const titleLength = 100;
-/** How the slow log cuts an argument. */
+/** The slow log truncates an argument to this many bytes, and appends `cutMark`. */
 const excerptBytes = 128;
 const cutMark = /\.\.\. \(\d+ more bytes\)$/;
 
@@ -20,7 +20,7 @@ function titleOf(source: Bytes): Bytes {
   return [...line].slice(0, titleLength).join('');
 }
 
-/** Null: the cluster does not have it, or is of a release that cannot show it. */
+/** Reads the source of a script or function. Null if the cluster lacks it, or is too old to show it. */
 export async function readSource(link: Link, kind: 'script' | 'function', name: Bytes): Promise<Bytes | null> {
   try {
     if (kind === 'script') return await link.read<Bytes>('SCRIPT', 'SHOW', name);
@@ -36,7 +36,7 @@ export async function readSource(link: Link, kind: 'script' | 'function', name: 
 }
 
 export class Subjects {
-  /** By the digest of a script, and by that of its excerpt: clients send EVAL first, and EVALSHA from then on. */
+  /** Known scripts, by their own digest and by their excerpt's: clients send EVAL first, then EVALSHA. */
   readonly #scripts = new Map<string, Subject>();
 
   /** Reads each script once. Titles are optional, so the slow log does not wait for a cluster without a leader. */

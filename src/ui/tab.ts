@@ -26,7 +26,7 @@ export interface Shell {
   open(database: number, handlers: { reply(line: Buffer): void; quit(): void }): LineClient;
   /** Converts single quotes and unquoted JSON into a line of the protocol; undefined if one of them is not closed. */
   convert(typed: string): string | undefined;
-  /** Undefined unless tables show the whole reply. */
+  /** Formats a reply as tables, or returns undefined if tables cannot show all of it. */
   replyTables(line: string, reply: string): readonly ReplyTable[] | undefined;
   adviceFor(line: string, reply: string): string | undefined;
 }

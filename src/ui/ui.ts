@@ -30,18 +30,18 @@ const demoEventMs = 250;
 
 /** The nodes of `distributed up`. */
 export interface LocalNodes {
-  /** Undefined: this member is not one of them. */
+  /** The process state of a member, or undefined if it is not a local node. */
   stateOf(id: number): ProcessState | undefined;
-  /** Throws an Error that says why it cannot. */
+  /** Applies the action to a node. Throws an Error with the reason if that is not possible. */
   control(id: number, action: NodeAction): void;
 }
 
 export interface UiOptions {
   readonly addresses: readonly Address[];
-  /** 0: any free port. */
+  /** The port to listen on; 0 picks a free one. */
   readonly port: number;
   readonly shell: Shell;
-  /** With these, the page can control the nodes and start the demo load. */
+  /** If given, the page can control these nodes and start the demo load. */
   readonly nodes?: LocalNodes;
 }
 

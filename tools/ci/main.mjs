@@ -8,7 +8,7 @@ function refuse(message) {
   process.exit(2);
 }
 
-/** Ends with the summary, whatever happens to `work`. */
+/** Runs `work` and always prints the summary, even after an error. */
 async function summarized(work) {
   const runner = new Runner();
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => runner.interrupt(signal));

@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 
-/** This ends a stage that hangs. It does not judge speed. */
+/** This timeout only catches a hung stage; it is not a performance check. */
 const stageTimeout = '45m';
 
 export class Runner {

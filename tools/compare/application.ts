@@ -79,7 +79,7 @@ interface Flags {
 interface Row {
   readonly server: ServiceName;
   readonly client: keyof typeof drivers;
-  /** For each round, a figure for each column. NaN: it does not apply. */
+  /** One value per column for each round. NaN means not applicable. */
   readonly rounds: (readonly number[])[];
 }
 

@@ -26,7 +26,7 @@ const prefixOf = (i: number): string => `bench:${i}:`;
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 const sockets: Socket[] = [];
 const latencies = { SET: new Histogram(), event: new Histogram() };
-/** Replies and events that have not come yet. */
+/** The number of replies and events still outstanding. */
 const open = { SET: 0, event: 0 };
 let measuredFrom = Number.POSITIVE_INFINITY;
 let failure: string | undefined;

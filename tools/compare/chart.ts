@@ -10,7 +10,7 @@ export interface Tick {
 
 export interface Line {
   readonly name: string;
-  /** The class with the colour. */
+  /** The CSS class that sets the colour. */
   readonly style: string;
   readonly points: readonly (readonly [x: number, y: number])[];
   readonly isDashed?: boolean;
@@ -21,14 +21,14 @@ export interface LineChart {
   readonly xAxis: string;
   readonly xTicks: readonly Tick[];
   readonly lines: readonly Line[];
-  /** Writes a value of the vertical axis. */
+  /** Formats a value on the vertical axis. */
   readonly format: (value: number) => string;
 }
 
 const [WIDTH, HEIGHT] = [460, 250];
 const [LEFT, RIGHT, TOP, BOTTOM] = [58, 14, 12, 42];
 
-/** Maps a range of numbers above 0 to places, by their logarithms. */
+/** Maps a positive range to coordinates on a logarithmic scale. */
 function logScale(low: number, high: number, from: number, to: number): (value: number) => number {
   const [a, b] = [Math.log(low), Math.log(high)];
   return (value) => (b === a ? (from + to) / 2 : from + ((Math.log(value) - a) / (b - a)) * (to - from));
@@ -51,7 +51,7 @@ export function roundTicks(low: number, high: number): readonly number[] {
 
 const at = (value: number): string => value.toFixed(1);
 
-/** Lines over a logarithmic vertical axis. The horizontal one has a logarithm too. */
+/** Draws a line chart with two logarithmic axes. */
 export function lineChart({ title, xAxis, xTicks, lines, format }: LineChart): string {
   const ys = lines.flatMap(({ points }) => points.map(([, y]) => y)).filter((y) => y > 0);
   if (ys.length === 0) return '';
@@ -90,7 +90,7 @@ export interface Bar {
   readonly name: string;
   readonly style: string;
   readonly value: number;
-  /** What stands behind the bar. */
+  /** The label after the bar. */
   readonly text: string;
 }
 

@@ -1,7 +1,7 @@
-/** CPU time and memory of other processes. Only Linux tells them, in /proc. */
+/** Reads the CPU time and memory of other processes from /proc (Linux only). */
 import { readFileSync } from 'node:fs';
 
-/** The unit in which Linux tells times to programs, on every architecture that Node.js runs on. */
+/** The unit of CPU times in /proc, on every architecture that Node.js runs on. */
 const MICROS_PER_TICK = 10_000;
 
 /** The CPU time that these processes have taken, in microseconds; undefined where the system does not tell. */
@@ -25,7 +25,7 @@ export function residentMebibytes(pids: readonly number[]): number | undefined {
   }
 }
 
-/** The name of the program, in parentheses, may have spaces and parentheses itself. */
+/** Parses the CPU time from /proc/PID/stat, whose program name may itself contain spaces and parentheses. */
 export function microsOfStat(stat: string): number {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const [user, system] = [fields[11], fields[12]].map(Number);

@@ -40,7 +40,7 @@ export const protocolOf = (name: ServiceName): ProtocolName =>
   name === 'redisDisk' || name === 'redisMemory' ? 'resp' : 'line';
 
 export interface DelayedService extends Service {
-  /** The targets for clients that are a round trip away. */
+  /** The addresses for clients that connect through the latency relay. */
   readonly remote: readonly Address[];
 }
 
@@ -51,7 +51,7 @@ export class Fleet {
   readonly #running = new Map<ServiceName, Service>();
   #nextPort: number | undefined;
 
-  /** The servers take the ports from `firstPort` on; default: free ones. `baseline`: another build's program. */
+  /** Servers use ports from `firstPort` on, or else free ones. `baseline` is another build's entry point. */
   constructor(firstPort?: number, baseline?: string) {
     this.#nextPort = firstPort;
     this.#site = {
@@ -80,7 +80,7 @@ export class Fleet {
     return { ...service, remote: service.targets.map((target, i) => ({ ...target, port: ports[i]! })) };
   }
 
-  /** Starts the servers, unless they run. */
+  /** Returns a service, starting it if necessary. */
   async get(name: ServiceName): Promise<{ readonly service: Service }> {
     const running = this.#running.get(name);
     if (running) return { service: running };
@@ -155,7 +155,7 @@ async function startRedis(site: Site, persistence: readonly string[]): Promise<S
 /** How the servers of a column get their ports, reach each other, and start. */
 interface Site {
   ports(count: number): Promise<readonly number[]>;
-  /** The ports through which peers reach these. */
+  /** Maps listening ports to the ports that peers connect to, which differ behind a relay. */
   route(ports: readonly number[]): Promise<readonly number[]>;
   readonly start: typeof Program.start;
   readonly baseline: string | undefined;

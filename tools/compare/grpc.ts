@@ -69,7 +69,7 @@ function headersOf(path: string): Buffer {
   return frame(Frame.headers, END_HEADERS, 0, Buffer.concat(fields));
 }
 
-/** A field of protobuf with bytes. */
+/** Encodes a length-delimited protobuf field. */
 function field(number: number, value: string): Buffer {
   const length: number[] = [];
   let rest = value.length;
@@ -88,7 +88,7 @@ function grpcRequest(key: string, value?: string): Buffer {
   return Buffer.concat(frames);
 }
 
-/** How much the server takes, of the connection and of the stream that is being sent (RFC 9113 §5.2). */
+/** The server's flow-control windows for the connection and the current stream (RFC 9113 §5.2). */
 class Windows {
   connection = FIRST_WINDOW;
   stream = FIRST_WINDOW;
@@ -193,7 +193,7 @@ class GrpcTalk implements Talk {
     this.#received = 0;
   }
 
-  /** Handles a frame that is whole. Returns 1 if it ends a good reply. */
+  /** Handles a complete frame. Returns 1 if it ends a successful reply. */
   #frame(bytes: Buffer, at: number, size: number): number {
     const [type, flags, stream] = [bytes[at + 3]!, bytes[at + 4]!, bytes.readUInt32BE(at + 5)];
     const payload = bytes.subarray(at + HEADER, at + HEADER + size);

@@ -22,20 +22,20 @@ interface MeasureOptions {
 }
 
 const MAX_KEYS = 10_000;
-/** All values together stay far below the memory that a node allows. */
+/** Caps the total size of the values, far below a node's memory limit. */
 const MAX_DATA = 128 * 2 ** 20;
 const WARM_UP_SECONDS = 0.5;
-/** V8 has compiled a path after so many requests. */
+/** V8 has optimised a code path after this many requests. */
 const WARM_REQUESTS = 25_000;
-/** A server that is too slow for them gets so many times the length of a measurement. */
+/** The most warm-up runs, for a server too slow to reach `WARM_REQUESTS`. */
 const MAX_WARM_UPS = 6;
-/** The commands that each running server has got in this way. */
+/** The commands for which each running server has been warmed up. */
 const warmed = new WeakMap<Service, Set<string>>();
-/** Requests a second of idle connections. */
+/** The request rate of idle connections, per second. */
 const NEARLY_NEVER = 0.001;
 /** Longer than any measurement: the background load is stopped with the measurement. */
 const BACKGROUND_SECONDS = 86_400;
-/** The servers finish what the last load has left to do. */
+/** A pause after each measurement, in which the servers finish their background work. */
 const REST_MS = 300;
 
 export async function measureSections(
@@ -155,7 +155,7 @@ function loadOf(server: ServiceName, { targets }: Service, work: Work, options: 
   };
 }
 
-/** With many requests at once, because a row with one client would make too few. */
+/** Warms up a server with high concurrency, because a row with one client would send too few requests. */
 async function warmUp(server: ServiceName, service: Service, options: MeasureOptions, { command, protocol }: Work) {
   // The worker's load adds its jobs too, so it warms up the scripts of all rows.
   const work: Work = isQueueLoad(command)

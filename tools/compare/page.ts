@@ -1,4 +1,4 @@
-/** A report as one HTML page with plots. It needs no other file and no network, and follows the reader's colours. */
+/** Renders a report as one self-contained HTML page with plots, in the reader's colour scheme. */
 import { machineLine } from '../../src/bench/machine.js';
 import { barChart, escapeHtml, type Line, lineChart, type Tick } from './chart.js';
 import { type ServiceName, serviceNames } from './fleet.js';
@@ -15,7 +15,7 @@ import {
 } from './results.js';
 import { figure, figuresOf, measuredScenarios, methodText, notesOf, speedText, versionsText } from './text.js';
 
-/** Colours that differ in brightness too, on light and on dark. */
+/** Each server's colour in the light and dark themes. The colours also differ in brightness. */
 const colours: Readonly<Record<ServiceName, readonly [light: string, dark: string]>> = {
   three: ['#0060c8', '#58a6ff'],
   one: ['#7a4fd0', '#b392f0'],
@@ -95,11 +95,11 @@ const plot = (title: string, caption: string, ...drawings: readonly string[]): s
 
 const millisText = (value: number): string => (value < 1000 ? `${figure(value)} ms` : `${figure(value / 1000)} s`);
 
-/** The quantiles of a latency plot. Each has ten times fewer requests above it than the one before. */
+/** The quantiles shown in a latency plot. */
 const quantiles = [0.5, 0.75, 0.9, 0.95, 0.99, 0.995, 0.999, 0.9995, 0.9999];
 const quantileTicks = [0.5, 0.9, 0.99, 0.999, 0.9999].map((q): Tick => ({ at: rarity(q), text: `${q * 100} %` }));
 
-/** 2 for half of the requests, 10 for one in ten, and so on. */
+/** Maps a quantile to its axis position: 2 for the median, 10 for p90, 100 for p99. */
 function rarity(quantile: number): number {
   return 1 / (1 - quantile);
 }
@@ -128,7 +128,7 @@ function rowPlots(row: RowResult): string {
   return plot(title, 'Requests a second, and their latency.', barChart(`${title}: requests a second`, bars), latencies);
 }
 
-/** Speed and latency over what the section varies. */
+/** Plots throughput and latency against the parameter that the section varies. */
 function sweepPlots(
   { rows, title, xAxis = '', name }: SectionResult,
   servers: readonly ServiceName[],

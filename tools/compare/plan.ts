@@ -1,6 +1,6 @@
 /**
- * What the comparison measures. A row is one work, done by several servers in turn. The rows of the first section have
- * numbers; each other section varies one thing, and can be chosen by its name.
+ * What the comparison measures. A row is one workload, run on several servers in turn. The rows of the first section
+ * have numbers; each other section varies one thing, and can be chosen by its name.
  */
 
 import type { ProtocolName } from '../../src/bench/protocols/protocol.js';
@@ -11,12 +11,12 @@ import { BULK_JOBS, type QueueLoad } from './queues.js';
 export interface Work {
   readonly command: 'SET' | 'GET' | LoadScript | QueueLoad;
   readonly clients: number;
-  /** Requests under way on each connection. */
+  /** Requests in flight on each connection. */
   readonly pipeline?: number;
   readonly valueSize?: number;
   /** Requests a second of all clients; default: each client sends when it has its reply. */
   readonly rate?: number;
-  /** Default: that of the server (protocolOf). */
+  /** Defaults to the server's own protocol (`protocolOf`). */
   readonly protocol?: ProtocolName;
   /** What other clients do meanwhile. They are not measured. */
   readonly beside?: BackgroundLoad;
@@ -25,18 +25,18 @@ export interface Work {
 export interface BackgroundLoad {
   readonly name: string;
   readonly clients: number;
-  /** Requests under way on each connection; 0: the connections are idle. */
+  /** Requests in flight on each connection; 0 means idle connections. */
   readonly pipeline: number;
-  /** Default: the requests are SETs. */
+  /** The script to run. Without one, the requests are SETs. */
   readonly script?: LoadScript;
 }
 
 export interface Row {
   readonly name: string;
   readonly work: Work;
-  /** The first one is compared with the others. */
+  /** The servers to measure. The first is compared with the others. */
   readonly servers: readonly ServiceName[];
-  /** Where the row is in a plot over what the section varies. */
+  /** The row's position on the horizontal axis of the section's plots. */
   readonly x?: number;
 }
 
@@ -44,7 +44,7 @@ export interface Section {
   readonly name: string;
   readonly title: string;
   readonly rows: readonly Row[];
-  /** What the plots have on their horizontal axis; without it they are bars. */
+  /** The label of the horizontal axis. Without it, the section has bar charts. */
   readonly xAxis?: string;
 }
 
@@ -189,7 +189,7 @@ export const sections: readonly Section[] = [
   },
 ];
 
-/** What `--rows` takes. */
+/** The valid values of `--rows`. */
 export const choices: readonly string[] = sections.flatMap(({ name, rows }) =>
   name === 'table' ? [name, ...rows.map((row) => row.name)] : [name],
 );
@@ -207,7 +207,7 @@ export function chosen(names: readonly string[]): readonly Section[] {
     .filter(({ rows }) => rows.length > 0);
 }
 
-/** `SET, 50 clients, 32 pipelined`, and so on: only what differs from the usual. */
+/** Describes a workload by its non-default settings, such as `SET, 50 clients, 32 pipelined`. */
 export function workText({
   command,
   clients,

@@ -8,7 +8,7 @@ export const POSTGRES_USER = 'bench';
 const UNPRIVILEGED = 65_534;
 const isRoot = process.getuid?.() === 0;
 
-/** PostgreSQL refuses to run as root. */
+/** Builds a command line that drops root privileges, because PostgreSQL refuses to run as root. */
 function commandOf(name: string, args: readonly string[]): [string, readonly string[]] {
   const drop = [`--reuid=${UNPRIVILEGED}`, `--regid=${UNPRIVILEGED}`, '--clear-groups'];
   return isRoot ? ['setpriv', [...drop, pathOf(name), ...args]] : [pathOf(name), args];

@@ -1,4 +1,4 @@
-/** Programs that others made, from the PATH, and packages that are no dependencies of ours. */
+/** Finds third-party programs on the PATH, and loads packages that are not our dependencies. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -19,7 +19,7 @@ export type ProgramName = keyof typeof packages;
 
 const debianPostgres = '/usr/lib/postgresql';
 
-/** Of all Redis and Valkey servers on the PATH. */
+/** The path of the newest Redis or Valkey server on the PATH. */
 function newestRedis(): string | undefined {
   const directories = (process.env.PATH ?? '').split(delimiter);
   const paths = directories.flatMap((directory) => [join(directory, 'redis-server'), join(directory, 'valkey-server')]);

@@ -1,4 +1,4 @@
-/** Loads of BullMQ, through the package itself. It is among the packages of test/redis, and no dependency of ours. */
+/** BullMQ workloads, driven through the real package, which is installed in test/redis. */
 
 import { Connection } from '../../src/bench/connection.js';
 import { type LoadOptions, type LoadResult, resultOf, startUsage } from '../../src/bench/load.js';
@@ -42,7 +42,7 @@ interface Pg {
   Pool: new (options: object) => { query(text: string): Promise<unknown> };
 }
 
-/** The pool has the default size of `pg`, 10. */
+/** BullMQ's connection options. For PostgreSQL, the pool keeps the default size of `pg`, 10. */
 function connectionOf({ targets, isPostgres }: QueueOptions): object {
   const { host, port } = targets[0]!;
   return {
@@ -57,12 +57,12 @@ function query(options: QueueOptions, text: string): Promise<unknown> {
   return new Pool(connectionOf(options)).query(text);
 }
 
-/** Jobs that wait for a worker, for each second of its run. If it needs fewer seconds, the measurement ends early. */
+/** Jobs to queue in advance per second of a worker's run. The measurement ends early if they run out. */
 const backlogOf = ({ pipeline, isPostgres }: QueueOptions): number =>
   Math.min(3_000 * Math.sqrt(pipeline), isPostgres ? 3_000 : 10_000);
 
 /**
- * One client on the first target, with `pipeline` calls or jobs under way. It counts jobs. A worker's latency is from
+ * One client on the first target, with `pipeline` calls or jobs in flight. It counts jobs. A worker's latency is from
  * the start of a job to the reply that it is complete.
  */
 async function measure(options: QueueOptions, ready: () => Promise<void>): Promise<LoadResult> {
@@ -104,7 +104,7 @@ async function measure(options: QueueOptions, ready: () => Promise<void>): Promi
   return result;
 }
 
-/** Deletes all data at its end, so the next measurement finds no jobs: only for servers of the benchmark's own. */
+/** Runs the load and then deletes all data, so use it only on the benchmark's own servers. */
 export async function runLoad(options: QueueOptions, ready: () => Promise<void>) {
   const result = await measure(options, ready);
   if (options.isPostgres) return query(options, 'DROP SCHEMA jobs CASCADE').then(() => result);

@@ -1,4 +1,4 @@
-/** What a comparison has found. The table, the page and the documentation are made from this alone. */
+/** The results of a comparison. The table, the page and the documentation are made from this alone. */
 import type { Machine } from '../../src/bench/machine.js';
 import { type Buckets, Histogram, median } from '../../src/bench/statistics.js';
 import { type ServiceName, serviceNames } from './fleet.js';
@@ -55,7 +55,7 @@ export interface Report {
   readonly scenarios?: readonly ScenarioResult[];
 }
 
-/** The documentation describes only this build. */
+/** Removes the baseline's columns, because the documentation describes only this build. */
 export function withoutBaseline({ sections, scenarios = [], ...rest }: Report): Report {
   const ofRow = (row: RowResult) => ({ ...row, cells: row.cells.filter(({ server }) => server !== 'baseline') });
   const ofTable = (table: Table) => table.map((row) => row.filter((_, i) => table[0]![i] !== serviceNames.baseline));
@@ -66,7 +66,7 @@ export function withoutBaseline({ sections, scenarios = [], ...rest }: Report): 
   };
 }
 
-/** Half the range of some measurements, as a share of their median; undefined: there is only one, or that is 0. */
+/** Half the range of the values, relative to their median. Undefined for a single value or a median of 0. */
 export const spreadOf = (values: readonly number[]): number | undefined =>
   values.length < 2 || median(values) === 0
     ? undefined
@@ -77,7 +77,7 @@ export type Medians<Name extends string> = Record<Name, number> & { readonly spr
 /** The figures of one cell over its runs. */
 export type Summary = NonNullable<ReturnType<typeof summaryOf>>;
 
-/** From this share of a core on, the load generator has measured itself. */
+/** At this fraction of a core, the load generator itself is the bottleneck. */
 const LIMIT = 0.9;
 
 export function latenciesOf(cell: Cell): Histogram {
@@ -89,7 +89,7 @@ export function latenciesOf(cell: Cell): Histogram {
   return histogram;
 }
 
-/** Undefined if the server was not measured. */
+/** Summarises a cell's runs. Returns undefined if the server was not measured. */
 export function summaryOf(cell: Cell) {
   if (cell.runs.length === 0) return undefined;
   const speeds = cell.runs.map((run) => run.perSecond);
@@ -107,7 +107,7 @@ export function summaryOf(cell: Cell) {
     cpuPerCommand: known((run) => run.cpuPerCommand),
     mebibytes: known((run) => run.mebibytes),
     errors: cell.runs.reduce((sum, run) => sum + run.errors, 0),
-    /** Whether the load generator had no more time to send requests, so that the server may be faster. */
+    /** Whether the load generator was CPU-bound, so the server may be faster than measured. */
     isLoadLimited: cell.runs.some((run) => run.loadCpu >= LIMIT),
   };
 }

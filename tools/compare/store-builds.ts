@@ -1,5 +1,5 @@
 /**
- * `node build/tools/compare/store-builds.js Directory [KEYS]`: compares the kernel with that of another checkout, which
+ * `node build/tools/compare/store-builds.js DIRECTORY [KEYS]`: compares the kernel with that of another checkout, which
  * is built, on the rows of `distributed bench store`, by default with a million keys. Replies and state hashes must be
  * the same. Releases up to 0.6 report wall time, so compare with them only on an idle machine.
  *

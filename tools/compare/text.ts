@@ -14,7 +14,7 @@ import {
   summaryOf,
 } from './results.js';
 
-/** Three digits, and commas between thousands. */
+/** Formats a number with thousands separators, or with two significant digits below 100. */
 export const figure = (value: number): string =>
   value.toLocaleString('en', value >= 100 ? { maximumFractionDigits: 0 } : { maximumSignificantDigits: 2 });
 
@@ -22,14 +22,14 @@ const rounded = (value: number): number => Number(value.toPrecision(3));
 
 export const rateText = (perSecond: number): string => `${figure(rounded(perSecond))}/s`;
 
-/** ` ±4 %`; nothing for a single measurement. */
+/** Formats a spread such as ` ±4 %`. Empty for a single measurement. */
 export const spreadText = (spread: number | undefined): string =>
   spread === undefined ? '' : ` ±${Math.round(100 * spread)} %`;
 
 export const speedText = ({ perSecond, spread }: Pick<Summary, 'perSecond' | 'spread'>): string =>
   rateText(perSecond) + spreadText(spread);
 
-/** A rate of a scenario. */
+/** Formats a scenario's median rate with its spread. */
 export const medianRateText = <Name extends string>(medians: Medians<Name>, name: Name): string =>
   speedText({ perSecond: medians[name], spread: medians.spread[name] });
 
@@ -80,7 +80,7 @@ function cellLine(cell: Cell, ratio: number | undefined): string[] {
   return [`   ${serviceNames[cell.server]}`, speed, ratio?.toFixed(2) ?? '', ...others];
 }
 
-/** What a reader of the figures has to know: what is missing, and what is no limit of the server. */
+/** Footnotes for a report: missing results, errors, and results limited by the load generator. */
 export function notesOf({ sections, scenarios = [] }: Report): readonly string[] {
   const cells = sections.flatMap(({ rows }) => rows.flatMap((row) => row.cells));
   const missing = cells.flatMap(({ server, missing }) => (missing ? [`${serviceNames[server]}: ${missing}`] : []));
@@ -161,7 +161,7 @@ function markdownTable(section: SectionResult): string {
   return markdownOf(isPairs ? pairs(section.rows) : columns(section.rows, servers));
 }
 
-/** One line for each two servers that are compared. */
+/** Builds one table row per pair of compared servers. */
 function pairs(rows: readonly RowResult[]): readonly string[][] {
   const first = serviceNames[rows[0]!.cells[0]!.server];
   const lines = rows.flatMap((row) => {

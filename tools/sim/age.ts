@@ -52,7 +52,7 @@ const ofKernel = [
 interface AgedKernel {
   /** The counters that were aged. */
   readonly counters: (readonly [Counter, KernelCounter])[];
-  /** The connection that was opened last. */
+  /** The kernel slot of the most recently opened connection. */
   slot?: number;
 }
 
@@ -109,7 +109,7 @@ export class Aging {
       dateMs: env.clock.wall() - this.start['log time'],
       start: { index, term, revision, sequence: this.start['origin sequence'], records, version },
     });
-    // Without this note, the node starts like any other cluster of one.
+    // Without the `restored` marker, the node starts like any other single-node cluster.
     disk.unlink(`${options.dataDir}/restored`);
     disk.syncDir(options.dataDir);
   }
@@ -139,7 +139,7 @@ export class Aging {
     return store;
   }
 
-  /** Looks at a step of a member's Raft. */
+  /** Records the read ids and rounds in a Raft step. */
   ready({ reads, messages }: Ready): void {
     for (const { id } of reads) this.#note('read id', id);
     for (const message of messages) if (message.type === 'heartbeat') this.#note('read round', message.round);
@@ -159,7 +159,7 @@ export class Aging {
     }
   }
 
-  /** Looks at the store of a member that has applied an entry. */
+  /** Records a store's counters after it has applied an entry. */
   applied(store: Store): void {
     const { applied, revision } = store.stats();
     this.#note('index', applied);
@@ -177,7 +177,7 @@ export class Aging {
     if (value >= 2 ** this.#age) this.counts[crossingOf(counter, this.#age)] = 1;
   }
 
-  /** For a counter of which only the low 32 bits are known. */
+  /** Records a counter of which only the low 32 bits are known. */
   #noteWrapping(counter: Counter, value: number): void {
     this.#note(counter, this.start[counter] + ((value - this.start[counter]) | 0));
   }

@@ -1,4 +1,4 @@
-/** Counts how often the ways of large requests are taken, which no reply shows. It judges nothing. */
+/** Counts how often the code paths for large requests run, which replies do not reveal. It checks nothing. */
 import { readResults, splitResults } from '../../src/executor/batch.js';
 import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
 import type { Entry } from '../../src/raft/types.js';
@@ -24,12 +24,12 @@ export class Census {
   /** The chains that leaders have appended, by their first index. */
   readonly #chains = new Map<number, { readonly term: number; readonly end: number }>();
 
-  /** `isUpgraded`: the run begins with an older program. */
+  /** `isUpgraded` means that the run begins on an older version. */
   constructor(isUpgraded: boolean) {
     this.#isUpgraded = isUpgraded;
   }
 
-  /** A leader has appended these entries. */
+  /** Called when a leader appends entries. */
   appended(entries: readonly Entry[]): void {
     for (const entry of entries) {
       this.#countInterrupted(entry);
@@ -69,7 +69,7 @@ export class Census {
       if (stop === 'reserved') counts['requests parked']++;
   }
 
-  /** The leader has accepted a request of a reservation's holder. */
+  /** Called when the leader accepts a request from a reservation's holder. */
   reserved(verb: string): void {
     if (verb === 'keys') this.counts['footprints reserved']++;
     if (verb === 'time') this.counts['log times held']++;

@@ -17,7 +17,7 @@ function failureOf(error: unknown): string {
   return error instanceof Violation ? error.checker : String(error).replace(/\d+/g, '#');
 }
 
-/** `error`: the error with which the plan failed. `run`: the function that runs a plan. */
+/** Minimises the faults of a plan that failed with `error`, using `run` to try each candidate. */
 export async function shrink(plan: Plan, error: unknown, untilMs: number, run: typeof runPlan): Promise<Shrunk> {
   const failure = failureOf(error);
   let faults = await withoutLate(plan, failure, run);

@@ -23,9 +23,9 @@ export const dataDirNumbers = 100_000;
 interface StageOptions {
   readonly cluster: SimCluster;
   readonly random: SeededRandom;
-  /** The largest drift of a clock, as a part of its time. */
+  /** The maximum clock drift, as a fraction of elapsed time. */
   readonly maxDrift: number;
-  /** Gets each line of the story: the part of the simulation that it is about, and the event. */
+  /** Receives each trace line: the part of the simulation that it is about, and the event. */
   readonly tell: (subject: string, what: string) => void;
   /** Called when the run has failed. */
   readonly fail: (error: Error) => void;
@@ -63,7 +63,7 @@ export class Stage {
   readonly #renewing = new Map<SimNode, () => void>();
   /** Observers that replace the checkers for a node that does not act as a member. */
   readonly #observers = new Map<SimNode, NodeObserver>();
-  /** For `id life` of a member: the lives of other members to which it has had a link. */
+  /** For each member process (`id life`), the other members' processes to which it has had a link. */
   readonly #met = new Map<string, Set<string>>();
   readonly #awaited = new Set<{ what: string }>();
   #lastForeignId = dataDirNumbers;
@@ -104,7 +104,7 @@ export class Stage {
     this.counts[name] = (this.counts[name] ?? 0) + 1;
   }
 
-  // Up and down
+  // Crashing and restarting nodes
 
   crash(node: SimNode, mode: CrashMode): void {
     if (!node.host.up) return;
@@ -188,15 +188,13 @@ export class Stage {
     this.#damaged.delete(node);
   }
 
-  /**
-   * A member starts with an empty directory. `done` is called when that directory has a vote in a committed membership.
-   */
+  /** Records that a member restarts with an empty data directory. Calls `done` once it is a committed voter again. */
   renew(node: SimNode, done: () => void): void {
     this.#dataDirs.set(node.id, (this.#dataDirs.get(node.id) ?? 0) + 1);
     this.#renewing.set(node, done);
   }
 
-  /** The node has a vote in a committed membership. */
+  /** Called when the node is a voter in a committed membership. */
   votes(node: SimNode): void {
     this.#renewing.get(node)?.();
     this.#renewing.delete(node);
@@ -214,7 +212,7 @@ export class Stage {
     return this.nodes.includes(node) ? this.dataDirOf(node.id) : --this.#lastForeignId;
   }
 
-  /** The disk of the node has forgotten acknowledged data, so the node never returns. */
+  /** Marks a node as permanently lost, because its disk has forgotten acknowledged data. */
   lose(node: SimNode): void {
     this.#lost.add(node);
     this.onLost(node);
@@ -225,7 +223,7 @@ export class Stage {
     return this.#lost.has(node);
   }
 
-  /** Replaces the checkers by an observer for the next starts of a node. Undefined: the checkers observe it again. */
+  /** Replaces the checkers with an observer from the node's next start. Passing undefined restores them. */
   watch(node: SimNode, observer: NodeObserver | undefined): void {
     if (observer) this.#observers.set(node, observer);
     else this.#observers.delete(node);
@@ -255,7 +253,7 @@ export class Stage {
     this.#over = true;
   }
 
-  /** Whether member `one` has had a link to the present life of `other`, in its own present life. */
+  /** Whether the two members have had a link since both last started. */
   hasMet(one: SimNode, other: SimNode): boolean {
     return this.#met.get(`${one.id} ${one.host.life}`)?.has(`${other.id} ${other.host.life}`) ?? false;
   }

@@ -18,7 +18,7 @@ export class Backend {
   readonly encoding: Encoding;
   readonly remote: Remote;
   readonly copies: Copies;
-  /** The latest flight of each key, until it ends or is detached. */
+  /** The latest flight (cache miss in progress) of each key, until it ends or is detached. */
   readonly #flights = new Map<string, Flight>();
 
   constructor(group: BackendGroup, prefix: string, settings: Settings) {
@@ -44,7 +44,7 @@ export class Backend {
       const latest = this.#flights.get(key);
       const joined = latest?.admits(began) ? latest : undefined;
       outcomes.push((joined ?? this.#begin(miss)).outcome);
-      // An abandoned flight may still be the first to end. A caller never leaves its own.
+      // An abandoned flight may still finish first. A caller never abandons a flight that it started.
       const outcome = await Promise.race(joined ? [...outcomes, joined.abandoned] : outcomes);
       if (!outcome) continue;
       if (began - outcome.validAt <= maxStaleMs) return outcome;
@@ -91,7 +91,7 @@ export class BackendGroup {
     return this.#backends.at(-1)!;
   }
 
-  /** Forgets the target before a write and after it: a write that rejects may still have happened. */
+  /** Invalidates the target both before and after a write, because a rejected write may still have happened. */
   change<R>(target: Target, write: () => Promise<R>): Promise<R> {
     this.#forget(target);
     return this.pending.track(target, write).finally(() => this.#forget(target));

@@ -22,7 +22,7 @@ import type { Found, Remote } from './remote.js';
 import { type Encoding, isLease, isMarker, newLease, newMarker, type Payload, payloadIn, toStored } from './values.js';
 
 const maxRenewMs = 1_000;
-/** Several polls of a waiter. A computation that takes longer renews the marker, as it would a lease. */
+/** A marker's TTL, which spans several polls by a waiter. A longer computation renews it like a lease. */
 const markerMs = 1_000;
 /** A waiter also polls, for caches without a feed. */
 const minPollMs = 10;
@@ -38,18 +38,18 @@ interface Host {
 export interface Miss {
   readonly key: string;
   readonly ttlMs: number;
-  /** Until when it waits for other processes. */
+  /** The deadline for waiting on another process's computation. */
   readonly waitUntil: number;
   compute(): unknown;
-  /** Further callers must begin a flight of their own. */
+  /** Stops further callers from joining this flight. */
   detach(): void;
 }
 
 export interface Outcome {
   readonly payload: Payload | undefined;
-  /** No `set` or `delete` before this time has outdated it. Infinity: it had no lease, and `admits` has decided. */
+  /** When the value was last known to be current. Infinity without a lease, where `admits` checks freshness. */
   readonly validAt: number;
-  /** The first read has found it. */
+  /** Whether the first read found the value. */
   readonly isHit: boolean;
 }
 
@@ -67,7 +67,7 @@ export class Flight {
   #marker: string | undefined;
   /** When a computation without a lease began, and in which outage. */
   #unleased: { readonly since: number; readonly outage: object | undefined } | undefined;
-  /** The latest new lease that it has asked for, which the key may have before the reply arrives. */
+  /** The most recently requested lease. The key may hold it before the reply arrives. */
   #requested: string | undefined;
   #validAt = Number.POSITIVE_INFINITY;
   #renewal: Timer | undefined;
@@ -100,7 +100,7 @@ export class Flight {
     return outage ? outage === this.#remote.outage : began - since <= this.#host.settings.maxStaleMs;
   }
 
-  /** Undefined: the flight has a lease, or has seen a marker. */
+  /** Returns the cached value, or undefined once the flight has a lease or has seen a marker and should compute. */
   async #findOrLease(copies: Copies): Promise<Outcome | undefined> {
     const { core } = this.#remote;
     const { key, waitUntil } = this.#miss;
@@ -166,14 +166,14 @@ export class Flight {
     });
   }
 
-  /** Sets the key if it still has the lease or marker. Undefined: the write was refused, or not answered. */
+  /** Sets the key if it still has the lease or marker. Returns undefined if the write is refused or unanswered. */
   async #replace(expected: string, value: Word, ttlMs: number): Promise<boolean | undefined> {
     const hasHeld = await this.#confirm('SET', value, 'PX', `${ttlMs}`, 'IFEQ', expected).catch(withoutCluster);
     if (hasHeld === false && this.#lease) this.#loseLease();
     return hasHeld;
   }
 
-  /** An invalidation is routine, but a computation whose lease always expires is never stored. */
+  /** Drops the lease and warns if it expired, because a computation whose lease always expires is never stored. */
   #loseLease(): void {
     const unrenewedMs = Math.round(this.#remote.core.now() - this.#validAt);
     this.#lease = undefined;

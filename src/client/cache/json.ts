@@ -12,12 +12,12 @@ const codec = jsonCodec<unknown>();
 const [primitiveBytes, objectBytes, newPropertyBytes] = [32, 72, 192];
 /** V8 stores an object with this many properties as a hash table, which shares nothing with others. */
 const minDictionarySize = 128;
-/** `clone` is recursive. */
+/** Limits nesting, because `clone` is recursive. */
 const maxDepth = 64;
 /** Parsing may multiply the memory of a value by this much, plus the slack. */
 const [maxGrowth, slackBytes] = [4, 1_024];
 
-/** `onLoss` gets the name of a type whose contents or identity the JSON of a value has lost. */
+/** Creates the JSON encoding. It calls `onLoss` with the name of any type that JSON cannot preserve. */
 export const jsonEncoding = (onLoss: (type: string) => void): Encoding => ({
   mark: '=',
   encode(value) {

@@ -9,7 +9,7 @@ import { endOf } from '../db/keys.js';
 import type { Cache, CacheOptions, CacheStats } from './cache.js';
 
 interface Page {
-  /** Null: the value is too large for a listing, where `db.list` would throw. */
+  /** A value is null if it is too large for a listing (`db.list` would throw in that case). */
   readonly entries: readonly (readonly [key: Buffer, value: Buffer | null])[];
   readonly next: Buffer | null;
 }
@@ -43,7 +43,7 @@ export class KeyvDistributed extends EventEmitter {
     ({ cache: this.#cache, decode: this.#decode } = namespaceOf(this.#root, this.#encodedNamespace));
   }
 
-  /** None begins with another. */
+  /** The namespace, encoded so that no namespace is a prefix of another. */
   get #encodedNamespace(): string {
     return `${encodeURIComponent(this.#namespace.toWellFormed())}:`;
   }

@@ -11,7 +11,7 @@ import { wrong } from '../db/arguments.js';
 import { isOpaque, typeNameOf } from '../db/lost-types.js';
 import { BytesPayload, type Encoding, withMark } from './values.js';
 
-/** A new one for each value, because malformed input can leave state behind in it. */
+/** Each value gets a new Packr, because malformed input can leave state behind in it. */
 const newPackr = () =>
   new Packr({
     useRecords: false,
@@ -45,10 +45,10 @@ class Packed extends BytesPayload {
   }
 }
 
-/** Well within the stack, so that every caller can decode what was stored. */
+/** The nesting limit. It is far below the stack limit, so every caller can decode what was stored. */
 const maxDepth = 256;
 
-/** Left out, as in JSON. */
+/** Functions and symbols are omitted, as in JSON. */
 const isCode = (value: unknown): boolean => typeof value === 'function' || typeof value === 'symbol';
 
 /** Built-in objects are rebuilt, because msgpackr does not recognise those of another realm, as under Jest. */

@@ -8,7 +8,7 @@ export interface CacheOptions {
   readonly maxStaleMs?: number | undefined;
   /** The memory for local copies; 0: none. Default: 32 MiB. */
   readonly maxLocalBytes?: number | undefined;
-  /** How long the cluster may answer no request; each may take ten times as long in all. Default: 500. */
+  /** Requests time out when the cluster answers none for this long, or after ten times as long. Default: 500. */
   readonly timeoutMs?: number | undefined;
   /** How long `getOrSet` waits for another computation, before it computes too. Default: 10,000. */
   readonly maxWaitMs?: number | undefined;

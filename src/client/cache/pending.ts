@@ -13,21 +13,21 @@ import { deletePrefix } from '../db/prefixes.js';
 
 /** The keys that a write changes. */
 export interface Target {
-  /** The prefix of its cache. */
+  /** The prefix of the cache that is written. */
   readonly prefix: string;
-  /** Includes the prefix. Undefined: all keys with the prefix. */
+  /** The full key, including the prefix. Undefined means all keys with the prefix. */
   readonly key: string | undefined;
 }
 
 /** The failed writes of one cache. */
 interface List {
-  /** The ticket of the latest one for each `Target.key`. */
+  /** The ticket (sequence number) of the latest failed write for each `Target.key`. */
   readonly tickets: Map<string | undefined, number>;
   weight: number;
   hasWarned: boolean;
 }
 
-/** For all lists together: 10,000 keys, or fewer if they are long. */
+/** The limit for all lists together: 10,000 keys, or fewer if they are long. */
 const maxWeight = 10_000;
 const weightOf = (key: string | undefined): number => (key === undefined ? 0 : 1 + (key.length >> 8));
 /** The client's other requests wait behind at most this many deletions. */
@@ -39,9 +39,9 @@ const closedFirst = 'the client was closed first';
 
 export class PendingDeletions {
   readonly #core: Core;
-  /** By prefix. None is empty. */
+  /** Failed writes by cache prefix. No list is empty. */
   readonly #lists = new Map<string, List>();
-  /** The end of the writes in flight, by key. */
+  /** For each key, a promise that resolves when its writes in flight have ended. */
   readonly #writes = new Map<string, Promise<unknown>>();
   #weight = 0;
   #lastTicket = 0;
@@ -118,7 +118,7 @@ export class PendingDeletions {
     list.tickets.set(undefined, this.#lastTicket);
   }
 
-  /** A write has succeeded. It makes up for the earlier ones of all caches whose keys it covers. */
+  /** Called after a successful write. Removes the earlier failed writes that it supersedes, in all caches. */
   #settle(target: Target, ticket: number): void {
     for (const [prefix, { tickets }] of this.#lists) {
       if (target.key !== undefined) this.#remove({ prefix, key: target.key }, ticket);
@@ -157,7 +157,7 @@ export class PendingDeletions {
     done();
   }
 
-  /** False: a deletion has failed, and may succeed later. */
+  /** Sends all pending deletions. Returns false if one failed and should be retried. */
   async #deleteAll(options: RequestOptions): Promise<boolean> {
     while (this.#lists.size > 0) {
       const results = await Promise.all(this.#nextBatch().map((target) => this.#delete(target, options)));
@@ -174,7 +174,7 @@ export class PendingDeletions {
     return batch;
   }
 
-  /** Each key has its own request, so that one that is denied does not cost the others their deletion. */
+  /** Each key has its own request, so that a denied key does not prevent the other deletions. */
   async #delete(target: Target, options: RequestOptions): Promise<boolean> {
     const { prefix, key } = target;
     const ticket = ++this.#lastTicket;

@@ -2,8 +2,8 @@
  * Times out the requests of a cache when the cluster answers none of them. A deadline for each would fail all of a
  * burst that a healthy cluster is working through.
  *
- * The silence is counted in steps, and a late step counts no more than a punctual one: after a blocked event loop,
- * timers run before the replies that have long arrived are read.
+ * The time without replies is counted in steps, and a late step counts no more than a punctual one: after a blocked
+ * event loop, timers run before the replies that have long arrived are read.
  */
 import type { CallOptions, Core } from '../core/core.js';
 import { DistributedError, hasCode, replyOf, withUnknownOutcome } from '../core/errors.js';

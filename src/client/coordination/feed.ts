@@ -17,10 +17,10 @@ import type { Answer } from '../core/reply.js';
 
 /** A buffer is full at this size. It may exceed it by one reply, or one transaction. */
 const maxBufferBytes = 1 << 20;
-/** What a buffered change is taken to cost besides its key and value. */
+/** Estimated memory of a buffered change, excluding its key and value. */
 const changeBytes = 256;
 const longWaitMs = 30_000;
-/** The wait while a subscription needs to reach a revision, even if its prefixes are quiet. */
+/** The poll timeout while a subscription must reach a revision even if its prefixes do not change. */
 const shortWaitMs = 10;
 
 export interface Change {
@@ -47,7 +47,7 @@ export interface SubscriptionOptions {
   readonly after: number;
   /** Ends the subscription with its reason. */
   readonly signal: AbortSignal;
-  /** Whether to ask the other nodes before it fails with `compacted`. */
+  /** Whether to try the other nodes before failing with `compacted`. */
   readonly triesAllNodes?: boolean;
   /** Whether the first change is all that matters. */
   readonly isOnce?: boolean;
@@ -57,7 +57,7 @@ export class Subscription {
   readonly options: SubscriptionOptions;
   cursor: number;
   isApart = false;
-  /** The number of nodes in a row that lacked its history. */
+  /** How many consecutive nodes lacked the history that this subscription needs. */
   misses = 0;
   readonly #feed: Feed;
   #stopListening = (): void => {};
@@ -110,7 +110,7 @@ export class Subscription {
 
   push(change: Change): void {
     if (change.revision <= this.cursor) return;
-    // A copy, because the value is a part of a reply that may be far larger.
+    // Copy the value, because it is a slice of a reply that may be far larger.
     this.#buffer.push({ ...change, value: change.value && Buffer.from(change.value) });
     this.#bytes += changeBytes + change.key.length + (change.value?.length ?? 0);
   }
@@ -135,7 +135,7 @@ const feeds = new WeakMap<Core, Feed>();
 class Feed {
   readonly #channel: Channel;
   readonly #subscriptions = new Set<Subscription>();
-  /** The revision from which the shared poll last asked. A cursor below it would take the others back. */
+  /** Start revision of the last shared poll. A subscription with a lower cursor would rewind the others. */
   #floor = 0;
   #isRunning = false;
   #isWaiting = false;
@@ -166,7 +166,7 @@ class Feed {
     this.#use = new AbortController();
   }
 
-  /** Ends the wait of the present round. Its poll gets the error, if there is one. */
+  /** Interrupts the current long poll with a PING. Any error is reported through the poll itself. */
   interrupt(): void {
     if (this.#isWaiting) this.#channel.poll(['PING'], { signal: this.#use.signal }).catch(() => {});
     this.#isWaiting = false;
@@ -202,7 +202,7 @@ class Feed {
         if (revision >= this.#floor || changes.length === 0) subscription.isApart = false;
       }
     } catch (error) {
-      // With more prefixes than a command may have, each would succeed apart, and all would fail together again.
+      // Splitting cannot fix too many prefixes: each poll would succeed alone, then the shared one would fail again.
       if (group.length === 1 || hasCode(error, 'too-large')) this.#fail(group.at(-1)!, error);
       else for (const subscription of group) subscription.isApart = true;
     }
@@ -215,7 +215,7 @@ class Feed {
     else subscription.close(error);
   }
 
-  /** Returns whole revisions only. The beginning of a further one is dropped, and comes again with the next round. */
+  /** Fetches whole revisions only. A trailing partial revision is dropped and fetched again in the next round. */
   async #ask(after: number, prefixes: readonly string[], waitMs: number): Promise<Reply> {
     const { signal } = this.#use;
     const poll = async (...options: readonly string[]): Promise<Reply> =>
@@ -237,7 +237,7 @@ const replyOf = (answer: Answer): Reply => answer as unknown as Reply;
 const lowestCursor = (group: readonly Subscription[]): number =>
   group.reduce((lowest, { cursor }) => Math.min(lowest, cursor), Number.POSITIVE_INFINITY);
 
-/** Finds the subscriptions that a change concerns, with one look-up for each length of a prefix. */
+/** Finds the subscriptions that match a change, with one lookup per distinct prefix length. */
 class Audience {
   readonly #all: readonly Subscription[];
   readonly #byPrefix = new Map<string, Subscription[]>();

@@ -8,16 +8,16 @@ import type { Place } from './lock.js';
 const maxWindowMs = 1e13;
 
 export interface LimitOptions extends CallOptions {
-  /** What a window allows. */
+  /** The maximum total cost per window. */
   readonly max: number;
   readonly windowMs: number;
-  /** What this call counts, whether it is allowed or not. Default: 1. */
+  /** The cost of this call, charged even if it is denied. Default: 1. */
   readonly cost?: number | undefined;
 }
 
 export interface Limit {
   readonly allowed: boolean;
-  /** What the window still allows. */
+  /** The quota left in the current window. */
   readonly remaining: number;
   /** The time until the window ends. */
   readonly resetMs: number;

@@ -13,9 +13,9 @@ interface ChangedOptions extends CallOptions {
 
 /** The strings of a prefix as they were at one revision. It follows the cluster, by whole transactions. */
 export interface Mirror<T> extends ReadonlyMap<string, T> {
-  /** The revision of the state that it shows. */
+  /** The revision of the mirrored state. */
   readonly revision: number;
-  /** The keys that it leaves out because their values cannot be decoded, or have more than 1 MiB. */
+  /** Keys omitted from the mirror because their values cannot be decoded or exceed 1 MiB. */
   readonly errors: ReadonlyMap<string, Error>;
   /** Aborts when the mirror no longer follows the cluster. It keeps its last state. */
   readonly signal: AbortSignal;
@@ -24,7 +24,7 @@ export interface Mirror<T> extends ReadonlyMap<string, T> {
   close(): void;
 }
 
-/** The options concern the first state only: a signal that limits the start must not end the mirror later. */
+/** Opens a mirror. The options apply only to the initial load, so their signal does not end the mirror later. */
 export function mirror<T, In>(scope: Scope<T, In>, prefix: string, options: CallOptions = {}): Promise<Mirror<T>> {
   const whole = scope.prefix + checkString('prefix', prefix);
   checkOptions('mirror', options);
@@ -51,7 +51,7 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
   readonly #errors = new Map<string, Error>();
   readonly #listeners = new Set<() => void>();
   #revision = -1;
-  /** The revision that it showed after its last change. */
+  /** The mirror's revision when its contents last changed. */
   #changedAt = -1;
 
   constructor(scope: Scope<T, In>, prefix: string) {
@@ -125,7 +125,7 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
     }
   }
 
-  /** Synchronous, so that no code sees a part of an update. */
+  /** Applies an update synchronously, so that no code sees it half applied. */
   #apply({ isState, changes, revision }: Update): void {
     let isChanged = isState;
     if (isState) this.#forget();

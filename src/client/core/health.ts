@@ -15,18 +15,18 @@ import type { Timer } from './platform.js';
 
 export type DbState = 'connecting' | 'ready' | 'unavailable' | 'ended';
 
-/** Each event has the name of the state that begins. */
+/** Each event is named after the state that the client enters. */
 export interface DbEvents {
   /** The client has reached its cluster, for the first time or again. */
   ready: () => void;
-  /** It has reached no node with a leader for some seconds, or is refused. It keeps trying. */
+  /** The client has reached no node with a leader for some seconds, or is refused. It keeps trying. */
   unavailable: (reason: DistributedError) => void;
-  /** It has ended for good, with the code `closed` or `cluster-changed`. */
+  /** The client has ended permanently, with the code `closed` or `cluster-changed`. */
   ended: (reason: DistributedError) => void;
 }
 
 const heartbeatMs = 1_000;
-/** Longer than a failover, which would otherwise make all instances of a service unready at once. */
+/** Delay before `unavailable`. It outlasts a failover, which would otherwise make all service instances unready. */
 const graceMs = 5_000;
 
 export class Health {
@@ -42,7 +42,7 @@ export class Health {
     this.#host = host;
   }
 
-  /** Starts the heartbeat, once. Without `isConnected`, an earlier success says nothing of the present. */
+  /** Starts the heartbeat once. If not connected now, the state returns to `connecting`. */
   observe(isConnected: boolean): void {
     if (this.#pipeline || this.state === 'ended') return;
     if (!isConnected) this.state = 'connecting';
@@ -50,7 +50,7 @@ export class Health {
     void this.#beat(this.#pipeline);
   }
 
-  /** Another connection may succeed before the first heartbeat. */
+  /** Called when any connection reaches the cluster, which may be before the first heartbeat does. */
   reached(): void {
     if (this.state === 'connecting') this.#enter('ready');
   }
@@ -79,7 +79,7 @@ export class Health {
   #enter<State extends keyof DbEvents>(state: State, ...args: Parameters<DbEvents[State]>): void {
     if (this.state === state || this.state === 'ended') return;
     this.state = state;
-    // Later, so that a listener that throws or calls the client meets no half-made change.
+    // Emit asynchronously, so that a listener that throws or calls the client cannot interrupt a state change.
     queueMicrotask(() => this.events.emit(state, ...args));
   }
 }

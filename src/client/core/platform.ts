@@ -1,9 +1,9 @@
-/** What a client needs of the outside world: that of Node.js (real-platform.ts), or that of the simulator. */
+/** The client's clock, timers and network, provided by Node.js (real-platform.ts) or by the simulator. */
 import type { Address } from '../address.js';
 
 export interface Timer {
   cancel(): void;
-  /** Whether it keeps the process alive, as it does at first. A simulated timer has no such effect. */
+  /** Sets whether the timer keeps the process alive (the default). Simulated timers lack this. */
   keepAlive?(keeps: boolean): void;
 }
 
@@ -27,17 +27,17 @@ export interface Identity {
 }
 
 export interface Platform {
-  /** Of this process. A simulated one has none. */
+  /** This process's host and pid. Absent in a simulation. */
   readonly identity?: Identity;
   /** Milliseconds of a monotonic clock. */
   now(): number;
   after(ms: number, callback: () => void): Timer;
-  /** Calls back after the present callback, and the promise callbacks that run now. */
+  /** Runs `callback` after the current callback and any promise callbacks that are running now. */
   defer(callback: () => void): void;
   /** A number in [0, 1). */
   random(): number;
   warn?(text: string): void;
-  /** As in `Core`. Returns a function that stops listening. */
+  /** Implements `Core.onTestServerChange`. Returns a function that stops listening. */
   onTestServerChange?(listener: () => void): () => void;
   /** Rejects with an Error that begins with the address. Its `cause` is the error of the socket, if there is one. */
   open(address: Address, timeoutMs: number): Promise<Wire>;

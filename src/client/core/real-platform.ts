@@ -1,4 +1,4 @@
-/** The platform of Node.js. */
+/** The `Platform` implementation for Node.js. */
 import { channel } from 'node:diagnostics_channel';
 import { hostname } from 'node:os';
 import { clearTimeout, setTimeout } from 'node:timers';

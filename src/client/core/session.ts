@@ -1,6 +1,6 @@
 /**
  * A client's retry session with the cluster. It gives writes sequences, so that the client can send them again after it
- * lost a connection, and the cluster still carries each out once.
+ * lost a connection, and the cluster still executes each once.
  *
  * The client registers the session before the first line that needs it, and resumes it on each later connection.
  *
@@ -31,14 +31,14 @@ export type Answered =
 const batch = 128;
 /** After this time without use, the client confirms the session before it uses it. The server keeps it for an hour. */
 const idleMs = 600_000;
-/** In bytes. With a sequence in front, a longer line would exceed the limit of the server. */
+/** The maximum line length in bytes: the server's limit minus room for the SEQ prefix. */
 export const longestLine = 8_388_608 - 64;
 
 export class Session {
   state: State = 'none';
   /** Whether the state of this node may be older than earlier replies. */
   isBehind = false;
-  /** No sequence below this one is sent again. A write that states it keeps those from ever being carried out. */
+  /** The lowest sequence that may be resent. Sent as FROM, it prevents lower ones from ever being executed. */
   lowest = 1;
   readonly #now: () => number;
   #usedMs = 0;
@@ -51,12 +51,12 @@ export class Session {
     this.#now = now;
   }
 
-  /** Whether the connection has the session, and that cannot have expired. */
+  /** Whether the session is attached to this connection and cannot have expired. */
   get isReady(): boolean {
     return this.state === 'has' && (this.#next > this.lowest || this.#now() - this.#usedMs <= idleMs);
   }
 
-  /** Starts anew on another connection. */
+  /** Resets the state for a new connection. */
   connected(isBehind: boolean): void {
     this.state = 'none';
     this.isBehind = isBehind;
@@ -104,13 +104,13 @@ export class Session {
     return 'cannot';
   }
 
-  /** The line with this sequence has its last reply, and so have all before it. */
+  /** Records that this sequence and all earlier ones have their final replies. */
   settled(sequence: number): void {
     this.lowest = sequence + 1;
     this.#usedMs = this.#now();
   }
 
-  /** The client has given up all lines without a reply. Their sequences no longer count towards the window. */
+  /** Gives up on all unanswered lines, so their sequences no longer count towards the window. */
   abandoned(): void {
     this.lowest = this.#next;
   }

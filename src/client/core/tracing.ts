@@ -15,7 +15,7 @@ export interface Trace {
   readonly database: number;
   /** The transaction or lock that has made this call. */
   readonly parent?: Trace | undefined;
-  /** Of a lock, with the prefix of its space. */
+  /** The lock's name, including the prefix of its space. */
   readonly name?: string;
   attempts: number;
   serverAddress?: string;
@@ -26,7 +26,7 @@ export interface Trace {
   error?: unknown;
 }
 
-/** The option of a request that holds its `parent`. A symbol passes the checks for unknown options. */
+/** Key of the request option that holds the parent trace. As a symbol, it passes the unknown-option check. */
 export const parentTrace = Symbol('parentTrace');
 
 class Tracer {
@@ -36,7 +36,7 @@ class Tracer {
     this.#channel = tracingChannel(`distributed:${name}`);
   }
 
-  /** A tracing channel has no `hasSubscribers` of its own in early releases of Node.js 20. */
+  /** Whether there is a subscriber. Early Node.js 20 releases lack `TracingChannel.hasSubscribers`. */
   get isOn(): boolean {
     const { start, end, asyncStart, asyncEnd, error } = this.#channel;
     return (
@@ -48,7 +48,7 @@ class Tracer {
     );
   }
 
-  /** `work` rejects, but never throws. It may set the outcome of a success. */
+  /** Traces `work`, which must reject rather than throw. On success it may set `trace.outcome` itself. */
   run<R>(trace: Trace | undefined, work: () => Promise<R>): Promise<R> {
     if (!trace) return work();
     const { start, end, asyncStart, asyncEnd, error } = this.#channel;
@@ -77,7 +77,7 @@ export const callTracer = new Tracer('call');
 export const transactionTracer = new Tracer('transaction');
 export const lockTracer = new Tracer('lock');
 
-/** Notes that a call leaves for a node. */
+/** Records in the trace that a call is being sent to this node. */
 export function traceSending(trace: Trace, { host, port }: Address): void {
   trace.attempts++;
   for (let one: Trace | undefined = trace; one; one = one.parent) {

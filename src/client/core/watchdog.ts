@@ -1,15 +1,16 @@
 /**
  * Notices a node that owes a reply and sends nothing. It may be frozen or cut off, or only slow.
  *
- * After each second of silence the client greets the node on a second connection, and the other members if that gets
- * no answer or shows no leader. It moves to the first that knows a leader. A node that does answer there is left too
- * after some seconds, because the first connection alone may be dead. That time doubles until a call gets its reply:
- * otherwise a cluster that is slower than this would never answer.
+ * After each second without a reply the client greets the node on a second connection, and the other members if that
+ * gets no answer or shows no leader. It moves to the first that knows a leader. A node that does answer there is left
+ * too after some seconds, because the first connection alone may be dead. That time doubles until a call gets its
+ * reply: otherwise a cluster that is slower than this would never answer.
  *
  * A node holds a write back while a long request has its key reserved, and its greeting tells of the reservation.
- * Every other node would do the same, so that silence does not count.
+ * Every other node would do the same, so that delay does not count.
  *
- * With a fixed limit the client probes only its own node, after that much silence, and leaves it unless that is why.
+ * With a fixed limit the client probes only its own node, once the limit passes, and leaves it unless a reservation is
+ * the cause.
  */
 
 import { isFound } from './discovery.js';
@@ -22,7 +23,7 @@ interface WatchdogHost {
   readonly limitMs: number | undefined;
   /** Asks the node for a sign of life on the connection itself. Returns false if that is not possible. */
   nudge(): boolean;
-  /** The node holds writes back. Returns whether a caller waits for a write that is the next to be answered. */
+  /** Called when the node holds writes back. Returns whether the next reply is for a write with a waiting caller. */
   held(): boolean;
   leave(reason: string): void;
 }
@@ -37,9 +38,9 @@ export class Watchdog {
   readonly #link: Link;
   readonly #host: WatchdogHost;
   #timer: Timer | undefined;
-  /** The time since which the node owes a reply. */
+  /** When the client began to wait for a reply. */
   #sinceMs = 0;
-  /** The last time at which a reservation explained the silence. */
+  /** When a reservation last explained a missing reply. */
   #heldMs = Number.NEGATIVE_INFINITY;
   /** The time of the next check. It outlasts `stop`, or calls with short deadlines would never lead to a probe. */
   #dueMs = 0;
@@ -51,7 +52,7 @@ export class Watchdog {
     this.#host = host;
   }
 
-  /** The node owes a reply. `wasOwed`: it did before, so its silence does not begin now. */
+  /** Starts watching for a reply. If `wasOwed`, one was already outstanding, so the wait is not restarted. */
   watch(wasOwed: boolean): void {
     const nowMs = this.#members.options.platform.now();
     if (!wasOwed) this.#sinceMs = nowMs;
@@ -91,7 +92,7 @@ export class Watchdog {
     else if (!this.#host.nudge()) this.#probe(wire, unresponsiveMs);
   }
 
-  /** Whether one reservation has lasted throughout the silence. Between two, the node would have answered. */
+  /** Whether one reservation spans the whole wait. Between two reservations, the node would have replied. */
   #isHeld({ reservedMs }: Found, unresponsiveMs: number): boolean {
     return reservedMs !== undefined && reservedMs + reservationLagMs >= unresponsiveMs && this.#host.held();
   }

@@ -9,7 +9,7 @@ import type { CallOptions, Fence } from '../core/core.js';
 /** The longest TTL that a node accepts. */
 export const maxTtlMs = 1e13;
 
-/** It shows no string, which may be a secret. */
+/** Builds the TypeError for a bad argument. It never quotes a string, which may be a secret. */
 export function wrong(name: string, expected: string, given: unknown): TypeError {
   const isShown = given === null || ['undefined', 'number', 'boolean'].includes(typeof given);
   const object = Array.isArray(given) ? 'an array' : isMap(given) ? 'a Map' : 'an object';
@@ -55,7 +55,7 @@ export function checkOptions(method: string, options: CallOptions | undefined, .
 
 const isWord = (arg: unknown): boolean => typeof arg === 'string' || isUint8Array(arg);
 
-/** `fence: await db.tryLock(…)` must not become a write without a fence when the lock was taken. */
+/** Returns the `fence` option. Rejects an explicit undefined, so a failed `tryLock` cannot unfence a write. */
 export function fenceOf(options: { readonly fence?: Fence } | undefined): Fence | undefined {
   if (options === undefined || !('fence' in options)) return undefined;
   const { fence } = options;

@@ -96,7 +96,7 @@ function rowOf(name: string, args: readonly Word[]): Command {
   }
   const row = known.get(name);
   if (!row) {
-    // The rest may be a value, which may be a secret.
+    // Show only the first word, because the rest may be a secret value.
     const [first, rest] = name.slice(0, 64).split(' ');
     const remedy = rest === undefined ? "command('HELP') lists all" : 'pass each word as an argument of its own';
     throw new TypeError(`unknown command '${first}${rest === undefined ? '' : ' …'}'; ${remedy}`);
@@ -104,7 +104,7 @@ function rowOf(name: string, args: readonly Word[]): Command {
   return row;
 }
 
-/** Throws a TypeError for a command that would block the pipeline. */
+/** Chooses the engine method that sends a command. Throws TypeError if it would block the pipeline. */
 function routeOf({ row, args }: Request): 'read' | 'write' | 'publish' | 'sendOnce' {
   const { name } = row;
   const alternative = nonBlockingForm(name, args);
@@ -115,7 +115,7 @@ function routeOf({ row, args }: Request): 'read' | 'write' | 'publish' | 'sendOn
   return row.takesSequence ? 'write' : 'sendOnce';
 }
 
-/** Undefined if the command does not block. */
+/** Names a blocking command's non-blocking alternative. Returns undefined if the command does not block. */
 function nonBlockingForm(name: string, args: readonly Word[]): string | undefined {
   if (!redisRows.get(name.toLowerCase())?.flags.includes('blocking')) return undefined;
   if (!name.startsWith('XREAD')) return name.slice(1);

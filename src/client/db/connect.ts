@@ -1,4 +1,4 @@
-/** `connect`: a client over sockets. Its TLS options and its user are its own, and no setting of the process counts. */
+/** `connect` creates a client over sockets. It ignores the process-wide TLS and login settings. */
 import { readFileSync } from 'node:fs';
 import { passwordIn, tokenIn } from '../../base/secret-text.js';
 import { type Address, AddressError, defaultAddress, toAddress } from '../address.js';
@@ -12,7 +12,7 @@ import { Db, type DbOptions, dbOptionNames, startEngine } from './db.js';
 export type Addresses = string | Address | readonly (string | Address)[];
 
 export interface ConnectOptions extends DbOptions {
-  /** Encrypts the connections. `{}` trusts the authorities that Node.js knows. */
+  /** Encrypts the connections. `{}` trusts the CAs that Node.js knows. */
   readonly tls?: TlsOptions | undefined;
 }
 
@@ -56,7 +56,7 @@ function listOf(addresses: unknown, name: string): Address[] {
   }
 }
 
-/** An address may have the options, as for `Client.connect`. They count for all members. */
+/** Extracts TLS and login options given inside addresses, as for `Client.connect`. They apply to all members. */
 function optionsOf(addresses: readonly Address[]): ConnectOptions {
   const { user, password, token } = addresses.find(hasLogin) ?? {};
   return { tls: addresses.find(({ tls }) => tls !== undefined)?.tls, user, password, token };
@@ -87,7 +87,7 @@ function addressesOfEnvironment(): Address[] {
   return peers ? listOf(peers.replace(/\d+=/g, ''), 'DISTRIBUTED_PEERS') : usualNodes;
 }
 
-/** The variables that the command line reads. */
+/** Reads TLS and login options from the same environment variables as the CLI. */
 function optionsOfEnvironment(): ConnectOptions {
   const { DISTRIBUTED_USER: user, DISTRIBUTED_PASSWORD: password, DISTRIBUTED_TOKEN: token } = process.env;
   const [ca, cert, key] = ['CA', 'CERT', 'KEY'].map((name) => fileOf(`DISTRIBUTED_TLS_${name}`));

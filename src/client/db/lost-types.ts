@@ -1,7 +1,7 @@
-/** Finds the values that do not come back from JSON as they were. */
+/** Finds values that do not survive a JSON round trip. */
 import { isBoxedPrimitive, isDate, isNativeError } from 'node:util/types';
 
-/** Such as `Map` or `Float64Array`, also for a subclass and for an object of another realm. */
+/** An object's built-in type name, such as `Map`. Also works for subclasses and objects from another realm. */
 export const typeNameOf = (value: object): string => Object.prototype.toString.call(value).slice(8, -1);
 
 /** Whether an object keeps its contents outside its enumerable properties, as a Set or Headers does. */
@@ -10,9 +10,9 @@ export function isOpaque(value: object): boolean {
   return ArrayBuffer.isView(value) || isNativeError(value) || Object.keys(value).length === 0;
 }
 
-/** The name of a type in `root` whose contents or identity `text`, its JSON, has lost. */
+/** Returns the name of a type in `root` that its JSON, `text`, does not preserve. */
 export function lostTypeIn(root: unknown, text: string, countsDates: boolean): string | undefined {
-  // Each of those types leaves one of these traces, so most values need no search.
+  // Every lossy type leaves one of these patterns in the JSON, so most values need no search.
   if (!/\{(?:\}|"0":|"type":"Buffer")/.test(text) && !(countsDates && /\dZ"/.test(text))) return undefined;
   let type: string | undefined;
   // A replacer visits exactly what JSON stores, after any `toJSON`.

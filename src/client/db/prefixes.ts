@@ -24,7 +24,7 @@ export async function countPrefix(target: Target, prefix: string): Promise<numbe
   return count;
 }
 
-/** An error after the first batch is not definite, because the call has had an effect. */
+/** Deletes in batches and returns the count. An error after the first batch is indefinite, as some keys are gone. */
 export async function deletePrefix(target: Target, prefix: string, options?: CallOptions): Promise<number> {
   let deleted = 0;
   try {

@@ -2,7 +2,7 @@
 import { Failure } from '../../protocol/resp-client.js';
 import type { Word } from '../line-codec.js';
 
-/** A status is a Buffer too. */
+/** A decoded RESP2 value. Status replies are Buffers, like bulk strings. */
 export type Frame = Buffer | number | null | Failure | readonly Frame[];
 
 const newline = Buffer.from('\n');

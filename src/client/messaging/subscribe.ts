@@ -23,7 +23,7 @@ export type Message<T> =
 
 /** Unread messages beyond this are dropped, and replaced by a reset. */
 const maxBufferBytes = 16 * 1024 ** 2;
-/** What a buffered message is taken to cost besides its channel and value. */
+/** Estimated memory of a buffered message, excluding its channel and value. */
 const messageBytes = 256;
 
 const reset = { type: 'reset' } as const;
@@ -42,7 +42,7 @@ class Inbox implements Listener {
   #bytes = 0;
   #wake = (): void => {};
 
-  /** It listens until `wait` aborts. */
+  /** Subscribes until `wait` aborts. */
   constructor(core: Core, wait: Wait, names: readonly string[], isPattern: boolean) {
     this.#core = core;
     this.#wait = wait;

@@ -21,15 +21,15 @@ import { encodeRequest, type Frame, FrameReader } from './resp-lines.js';
 const pollMs = 1_000;
 /** The pause before a new connection, so that a node that closes each one is not flooded. */
 const retryMs = 100;
-/** A node is left after this many polls without a leader, and a connection after this many without a byte. */
+/** How many polls may show no leader before switching nodes, and may get no reply before reconnecting. */
 const maxLeaderlessPolls = 3;
 const maxUnansweredPolls = 5;
 
 export interface Listener {
   readonly isPattern: boolean;
-  /** Distinct, and at least one. */
+  /** The channel names or patterns: at least one, without duplicates. */
   readonly names: readonly string[];
-  /** The node has confirmed the subscription, for the first time or again. */
+  /** Called each time a node confirms the subscription. */
   subscribed(): void;
   gap(): void;
   message(channel: string, bytes: Buffer): void;
@@ -51,12 +51,12 @@ export class Subscriber {
   readonly #listeners = new Set<Listener>();
   /** The listeners by the names of their channels, and of their patterns. */
   readonly #byName = [new Map<string, Set<Listener>>(), new Map<string, Set<Listener>>()] as const;
-  /** Those whose subscription the present connection has confirmed. */
+  /** The listeners whose subscriptions are confirmed on the current connection. */
   readonly #confirmed = new Set<Listener>();
   #wire: Wire | undefined;
   readonly #requests = new Fifo<Request>();
   #unansweredPolls = 0;
-  /** Aborts when the last listener leaves. Undefined: nothing runs. */
+  /** Stops the poll loop when the last listener leaves. Undefined while the loop is not running. */
   #use: AbortController | undefined;
   #wake = (): void => {};
 
@@ -183,7 +183,7 @@ export class Subscriber {
     else request.confirmed?.();
   }
 
-  /** `message`, channel and bytes; or `pmessage`, pattern, channel and bytes. */
+  /** Delivers a frame: [`message`, channel, bytes] or [`pmessage`, pattern, channel, bytes]. */
   #deliver(frame: readonly Buffer[]): void {
     const channel = frame.at(-2)!.toString();
     for (const listener of this.#byName[frame.length === 4 ? 1 : 0].get(frame[1]!.toString()) ?? [])
@@ -223,5 +223,5 @@ export class Subscriber {
 
 const denied = ({ text }: Failure): DistributedError => new DistributedError('denied', text);
 
-/** The node is full or is stopping. */
+/** Whether the error is temporary, as when the node is full or stopping. */
 const isTransient = ({ text }: Failure): boolean => /^(TRYAGAIN|CLUSTERDOWN|LOADING|ERR (busy|max number))/.test(text);

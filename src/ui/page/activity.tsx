@@ -6,7 +6,7 @@ import { Bar, Card, Empty, Figure, Loading, Notice, Text } from './parts.js';
 import { SlowLog } from './slow-log.js';
 
 const polling = { isActive: true, intervalMs: 1000 };
-/** Shorter reservations are routine. */
+/** Show a notice once a reservation is this old; shorter ones are routine. */
 const noticeMs = 1000;
 const maxLongShown = 5;
 

@@ -1,4 +1,4 @@
-/** The place in the page, as the fragment of its URL: `#keys?prefix=user:&key=user:1`. */
+/** The page's navigation state, kept in the URL fragment: `#keys?prefix=user:&key=user:1`. */
 import { useEffect, useState } from 'preact/hooks';
 import type { Bytes } from '../api.js';
 import { fromInput, toInput } from './format.js';
@@ -25,7 +25,7 @@ export function hashOf(view: View, { typed, key }: Place): string {
   return `#${view.toLowerCase()}${query.size > 0 ? '?' : ''}${query}`.replace(/%3A|%2F/g, decodeURIComponent);
 }
 
-/** The other views keep their places. */
+/** Reads the current view and its place from the URL. The other views keep their places. */
 function withAddress(places: Partial<Record<View, Place>>) {
   const [name, rest] = location.hash.slice(1).split(/\?(.*)/);
   const view = views.find((one) => one.toLowerCase() === name) ?? 'Cluster';

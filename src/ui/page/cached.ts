@@ -4,7 +4,7 @@ import { parsed } from './format.js';
 
 export interface CachedValue {
   readonly format: 'JSON' | 'MessagePack' | 'bytes' | 'placeholder';
-  /** Without the first byte. */
+  /** The value without its format byte. */
   readonly text: Bytes;
 }
 
@@ -16,8 +16,9 @@ interface Stored {
 }
 
 /**
- * Undefined for any other string. Every value of a cache has a TTL. A program may use `db.cache` on a prefix that is
- * not declared as a cache, but there a string that people also write, such as `#fff` or `=1`, is shown as it is.
+ * Parses a cache value, or returns undefined for any other string. Every cache value has a TTL. A program may use
+ * `db.cache` on a prefix that is not declared as a cache, but there a string that people also write, such as `#fff` or
+ * `=1`, is shown as it is.
  */
 export function cachedValue({ text: stored, isCut, ttlMs }: Stored, isInCache: boolean): CachedValue | undefined {
   if (ttlMs === null) return undefined;

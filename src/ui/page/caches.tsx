@@ -1,4 +1,4 @@
-/** The figures of the declared caches. */
+/** Statistics of the declared caches. */
 import type { Bytes, CacheSample, Sample } from '../api.js';
 import { database, type Live } from './connection.js';
 import { count, rounded, size } from './format.js';
@@ -12,7 +12,7 @@ export function cachesOf({ samples, cluster }: Live): readonly CacheSample[] {
   return (sample?.nodes[cluster.leader ?? 0] ?? nodeOf(sample))?.caches ?? [];
 }
 
-/** The bytes of all caches. As an estimate, their sum may exceed the data. */
+/** The total size of all caches, capped at the data size because it is an estimate. */
 export function cachedBytes(sample: Sample): number | null {
   const node = nodeOf(sample);
   const total = node?.caches?.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0;

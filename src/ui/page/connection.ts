@@ -4,13 +4,13 @@ import { isDatabase } from '../../protocol/databases.js';
 import type { Cluster, Demo, Election, Problem, Requests, Sample, ServerEvent } from '../api.js';
 
 const retryMs = 1000;
-/** A busy prefix asks for a new page of keys with every event. */
+/** Throttles queries, because on a busy prefix every event triggers a refresh. */
 const minQueryIntervalMs = 400;
 export const plotSeconds = 120;
 const maxElections = 50;
 
 const inAddress = Number(new URLSearchParams(location.search).get('db'));
-/** Choosing another loads the page anew, so that no draft or running deletion crosses over. */
+/** The selected database. Switching reloads the page, so no draft or running deletion carries over. */
 export const database = isDatabase(inAddress) ? inAddress : 0;
 
 export class Failure extends Error {
@@ -72,7 +72,7 @@ interface Answer<Reply> {
 
 /**
  * Sends a request whenever its body changes, at `refresh()`, after a failure, and at an interval if there is one. One
- * request is under way at a time, and a reply to another body is never shown.
+ * request is in flight at a time, and a reply to another body is never shown.
  */
 export function useQuery<Name extends Query>(
   name: Name,
@@ -86,7 +86,7 @@ export function useQuery<Name extends Query>(
     if (!isActive) return;
     let isCurrent = true;
     const poll = async (): Promise<void> => {
-      // A refresh while the request is under way asks again, because the reply may be older than its reason.
+      // A refresh during a request triggers another request, because the reply may predate the change.
       const waits = [
         new Promise<void>((resolve) => {
           wake.current = resolve;
@@ -132,7 +132,7 @@ export function useAction() {
 
 export interface Live {
   readonly connection: 'opening' | 'open' | 'lost';
-  /** The server's name for this stream, with which its watch and its console end. */
+  /** The server's id for this event stream. The tab's watch and console end with the stream. */
   readonly tab?: string;
   readonly cluster: Cluster;
   readonly samples: readonly Sample[];

@@ -7,7 +7,7 @@ import { Block, Disclosure, Empty, Text, verbatim } from './parts.js';
 
 interface Exchange {
   readonly id: number;
-  /** Absent for a note of the page. */
+  /** The command line; absent for a notice from the page itself. */
   readonly line?: string;
   readonly inTransaction: boolean;
   readonly reply?: string;
@@ -28,13 +28,13 @@ const firstRows = 100;
 /** A cell of up to this many characters stays on one line. */
 const unbrokenLength = 24;
 const examples = ['SET greeting hello', 'GET greeting', 'BEGIN', 'STATUS', 'HELP'];
-/** The start of a command whose other words may be passwords. */
+/** Matches the start of a command whose arguments may contain passwords. */
 const secret = /^\s*["']?(AUTH|ACL["']?\s+["']?SETUSER)["']?(?=\s)/i;
 
 function useConsole({ tab, inTransaction, onTransaction }: Props) {
   const [entries, setEntries] = useState<readonly Exchange[]>([]);
   const nextId = useRef(0);
-  // A typed SELECT outlasts the connection.
+  // The database chosen with SELECT is kept across reconnects.
   const selected = useRef(database);
   // Lines that are typed ahead run in their order.
   const queue = useRef(Promise.resolve());

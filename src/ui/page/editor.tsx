@@ -17,7 +17,7 @@ export interface Draft {
   readonly seen: Value;
 }
 
-/** What an element's name and value are, by type. */
+/** Column headings for an element's name and value, by key type. */
 export const columns: Readonly<Record<KeyType, readonly [string, string?]>> = {
   string: ['Value'],
   hash: ['Field', 'Value'],

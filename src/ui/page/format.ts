@@ -1,9 +1,9 @@
-/** Numbers, times, keys and values as text, and back. */
+/** Formats and parses numbers, times, keys and values. */
 import type { Bytes } from '../api.js';
 
 export const count = (n: number): string => Math.round(n).toLocaleString('en-US');
 export const counted = (n: number, one: string, many = `${one}s`): string => `${count(n)} ${n === 1 ? one : many}`;
-/** Three significant digits. */
+/** Formats a number with about three significant digits. */
 export const rounded = (n: number): string => (n >= 100 ? count(n) : String(Number(n.toPrecision(n < 1 ? 2 : 3))));
 export const elapsed = (ms: number): string => (ms < 1000 ? `${rounded(ms)} ms` : `${rounded(ms / 1000)} s`);
 export const clock = (time: number): string => new Date(time).toLocaleTimeString('en-GB');
@@ -33,7 +33,7 @@ export const escapes = (run: string): string =>
 /** A JSON string without invisible characters, as the line protocol takes it. */
 export const quoted = (bytes: Bytes): string => JSON.stringify(bytes).replace(new RegExp(invisible, 'gu'), escapes);
 
-/** Undefined if the text is not JSON. */
+/** Parses JSON, or returns undefined if the text is invalid. */
 export function parsed(text: string): unknown {
   try {
     return JSON.parse(text);

@@ -5,7 +5,7 @@ import { counted } from './format.js';
 
 export type Condition = 'leader' | 'member' | 'frozen' | 'down';
 
-/** A signal that the server has sent is known sooner than the silence that follows it. */
+/** Prefers the process state, because a kill or freeze is known before the node stops answering. */
 export function conditionOf({ id, process, status }: Member, { leader }: Cluster): Condition {
   if (process === 'frozen') return 'frozen';
   if (process === 'killed' || !status) return 'down';

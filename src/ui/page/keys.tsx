@@ -26,7 +26,7 @@ const foldersIntervalMs = 2_000;
 const searchIntervalMs = 10_000;
 const keyTypes: readonly KeyType[] = ['string', 'hash', 'list', 'set', 'zset', 'stream'];
 
-/** Watches a prefix while the view is shown. Returns the newest changes, last first, and why there are none. */
+/** Watches a prefix while the view is shown. Returns recent changes, newest first, and any watch error. */
 function useChanges({ tab, listeners, isShown }: Props, prefix: Bytes, onChange: () => void) {
   const [recent, setRecent] = useState<readonly Change[]>([]);
   const [problem, setProblem] = useState<string>();
@@ -66,7 +66,7 @@ function useChanges({ tab, listeners, isShown }: Props, prefix: Bytes, onChange:
 /** The end of a prefix behind its last slash or colon, with which the name of each folder begins. */
 const partialName = (prefix: Bytes): Bytes => prefix.split(/[/:]/).at(-1)!;
 
-/** The longer prefixes, up to a slash or colon. Their search takes many reads, so it does not follow each change. */
+/** Buttons for the sub-prefixes up to the next slash or colon. They are polled, as the search is expensive. */
 function Folders({ prefix, isShown, onChoose }: { prefix: Bytes; isShown: boolean; onChoose: (text: string) => void }) {
   const { reply } = useQuery('folders', { prefix }, { isActive: isShown, intervalMs: foldersIntervalMs });
   return (
@@ -84,7 +84,7 @@ function Folders({ prefix, isShown, onChoose }: { prefix: Bytes; isShown: boolea
 type Tool = 'new' | 'memory' | 'delete';
 type Pane = { readonly key: Bytes } | Tool | undefined;
 
-/** The open key is in the URL. A deletion belongs to its prefix, and so ends with it. */
+/** Tracks the open pane. The open key is in the URL; the delete pane closes when the prefix changes. */
 function usePane({ place: { typed, key }, go }: ViewProps): [Pane, (pane: Pane) => void] {
   const [tool, setTool] = useState<Tool>();
   const [isSamePrefix, setSamePrefix] = useScoped<boolean>(typed);

@@ -25,7 +25,7 @@ export function Text({ bytes }: { readonly bytes: Bytes }) {
 
 /** A key of up to this many characters fits every column. */
 const shortLength = 16;
-/** More than any column shows of one end of a key. */
+/** The most characters rendered for each end of a key, which is more than any column shows. */
 const maxEndLength = 200;
 
 /** A key on one line. One that does not fit loses its middle, because neighbours differ at their ends. */
@@ -43,7 +43,7 @@ export function Shortened({ bytes }: { readonly bytes: Bytes }) {
   );
 }
 
-/** A binary value of 1 MiB would be half a million elements. */
+/** Characters rendered at first. A whole 1 MiB binary value would need half a million DOM elements. */
 const blockStep = 20_000;
 
 /** A value of many lines. JSON is indented. */
@@ -133,7 +133,7 @@ export function Figure({ label, tone, children }: Parent & { readonly label: str
   );
 }
 
-/** A part of a whole, from 0 to 1. It only repeats a figure beside it. */
+/** A bar for a fraction from 0 to 1. It is decorative: the number is shown beside it. */
 export function Bar({ share }: { readonly share: number }) {
   return (
     <svg class="bar" aria-hidden="true">

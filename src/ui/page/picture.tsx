@@ -1,4 +1,4 @@
-/** The members on a ring. Each keeps its place, so that the eye sees the leadership move. */
+/** Draws the members on a ring, in fixed positions so that a change of leader is easy to see. */
 import { useRef } from 'preact/hooks';
 import type { Cluster } from '../api.js';
 import { type Condition, conditionOf, isUp, leaderOf, roleOf } from './health.js';

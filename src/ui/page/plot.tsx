@@ -13,7 +13,7 @@ interface Props {
   readonly live: Live;
   readonly metric: Exclude<keyof NodeSample, 'caches'>;
   readonly format: (value: number) => string;
-  /** Marked by a line once a value reaches a quarter of it. Before that, the values would be too flat to read. */
+  /** The limit is drawn once a value reaches a quarter of it. Earlier, it would flatten the plot too much. */
   readonly limit?: number;
   /** A part of the metric, which is shaded. */
   readonly part?: { readonly name: string; of(sample: Sample): number | null };

@@ -7,7 +7,7 @@ import { request, useAction, useQuery } from './connection.js';
 import { counted, size } from './format.js';
 import { Bar, Notice, Shortened, Text } from './parts.js';
 
-/** The sums of a prefix. Another `epoch` discards those so far. */
+/** Polls the memory usage of a prefix. Changing `epoch` restarts the scan. */
 export function useUsage(prefix: Bytes, isActive: boolean, epoch = 0) {
   const scan = useMemo(() => String(Math.random()), [epoch]);
   return useQuery('usage', { prefix, scan }, { isActive, intervalMs: 400 });
@@ -119,7 +119,7 @@ interface DeleteProps {
   readonly onClose: () => void;
 }
 
-/** Counts afresh before it asks. Closing the pane stops the deletion after its present batch. */
+/** Recounts the keys, then asks for confirmation. Closing the pane stops the deletion after the current batch. */
 export function DeletePrefix({ prefix, isShown, onDeleted, onClose }: DeleteProps) {
   const [deleted, setDeleted] = useState<number>();
   const { reply, failure } = useUsage(prefix, isShown && deleted === undefined);

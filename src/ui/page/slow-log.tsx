@@ -5,7 +5,7 @@ import { useQuery } from './connection.js';
 import { clock, counted, elapsed, quoted } from './format.js';
 import { Block, Card, Disclosure, Notice, Text } from './parts.js';
 
-/** The newest first. */
+/** Slow log entries, newest first. */
 type Entries = readonly SlowRequest[];
 
 const foldedLength = 80;
@@ -100,7 +100,7 @@ const entry = ({ node, id, time, ms, args, client }: SlowRequest) => (
   </li>
 );
 
-/** An entry may have 4 KiB of arguments, which would push the others out of sight. */
+/** Collapses a long command line, because 4 KiB of arguments would push other entries out of sight. */
 function Folded({ line }: { readonly line: Bytes }) {
   const characters = [...line];
   if (characters.length <= foldedLength) return <Text bytes={line} />;

@@ -18,7 +18,7 @@ interface Props {
   readonly name: Bytes;
   readonly listeners: ChangeListeners;
   readonly isShown: boolean;
-  /** Whether the listeners hear of this key. Otherwise it is polled. */
+  /** Whether the change listeners cover this key. Otherwise it is polled. */
   readonly isWatched: boolean;
   /** Whether the key belongs to a declared cache. */
   readonly isInCache: boolean;

@@ -8,7 +8,7 @@ import { outputOf } from '../programs.js';
 
 export interface Delays {
   readonly roundTripMs: number;
-  /** Each durable write takes so much longer than on this machine's disk. */
+  /** The latency added to each durable write. */
   readonly diskMs: number;
 }
 
@@ -27,7 +27,7 @@ export function onSlowDisk({ diskMs }: Delays): typeof Program.start {
     Program.start(compiled('slow-disk', directory), [`${diskMs * 1_000}`, command, ...args], directory, ready);
 }
 
-/** Listens on the ports `from`. Each leads to the port at its position in `to`, a round trip away. */
+/** Starts a relay that forwards each port in `from` to the matching port in `to`, with network latency. */
 export function startRelay({ roundTripMs }: Delays, from: readonly number[], to: readonly number[]): Promise<Service> {
   const args = [roundTripMs * 500, ...from.flatMap((port, i) => [port, to[i]])].map(String);
   return serve(from, async (directory) => [

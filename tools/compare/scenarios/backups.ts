@@ -61,7 +61,7 @@ function startWrites({ host, port }: Address, keys: number) {
   return writes;
 }
 
-/** The cells for a command that runs beside these writes. */
+/** Runs a command during the write load, and returns table cells for its time, memory and write rate. */
 async function underLoad(pid: number, writes: { acknowledged: number }, run: () => Promise<number>) {
   const resident = () => (residentMebibytes([pid]) ?? Number.NaN) * 2 ** 20;
   await sleep(2_000);

@@ -51,13 +51,13 @@ function pipelineTo(at: Address) {
   return { send, close: () => socket.destroy() };
 }
 
-/** Ranks, by the inverse of the continuous distribution. */
+/** Draws a Zipf-distributed rank by inverting the continuous distribution. */
 export function zipf(random: SeededRandom, count = keys): number {
   const power = 1 - zipfExponent;
   return Math.floor((1 + random.float() * ((count + 1) ** power - 1)) ** (1 / power));
 }
 
-/** The order of the keys says nothing of their rank. */
+/** Hashes the rank into the key, so that key order is independent of popularity. */
 const keyOf = (n: number): string => `key:${(Math.imul(n, 0x9e3779b1) >>> 0).toString(16).padStart(8, '0')}`;
 
 /** Reads keys, and sets those that are missing. Returns the hits of the second half, without the scans. */

@@ -1,7 +1,7 @@
 /**
  * `db.cache` on three nodes beside cache-manager on a Redis without a disk. One instance reads by Zipf's law, and a
- * second one, as another process would, writes once for 99 reads. A read is stale if it returns less than was
- * acknowledged before it began.
+ * second one, as another process would, writes once for 99 reads. A read is stale if it returns an older version than
+ * was acknowledged before it began.
  */
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { connect } from '../../../src/client/client.js';
@@ -27,7 +27,7 @@ interface Instance {
   set(key: string, page: Page): Promise<unknown>;
 }
 
-/** Fills a cache, and returns what measures it. */
+/** Fills a cache, and returns its title and a function that measures it. */
 async function sideOf(title: string, reader: Instance, writer: Instance) {
   const random = new SeededRandom('local cache');
   const acknowledged = Array.from({ length: keys + 1 }, () => ({ version: 0, at: 0 }));
@@ -84,7 +84,7 @@ async function hitCosts(caches: Readonly<Record<string, Instance>>, { rounds, se
   return rows;
 }
 
-/** Returns what makes a cache-manager. */
+/** Returns a factory for cache-manager instances on this Redis. */
 function managersOn(url: string) {
   type Manager = Instance & { disconnect(): Promise<unknown> };
   const { createCache } = packageOf<{ createCache(options: object): Manager }>('test/redis', 'cache-manager');

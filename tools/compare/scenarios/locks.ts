@@ -83,7 +83,7 @@ async function measureColumn(fleet: Fleet, column: Column, names: readonly strin
   const contenders = names.map(() => column.open(service.targets.map(formatAddress)));
   const calls = contenders.map((contender, i) => () => contender.lockAndUnlock(names[i]!));
   try {
-    // Connections, sessions and compiled code are not part of the figure.
+    // Warm up first, so that connecting, sessions and JIT compilation are not measured.
     await repeat(calls, seconds / 3);
     return await repeat(calls, seconds);
   } finally {

@@ -73,7 +73,7 @@ export const network = (roundTripMs: number): Scenario => ({
     for (const name of fleet.withBaseline(['three', ...(numberOf('etcd') ? ['etcd' as const] : []), 'redisDisk'])) {
       const server = { title: serviceNames[name], name, service: await fleet.delayed(name, { roundTripMs, diskMs }) };
       servers.push(server);
-      // V8 compiles the paths of both commands, on all nodes.
+      // Warm up both commands' code paths on all nodes.
       if (name !== 'etcd' && protocolOf(name) === 'line')
         for (const work of works.toReversed()) await run(server, work, settings.seconds);
     }

@@ -17,7 +17,7 @@ import { DEFAULT_VALUE } from '../plan.js';
 import { rateText } from '../text.js';
 import { alternately, type Scenario, type Settings } from './scenario.js';
 
-/** The records of the first number fit into a processor's cache, those of the second do not. */
+/** Key counts. The smaller data set fits in the CPU cache, and the larger does not. */
 const sizes = [10_000, 200_000];
 const batchKeys = 500;
 const keyOf = (n: number): string => `key:${String(n).padStart(96, '0')}`;
@@ -37,13 +37,13 @@ const setups: readonly Setup[] = [
 ];
 
 interface Task {
-  /** Undefined: the thread reads from a Map. */
+  /** The reader handle, or undefined if the thread reads from a Map. */
   readonly handle: ReaderHandle | undefined;
   readonly keys: number;
   readonly seconds: number;
 }
 
-/** Numbers from 0 to `keys`, in an order without pattern. */
+/** Returns a generator of pseudo-random integers below `keys`. */
 function shuffled(keys: number): () => number {
   let x = 1;
   return () => {
@@ -85,7 +85,7 @@ function read(port: MessagePort, { handle, keys, seconds }: Task): void {
   const count = run(seconds * 1_000);
   const [ms, micros] = [performance.now() - began, threadMicros(thread) - spent];
   port.postMessage({ byClock: (count * 1_000) / ms, byCpu: (count * 1e6) / micros });
-  // The thread stays until it is terminated, because its CPU time can be read only so long.
+  // Keep the thread alive until it is terminated, because its CPU time is unreadable after it exits.
   port.on('message', () => {});
 }
 

@@ -48,7 +48,7 @@ interface Ioredis {
   disconnect(): void;
 }
 
-/** Three round trips. */
+/** The same transaction with WATCH and MULTI, which takes three round trips. */
 function throughIoredis({ host, port }: Address, prefix: string): Shop {
   const redis = new (packageOf<new (address: Address) => Ioredis>('test/redis', 'ioredis'))({ host, port });
   return {
@@ -98,7 +98,7 @@ async function measureSide(fleet: Fleet, { server, open }: Side, run: number, se
   const calls = shops.map((shop) => () => shop.order(String(orders++)));
   try {
     await Promise.all(shops.map((shop) => shop.restock()));
-    // Connections and sessions are not part of the figure.
+    // Warm up first, so that connecting and opening sessions are not measured.
     await Promise.all(calls.map((call) => call()));
     const serverCpu = () => cpuMicros(pids) ?? Number.NaN;
     const [serverBefore, clientBefore] = [serverCpu(), process.cpuUsage()];

@@ -22,7 +22,7 @@ const series = (count: number, text: (n: number) => string, separator = ' '): st
   Array.from({ length: count }, (_, n) => text(n)).join(separator);
 const lines = (count: number, line: (n: number) => string): string => `${series(count, line, '\n')}\n`;
 
-/** Commands that add so many elements, 500 at a time. */
+/** Commands that add `count` elements, 500 at a time. */
 const filling = (head: string, count: number, element: (n: number) => string): string =>
   lines(Math.ceil(count / 500), (line) => {
     const first = 500 * line;
@@ -78,7 +78,7 @@ export const commonWorkloads: readonly Workload[] = [
   ),
 ];
 
-/** Of each family, commands that touch one or a few elements. */
+/** Commands from each family that touch one or a few elements. */
 export const smallWorkloads: readonly Workload[] = [
   work('INCR', `INCR counter:${random}`),
   work('EXPIRE', `EXPIRE key:${random} 1000`, fewStrings, 1_000),
@@ -96,7 +96,7 @@ export const smallWorkloads: readonly Workload[] = [
   work('GEODIST', `GEODIST places ${random} ${random}`, places, 10_000),
 ];
 
-/** Of each family, commands that touch many elements or bytes. */
+/** Commands from each family that touch many elements or bytes. */
 export const largeWorkloads: readonly Workload[] = [
   work('MGET of 100', `MGET ${series(100, () => `key:${random}`)}`, fewStrings, 1_000),
   work('SCAN of 100', 'SCAN 0 COUNT 100', fewStrings),

@@ -8,7 +8,7 @@
 import { Violation } from './violation.js';
 
 export interface RingBackup {
-  /** What messages call the backup. */
+  /** The backup's name in error messages. */
   readonly name: string;
   /** The number at each position; 0: the key is absent. */
   readonly ring: readonly number[];

@@ -16,7 +16,7 @@ export class CallChecker {
     this.#name = name;
   }
 
-  /** An increment or a transaction has added 1 to the counter, with this result. */
+  /** Checks the result of an increment or transaction that added 1 to the counter. */
   counted(checker: 'exactly once' | 'commits once', count: number): void {
     const extra = count - this.#count - 1;
     if (extra < 0 || extra > this.#doubted)
@@ -48,7 +48,7 @@ export class CallChecker {
     throw new Violation('order of calls', `the register of ${this.#name} should be ${expected}, and is ${value}`);
   }
 
-  /** A call with this deadline has ended after this time. */
+  /** Checks that a call ended within its timeout. */
   ended(timeoutMs: number, tookMs: number): void {
     if (tookMs > timeoutMs + 1)
       throw new Violation('call deadline', `a call of ${this.#name} took ${tookMs} ms; its deadline was ${timeoutMs}`);

@@ -24,7 +24,7 @@ export class CounterChecker {
     return [...this.#keys.keys()];
   }
 
-  /** To be called with the reply to an increment. */
+  /** Checks the reply to an increment. */
   answered(key: string, value: number): void {
     const state = this.#key(key);
     const extra = value - state.last - 1;
@@ -37,12 +37,12 @@ export class CounterChecker {
     state.credits -= extra;
   }
 
-  /** The outcome of an increment is unknown: it may take effect once, at any time. */
+  /** Records an increment with an unknown outcome: it may take effect once, at any time. */
   unknown(key: string): void {
     this.#key(key).credits++;
   }
 
-  /** To be called at the end, with the value of the key. */
+  /** Checks the key's value at the end of the run. */
   final(key: string, value: number): void {
     const { last, credits } = this.#key(key);
     if (value < last || value > last + credits)
@@ -66,7 +66,7 @@ export class WriteOnceChecker {
     this.#written.set(key, { value, outcome });
   }
 
-  /** To be called at the end, with the value of the key; null if it does not exist. */
+  /** Checks the key's value at the end of the run; `found` is null if the key does not exist. */
   final(key: string, found: string | null): void {
     const { value, outcome } = this.#written.get(key)!;
     if (found === value && outcome !== 'refused') return;

@@ -47,9 +47,9 @@ export interface Operation {
   readonly client: number;
   readonly key: string;
   readonly call: Invocation;
-  /** Any monotonic number; equal times count as overlapping. */
+  /** The call time on any monotonic scale. Equal times count as overlapping. */
   readonly invoked: number;
-  /** Undefined: the outcome is unknown. It may take effect at any time after `invoked`, or never. */
+  /** The return time. If undefined, the operation may take effect at any time after `invoked`, or never. */
   readonly returned: number | undefined;
   /** Ignored when the outcome is unknown. */
   readonly answer: Answer;
@@ -62,7 +62,7 @@ type Verdict =
       readonly key: string;
       /** The operation whose answer no order explains. */
       readonly operation: Operation;
-      /** The operations around it, as text for people. */
+      /** A human-readable listing of the nearby operations. */
       readonly story: string;
     };
 
@@ -109,7 +109,7 @@ export function checkLinearizable(history: readonly Operation[]): Verdict {
 
 interface Configuration {
   readonly state: string | null;
-  /** The open operations with a known outcome that have had their instant, as sorted numbers. */
+  /** The sorted indexes of open operations with a known outcome that are already linearized. */
   readonly done: readonly number[];
   /** The number of used operations with an unknown outcome, by kind of call. */
   readonly used: readonly number[];
@@ -178,7 +178,7 @@ class KeySearch {
     this.#available[shape]!++;
   }
 
-  /** Keeps only configurations in which operation `number` has had its instant, and adds instants where needed. */
+  /** Handles the return of operation `number`: keeps the configurations in which it can be linearized. */
   #return(number: number): void {
     const done: Configuration[] = [];
     let frontier = this.#configurations;
@@ -207,7 +207,7 @@ class KeySearch {
     for (let shape = 0; shape < this.#shapes.length; shape++) {
       if ((configuration.used[shape] ?? 0) >= this.#available[shape]!) continue;
       const { state } = model(configuration.state, this.#shapes[shape]!);
-      if (state === configuration.state) continue; // it changed nothing, so keeping it is as good
+      if (state === configuration.state) continue; // no effect, so leaving it unused is at least as good
       const used = this.#shapes.map((_, i) => (configuration.used[i] ?? 0) + (i === shape ? 1 : 0));
       yield this.#takeReads({ state, done: configuration.done, used });
     }
@@ -258,7 +258,7 @@ class KeySearch {
 class Antichain {
   readonly #byValue = new Map<string, Configuration[]>();
 
-  /** Returns false if the set has one that is at least as good. */
+  /** Adds a configuration. Returns false instead if the set has one that is at least as good. */
   add(candidate: Configuration): boolean {
     const key = `${JSON.stringify(candidate.state)}|${candidate.done.join()}`;
     const list = this.#byValue.get(key);

@@ -12,7 +12,7 @@ export type End = 'first' | 'last';
 
 export type QueueCall = { readonly key: string } & (
   | { readonly kind: 'push'; readonly end: End; readonly elements: readonly number[] }
-  /** To a sorted set. An element is its own score. */
+  /** Adds to a sorted set. An element is its own score. */
   | { readonly kind: 'add'; readonly elements: readonly number[] }
   | { readonly kind: 'pop'; readonly end: End; readonly count: number }
   /** The first element becomes the last one of `to`. */
@@ -33,14 +33,14 @@ export type QueueAnswer = readonly number[] | number | 'OK' | 'wrong type' | 'no
 export interface QueueOperation {
   readonly call: QueueCall;
   readonly invoked: number;
-  /** Undefined: the operation may take effect at any time after `invoked`, or never. */
+  /** The reply and its time. If undefined, the operation may take effect at any time after `invoked`, or never. */
   readonly result: { readonly answer: QueueAnswer; readonly at: number } | undefined;
   /** The last operation with a result before it in its pipeline. */
   readonly follows?: QueueOperation | undefined;
 }
 
 interface Value {
-  /** Undefined: a string. */
+  /** The collection's elements, or undefined if the key holds a string. */
   readonly elements: readonly number[] | undefined;
   readonly deadline?: number | undefined;
 }
@@ -53,7 +53,7 @@ const withElements = (state: State, key: string, elements: readonly number[]): S
 
 const elementsOf = (state: State, key: string) => (state[key] ? state[key].elements : []);
 
-/** The reference. It returns the same state if a call changes nothing. */
+/** The reference model. It returns the same state if a call changes nothing. */
 function model(state: State, call: QueueCall): [State, QueueAnswer] {
   const { key } = call;
   const value = state[key];
@@ -111,7 +111,7 @@ function onElements(state: State, call: QueueCall, old: readonly number[]): [Sta
   }
 }
 
-/** The state after some operations, which are the bits of `done`. `explained` of them have a result. */
+/** A search state. `done` is a bit set of the applied operations; `explained` counts those with a result. */
 interface Position {
   readonly state: State;
   readonly done: bigint;

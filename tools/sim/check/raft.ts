@@ -22,7 +22,8 @@
 import { Violation } from './violation.js';
 
 /**
- * A mark of an entry. `id` is a checksum of the whole entry: it tells apart two entries with the same index and term.
+ * Identifies a log entry. `id` is a checksum of the whole entry: it tells apart two entries with the same index and
+ * term.
  */
 export interface EntryMark {
   readonly index: number;
@@ -57,7 +58,7 @@ class Mirror {
   forgetful = false;
   /** The log on disk before the damage that the node is repairing. */
   before: readonly EntryMark[] = [];
-  /** In this life, the appends of this term's leader have shown that the log matches the leader's up to `last`. */
+  /** How far the current leader's appends have proved that the logs match, since this node last started. */
   shown: Shown = { term: 0, last: 0, claims: [] };
 }
 
@@ -96,9 +97,9 @@ export class RaftChecker {
   readonly #memberOf: (node: number) => number;
   readonly #mirrors = new Map<number, Mirror>();
   readonly #leaders = new Map<number, number>();
-  /** For `node term`: the candidate that the node voted for. */
+  /** The candidate that each node voted for, keyed by `node term`. */
   readonly #votes = new Map<string, number>();
-  /** For `node term` of a candidate: the end of its log when it asked for votes. */
+  /** Each candidate's last log entry when it requested votes, keyed by `node term`. */
   readonly #candidacies = new Map<string, { readonly index: number; readonly term: number }>();
   /** All entries that were ever seen, by index. */
   readonly #known: Known[][] = [];
@@ -152,12 +153,12 @@ export class RaftChecker {
     return mirror;
   }
 
-  /** The disk of the node has lost, or may have lost, acknowledged data. */
+  /** Records that the node's disk has lost, or may have lost, acknowledged data. */
   forget(node: number): void {
     this.#mirror(node).forgetful = true;
   }
 
-  /** The node has repaired its data. */
+  /** Records that the node has repaired its data. */
   remembers(node: number): void {
     const mirror = this.#mirror(node);
     mirror.forgetful = false;
@@ -165,8 +166,8 @@ export class RaftChecker {
   }
 
   /**
-   * A node starts with this log, term and vote. A snapshot has replaced the first `dropped` entries of the log.
-   * `damaged`: the node reports that its disk has lost data.
+   * Called when a node starts with this log, term and vote. A snapshot has replaced the first `dropped` entries of the
+   * log. `damaged`: the node reports that its disk has lost data.
    */
   began(node: number, behind: readonly EntryMark[], term: number, vote: number, dropped = 0, damaged = false): void {
     const mirror = this.#mirror(node);
@@ -241,7 +242,7 @@ export class RaftChecker {
     );
   }
 
-  /** A node adds entries to its log. They replace all entries from the index of the first one on. */
+  /** Called when a node appends entries, which replace its log from the first entry's index on. */
   appended(node: number, entries: readonly EntryMark[], term: number, leads: boolean): void {
     const first = entries[0];
     if (first === undefined) return;
@@ -263,8 +264,7 @@ export class RaftChecker {
   }
 
   /**
-   * A node has stored a snapshot up to this entry. It replaces the log, except for the entries after this one if the
-   * log has this one.
+   * Called when a node has installed a snapshot. Later entries are kept only if its log has the snapshot's last one.
    */
   installed(node: number, index: number, term: number): void {
     const mirror = this.#mirror(node);
@@ -283,28 +283,25 @@ export class RaftChecker {
     this.counts.installed++;
   }
 
-  /**
-   * A node reports its term and vote as stored. During a step that fails, it may have had others, but then it has sent
-   * nothing.
-   */
+  /** Records a node's persisted term and vote. A failed step may have had others, but then it sent nothing. */
   saved(node: number, term: number, vote: number): void {
     const { saved } = this.#mirror(node);
     saved.term = term;
     saved.vote = vote;
   }
 
-  /** A node reports all entries up to this one as stored. */
+  /** Records that a node reports all entries up to this one as persisted. */
   persisted(node: number, index: number, term: number): void {
     const mirror = this.#mirror(node);
     if (mirror.log[index - 1]?.term === term) mirror.persisted = Math.max(mirror.persisted, index);
   }
 
-  /** For a caller that sees the disk itself: it holds the node's log up to `index`, and no further. */
+  /** Sets the persisted index exactly, for a caller that inspects the disk itself. */
   stored(node: number, index: number): void {
     this.#mirror(node).persisted = index;
   }
 
-  /** A candidate asks for votes. Its log ends with this entry. */
+  /** Records a candidate's vote request and its last log entry. */
   asked(candidate: number, term: number, lastIndex: number, lastTerm: number): void {
     this.#candidacies.set(`${candidate} ${term}`, { index: lastIndex, term: lastTerm });
   }
@@ -315,7 +312,7 @@ export class RaftChecker {
   }
 
   /**
-   * A node sends its vote to a candidate, or votes for itself. In the same step its log may change, before or after the
+   * Checks a node's vote for a candidate or for itself. In the same step its log may change, before or after the
    * vote. `before` is the last entry before the step.
    */
   granted(node: number, term: number, candidate: number, before: EntryMark | undefined): void {
@@ -339,10 +336,7 @@ export class RaftChecker {
     return this.#leaders.get(term);
   }
 
-  /**
-   * A node receives an append from the leader of this term: entries up to `last`, after the entry `prevIndex` of
-   * `prevTerm`.
-   */
+  /** Records an append from this term's leader: entries up to `last`, following `prevIndex` of `prevTerm`. */
   received(node: number, term: number, prevIndex: number, prevTerm: number, last: number): void {
     const mirror = this.#mirror(node);
     if (term > mirror.shown.term) mirror.shown = { term, last: 0, claims: [] };
@@ -366,8 +360,8 @@ export class RaftChecker {
   }
 
   /**
-   * A follower reports to a leader that it has stored the leader's log up to `index`. `commit`: the commit index that
-   * the follower has learned in this step.
+   * Checks a follower's acknowledgement of the leader's log up to `index`. `commit` is the commit index that the
+   * follower learned in this step.
    */
   vouched(node: number, leader: number, term: number, index: number, commit = 0): void {
     const mirror = this.#mirror(node);
@@ -390,7 +384,7 @@ export class RaftChecker {
     );
   }
 
-  /** The state of a node after a step. `appended` must be called before. */
+  /** Checks a node's state after a step. `appended` must be called before. */
   state(node: number, { term, leads, commit, deciders }: NodeState): void {
     const mirror = this.#mirror(node);
     const ledBefore = mirror.led === term;
@@ -466,7 +460,7 @@ export class RaftChecker {
     this.#committed.push({ ...entry, by: term });
   }
 
-  /** A node has applied all entries up to `index`, and its state has this hash. */
+  /** Checks that a node's state hash at `index` equals that of the other nodes. */
   applied(node: number, index: number, hash: string): void {
     const known = this.#hashes.get(index);
     if (known === undefined) this.#hashes.set(index, hash);

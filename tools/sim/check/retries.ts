@@ -16,18 +16,18 @@ export class RetryChecker {
     return [...this.#done.keys()];
   }
 
-  /** A command that increments the key is about to be sent for the first time. */
+  /** Called before a command that increments the key is first sent. */
   begun(key: string): void {
     this.#done.set(key, this.#done.get(key) ?? 0);
     this.#open.add(key);
   }
 
-  /** The command was never sent, so it has not incremented the key. */
+  /** Records that the command was never sent, so it has not incremented the key. */
   dropped(key: string): void {
     this.#open.delete(key);
   }
 
-  /** The command got a reply, possibly again. Returns true the first time. */
+  /** Checks that a reply equals any earlier reply to the command. Returns true for the first one. */
   answered(command: string, reply: string): boolean {
     const before = this.#answers.get(command);
     if (before !== undefined && before !== reply)
@@ -36,7 +36,7 @@ export class RetryChecker {
     return before === undefined;
   }
 
-  /** The outcome of the key's command is known: whether it has incremented the key, and to which `value`, if known. */
+  /** Records the outcome of the key's command: whether it incremented the key, and to which `value` if known. */
   decided(key: string, counted: boolean, value?: number): void {
     const done = this.#done.get(key)! + (counted ? 1 : 0);
     if (value !== undefined && value !== done)
@@ -45,7 +45,7 @@ export class RetryChecker {
     this.#open.delete(key);
   }
 
-  /** To be called at the end, with the value of the key. */
+  /** Checks the key's value at the end of the run. */
   final(key: string, value: number): void {
     const done = this.#done.get(key)!;
     if (value !== done && !(this.#open.has(key) && value === done + 1))

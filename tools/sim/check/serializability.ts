@@ -97,7 +97,7 @@ const mayNotHaveBegun = ({ outcome, began }: Transaction): boolean =>
 class Checker {
   readonly #history: readonly Transaction[];
   readonly #final: ReadonlyMap<string, readonly number[]>;
-  /** For `key value`: the transaction that appended it. */
+  /** The transaction that appended each value, keyed by `key value`. */
   readonly #writers = new Map<string, Transaction>();
   /** For each key: all appended values, in order. */
   readonly #orders = new Map<string, readonly number[]>();

@@ -22,7 +22,7 @@ export interface FaultKind {
   readonly inject: Inject;
 }
 
-/** A fault of one random node that runs. */
+/** Defines a fault that affects one random running node. */
 export function ofNode(
   name: string,
   inject: (stage: Stage, random: SeededRandom, node: SimNode) => Heal | undefined,

@@ -46,8 +46,8 @@ export function onLine(stage: Stage, node: SimNode, pattern: RegExp, then: () =>
 
 /**
  * Replaces a disk by an old copy, from before the last start of its node. The start counter of the copy is too low, so
- * the members that have met the newer life must refuse the node. They must not forget that life meanwhile, so the right
- * disk returns before any member goes down.
+ * the members that have met the newer process must refuse the node. They must not forget that process meanwhile, so the
+ * right disk returns before any member goes down.
  */
 function staleDisk(stage: Stage, random: SeededRandom, node: SimNode): Heal | undefined {
   const peers = stage.nodes.filter((each) => each !== node);
@@ -94,7 +94,7 @@ function staleDisk(stage: Stage, random: SeededRandom, node: SimNode): Heal | un
   return () => void stage.world.schedule(1_500, undefined, 'right disk', putBack);
 }
 
-/** Whether each peer has had a link to the present life of the node. */
+/** Whether each peer has had a link to the node since the node last started. */
 function linkedToAll(stage: Stage, node: SimNode, peers: readonly SimNode[]): boolean {
   return peers.every((peer) => peer.host.state === 'running' && stage.hasMet(peer, node));
 }

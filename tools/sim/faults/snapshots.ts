@@ -140,7 +140,7 @@ function spring(
   });
 }
 
-/** Returns a function that tells whether the node has logged a line with this text since then. */
+/** Returns a function that tells whether the node has logged a line with this text since this call. */
 function logs(node: SimNode, text: string): () => boolean {
   const before = node.lines.length;
   return () => node.lines.slice(before).some((line) => line.includes(text));

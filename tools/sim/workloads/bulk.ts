@@ -1,5 +1,5 @@
 /**
- * Workload for nodes whose memory is nearly full: one request deletes, overwrites or expires so many collections that
+ * Workload for nodes whose memory is nearly full: one request deletes, overwrites or expires enough collections that
  * their trash does not fit beside them (assembly/apply/space.ts). No node may stop, and no read may see half of it.
  */
 

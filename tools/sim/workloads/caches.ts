@@ -10,12 +10,12 @@ import { WriteOnceChecker } from '../check/counters.js';
 import { Violation } from '../check/violation.js';
 import { countdown, countReply, type Works, work } from './worker.js';
 
-/** Several times the data of the other workloads. */
+/** The memory limit in cache runs: several times the data of the other workloads. */
 export const cacheLimitBytes = 1024 ** 2;
 const prefix = 'cache/';
-/** The largest takes twice its length of the limit, and more than the headroom. */
+/** Value lengths. The largest counts twice its length against the limit, which exceeds the headroom. */
 const lengths = [100, 3_000, 33_000];
-/** Reads choose among so many of the newest keys, about half of which are evicted. */
+/** Reads choose among this many of the newest keys, about half of which are evicted. */
 const readKeys = 80;
 
 interface Written {
@@ -48,7 +48,7 @@ export class Caches {
     work(this.#works, (client, done) => this.#read(client, done), 'line', 300, true);
   }
 
-  /** Fails until a leader is asked whose cluster has the data version. */
+  /** Declares the cache. This fails until it reaches a leader whose cluster has the required data version. */
   #declare(done: () => void): void {
     const { stage, random } = this.#works;
     const client = stage.cluster.client([...stage.leaders][0] ?? random.pick(stage.nodes));
@@ -106,7 +106,7 @@ export class Caches {
     return Array.from({ length: this.#number }, (_, n) => `${prefix}${n + 1}`);
   }
 
-  /** Those that must stay. */
+  /** The keys that must never be evicted. */
   get keys(): string[] {
     return [...this.#durable.keys];
   }

@@ -79,7 +79,7 @@ class Caller {
     for (const outcome of await Promise.all(calls)) this.#counted('exactly once', outcome);
   }
 
-  /** The read is called before any write has its reply. */
+  /** Pipelines several writes and then a read, without waiting for any reply. */
   async #write(): Promise<void> {
     const writes = this.#several(async () => {
       const value = String(++this.#written);
@@ -164,7 +164,7 @@ export class Calls {
     this.#works = works;
   }
 
-  /** `mayMix`: all nodes have the Redis commands. */
+  /** Starts the callers. `mayMix` means that all nodes support the Redis commands. */
   start(clients: number, mayMix: boolean): void {
     for (let id = 0; id < clients; id++) {
       const caller = new Caller(this.#works, `called-${id}`, this.counts, mayMix && id % 2 === 0);

@@ -13,7 +13,7 @@ const [sequenceChance, lossChance, againChance] = [0.75, 0.15, 0.15];
 export interface Decision {
   readonly outcome: Transaction['outcome'];
   readonly reply: string | undefined;
-  /** Whether the first sending left the outcome unknown. */
+  /** Whether the first attempt left the outcome unknown. */
   readonly isRetry: boolean;
 }
 
@@ -81,7 +81,7 @@ export class Committer {
     const { random, counts } = this.#works;
     const isRetry = commit.sendings++ > 0;
     client.send(commit.line, (reply = 'UNKNOWN') => {
-      // The refusal of a repeated COMMIT says nothing about the earlier sendings.
+      // The refusal of a repeated COMMIT says nothing about the earlier attempts.
       const isDefinite = countReply(counts, reply) !== 'unknown' && !(isRetry && undecided.test(reply));
       if (isDefinite) this.#answered(commit, reply, isRetry);
       if (commit.reply !== undefined && !random.chance(againChance)) this.#pending = undefined;

@@ -112,7 +112,7 @@ export class Coordination {
     this.#lastToken = lock.token;
   }
 
-  /** As an operator would. `held` does not know of it. */
+  /** Deletes the lock's key as an operator would, without the holder's `held` noticing. */
   async #break(db: Db, lock: Lock): Promise<void> {
     if (this.#holder === lock) this.#holder = undefined;
     await tolerate(db.delete(lock.key));
@@ -142,7 +142,7 @@ export class Coordination {
 
   // Watch and mirror
 
-  /** Sometimes it begins again with `after`, so that two cursors of one connection differ. */
+  /** Watches the prefix, sometimes restarting with `after` so that one connection has two different cursors. */
   async #watch(db: Db): Promise<void> {
     const { signal } = this.#stop;
     let after: number | undefined;
@@ -209,7 +209,7 @@ function checkSlots(view: string, keys: ReadonlyMap<string, string>): void {
     throw new Violation(view, `no transaction has left ${describe(keys)}`);
 }
 
-/** Undefined for the errors that faults and contention may cause. */
+/** Awaits a call, and returns undefined for the errors that faults and contention may cause. */
 async function tolerate<T>(call: Promise<T>): Promise<T | undefined> {
   try {
     return await call;

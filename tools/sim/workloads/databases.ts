@@ -12,7 +12,7 @@ import { countReply, outcomeOf, textOf, type Works, work } from './worker.js';
 
 const mark = '\\udcff'.repeat(7);
 const names = ['db/k', `"${mark}\\u0001db/k"`, `"${mark}"`];
-/** More than most tiny thresholds let a round write. */
+/** The keys per MSET: more than a round may write under most tiny thresholds. */
 const groupKeys = 12;
 
 const tagOf = (database: number): string => `tag${Math.min(database, 2)}`;

@@ -126,7 +126,7 @@ const zset: Encoding = {
   ],
 };
 
-/** By the name that TYPE gives. */
+/** The encodings, by the name that TYPE returns. */
 export const encodings = { string, list, stream, hash, zset };
 export type DataType = keyof typeof encodings;
 

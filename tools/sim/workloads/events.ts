@@ -15,15 +15,15 @@ const setup = ['CONFIG SET notify-keyspace-events KA', 'ACL SETUSER listener on 
 const script = `local n = redis.call('incr', 'ev/open/n') local key = 'ev/open/' .. n .. '/' .. ARGV[1]
   redis.call('rpush', key, 1) redis.call('set', 'ev/secret', n) redis.call('lpop', key)`.replaceAll('\n', '');
 const endings = { short: '', long: 'for i = 1, 150000 do end', undone: "redis.call('get', ('k'):rep(70000))" };
-/** What a subscriber hears of each script. */
+/** The events that a subscriber receives for each script, in order. */
 const cycle = ['incrby', 'rpush', 'lpop', 'del'];
 const subscriptionMs = [2_000, 10_000] as const;
 
 interface Subscription {
-  /** This number was acknowledged before it began. */
+  /** The highest number acknowledged before the subscription began. */
   readonly after: number;
   readonly plainKeys: Set<string>;
-  /** Of the last script; 0: none yet. */
+  /** The number of the last script seen, or 0 if none yet. */
   number: number;
   /** The place of the next event in `cycle`. */
   place?: number;

@@ -9,7 +9,7 @@ import type { SimClient } from '../../../src/sim/client.js';
 import { Violation } from '../check/violation.js';
 import { countReply, type Works, work } from './worker.js';
 
-// A date, because in a long request the TTL of a key would count from the commit.
+// Uses an absolute expiry time, because in a long request a key's TTL would count from the commit.
 const script = `redis.call('hsetex', KEYS[1], 'PX', ARGV[1], 'FIELDS', 1, KEYS[2], 'v')
   return redis.call('set', KEYS[2], 'v', 'PXAT', redis.call('hpexpiretime', KEYS[1], 'FIELDS', 1, KEYS[2])[1])`.replace(
   '\n',
@@ -28,7 +28,7 @@ export class Fields {
 
   start(): void {
     const { random } = this.#works;
-    /** Each has been acknowledged. A field has the name of its witness. */
+    /** Recently acknowledged fields. Each field is named after its witness key. */
     const recent: (readonly [hash: string, field: string])[] = [];
     const write = (client: SimClient, done: () => void): void => {
       const [hash, field] = [`fields/${random.integer(0, 2)}`, `witness/${++this.#written}`];

@@ -6,7 +6,10 @@ import type { SimClient } from '../../../src/sim/client.js';
 import { Violation } from '../check/violation.js';
 import { outcomeOf, type Works, work } from './worker.js';
 
-/** Has no space, so it is one word. With an argument, the function takes so many steps that it may need a thread. */
+/**
+ * The library's source, without spaces so that it is one argument. Given an argument, its function runs long enough
+ * that it may need a thread.
+ */
 const libraryOf = (load: number): string => `#!lua\tname=sim
 redis.register_function{function_name='load',flags={'no-writes'},
 callback=function(_,args)if\targs[1]then\tstring.rep('x',5e6)end\treturn'${load}'end}`;
@@ -14,7 +17,7 @@ callback=function(_,args)if\targs[1]then\tstring.rep('x',5e6)end\treturn'${load}
 export class Functions {
   readonly counts = { 'libraries replaced': 0, 'function calls': 0 };
   readonly #works: Works;
-  /** By the number of the load; 0 is the state without a library. An unknown load may take effect at any time. */
+  /** Outcomes by load number, where 0 means no library. A load with an unknown outcome may take effect at any time. */
   readonly #outcomes: ReturnType<typeof outcomeOf>[] = ['acknowledged'];
 
   constructor(works: Works) {
@@ -32,7 +35,7 @@ export class Functions {
     client.send(`FUNCTION LOAD REPLACE ${libraryOf(load)}`, (reply) => {
       this.#outcomes[load] = outcomeOf(reply);
       if (outcomeOf(reply) === 'acknowledged') this.counts['libraries replaced']++;
-      // At once, while other nodes may not have applied the load.
+      // Call the function at once, while other nodes may not have applied the load yet.
       const other = stage.cluster.client(random.pick(stage.nodes.filter(({ store }) => store !== 'js')), 'resp');
       this.#call(other, () => {
         other.close();

@@ -35,7 +35,7 @@ const call = (script: string, keys: readonly string[]): string =>
 const valuesIn = (reply: string) => (JSON.parse(reply) as string[]).map(textOf);
 
 export class Large {
-  /** Those that may have pages. */
+  /** The keys that may have pages. */
   readonly keys = names;
   readonly #works: Works;
   #isWritten = false;
@@ -51,7 +51,7 @@ export class Large {
     work(this.#works, (client, done) => this.#list(client, done), 'resp', 5_000);
   }
 
-  /** Calls `use` with a reply that acknowledges the command, and `done` in place of that for any other. */
+  /** Sends a command. Calls `use` with the reply if it is acknowledged, and otherwise `done`. */
   #send(client: SimClient, line: string, done: () => void, use: (reply: string) => void): void {
     client.send(line, (reply) => {
       const outcome = countReply(this.#works.counts, reply);
@@ -101,7 +101,7 @@ export class Large {
     });
   }
 
-  /** `created`: the number of matching keys at the last reading without the count. */
+  /** Creates matching keys until the count appears. `created` is their number at the last read without it. */
   #create(creator: SimClient, name: string, created: number, done: () => void): void {
     const next = (): void => this.#create(creator, name, created + 1, done);
     this.#send(creator, `MSET ${name}-${created}-match 1 ${name}-other ${created}`, done, () =>
@@ -115,7 +115,7 @@ export class Large {
     );
   }
 
-  /** `fewest`: the number of keys at the last reading without the count. */
+  /** Reads until the count appears, then checks it. `fewest` is the number of keys at the last read without it. */
   #read(reader: SimClient, keys: readonly string[], times: number, fewest: number, done: () => void): void {
     this.#send(reader, `MGET ${keys.join(' ')}`, done, (reply) => {
       const [counted, ...values] = valuesIn(reply);

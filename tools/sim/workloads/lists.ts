@@ -10,7 +10,7 @@ import { Violation } from '../check/violation.js';
 import { countReply, outcomeOf, textOf, type Works, work } from './worker.js';
 
 const keysAtOnce = 4;
-/** The approximate length at which another list takes the place of a list. */
+/** The approximate length at which a list is replaced by a new one. */
 const valuesOfKey = 40;
 
 /** A list is stored as text: its values, separated by commas. APPEND leaves one at the beginning. */
@@ -115,7 +115,7 @@ export class Lists {
   }
 
   /**
-   * Reads all lists of one place, also those that do not exist yet: a range without a key says that it is absent. Then
+   * Reads all lists of one slot, also those that do not exist yet: a range without a key says that it is absent. Then
    * goes on with the key at `position`.
    */
   #range(under: Under, position: number): void {
@@ -287,7 +287,7 @@ export class Lists {
     });
   }
 
-  /** `others`: the final lists of the other keys in the history. */
+  /** Checks the history for serializability. `others` has the final lists of the other workloads' keys. */
   check(final: ReadonlyMap<string, string | null>, others: ReadonlyMap<string, number[]> = new Map()): void {
     const lists = [...final].map(([key, text]) => [key, parse(text)] as const);
     checkSerializable(this.history, new Map([...lists, ...others]));

@@ -15,11 +15,11 @@ import { type Lists, parse } from './lists.js';
 import { countdown, countReply, outcomeOf, textOf, type Works, work } from './worker.js';
 
 const clients = 3;
-/** Above the numbers that other clients have in the history. */
+/** The first client id, chosen above those of the other clients in the history. */
 const firstId = 100;
 /** The average pause between two transactions, and the longest one before a COMMIT, which makes them overlap. */
 const restMs = 600;
-/** Two keys are in use: a short-lived one and a long-lived one. A new key replaces each after so many values. */
+/** Two keys are in use: a short-lived one and a long-lived one. A new key replaces each after this many values. */
 const valuesOfSlot = [1, 20];
 const dataTypes = ['string', 'list', 'list', 'stream', 'hash', 'zset'] as const;
 const wrongType = /^ERR wrong-type /;
@@ -27,7 +27,7 @@ const wrongType = /^ERR wrong-type /;
 interface Key {
   readonly name: string;
   readonly padding: string;
-  /** Known once an append to it is acknowledged. */
+  /** The key's type, known once an append to it is acknowledged. */
   type: DataType | undefined;
   values: number;
 }

@@ -10,7 +10,7 @@ import { Violation } from '../check/violation.js';
 /** Faults seldom strike between a message and its reply, so this share of the replies breaks the connection. */
 const lostReplyChance = 0.1;
 
-/** Consecutive sendings to one node. */
+/** A series of consecutive sends to one node. */
 interface Visit {
   readonly host: string;
 }

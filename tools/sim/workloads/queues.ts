@@ -15,7 +15,7 @@ import { countdown, countReply, refusal, textOf, type Works, work } from './work
 
 const clients = 3;
 const maxSleepers = 3;
-/** Clients move on after so many commands on a pair, or so many operations of unknown outcome. */
+/** Clients move to a new pair after this many commands, or this many operations with an unknown outcome. */
 const maxCommands = 40;
 const maxUnknown = 3;
 /** A store keeps the two ends of its queue of trash in pages. */
@@ -32,7 +32,7 @@ interface Pair {
 interface Command {
   readonly line: string;
   readonly call: QueueCall;
-  /** Of PEXPIRE. */
+  /** The TTL, if the command is PEXPIRE. */
   readonly livesMs?: number;
 }
 
@@ -207,7 +207,7 @@ export class Queues {
           this.#count(call, answer);
         } else if (call.kind !== 'count' && call.kind !== 'range')
           pair.history.push({ call, invoked, result: undefined, follows });
-        // Log time has whole ms.
+        // Subtract 1 ms, because log time is rounded to whole milliseconds.
         const earliest = invoked + (livesMs - 1) / fastest;
         if (call.kind === 'expire' && answer !== 0)
           pair.history.push({ call: { ...call, kind: 'pass' }, invoked: earliest, result: undefined });
@@ -290,7 +290,7 @@ export class Queues {
     );
   }
 
-  /** Also the keys that were deleted before: a write of unknown outcome may have come later. */
+  /** Deletes all keys, even those deleted before: a write with an unknown outcome may have recreated them. */
   async #deleteAll(client: SimClient, until: Until): Promise<void> {
     const left = new Map(this.#pairs.flatMap((pair) => pair.keys.map((key) => [key, pair] as const)));
     await until(
@@ -304,7 +304,7 @@ export class Queues {
     );
   }
 
-  /** Only a backup shows pages to a client. */
+  /** Waits until all pages are freed. It takes backups, the only way for a client to see pages. */
   async #awaitNoPages(node: SimNode, until: Until): Promise<void> {
     const { cluster, world } = this.#works.stage;
     let pages: number | undefined;

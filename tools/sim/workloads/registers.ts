@@ -6,9 +6,7 @@ import { Violation } from '../check/violation.js';
 import { countdown, countReply, type Works, work } from './worker.js';
 
 const keysAtOnce = 4;
-/**
- * The number of uses after which another key takes the place of a key. The checker could not handle longer histories.
- */
+/** A key is replaced after this many uses, because the checker cannot handle longer histories. */
 const usesOfKey = 150;
 
 export class Registers {
@@ -174,7 +172,7 @@ function lineOf(key: string, call: Invocation): string {
     case 'incr':
       return `INCR ${key} ${call.by}`;
     case 'cas':
-      // Two commands do the same, but for the deadline.
+      // SET IFEQ and CAS differ only in how they treat the TTL.
       if (Number(call.value) % 2 === 0) return `SET ${key} ${call.value} IFEQ ${call.expected}`;
       return `CAS ${key} ${call.expected} ${call.value}`;
   }

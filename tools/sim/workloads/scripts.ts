@@ -19,8 +19,8 @@ const maxSendings = 4;
 const keptReplyBytes = 1_024;
 
 /**
- * Appends a value to each list, and returns the lists before and after that. Has no space, so it is one word. For some
- * values it counts so many steps that it runs on a thread.
+ * Appends a value to each list, and returns the lists before and after that. It has no spaces, so it is one argument.
+ * For some values it runs long enough to need a thread.
  */
 const appendScript = `
 local\tlists={}
@@ -38,9 +38,9 @@ type Append = Step & { readonly kind: 'append' };
 interface Request {
   /** The reply to the last line tells the outcome. */
   readonly lines: readonly string[];
-  /** Its steps if it is not known whether it happened. */
+  /** The steps to record if the outcome is unknown. */
   readonly possible: readonly Step[];
-  /** Its steps by the reply that acknowledges it. */
+  /** Derives the steps from the reply that acknowledges the request. */
   readonly stepsOf: (reply: string) => readonly Step[];
   readonly counted?: 'scripts' | 'execs';
 }
@@ -105,7 +105,7 @@ export class Scripts {
     this.#lists = lists;
   }
 
-  /** `firstId`: the first number that no other client has in the history. */
+  /** Starts the clients. `firstId` is the first client id not yet used in the history. */
   start(firstId: number): void {
     const works = this.#works;
     this.#sequencingId = firstId;

@@ -6,7 +6,7 @@ import { CounterChecker, WriteOnceChecker } from '../check/counters.js';
 import { Violation } from '../check/violation.js';
 import { countdown, countReply, type Works, work } from './worker.js';
 
-/** The number of uses after which another counter takes the place of a counter. */
+/** A counter is replaced by a new one after this many uses. */
 const usesOfCounter = 60;
 
 export class Singles {

@@ -27,7 +27,7 @@ export interface Works {
 /** The errors of RESP that faults and upgrades explain. */
 export const refusal = /^ERR (CLUSTERDOWN|TRYAGAIN|MISCONF|.*older program)/;
 
-/** Replies after which a sequenced command is sent again: this sending had no effect, or its outcome is unknown. */
+/** Replies after which a sequenced command is sent again: this attempt had no effect, or its outcome is unknown. */
 export const undecided = /^(UNKNOWN |ERR (no-leader|timeout|stopping|busy|lost|disk-full) )/;
 
 /** The outcome of a command: unknown after `UNKNOWN` or without a reply; refused, without any effect, after `ERR`. */
