@@ -40,7 +40,7 @@ export { argAt as word, argCount as wordCount } from './front/input/arg-list';
 export * from './layout';
 export * from './memory/alloc';
 export * from './memory/compact';
-// Another one of the same name belongs to apply/outcomes.ts.
+// Resolves the name clash with DONE in apply/outcomes.ts.
 export { DONE } from './memory/compact';
 export * from './memory/crc';
 export * from './memory/fronts';

@@ -1,7 +1,7 @@
 /**
- * Origins: which entries and batches are the next of their origin (docs/internals/formats.md, "System records"). The
- * functions take the address of an origin with a sequence behind it, as the payload of a data entry and a round's batch
- * have it.
+ * Origins: checks that each node's entries and batches apply in sequence (docs/internals/formats.md, "System records").
+ * The functions take the address of an origin with a sequence behind it, as the payload of a data entry and a round's
+ * batch have it.
  *
  *      0  16 B  directory identity        16  u32  start counter        20  u32  nonce        24  u64  sequence
  *
@@ -33,7 +33,7 @@ export function setOrigin(identity: u32, starts: u32, nonce: u32): void {
   store<u32>(ORIGINS_STATE, nonce, IDENTITY_BYTES + 4);
 }
 
-/** The node has restarted, and has loaded neither a snapshot nor an entry: its disk may hold any key. */
+/** Whether the node has restarted and loaded nothing yet, so that its disk may hold any key. */
 export function isUnloaded(): bool {
   return load<u32>(ORIGINS_STATE, IDENTITY_BYTES) > 1 && visible.applied == 0;
 }
@@ -62,15 +62,13 @@ function keyOf(origin: u32): u32 {
   return KEY;
 }
 
-/** The address of the value in the record of an origin's directory; 0: there is none. */
+/** Address of the value of this origin's system record, or 0 if it has none. */
 export function stateOfOrigin(origin: u32): u32 {
   const record = findCurrent(keyOf(origin), KEY_BYTES, 1);
   return !record ? 0 : record.value;
 }
 
-/**
- * Whether a sequence is the next of its origin, if the record of the directory has the value at `last`, or none (0).
- */
+/** Whether `origin` has the next expected sequence. `last` is the value of its system record, or 0 if none. */
 export function follows(last: u32, origin: u32): bool {
   const sequence = sequenceOf(origin);
   if (last == 0) return sequence == 1;

@@ -1,6 +1,6 @@
 /**
- * Outcomes: what became of requests, typed and without text. The state half writes them, and the front makes replies of
- * them in the protocol of each connection (front/answer.ts).
+ * Outcomes: the typed, protocol-independent results of requests. The state half writes them, and the front makes
+ * replies of them in the protocol of each connection (front/answer.ts).
  *
  *     outcome, at a multiple of 4
  *      0  u16  slot of the connection that sent the request
@@ -62,12 +62,12 @@ export const LINE: u32 = 17;
 export const ROUND: u32 = 18;
 export const LONG: u32 = 19;
 
-/** Flags beside the slot: the request was answered without being carried out; the request was a read. */
+/** Flags stored with the slot. UNDONE: the request was not executed. IS_READ: it was a read. */
 export const UNDONE: u32 = 64 << 16;
 export const IS_READ: u32 = 128 << 16;
 /** The slot in the outcomes of `run`, which belong to no connection. */
 export const NO_SLOT: u32 = 0xffff;
-/** The number of bytes of a word that an error shows. */
+/** Maximum bytes of an argument that an error message quotes. */
 export const SHOWN: u32 = 64;
 
 export const SESSION_NOTE_BYTES: u32 = 20;
@@ -120,7 +120,7 @@ export function putBlank(o: usize, to: u32, kind: u32, length: u32): usize {
   return at + 4;
 }
 
-/** Bytes that stay where they are until the outcome is read. */
+/** Writes a reference to bytes, which must stay in place until the outcome is read. */
 export function putBytesAt(o: usize, to: u32, p: usize, length: u32): void {
   const at = put(o, to, BYTES_AT, 8);
   store<u32>(at, length);
@@ -137,7 +137,7 @@ export function putError(o: usize, to: u32, error: u32): void {
   put(o, to | (error << 24), ERROR, 0);
 }
 
-/** An error that shows a word, of which only the first SHOWN bytes have to be readable. */
+/** Writes an error that quotes an argument. Only its first SHOWN bytes need to be readable. */
 export function putErrorArg(o: usize, to: u32, error: u32, arg: usize, length: u32): void {
   const shown = min(length, SHOWN);
   const at = put(o, to | (error << 24), ERROR_WORD, 4 + pad4(shown));
@@ -174,7 +174,7 @@ export function putRevision(o: usize, to: u32, revision: u64, bytes: u32): void 
   putNote(o, to, REVISION, revision);
 }
 
-/** REVISION, LONG, UNMET, APPLIED, GAP or ROUND. */
+/** Writes an outcome that holds one u64: REVISION, LONG, UNMET, APPLIED, GAP or ROUND. */
 export function putNote(o: usize, to: u32, kind: u32, n: u64): void {
   store<u64>(put(o, to, kind, 8), n);
 }
@@ -286,8 +286,8 @@ const EVENT_GAP: u32 = 6;
 const EVENT_ROUND: u32 = 8;
 
 /**
- * For the host: its next event, whose argument is at ARGS as f64; 0: there is no more. By then, fronts have usually
- * read the outcomes, so this frees them.
+ * Returns the next event for the host, with its argument at ARGS as f64, or 0 if none is left. In that case it also
+ * frees the outcomes that fronts have read.
  */
 export function nextNote(): u32 {
   const at = nextOutcome(FOR_HOST);
@@ -334,7 +334,7 @@ export function tidyStream(o: usize): void {
   release(o);
 }
 
-/** Frees all of a stream. */
+/** Frees a whole stream. */
 export function dropStream(o: usize): void {
   while (chainFirst(o) != 0) dropFirst(o);
   asStream(o).block = 0;
@@ -347,7 +347,7 @@ function tidyFronts(): void {
   for (let i: u32 = 0; i < fronts.places; i++) if (channelAt(i)) tidyStream(addressOf(channelAt(i)));
 }
 
-/** Frees what has been read of all streams, and begins a slice, for `outcomesFull`. */
+/** Frees the consumed outcomes of all streams, and resets the baseline for `outcomesFull`. */
 export function beginSlice(): void {
   tidyStream(FOR_HOST);
   tidyFronts();

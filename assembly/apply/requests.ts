@@ -1,6 +1,6 @@
 /**
- * Requests: what clients wait for, in the order in which each connection must get its replies. A list of requests
- * belongs to the open entry, to a sealed entry, or to a batch of reads. A front makes it (front/lists.ts), and hands
+ * Requests: what clients wait for, in the order in which each connection must get its replies. A request list
+ * belongs to the open entry, to a sealed entry, or to a read batch. A front makes it (front/lists.ts), and hands
  * the list of its open entry to the state half.
  *
  * ```
@@ -18,7 +18,7 @@
  * ```
  *
  * A COMMAND stands for one command of the entry. All other requests have their place between the commands: their
- * outcome is that of this place. BEGIN, KEYS, WATCH and COLLECTION are only in batches of reads. KEYS stands for all
+ * outcome is that of this place. BEGIN, KEYS, WATCH and COLLECTION are only in read batches. KEYS stands for all
  * listings: also for RANGE, and COUNT with a prefix.
  */
 import { pad4 } from '../memory/memory';
@@ -29,12 +29,12 @@ import { Channel } from '../memory/fronts';
 export class RequestList {
   next: RequestList; // next sealed list
   end: u32; // bytes used, including this header
-  capacity: u32; // of the buffer, bytes
+  capacity: u32; // buffer size in bytes
   state: u32; // see undecided.ts; in a list of watched keys, see front/redis/watch.ts
-  sequence: u64; // of the entry (0: given up before it had one)
+  sequence: u64; // the entry's sequence (0: abandoned before it had one)
   forReads: u32; // error for reads, if the list is given up
   forWrites: u32; // error for writes, if the list is given up
-  channel: Channel; // of the front that made it (memory/fronts.ts)
+  channel: Channel; // channel of the front that made the list (memory/fronts.ts)
 }
 
 // @ts-ignore: decorator
@@ -58,15 +58,15 @@ export const EXPIRES: u32 = 11;
 export const ENTRY: u32 = 12;
 export const CHANGES: u32 = 13;
 export const TYPE: u32 = 14;
-/** Was a GET, an MGET or a COLLECTION, which the host answers (front/reads/large.ts). */
+/** Marks a GET, MGET or COLLECTION request that was handed to the host (front/reads/large.ts). */
 export const HANDED_OVER: u32 = 15;
 export const COLLECTION: u32 = 16;
-/** A read of nothing, for which an EXEC waits (front/redis/watch.ts). It is only in batches of reads. */
+/** An empty read that makes an EXEC wait for a read barrier (front/redis/watch.ts). Only in read batches. */
 export const EXEC_BARRIER: u32 = 17;
 /** The offset of the length of a COLLECTION's key. */
 export const COLLECTION_KEY: u32 = 12;
 
-/** Limit in bytes for the requests of one batch of reads or of one entry. */
+/** Limit in bytes for the requests of one read batch or of one entry. */
 export const MAX_REQUESTS: u32 = 4 << 20;
 export const LIST_HEADER: u32 = 40;
 
@@ -78,7 +78,7 @@ export function listEnd(list: usize): usize {
 @unmanaged
 export class Request {
   slotAndKind: u32;
-  length: u32; // of `data`, in bytes; the kinds without data lack this field
+  length: u32; // size of `data` in bytes; kinds without data lack this field
 
   get data(): usize { return changetype<usize>(this) + 8; }
 }
@@ -98,9 +98,9 @@ export function requestSlot(request: usize): u32 {
 }
 
 /**
- * Whether the outcome of a read depends on log time: it shows the remaining time to live or a deadline, or it fixes the
+ * Whether the outcome of a read depends on log time: it shows the remaining TTL or a deadline, or it fixes the
  * log time of a transaction. ENTRY and RANGE show TTLs too, but clients that wait for a lock read with them, and
- * must not cause log entries. They go by the time of the last one.
+ * must not cause log entries. They use the time of the last entry.
  */
 export function showsTime(kind: u32): bool {
   return kind == TTL || kind == PTTL || kind == EXPIRES || kind == BEGIN;

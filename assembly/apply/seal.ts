@@ -34,8 +34,8 @@ export const OPERATIONS: u32 = HEADROOM + PAYLOAD_HEADER;
 export const MAX_OPERATIONS: u32 = STAGE_SIZE - OPERATIONS - 4096;
 
 /**
- * An entry takes values that it does not contain up to this many bytes, by the lengths that they have now. They may be
- * longer when the entry is applied, and then it may carry twice as many.
+ * Limit for an entry's carried bytes, as estimated from the current value lengths. Values may grow before the entry is
+ * applied, so the limit at that point is twice as high.
  */
 export const MAX_EXPECTED: u32 = <u32>MAX_CARRIED / 2;
 

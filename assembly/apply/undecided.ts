@@ -1,5 +1,5 @@
 /**
- * The requests of this node's own entries until they have their outcomes. An entry has a list of requests from each
+ * The requests of this node's own entries until they have their outcomes. An entry has a request list from each
  * front that has a part in it. The lists form a queue in the order of their entries, and of the parts in an entry. A
  * node's own entries take effect in that order, so the entry that is being applied is the first in the queue.
  *
@@ -52,7 +52,7 @@ export function nextSequence(): u64 {
   return sequence;
 }
 
-/** Takes the next sequence for the host. */
+/** Allocates the next sequence for a batch that the host has built. */
 export function sealBatch(): f64 {
   return <f64>nextSequence();
 }
@@ -100,7 +100,7 @@ export function dismissFront(region: u32): void {
 
 // ---- without an outcome
 
-/** Ends a request with an error instead of carrying it out. One that the front has answered keeps that answer. */
+/** Fails a request without executing it. A request that the front already answered keeps that answer. */
 function refuse(o: usize, request: usize, forReads: u32, forWrites: u32, flags: u32): void {
   const kind = requests.requestKind(request);
   const to = requests.requestSlot(request) | flags;
@@ -139,7 +139,7 @@ function markGivenUp(list: requests.RequestList, forReads: u32, forWrites: u32):
   list.forWrites = forWrites;
 }
 
-/** Settles what was given up between two slices. If no outcome waits for publication, the new ones need not either. */
+/** Settles abandoned lists between slices. Releases their outcomes at once, unless others await publication. */
 function settleNow(): void {
   const released = outcomes.allReleased();
   settle();
@@ -189,7 +189,7 @@ export function hasRequests(sequence: u64): bool {
   return !!state.first && state.first.sequence == sequence;
 }
 
-/** Begins with those requests. False when they were given up, and so have their outcomes already. */
+/** Starts on the entry's requests. False if they were abandoned, and so already have outcomes. */
 export function beginRequests(): bool {
   const list = state.first;
   state.applying = list;
@@ -271,7 +271,7 @@ export function endRequests(): bool {
   return true;
 }
 
-/** Tells the host that an own entry became a no-op over a gap, if the entry is still undecided. */
+/** Tells the host that an undecided entry from this node was skipped because of a sequence gap. */
 export function noteGap(sequence: u64): void {
   if (sequence > state.decided && sequence <= lastSequence())
     outcomes.putNote(outcomes.FOR_HOST, outcomes.NO_SLOT, outcomes.GAP, sequence);

@@ -19,7 +19,7 @@ export function readChannel(): void {
   if (ownChannel().asked != 0) releaseAsked();
 }
 
-/** Frees the lists of requests that have their outcomes. */
+/** Frees the request lists that have their outcomes. */
 function freeReturned(): void {
   let list: usize = ownChannel().returned;
   while (list != 0) {

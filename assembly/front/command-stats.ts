@@ -15,7 +15,7 @@ import { F_LAST, F_COMMAND_STATS, OWN } from '../layout';
 export const COMMAND_COUNTS: usize = F_COMMAND_STATS + 8;
 export const ERROR_COUNTS: usize = COMMAND_COUNTS + 512 * 8;
 
-/** In place of a command that is too large for the front. Only the host sees its name, and counts it. */
+/** Placeholder ID for a command too large for the front. Only the host sees its name and counts it. */
 export const LARGE_COMMAND: u32 = 255;
 
 /** Names the command that is being parsed. It may have to wait and be parsed again, so it does not count yet. */
@@ -31,7 +31,7 @@ export function notedCommand(): u32 {
   return load<u32>(OWN, F_COMMAND_STATS);
 }
 
-/** Counts the noted command, which is finished. */
+/** Counts the current command once it has finished. */
 // @ts-ignore: decorator
 @inline
 export function countNotedCommand(): void {
@@ -55,7 +55,7 @@ export function lastCommand(slot: u32): u32 {
   return load<u16>(OWN + F_LAST + (slot << 1));
 }
 
-/** Counts a command of a connection, which is finished. */
+/** Counts a finished command and records it as the connection's last one. */
 export function countRequest(slot: u32, command: u32): void {
   countCommand(command);
   setLastCommand(slot, command);

@@ -29,18 +29,18 @@ import { Transaction } from './txn/structures';
 import { PartialRequest } from './resp/request';
 
 const SLOTS: u32 = 65535;
-/** A Connection has 128 bytes. The host reads `flags` as the first word of each (src/store/wasm-front.ts). */
+/** A Connection has 128 bytes. The host reads `flags` as the first u32 of each (src/store/wasm-front.ts). */
 export const CONN_SHIFT: u32 = 7;
 
 /** Lists are addresses of buffers (lists.ts), and links to connections are slots + 1. For both, 0 is none. */
 @unmanaged
 export class Connection {
   flags: u32;
-  /** Why its input waits. */
+  /** Why the connection's input is blocked: a `Cause`. */
   cause: u8;
-  /** See databases.ts. */
+  /** The selected database (databases.ts). */
   database: u8;
-  /** Its recent conflicts: see txn/gates.ts. */
+  /** State of the connection's recent transaction conflicts (txn/gates.ts). */
   gate: u16;
   /** Number of unanswered requests, and the limit on that number. */
   unanswered: u32;
@@ -48,7 +48,7 @@ export class Connection {
   /** RESP: the one-shot modes for the next command, and those of the last one (resp/one-shots.ts). */
   armed: u8;
   spent: u8;
-  /** Bytes of the longest reply since it was idle. */
+  /** Size of the longest reply since the connection was last idle. */
   longestReply: u32;
   txn: Transaction | null;
   /** Buffered input: the buffer (0: none), and the offsets of the bytes that are not parsed. */
@@ -59,20 +59,20 @@ export class Connection {
   /** The next connection in its list, and in the queue of those with deferred reads. */
   next: u16;
   nextDeferred: u16;
-  /** MULTI: list of the words of all queued commands (redis/hosted.ts). */
+  /** MULTI: list of the arguments of all queued commands (redis/hosted.ts). */
   queuedArgs: u32;
   /** Number of its session; 0: none. */
   session: u64;
-  /** Time since which its input waits, ms; 0: it does not wait. */
+  /** When the buffered input began to wait, in ms; 0: it is not waiting. */
   since: f64;
   /** Deferred reads: their list, and the offset of the first unanswered one. */
   deferred: u32;
   deferredAt: u32;
-  /** RESP: list of the commands of its requests (resp/failures.ts). */
+  /** RESP: the command of each unanswered request, for failure statistics (resp/failures.ts). */
   commands: u32;
-  /** Bytes of the longest write since it was idle. */
+  /** Size of the longest write since the connection was last idle. */
   longestWrite: u32;
-  /** RESP: the bytes of `request`. */
+  /** RESP: inline storage for `request`. */
   requestStorage: v128;
   /** Requests answered so far, modulo 2^32. */
   answered: u32;
@@ -148,9 +148,9 @@ export namespace Flag {
   export const SUBSCRIBER: u32 = 8388608;
   /** A command since MULTI was refused, so EXEC will execute none. */
   export const ABORTED: u32 = 4194304;
-  /** The host answers a command that is queued since MULTI, and so EXEC. */
+  /** A command queued since MULTI needs the host, so the host runs the whole EXEC. */
   export const HOSTED: u32 = 16777216;
-  /** The host has the beginning of the queue (resp/large.ts). HOSTED is set too. */
+  /** The start of the MULTI queue has been sent to the host (resp/large.ts). HOSTED is set too. */
   export const SPILLED: u32 = 33554432;
   /** The host authorizes each command, because the user is restricted (permissions.ts). */
   export const GUARDED: u32 = 67108864;
@@ -217,7 +217,7 @@ export function openTxn(c: Connection): Transaction {
 @external("env", "owner")
 declare function owner(slot: u32): f64;
 
-/** The number that stands for the connection's user in the sessions that it owns; 0: its sessions have no owner. */
+/** The owner ID that the connection's user has in session records; 0: its sessions have no owner. */
 export function connOwner(c: Connection): u64 {
   return <u64>owner(connSlot(c));
 }
@@ -356,7 +356,7 @@ export function connReuse(): void {
   front.retired = 0;
 }
 
-/** Links the connection behind the `last` one of a list that begins with `first`. Returns its own link. */
+/** Appends the connection to the list from `first` to `last`. Returns the connection's link (slot + 1). */
 export function connAppend(first: u32, last: u32, c: Connection): u32 {
   const link = connSlot(c) + 1;
   c.flags |= Flag.LISTED;
@@ -392,7 +392,7 @@ export function connWakeWaiting(): void {
   front.waitingFirst = 0;
 }
 
-/** Records the cause for which the connection's input waits, and arranges for a later `ingest` to continue with it. */
+/** Records the reason why the connection's input waits, and arranges for a later `ingest` to continue with it. */
 export function connHold(c: Connection, cause: u32): void {
   c.cause = <u8>cause;
   if (cause == Cause.NONE) return;

@@ -4,7 +4,7 @@ import { Arg } from './input/arg';
 import { PREFIX_BYTES, prefixOf } from './stored-keys';
 import { F_STORED_KEYS, OWN } from '../layout';
 
-/** In `Connection.database`, beside the number: the connection has sent what databases give another meaning. */
+/** Flag in `Connection.database`: the connection has sent a command whose meaning changes with databases enabled. */
 const USED_RESERVED_PREFIX: u8 = 128;
 
 export function setDatabase(slot: u32, database: u32): void {

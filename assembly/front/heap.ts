@@ -33,7 +33,7 @@ function limitBytes(): u64 {
   return min(LIMIT, max(MIN_LIMIT, heapBytes() / 2));
 }
 
-/** What the data and the clients leave of the heap, including its gaps. */
+/** Heap bytes used by neither data nor clients, including fragmented space. */
 export function freeHeapBytes(): i64 {
   return ((<i64>heap.limit - fronts.statePages) << 16) - <i64>fronts.clients;
 }
@@ -58,8 +58,8 @@ export function heapAllocate(bytes: u32): u32 {
 }
 
 /**
- * Raises the heap's limit for clients that are within their budget, by at most that budget in all. Then gaps or old
- * versions have taken their share, and input cannot wait until an entry frees it.
+ * Raises the heap limit, by at most the client budget in total, for clients that are within that budget. Their share
+ * has been taken by fragmentation or old versions, and input cannot wait until an entry frees it.
  */
 function overdraw(bytes: u32): bool {
   const pages = (bytes >> 16) + 2;

@@ -1,5 +1,5 @@
 /**
- * Makes lists of requests (apply/requests.ts). Invariant: the buffer always has 16 bytes of slack after its end.
+ * Makes request lists (apply/requests.ts). Invariant: the buffer always has 16 bytes of slack after its end.
  */
 import { grownCapacity, heapFree, heapAllocate } from './heap';
 import { asList, LIST_HEADER } from '../apply/requests';

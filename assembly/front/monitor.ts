@@ -16,14 +16,14 @@ import { unmapKeys, argAt, argCount } from './input/arg-list';
 import { notedCommand } from './command-stats';
 import { pad4 } from '../memory/memory';
 
-/** As `monitoredSize` in src/store/excerpts.ts. */
+/** Must match `monitoredSize` in src/store/excerpts.ts. */
 const MONITOR_ARGS: u32 = 64;
 const MONITOR_ARG_BYTES: u32 = 1024;
 /** The host takes some tens of milliseconds to format a full buffer. */
 const BUFFER_BYTES: u32 = 512 << 10;
 const MAX_COMMAND_BYTES: u32 = 8 + MONITOR_ARGS * (4 + MONITOR_ARG_BYTES);
 
-/** Returns the address of the buffer; 0 if it is off, or memory is exhausted. */
+/** Turns monitoring on or off. Returns the buffer's address; 0 if off or out of memory. */
 export function setMonitoring(on: bool): u32 {
   if (on == (front.monitored != 0)) return front.monitored;
   if (!on) heapFree(front.monitored);

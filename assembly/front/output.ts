@@ -38,7 +38,7 @@ export const EVENT_REQUEST: u32 = 7;
 export const EVENT_LARGE: u32 = 10;
 export const EVENT_ONE_SHOT: u32 = 11;
 
-/** Marks of a request of the line protocol: it follows SEQ; its connection has sent REPLIES RAW. */
+/** Flags of a line protocol request: it has a sequence, wants raw replies, or is in a transaction. */
 export const REQUEST_SEQUENCED: u32 = 1 << 31;
 export const REQUEST_RAW: u32 = 1 << 30;
 export const REQUEST_IN_TRANSACTION: u32 = 1 << 29;
@@ -78,7 +78,7 @@ export class Output {
   reply: u32;
   /** Start of the bytes that must stay in one block; 0: none. */
   keep: u32;
-  /** The block that the host has now. */
+  /** The block that the host is currently reading. */
   handed: u32;
   /** Size of the output when the slice began. */
   mark: u32;
@@ -257,7 +257,7 @@ export function emit(event: u32, slot: u32, arg: u64): void {
   output.record = 0;
 }
 
-/** Queues a command of `n` words for the host. Returns the address for them: `bytes` bytes, as drawn above. */
+/** Queues a command of `n` arguments for the host. Returns the address for them: `bytes` bytes, as drawn above. */
 export function requestSpace(slot: u32, n: u32, bytes: u32): usize {
   return inline.always(eventSpace(EVENT_REQUEST, slot, n, bytes));
 }
@@ -279,7 +279,7 @@ function eventSpace(event: u32, slot: u32, n: u32, bytes: u32): usize {
   return record + 12;
 }
 
-/** Queues the current command for the host, with its words. */
+/** Queues the current command for the host, with its arguments. */
 export function emitArgs(slot: u32): void {
   putAllArgs(requestSpace(slot, argCount(), allArgsBytes()));
 }

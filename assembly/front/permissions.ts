@@ -22,7 +22,7 @@ declare function authorize(slot: u32, command: u32, args: Arg, count: u32): u32;
 @external("env", "denied")
 declare function denied(slot: u32, isQueued: bool): void;
 
-/** Takes the place of a command, to check the prefixes of CHANGES. */
+/** Pseudo command ID for authorizing the prefixes of CHANGES. */
 const WATCHED_PREFIXES: u32 = 0;
 const MAX_NAME_BYTES: u32 = 32;
 
@@ -40,7 +40,9 @@ export function refusalOf(c: Connection, command: u32): u32 {
   return (c.flags & Flag.GUARDED) == 0 ? 0 : authorize(connSlot(c), command, argAt(0), argCount());
 }
 
-/** Whether the user may watch the prefixes in the words after the first. If not, the caller must refuse the poll. */
+/**
+ * Whether the user may watch the prefixes in the arguments after the first. If not, the caller must refuse the poll.
+ */
 export function mayReadAll(c: Connection, args: Arg, count: u32): bool {
   if ((c.flags & Flag.GUARDED) == 0 || authorize(connSlot(c), WATCHED_PREFIXES, args, count) == 0) return true;
   denied(connSlot(c), false);

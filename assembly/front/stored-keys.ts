@@ -7,7 +7,7 @@ import { isMarked, MARK, markedDatabase, PREFIX_BYTES } from '../table/marked-ke
 
 export { isMarked, PREFIX_BYTES };
 
-/** As `databaseModes`. */
+/** Must match `databaseModes` in the host. */
 export namespace Mode {
   export const OFF: u32 = 0;
   export const ENABLING: u32 = 1;
@@ -16,7 +16,7 @@ export namespace Mode {
 @unmanaged @at(F_DATABASES)
 export class Databases {
   mode: u32;
-  /** The buffer with the stored keys of the current command, and its size; 0: no word is mapped. */
+  /** The buffer with the stored keys of the current command, and its size; 0: no argument is mapped. */
   keys: u32;
   bytes: u32;
 }
@@ -30,7 +30,7 @@ export function hasDatabases(): bool {
   return databases.mode != Mode.OFF;
 }
 
-/** A node that starts may not have applied the mode yet. */
+/** Whether databases are or may be enabled: a starting node may not have applied the mode yet. */
 export function mayHaveDatabases(): bool {
   return hasDatabases() || front.catchingUp != 0;
 }

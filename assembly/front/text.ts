@@ -10,9 +10,9 @@
  * after the messages: the texts, lines without their newline. \x01 stands for a word, \x02 for a number.
  * ```
  *
- * A name has only letters, and at most 8 of them. Clearing bit 5 of each byte of a word turns exactly the lower-case
- * letters into upper case, and no other byte into a letter. A hash table with 64 entries (u64 name, u32 command, u32 0)
- * at F_NAMES maps names to commands.
+ * A name has only letters, and at most 8 of them. Clearing bit 5 of each byte of an argument turns exactly the
+ * lower-case letters into upper case, and no other byte into a letter. A hash table with 64 entries (u64 name, u32
+ * command, u32 0) at F_NAMES maps names to commands.
  */
 import { FAIL_TEXTS } from './front';
 import { F_NAMES, OWN, TEXT_BASE, TEXT_SIZE } from '../layout';
@@ -79,7 +79,7 @@ function home(name: u64): u32 {
 }
 
 /**
- * The command whose name is the word of `length` bytes at `arg`. At least 8 bytes must be readable at `arg`.
+ * The command whose name is the argument of `length` bytes at `arg`. At least 8 bytes must be readable at `arg`.
  */
 export function findCommand(arg: usize, length: u32): Command | null {
   if (length == 0 || length > 8) return null;

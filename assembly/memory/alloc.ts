@@ -36,12 +36,12 @@ import {
   totalPages,
 } from './pages';
 
-/** Each instance has its own. */
+/** Allocation counters. Each Wasm instance has its own. */
 @unmanaged
 export class Allocator {
   bytes: u64; // bytes of blocks in use, rounded up to their class or to whole pages
   blocks: u32; // blocks in use
-  records: u32; // records among them, and nodes of the index of keys (assembly/order/node.ts)
+  records: u32; // records among them, and nodes of the key index (assembly/order/node.ts)
 }
 
 // @ts-ignore: decorator
@@ -55,7 +55,7 @@ export const AS_PAGES = <u32>offsetof<Allocator>();
 export const CLASSES: u32 = 80;
 export const LISTS: u32 = 2 * CLASSES;
 export const LARGEST_BLOCK: u32 = 32768;
-/** Only keeps sizes from wrapping round. Callers bound what clients may ask for. */
+/** This limit only prevents size overflow. Callers bound what clients may request. */
 const LARGEST_RUN: u32 = 1 << 30;
 
 export const GUARD_BEFORE: u32 = 16;
@@ -132,7 +132,7 @@ function isBlock(ptr: u32): bool {
   return ptr >= HEAP_BASE && (ptr & 15) == 0 && pageOf(ptr) < totalPages();
 }
 
-/** `family`: CLASSES for a record, otherwise 0. */
+/** Allocates a block of `n` bytes. `family` is CLASSES for a record, otherwise 0. */
 function allocBlock(n: u32, family: u32): u32 {
   if (n > LARGEST_BLOCK) return allocRun(n, family);
   const c = classOf(max<u32>(n, 1));

@@ -42,15 +42,15 @@ export declare function setItemOwner(handle: u32, owner: u32): void;
 @external("arenas", "length")
 declare function itemLength(handle: u32): u32;
 
-/** Sizes are in units of 16 bytes. */
+/** State of the arenas. Sizes are in units of 16 bytes. */
 @unmanaged
 export class Arenas {
   live: u32;
   garbage: u32; // dead items in the segments that are in use
   maxSegments: u32; // 0: there are no arenas
   committed: u32; // segments that are usable
-  free: u32; // of those
-  fill: u32; // a segment with so much takes no further item
+  free: u32; // committed segments that are free
+  fill: u32; // fill level at which a segment is closed
   head: u32; // handle of the next item; 0: no segment is open
   victim: u32; // handle of the next item to clean; 0: none
   region: u32; // address of the table of segments, which the buffers follow
@@ -71,7 +71,7 @@ const SEGMENT_SHIFT: u32 = 19;
 const SEGMENT_UNITS: u32 = 1 << SEGMENT_SHIFT;
 const TABLE_BYTES: u32 = 65536;
 const BUFFERS: u32 = 3;
-/** The cleaner works ahead while fewer segments are free. */
+/** The cleaner may start when fewer than this many segments are free. */
 const SPARE_SEGMENTS: u32 = 8;
 
 /** The host calls this once. False: the heap has no pages for the table. */
@@ -192,7 +192,7 @@ export function freeItem(handle: u32, length: u32): void {
 
 // ---- the cleaner
 
-/** Whether a victim is begun, or few segments are free and a fifth of the closed ones is garbage. */
+/** Whether a segment is partly cleaned, or few segments are free and a fifth of the closed ones is garbage. */
 export function isCleaningDue(): bool {
   if (arenas.victim != 0) return true;
   if (arenas.free >= SPARE_SEGMENTS) return false;

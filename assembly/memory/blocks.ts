@@ -16,7 +16,7 @@ export function blockBytesIn(page: u32): u32 {
   return entry.kind == KIND_BLOCKS || entry.kind == KIND_FENCED ? classBytes(listClass(<u32>entry.list)) : PAGE_BYTES;
 }
 
-/** Notes which blocks of a page are in use now. Returns the number of those that have ever been. */
+/** Records which blocks of a page are in use, for `isUsedBlock`. Returns how many were ever allocated. */
 export function listBlocks(page: u32): u32 {
   const entry = pageEntry(page);
   const base = page << 16;
@@ -35,7 +35,7 @@ export function nodeInBlock(block: u32): IndexNode {
   return changetype<IndexNode>(CHECKS ? block + GUARD_BEFORE : block);
 }
 
-/** 0: the block holds a node of the index of keys. */
+/** The record in a block, or 0 if the block holds a key index node. */
 export function recordInBlock(block: u32): RecordHeader {
   const node = nodeInBlock(block);
   if (node.kind == NODE_OF_ORDER || node.kind == UNLINKED_NODE) return none<RecordHeader>();

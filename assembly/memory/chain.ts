@@ -6,7 +6,7 @@ import { alloc, free } from './alloc';
 import { check, FAIL_CHAIN } from './memory';
 import { raiseLimit } from './pages';
 
-/** All zeros when it is empty. */
+/** A linked list of blocks with a write position. All fields are zero when it is empty. */
 @unmanaged
 export class Chain {
   first: u32;
@@ -29,7 +29,7 @@ export class Block {
   next: u32; // 0: none
   end: u32; // end address of its contents
   size: u32; // in bytes
-  inUse: u32; // of a block outside the heap, the address of a u32 that is 1 while it is in a chain; otherwise 0
+  inUse: u32; // for a block outside the heap: address of its u32 in-use flag; otherwise 0
 }
 
 // @ts-ignore: decorator

@@ -1,6 +1,6 @@
 /**
  * Compaction: moves records out of sparse pages when physical memory runs low, so that a load which fills, deletes and
- * refills with values of another size can continue for ever.
+ * refills with values of another size can continue forever.
  *
  * The pages that an entry reserves (apply/space.ts) must be free *in a row*, so compaction has to empty sparse
  * pages that are neighbours. It examines all windows of the required length that hold only records and free
@@ -106,14 +106,14 @@ export function makeFreeRun(need: u32): u32 {
   return WAIT;
 }
 
-/** The same for pages that the caller can do without: it takes no revision from a client, and never returns WAIT. */
+/** Best-effort variant of `makeFreeRun`: takes no revision from a client, and never returns WAIT. */
 export function compactOnly(need: u32): u32 {
   const outcome = freeSome(need);
   if (outcome != NO_MEMORY) return outcome;
   return usedPages() + need <= heap.limit && beginWindow(need) ? MORE : endSearch(NO_MEMORY);
 }
 
-/** The pages that memory would have without any gap. */
+/** The number of pages in use, excluding fragmentation. */
 export function usedPages(): u32 {
   return firstHeapPage() + pageBudget.regions + <u32>((alloc.allocator().bytes + tableBytes()) >> 16);
 }
@@ -202,7 +202,7 @@ function choose(need: u32, runLimit: u32): bool {
     end = countSegment(end, 1);
     while (end - first - segmentPages(first) >= need) first = countSegment(first, -1);
     if (end - first < need || compaction.cost >= best) continue;
-    // The window leaves what it does not need of a free run at its start. That may be the only place for its records.
+    // Exclude the unneeded part of a leading free run: it may be the only place for the window's records.
     const left = pageEntry(first).kind == KIND_FREE ? end - first - need : 0;
     if (compaction.newPages + compaction.runs + compaction.free - left > free) continue;
     best = compaction.cost;
@@ -324,7 +324,7 @@ function moveBlock(block: u32): bool {
   return true;
 }
 
-/** Moves a node of the index of keys, unless it only waits until no reader can use it. */
+/** Moves a node of the key index, unless it only waits until no reader can use it. */
 function moveOrderNode(node: IndexNode): bool {
   return node.kind == UNLINKED_NODE || moveNode(node);
 }

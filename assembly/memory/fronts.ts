@@ -13,7 +13,7 @@ import { addressOf, none } from './memory';
 
 @unmanaged
 export class Fronts {
-  places: u32; // places ever used in the list
+  places: u32; // high-water mark of the list of fronts
   isShort: u32; // 1: an entry waits for fronts to release revisions, so they get no new ones (table/holders.ts)
   clients: u64; // bytes of the blocks allocated for the clients of all fronts
   keptBytes: u64; // bytes of all old versions that were ever kept for a pin
@@ -36,16 +36,16 @@ export class Channel extends Stream {
   sessions: u32; // open entry: SESSIONs and SEQs
   carried: u32; // open entry: expected bytes of stored values that its commands write again
   taken: u32; // 1: the state half has taken the open entry since the front last looked
-  lists: u32; // lists of requests that the state half still has (apply/undecided.ts)
-  returned: u32; // first list of requests that the front gets back
+  lists: u32; // request lists that the state half still has (apply/undecided.ts)
+  returned: u32; // first request list that the front gets back
   ended: u32; // 1: the front has ended
   listing: u32; // number of listings that hold a revision (table/holders.ts)
   transactions: u32; // number of open transactions
   idleSince: f64; // last use of the transaction that is next to release memory, ms
   asked: u32; // what the state half asks the front to release
-  wanted: u32; // times that the front wants to hold a revision
-  granted: u32; // times that it may hold the revision below
-  unused: u32; // times that it does not need to hold the revision below any more
+  wanted: u32; // number of pins that the front requests
+  granted: u32; // pins on `revision` that the front may still use
+  unused: u32; // granted pins that the front gives back
   revision: u64; // the revision that the state half has pinned for it
   time: u64; // log time of that revision
   clients: u64; // bytes of the blocks allocated for its clients
@@ -68,12 +68,12 @@ const MAX_FRONTS: u32 = 64;
 
 const REGION_PAGES: u32 = FRONT_SIZE / PAGE_BYTES;
 
-/** Address of the place with this number. */
+/** Address of entry `i` in the list of fronts. */
 function placeOf(i: u32): u32 {
   return FRONTS_STATE + FR_REGIONS + (i << 2);
 }
 
-/** The channel of the front in a place, or 0. */
+/** The channel of front `i`, or 0 if that entry is empty. */
 export function channelAt(i: u32): Channel {
   const region: usize = load<u32>(placeOf(i));
   return region == 0 ? none<Channel>() : changetype<Channel>(region + F_CHANNEL);
@@ -96,7 +96,7 @@ export function beginFront(): u32 {
   const region = allocateRegion(REGION_PAGES) << 16;
   if (region == 0) return 0;
   memory.fill(region, 0, FRONT_FIXED);
-  // Its own part of the allocator knows its number, so that its pages can be found.
+  // Store the front's number in its allocator state, so that its pages can be found later.
   changetype<Owner>(region + OWNER).front = i + 1;
   ownPages(region, (region + <u32>F_BLOCKS) >> 16, F_BLOCKS_SIZE / PAGE_BYTES);
   store<u32>(placeOf(i), region);
@@ -104,7 +104,7 @@ export function beginFront(): u32 {
   return region;
 }
 
-/** Frees all pages of a front that has ended, if nothing of it is left. */
+/** Frees all pages of an ended front, once it has no undecided requests. */
 export function endFront(channel: Channel): void {
   if (channel.ended == 0 || channel.lists != 0) return;
   const region = <u32>(<usize>addressOf(channel) - F_CHANNEL);

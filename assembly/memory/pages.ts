@@ -31,7 +31,8 @@ export class Page {
   list: u8; // index of its list (alloc.ts); of a run: 80 if it holds a record, otherwise 0
   used: u16; // blocks in use
   /**
-   * Blocks: first free block, or 0; a run, free or not (first and last page), and held pages (first): length in pages.
+   * For a page of blocks: the first free block, or 0. For a run (first and last page) or held pages (first page): the
+   * length in pages.
    */
   length: u32;
   bump: u32; // blocks: address of the next block that was never used, or 0
@@ -48,18 +49,18 @@ export class Heap {
 }
 export const heap = changetype<Heap>(PAGES_STATE);
 
-/** Behind the lists of free runs. */
+/** Page reservations and limits, stored after the lists of free runs. */
 @unmanaged
 export class PageBudget {
   owed: u32; // pages that the entry being applied may still allocate; 0: there is no such entry
-  isPerUnit: u32; // 1: they are enough for one operation only (apply/space.ts)
+  isPerUnit: u32; // 1: the reservation covers only one operation (apply/space.ts)
   softLimit: u32; // soft limit in pages, set by the host; 0: none
   hardLimit: u32; // hard limit in pages, for when the soft limit is not enough
   regions: u32; // pages of the regions of fronts and arenas, for which the limits do not count
 }
 export const pageBudget = changetype<PageBudget>(PAGES_STATE + <u32>offsetof<Heap>() + 4 * 17);
 
-/** Behind the instance's lists of pages (alloc.ts). */
+/** An instance's private page pool, stored after its page lists (alloc.ts). */
 @unmanaged
 export class Owner {
   front: u32; // number of the front that this instance is, 0: the state half
@@ -184,7 +185,7 @@ export function freeRegion(page: u32, n: u32): void {
   pageBudget.regions -= n;
 }
 
-/** Changes each limit that there is by `n` pages. */
+/** Adjusts every configured limit by `n` pages. */
 function moveLimits(n: i32): void {
   heap.limit = movedLimit(heap.limit, n);
   pageBudget.softLimit = movedLimit(pageBudget.softLimit, n);
@@ -219,7 +220,7 @@ export function allocatePages(n: u32): u32 {
 /** Frees a whole run that `allocatePages` returned. */
 export function releasePages(page: u32, n: u32): void {
   check(page >= firstHeapPage() && page + n <= totalPages(), FAIL_FREE);
-  // The entry may end up inside a run, where the hand of spill.ts would take it for records.
+  // Clear the kind, or the scan in spill.ts could mistake this stale entry inside a run for records.
   pageEntry(page).kind = KIND_NONE;
   freeRun(page, n);
 }
@@ -240,10 +241,7 @@ export function paidPages(n: u32): void {
   pageBudget.owed = owed - min(owed, n);
 }
 
-/**
- * Whether the entry that is being applied, if there is one, still finds its reserved pages except `spare` of them after
- * clients have allocated `n` more.
- */
+/** Whether clients can allocate `n` more pages and still leave the current entry its reservation, minus `spare`. */
 export function leavesOwed(n: u32, spare: u32): bool {
   const owed = pageBudget.owed;
   return owed <= spare || reserve(owed - spare + n);

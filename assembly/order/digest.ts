@@ -11,7 +11,7 @@ import { none } from '../memory/memory';
 
 @unmanaged
 export class Digest {
-  sum: u64; // of the hashes, mod 2^64
+  sum: u64; // sum of the key hashes, mod 2^64
   keys: u64; // number of keys
 }
 
@@ -47,7 +47,7 @@ export function digestKeys(
   return i < n || !last || isBeyond(last, to, toLength) ? none<RecordHeader>() : last;
 }
 
-/** What a key adds to the sum. */
+/** The hash that one key contributes to a range digest. */
 export function rangeHash(record: RecordHeader, seed: u64, revisions: bool): u64 {
   return stateHash(record.key, record.keyLength, 0, 0, revisions ? record.revision : 0, seed);
 }

@@ -1,5 +1,5 @@
 /**
- * Entries of a node: how their words (word.ts) are stored.
+ * Entries of a node: how their partial-key words (word.ts) are stored.
  *
  *     word of an entry, u32
  *      0 …  7   second symbol
@@ -25,7 +25,7 @@ import { addressOf } from '../memory/memory';
 
 export const LOW: u32 = 255;
 const HIGH: u32 = 0;
-/** Offsets from the base on that are stored exactly. */
+/** Number of offsets, starting at the node's base, that can be stored exactly. */
 export const EXACT: u32 = 254;
 
 /** An offset as it is stored in a node with this base. */
@@ -42,7 +42,7 @@ export function isExact(stored: u32): bool {
   return stored - 1 < EXACT;
 }
 
-/** The word of an entry whose offset is stored exactly, and is this one. */
+/** Rebuilds the full word of entry `i`, whose offset is known to be `offset`. */
 // @ts-ignore: decorator
 @inline
 export function exactWord(node: IndexNode, i: u32, offset: u32): u64 {
@@ -51,7 +51,7 @@ export function exactWord(node: IndexNode, i: u32, offset: u32): u64 {
   return (<u64>offset << 48) | word | more;
 }
 
-/** The word of an entry other than the first. Looks at the keys if its offset is not stored. */
+/** The word of entry `i` (not the first). Reads the keys if the offset is not stored exactly. */
 export function wordAt(node: IndexNode, i: u32): u64 {
   const stored = storedWord(node, i) >> 24;
   if (isExact(stored)) return exactWord(node, i, <u32>node.base + EXACT - stored);
@@ -65,20 +65,20 @@ export function setWordAt(node: IndexNode, i: u32, word: u64): void {
   if (node.level != 0) store<u32>(addressOf(node) + (i << 2), <u32>word << 8, N_MORE);
 }
 
-/** The word of one key after another, of which the first `from` bytes are known to be equal. */
+/** The word of key `name` relative to key `before`. Their first `from` bytes are known to be equal. */
 function wordBetween(before: u32, name: u32, from: u32): u64 {
   const record = namedRecord(name);
   const key = record.key;
   const length = record.keyLength;
-  // The first entry of all has no name, and an empty key.
+  // The index's very first entry has no name and stands for the empty key.
   if (before == 0) return wordOf(key, length, 0);
   const other = namedRecord(before);
   return wordOf(key, length, firstDifference(other.key, other.keyLength, key, length, from));
 }
 
-/** The word of an entry after the first entry of its node. */
+/** The word of an entry relative to the first entry of its node. */
 export function wordFromFirst(node: IndexNode, at: u32): u64 {
-  // An entry that differs no later than all before it has the same word after each of them.
+  // Start at the last entry with the smallest offset: its word is the same relative to every earlier entry.
   let from: u32 = 1;
   let earliest = HIGH + 1;
   for (let i: u32 = 1; i <= at; i++) {

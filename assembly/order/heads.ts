@@ -30,19 +30,19 @@ function setHeadAt(node: IndexNode, i: u32, head: i32): void {
   store<i32>(addressOf(node) + (i << 2), head, N_HEADS);
 }
 
-/** The head that a key has if the node skips so many bytes, which the key has. */
+/** The head of a key in a node that skips `skip` bytes. The key must be at least that long. */
 // @ts-ignore: decorator
 @inline
 export function headOf(key: u32, length: u32, skip: u32): i32 {
-  // The load ends within the key. What it has of earlier bytes is shifted out.
+  // Load backwards to stay within the key, then shift out the earlier bytes.
   const end = min(length, skip + 4);
   const bytes = <u64>bswap<u32>(load<u32>(key + end - 4)) << <u64>((skip + 4 - end) << 3);
   return <i32>bytes ^ MIN_HEAD;
 }
 
 /**
- * Whether a key is sure to begin with the bytes that a node skips, if its first `equal` bytes are right. The node has
- * only the last sixteen of them.
+ * Whether a key certainly starts with the node's skipped prefix, given that its first `equal` bytes match. The node
+ * stores only the last 16 bytes of that prefix.
  */
 // @ts-ignore: decorator
 @inline
@@ -56,7 +56,7 @@ export function hasSkipped(node: IndexNode, key: u32, length: u32, skip: u32, eq
 export function makeHeads(node: IndexNode): u32 {
   const n = <u32>node.count;
   const first: u32 = nameAt(node, 0) == 0 ? 1 : 0;
-  // A single key shares all its bytes with itself, but few keys that are searched would have them.
+  // With only one key, the prefix would be that whole key and rarely match. Use the child's last key too.
   const last = lastName(first + 1 == n ? childAt(node, first) : node);
   const skip = first < n ? sharedBytes(nameAt(node, first), last) : 0;
   if (skip != 0) v128.store(addressOf(node), v128.load(namedRecord(last).key + skip - 16), N_SKIPPED);
@@ -76,14 +76,14 @@ function namedHead(name: u32, skip: u32): i32 {
   return headOf(record.key, record.keyLength, skip);
 }
 
-/** How many bytes two keys have in common at their beginnings. */
+/** Length of the common prefix of two keys. */
 function sharedBytes(a: u32, b: u32): u32 {
   const one = namedRecord(a);
   const other = namedRecord(b);
   return min(firstDifference(one.key, one.keyLength, other.key, other.keyLength, 0), one.keyLength);
 }
 
-/** Sets the head of an entry that is new in a node, or has got another key. All other entries have theirs. */
+/** Sets the head of a new or changed entry. All other entries must already have theirs. */
 export function renewHead(node: IndexNode, at: u32): void {
   const skip = load<u32>(addressOf(node), N_SKIP);
   if (at == 0 || skip == NO_HEADS) return;
@@ -96,8 +96,8 @@ export function renewHead(node: IndexNode, at: u32): void {
 }
 
 /**
- * The same for an entry whose new key has this word after its old one. The word mostly tells the head, which saves the
- * two cache misses on the way to the key.
+ * Updates the head of an entry whose key changed. `word` describes the new key relative to the old one, and usually
+ * determines the head, which saves two cache misses.
  */
 export function advanceHead(node: IndexNode, at: u32, word: u64): void {
   const skip = load<u32>(addressOf(node), N_SKIP);
@@ -130,7 +130,7 @@ export function trimHeads(node: IndexNode): void {
 // @ts-ignore: decorator
 @inline
 export function lastNotGreater(node: IndexNode, head: i32): u32 {
-  // Three heads tell among which sixteen it is.
+  // Three comparisons narrow the search to 16 entries.
   const quarter = u32(headAt(node, 15) <= head) + u32(headAt(node, 30) <= head) + u32(headAt(node, 45) <= head);
   const first = 15 * quarter;
   const at = addressOf(node) + (first << 2);

@@ -1,6 +1,6 @@
 /**
- * Keys that enter and leave the index. Those that enter wait in a batch, so that their cache misses overlap: all of
- * them go down one level, then all nodes where they have come to are touched, and so on. At the leaves they are added.
+ * Adds keys to the index and removes them. Insertions are batched so that their cache misses overlap: all keys descend
+ * one level, the nodes they reach are prefetched, and so on down to the leaves.
  *
  * The batch is empty whenever a revision is published, and before a key leaves. So a read at a published or pinned
  * revision misses no key.
@@ -23,13 +23,13 @@ import { childByHeads, findChild, findIn, findKey, findLeaf, findName, SAME_WORD
 import { mayJoin, removeEntry, splitNode } from './tree';
 import { EQUAL } from './word';
 
-/** An element of the batch. */
+/** A key in the current batch of insertions or removals. */
 @unmanaged
 export class WaitingKey {
   record: RecordHeader;
   name: u32;
-  node: IndexNode; // the node to which it has come, at last the leaf where it belongs
-  differs: u32; // offset at which it first differs from the first key there; at last, if it leaves: its position
+  node: IndexNode; // the node reached so far; finally the key's leaf
+  differs: u32; // offset of its first difference from that node's first key; for a removal, finally its position
 }
 
 // @ts-ignore: decorator
@@ -58,10 +58,7 @@ export function resetOrder(): bool {
   return true;
 }
 
-/**
- * Adds the key of a record that has just got a slot, and a name with it. The record must stay until the next
- * publication.
- */
+/** Queues a new table key for insertion. The record must stay in place until the next publication. */
 export function keyEnters(record: RecordHeader, name: u32): void {
   const n = orderWork.waiting;
   const entry = WAITING + (n << 4);
@@ -82,7 +79,7 @@ export function addWaiting(): void {
   orderWork.waiting = 0;
 }
 
-/** Finds the leaves of all keys in the batch, and touches them. */
+/** Finds the leaves of all keys in the batch, and prefetches them. */
 function goDown(end: u32): void {
   orderWork.batch = (orderWork.batch + 1) & 0xffff;
   const root = order.root;
@@ -109,8 +106,8 @@ function stepDown(end: u32): void {
 }
 
 /**
- * Does that up to the first key for which heads are not enough, and returns its entry. The loop has no call, so that
- * its values stay in registers.
+ * Moves keys down one level using only heads. Returns the first batch entry for which that is not enough. The loop
+ * makes no calls, so its values stay in registers.
  */
 function stepByHeads(first: u32, end: u32): u32 {
   for (let entry = first; entry < end; entry += 16) {
@@ -118,7 +115,7 @@ function stepByHeads(first: u32, end: u32): u32 {
     const length = asWaiting(entry).record.keyLength;
     const node = asWaiting(entry).node;
     const differs = asWaiting(entry).differs;
-    // No key has as many bytes as NO_HEADS.
+    // NO_HEADS exceeds any key length, so `hasSkipped` fails for it.
     const skip = load<u32>(addressOf(node), N_SKIP);
     if (differs == EQUAL) return entry;
     if (!hasSkipped(node, key, length, skip, differs)) return entry;
@@ -129,10 +126,7 @@ function stepByHeads(first: u32, end: u32): u32 {
   return end;
 }
 
-/**
- * Touches the leaves to which the keys have come. These loops are short and have no loop within, so that many cache
- * misses overlap.
- */
+/** Prefetches the leaves that the keys have reached. The loop is short and flat, so cache misses overlap. */
 function touchLeaves(end: u32): void {
   let sum: u32 = 0;
   for (let entry = WAITING; entry < end; entry += 16) {
@@ -148,7 +142,7 @@ function touchFourLines(at: u32): u32 {
   return load<u32>(at) + load<u32>(at, CACHE_LINE) + load<u32>(at, 2 * CACHE_LINE) + load<u32>(at, 3 * CACHE_LINE);
 }
 
-/** Touches the heads of the nodes above the leaves. Higher nodes are few, and mostly in the cache. */
+/** Prefetches the heads of the nodes above the leaves. Higher nodes are few, and mostly in the cache. */
 function touchHeads(end: u32): void {
   let sum: u32 = 0;
   for (let entry = WAITING; entry < end; entry += 16) {
@@ -199,7 +193,7 @@ function removeKey(record: RecordHeader, name: u32): void {
   else removeEntry(0);
 }
 
-/** Notes the newest record of a key that will leave. It must not move until then. True when the list is full. */
+/** Queues a key's newest record for removal; it must not move until then. True when the queue is full. */
 export function keyWillLeave(record: RecordHeader): bool {
   const n = leavingKeys();
   store<u32>(n << 2, addressOf(record), LEAVERS);
@@ -207,7 +201,7 @@ export function keyWillLeave(record: RecordHeader): bool {
   return n + 1 == BATCH;
 }
 
-/** Takes a record off that list, because its key is written again. */
+/** Cancels a queued removal, because the key is written again. */
 export function keyStays(record: RecordHeader): void {
   let after = leavingKeys();
   while (after != 0 && leavingRecord(after - 1) != record) after--;
@@ -225,7 +219,7 @@ export function leavingRecord(i: u32): RecordHeader {
   return asRecord(load<u32>(i << 2, LEAVERS));
 }
 
-/** Removes the noted keys, which are about to lose their slots. Their records stay listed until the next is noted. */
+/** Removes the queued keys from the index. Their records stay readable in the queue until the next one is added. */
 export function removeLeaving(): void {
   addWaiting();
   let end = WAITING;
@@ -238,7 +232,7 @@ export function removeLeaving(): void {
   }
   orderWork.leaving = 0;
   goDown(end);
-  // A loop of its own, in which no search has to wait for the change before it.
+  // Search in a separate loop, so that no search waits for the previous removal.
   for (let entry = WAITING; entry < end; entry += 16) {
     const leaf = asWaiting(entry).node;
     const name = asWaiting(entry).name;

@@ -1,13 +1,13 @@
 /**
- * The usual ways in which a leaf gains and loses an entry. They do the same as entry.ts and tree.ts, but work on words
- * as a leaf stores them, and move words and names in one loop: the processor guesses the end of each loop wrong.
+ * Fast paths for adding and removing leaf entries, equivalent to entry.ts and tree.ts. They work on words in their
+ * stored form, and move words and names in one loop, because each loop exit costs a branch misprediction.
  */
 import { addEntry, dropEntry, isExact, storedOffset } from './entry';
 import { IndexNode, MAX_ENTRIES, N_NAMES, N_WORDS, setNameAt } from './node';
 import { symbolAt, UNKNOWN, wordOf } from './word';
 import { addressOf, none } from '../memory/memory';
 
-/** Entries move four at a time, and so beyond the last one. A leaf with no more than these has space for that. */
+/** Entries move four at a time, overrunning the last one. A leaf with at most this many has space for that. */
 const MAX_WITH_SLACK: u32 = MAX_ENTRIES - 5;
 
 /** Adds a key at a position other than the first. It first differs from the key before it at offset `differs`. */
@@ -34,14 +34,14 @@ function openGap(place: u32, end: u32): void {
   }
 }
 
-/** Removes an entry other than the first. False, with nothing changed, if that would take a look at keys. */
+/** Removes an entry other than the first. False, with nothing changed, if that would require reading keys. */
 // @ts-ignore: decorator
 @inline
 export function dropLeafEntry(leaf: IndexNode, at: u32): bool {
   const n = <u32>leaf.count;
   const place = addressOf(leaf) + (at << 2);
   const word = load<u32>(place, N_WORDS);
-  // The last entry stands in for the one after it. The word that results is beyond the end.
+  // The last entry serves as its own successor. The resulting word lands past the end, where it is harmless.
   const next = load<u32>(addressOf(leaf) + (min(at + 1, n - 1) << 2), N_WORDS);
   if (!isExact(word >> 24) || !isExact(next >> 24)) return false;
   if (n > MAX_WITH_SLACK) dropEntry(leaf, at);
@@ -65,7 +65,7 @@ function closeGap(place: u32, end: u32): void {
 @inline
 function joinStored(b: u32, c: u32): u32 {
   const shared = <i32>(b >> 24) - <i32>(c >> 24);
-  // c has the first `shared` bytes that b has there, and then its own.
+  // c shares its first `shared` bytes with b; the rest come from c.
   const own = (min(((c >> 16) & 0xff) + 1, UNKNOWN) << 8) | ((c >> 8) & 0xff);
   const shift = <u32>min(shared - 1, 2) << 3;
   return select<u32>(c, (b & ~(0xffff >> shift)) | (own >> shift), shared <= 0);

@@ -1,5 +1,5 @@
 /**
- * Nodes of the index of keys: their layout, and their memory.
+ * Nodes of the key index: their layout, and their memory.
  *
  * Nodes are in the pages of records, so that compaction can move them and a load frees them all at once.
  */
@@ -24,23 +24,23 @@ export class IndexNode {
 export class Order {
   root: IndexNode;
   leaves: u32; // leaves, including unlinked ones
-  inner: u32; // inner nodes, likewise
+  inner: u32; // inner nodes, including unlinked ones
   unlinked: u32; // first unlinked node that readers may still use, or 0
   differs: u32; // result of a search: offset at which the key first differs from the one before it, or EQUAL
-  looked: u32; // keys that searches have looked at so far
+  looked: u32; // number of full keys that searches have had to read
   next: u64; // result of a search: word of the key after it
 }
 export const order = changetype<Order>(ORDER_STATE);
 
 export const OR_WORK: u32 = 160;
 
-/** Behind the path. */
+/** Working state of the key index, stored after the search path. */
 @unmanaged
 export class OrderWork {
-  waiting: u32; // keys in the batch that enter (keys.ts)
-  leaving: u32; // keys that wait to leave
+  waiting: u32; // number of keys queued for insertion (keys.ts)
+  leaving: u32; // number of keys queued for removal
   batch: u32; // number of the batch
-  touched: u32; // sum of the words touched in advance; never read
+  touched: u32; // sum of the prefetched words; never read
   last: RecordHeader; // record of the last key that a walk examined, or 0 (walk.ts)
   lock: u32; // sequence lock of the nodes, if there are readers on other threads: odd while they change
 }
@@ -54,7 +54,7 @@ export const N_NAMES: u32 = 264;
 export const N_CHILDREN: u32 = 512;
 export const N_MORE: u32 = 760;
 export const N_HEADS: u32 = 1008;
-/** Only in an inner node: u32 bytes that the heads skip, or NO_HEADS; 16 bytes that end with the last of these. */
+/** Inner nodes only: length of the prefix that heads skip (or NO_HEADS), and the last 16 bytes of that prefix. */
 export const N_SKIP: u32 = 1256;
 export const N_SKIPPED: u32 = 1260;
 export const MAX_ENTRIES: u32 = 62;
@@ -62,19 +62,19 @@ const LEAF_BYTES: u32 = 512;
 const INNER_BYTES: u32 = 1276;
 
 /**
- * A record without a node of the index of deadlines has its key's length at this offset, and a block with such a node
- * has NODE_MARK (expiry.ts). Neither is ever one of these.
+ * Tags in `kind` that distinguish index nodes from records. At that offset a record's block holds a key length or
+ * NODE_MARK (expiry.ts), which never equal these.
  */
 export const NODE_OF_ORDER: u32 = 0xfffffffe;
 export const UNLINKED_NODE: u32 = 0xfffffffd;
-/** The heads of an inner node have yet to be made. */
+/** Marks an inner node whose heads have not been computed yet. */
 export const NO_HEADS: u32 = 0xffffffff;
 
 /** Offset of the path of the last search: for each level from the leaf on, u32 node, u32 position in it. */
 export const OR_PATH: u32 = 32;
 /** Offset of the batch: up to 128 keys (keys.ts). */
 export const OR_KEYS: u32 = 192;
-/** Offset of the words of a node that gets another base, u64 each. */
+/** Offset of the scratch array of u64 words used while a node changes its base. */
 export const OR_WORDS: u32 = 2240;
 /** Offset of the records of up to 128 keys that wait to leave, u32 each. */
 export const OR_LEAVERS: u32 = 2752;
@@ -127,7 +127,7 @@ export function setPath(level: u32, node: IndexNode, at: u32): void {
   store<u32>(ORDER_STATE + (level << 3), at, OR_PATH + 4);
 }
 
-/** Readers on other threads wait while nodes change. */
+/** Takes the sequence lock, so that readers on other threads wait while nodes change. */
 export function lockNodes(): void {
   if (!anyReaders()) return;
   atomic.add<u32>(NODES_LOCK, 1);
@@ -146,7 +146,7 @@ function countNode(level: u32, by: i32): void {
   else order.inner += by;
 }
 
-/** An empty node; 0 when memory is exhausted. */
+/** Allocates an empty node; 0 when memory is exhausted. */
 export function tryNode(level: u32): IndexNode {
   check(level < MAX_LEVELS, FAIL_ORDER);
   const node = changetype<IndexNode>(allocRecord(level == 0 ? LEAF_BYTES : INNER_BYTES));
@@ -162,7 +162,7 @@ export function tryNode(level: u32): IndexNode {
   return node;
 }
 
-/** An empty node, for which memory is reserved. */
+/** Allocates an empty node from reserved memory. */
 export function newNode(level: u32): IndexNode {
   const node = tryNode(level);
   check(!!node, FAIL_MEMORY);
@@ -179,7 +179,7 @@ export function freeNode(node: IndexNode): void {
 
 function freeNow(node: IndexNode): void {
   countNode(<u32>node.level, -1);
-  // A batch may still know the node (keys.ts).
+  // A batch may still refer to the node (keys.ts).
   node.kind = UNLINKED_NODE;
   free(addressOf(node));
 }

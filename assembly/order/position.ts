@@ -1,5 +1,5 @@
 /**
- * Positions in the index of keys, from 0 to 1, by which a range is sampled in logarithmic time. Nodes do not count the
+ * Positions in the key index, from 0 to 1, by which a range is sampled in logarithmic time. Nodes do not count the
  * keys below them, so each child gets an equal share, and keys in emptier nodes are drawn more often.
  */
 import { childAt, nameAt, order, pathAt, pathNode } from './node';
@@ -31,7 +31,7 @@ export function recordAt(position: f64): RecordHeader {
   return name == 0 ? none<RecordHeader>() : namedRecord(name);
 }
 
-/** The share of all positions that the entry at this one has. */
+/** The fraction of the position range (0 to 1) that the entry at `position` covers. */
 export function widthAt(position: f64): f64 {
   let node = order.root;
   let rest = position * <f64>node.count;

@@ -1,5 +1,5 @@
 /**
- * Searching the index of keys.
+ * Searching the key index.
  *
  * A search compares its key with the entries of a node from left to right, and knows at each step where the key first
  * differs from the last entry that was not greater. That and the word of the next entry decide most comparisons:
@@ -25,17 +25,17 @@ import { EQUAL, firstDifference, laterWord, symbolAt, UNKNOWN, wordOf } from './
 
 /** `lookAt` returns this if the key is less than the entry. */
 const LESS: u32 = EQUAL - 1;
-/** `order.next` if the entry after the key keeps its word. No word that changes becomes this one. */
+/** Value of `order.next` when the following entry's word is unchanged. A changed word is never 0. */
 export const SAME_WORD: u64 = 0;
-/** The heads of a node do not tell the child. */
+/** Result of `childByHeads` when the heads alone cannot determine the child. */
 export const UNDECIDED: u32 = u32.MAX_VALUE;
 const BETWEEN: i32 = -1;
 const BEFORE_ALL: i32 = -2;
 
 /**
  * Searches the whole index for a key, and leaves the path to the last entry that is not greater than it.
- * `order.differs` tells where the key first differs from that entry, `order.next` what the word of the entry after it
- * would be after the key.
+ * `order.differs` tells where the key first differs from that entry, and `order.next` is the following entry's word
+ * relative to the key.
  */
 export function findKey(key: u32, length: u32): void {
   const leaf = findLeaf(key, length);
@@ -66,7 +66,7 @@ export function findName(leaf: nodes.IndexNode, name: u32): u32 {
   return at;
 }
 
-/** Compares sixteen names. Returns the bits of the positions that have this one. */
+/** Compares 16 names with `own`. Returns a bitmask of the matching positions. */
 // @ts-ignore: decorator
 @inline
 function sameNames(leaf: nodes.IndexNode, first: u32, own: v128): u64 {
@@ -80,7 +80,7 @@ function sameNames(leaf: nodes.IndexNode, first: u32, own: v128): u64 {
   return (<u64>same) << first;
 }
 
-/** The same as `findIn` for an inner node, mostly by its heads alone. `order.next` means nothing after it. */
+/** Finds the child of an inner node for a key, usually from the heads alone. Leaves `order.next` undefined. */
 export function findChild(node: nodes.IndexNode, key: u32, length: u32, differs: u32): u32 {
   if (differs == EQUAL) return found(0, EQUAL, SAME_WORD);
   let skip = load<u32>(addressOf(node), nodes.N_SKIP);
@@ -114,8 +114,8 @@ export function childByHeads(node: nodes.IndexNode, key: u32, length: u32, skip:
 }
 
 /**
- * Compares a key with the bytes that the heads of a node skip, of which `name` tells a key that has them: BETWEEN if it
- * has them too, BEFORE_ALL if it is less, or the offset at which it is greater.
+ * Compares a key with a node's skipped prefix, read from the key `name`. Returns BETWEEN if the key has that prefix,
+ * BEFORE_ALL if it is less, or else the offset at which it is greater.
  */
 function apartFrom(name: u32, key: u32, length: u32, skip: u32): i32 {
   const other = namedRecord(name).key;
@@ -136,7 +136,7 @@ export function findIn(node: nodes.IndexNode, key: u32, length: u32, differs: u3
   let own = ownBytes(key, d, base);
   for (let i = firstNotLess(node, 1, n, own); i < n; i = firstNotLess(node, i + 1, n, own)) {
     const word = nodes.storedWord(node, i);
-    // The entry differs earlier from the one before it, or in the same byte but has a greater one.
+    // The entry is greater than the key: it differs at an earlier offset, or has a greater byte at the same one.
     if (word >> 16 != own >> 16) return found(i - 1, d, SAME_WORD);
     const offset = word >> 24;
     const exact = isExact(offset);
@@ -219,8 +219,8 @@ function symbolApart(node: nodes.IndexNode, i: u32, key: u32, length: u32, at: u
  * the first difference, EQUAL, or LESS if the key is less; then `order.next` is the word that the entry would have
  * after it.
  *
- * If the entry's word is stored exactly, `from` is its offset. Then it gets back the symbols that it has lost to keys
- * which came before the entry, so that the next search need not look again.
+ * If the entry's word is stored exactly, `from` is its offset. The word's lost symbols are then restored, so that the
+ * next search need not read the key again.
  */
 function lookAt(node: nodes.IndexNode, i: u32, key: u32, length: u32, from: u32, exact: bool): u32 {
   nodes.order.looked++;

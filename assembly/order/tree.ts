@@ -1,5 +1,5 @@
 /**
- * The index of keys: all users' keys in the table, in the order of their bytes.
+ * The key index: all user keys in the table, in the order of their bytes.
  *
  * It is a B+tree. A leaf has up to 62 entries, and each entry has 8 bytes: the name of a key (table.ts) and a word
  * (word.ts), which tells what distinguishes the key from the one before it. So the memory for a key does not depend on
@@ -38,11 +38,11 @@ import { advanceHead, clearHeads } from './heads';
 import { findKey } from './search';
 import { joinWords, offsetOf, splitWords, wordOf } from './word';
 
-/** A leaf with this many keys added at its end in a row is not halved, but stays full, as more will probably follow. */
+/** After this many consecutive appends, a leaf splits at its end instead of its middle: more will probably follow. */
 const MANY_APPENDED: u32 = 16;
 /** Neighbours with at most this many entries together become one node. */
 const FEW_ENTRIES: u32 = 48;
-/** Nodes that a page holds at least, in either build. */
+/** Minimum number of nodes per page, in both the debug and release builds. */
 const LEAVES_IN_PAGE: u32 = 113;
 const INNER_IN_PAGE: u32 = 46;
 
@@ -56,7 +56,7 @@ export function splitNode(level: u32): void {
   const at = pathAt(level);
   const atEnd = at == MAX_ENTRIES - 1 && node.appended >= MANY_APPENDED;
   const cut = atEnd ? at : MAX_ENTRIES / 2;
-  // A leaf stores less of a word than the node above it has space for.
+  // Recompute the word from the key, because inner nodes store more of it than leaves.
   const record = namedRecord(nameAt(node, cut));
   const word = wordOf(record.key, record.keyLength, offsetOf(wordFromFirst(node, cut)));
   const right = newNode(level);
@@ -74,7 +74,7 @@ export function splitNode(level: u32): void {
   }
 }
 
-/** Tells the batch that this leaf has another end (keys.ts). */
+/** Marks a leaf as split during the current batch (keys.ts). */
 function noteChange(leaf: IndexNode): void {
   leaf.batch = <u16>orderWork.batch;
 }
@@ -89,7 +89,7 @@ function growRoot(level: u32): void {
   setPath(level + 1, root, 0);
 }
 
-/** Inserts a child behind the one on the path. `word` is that of its first key after the first key of that one. */
+/** Inserts a child after the one on the search path. `word` relates the first keys of these two children. */
 function insertChild(level: u32, word: u64, child: IndexNode): void {
   const node = pathNode(level);
   const at = pathAt(level) + 1;
@@ -116,10 +116,7 @@ export function removeEntry(level: u32): void {
   join(level);
 }
 
-/**
- * Replaces the key of the entry on the path at this level by the next one below it, which has this name, and this word
- * after the old key.
- */
+/** Replaces the key of the path's entry at this level with its successor `name`. `word` is relative to the old key. */
 function replaceKey(level: u32, word: u64, name: u32): void {
   const node = pathNode(level);
   const at = pathAt(level);
@@ -132,7 +129,7 @@ function replaceKey(level: u32, word: u64, name: u32): void {
   if (at == 0) replaceKey(level + 1, word, name);
 }
 
-/** Whether a leaf with `n` entries looks at its neighbours. Most keys that leave need not. */
+/** Whether a leaf with `n` entries should try to merge with a neighbour. Most removals skip that check. */
 export function mayJoin(n: u32): bool {
   return (n & 7) == 0 && n <= FEW_ENTRIES / 2;
 }
@@ -155,7 +152,7 @@ function join(level: u32): void {
   else if (at > 0 && n + <u32>childAt(parent, at - 1).count <= FEW_ENTRIES) joinNext(level, at - 1);
 }
 
-/** Moves all entries of a node to the one before it, which is at this position in the node on the path above. */
+/** Merges child `at + 1` of the path's parent node into child `at`. */
 function joinNext(level: u32, at: u32): void {
   const parent = pathNode(level + 1);
   const left = childAt(parent, at);
@@ -177,8 +174,8 @@ function joinNext(level: u32, at: u32): void {
 export function nodePages(more: u32): u32 {
   const keys = more + orderWork.waiting;
   if (keys == 0) return 0;
-  // A leaf that is full now may split at once, and once again if it stays full the first time. For each further split,
-  // there have to be some keys.
+  // A leaf that is full now may split at once, and once again if it stays full the first time. Each further split takes
+  // several more keys.
   const leaves = min(keys, 2 * order.leaves + (keys >> 3) + 1);
   const inner = min(leaves, order.inner + (leaves >> 4) + 1) + 2;
   return leaves / LEAVES_IN_PAGE + inner / INNER_IN_PAGE + 2;

@@ -1,5 +1,5 @@
 /**
- * Walking through the index of keys, in either direction, some keys at a time.
+ * Walking through the key index, in either direction, some keys at a time.
  *
  * A walk goes on from a key, not from a place in a node, so anything may change between two steps. Keys that were
  * deleted stay in the index as long as a read at an older revision may need them, and new ones come in between. So a
@@ -16,7 +16,7 @@ import { findKey } from './search';
 import { EQUAL } from './word';
 import { addressOf, none } from '../memory/memory';
 
-/** Where a step begins, and its direction: at the key or after it, upwards; at the key or before it, downwards. */
+/** Start modes of a walk: ascending from or after the key, or descending from or before it. */
 export const FROM: u32 = 0;
 export const AFTER: u32 = 1;
 const DOWN_FROM: u32 = 2;
@@ -28,7 +28,7 @@ export const LAST_KEY: u32 = u32.MAX_VALUE;
 const MAX_LISTED: u32 = SCAN_SIZE / 4;
 
 /**
- * Examines up to `maximum` users' keys from the given one on, in order. Writes the addresses of the records that are
+ * Examines up to `maximum` user keys from the given one on, in order. Writes the addresses of the records that are
  * live at `revision`, which must be pinned or published, and at log time `time` to SCAN_BASE, and returns their number.
  * `lastExamined` then tells where to go on.
  */
@@ -101,7 +101,7 @@ function namesDown(key: u32, length: u32, start: u32, maximum: u32): u32 {
   return n;
 }
 
-/** Moves the path to the next leaf, and returns it; 0: there is none. */
+/** Moves the path to the next leaf, and returns it, or 0 if none. */
 function nextLeaf(): IndexNode {
   const top = <u32>order.root.level;
   let level: u32 = 1;
@@ -117,7 +117,7 @@ function nextLeaf(): IndexNode {
   return pathNode(0);
 }
 
-/** Moves the path to the leaf before, and returns it; 0: there is none. */
+/** Moves the path to the leaf before, and returns it, or 0 if none. */
 function previousLeaf(): IndexNode {
   const top = <u32>order.root.level;
   let level: u32 = 1;

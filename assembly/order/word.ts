@@ -1,7 +1,7 @@
 /**
- * Words: what the index knows of a key without looking at it. A word tells where a key first differs from the key
- * before it, and what follows there ("partial keys" of Bohannon, McIlroy and Rastogi, "Main-memory index structures
- * with fixed-size partial keys").
+ * Words: partial keys that let the index compare without reading the full key. A word tells where a key first differs
+ * from the key before it, and what follows there ("partial keys" of Bohannon, McIlroy and Rastogi, "Main-memory index
+ * structures with fixed-size partial keys").
  *
  *     word, u64
  *      0 … 39   the five bytes after that, the last one lowest, as symbols:
@@ -46,12 +46,12 @@ export function wordOf(key: u32, length: u32, at: u32): u64 {
   return word;
 }
 
-/** The word of c after a, from that of b after a and that of c after b. */
+/** The word of c relative to a, given the word of b relative to a and the word of c relative to b. */
 export function joinWords(b: u64, c: u64): u64 {
   if (offsetOf(c) <= offsetOf(b)) return c;
   const shared = offsetOf(c) - offsetOf(b);
   if (shared > 5) return b;
-  // c has the first `shared` bytes that b has there, and then its own.
+  // c shares its first `shared` bytes with b; the rest come from c.
   const first = <u64>min((<u32>(c >> 40) & 0xff) + 1, UNKNOWN);
   const own = offsetOf(c) == FAR ? u64.MAX_VALUE : (first << 40) | (c & 0xffffffffff);
   const low = ((<u64>1) << (48 - ((<u64>shared) << 3))) - 1;
@@ -59,8 +59,8 @@ export function joinWords(b: u64, c: u64): u64 {
 }
 
 /**
- * The word of c after b, from those of both after a. `nameB` and `nameC` are the names of b and c, whose keys it looks
- * at if the words do not tell enough.
+ * The word of c relative to b, given both words relative to a. If these are not enough, reads the keys `nameB` and
+ * `nameC`.
  */
 export function splitWords(b: u64, c: u64, nameB: u32, nameC: u32): u64 {
   // b shares at least as many bytes with a as c does, because it lies between them.
@@ -74,7 +74,7 @@ export function splitWords(b: u64, c: u64, nameB: u32, nameC: u32): u64 {
   return wordOf(after.key, length, at);
 }
 
-/** The number, 1 … 5, of the first symbol in which two words differ; 0 if they do not tell it. */
+/** The position (1 to 5) of the first symbol in which two words differ; 0 if unknown. */
 function firstSymbol(a: u64, b: u64): u32 {
   if (offsetOf(a) == FAR) return 0;
   for (let i: u32 = 1, shift: u64 = 32; i <= 5; i++, shift -= 8) {
@@ -86,9 +86,7 @@ function firstSymbol(a: u64, b: u64): u32 {
   return 0;
 }
 
-/**
- * The word of c after a key that has the same first byte in its word, and differs from c first in symbol `differs`.
- */
+/** The word of c relative to a key that matches c's word up to, but excluding, symbol number `differs`. */
 export function laterWord(c: u64, differs: u32): u64 {
   const at = offsetOf(c) + differs;
   if (at >= FAR) return FAR_WORD;
@@ -110,7 +108,7 @@ export function firstDifference(a: u32, lengthA: u32, b: u32, lengthB: u32, from
     if (same != 0xffff) return i + <u32>ctz(~same);
   }
   if (i < n) {
-    // The last vector ends where the shorter key does. What it has of earlier bytes is shifted out.
+    // The last load ends where the shorter key does. Bytes that were already compared are shifted out.
     const same = i8x16.bitmask(i8x16.eq(v128.load(a + n - 16), v128.load(b + n - 16)));
     i += <u32>ctz(~(same >> (i + 16 - n)));
   }

@@ -1,8 +1,8 @@
 /**
- * Looks up keys on another thread, while the writer changes the table and the chains of versions.
+ * Looks up keys on another thread, while the writer changes the table and the version chains.
  *
  * Everything here may read memory that the writer has just put to another use. So each address is compared with the
- * size of memory before it is used, each loop ends, and every result is worth nothing until `unchanged` has confirmed
+ * size of memory before it is used, each loop ends, and no result is valid until `unchanged` has confirmed
  * the epoch (assembly/table/readers.ts). Words that the writer changes while others read them are loaded atomically.
  */
 import { PAGES_STATE, READERS_STATE, TABLE_STATE, VERSION_STATE, WIPE_STATE } from '../layout';
@@ -38,7 +38,7 @@ export function begin(reader: ReaderSlot): bool {
   return atomic.load<u32>(VERSION_STATE, offsetof<Published>('lock')) == publishing && noteTables(reader);
 }
 
-/** Notes where the tables are. False while the writer changes that. */
+/** Copies the tables' addresses and sizes into the reader slot. False while the writer is changing them. */
 export function noteTables(reader: ReaderSlot): bool {
   const moving = atomic.load<u32>(TABLE_STATE, offsetof<Table>('lock'));
   reader.slots = atomic.load<u32>(TABLE_STATE, offsetof<Table>('slots'));
@@ -49,7 +49,7 @@ export function noteTables(reader: ReaderSlot): bool {
   return (moving & 1) == 0 && atomic.load<u32>(TABLE_STATE, offsetof<Table>('lock')) == moving;
 }
 
-/** Whether everything that was read since `begin` is right. */
+/** Whether the epoch is unchanged, so that everything read since `begin` is valid. */
 export function unchanged(reader: ReaderSlot): bool {
   barrier(addressOf(reader) + offsetof<ReaderSlot>('epoch'));
   return atomic.load<u32>(READERS_STATE, offsetof<Readers>('epoch')) == reader.epoch;
@@ -92,7 +92,7 @@ function probe(reader: ReaderSlot, slots: u32, log: u32, first: u32, hash: u64, 
   return none<RecordHeader>();
 }
 
-/** The newest record of the key with this name; 0: there is none. */
+/** The newest record of the key with this name, or 0 if none. */
 export function named(reader: ReaderSlot, name: u32): RecordHeader {
   const record = probeName(reader, reader.slots, reader.log, 0, name);
   const old = reader.old;
@@ -131,7 +131,7 @@ export function version(reader: ReaderSlot, record: RecordHeader): RecordHeader 
   while (unchanged(reader)) {
     const lock = atomic.load<u32>(READERS_STATE, offsetof<Readers>('unlinking'));
     if ((lock & 1) != 0) continue;
-    // The link of a record that has left its chain is not kept up, so the whole read begins again.
+    // An unlinked record's `prev` is no longer maintained, so restart the whole read.
     if (!isInside(addressOf(record), REC_KEY) || (record.isLoose && record.revision > reader.revision)) break;
     const found = walk(reader, record);
     if (unchanged(reader) && atomic.load<u32>(READERS_STATE, offsetof<Readers>('unlinking')) == lock) return found;

@@ -22,12 +22,12 @@ export function pinForReader(): f64 {
   return <f64>pin();
 }
 
-/** The mark of the last wipe up to the published revision. */
+/** The revision of the last published wipe. */
 export function publishedMark(): f64 {
   return <f64>wipes.published;
 }
 
-/** From now on, what a reader at this revision finds is worth nothing. */
+/** Releases a reader's pin. Reads at this revision are invalid from now on. */
 export function unpinForReader(revision: f64): void {
   unpin(<u64>revision);
   if (--readers.pins != 0 || readers.isTemporary == 0) return;

@@ -1,5 +1,5 @@
 /**
- * Walks through the index of keys on another thread, leaf by leaf.
+ * Walks through the key index on another thread, leaf by leaf.
  *
  * Nodes change in place, under a sequence lock (assembly/order/node.ts). So the records of a leaf are noted in the
  * reader slot, and count only if the lock is then as it was before the search. Between two leaves the index may change:
@@ -14,13 +14,13 @@ import { addressOf, none } from '../memory/memory';
 
 /** `nextRecords` returns this when the epoch has ended. */
 export const INTERRUPTED: u32 = 0xffffffff;
-/** The index, or the table, changes at the moment: the search begins again. */
+/** Result of a search that raced with a change of the index or table, and must be retried. */
 const TORN: u32 = 0xffffffff;
 const NODE_BYTES: u32 = N_CHILDREN + 4 * MAX_ENTRIES;
 
 /**
- * Notes the newest records of some keys that follow the given one in the reader slot, in order; with `isIncluded`,
- * beginning with that of the key itself. Returns their number; 0: there are no more.
+ * Stores the newest records of the next few keys after `key` (or from it, if `isIncluded`) in the reader slot, in
+ * order. Returns their number; 0 at the end.
  */
 export function nextRecords(reader: ReaderSlot, key: u32, keyLen: u32, isIncluded: bool): u32 {
   while (unchanged(reader)) {

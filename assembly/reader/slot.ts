@@ -43,7 +43,7 @@ export const READER_KEYS: u32 = 0x010000;
 export const READER_RESULTS: u32 = 0x110000;
 export const READER_SLOT_SIZE: u32 = 0x310000;
 
-/** Makes a reader slot, for good: a thread that writes to it may last as long as the memory. 0 when there is none. */
+/** Allocates a reader slot; 0 if out of memory. It is never freed, because its thread may still write to it. */
 export function newReaderSlot(): u32 {
   check(READER_SLOT_SIZE % 0x10000 == 0, FAIL_READER);
   const reader = allocateRegion(READER_SLOT_SIZE >> 16) << 16;

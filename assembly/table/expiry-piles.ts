@@ -1,5 +1,5 @@
 /**
- * Piles: where the records of a snapshot wait before they enter the index of deadlines (expiry.ts).
+ * Piles: where the records of a snapshot wait before they enter the expiry index (expiry.ts).
  *
  * A snapshot has its records in the order of their hashes. Added in that order, each would miss the CPU's cache on most
  * levels of the treap. So the first records of a load divide the index's order into ranges, each with a pile, and all
@@ -14,12 +14,12 @@ import { SNAPSHOT_BASE } from '../layout';
 import { addressOf, none } from '../memory/memory';
 import { RecordHeader } from './record';
 
-/** Its range ends at this deadline and revision, unless it is the last. */
+/** A bucket of loaded records. Its range ends at this deadline and revision, except for the last bucket. */
 @unmanaged
 class Pile {
   deadline: u64;
   revision: u32; // the low half, which is enough to tell neighbours apart
-  top: RecordHeader; // or 0; `left` in a record's node is the record below it
+  top: RecordHeader; // top of the stack, or 0; records are linked through `left` in their treap nodes
 }
 const PILE_BYTES = <u32>offsetof<Pile>();
 const MAX_PILES: u32 = 8192;

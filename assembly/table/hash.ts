@@ -1,6 +1,6 @@
 /**
  * SipHash-1-3 of a key: one round per word and three at the end (Aumasson and Bernstein, "SipHash: a fast short-input
- * PRF"). The host draws a random seed at start, so an attacker who does not know it cannot choose keys that degrade the
+ * PRF"). The host draws a random seed at start, so an attacker without it cannot choose keys that degrade the
  * table. No replicated data depends on the seed, and `renewHash` replaces it when a snapshot is loaded. Clients stay
  * connected during a load, so fronts index their own structures by `stableHash`, which keeps the first seed.
  */

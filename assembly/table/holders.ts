@@ -5,7 +5,7 @@
  *
  * When memory runs short, the state half asks the fronts to release them: first those of listings, which begin again,
  * then those of open transactions, beginning with the one that was idle longest. Fronts get no new revisions
- * meanwhile, or a listing that begins again could keep the entry waiting for ever. A transaction stays open without
+ * meanwhile, or a listing that begins again could keep the entry waiting forever. A transaction stays open without
  * its snapshot, and is rolled back only if the entry needs its buffers too.
  */
 import { F_CHANNEL, F_RELEASED } from '../layout';
@@ -17,7 +17,7 @@ import { addressOf, none } from '../memory/memory';
 export const ASKED_LISTING: u32 = 1;
 const ASKED_TRANSACTION: u32 = 2;
 
-/** Releases the revisions that fronts no longer hold, and pins the published one as often as they want. */
+/** Releases the revisions that fronts no longer hold, and grants the pins that they have requested. */
 export function serveHolders(): void {
   for (let i: u32 = 0; i < fronts.places; i++) {
     const channel = channelAt(i);
@@ -62,8 +62,9 @@ function releasesBefore(a: Channel, b: Channel): bool {
 }
 
 /**
- * False if the entry should raise the soft limit instead: clients are near their budget, and the hard limit is far.
- * The answer must not change during an exclusive entry, which cannot wait for a front.
+ * Whether to roll back transactions for their buffers. False if the entry should raise the soft limit instead: clients
+ * are near their budget, and the hard limit is far. The answer must not change during an exclusive entry, which cannot
+ * wait for a front.
  */
 function needsBuffers(): bool {
   const soft = pageBudget.softLimit;

@@ -18,7 +18,7 @@ export class PendingRecords {
 }
 export const pending = changetype<PendingRecords>(PENDING_STATE);
 
-/** No record in the table has revision 0. */
+/** Whether `markPending` has marked this record. No record in the table has revision 0. */
 export function isPending(record: RecordHeader): bool {
   return record.revision == 0;
 }

@@ -16,7 +16,7 @@ export class Pin {
   count: u32; // number of pins at this revision; 0: a dead entry, removed later
   first: RecordHeader; // first version kept for it
   last: RecordHeader; // last version kept for it
-  lower: u32; // of a dead entry: 1 + index of the next lower entry to check, 0: none
+  lower: u32; // in a dead entry: 1 + index of the next lower entry to check, 0: none
   mark: u64; // mark of the last wipe up to this revision (wipe.ts)
 }
 
@@ -30,7 +30,7 @@ const state = changetype<PinsState>(PINS_STATE);
 const PIN_BYTES = <u32>offsetof<Pin>();
 
 const MAX_PLACES: u32 = PINS_SIZE / PIN_BYTES;
-/** Up to this many dead entries more than live ones are not worth a removal. */
+/** Dead entries are compacted only when they outnumber live ones by more than this. */
 const FEW: u32 = 64;
 
 function place(i: u32): Pin {

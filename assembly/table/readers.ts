@@ -41,8 +41,8 @@ export function anyReaders(): bool {
 }
 
 /**
- * Stores a word that readers load. An atomic store waits for all stores before it, cache misses included, so a state
- * without readers does without.
+ * Stores a word that readers load. Atomic stores wait for all earlier stores and their cache misses, so they are used
+ * only if there are readers.
  */
 export function storeShared64(at: u32, value: u64): void {
   if (anyReaders()) atomic.store<u64>(at, value);
@@ -111,7 +111,7 @@ function after(epoch: u32): u32 {
   return max((epoch | 1) + 1, 2);
 }
 
-/** No write that follows may reach a reader before the new epoch does. */
+/** Sets the epoch, with a barrier so that readers see it before any later write. */
 function setEpoch(epoch: u32): void {
   atomic.store<u32>(READERS_STATE, epoch, offsetof<Readers>('epoch'));
   barrier(READERS_STATE + offsetof<Readers>('epoch'));

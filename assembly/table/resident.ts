@@ -12,28 +12,28 @@ import { PAGE_BYTES } from '../memory/pages';
 
 @unmanaged
 export class Residency {
-  spillable: u64; // of the records that the logical size counts
-  spilled: u64; // the part of it whose records are stubs on this node
-  waste: u64; // what the same records would leave unused of their pages, once all are spilled
-  limit: u64; // of the resident size, replicated; 0: none, and nothing is spilled
+  spillable: u64; // spillable bytes of all records counted in the logical size
+  spilled: u64; // spillable bytes that this node has actually spilled
+  waste: u64; // page space that would be wasted if all those records were spilled
+  limit: u64; // replicated limit of the resident size; 0: no limit and no spilling
   publishedBytes: u64; // the resident size
   publishedLimit: u64;
 }
 export const residency = changetype<Residency>(RESIDENT_STATE);
 
-/** More than any key of a client, and a stub with it fits into STUB_PAGES. */
+/** Longest key that a stub can have. It exceeds any client key, and such a stub fits in STUB_PAGES. */
 const MAX_STUB_KEY_BYTES: u32 = 96 << 10;
 export const STUB_PAGES: u32 = 2;
-/** The stubs of such keys fill more than 99 % of a page. */
+/** Stubs with keys up to this length fill more than 99 % of a page, so their waste is ignored. */
 const SHORT_KEY_BYTES: u32 = 400;
 
-/** The resident size of a user's record or a page. */
+/** The resident size of a user record or a page. */
 export function residentSize(keyLen: u32, valueLen: u32): u32 {
   const data = keyLen + valueLen;
   return logicalSize(valueLen > MAX_ITEM_BYTES || keyLen > MAX_STUB_KEY_BYTES ? data : min(data, stubBytes(keyLen)));
 }
 
-/** The same of a record that may be 0. */
+/** The resident size of a record; 0 if `record` is 0. */
 export function residentOf(record: RecordHeader): u32 {
   return record ? residentSize(record.keyLength, record.valueLength) : 0;
 }
@@ -52,7 +52,7 @@ function wasteOf(record: RecordHeader): u32 {
   return (block > LARGEST_BLOCK ? block : PAGE_BYTES / (PAGE_BYTES / block)) - roundUp(bytes);
 }
 
-/** A record enters the logical size (`sign` 1), or leaves it (-1). */
+/** Updates the spill counters when a record is added (`sign` 1) or removed (-1). */
 // @ts-ignore: decorator
 @inline
 export function countSpillable(record: RecordHeader, sign: i64): void {
@@ -63,7 +63,7 @@ export function countSpillable(record: RecordHeader, sign: i64): void {
   if (record.isSpilled) residency.spilled += bytes;
 }
 
-/** All users' records and pages are gone. */
+/** Resets the spill counters after all user records and pages are deleted. */
 export function resetSpillable(): void {
   residency.spillable = residency.spilled = residency.waste = 0;
 }

@@ -1,5 +1,5 @@
 /**
- * The ring: the latest changes of users' keys, in the order in which they were applied. Fronts read it for CHANGES.
+ * The ring: the latest changes of user keys, in the order in which they were applied. Fronts read it for CHANGES.
  * It is not replicated, but that order follows from the log alone, also inside one revision. So a position (a
  * revision, and a number of changes of the next one) means the same on every node.
  *
@@ -28,13 +28,13 @@ export const CHANGE_EXPIRE: u32 = 2;
 export const CHANGE_TOUCH: u32 = 3;
 export const CHANGE_FLUSH: u32 = 4;
 export const CHANGE_EVICT: u32 = 5;
-/** Plus the type that clients see: the head of a collection or of a large string was written. */
+/** Change type for a write to a collection or large string: this base plus the client-visible type. */
 export const CHANGE_HEAD_BASE: u32 = 8;
-/** With the type of a write: it replaces an expired key. A change of its own would shift the positions of releases. */
+/** Flag on a write that replaces an expired key. A separate change would shift positions between versions. */
 export const AFTER_EXPIRY: u32 = 32;
 const TYPE_SHIFT: u32 = 26;
 
-/** Key and value follow the header, then pad4. */
+/** One change in the ring. The key and value follow this header, padded to 4 bytes. */
 @unmanaged
 export class Change {
   revision: u64;
@@ -79,7 +79,7 @@ export class Ring {
   first: u32; // index of the oldest segment in that list
   count: u32;
   opened: u32; // segments so far, modulo 2^32
-  isStopped: bool; // a snapshot is being loaded, whose records are no changes
+  isStopped: bool; // true while a snapshot loads, since its records are not changes
 }
 export const ring = changetype<Ring>(RING_STATE);
 
@@ -87,7 +87,7 @@ export const ring = changetype<Ring>(RING_STATE);
 @unmanaged
 class Deletions {
   revision: u64;
-  /** These fields of the ring before the first deletion. */
+  /** Saved ring fields from before the first deletion, for rewinding. */
   last: u64;
   at: u32;
   limit: u32;
@@ -97,7 +97,7 @@ class Deletions {
   endOpened: u32;
   database: u32;
   bytes: u32;
-  /** Meanwhile `ring.limit` equals `ring.at`, so that any other change passes `openSegment`. */
+  /** While this is set, `ring.limit` equals `ring.at`, which forces any other change through `openSegment`. */
   areOmitted: bool;
 }
 const deletions = changetype<Deletions>(RING_STATE + 128);
@@ -108,7 +108,7 @@ const OMITTED: u32 = RING_STATE + 256;
 export function initRing(bytes: u32): bool {
   const capacity = bytes & ~15;
   ring.segmentBytes = min(capacity >> 4, SEGMENT_BYTES);
-  // Two neighbours together have filled more than one segment.
+  // Any two adjacent segments together hold more than `segmentBytes`.
   ring.maxSegments = 2 * (capacity / ring.segmentBytes) + 4;
   const page = allocateRegion((capacity + ring.maxSegments * SEGMENT_ENTRY + PAGE_BYTES - 1) / PAGE_BYTES);
   if (page == 0) return false;
@@ -157,7 +157,7 @@ export function noteChange(type: u32, revision: u64, data: u32, keyLen: u32, val
   }
 }
 
-/** Records the deletion of a live key, unless it is one of so many that they would take three quarters of the ring. */
+/** Records the deletion of a live key, unless a run of deletions would fill three quarters of the ring. */
 export function noteDeletion(revision: u64, key: u32, keyLen: u32): void {
   if (ring.isStopped) return;
   const database = markedDatabase(key, keyLen) % DATABASE_COUNT;
@@ -200,7 +200,10 @@ function omitDeletions(revision: u64): void {
   store<u64>(OMITTED + (deletions.database << 3), revision);
 }
 
-/** Another change follows omitted deletions. In their revision it would have a wrong position. */
+/**
+ * Called when a change follows omitted deletions. In the same revision its position would be wrong, so the ring
+ * restarts.
+ */
 function endOmitting(revision: u64): void {
   deletions.areOmitted = false;
   if (revision == deletions.revision) restartRing(revision);
@@ -265,12 +268,12 @@ function segmentAt(i: u32): Segment {
 
 // ---- reading
 
-/** The last revision with omitted deletions in a database; 0: there is none. */
+/** The last revision with omitted deletions in a database, or 0 if none. */
 export function omittedIn(database: u32): u64 {
   return load<u64>(OMITTED + (database << 3));
 }
 
-/** The first change with a revision above this one, which must not be below the floor; 0: there is none. */
+/** The first change with a revision above this one, which must not be below the floor, or 0 if none. */
 export function changeAfter(revision: u64): Change {
   if (revision >= ring.last) return none<Change>();
   let low: u32 = 0;
@@ -284,7 +287,7 @@ export function changeAfter(revision: u64): Change {
   return change;
 }
 
-/** The change that follows; 0: there is none. */
+/** The change that follows, or 0 if none. */
 export function nextChange(change: Change): Change {
   const next = addressOf(change) + change.bytes;
   return changetype<Change>(next == ring.at ? 0 : next == ring.lapEnd ? ring.base : next);

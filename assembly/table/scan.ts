@@ -62,7 +62,7 @@ function listIn(slots: u32, log: u32, watermark: u32, from: u64, end: u64, to: u
 
 /**
  * Replaces each of the `count` records listed at `list` by the version that is live at `revision` and log time `time`,
- * and drops those without one, and unless `isAll` those that are no user's. Returns the number that remain.
+ * dropping those without one. Keeps only user records unless `isAll`. Returns the number that remain.
  */
 export function keepVisible(list: u32, count: u32, revision: u64, time: u64, isAll: bool): u32 {
   let n: u32 = 0;
@@ -74,12 +74,12 @@ export function keepVisible(list: u32, count: u32, revision: u64, time: u64, isA
   return n;
 }
 
-/** `randomRecord` looks at this many granules at once, and at most so many times. */
+/** `randomRecord` examines this many granules per attempt, for at most MAX_LOOKS attempts. */
 const SOME: u64 = 64;
 const MAX_LOOKS: u32 = 4096;
 
 /**
- * The record of a user's key that is live at `revision` and log time `time`, chosen by a number below 2^32. 0 when it
+ * The record of a user key that is live at `revision` and log time `time`, chosen by a number below 2^32. 0 when it
  * found none, although there may be some in a table that is nearly empty.
  */
 export function randomRecord(random: u32, revision: u64, time: u64): RecordHeader {

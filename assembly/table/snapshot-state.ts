@@ -1,5 +1,5 @@
 /**
- * How far a snapshot is (snapshot.ts), and which versions it still needs.
+ * The progress of a snapshot (snapshot.ts), and which versions it still needs.
  */
 import { SNAPSHOT_BASE, SNAPSHOT_STATE } from '../layout';
 import { Pin } from './pins';
@@ -17,7 +17,7 @@ export class Snapshot {
   chunk: u32; // index in the list after the last record of the current chunk
   part: u32; // bytes already written of the next record, if it is larger than the window
   passed: u64; // tag below which all records are written
-  released: u64; // the same at the time when versions were last released
+  released: u64; // value of `passed` when versions were last released
   step: u64; // number of tags in one range
 }
 export const snapshot = changetype<Snapshot>(SNAPSHOT_STATE);

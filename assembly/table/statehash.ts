@@ -30,7 +30,7 @@ function avalanche(x: u32): u32 {
   return h ^ (h >> 16);
 }
 
-/** `data` is the address of the key, which the value must follow directly. `kind`: see record.ts. */
+/** Hashes one record. `data` is the address of the key, directly followed by the value. For `kind`, see record.ts. */
 export function stateHash(data: u32, keyLen: u32, valueLen: u32, kind: u32, revision: u64, deadline: u64): u64 {
   const p1 = i32x4.splat(P1);
   const p2 = i32x4.splat(P2);

@@ -3,8 +3,8 @@
  * not reached yet costs memory, never correctness, so each node does this when it has time for it, or needs the memory.
  *
  * After a wipe it goes through the table by tags (scan.ts), which no change of the table's size disturbs. It waits
- * until no reader is left at a revision before the wipe; only a snapshot it follows, tag by tag. A record with an older
- * version stays until that one was judged; the next pass takes it.
+ * until no reader is left at a revision before the wipe; a running snapshot is instead followed tag by tag. A record
+ * with an older version stays until that one is reclaimed; the next pass takes it.
  */
 import { SCAN_BASE, SCAN_SIZE } from '../layout';
 import { pinBelow } from './pins';
@@ -16,14 +16,14 @@ import { isWiped, wipes } from './wipe';
 import { snapshotPassed } from './snapshot-state';
 import { cleanSome } from '../memory/spill';
 
-/** Maximum number of keys that one step can list: a range, and keys that the table has put behind it. */
+/** Maximum keys that one step can list: those of a range, plus those that probing has displaced past it. */
 const MAX_LISTED: u32 = SCAN_SIZE / 4;
 /** Size of a range, in slots of the smaller table. */
 const RANGE: u64 = 64;
 /** One call frees about this many records, or looks at this many ranges. */
 const ENOUGH: u32 = 2048;
 const MAX_RANGES: u32 = 512;
-/** One call judges this many old versions. */
+/** One call examines this many old versions. */
 const VERSIONS: u32 = 4096;
 
 /** Whether a wipe has left records behind. */
@@ -31,7 +31,7 @@ export function sweeping(): bool {
   return wipes.mark != 0 && wipes.cursor != SCAN_END;
 }
 
-/** The tag up to which no reader can see any more what the last wipe has deleted. */
+/** The tag up to which wiped records are invisible to all readers, and so can be freed. */
 function unseenTo(): u64 {
   if (published() < wipes.mark) return 0;
   if (anyReaders() && oldestReader() < wipes.mark) nextEpoch();

@@ -1,6 +1,6 @@
 /**
- * Trash (docs/internals/formats.md, "Collections"): when a head with pages goes, its value is kept in a page, so that
- * the leader can free the collection's pages later.
+ * Trash (docs/internals/formats.md, "Collections"): when a head with pages is deleted, its value is kept in a page, so
+ * that the leader can free the collection's pages later.
  */
 import { FLAG_PAGE, KIND_PAGE, newRecord, RecordHeader } from './record';
 import { stateHash } from './statehash';
@@ -10,7 +10,7 @@ import { check, copy, FAIL_MEMORY } from '../memory/memory';
 /** The newest heads that have pages, expired or not. They bound the trash that an entry can make (validate.ts). */
 @unmanaged
 export class PagedHeads {
-  bytes: u64; // of their values
+  bytes: u64; // total size of their values
   count: u32;
   longest: u32; // upper bound for the bytes of one value
 }
@@ -18,7 +18,7 @@ export const pagedHeads = changetype<PagedHeads>(TRASH_STATE);
 
 const ID_BYTES: u32 = 8;
 export const PAGE_KEY_BYTES: u32 = 12;
-/** Behind the state: the key of a page, and the value of the counter. */
+/** Scratch space after PagedHeads for a page key and the counter's value. */
 const KEY = TRASH_STATE + <u32>offsetof<PagedHeads>();
 const COUNTER = KEY + PAGE_KEY_BYTES;
 export const COUNTER_BYTES: u32 = 4;
@@ -54,7 +54,7 @@ export function headEnters(head: RecordHeader): void {
   pagedHeads.longest = max(pagedHeads.longest, head.valueLength);
 }
 
-/** A head is deleted or replaced. Returns whether it has pages. */
+/** Updates the totals when a head is deleted or replaced. Returns whether it has pages. */
 export function headLeaves(head: RecordHeader): bool {
   if (pagesId(head) == 0) return false;
   pagedHeads.bytes -= head.valueLength;

@@ -13,7 +13,7 @@ import { freeItem, itemBuffer, putItem, readItem } from '../memory/arenas';
 import { addressOf, check, copy, equal, FAIL_ARENAS, pad4 } from '../memory/memory';
 
 const KEPT_BYTES: u32 = 20;
-/** What a stub has in place of the value. */
+/** Bytes that a stub stores instead of the value: its prefix and the handle. */
 export const STUB_VALUE_BYTES: u32 = KEPT_BYTES + 4;
 
 /** The bytes of a stub after its header. */
@@ -76,7 +76,7 @@ function fetchValue(stub: RecordHeader, buffer: u32): u32 {
   return itemBuffer(buffer);
 }
 
-/** Whether a value begins with the `n` bytes at `p`. It must have so many. */
+/** Whether a value begins with the `n` bytes at `p`. The value must be at least that long. */
 export function valueEquals(record: RecordHeader, p: u32, n: u32): bool {
   if (record.isSpilled && !equal(record.value, p, min(n, KEPT_BYTES))) return false;
   return equal(wholeValue(record), p, n);

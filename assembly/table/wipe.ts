@@ -1,8 +1,8 @@
 /**
- * Wiping: a step can delete all users' keys at once (docs/internals/formats.md, "Steps"), however many there are.
+ * Wiping: a step can delete all user keys at once (docs/internals/formats.md, "Steps"), however many there are.
  *
  * A wipe touches no record. It sets the mark, and the totals of the state to those of the system records. From then on
- * a user's record or page with a revision below the mark is *wiped*: it counts as deleted, and is in no total. Readers
+ * a user record or page with a revision below the mark is *wiped*: it counts as deleted, and is in no total. Readers
  * at a pinned revision go by the mark of their own time, which is beside the pin. The memory is freed later, apart
  * from the replicated state.
  */
@@ -17,8 +17,8 @@ export class Wipes {
   logical: u64; // logical bytes of the system records
   hash: u64; // state hash of the system records
   cursor: u64; // where the sweep goes on (sweep.ts), as a tag (scan.ts)
-  again: u64; // published revision when it began again, because it had to leave some behind
-  left: u32; // how many it has left behind
+  again: u64; // published revision when the sweep restarted for skipped records
+  left: u32; // number of records that the sweep has skipped
 }
 export const wipes = changetype<Wipes>(WIPE_STATE);
 
@@ -27,7 +27,7 @@ export function resetWipe(): void {
   memory.fill(WIPE_STATE, 0, offsetof<Wipes>());
 }
 
-/** Wipes the users' records and the pages of all lower revisions. */
+/** Wipes the user records and the pages of all lower revisions. */
 export function setMark(revision: u64): void {
   wipes.mark = revision;
   wipes.cursor = 0;

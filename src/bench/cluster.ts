@@ -35,9 +35,9 @@ export interface BenchClusterOptions
   readonly json?: boolean;
 }
 
-/** For a cluster that holds the data of others. */
+/** Confines the benchmark to its own keys, for a cluster that holds other data. */
 export interface OwnKeys {
-  /** No key begins with it yet. */
+  /** A key prefix that no existing key has. */
   readonly prefix: string;
   /** Ends the benchmark early, without a report. */
   readonly signal: AbortSignal;
@@ -72,7 +72,7 @@ interface ClusterReport extends Omit<BenchClusterOptions, 'seconds'> {
 }
 
 const WARMUP_SECONDS = 1;
-/** A new cluster runs code that is not compiled yet, and with TLS more of it. */
+/** Longer first warm-up: a new cluster's code is not JIT-compiled yet, and TLS adds more code. */
 const FIRST_WARMUP_SECONDS = 5;
 const SETTLE_MS = 10_000;
 
@@ -122,7 +122,7 @@ export async function benchCluster(
   }
 }
 
-/** The certificates and the user that this process was given are for another cluster. */
+/** Starts a local cluster without TLS or login. This process's credentials belong to another cluster. */
 function startPlainCluster(): Promise<Service> {
   useTls(undefined);
   useLogin(() => undefined);
@@ -182,7 +182,7 @@ async function settledStatuses(targets: readonly Address[]) {
   }
 }
 
-/** Null if one of them was not measured. */
+/** Ratio of the median throughputs of two targets; null if either was not measured. */
 function ratioOf(runs: readonly ClusterRun[], one: ClusterRun['target'], other: ClusterRun['target']): number | null {
   const rate = (target: ClusterRun['target']) =>
     median(runs.filter((run) => run.target === target).map((run) => run.opsPerSecond));

@@ -15,7 +15,7 @@ export class Connection implements Sender {
   #socket: Socket | undefined;
   #talk: Talk | undefined;
   #next: () => Round | undefined = () => undefined;
-  /** What follows a round. */
+  /** Called when all replies of a round have arrived. */
   #then: () => void = () => {};
   #done: () => void = () => {};
   #round: Round | undefined;
@@ -55,7 +55,7 @@ export class Connection implements Sender {
     });
   }
 
-  /** Says the user of the address, if it has one. That counts for no request. */
+  /** Logs in if the address has a user. The AUTH is not counted as a request. */
   async #logIn({ user, password }: Address): Promise<void> {
     if (user === undefined || password === undefined) return;
     const rounds = [{ bytes: encodeLine(['AUTH', user, password]), count: 1, gets: 0 }];
@@ -91,7 +91,7 @@ export class Connection implements Sender {
     else this.#send(due);
   }
 
-  /** When the requests that have no reply yet count from; undefined if there are none. */
+  /** Start time of the unanswered requests; undefined if there are none. */
   get waitingSince(): number | undefined {
     return this.#pendingReplies > 0 && !this.#closed ? this.#since : undefined;
   }

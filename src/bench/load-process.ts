@@ -42,7 +42,7 @@ export async function startLoad(options: LoadOptions): Promise<() => void> {
   return () => child.end();
 }
 
-/** What process `i` of `count` does. The first one sets the keys. */
+/** The share of the load for process `i` of `count`. Only the first preloads the keys. */
 function shareOf(options: LoadOptions, i: number, count: number): LoadOptions {
   const clients = Math.floor((options.clients * (i + 1)) / count) - Math.floor((options.clients * i) / count);
   const rate = options.rate === undefined ? {} : { rate: (options.rate * clients) / options.clients };
@@ -71,7 +71,7 @@ class LoadProcess {
       });
     this.ready = Promise.race([told('ready').then(() => {}), failed]);
     this.result = Promise.race([told('result').then((message) => (message as { result: LoadResult }).result), failed]);
-    // The caller hears of a failure by `ready` first.
+    // Avoid an unhandled rejection: the caller sees a failure through `ready` first.
     this.result.catch(() => {});
     this.#child.send(options);
   }
@@ -84,7 +84,7 @@ class LoadProcess {
     this.#order('stop');
   }
 
-  /** If the process has ended, `result` reports that. */
+  /** Sends a command to the child. Send errors are ignored, because `result` reports the child's exit. */
   #order(order: Order): void {
     this.#child.send(order, () => {});
   }
@@ -94,7 +94,7 @@ class LoadProcess {
   }
 }
 
-/** The load of all processes. `cpu` is that of the busiest one. */
+/** Combines the results of all processes. `cpu` is that of the busiest one. */
 export function sumOf(results: readonly LoadResult[]): LoadResult {
   const histogram = new Histogram();
   for (const { latencies, micros } of results) {

@@ -1,4 +1,4 @@
-/** What the connections of a load have done, and how long it took. */
+/** Request counts and latencies of a load run. */
 import { Histogram } from './statistics.js';
 
 /** The requests of one round, their number, and how many of them are GETs. */
@@ -18,12 +18,12 @@ export class LoadStats {
   gets = 0;
   /** Replies that arrive while this is false are not measured. */
   measuring = false;
-  /** Requests whose latency counts from an earlier time are not measured. */
+  /** Requests that started before this time are not measured. */
   from = Number.NEGATIVE_INFINITY;
   /** When the last measured reply arrived. */
   last = 0;
 
-  /** Good replies to requests whose latency counts from `since`, in milliseconds. */
+  /** Records successful replies to requests that started at `since`, in ms. */
   replied(count: number, since: number): void {
     if (!this.measuring || since < this.from) return;
     this.operations += count;
@@ -31,13 +31,13 @@ export class LoadStats {
     this.histogram.add((this.last - since) * 1000, count);
   }
 
-  /** A request without a reply by now. It counts with the time that it has waited, which is less than it would take. */
+  /** Records a request that got no reply. Its wait so far counts as its latency, which is a lower bound. */
   unanswered(since: number): void {
     this.error('no reply in time');
     if (since >= this.from) this.histogram.add((performance.now() - since) * 1000);
   }
 
-  /** A round to which all replies have arrived. */
+  /** Counts a round after all its replies have arrived. */
   answered(round: Round): void {
     this.gets += round.gets;
     this.sets += round.count - round.gets;

@@ -27,7 +27,7 @@ export interface LoadOptions {
   readonly clients: number;
   /** Requests in flight on each connection. */
   readonly pipeline: number;
-  /** Requests a second, whatever the servers do. Default: each connection sends when it has its replies. */
+  /** Fixed request rate per second (open loop). Default: each connection sends when it has its replies. */
   readonly rate?: number;
   /** Share of GETs, 0 … 1; the rest are SETs. */
   readonly readRatio: number;
@@ -40,7 +40,7 @@ export interface LoadOptions {
   readonly seconds: number;
   readonly valueSize: number;
   readonly keys: number;
-  /** Of the keys, except those of scripts. Default: `bench:`. */
+  /** Key prefix, which scripts ignore. Default: `bench:`. */
   readonly prefix?: string;
   /** Seconds of the same load before the measurement starts. */
   readonly warmupSeconds: number;
@@ -55,7 +55,7 @@ const REQUEST_BYTES = 32 * 1024 * 1024;
 const MAX_ROUNDS = 16_384;
 const PRELOAD_BYTES = 64 * 1024;
 const PRELOAD_PIPELINE = 64;
-/** More new connections at once than this could be more than a server's queue for them holds. */
+/** Connections opened concurrently. More could overflow a server's listen backlog. */
 const OPEN_TOGETHER = 100;
 /** How long requests at a fixed rate may take after the last one was due. */
 const DRAIN_MS = 5_000;
@@ -185,7 +185,7 @@ async function openLoad(
   stop();
   for (const { waitingSince } of connections) if (waitingSince !== undefined) stats.unanswered(waitingSince);
   for (let due = loop.giveUp(end); due !== undefined; due = loop.giveUp(end)) stats.unanswered(due);
-  // Servers that fall behind get no credit for what they answered later.
+  // Extend the duration to the last reply, so that late replies do not inflate the throughput.
   return { seconds: Math.max(seconds, (stats.last - stats.from) / 1000), cpu };
 }
 
@@ -205,7 +205,7 @@ async function usageFor(seconds: number, signal?: AbortSignal): Promise<Usage> {
   return usage();
 }
 
-/** Resolves early if `signal` aborts. */
+/** Sleeps, but resolves early if `signal` aborts. */
 function sleep(seconds: number, signal?: AbortSignal): Promise<void> {
   return delay(seconds * 1000, undefined, { signal }).catch(() => {});
 }

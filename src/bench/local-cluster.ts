@@ -34,11 +34,11 @@ export async function statusOf(target: Address): Promise<NodeStatus> {
 }
 
 interface ClusterOptions {
-  /** Default: three free ones. There are as many nodes as ports. */
+  /** One port per node. Default: three free ports. */
   readonly ports?: readonly number[];
   /** Whether nodes and clients speak TLS. */
   readonly tls?: boolean;
-  /** Whether the clients are a user, which has permissions for the keys of the benchmark only. Needs `tls`. */
+  /** Whether clients log in as a user that may access only the benchmark's keys. Needs `tls`. */
   readonly user?: boolean;
   /** The ports at which the nodes reach each other, if a relay is between them. */
   readonly peerPorts?: readonly number[];
@@ -48,14 +48,14 @@ interface ClusterOptions {
 }
 
 /**
- * The addresses of the nodes 1, 2, 3 …, that of the leader first. A load with few clients takes the first ones, and the
- * way from another node is longer: without this order, two clusters could not be compared.
+ * Rotates the list of nodes so that the leader comes first. A load with few clients uses only the first nodes, and
+ * followers add a hop, so two clusters are comparable only in this order.
  */
 export function leaderFirst<T>(targets: readonly T[], leader: number): readonly T[] {
   return [...targets.slice(leader - 1), ...targets.slice(0, leader - 1)];
 }
 
-/** Resolves with the id of the leader once all nodes follow the same. */
+/** Resolves with the id of the leader once all nodes agree on it. */
 async function leaderOf(targets: readonly Address[]): Promise<number> {
   const deadline = performance.now() + ELECTION_MS;
   while (performance.now() < deadline) {
@@ -105,7 +105,7 @@ export async function startBare(ports: readonly number[], { tls = false } = {}):
   return { ...service, targets: service.targets.map((target) => ({ ...target, ...access })) };
 }
 
-/** Runs a command of this program. Throws what it says if it fails. */
+/** Runs a CLI command. Throws with its stderr if it fails. */
 function run(args: readonly string[], input = '', env: Readonly<Record<string, string>> = {}): void {
   const { status, stderr } = spawnSync(process.execPath, [program, ...args], {
     input,
@@ -115,7 +115,7 @@ function run(args: readonly string[], input = '', env: Readonly<Record<string, s
   if (status !== 0) throw new Error(`bench cluster: ${args.slice(0, 2).join(' ')} failed: ${stderr.trim()}`);
 }
 
-/** Returns what a client needs to trust them. */
+/** Creates a CA and node certificates. Returns the TLS options that a client needs to trust them. */
 function makeCertificates(directory: string, nodes: number): Partial<Address> {
   const dir = ['--dir', join(directory, 'certs')];
   run(['cert', 'ca', ...dir]);

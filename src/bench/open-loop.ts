@@ -33,13 +33,13 @@ export class OpenLoop {
     return due < this.#end ? due : Number.POSITIVE_INFINITY;
   }
 
-  /** Takes a connection that has no request under way. */
+  /** Marks a connection as idle, and sends any request that is due. */
   free(sender: Sender, now: number): void {
     this.#free.add(sender);
     this.wake(now);
   }
 
-  /** Sends what is due, as far as there are free connections: first the one that has been free for longest. */
+  /** Sends due requests on idle connections, starting with the one that has been idle longest. */
   wake(now: number): void {
     for (const sender of this.#free) {
       const due = this.nextDue;
@@ -50,7 +50,7 @@ export class OpenLoop {
     }
   }
 
-  /** Takes the next request out of the plan, if it is due. Returns when it was due. */
+  /** Skips the next request if it is due, and returns its scheduled time. */
   giveUp(now: number): number | undefined {
     const due = this.nextDue;
     if (due > now) return undefined;
@@ -60,8 +60,8 @@ export class OpenLoop {
 }
 
 /**
- * A timer of Node.js may be late by a millisecond, which is as long as a request takes. This thread is late by some
- * 0.1 ms. `cell` ends it.
+ * Source of the pacing thread. Node.js timers can be 1 ms late, as long as a whole request; this thread is about 0.1 ms
+ * late. Setting `cell` stops it.
  */
 const ticker = `
 const { parentPort, workerData: { cell, start, interval } } = require('node:worker_threads');
@@ -78,7 +78,7 @@ const SHORTEST_TICK_MS = 0.25;
 /** Calls `wake` whenever a request of the loop is due. Returns a function that ends this. */
 export function pace(ratePerSecond: number, start: number, wake: () => void): () => void {
   const cell = new Int32Array(new SharedArrayBuffer(4));
-  // Each thread has an origin of its own for performance.now(), so the start goes over as time of the system.
+  // Each thread has its own origin for performance.now(), so pass the start as hrtime.
   const systemStart = start - performance.now() + Number(process.hrtime.bigint()) / 1e6;
   const interval = Math.max(SHORTEST_TICK_MS, 1000 / ratePerSecond);
   const worker = new Worker(ticker, { eval: true, workerData: { cell, start: systemStart, interval } });

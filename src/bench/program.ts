@@ -15,7 +15,7 @@ export interface Service {
   stop(): Promise<void>;
 }
 
-/** What this process has to kill and to remove at its end. */
+/** Child processes to kill and directories to remove on exit. */
 const running = new Set<ChildProcess>();
 const directories = new Set<string>();
 const remove = (directory: string) => rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
@@ -24,7 +24,7 @@ process.once('exit', () => {
   for (const directory of directories) remove(directory);
 });
 
-/** Variables that tell where the user's own cluster is, and how to get into it. */
+/** Environment variables with the address and credentials of the user's own cluster. */
 const ofOtherCluster = /^DISTRIBUTED_(HOST|JOIN|PEERS|USER|PASSWORD|TOKEN|TLS|TLS_.*)$/;
 
 /** The environment of the programs that a benchmark starts. Settings such as DISTRIBUTED_STORE pass. */
@@ -35,12 +35,12 @@ export function ownEnvironment(): NodeJS.ProcessEnv {
 export class Program {
   readonly #name: string;
   readonly #child: ChildProcess;
-  /** The end of the output of the program. */
+  /** The tail of the program's output. */
   #output = '';
 
   private constructor(command: string, args: readonly string[], directory: string) {
     this.#name = basename(command);
-    // The channel ends programs of this project even if this process is killed.
+    // The IPC channel makes our own child programs exit even if this process is killed.
     this.#child = spawn(command, args, {
       cwd: directory,
       env: ownEnvironment(),

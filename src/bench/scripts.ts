@@ -4,7 +4,7 @@ import { respRequest } from '../protocol/resp-client.js';
 
 /** KEYS[1] is a counter, ARGV[1] the number of keys of the load, and ARGV[2] a value. */
 const sources = {
-  /** As a queue adds a job: all clients contend for one key, and write another that the request does not name. */
+  /** Models adding a job to a queue: all clients contend for one key, and write another, undeclared key. */
   'counter script': `
     local n = redis.call('incr', KEYS[1])
     redis.call('set', KEYS[1] .. ':' .. n % ARGV[1], ARGV[2])

@@ -43,7 +43,7 @@ export class Histogram {
     return this.count === 0 ? 0 : this.sum / this.count;
   }
 
-  /** The buckets that hold something, as pairs of the largest value in them and their count: for another process. */
+  /** The non-empty buckets as [upper bound, count] pairs, for sending to another process. */
   get buckets(): Buckets {
     const pairs: [number, number][] = [];
     this.#buckets.forEach((count, i) => {

@@ -44,9 +44,7 @@ export interface Measured {
  * by one.
  */
 const GROUP_COMMANDS = 64;
-/**
- * Fraction of the time for groups of batches, which give the throughput. The rest times each call, for the percentile.
- */
+/** Fraction of the time spent measuring throughput. The rest times each call, for the percentile. */
 const GROUP_SHARE = 0.75;
 const CHECK_COMMANDS = 4096;
 

@@ -224,7 +224,7 @@ class Writer {
     this.length += this.#buffer.write(text, this.length, 'latin1');
   }
 
-  /** Returns the offset of the first check. The second one is HEAD_BYTES + KEY_BYTES bytes further. */
+  /** Appends a COMMIT of two keys. Returns the first check's offset; the second is HEAD_BYTES + KEY_BYTES later. */
   commit(a: number, b: number, values: Values, bodyBytes: number): number {
     this.#header(Op.commit, 2, bodyBytes);
     const place = this.length;

@@ -14,7 +14,7 @@ export interface SavedState {
   readonly values: ReadonlyMap<string, string>;
   /** The number of records that are pages of collections. */
   readonly pages: number;
-  /** The node has sent its last snapshot and its log. */
+  /** Whether the node sent the backup as its last snapshot plus its log. */
   readonly isFromLog: boolean;
 }
 
@@ -50,7 +50,7 @@ export class BackupClient {
     this.#done();
   }
 
-  /** Decodes what has arrived. Rejects with NodeError if that is no complete and correct backup. */
+  /** Decodes what has arrived. Rejects with NodeError if that is not a complete and correct backup. */
   async backup(): Promise<Backup & Pick<SavedState, 'isFromLog'>> {
     let isFromLog = false;
     const { header, chunks } = await receiveBackup(this.#pieces, this.#name, async () => {

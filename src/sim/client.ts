@@ -11,7 +11,7 @@ export type Play = (condition: () => boolean, deadlineMs: number) => Promise<boo
 
 export type Protocol = 'line' | 'resp';
 
-/** The reply as text of the line protocol. The elements of an array are such texts. */
+/** Formats a RESP reply as line protocol text, recursively for arrays. */
 function asLine(value: RespValue): string {
   if (value === null) return '(nil)';
   if (value instanceof Failure) return /^(ERR|UNKNOWN) /.test(value.text) ? value.text : `ERR ${value.text}`;
@@ -20,7 +20,7 @@ function asLine(value: RespValue): string {
   return JSON.stringify(value.map(asLine));
 }
 
-/** Replies arrive in order. If the connection breaks, each missing reply is `undefined`. */
+/** A simulated client connection. Replies arrive in order; if it breaks, each missing reply is `undefined`. */
 export class SimClient {
   readonly #env: Env;
   readonly #play: Play;
@@ -30,7 +30,7 @@ export class SimClient {
   #rest = '';
   #watching = false;
   closed = false;
-  /** Longer than the request timeout of a node, so only a dead connection or a blocking command reaches it. */
+  /** Reply timeout. It exceeds a node's request timeout, so only dead connections and blocking commands hit it. */
   patienceMs = 7_000;
 
   constructor(env: Env, play: Play, host: string, port = 8080, protocol: Protocol = 'line') {
@@ -92,7 +92,7 @@ export class SimClient {
     });
   }
 
-  /** Sends a line, or the words in it. Calls `answered` exactly once. */
+  /** Sends a command line, split at spaces for RESP. Calls `answered` exactly once. */
   send(line: string, answered: Answered): void {
     if (this.closed) {
       answered(undefined);
@@ -120,7 +120,7 @@ export class SimClient {
     return answer;
   }
 
-  /** Stops and starts reading. */
+  /** Stops reading from the socket until `resume`. */
   pause(): void {
     this.#socket.pause();
   }

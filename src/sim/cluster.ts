@@ -35,7 +35,7 @@ export class SimNode {
   failure: string | undefined;
   /** The log of the node, from all its starts. */
   readonly lines: string[] = [];
-  /** The TLS of the node from its next start on; undefined: none. */
+  /** TLS settings from the node's next start on. If undefined, the cluster's `tlsOf` applies. */
   tls: SimTls | undefined;
   /** The range of the time that the disk takes for a write, in ms. The time is random for each write. */
   diskDelayMs: readonly [number, number] = diskDelayMs;
@@ -103,9 +103,9 @@ export class SimCluster {
   readonly random: SeededRandom;
   readonly #options: Partial<NodeOptions>;
   readonly #clientEnv: Env;
-  /** The TLS of nodes that have none of their own. */
+  /** Returns the TLS settings for nodes that have none of their own. */
   tlsOf: (node: SimNode) => SimTls | undefined = () => undefined;
-  /** The TLS of clients from their next connection on; undefined: none. */
+  /** TLS settings for new client connections; undefined disables TLS. */
   clientTls: SimTls | undefined;
   /** For each node, a function that ends the wait for its start: a killed process never finishes starting. */
   readonly #endStart = new Map<SimNode, () => void>();
@@ -278,8 +278,8 @@ export class SimCluster {
   }
 
   /**
-   * A client as `connect` returns it. `nodes`: those whose addresses it is given, by default all. `host`: the machine
-   * that it runs on, which a test can pause or cut off; by default that of the other clients.
+   * Creates a client like the one from `connect`. `nodes` are its initial addresses (default: all). `host` is its
+   * machine, which a test can pause or cut off (default: the shared client host).
    */
   db({ nodes = this.nodes, host, ...options }: SimDbOptions = {}): Db {
     if (!areNodes(nodes) || nodes.length === 0)

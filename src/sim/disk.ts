@@ -49,7 +49,7 @@ export interface SimDiskOptions {
   readonly after?: (ms: number, callback: () => void) => void;
   /** The size of the disk in bytes. Default: unlimited. */
   readonly capacity?: number;
-  /** Called for each failure that the disk was told to cause. */
+  /** Called whenever an injected fault occurs. */
   readonly struck?: (what: DiskStep | 'full' | 'lie' | 'lost rename' | 'stuck') => void;
 }
 
@@ -81,7 +81,7 @@ type NameChange =
 
 interface UnfinishedWrite {
   readonly inode: Inode;
-  /** A copy from the start of the write. */
+  /** A copy of the data, taken when the write started. */
   readonly bytes: Uint8Array;
   readonly position: number;
 }
@@ -194,14 +194,14 @@ export class SimDisk implements Disk {
   readonly #directories = new Set<string>(['/', '.']);
   #seenNames = new Map<string, Inode>();
   #durableNames = new Map<string, Inode>();
-  /** The changes of names that are not durable, in order. */
+  /** Directory changes that are not durable yet, in order. */
   #changes: NameChange[] = [];
   #unfinished = new Set<UnfinishedWrite>();
   #faults: Fault[] = [];
   #locks = new Set<string>();
   /** How often each file is open. A file that was removed keeps its space until it is closed. */
   #openFiles = new Map<Inode, number>();
-  /** The ends of writes that wait for `letGo`. Undefined if `hold` is not in effect. */
+  /** Write completions delayed until `letGo`. Undefined if `hold` is not in effect. */
   #held: (() => void)[] | undefined;
   #life = 1;
 
@@ -390,12 +390,12 @@ export class SimDisk implements Disk {
     this.#faults = [];
   }
 
-  /** Delays the ends of all writes until `letGo`. */
+  /** Delays the completion of all writes until `letGo`. */
   hold(): void {
     this.#held ??= [];
   }
 
-  /** Ends the delayed writes in their order, and ends `hold`. */
+  /** Completes the delayed writes in order, and ends `hold`. */
   letGo(): void {
     const held = this.#held ?? [];
     this.#held = undefined;
@@ -500,7 +500,7 @@ export class SimDisk implements Disk {
     return touched;
   }
 
-  /** Carries out a write. A failed one is seen and counts as written, but is only partly on the medium. */
+  /** Executes a write. A failed one is seen and counts as written, but is only partly on the medium. */
   #execute(inode: Inode, bytes: Uint8Array, position: number, dsync: boolean, error: DiskError | undefined): void {
     const isNew = position + bytes.length > inode.seen.size;
     if (error && error.code !== 'io' && (error.code !== 'full' || isNew)) return;

@@ -8,7 +8,7 @@ export class SimEvent implements Timer {
   time: number;
   sequence: number;
   readonly host: SimHost | undefined;
-  /** The life of the host in which the event was scheduled. */
+  /** The host's process incarnation when the event was scheduled. */
   readonly life: number;
   readonly what: string;
   readonly callback: () => void;

@@ -111,7 +111,7 @@ export class SimNetwork {
   readonly world: World;
   /** The conditions between hosts for which `between` has set no others. May be changed at any time. */
   conditions: Conditions = calm;
-  /** More names of hosts. May be changed at any time. */
+  /** Additional host names. May be changed at any time. */
   readonly aliases = new Map<string, SimHost>();
   readonly #pairs = new Map<string, Conditions>();
   readonly #cuts = new Set<string>();
@@ -125,7 +125,7 @@ export class SimNetwork {
     this.world = world;
   }
 
-  /** Sets the conditions for packets from `from` to `to`; undefined: the general ones. */
+  /** Sets the conditions for packets from `from` to `to`; undefined restores the default. */
   between(from: SimHost, to: SimHost, conditions: Conditions | undefined): void {
     if (conditions === undefined) this.#pairs.delete(routeOf(from, to));
     else this.#pairs.set(routeOf(from, to), conditions);
@@ -212,7 +212,7 @@ export class SimNetwork {
     this.#sockets.delete(socket);
   }
 
-  /** The process on `host` has died, so its machine closes the sockets and ports. */
+  /** Called when the process on `host` dies. Its machine closes the sockets and ports. */
   processDied(host: SimHost): void {
     this.#listeners.delete(host);
     for (const socket of [...this.#sockets]) {
@@ -275,7 +275,7 @@ export class SimNetwork {
     return socket;
   }
 
-  /** A SYN has reached the dialled machine. Its operating system accepts or refuses, even if the process is paused. */
+  /** Handles a SYN at the dialled machine. Its operating system accepts or refuses, even if the process is paused. */
   #arrived(client: SimSocket, back: Pipe, remote: string, port: number): void {
     const host = back.from;
     const listener = host.up ? this.#listeners.get(host)?.get(port) : undefined;

@@ -33,7 +33,7 @@ export class SimSocket implements Socket {
   readonly host: SimHost;
   readonly outgoing: Pipe;
   encryption: Encryption | undefined;
-  /** Reads in place of the handlers, until the other end's hello is complete (tls.ts). */
+  /** Receives incoming data instead of the handlers during the TLS handshake (tls.ts). */
   #greet: ((bytes: Uint8Array) => void) | undefined;
   readonly #network: SimNetwork;
   readonly #life: number;
@@ -63,7 +63,7 @@ export class SimSocket implements Socket {
   #finArrived = false;
   #finSeen = false;
 
-  /** Whether the process has no use of the socket any more. The machine answers further data with a reset. */
+  /** Whether the process can no longer use the socket. The machine answers further data with a reset. */
   #closed = false;
   /** Whether the machine has forgotten the connection. */
   #vanished = false;
@@ -81,9 +81,9 @@ export class SimSocket implements Socket {
     return this.outgoing.to;
   }
 
-  // For the process.
+  // Methods that the process calls.
 
-  /** Undefined: what arrives waits for the next handlers. */
+  /** Sets the handlers. With undefined, incoming data is buffered until handlers are set again. */
   on(handlers: SocketHandlers | undefined): void {
     this.#handlers = handlers;
     this.#read();
@@ -126,9 +126,9 @@ export class SimSocket implements Socket {
     this.#close(undefined);
   }
 
-  // For the machine and the network.
+  // Methods that the simulated machine and network call.
 
-  /** The connection is established. */
+  /** Establishes the connection with its other end. */
   join(peer: SimSocket): void {
     if (this.#peer !== undefined || this.#vanished) return;
     this.#peer = peer;
@@ -142,14 +142,14 @@ export class SimSocket implements Socket {
     this.#drainIfNeeded();
   }
 
-  /** The dialling end begins TLS. */
+  /** Starts the TLS handshake on the dialling end. */
   greet(hello: Uint8Array, read: (bytes: Uint8Array) => void): void {
     this.write(hello);
     this.#needsDrain = false;
     this.#greet = read;
   }
 
-  /** The other end's hello is complete. What came after it, `rest`, is for the handlers. */
+  /** Completes the TLS handshake. `rest`, the data after the peer's hello, goes to the handlers. */
   secure(encryption: Encryption, rest: Uint8Array): void {
     this.encryption = encryption;
     this.#greet = undefined;
@@ -158,7 +158,7 @@ export class SimSocket implements Socket {
     this.#read();
   }
 
-  /** The connection could not be established. */
+  /** Fails a connection attempt. */
   fail(error: NetworkError): void {
     if (this.#peer === undefined && !this.#closed) this.#close(error);
   }
@@ -174,7 +174,7 @@ export class SimSocket implements Socket {
     if (peer !== undefined) peer.#reset(why);
   }
 
-  /** The process was killed, so the machine closes the connection. */
+  /** Closes the connection on behalf of a killed process. */
   abandon(): void {
     if (this.#closed) return;
     this.#hangUp();
@@ -182,13 +182,13 @@ export class SimSocket implements Socket {
     this.#network.forget(this);
   }
 
-  /** The machine forgets the connection. Its own process notices, but not the other end. */
+  /** Makes the machine forget the connection. Its own process notices, but the other end does not. */
   lose(): void {
     this.#vanished = true;
     this.#reset('the connection was lost');
   }
 
-  /** The machine lost power. */
+  /** Drops the connection without notifying either end, after a power loss. */
   vanish(): void {
     this.#closed = true;
     this.#vanished = true;
@@ -375,7 +375,7 @@ export class SimSocket implements Socket {
   }
 }
 
-/** Overwrites borrowed bytes afterwards, so that a receiver which keeps them fails in the simulation too. */
+/** Delivers data, then overwrites borrowed bytes, so that a receiver that keeps them fails in the simulation too. */
 function handOver(bytes: Uint8Array, handlers: SocketHandlers): void {
   handlers.data(bytes);
   if (handlers.borrows) bytes.fill(0xdb);

@@ -4,7 +4,7 @@
  */
 import type { Thread, ThreadContext, ThreadResult, Threads, ThreadTask, Timer, Timers } from '../env/env.js';
 
-/** The way to a thread and back. */
+/** Round-trip time of a message to a thread. */
 const messageMs = 0.2;
 /** Tasks share the stack of the simulation. */
 const stackMb = 1;

@@ -15,12 +15,12 @@ export interface SimCertificate {
   readonly uris: readonly string[];
   readonly hosts: readonly string[];
   readonly fault?: string;
-  /** In milliseconds since the Unix epoch. It is accepted even afterwards. Default: the year 2100. */
+  /** Expiry time in Unix ms. The certificate is accepted even afterwards. Default: the year 2100. */
   readonly expires?: number;
 }
 
 export interface SimTls extends Omit<Tls, 'accept' | 'onAccept' | 'fingerprint'> {
-  /** Undefined: this end shows none. */
+  /** The certificate that this end presents, if any. */
   readonly certificate: SimCertificate | undefined;
 }
 

@@ -1,6 +1,6 @@
 /** A running hash of all events in a world. Two runs with the same seed must end with the same hash. */
 const PRIME = 0x01000193;
-/** The hash of each name. */
+/** Cached hashes of event names. */
 const names = new Map<string, number>();
 const scratch = new Float64Array(1);
 const scratchWords = new Uint32Array(scratch.buffer);

@@ -26,7 +26,7 @@ import { newest, nextRevision, removeRecord } from '../../table/version';
 import { asOperation } from './step-format';
 import { residentOf, residentSize } from '../../table/resident';
 
-/** The state of a comparison of ranges is behind it (range.ts). */
+/** Progress of the current COMMIT. The range comparison state follows it in memory (range.ts). */
 @unmanaged
 class CommitState {
   pass: u32; // 0 no COMMIT in progress, 1 checks, 2 logical size, 3 writes, 4 steps (list.ts)
@@ -45,7 +45,7 @@ const CHECKS_PASS: u32 = 1;
 const SIZE_PASS: u32 = 2;
 const WRITE_PASS: u32 = 3;
 const STEPS_PASS: u32 = 4;
-/** Work units for some keys of a RANGE. */
+/** Work units charged for comparing one batch of keys of a RANGE. */
 const RANGE_UNITS: i32 = 256;
 
 /** A check: u32 key length, u64 revision, key. */
@@ -109,7 +109,7 @@ export function commitSome(at: u32, budget: i32): i32 {
   return left;
 }
 
-/** False if the COMMIT has a guard that does not hold. Then it is ended. */
+/** Starts a COMMIT. If its guard fails, ends it and returns false. */
 function commitBegin(at: u32): bool {
   state.checks = asOperation(at).keyLength;
   state.end = at + HEAD + asOperation(at).valueLength;
@@ -128,7 +128,7 @@ function commitBegin(at: u32): bool {
   return false;
 }
 
-/** Ends a COMMIT whose steps are carried out. A list of outcomes is written already. */
+/** Ends a COMMIT whose steps have been executed. With the LIST flag, the outcomes are already written. */
 function endSteps(at: u32): void {
   if (<u32>asOperation(at).flags == OpFlag.LIST) command.endCommand();
   else if (list.lastError() != 0) command.endError(list.lastError());
@@ -136,7 +136,7 @@ function endSteps(at: u32): void {
   else command.endWritten(newest.revision, list.keysDeleted());
 }
 
-/** Begins with the operations, which are at `place`. */
+/** Ends the checks pass and starts on the operations at `place`. */
 function endChecks(at: u32, place: u32): void {
   if (hasSteps(at)) list.listBegin(place, state.end, <u32>asOperation(at).flags == OpFlag.LIST);
   startPass(hasSteps(at) ? STEPS_PASS : SIZE_PASS, place);
@@ -146,14 +146,14 @@ function hasSteps(at: u32): bool {
   return (<u32>asOperation(at).flags & (OpFlag.LIST | OpFlag.ATOMIC)) != 0;
 }
 
-/** The bytes of the steps that the next operation is about to judge; 0 unless it is such a COMMIT. */
+/** Size in bytes of the steps about to be evaluated; 0 unless the next operation is a COMMIT with steps. */
 export function stepsAhead(): u32 {
   const at = command.commandState.place;
   if (at == command.commandState.end || state.pass == STEPS_PASS || <u32>asOperation(at).code != Op.COMMIT) return 0;
   return hasSteps(at) ? asOperation(at).valueLength : 0;
 }
 
-/** Whether a COMMIT is judging its steps. Meanwhile no record may move. */
+/** Whether a COMMIT is evaluating its steps. Meanwhile no record may move. */
 export function isValidatingSteps(): bool {
   return state.pass == STEPS_PASS && !list.isWriting();
 }

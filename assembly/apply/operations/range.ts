@@ -16,8 +16,8 @@ import { asOperation } from './step-format';
 /** The digest of the keys compared so far, and where to go on. */
 @unmanaged
 class RangeState extends Digest {
-  inProgress: u32; // 1: some are compared
-  lastLength: u32; // length of the last one, a copy of which is at RANGE_KEY
+  inProgress: u32; // 1: a comparison has started
+  lastLength: u32; // length of the last compared key, which is copied to RANGE_KEY
 }
 export const RANGE_STATE: usize = COMMIT_STATE + 48;
 const state = changetype<RangeState>(RANGE_STATE);
@@ -56,7 +56,7 @@ export function compareRange(at: u32): u32 {
     key = last.key;
     length = last.keyLength;
     start = AFTER;
-    // A longer key than usual has no free space there, so the walk goes on to the next one.
+    // An oversized key does not fit in RANGE_KEY, so the walk cannot pause on it.
     if (length <= RANGE_KEY_SIZE) break;
   }
   state.inProgress = 1;

@@ -13,11 +13,11 @@ import { Condition, DeadlineCondition, DeadlineEffect, Effect, OpFlag, Outcome }
 @unmanaged
 export class Operation {
   code: u8;
-  flags: u8; // of a STEP: bit 2 MORE, bit 3 TIME, bits 4 to 7 its outcome
-  conditions: u8; // of a STEP: bits 0 to 3 on the value, bits 4 to 7 on the deadline; otherwise 0
-  effects: u8; // the same for its effects
-  keyLength: u32; // of a COMMIT: number of checks
-  valueLength: u32; // of a COMMIT: bytes of its body
+  flags: u8; // in a STEP: bit 2 MORE, bit 3 TIME, bits 4 to 7 the outcome type
+  conditions: u8; // in a STEP: bits 0 to 3 value condition, bits 4 to 7 deadline condition; otherwise 0
+  effects: u8; // in a STEP: bits 0 to 3 value effect, bits 4 to 7 deadline effect
+  keyLength: u32; // in a COMMIT: the number of checks
+  valueLength: u32; // in a COMMIT: the body size in bytes
 }
 
 // @ts-ignore: decorator
@@ -34,10 +34,10 @@ export const STAMP_DIGITS: u32 = 16;
 /** Data of a splice: u32 offset, u32 greatest length of the new value, the bytes. */
 export const SPLICE_LONGEST: u32 = 4;
 export const SPLICE_BYTES: u32 = 8;
-/** The offset of a splice at the end of the value. */
+/** Special splice offset that means "append". */
 export const AT_END: u32 = 0xffffffff;
 
-/** The largest number of ms, and its negative the smallest. JavaScript must be able to represent both exactly. */
+/** Maximum magnitude of a time in ms, so that JavaScript can represent it exactly. */
 const LARGEST_TIME: i64 = ((<i64>1) << 53) - 1;
 
 export function outcomeOf(at: u32): u32 {
@@ -99,7 +99,7 @@ export function goodStep(at: u32): bool {
   return time <= LARGEST_TIME && time >= -LARGEST_TIME;
 }
 
-/** Whether the codes exist and go together. */
+/** Whether the step's condition, effect and outcome codes are known and compatible. */
 function codesFit(at: u32): bool {
   if (valueEffect(at) == Effect.WIPE) return load<u32>(at) >> 8 == Effect.WIPE << 16 && asOperation(at).keyLength == 0;
   const flags = <u32>asOperation(at).flags & 15;

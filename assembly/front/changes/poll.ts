@@ -49,7 +49,7 @@ export function pollSlice(request: usize): bool {
   if (scan.count != 0) {
     advance(w, scan.first.revision - 1);
     w.hasChange = true;
-    // Touches wait for a reply only while they are safe in the ring.
+    // Touch events alone may be delayed, but only until they risk dropping out of the ring.
     if (scan.endsWait || scan.isCut || isOver || w.after < ring.aged) return reply(c, w);
     return park(w);
   }
@@ -67,7 +67,7 @@ function park(w: Watcher): bool {
   return true;
 }
 
-/** Moves the poll to the gathering reads. */
+/** Adds the poll to the next read batch, so that a read barrier confirms it. */
 function confirm(c: Connection, w: Watcher): bool {
   clearTransform();
   const at = joinRequest(c, CHANGES, POLL_BYTES);

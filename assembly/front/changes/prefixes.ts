@@ -3,7 +3,7 @@
  * The hash grows byte by byte, and the table is probed only at the lengths that its prefixes have.
  *
  * Each watcher has a set of its own, and the front has one of all watchers' prefixes. In the front's set, only one of
- * several duplicates is in the chain of its bucket, so many clients on one prefix slow down no other key.
+ * several duplicates is in the chain of its bucket, so a popular prefix slows down no other key.
  */
 import { heapAllocate, heapFree } from '../heap';
 import { F_PREFIXES, OWN } from '../../layout';
@@ -12,7 +12,7 @@ import { stableHash } from '../../table/hash';
 
 @unmanaged
 export class Prefix {
-  next: Prefix; // in its bucket; the first field, so that a bucket can stand for a prefix before the first
+  next: Prefix; // next in the bucket; must come first, so that a bucket can act as the list's dummy head
   hash: u32;
   start: u32;
   length: u32;
@@ -27,10 +27,10 @@ export class Prefix {
 @unmanaged
 export class PrefixSet {
   lengths: u64; // bit n: some prefix has the length n, modulo 64
-  maxLength: u32; // no prefix is longer
+  maxLength: u32; // upper bound for the prefix lengths
   buckets: u32;
   mask: u32;
-  count: u32; // without duplicates
+  count: u32; // number of distinct prefixes
 }
 
 @unmanaged @at(F_PREFIXES)
@@ -44,7 +44,7 @@ export class Prefixes {
 }
 export const prefixes = changetype<Prefixes>(OWN);
 
-/** After `Prefixes`: the front's set, then for each of its 64 bits of lengths the number of prefixes. */
+/** Offsets of the front's shared set, and of the prefix count for each of the 64 bits in its `lengths`. */
 const ALL: usize = F_PREFIXES + 32;
 const LENGTH_COUNTS: usize = ALL + 32;
 const FIRST_BUCKETS: u32 = 256;
@@ -155,7 +155,7 @@ export function reserveShared(more: u32): bool {
   return true;
 }
 
-/** A power of two, at least twice as many as there are prefixes. */
+/** The bucket count for `count` prefixes: a power of two, at least twice `count`. */
 export function bucketsFor(count: u32): u32 {
   return 2 << (32 - clz(count - 1));
 }

@@ -16,7 +16,7 @@ import * as ring from '../../table/ring';
 const COMMA: u32 = ascii(',');
 const PERCENT: u32 = ascii('%');
 
-/** False when the reply would be too long; then nothing is written. */
+/** Writes the reply to CHANGES. Returns false, writing nothing, if it would be too long. */
 export function putChanges(c: Connection, w: Watcher): bool {
   replyBegin(connSlot(c));
   const isResp = (c.flags & Flag.RESP) != 0;
@@ -37,7 +37,7 @@ export function putChanges(c: Connection, w: Watcher): bool {
   return fits;
 }
 
-/** The reply of TYPE for the head that has changed, whose text is a mark and the name; 0: it is no head. */
+/** The TYPE reply message (a marker byte and the type name) for a changed head; 0 for other changes. */
 function typeMessage(change: ring.Change): u32 {
   return change.type >= ring.CHANGE_HEAD_BASE ? RespMsg.TYPE_STRING + change.type - ring.CHANGE_HEAD_BASE : 0;
 }
@@ -45,7 +45,7 @@ function typeMessage(change: ring.Change): u32 {
 function nameOf(type: u32): u64 {
   if (type >= ring.CHANGE_HEAD_BASE) return ascii('modify');
   if (type == ring.CHANGE_SET) return ascii('set');
-  // Released watchers would pass an unknown kind on to their programs.
+  // Report evictions as deletes: released clients would pass an unknown kind on to the application.
   if (type == ring.CHANGE_DELETE || type == ring.CHANGE_EVICT) return ascii('delete');
   if (type == ring.CHANGE_EXPIRE) return ascii('expire');
   return type == ring.CHANGE_TOUCH ? ascii('touch') : ascii('flush');

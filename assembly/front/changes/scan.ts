@@ -21,7 +21,7 @@ export class Scan {
   first: Change;
   /** The scan stopped at a limit, before the published revision. */
   isCut: bool;
-  /** Some change is more than a touch. */
+  /** Whether any change is more than a touch event, and so ends the long poll. */
   endsWait: bool;
 }
 export const scan = changetype<Scan>(OWN);
@@ -29,7 +29,7 @@ export const scan = changetype<Scan>(OWN);
 /** A scan examines at most this many changes. Examining 16 takes as long as listing a key. */
 const MAX_EXAMINED: u32 = 16_384;
 const CHANGES_PER_KEY: u32 = 16;
-/** A reply takes no further change that would bring its keys and values to more bytes than this. */
+/** Soft limit for the key and value bytes in one reply. */
 const MAX_BYTES: u32 = 256 << 10;
 
 export function isFor(w: Watcher, change: Change): bool {
@@ -46,7 +46,7 @@ export function clientKeyLength(change: Change): u32 {
   return change.keyLength - prefixLength(change.key, change.keyLength);
 }
 
-/** The change at the watcher's position, or the first one of a later revision; 0: there is none. */
+/** The change at the watcher's position, or the first one of a later revision, or 0 if none. */
 function changeAt(w: Watcher): Change {
   let change = changeAfter(w.after);
   for (let left = w.skip; left > 0 && change && change.revision == w.after + 1; left--) change = nextChange(change);

@@ -65,7 +65,7 @@ function isUpTo(w: Arg, maximum: i64): bool {
   return isNumber(w) && numberIn(w) >= 0 && numberIn(w) <= maximum;
 }
 
-/** The prefixes are the command's words from `first` on. */
+/** Starts a poll for the prefixes in the arguments from `first` on. */
 function beginPoll(c: Connection, first: u32, after: u64, skip: u32, wait: f64, hasValues: bool): u32 {
   const cause = barrierCause(c);
   if (cause != Cause.NONE) return cause;
@@ -90,7 +90,7 @@ function requestOf(w: Watcher): usize {
   return OWN + F_SCRATCH;
 }
 
-/** If memory is exhausted the poll gets an error, and the watcher leaves the listeners but keeps its `next`. */
+/** Resumes a parked poll. Without memory the poll fails, and the watcher is unlinked but keeps its `next`. */
 function resume(w: Watcher): void {
   if (!w.isParked) return;
   w.isParked = false;
@@ -125,9 +125,9 @@ function notifyAll(revision: u64): void {
 }
 
 /**
- * This work is not done in slices. So in one pass the duplicates of a prefix are notified only of its first change, and
- * of the first one that ends a wait. That includes listeners that are ahead of this node: they are notified of no later
- * change.
+ * Notifies the listeners whose prefixes match a change. This work is not sliced, so in one pass the duplicates of a
+ * prefix are notified only of its first change, and of the first one that ends a wait. That includes listeners that are
+ * ahead of this node: they are notified of no later change.
  */
 function notice(change: Change): void {
   const endsWait = change.type != CHANGE_TOUCH;
@@ -148,7 +148,7 @@ function notice(change: Change): void {
   }
 }
 
-/** A change of this revision may be for the listener, whose position therefore stays before it. */
+/** Tells a listener that a change at `revision` may match. Its position stops just before that revision. */
 function notify(w: Watcher, revision: u64, endsWait: bool): void {
   prefixes.work++;
   advance(w, revision - 1);
@@ -200,7 +200,7 @@ export function failParked(error: u32): void {
   }
 }
 
-/** The permissions of a connection have changed. Its poll is authorized again before it reports anything. */
+/** Called when a connection's permissions change. Its poll is authorized again before it reports anything. */
 export function reauthorizePoll(slot: u32): void {
   const w = watcherOf(conn(slot));
   if (!w) return;

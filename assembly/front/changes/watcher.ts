@@ -9,8 +9,8 @@
  * A poll is one unanswered request of its connection. At any time it is in one place:
  *
  * - among the deferred reads, where it scans the ring and gets its reply (poll.ts);
- * - *parked*, in no list of requests, so that no timeout applies (waits.ts);
- * - in a batch of reads, when it has nothing to report and its wait is over.
+ * - *parked*, in no request list, so that no timeout applies (waits.ts);
+ * - in a read batch, when it has nothing to report and its wait is over.
  *
  * A watcher *listens* from when its scan has reached the published revision until its next scan. Meanwhile the front
  * examines each new change once for all listeners. So the position of a listener on quiet prefixes advances at no cost.
@@ -35,7 +35,7 @@ export class Watcher {
   /** The list of listeners. */
   next: Watcher;
   before: Watcher;
-  /** The number of prefixes that the client gave, and of the different ones. */
+  /** The number of prefixes that the client sent, and how many of them are distinct. */
   count: u32;
   distinct: u32;
   isListening: bool;
@@ -47,9 +47,9 @@ export class Watcher {
   hasValues: bool;
 
   get set(): PrefixSet { return changetype<PrefixSet>(addressOf(this) + WATCHER_BYTES); }
-  /** Word 0 is unused, as the name of a command would be. */
+  /** The prefixes as an argument list. Index 0, where a command name would be, is unused. */
   argAt(i: u32): Arg { return changetype<Arg>(addressOf(this) + ARGS_AT + (i << 3)); }
-  /** Prefix 2i is in its own set, and 2i + 1 in that of the front. */
+  /** Prefix 2i belongs to the watcher's own set, and 2i + 1 to the front's shared set. */
   prefix(i: u32): Prefix { return changetype<Prefix>(addressOf(this.argAt(this.count + 1)) + i * PREFIX_BYTES); }
 }
 const WATCHER_BYTES = (<u32>offsetof<Watcher>() + 7) & ~7;
@@ -78,7 +78,7 @@ export const polls = changetype<Polls>(OWN);
 export class PollRequest {
   head: u32;
   bytes: u32;
-  /** 1: it was in a batch of reads, so the published state includes every write acknowledged before. */
+  /** 1: the poll has passed a read barrier, so the published state includes every earlier acknowledged write. */
   isConfirmed: u32;
 }
 export const POLL_BYTES = <u32>offsetof<PollRequest>();
@@ -92,7 +92,7 @@ export function watcherOf(c: Connection): Watcher {
   return load<Watcher>(watcherAddress(c));
 }
 
-/** The connection's watcher for the prefixes in the command's words from `first` on; 0 when memory is exhausted. */
+/** The connection's watcher for the prefixes in the command's arguments from `first` on; 0 when memory is exhausted. */
 export function watcherFor(c: Connection, first: u32): Watcher {
   const old = watcherOf(c);
   if (old && hasPrefixes(old, first)) return old;
@@ -153,7 +153,7 @@ export function freeWatcher(c: Connection): void {
 
 // ---- listening
 
-/** The watcher must have scanned the ring up to the published revision. */
+/** Adds a watcher to the listeners. It must have scanned the ring up to the published revision. */
 export function listen(w: Watcher): void {
   const first = polls.listeners;
   if (first) first.before = w;

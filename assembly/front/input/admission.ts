@@ -10,8 +10,8 @@ import { ownChannel } from '../../memory/fronts';
 import { owedPages } from '../../memory/pages';
 
 /**
- * The cause for which no command of this connection can be parsed now, whatever it is. `before` is the size of the
- * output when parsing of the connection's input began.
+ * Why none of this connection's input can be parsed now, or Cause.NONE. `before` is the output size when parsing of its
+ * input began.
  */
 export function blockedCause(c: Connection, before: u32): u32 {
   const flags = c.flags;
@@ -25,20 +25,20 @@ export function blockedCause(c: Connection, before: u32): u32 {
 }
 
 /**
- * Decides about a command that could not be executed. Returns the cause for which it waits, or Cause.NONE if it was
+ * Decides about a command that could not be executed. Returns the reason why it waits, or Cause.NONE if it was
  * refused: it has waited for too long, or there is no memory for it.
  */
 export function waitOrRefuse(c: Connection, cause: u32): u32 {
   if (cause == Cause.LATE) return refuse(c, front.refusalError);
   if (cause != Cause.NO_MEMORY) return cause;
-  // Waiting helps only while work is under way that frees memory. Idle clients, or this command's own line and words,
-  // may hold the rest for ever.
+  // Waiting helps only while work in progress will free memory. Idle clients, or this command's own line and arguments,
+  // may hold the rest forever.
   if (!connIdle(c)) return Cause.IDLE;
   const isBusy = front.gathered != 0 || ownChannel().commands != 0 || owedPages() != 0;
   return isBusy && !connLate(c) ? Cause.AGAIN : refuse(c, Err.REQUESTS_FULL);
 }
 
-/** After BEGIN only COMMIT can wait. Refusing it ends the transaction, and none of its writes takes effect. */
+/** Refuses a waiting command. In a transaction that can only be COMMIT, so the transaction is discarded. */
 function refuse(c: Connection, error: u32): u32 {
   const cause = replyWith(c, error);
   if (cause != Cause.NONE) return cause;

@@ -1,4 +1,4 @@
-/** A word of a command (arg-list.ts). Its bytes are in the input, or in the buffer for texts. */
+/** An argument of a command (arg-list.ts). Its bytes are in the input, or in the buffer for texts. */
 
 @unmanaged
 export class Arg {

@@ -17,7 +17,7 @@ export function errorArg(c: Connection, message: u32, w: Arg): u32 {
   return replyWithArg(c, message, w.start, w.length);
 }
 
-/** The limit of keys applies to the client's key, and only those within it are mapped. */
+/** Whether an argument exceeds `maxLength`. A mapped key was already checked, without its database prefix. */
 export function tooLong(w: Arg, maxLength: u32): bool {
   return w.length > maxLength && !isMapped(w);
 }
@@ -32,12 +32,12 @@ export function valueError(c: Connection, w: Arg): u32 {
 
 // ---- options
 
-/** Whether a word of four letters or more begins with these four, in either case. */
+/** Whether an argument of four letters or more begins with these four, in either case. */
 export function beginsWith(w: Arg, letters: u32): bool {
   return (load<u32>(w.start) & 0xdfdfdfdf) == letters;
 }
 
-/** Whether a word is this option, in either case. `name` is a little-endian word of up to 8 capital letters. */
+/** Whether an argument is this option, in either case. `name` is a little-endian u64 of up to 8 capital letters. */
 export function isOption(w: Arg, name: u64): bool {
   const rest = <u64>clz(name) & 56;
   return w.length == 8 - (<u32>rest >> 3) && (load<u64>(w.start) & (0xdfdfdfdfdfdfdfdf >> rest)) == name;
@@ -47,7 +47,7 @@ export function isIfeq(w: Arg): bool {
   return w.length == 4 && beginsWith(w, IFEQ);
 }
 
-/** The two letters of a word in upper case; 0 when its length is not two. */
+/** The two letters of an argument in upper case; 0 when its length is not two. */
 export function twoLetters(w: Arg): u32 {
   return w.length == 2 ? <u32>load<u16>(w.start) & 0xdfdf : 0;
 }
@@ -62,7 +62,7 @@ export function numberIn(w: Arg): i64 {
   return parseInteger(<u32>w.start, w.length);
 }
 
-/** The time to live in ms that a word gives in units of `unit` ms; 0 when it is not a number within the bounds. */
+/** The TTL in ms that an argument gives in units of `unit` ms; 0 when it is not a number within the bounds. */
 export function timeToLive(w: Arg, unit: u64): u64 {
   if (!isNumber(w)) return 0;
   const number = numberIn(w);

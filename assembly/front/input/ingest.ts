@@ -46,7 +46,7 @@ import { ownChannel } from '../../memory/fronts';
 
 const FIN: u32 = 0xffffffff;
 /**
- * After an entry was full, each connection that waits may put so many bytes into the next one. Clients that send
+ * After an entry was full, each connection that waits may put this many bytes into the next one. Clients that send
  * thousands of commands at once would otherwise fill it, and a client with one command would wait for many entries.
  */
 const ENTRY_QUOTA: u32 = 8192;
@@ -249,7 +249,7 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
   return p;
 }
 
-/** Executes the command in the line from `p` to `end`. Returns the cause for which it must wait. */
+/** Executes the command in the line from `p` to `end`. Returns the reason why it must wait. */
 // @ts-ignore: decorator
 @inline
 function parseLine(c: Connection, p: usize, end: usize): u32 {
@@ -269,7 +269,7 @@ function parseLine(c: Connection, p: usize, end: usize): u32 {
  */
 function endParsing(c: Connection): void {
   const flags = c.flags;
-  // A client that ends in the middle of a request has not sent it.
+  // Discard a partial request when the client closes its side.
   if ((flags & (Flag.RESP | Flag.FINISHED)) == (Flag.RESP | Flag.FINISHED) && c.cause == Cause.NONE) heldDrop(c);
   if (c.cause == Cause.NONE && (flags & Flag.OVER) == 0) {
     if ((flags & Flag.OVERLONG) != 0) endInput(c, (flags & Flag.STARVED) != 0 ? Msg.INPUT_LOST : Msg.LINE_TOO_LONG);

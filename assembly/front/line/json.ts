@@ -97,7 +97,9 @@ function putPiece(at: usize, p: usize, stop: usize, end: usize): usize {
   return p;
 }
 
-/** Writes the string from `p` to `stop` with only the escapes that a quoted word on one line needs. Returns `stop`. */
+/**
+ * Writes the string from `p` to `stop` with only the escapes that a quoted argument on one line needs. Returns `stop`.
+ */
 function putRawPiece(at: usize, p: usize, stop: usize): usize {
   while (p < stop) {
     const left = <u32>(stop - p);

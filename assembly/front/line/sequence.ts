@@ -1,4 +1,4 @@
-/** The words `SEQ n [FROM m] [ORDERED]` before a command. */
+/** The arguments `SEQ n [FROM m] [ORDERED]` before a command. */
 import { front } from '../front';
 import { beginsWith, isNumber, isOption, numberIn } from '../input/arguments';
 import { Arg } from '../input/arg';
@@ -9,13 +9,13 @@ import { OpFlag } from '../../format';
 /** A result of `parseSequence`: no command follows. */
 export const NO_COMMAND: u32 = 0xffff;
 
-/** The number of a session or a sequence in a word; 0 when the word is not a valid one. */
+/** The number of a session or a sequence in an argument; 0 when the argument is not a valid one. */
 export function numberAt(w: Arg): u64 {
   return isNumber(w) && inRange(numberIn(w)) ? numberIn(w) : 0;
 }
 
 /**
- * Moves SEQ and its arguments from the words, at least three, into `front.seq`, which the caller clears after the
+ * Moves SEQ and its arguments from the arguments, at least three, into `front.seq`, which the caller clears after the
  * command. Returns 0; or, with nothing changed, NO_COMMAND or the index of a bad number.
  */
 export function parseSequence(): u32 {

@@ -1,9 +1,9 @@
 /**
- * The splitter of the line protocol: splits a line into the words of a command (docs/internals/protocol.md, "Lines and
- * words").
+ * The splitter of the line protocol: splits a line into the arguments of a command (docs/internals/protocol.md, "Lines
+ * and words").
  *
- * A word without escapes stays where it is. The escapes of other words are resolved into a buffer (`textSpace`), so the
- * line itself does not change, and can be split again when its command has to wait.
+ * An argument without escapes stays where it is. The escapes of other arguments are resolved into a buffer
+ * (`textSpace`), so the line itself does not change, and can be split again when its command has to wait.
  *
  * The code reads lines 16 bytes at a time, so every buffer for lines has at least 16 readable bytes after its end.
  */
@@ -15,7 +15,7 @@ import { Err } from '../../apply/errors';
 const QUOTE: u32 = 34;
 const BACKSLASH: u32 = 92;
 
-/** `quotedArg` returns the number of a message for a bad word instead of an address. No address is so low. */
+/** Results of `quotedArg` up to this value are error numbers. No address is this low. */
 const BAD_LAST: usize = 64;
 
 /** Address of the first newline from `p` on, or `end`. */
@@ -56,7 +56,7 @@ function isBlank(byte: u32): bool {
   return byte == 32 || byte == 9;
 }
 
-/** Splits the line from `p` to `end`. Returns 0, or the message for the first bad word. */
+/** Splits the line from `p` to `end`. Returns 0, or the message for the first bad argument. */
 export function splitLine(p: usize, end: usize): u32 {
   clearArgs();
   // Each iteration ends at a blank or at the end of the line.
@@ -74,7 +74,10 @@ export function splitLine(p: usize, end: usize): u32 {
   return 0;
 }
 
-/** Adds the word after an opening quote. Returns the address after its closing quote, or the message for a bad word. */
+/**
+ * Adds the argument after an opening quote. Returns the address after its closing quote, or the message for a bad
+ * argument.
+ */
 function quotedArg(start: usize, end: usize): usize {
   const q = findQuoteOrEscape(start, end);
   if (q == end) return Msg.UNTERMINATED_QUOTE;
@@ -83,7 +86,7 @@ function quotedArg(start: usize, end: usize): usize {
   return addArg(start, <u32>(q - start)) ? q + 1 : Err.REQUESTS_FULL;
 }
 
-/** The same for a word whose first escape is at `q`. */
+/** Unescapes and adds a quoted argument whose first escape is at `q`. Returns the same as `quotedArg`. */
 function escapedArg(start: usize, q: usize, end: usize): usize {
   const text = textSpace(<u32>(end - start));
   if (text == 0) return Err.REQUESTS_FULL;

@@ -34,7 +34,7 @@ import { RecordHeader } from '../../table/record';
 import { wholeValue } from '../../table/value';
 import { asPackedArg } from '../../apply/packed-arg';
 
-/** The entries of a listing in the order of its reply, behind the open tree. No root has more. */
+/** Scratch array of a listing's entries in reply order, after the open `Tree`. MAX_LISTED fits any root. */
 const F_ORDER: usize = F_SCRATCH + 64;
 const MAX_LISTED: u32 = 512;
 const MAP_MARK: u32 = ascii('%');
@@ -96,7 +96,7 @@ function nextArg(at: usize): usize {
   return at + asPackedArg(at).size;
 }
 
-/** As `answerRead`. The connection must not be closed. */
+/** Answers a collection read. False if it must be deferred or handed to the host. The connection must be open. */
 export function answerCollection(request: usize, maxBytes: u32): bool {
   const slot = requestSlot(request);
   const code: u32 = load<RedisCommand>(request, 8).code;
@@ -192,7 +192,7 @@ function setListed(place: u32, entry: u32): void {
   store<u32>(OWN + F_ORDER + (place << 2), entry);
 }
 
-/** By rank, or by the places that a small hash has in its meta bytes. False: those are no permutation. */
+/** Orders the entries by rank, or by the positions in a small hash's meta bytes. False if those are invalid. */
 function orderEntries(tree: Tree): bool {
   const size = tree.size;
   if (tree.metaBytes != 0 && tree.metaBytes != size) return false;

@@ -1,5 +1,5 @@
 /**
- * Reads of large strings (table/large.ts). The line protocol has them as far as they fit a reply: the front gathers
+ * Reads of large strings (table/large.ts). The line protocol returns those that fit in a reply: the front gathers
  * the pages in a buffer. A RESP connection may get much longer replies, so its read goes to the host instead.
  *
  * Only the first deferred read of a connection is handed over. It stays in the list, with the kind HANDED_OVER, until
@@ -101,7 +101,7 @@ function emitStringRead(c: Connection, request: usize): void {
   if (transform != PLAIN) dropFirstTransform(c);
 }
 
-/** Writes the stored keys of a request as words without their prefixes. */
+/** Writes the stored keys of a request as arguments without their prefixes. */
 function putClientKeys(to: usize, first: usize, end: usize): void {
   for (let key = first; key < end; key += asPackedArg(key).size) {
     const skipped = prefixLength(asPackedArg(key).start, asPackedArg(key).length);
@@ -112,7 +112,7 @@ function putClientKeys(to: usize, first: usize, end: usize): void {
   }
 }
 
-/** Writes a number as a word of a request. Returns the address after it. */
+/** Writes a number as an argument of a request. Returns the address after it. */
 function putNumber(at: usize, n: i64): usize {
   const length = formatInteger(n, <u32>at + 4);
   asPackedArg(at).length = length;

@@ -1,5 +1,5 @@
 /**
- * Reads. One batch of reads gathers while another is in flight, until its read index is applied.
+ * Reads. One read batch gathers while another is in flight, until its read index is applied.
  *
  * A batch is answered from the published state, in passes over 64 requests. Each pass first touches the slots and
  * records of all keys, so that the cache misses overlap, and then writes the replies. Reads with a long reply, reads of
@@ -75,7 +75,7 @@ function endFlight(list: usize): void {
   heapFree(<u32>list);
 }
 
-/** Touches the data that the next requests will read. Returns the end of the group. */
+/** Prefetches the data that the next requests will read. Returns the end of the group. */
 function touchGroup(from: usize, end: usize): usize {
   const first = <u32>(OWN + F_LOOKUPS);
   let lookup = first;
@@ -104,7 +104,7 @@ function addLookups(lookup: u32, request: usize): u32 {
   return lookup;
 }
 
-/** Adds the key that follows its length at `key`. Returns the address for the next lookup. */
+/** Adds a lookup for the length-prefixed key at `key`. Returns the address for the next lookup. */
 function addLookup(lookup: u32, key: usize): u32 {
   store<u64>(lookup, hashKey(<u32>asPackedArg(key).start, asPackedArg(key).length));
   return lookup + LOOKUP;

@@ -23,7 +23,7 @@ export function reportKeys(request: usize): void {
   }
 }
 
-/** Reports the stored key that follows its length at `key`. */
+/** Reports the length-prefixed key at `key` to the host, without its database prefix. */
 function reportKey(slot: u32, key: usize): void {
   const skipped = prefixLength(asPackedArg(key).start, asPackedArg(key).length);
   tracks(slot, asPackedArg(key).start + skipped, asPackedArg(key).length - skipped);

@@ -19,7 +19,7 @@ import { published } from '../../table/version';
 
 @unmanaged
 class AbsentKey {
-  next: AbsentKey; // the first field, so that a bucket can stand for the entry before its first one
+  next: AbsentKey; // must come first, so that a bucket can act as the list's dummy head
   watchers: u32;
   hash: u64;
   /** The revision of the last write. */

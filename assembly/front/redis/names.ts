@@ -2,12 +2,13 @@
  * The names and metadata of the RESP commands. They are in the text blob, behind the texts
  * of RESP replies (resp/texts.ts): u32 number of commands, u32 0, then a RedisCommand for each.
  *
- * A name has only letters and underscores, and at most 24 of them. Setting bit 5 of each byte of a word turns exactly
- * the upper-case letters into lower case, and no other byte into a letter. It changes an underscore too, so the few
- * names with one are found at the second attempt. A hash table of 1,024 bytes at F_REDIS_NAMES maps names to
+ * A name has only letters and underscores, and at most 24 of them. Setting bit 5 of each byte of an argument turns
+ * exactly the upper-case letters into lower case, and no other byte into a letter. It changes an underscore too, so the
+ * few names with one are found at the second attempt. A hash table of 1,024 bytes at F_REDIS_NAMES maps names to
  * commands: each byte is an index into the table plus 1, or 0. At most a quarter is in use, so searches are short.
  *
- * The eighth byte may also be a hyphen, as in RESTORE-ASKING. Bit 5 would make one of a CR, so that is refused first.
+ * The eighth byte may also be a hyphen, as in RESTORE-ASKING. Setting bit 5 would turn a CR into a hyphen, so a CR is
+ * rejected first.
  */
 import { FAIL_TEXTS } from '../front';
 import { argCount } from '../input/arg-list';
@@ -18,7 +19,7 @@ import { RedisCommand } from './command';
 
 const COMMAND_BYTES = <u32>offsetof<RedisCommand>();
 const MASK: u32 = 1023;
-/** A byte holds no more, and tally.ts counts no more. */
+/** A command's index must fit in a byte, and in the counters of command-stats.ts. */
 const MAX_COMMANDS: u32 = 255;
 const LOWER: u64 = 0x2020202020202020;
 
@@ -37,7 +38,7 @@ export function commandAtIndex(slot: u32): RedisCommand {
   return changetype<RedisCommand>(commands() + 8 + slot * COMMAND_BYTES);
 }
 
-/** Whether the command that is being parsed has as many words as this one takes. */
+/** Whether the parsed arguments match this command's arity. */
 // @ts-ignore: decorator
 @inline
 export function arityFits(command: RedisCommand): bool {
@@ -57,7 +58,7 @@ function lowerCase(p: usize, length: u32): u64 {
   return (load<u64>(p) | LOWER) & mask;
 }
 
-/** A word of at most 8 bytes in lower case, as a little-endian number; 0: it is longer, or empty. */
+/** An argument of at most 8 bytes in lower case, as a little-endian number; 0: it is longer, or empty. */
 export function shortName(w: Arg): u64 {
   return w.length > 8 ? 0 : lowerCase(w.start, w.length);
 }
@@ -68,7 +69,7 @@ function home(low: u64, high: u64): u32 {
   return <u32>((low ^ (high * 0xff51afd7ed558ccd)) * 0x9e3779b97f4a7c15 >> 54);
 }
 
-/** The command whose name this word is. */
+/** Looks up a command by name, ignoring case. */
 export function redisCommand(w: Arg): RedisCommand | null {
   const length = w.length;
   if (length == 0 || length > 24) return null;
@@ -81,7 +82,7 @@ export function redisCommand(w: Arg): RedisCommand | null {
   return find(underscores(low, w.start), underscores(high, w.start + 8), underscores(tail, w.start + 16));
 }
 
-/** Restores the underscores of `text`, which bit 5 has made 0x7f in `word`. */
+/** Restores the underscores of `text`, which lower-casing turned into 0x7f in `word`. */
 function underscores(word: u64, text: usize): u64 {
   for (let bit: u64 = 0; bit < 64; bit += 8) {
     if (((word >> bit) & 0xff) == 0x7f && load<u8>(text + <usize>(bit >> 3)) == 0x5f) word ^= <u64>0x20 << bit;

@@ -21,7 +21,7 @@ export function queueLocalReply(c: Connection, bytes: u32): u32 {
   return Cause.NONE;
 }
 
-/** Queues a command whose reply is this word. */
+/** Queues a command whose reply is this argument. */
 export function queueArg(c: Connection, w: Arg): u32 {
   const data = addTransform(c.queuedTransformsHolder, LOCAL_REPLY, 0, 8 + pad4(w.length));
   if (data == 0) return Cause.NO_MEMORY;

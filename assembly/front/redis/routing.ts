@@ -13,7 +13,7 @@ import { F_SCRATCH, OWN } from '../../layout';
 import { RedisCommand, RUN_OF_EXECUTOR } from './command';
 import { redisCommand } from './names';
 
-/** So many reads in a row are worth a round trip of their own. */
+/** How many commands to look ahead. This many consecutive reads justify a separate round trip. */
 const MAX_PEEKED: u32 = 255;
 /** Bounds the time of one read: each field is a search, and each tracked key a call of the host. */
 const MAX_ARGS: u32 = 258;
@@ -42,7 +42,7 @@ export function readsInKernel(c: Connection, code: u32, next: usize, end: usize)
   if (!connIdle(c) || code == RespCmd.DBSIZE) return true;
   const name = changetype<Arg>(OWN + F_SCRATCH);
   for (let i: u32 = 0; i < MAX_PEEKED && next < end; i++) {
-    // An inline command cannot be examined without losing the current words, so assume the worst.
+    // An inline command cannot be examined without losing the current arguments, so assume the worst.
     if (load<u8>(next) != ascii('*')) return false;
     next = peekRequest(next, end, name);
     const command: RedisCommand | null = next == 0 ? null : redisCommand(name);

@@ -23,10 +23,10 @@ import { F_LOCAL_REPLY_BYTES, F_TRANSFORM, OWN } from '../../layout';
 import { check } from '../../memory/memory';
 import { localOutcome, localReplyBytes } from '../local-reply';
 
-/** At a multiple of 4, and followed by its data. */
+/** Header of a transform. It is aligned to 4 bytes and followed by its data. */
 @unmanaged
 class Transform {
-  /** Number of the request among all of its connection, modulo 2^32. */
+  /** The request's sequence number on its connection, modulo 2^32. */
   request: u32;
   kind: u32;
   bytes: u32;
@@ -54,21 +54,21 @@ const TRANSFORM_HEAD = <u32>offsetof<Transform>();
 export const PLAIN: u32 = 0;
 /** The reply is known: data holds an outcome. */
 export const LOCAL_REPLY: u32 = 1;
-/** Data holds a transform for each element. */
+/** The reply to EXEC: the data holds one transform per queued command. */
 export const EXEC: u32 = 2;
-/** The length of a value. */
+/** Replies with the value's length. */
 export const LENGTH: u32 = 3;
 /** A part of a value: data holds its first and last byte. */
 export const RANGE: u32 = 4;
 /** The name of a type, from its number; `none` for -1. */
 export const TYPE_NAME: u32 = 5;
-/** A time to live in ms, shown in seconds. */
+/** A TTL in ms, shown in seconds. */
 export const SECONDS: u32 = 6;
-/** 1 for any count above 0. */
+/** Replies with 1 for any count above 0. */
 export const ANY: u32 = 7;
 /** MGET: an array of the next elements. Only a collection gives an error there, which is shown as nil. */
 export const ARRAY: u32 = 8;
-/** How many of the next elements, times to live, are those of present keys. */
+/** EXISTS: counts how many of the next elements (TTLs) belong to existing keys. */
 export const PRESENT: u32 = 9;
 /** An error, unless the key is absent: data holds the outcome of the error. */
 const REFUSAL: u32 = 10;
@@ -81,7 +81,7 @@ export const IN_LIST: u32 = 256;
 const ABSENT: i64 = -2;
 /** Bytes of data that the current command's transform can have. */
 const DATA: u32 = 16;
-/** A buffer of this size is kept for the next transforms. */
+/** An empty transform buffer up to this size is kept for reuse. */
 const KEPT: u32 = 4096;
 
 // ---- the transform of the current command
@@ -103,7 +103,7 @@ export function setRangeTransform(first: i64, last: i64): void {
   current.last = last;
 }
 
-/** The error of `message`, with a short word if it has one, if the key exists. */
+/** Makes the reply the error `message`, with an optional short argument, if the key exists. */
 export function setRefusalTransform(message: u32, arg: usize, length: u32): void {
   setTransform(REFUSAL);
   if (length == 0) outcomes.putError(localOutcome(), 0, message);

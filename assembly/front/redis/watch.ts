@@ -42,9 +42,9 @@ function asCheck(at: usize): Check {
 
 /** The size of a check without its key. */
 const CHECK_HEAD: u32 = 12;
-/** Among more keys than these, one that is watched twice is stored twice: the search would take too long. */
+/** Above this many watched keys, duplicates are no longer detected: the search would take too long. */
 const MAX_SEARCHED: u32 = 1_000;
-/** The same holds once a WATCH has compared so many bytes of keys that begin and end alike. */
+/** Duplicate detection also stops once a WATCH has compared this many bytes of similar keys. */
 const MAX_COMPARED: u32 = 32 << 20;
 /** Bytes at each end of a key that are compared first. */
 const END_BYTES: u32 = 16;
@@ -61,8 +61,8 @@ export function failWatch(c: Connection): void {
 }
 
 /**
- * Bit 0 of the result: the connection watches this key already, and the revision that it saw first counts. The other
- * bits: the number of keys that differ from it only between their ends.
+ * Searches the watched keys. Bit 0 of the result is set if the key is already watched, in which case its first revision
+ * counts. The other bits count the keys that matched only at both ends.
  */
 function search(c: Connection, key: usize, length: u32): u32 {
   if (c.watchedCount > MAX_SEARCHED) return 0;

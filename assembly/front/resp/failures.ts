@@ -1,7 +1,8 @@
 /**
  * Tells the host which command an error answers, for INFO commandstats. Requests do not name their commands. Usually
- * all unanswered ones are of the connection's last command, which tally.ts knows. Once they differ, the connection
- * keeps a list, `commands`, until it is idle: a u16 for each request, of which the first also stands for earlier ones.
+ * all unanswered ones are of the connection's last command, which command-stats.ts knows. Once they differ, the
+ * connection keeps a list, `commands`, until it is idle: a u16 for each request, of which the first also stands for
+ * earlier ones.
  */
 import { conn, Connection, connIdle, connSlot, dropCommands } from '../conn';
 import { argCount } from '../input/arg-list';
@@ -15,7 +16,7 @@ import { asList, LIST_HEADER, listEnd } from '../../apply/requests';
 @external("env", "failed")
 declare function failed(command: u32, message: u32): void;
 
-/** The noted command is finished. Unless the connection is idle, it has become its newest request. */
+/** Records the command just parsed. Unless the connection is idle, it is now the newest unanswered request. */
 // @ts-ignore: decorator
 @inline
 export function rememberCommand(c: Connection): void {
@@ -32,7 +33,7 @@ function addNoted(c: Connection): void {
   if (argCount() != 0) addCommand(c, notedCommand());
 }
 
-/** Without memory, errors count for a later command. */
+/** Appends to the connection's command list. If memory runs out, errors are attributed to a later command. */
 function addCommand(c: Connection, command: u32): void {
   const needed = c.unanswered << 1;
   if (listBytes(c.commandsHolder) > 2 * needed) {
@@ -52,9 +53,7 @@ function commandAwaitingReply(c: Connection): u32 {
   return load<u16>(listEnd(c.commands) - min(c.unanswered << 1, listBytes(c.commandsHolder)));
 }
 
-/**
- * As `countError`, for a message that is written next. An error that is the whole reply also counts for its command.
- */
+/** Counts an error that is about to be written. If it is the whole reply, its command also counts as failed. */
 export function countErrorReply(message: u32): u32 {
   const isFailure = load<u8>(respText(message)) == ascii('-') && replyBytes() == 0 && replySlot() != NO_SLOT;
   if (isFailure) failed(commandAwaitingReply(conn(replySlot())), message);

@@ -1,5 +1,5 @@
 /**
- * Inline commands: a line of words, as a person types them. A word may end with a part in quotes:
+ * Inline commands: a line of arguments, as a person types them. An argument may end with a part in quotes:
  *
  * ```
  * SET k "a b"          the words SET, k and a b
@@ -7,7 +7,7 @@
  * '\''                 the only escape in single quotes
  * ```
  *
- * A word without quotes stays where it is. Others are assembled in a buffer (`textSpace`).
+ * An argument without quotes stays where it is. Others are assembled in a buffer (`textSpace`).
  */
 import { RespMsg } from './messages';
 import { copyLoose } from '../front';
@@ -20,7 +20,7 @@ const DOUBLE: u32 = 34;
 const SINGLE: u32 = 39;
 const BACKSLASH: u32 = 92;
 
-/** As `splitRequest`, for a request that is no array. Of a line without its end, only new bytes are examined. */
+/** Splits an inline command; returns the same as `splitRequest`. In an incomplete line, only new bytes are scanned. */
 export function splitInline(r: PartialRequest, p: usize, end: usize): usize {
   const newline = findNewline(p + r.rest, end);
   if (newline - p > LONGEST_LINE) return RespMsg.BAD_INLINE_LENGTH;
@@ -35,12 +35,12 @@ export function splitInline(r: PartialRequest, p: usize, end: usize): usize {
   return newline + 1;
 }
 
-/** As `isspace` of C. */
+/** Equivalent to C's `isspace`. */
 function isBlank(byte: u32): bool {
   return byte == 32 || byte - 9 < 5;
 }
 
-/** Adds the word at `p`. Returns the address after it, or RespMsg.BAD_QUOTES. */
+/** Adds the argument at `p`. Returns the address after it, or RespMsg.BAD_QUOTES. */
 function splitArg(r: PartialRequest, p: usize, stop: usize): usize {
   const start = p;
   for (; p < stop && !isBlank(load<u8>(p)); p++) {
@@ -51,7 +51,7 @@ function splitArg(r: PartialRequest, p: usize, stop: usize): usize {
   return p;
 }
 
-/** The same for a word whose quoted part begins at `q`. */
+/** Adds an argument whose quoted part begins at `q`. Returns the address after it, or RespMsg.BAD_QUOTES. */
 function quotedArg(r: PartialRequest, start: usize, q: usize, stop: usize): usize {
   const text = textSpace(<u32>(stop - start));
   if (text == 0) {

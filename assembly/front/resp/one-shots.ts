@@ -8,23 +8,23 @@
 import { Cause, conn, Connection, connIdle, connSlot, Flag } from '../conn';
 import { emit, EVENT_ONE_SHOT } from '../output';
 
-/** As `OneShot.caching` in src/store/store.ts. For this mode a transaction is one command. */
+/** Must match `OneShot.caching` in src/store/store.ts. In this mode a transaction counts as one command. */
 const CACHING: u8 = 2;
 
-/** Only while the host has a command of the connection. */
+/** Sets modes for the next command. Call only while the host is handling a command of this connection. */
 export function armOneShots(slot: u32, modes: u32): void {
   const c = conn(slot);
   c.armed |= <u8>modes;
   c.spent &= ~c.armed;
 }
 
-/** A command is finished. */
+/** Marks the armed modes as used up after a command has finished. */
 export function spendOneShots(c: Connection): void {
   c.spent = (c.flags & Flag.MULTI) != 0 ? c.armed & ~CACHING : c.armed;
   c.armed &= ~c.spent;
 }
 
-/** Returns the cause for which the next command has to wait. */
+/** Tells the host that the used modes have ended. Returns a cause if the next command must wait first. */
 export function endOneShots(c: Connection): u32 {
   if (!connIdle(c)) return Cause.IDLE;
   emit(EVENT_ONE_SHOT, connSlot(c), c.spent);

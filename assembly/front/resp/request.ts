@@ -1,11 +1,11 @@
 /** The state of the RESP splitters for a partly received request. */
 
-/** All zeros between requests. */
+/** Parser state for one request. All fields are zero between requests. */
 @unmanaged
 export class PartialRequest {
-  /** Offset, from the first byte that is kept, at which the rest begins. It may be beyond the last byte. */
+  /** Offset at which parsing resumes, from the first buffered byte. It may lie beyond the received bytes. */
   rest: u32;
-  /** Words in the rest. */
+  /** Number of arguments still to parse. */
   args: u32;
   /** Why the request is skipped, as the number of a message; 0: it is not. */
   skipped: u32;
@@ -13,7 +13,7 @@ export class PartialRequest {
   shown: u32;
 }
 
-/** The result of `splitRequest` for an incomplete request. No address is so low, nor that of a message. */
+/** Result of `splitRequest` for an incomplete request. It is lower than any address or message number. */
 export const MORE: usize = 0;
 export const LAST_MESSAGE: usize = 255;
 /** Maximum length of a line: a count, a length or an inline command. */

@@ -1,5 +1,5 @@
 /**
- * The splitter of RESP: splits an array of bulk strings, or an inline command, into the words of a command.
+ * The splitter of RESP: splits an array of bulk strings, or an inline command, into the arguments of a command.
  *
  * ```
  * *2 \r\n  $3 \r\n GET \r\n  $1 \r\n k \r\n        array: the number of words, then the length of each and its bytes
@@ -9,14 +9,14 @@
  * A request may arrive in pieces. Its bytes stay where they are until it is complete, and the parser's state is in
  * 16 bytes of its connection (request.ts), so that no byte is examined twice, however small the pieces are.
  *
- * The words are recorded only when the request is complete, because the buffer may move until then. A request that
+ * The arguments are recorded only when the request is complete, because the buffer may move until then. A request that
  * arrives in one piece, as most do, is read only once.
  *
- * A word that is too long for the front is not kept. So from there on the request is *skipped*: bytes before the offset
- * may be dropped, and the host takes it (large.ts) or the client gets an error. The connection stays open. All that
- * is no request is a protocol error, after which the connection is closed, because the start of the next request is
- * unknown. Limits, checks and their order are those of Redis 7.0. So is this: the two bytes at the end of a line or a
- * word are counted and not compared.
+ * An argument that is too long for the front is not kept. So from there on the request is *skipped*: bytes before the
+ * offset may be dropped, and the host takes it (large.ts) or the client gets an error. The connection stays open.
+ * Malformed input is a protocol error, after which the connection is closed, because the start of the next request is
+ * unknown. Limits, checks and their order are those of Redis 7.0. As in Redis, the two bytes at the end of a line or an
+ * argument are counted and not compared.
  */
 import { RespMsg } from './messages';
 import { splitInline } from './inline';
@@ -40,7 +40,8 @@ const STAR: u32 = 42;
  * Splits the request that begins at `p`. Returns the address after it, MORE if `end` comes first, or the
  * number of the message for a protocol error; RespMsg.BAD_MARK shows the byte at `r.rest`. `r` is the parser's state.
  *
- * A request without words is valid, and gets no reply. If `r.skipped` is set after the end, the request was skipped.
+ * A request without arguments is valid, and gets no reply. If `r.skipped` is set after the end, the request was
+ * skipped.
  */
 export function splitRequest(r: PartialRequest, p: usize, end: usize): usize {
   clearArgs();
@@ -55,8 +56,8 @@ export function splitRequest(r: PartialRequest, p: usize, end: usize): usize {
 }
 
 /**
- * Finds the name of the array at `p`, and leaves the current words alone. Returns the address after the array; 0 if it
- * is incomplete, empty or malformed.
+ * Finds the name of the array at `p`, and leaves the current arguments alone. Returns the address after the array; 0 if
+ * it is incomplete, empty or malformed.
  */
 export function peekRequest(p: usize, end: usize, name: Arg): usize {
   let cr = lineEnd(p, end);
@@ -91,7 +92,7 @@ function splitArray(r: PartialRequest, p: usize, end: usize): usize {
   return count <= 0 ? cr + 2 : splitArgs(r, p, cr + 2, end, <u32>count);
 }
 
-/** Adds the last `left` words of the request at `p`. They begin at `at`. */
+/** Adds the last `left` arguments of the request at `p`. They begin at `at`. */
 function splitArgs(r: PartialRequest, p: usize, at: usize, end: usize, left: u32): usize {
   for (; left > 0; left--) {
     const usual = end - at >= 6 ? shortLengthLine(at) : 0;
@@ -135,14 +136,16 @@ function shortLengthLine(at: usize): u32 {
   return third <= 9 && load<u8>(at, 4) == CR ? ((100 * first + 10 * second + third) << 8) | 6 : 0;
 }
 
-/** Notes where the rest begins. */
+/** Saves the position at which to resume an incomplete request. Returns MORE. */
 function pause(r: PartialRequest, rest: usize, args: u32): usize {
   r.rest = <u32>rest;
   r.args = args;
   return MORE;
 }
 
-/** Adds a word of `bytes` bytes, or begins to skip the request. `whole` is the length of the request up to its end. */
+/**
+ * Adds an argument of `bytes` bytes, or begins to skip the request. `whole` is the length of the request up to its end.
+ */
 function keepArg(r: PartialRequest, at: usize, bytes: u32, whole: u32): void {
   if (bytes > front.maxValue) skip(r, Msg.VALUE_TOO_LONG, bytes);
   else if (whole > front.maxLine) skip(r, RespMsg.REQUEST_TOO_LONG, 0);

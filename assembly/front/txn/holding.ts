@@ -18,7 +18,7 @@ export function holdRevision(): u64 {
   return ownChannel().revision;
 }
 
-/** Log time of that revision. */
+/** Log time of the revision that `holdRevision` returns. */
 export function heldTime(): u64 {
   return ownChannel().time;
 }

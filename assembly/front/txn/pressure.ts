@@ -38,7 +38,7 @@ export function admitGrowth(txn: Transaction): bool {
   return true;
 }
 
-/** A connection is about to buffer a large request, which is lost if old versions have filled the heap. */
+/** Frees memory before a large request is buffered. The request would be lost if old versions filled the heap. */
 export function makeInputSpace(): void {
   releaseOldSnapshots(heapBytes() / 8);
 }
@@ -57,7 +57,7 @@ function releaseOldSnapshots(wantedBytes: u64): void {
   }
 }
 
-/** The host withholds only long input. */
+/** Whether a transaction counts as large. Withheld input implies that, since the host withholds only long input. */
 function isLarge(txn: Transaction): bool {
   return txn.bytes >= LARGE_BYTES || txn.withheldAt != 0 || conn(txn.slot).cause == Cause.BUDGET;
 }

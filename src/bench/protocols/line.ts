@@ -2,7 +2,7 @@
 import type { Talk, TalkHost } from './talk.js';
 
 const NEWLINE = 10;
-/** Where a line is longer than this, a call that searches is faster than a loop. */
+/** Above this line length, `indexOf` is faster than a loop. */
 const SHORT_LINE = 128;
 
 export function lineRequest(key: string, value?: string): Buffer {
@@ -43,7 +43,7 @@ export class LineTalk implements Talk {
   }
 }
 
-/** The place of the next newline, or `length` if there is none before that. */
+/** The index of the next newline, or `length` if there is none before that. */
 function newlineAfter(bytes: Buffer, start: number, length: number): number {
   const near = Math.min(length, start + SHORT_LINE);
   for (let i = start; i < near; i++) if (bytes[i] === NEWLINE) return i;

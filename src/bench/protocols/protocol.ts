@@ -1,6 +1,6 @@
 /**
- * What the load generator knows of a protocol: the bytes of a request, and where a reply ends. It reads no more of a
- * reply than that, because it shares the machine with the servers.
+ * Protocols for the load generator. They only encode requests and find where replies end, because it shares the machine
+ * with the servers.
  */
 
 import { LineTalk, lineRequest } from './line.js';

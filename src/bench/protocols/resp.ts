@@ -18,7 +18,7 @@ export class RespTalk implements Talk {
   /** The length that a line `$…` gives; negative for a value that does not exist. */
   #size = 0;
   #sign = 1;
-  /** What is left of a value, with its end of line. */
+  /** Remaining bytes of the current bulk string, including its CRLF. */
   #rest = 0;
 
   constructor(host: TalkHost) {
@@ -62,7 +62,7 @@ export class RespTalk implements Talk {
     else if (byte >= 48 && byte < 58) this.#size = this.#size * 10 + byte - 48;
   }
 
-  /** Ends a line. Returns 1 if it was a whole good reply. */
+  /** Ends a line. Returns 1 if it completed a successful reply. */
   #end(): number {
     const type = this.#type;
     this.#type = 0;

@@ -1,17 +1,17 @@
-/** What each protocol of the load generator implements. */
+/** The interface that each protocol of the load generator implements. */
 
-/** Where a talk writes bytes, and reports the text of an error reply. */
+/** Callbacks through which a codec writes bytes and reports error replies. */
 export interface TalkHost {
   write(bytes: Uint8Array): void;
   error(text: string): void;
 }
 
-/** One connection's side of a protocol. */
+/** Per-connection protocol codec: sends requests and counts replies. */
 export interface Talk {
-  /** Error replies among those that the last chunk completed. */
+  /** Number of error replies that the last chunk completed. */
   readonly failed: number;
   /** Sends the requests of a round, as `requestOf` made them. */
   send(requests: Buffer): void;
-  /** Reads a chunk, which may begin and end anywhere. Returns how many good replies it completed. */
+  /** Reads a chunk, which may begin and end anywhere. Returns how many successful replies it completed. */
   receive(bytes: Buffer, length: number): number;
 }
